@@ -5,9 +5,9 @@
 #
 # Expected: a different order in each process, as with tokio's `select!`. Observed: the same order in ten processes.
 set -euo pipefail
-folder=$(mktemp -d)
-trap 'rm -rf "$folder"' EXIT
-cd "$folder"
+directory=$(mktemp -d)
+trap 'rm -rf "$directory"' EXIT
+cd "$directory"
 cargo init --quiet --name choices .
 cat >> Cargo.toml <<'TOML'
 futures = "=0.3.34"

@@ -9,9 +9,9 @@
 #
 # Expected: only `put` needs space, so `delete_range` of half the log succeeds. Observed: MDB_MAP_FULL.
 set -euo pipefail
-folder=$(mktemp -d)
-trap 'rm -rf "$folder"' EXIT
-cd "$folder"
+directory=$(mktemp -d)
+trap 'rm -rf "$directory"' EXIT
+cd "$directory"
 cargo init --quiet --name log .
 echo 'heed = "=0.23.1"' >> Cargo.toml
 cat > src/main.rs <<'RUST'

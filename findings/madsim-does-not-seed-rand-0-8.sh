@@ -9,9 +9,9 @@
 # Expected: the seed determines all of them. Observed: five runs give one distinct number with 0.9, one with 0.10 and
 # five with 0.8.
 set -euo pipefail
-folder=$(mktemp -d)
-trap 'rm -rf "$folder"' EXIT
-cd "$folder"
+directory=$(mktemp -d)
+trap 'rm -rf "$directory"' EXIT
+cd "$directory"
 cargo init --quiet --name seeds .
 cat >> Cargo.toml <<'TOML'
 madsim = "=0.2.34"

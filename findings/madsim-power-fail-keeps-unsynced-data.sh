@@ -7,9 +7,9 @@
 #
 # Expected, from the documentation: the file is empty or missing after the failure. Observed: the file is intact.
 set -euo pipefail
-folder=$(mktemp -d)
-trap 'rm -rf "$folder"' EXIT
-cd "$folder"
+directory=$(mktemp -d)
+trap 'rm -rf "$directory"' EXIT
+cd "$directory"
 cargo init --quiet --name power .
 echo 'madsim = "=0.2.34"' >> Cargo.toml
 cat > src/main.rs <<'RUST'

@@ -9,9 +9,9 @@
 #
 # Expected: the entry is resent after the timeout and then decided. Observed: it is still undecided after 10000 ticks.
 set -euo pipefail
-folder=$(mktemp -d)
-trap 'rm -rf "$folder"' EXIT
-cd "$folder"
+directory=$(mktemp -d)
+trap 'rm -rf "$directory"' EXIT
+cd "$directory"
 cargo init --quiet --name entries .
 cat >> Cargo.toml <<'TOML'
 omnipaxos = "=0.2.4"
@@ -54,6 +54,6 @@ fn main() {
     println!("{first} {lost} {}", run(&mut nodes, leader, 1000));
 }
 RUST
-read -r first lost cured < <(cargo run --quiet 2> /dev/null)
-echo "decided: $first of 1 entry; $lost of 2 when the second was lost once, 10000 ticks later; $cured after reconnected()"
-[ "$first $lost $cured" = "1 1 2" ]
+read -r first lost fixed < <(cargo run --quiet 2> /dev/null)
+echo "decided: $first of 1 entry; $lost of 2 when the second was lost once, 10000 ticks later; $fixed after reconnected()"
+[ "$first $lost $fixed" = "1 1 2" ]

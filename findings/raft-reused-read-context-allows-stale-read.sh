@@ -10,9 +10,9 @@
 # Expected: the context is only echoed in the response, so any value works. Observed: a stale read, and two responses to
 # three reads.
 set -euo pipefail
-folder=$(mktemp -d)
-trap 'rm -rf "$folder"' EXIT
-cd "$folder"
+directory=$(mktemp -d)
+trap 'rm -rf "$directory"' EXIT
+cd "$directory"
 cargo init --quiet --name reads .
 cat >> Cargo.toml <<'TOML'
 raft = "=0.7.0"
@@ -72,17 +72,17 @@ fn stale(context: u8) -> bool {
 }
 
 /// Reads on all nodes concurrently. Returns the number of responses.
-fn answers(contexts: [u8; 3]) -> usize {
+fn responses(contexts: [u8; 3]) -> usize {
     let mut nodes = cluster();
     nodes.iter_mut().zip(contexts).for_each(|(node, context)| node.read_index(vec![context]));
     run(&mut nodes, |_| true).0.len()
 }
 
 fn main() {
-    println!("{} {} {} {}", stale(1), stale(2), answers([1; 3]), answers([1, 2, 3]));
+    println!("{} {} {} {}", stale(1), stale(2), responses([1; 3]), responses([1, 2, 3]));
 }
 RUST
 read -r old new same own < <(cargo run --quiet 2> /dev/null)
 echo "a stale read with an old context: $old; with a new one: $new"
-echo "answers to three reads at once with the same context: $same; with three contexts: $own"
+echo "responses to three concurrent reads with the same context: $same; with three contexts: $own"
 [ "$old $new $same $own" = "true false 2 3" ]

@@ -10,9 +10,9 @@
 # Expected: the file opens at its last commit, since redb files are always consistent. Observed: an error until a writer
 # has opened it.
 set -euo pipefail
-folder=$(mktemp -d)
-trap 'rm -rf "$folder"' EXIT
-cd "$folder"
+directory=$(mktemp -d)
+trap 'rm -rf "$directory"' EXIT
+cd "$directory"
 cargo init --quiet --name store .
 echo 'redb = "=5.0.1"' >> Cargo.toml
 cat > src/main.rs <<'RUST'
@@ -48,5 +48,5 @@ store() { cargo run --quiet -- "$1" 2> /dev/null; }
 store write-and-drop && dropped=$(store read)
 store write-and-exit && exited=$(store read)
 store open && opened=$(store read)
-echo "read-only after a drop: $dropped; after an exit: $exited; after somebody has opened it for writing: $opened"
+echo "read-only after a drop: $dropped; after an exit: $exited; after opening it for writing: $opened"
 [ "$dropped" = "entries: 1" ] && [ "$exited" = "Database repair aborted." ] && [ "$opened" = "entries: 2" ]

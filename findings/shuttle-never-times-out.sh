@@ -9,9 +9,9 @@
 # Expected: each interleaving is explored with and without the timeout. Observed: no timeout in 10000 shuttle runs or in
 # any loom run.
 set -euo pipefail
-folder=$(mktemp -d)
-trap 'rm -rf "$folder"' EXIT
-cd "$folder"
+directory=$(mktemp -d)
+trap 'rm -rf "$directory"' EXIT
+cd "$directory"
 cargo init --quiet --name heartbeat .
 cat >> Cargo.toml <<'TOML'
 loom = "=0.7.3"
@@ -31,14 +31,14 @@ macro_rules! follower {
             *leader.0.lock().unwrap() = true;
             leader.1.notify_all();
         });
-        let mut come = heartbeat.0.lock().unwrap();
+        let mut arrived = heartbeat.0.lock().unwrap();
         let mut late = false;
-        while !*come && !late {
-            let (guard, result) = heartbeat.1.wait_timeout(come, Duration::from_millis(1)).unwrap();
-            (come, late) = (guard, result.timed_out());
+        while !*arrived && !late {
+            let (guard, result) = heartbeat.1.wait_timeout(arrived, Duration::from_millis(1)).unwrap();
+            (arrived, late) = (guard, result.timed_out());
         }
         $seen[usize::from(late)].fetch_add(1, Relaxed);
-        drop(come);
+        drop(arrived);
         leader.join().unwrap();
     }};
 }
@@ -52,5 +52,5 @@ fn main() {
 }
 RUST
 seen=$(cargo run --quiet 2> /dev/null)
-echo "heartbeats that came, and that did not: $seen"
+echo "[heartbeats received, timeouts]: $seen"
 [[ "$seen" =~ ^shuttle\ \[10000,\ 0\],\ loom\ \[[1-9][0-9]*,\ 0\]$ ]]

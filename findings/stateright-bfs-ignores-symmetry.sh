@@ -7,9 +7,9 @@
 #
 # Expected: both visit the same 35 states. Observed: 35 depth-first and 256 breadth-first, the same as without symmetry.
 set -euo pipefail
-folder=$(mktemp -d)
-trap 'rm -rf "$folder"' EXIT
-cd "$folder"
+directory=$(mktemp -d)
+trap 'rm -rf "$directory"' EXIT
+cd "$directory"
 cargo init --quiet --name terms .
 echo 'stateright = "=0.31.0"' >> Cargo.toml
 cat > src/main.rs <<'RUST'

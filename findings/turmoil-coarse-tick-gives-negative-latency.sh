@@ -8,9 +8,9 @@
 # Expected: a coarse tick makes latencies less precise but never negative. Observed: some messages arrive up to 9 ms
 # early.
 set -euo pipefail
-folder=$(mktemp -d)
-trap 'rm -rf "$folder"' EXIT
-cd "$folder"
+directory=$(mktemp -d)
+trap 'rm -rf "$directory"' EXIT
+cd "$directory"
 cargo init --quiet --name early .
 cat >> Cargo.toml <<'TOML'
 tokio = { version = "=1.47.1", features = ["rt", "time"] }
@@ -23,11 +23,11 @@ use std::time::Duration;
 use turmoil::net::UdpSocket;
 
 /// Returns the lowest latency among a thousand datagrams, in milliseconds.
-fn shortest(least_latency_ms: u64) -> i64 {
+fn shortest(min_latency_ms: u64) -> i64 {
     let ms = || turmoil::sim_elapsed().unwrap().as_millis() as i64;
     let mut builder = turmoil::Builder::new();
     builder.tick_duration(Duration::from_millis(10)).rng_seed(1).simulation_duration(Duration::from_secs(60));
-    builder.min_message_latency(Duration::from_millis(least_latency_ms));
+    builder.min_message_latency(Duration::from_millis(min_latency_ms));
     let (mut sim, shortest) = (builder.build(), Arc::new(AtomicI64::new(i64::MAX)));
     sim.client("sender", async move {
         let socket = UdpSocket::bind("0.0.0.0:1").await?;
@@ -56,6 +56,6 @@ fn main() {
     println!("{} {}", shortest(0), shortest(10));
 }
 RUST
-read -r usual cured < <(cargo run --quiet 2> /dev/null)
-echo "the fastest of 1000 datagrams took $usual ms; with a least latency of one tick $cured ms"
-[ "$usual" -lt 0 ] && [ "$cured" -ge 0 ]
+read -r default fixed < <(cargo run --quiet 2> /dev/null)
+echo "the fastest of 1000 datagrams took $default ms; with a minimum latency of one tick $fixed ms"
+[ "$default" -lt 0 ] && [ "$fixed" -ge 0 ]

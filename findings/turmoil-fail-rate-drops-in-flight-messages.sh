@@ -8,9 +8,9 @@
 #
 # Expected: about 100 of 10000 datagrams are lost. Observed: 1669, or 101 with a maximum latency of 1 ms.
 set -euo pipefail
-folder=$(mktemp -d)
-trap 'rm -rf "$folder"' EXIT
-cd "$folder"
+directory=$(mktemp -d)
+trap 'rm -rf "$directory"' EXIT
+cd "$directory"
 cargo init --quiet --name losses .
 cat >> Cargo.toml <<'TOML'
 tokio = { version = "=1.47.1", features = ["rt", "time"] }
@@ -23,10 +23,10 @@ use std::time::Duration;
 use turmoil::net::UdpSocket;
 
 /// Sends 10000 datagrams, one per millisecond, with the given maximum latency. Returns the number lost.
-fn lost(longest_ms: u64) -> u64 {
+fn lost(max_latency_ms: u64) -> u64 {
     let mut builder = turmoil::Builder::new();
     builder.fail_rate(0.01).rng_seed(1).simulation_duration(Duration::from_secs(60));
-    builder.max_message_latency(Duration::from_millis(longest_ms));
+    builder.max_message_latency(Duration::from_millis(max_latency_ms));
     let (mut sim, arrived) = (builder.build(), Arc::new(AtomicU64::new(0)));
     let seen = arrived.clone();
     sim.host("receiver", move || {
@@ -56,6 +56,6 @@ fn main() {
     println!("{} {}", lost(100), lost(1));
 }
 RUST
-read -r usual short < <(cargo run --quiet 2> /dev/null)
-echo "lost of 10000 datagrams: $usual with the usual latency of up to 100 ms, $short with at most 1 ms"
-[ "$usual" -gt 1000 ] && [ "$short" -lt 200 ]
+read -r default short < <(cargo run --quiet 2> /dev/null)
+echo "lost of 10000 datagrams: $default with the default latency of up to 100 ms, $short with at most 1 ms"
+[ "$default" -gt 1000 ] && [ "$short" -lt 200 ]

@@ -5,9 +5,9 @@
 #
 # Expected: `sim.run()` returns an error or panics. Observed: Ok(()) without the flag, and a panic with it.
 set -euo pipefail
-folder=$(mktemp -d)
-trap 'rm -rf "$folder"' EXIT
-cd "$folder"
+directory=$(mktemp -d)
+trap 'rm -rf "$directory"' EXIT
+cd "$directory"
 cargo init --quiet --name simulation .
 cat >> Cargo.toml <<'TOML'
 tokio = { version = "=1.47.1", features = ["rt", "time"] }
@@ -26,11 +26,11 @@ fn main() {
         tokio::time::sleep(Duration::from_millis(100)).await;
         Ok(())
     });
-    println!("the simulation says {:?}", sim.run());
+    println!("the simulation returned {:?}", sim.run());
 }
 RUST
 run() { RUSTFLAGS="$1" cargo run --quiet 2> /dev/null || echo "the simulation panics"; }
 without=$(run "") && with=$(run "--cfg tokio_unstable")
 echo "without the flag: $without"
 echo "with --cfg tokio_unstable: $with"
-[ "$without" = "the simulation says Ok(())" ] && [ "$with" = "the simulation panics" ]
+[ "$without" = "the simulation returned Ok(())" ] && [ "$with" = "the simulation panics" ]

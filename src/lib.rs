@@ -13,11 +13,11 @@
 //! A run is a pure function of a [`scenario`], a [`System`](run::System) and a seed:
 //!
 //! ```
-//! use schism::run::{Options, System, Verdict, run};
+//! use schism::run::{RunOptions, System, Verdict, run};
 //! use schism::scenario;
 //!
 //! let scenario = scenario::load("split-brain")?;
-//! let run = run(&scenario, System::DUAL_PRIMARY, 7, &Options::default())?;
+//! let run = run(&scenario, System::DUAL_PRIMARY, 7, &RunOptions::default())?;
 //! assert_eq!(run.outcome.verdict, Verdict::Violation);
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
@@ -76,7 +76,7 @@ pub mod fault {
     #[doc(inline)]
     pub use schism_sim::fault::kinds;
     #[doc(inline)]
-    pub use schism_sim::fault::model::{Fault, Target};
+    pub use schism_sim::fault::schedule::{Fault, Target};
     #[doc(hidden)]
     pub use schism_sim::fault::*;
 }
@@ -92,5 +92,5 @@ pub mod host {
     #[doc(hidden)]
     pub use schism_sim::host::*;
     #[doc(inline)]
-    pub use schism_sim::host::{Host, datagram, device, stream};
+    pub use schism_sim::host::{Host, block_device, datagram_socket, stream};
 }

@@ -70,8 +70,8 @@ mod tests {
     #[test]
     fn rejected_run_has_no_failure_and_panic_is_charged_in_full() {
         let chaos = load("chaos").unwrap();
-        let refused = run_trial(&chaos, || Err("no such node"), |trial| trial);
-        assert_eq!(refused, TrialResult { verdict: "is rejected: no such node".into(), ..TrialResult::default() });
+        let rejected = run_trial(&chaos, || Err("no such node"), |trial| trial);
+        assert_eq!(rejected, TrialResult { verdict: "is rejected: no such node".into(), ..TrialResult::default() });
         let panicked = run_trial::<_, String>(&chaos, || panic!("expected panic"), |trial| trial);
         assert_eq!((join_check_names(&panicked.failed), &*panicked.verdict), (PANIC_CHECK.to_owned(), "panics"));
         assert_eq!(panicked.simulated_ms, chaos.timing.duration_ms);

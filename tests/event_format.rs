@@ -3,8 +3,8 @@
 use schism::kv::{Key, RequestId};
 use schism::trace::*;
 use schism::trace::{EventKind, KeyScope, LogPosition, MessageId, MessageKind, Role};
-use schism_viewer::columns::split_variant;
-use schism_viewer::event::*;
+use schism_viewer::columnar_encoding::split_variant;
+use schism_viewer::event_format::*;
 
 /// Returns a trace of 200 events with five nodes and two client hosts.
 fn trace() -> Trace {
@@ -46,7 +46,7 @@ fn event_description_uses_names_from_trace() {
             "sends append_entries m2.17 to n3",
         ),
         (EventKind::Delay { to: HostId(7), message, by_ns: 1_500_000 }, "delays m2.17 to east.clients by 0.001 s"),
-        (EventKind::FaultBegin { fault: 0, resolved: Some(HostId(4)) }, "starts fault 0 on n4"),
+        (EventKind::FaultStart { fault: 0, resolved: Some(HostId(4)) }, "starts fault 0 on n4"),
         (EventKind::Append { at, payload: 1, command: Some(request_id) }, "appends entry 118 of term 3 by n1: p3#7"),
         (EventKind::ApplyEntry { at, payload: 1, command: None }, "applies entry 118 of term 3 by n1"),
         (EventKind::Apply { request_id, key: Key(0), entry: Some(at) }, "applies p3#7 on k0 from entry 118"),
@@ -73,10 +73,10 @@ fn event_descriptions_have_no_unresolved_fields() {
     for (scenario, system) in [("every-fault", "raft"), ("chaos", "dual-primary")] {
         let scenario = schism::scenario::load(scenario).unwrap();
         let trace = schism::run::run(&scenario, system.parse().unwrap(), 3, &options).unwrap().trace;
-        for recovered in &trace.events {
-            let line = format_event(&trace, recovered);
+        for event in &trace.events {
+            let line = format_event(&trace, event);
             assert!(!line.contains('?'), "{line}");
-            kinds.insert(split_variant(&recovered.kind).0);
+            kinds.insert(split_variant(&event.kind).0);
         }
     }
     assert!(kinds.len() > 30, "only {} event kinds were formatted: {kinds:?}", kinds.len());

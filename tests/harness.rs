@@ -3,9 +3,9 @@
 //! The tests that must fail are marked `#[ignore]` and are run from here as subprocesses.
 
 mod builtin_model;
-mod replicated;
-mod scripted;
-mod third_party;
+mod replicated_store;
+mod scripted_api;
+mod third_party_services;
 
 use schism::harness::{CallRequest, CallResult, KeyValue, Service};
 use schism::host::Host;
@@ -26,8 +26,8 @@ enum InjectedBug {
     Panics,
     /// Exits the OS process that hosts the simulation.
     Exits,
-    /// Writes its process ID to the trace. (Hash map order would not be nondeterministic, because `interpose` seeds
-    /// it.)
+    /// Writes its process ID to the trace. Hash map order would not work as a source of nondeterminism, because
+    /// `interpose` seeds it.
     LeaksPid,
     /// Spawns tasks directly on the tokio runtime, in an OS process shared with other runs.
     SpawnsOnRuntime,

@@ -1,13 +1,13 @@
 //! Tests of the effect of each link fault on frames, stream segments and datagrams.
 
 use schism::fault::definition::FaultFamily;
-use schism::fault::model::FaultKind;
+use schism::fault::schedule::FaultKind;
 use schism::host::Host;
-use schism::host::task::ProcessFuture;
-use schism::host::transport::IncomingRequest;
+use schism::host::host_task::ProcessFuture;
+use schism::host::rpc_transport::RpcRequest;
 use schism::run::build_plan;
 use schism::scenario::Scenario;
-use schism::sim::{Simulator, simulate};
+use schism::sim::{SimulatorKind, simulate};
 use schism::trace::{HostId, MessageKind};
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::Pin;
@@ -31,7 +31,7 @@ const UNTIL_MS: u64 = 4000;
 type Arrivals = Arc<Mutex<BTreeMap<(usize, u8), Vec<u64>>>>;
 
 /// `n2` sends to `n1`. The other nodes exist for faults that need more hosts.
-async fn process(host: Host, arrivals: Arrivals, simulator: Simulator) {
+async fn process(host: Host, arrivals: Arrivals, simulator: SimulatorKind) {
     match host.id() {
         HostId(1) => receive(host, arrivals).await,
         HostId(2) => send(host, simulator).await,
@@ -47,7 +47,7 @@ async fn receive(host: Host, arrivals: Arrivals) {
     let (server, record_arrival) = (host.clone(), record.clone());
     host.spawn(async move {
         let owner = server.clone();
-        let handler = Rc::new(move |incoming: IncomingRequest| {
+        let handler = Rc::new(move |incoming: RpcRequest| {
             if incoming.kind == MessageKind::Other {
                 record_arrival(&owner, FRAME, incoming.payload[0]);
             }
@@ -70,7 +70,7 @@ async fn receive(host: Host, arrivals: Arrivals) {
 }
 
 /// Sends the numbered messages. Under turmoil, only frames are sent.
-async fn send(host: Host, simulator: Simulator) {
+async fn send(host: Host, simulator: SimulatorKind) {
     host.sleep(Duration::from_millis(100)).await;
     let mut stream = host.connect("n1", 80).await.unwrap();
     let socket = host.bind_datagram_socket(None).unwrap();
@@ -80,10 +80,10 @@ async fn send(host: Host, simulator: Simulator) {
         host.sleep(Duration::from_nanos(wait_ns)).await;
         let transport = host.transport();
         host.spawn(async move {
-            let deadline = Duration::from_millis(2 * LATENCY_MS + 80);
-            let _ = transport.call(HostId(1), MessageKind::Other, vec![number], deadline, None).await;
+            let timeout = Duration::from_millis(2 * LATENCY_MS + 80);
+            let _ = transport.call(HostId(1), MessageKind::Other, vec![number], timeout, None).await;
         });
-        if simulator == Simulator::Fast {
+        if simulator == SimulatorKind::Fast {
             stream.write_all(&[number]).await.unwrap();
             socket.send(&[number], (HostId(1), 53));
         }
@@ -93,7 +93,7 @@ async fn send(host: Host, simulator: Simulator) {
 }
 
 /// Returns, for each kind, the outcomes of the messages sent while the fault was active.
-fn delivery_outcomes(fault: &str, simulator: Simulator) -> Vec<String> {
+fn delivery_outcomes(fault: &str, simulator: SimulatorKind) -> Vec<String> {
     let text = format!(
         r#"
 version = 1
@@ -112,20 +112,20 @@ faults = [{{ at_ms = {}, for_ms = {}, {fault} }}]
     let scenario = Scenario::parse("links", &text).unwrap_or_else(|error| panic!("{fault}: {error:?}"));
     let shared = arrivals.clone();
     let workload = move |host: Host| -> ProcessFuture { Box::pin(process(host, shared.clone(), simulator)) };
-    simulate(&build_plan(&scenario.with_simulator(simulator), 3).world, &Rc::new(workload)).unwrap();
+    simulate(&build_plan(&scenario.with_simulator(simulator), 3).spec, &Rc::new(workload)).unwrap();
     let arrivals = arrivals.lock().unwrap().clone();
-    let kinds = if simulator == Simulator::Fast { &[FRAME, SEGMENT, DATAGRAM][..] } else { &[FRAME] };
+    let kinds = if simulator == SimulatorKind::Fast { &[FRAME, SEGMENT, DATAGRAM][..] } else { &[FRAME] };
     let outcomes_for = |&kind: &usize| {
         let mut outcomes = BTreeSet::new();
         for number in 0..(UNTIL_MS / SEND_INTERVAL_MS) as u8 {
             let sent_ms = u64::from(number) * SEND_INTERVAL_MS;
             let times = arrivals.get(&(kind, number)).map_or(&[][..], Vec::as_slice);
             let outcome = match times {
-                [] => "gone",
-                [_, _, ..] => "twice",
+                [] => "dropped",
+                [_, _, ..] => "duplicated",
                 [at_ms] if (LATENCY_MS..=LATENCY_MS + 2).contains(&(at_ms - sent_ms)) => "in time",
                 [at_ms] if *at_ms < WINDOW_MS.end => "late",
-                _ => "afterwards",
+                _ => "after the fault",
             };
             if WINDOW_MS.contains(&sent_ms) {
                 outcomes.insert(outcome);
@@ -145,22 +145,25 @@ faults = [{{ at_ms = {}, for_ms = {}, {fault} }}]
 
 /// The expected outcomes for frames, segments and datagrams under each fault.
 const EXPECTED_OUTCOMES: [(&str, [&str; 3]); 13] = [
-    (r#"fault = "partition", groups = [["n1"], ["n2"]]"#, ["gone", "afterwards", "gone"]),
-    (r#"fault = "one_way", from = ["n2"], to = ["n1"]"#, ["gone", "afterwards", "gone"]),
-    (r#"fault = "majorities_ring", order = ["n1", "n3", "n2", "n4", "n5"]"#, ["gone", "afterwards", "gone"]),
-    (r#"fault = "bridge", left = ["n1", "n4"], middle = "n3", right = ["n2", "n5"]"#, ["gone", "afterwards", "gone"]),
-    (r#"fault = "isolate", target = "n1""#, ["gone", "afterwards", "gone"]),
+    (r#"fault = "partition", groups = [["n1"], ["n2"]]"#, ["dropped", "after the fault", "dropped"]),
+    (r#"fault = "one_way", from = ["n2"], to = ["n1"]"#, ["dropped", "after the fault", "dropped"]),
+    (r#"fault = "majorities_ring", order = ["n1", "n3", "n2", "n4", "n5"]"#, ["dropped", "after the fault", "dropped"]),
+    (
+        r#"fault = "bridge", left = ["n1", "n4"], middle = "n3", right = ["n2", "n5"]"#,
+        ["dropped", "after the fault", "dropped"],
+    ),
+    (r#"fault = "isolate", target = "n1""#, ["dropped", "after the fault", "dropped"]),
     (
         r#"fault = "flapping", groups = [["n1"], ["n2"]], down_ms = 100, up_ms = 400"#,
         // A connection that lost a frame is closed, and reconnecting takes time.
-        ["gone, in time, late", "in time, late", "gone, in time"],
+        ["dropped, in time, late", "in time, late", "dropped, in time"],
     ),
     (r#"fault = "latency", a = ["n1"], b = ["n2"], extra_ms = 20"#, ["late"; 3]),
-    (r#"fault = "hold", a = ["n1"], b = ["n2"]"#, ["afterwards"; 3]),
-    (r#"fault = "messages", loss_ppm = 1000000"#, ["gone", "afterwards, late", "gone"]),
-    (r#"fault = "messages", reorder_ppm = 1000000, reorder_ms = 900"#, ["afterwards, late"; 3]),
-    (r#"fault = "messages", duplicate_ppm = 1000000, reorder_ms = 5"#, ["twice", "in time", "twice"]),
-    (r#"fault = "messages", jitter_ms = 900"#, ["afterwards, late"; 3]),
+    (r#"fault = "hold", a = ["n1"], b = ["n2"]"#, ["after the fault"; 3]),
+    (r#"fault = "messages", loss_ppm = 1000000"#, ["dropped", "after the fault, late", "dropped"]),
+    (r#"fault = "messages", reorder_ppm = 1000000, reorder_ms = 900"#, ["after the fault, late"; 3]),
+    (r#"fault = "messages", duplicate_ppm = 1000000, reorder_ms = 5"#, ["duplicated", "in time", "duplicated"]),
+    (r#"fault = "messages", jitter_ms = 900"#, ["after the fault, late"; 3]),
     // A fault on other links has no effect.
     (r#"fault = "partition", groups = [["n1", "n2"], ["n3", "n4", "n5"]]"#, ["in time"; 3]),
 ];
@@ -169,7 +172,7 @@ const EXPECTED_OUTCOMES: [(&str, [&str; 3]); 13] = [
 fn each_link_fault_has_expected_effect_on_each_message_kind() {
     let mut mismatches = Vec::new();
     for (fault, expected) in EXPECTED_OUTCOMES {
-        for simulator in [Simulator::Turmoil, Simulator::Fast] {
+        for simulator in [SimulatorKind::Turmoil, SimulatorKind::Fast] {
             let outcomes = delivery_outcomes(fault, simulator);
             if outcomes != expected[..outcomes.len()] {
                 mismatches.push(format!("{fault} on {simulator}: expected {expected:?}, found {outcomes:?}"));
@@ -179,14 +182,14 @@ fn each_link_fault_has_expected_effect_on_each_message_kind() {
     assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
     let covered =
         |name: &str| EXPECTED_OUTCOMES.iter().any(|(fault, _)| fault.contains(&format!("fault = \"{name}\"")));
-    for description in FaultKind::DESCRIPTORS {
+    for descriptor in FaultKind::DESCRIPTORS {
         let is_link_fault =
-            matches!(description.family, FaultFamily::Partition | FaultFamily::Delay | FaultFamily::Messages);
+            matches!(descriptor.family, FaultFamily::Partition | FaultFamily::Delay | FaultFamily::Messages);
         assert_eq!(
-            covered(description.name),
+            covered(descriptor.name),
             is_link_fault,
             "{} should have a row if and only if it is a link fault",
-            description.name
+            descriptor.name
         );
     }
 }
@@ -201,6 +204,6 @@ fn datagram_under_turmoil_is_an_error() {
         })
     };
     let scenario = schism::scenario::load("seat-14c").unwrap();
-    let (output, ()) = simulate(&build_plan(&scenario, 3).world, &Rc::new(sender)).unwrap();
+    let (output, ()) = simulate(&build_plan(&scenario, 3).spec, &Rc::new(sender)).unwrap();
     assert!(output.panics[0].message.contains("turmoil carries only"), "{:?}", output.panics);
 }

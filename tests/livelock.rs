@@ -1,9 +1,9 @@
 //! Tests that a livelocked node is stopped without affecting other nodes.
 
 use schism::fault::active_faults::{SiteSpec, Topology};
-use schism::fault::model::{MessageChaos, Schedule};
+use schism::fault::schedule::{FaultSchedule, MessageChaos};
 use schism::host::Host;
-use schism::host::task::ProcessFuture;
+use schism::host::host_task::ProcessFuture;
 use schism::sim::{SimulationError, SimulationSpec, simulate};
 use schism::trace::{EventKind, HostId};
 use std::rc::Rc;
@@ -21,16 +21,16 @@ fn spinning(host: Host) -> ProcessFuture {
 }
 
 fn sim_config(duration_ms: u64) -> SimulationSpec {
-    let site = SiteSpec { name: "here".into(), nodes: 2, clients: false, witness: false };
+    let site = SiteSpec { name: "here".into(), nodes: 2, has_clients: false, is_witness: false };
     let topology = Topology::from_sites([site]);
     SimulationSpec {
-        simulator: schism::sim::Simulator::Turmoil,
+        simulator: schism::sim::SimulatorKind::Turmoil,
         seed: 1,
         tick_ms: 1,
         duration_ms,
         latency_ns: vec![1_000_000; topology.host_count() * topology.host_count()],
         baseline: MessageChaos::default(),
-        schedule: Schedule { faults: Vec::new() },
+        schedule: FaultSchedule { faults: Vec::new() },
         message_faults: None,
         topology,
     }
@@ -60,6 +60,6 @@ fn flooding(host: Host) -> ProcessFuture {
 fn run_exceeding_event_limit_is_aborted() {
     let error =
         simulate(&sim_config(3_600_000), &Rc::new(flooding)).err().expect("the run should exceed the event limit");
-    assert!(matches!(error, SimulationError::TooManyEvents { after_s: 0, of_s: 3600 }), "{error}");
+    assert!(matches!(error, SimulationError::TooManyEvents { after_s: 0, duration_s: 3600 }), "{error}");
     assert!(error.to_string().contains("exceeded the limit of 5000000 events after 0 of 3600 simulated seconds"));
 }

@@ -13,20 +13,20 @@ compile_error!(
      there"
 );
 
-mod database;
+mod database_crash_recovery;
+mod disk_storage;
 mod event_format;
-mod faults;
+mod fault_effects;
 mod harness;
 mod link_faults;
 mod livelock;
-mod nondeterminism;
-mod properties;
-mod regressions;
+mod nondeterminism_detection;
+mod regression_replay;
+mod safety_and_liveness_properties;
 mod scenario_errors;
 mod scenario_files;
-mod simulators;
-mod storage;
-mod streams;
+mod simulator_agreement;
+mod streams_and_datagrams;
 mod ticket_sale;
 mod tidy;
-mod triggers;
+mod triggered_faults;

@@ -2,22 +2,22 @@
 
 use proptest::prelude::*;
 use schism::fault::active_faults::{ActiveFaults, FaultTimeline, SiteSpec, Topology};
-use schism::fault::field::FieldType;
+use schism::fault::field_descriptor::FieldType;
 use schism::fault::field_validation::TargetValidator;
 use schism::fault::kinds::{Messages, OneWay, Partition};
 use schism::fault::message_chaos::{MessageFault, MessageFaultKind, MessageKey};
-use schism::fault::model::{Fault, FaultKind, MessageChaos, Target};
-use schism::fault::ranges::NemesisRanges;
+use schism::fault::nemesis_ranges::NemesisRanges;
 use schism::fault::sampler::FaultSampler;
+use schism::fault::schedule::{Fault, FaultKind, MessageChaos, Target};
 use schism::fault::trigger::TriggerEvent;
-use schism::history::transaction::ConsistencyLevel;
+use schism::history::list_append::ConsistencyLevel;
 use schism::kv::{Key, Op};
 use schism::scenario::{
-    AvailabilityBound, CoveragePoint, DisplayNames, Expectation, ExpectedSafety, ExplicitRun, Latency, Nemesis,
-    NodeProgram, RecordedVerdict, Scenario, ScriptedOp, Site, SitePairLatency, SwarmConfig, Timing, Tolerance,
-    Workload, built_in_scenarios, built_in_sources, load, materialize,
+    AvailabilityBound, CoveragePoint, DisplayNames, ExpectedSafety, ExplicitRun, LatencyConfig, Nemesis, NodeProgram,
+    RecordedVerdict, Scenario, ScriptedOp, SiteConfig, SitePairLatency, SwarmConfig, SweepTolerance, SystemExpectation,
+    TimingConfig, WorkloadConfig, built_in_scenarios, built_in_sources, load, materialize,
 };
-use schism::sim::Simulator;
+use schism::sim::SimulatorKind;
 use schism::trace::digest::Digest;
 use schism::trace::{HostId, MessageKind};
 use std::collections::BTreeSet;
@@ -129,7 +129,7 @@ fn partitions_in_main_scenarios_outlast_takeover() {
         let scenario = load(name).unwrap();
         let longest =
             scenario.faults.iter().filter(|fault| fault.kind.is_partition()).filter_map(|fault| fault.for_ms).max();
-        assert!(longest.unwrap() > 3 * scenario.takeover_ms(), "{name}");
+        assert!(longest.unwrap() > 3 * scenario.takeover_timeout_ms(), "{name}");
     }
 }
 
@@ -171,11 +171,13 @@ fn large_recording_is_readable_and_round_trips() {
 fn latency_lookup_is_by_site_and_symmetric() {
     let scenario = load("five-data-centres").unwrap();
     let topology = scenario.topology();
-    let at = |a: &str, b: &str| scenario.one_way_ns(&topology, topology.host(a).unwrap(), topology.host(b).unwrap());
-    assert_eq!(at("n1", "n5"), 115_000_000);
-    assert_eq!(at("n5", "n1"), 115_000_000);
-    assert_eq!(at("n5", "frankfurt.clients"), 115_000_000);
-    assert_eq!(at("n1", "frankfurt.clients"), 5_000_000);
+    let latency_ns = |a: &str, b: &str| {
+        scenario.one_way_latency_ns(&topology, topology.host_by_name(a).unwrap(), topology.host_by_name(b).unwrap())
+    };
+    assert_eq!(latency_ns("n1", "n5"), 115_000_000);
+    assert_eq!(latency_ns("n5", "n1"), 115_000_000);
+    assert_eq!(latency_ns("n5", "frankfurt.clients"), 115_000_000);
+    assert_eq!(latency_ns("n1", "frankfurt.clients"), 5_000_000);
     assert_eq!(load("chaos").unwrap().latency.one_way_ms("west", "east"), 10);
 }
 
@@ -197,7 +199,7 @@ fn targets(names: &[&str]) -> Vec<Target> {
 
 /// Returns the topology of [`any_scenario`].
 fn test_topology() -> Topology {
-    let site = |name: &str, nodes, clients| SiteSpec { name: name.into(), nodes, clients, witness: false };
+    let site = |name: &str, nodes, has_clients| SiteSpec { name: name.into(), nodes, has_clients, is_witness: false };
     Topology::from_sites([site("a", 3, true), site("b", 3, true), site("c", 1, false)])
 }
 
@@ -294,8 +296,8 @@ prop_compose! {
     fn any_workload()(
         (get, put, delete, cas) in (0u32..9, 0u32..9, 0u32..9, 1u32..9),
         reads_at_leaders in any::<bool>(),
-    ) -> Workload {
-        Workload { operations: 77, keys: 3, get, put, delete, cas, reads_at_leaders, ..Workload::default() }
+    ) -> WorkloadConfig {
+        WorkloadConfig { operations: 77, keys: 3, get, put, delete, cas, reads_at_leaders, ..WorkloadConfig::default() }
     }
 }
 
@@ -333,7 +335,7 @@ prop_compose! {
         live in prop::option::of(any::<bool>()),
         explicit in prop::option::of(any_explicit()),
     ) -> Scenario {
-        let site = |name: &str, nodes, clients, witness| Site { name: name.into(), nodes, clients, witness, standby: clients == 4 };
+        let site = |name: &str, nodes, clients, witness| SiteConfig { name: name.into(), nodes, clients, witness, standby: clients == 4 };
         let (local_ms, wan_ms, between) = latency;
         let between = between.map(|ms| SitePairLatency { a: "b".into(), b: "a".into(), ms }).into_iter().collect();
         let (tick_ms, heartbeat_ms, election_min_ms, election_max_ms, takeover_after_ms) = timing;
@@ -341,13 +343,13 @@ prop_compose! {
         let bound = |site: &str, at_least, at_most| AvailabilityBound { site: site.into(), at_least, at_most };
         let availability = vec![bound("a", Some(shares.0), Some(shares.1)), bound("b", None, Some(1.0))];
         let strands_majority = live == Some(true);
-        let tolerate = live.map(|_| Tolerance { unavailable_percent: 5, inconclusive_percent: 0, because: "Known.".into() });
-        let expectation = Expectation { safety, live, strands_majority, because: "So.".into(), availability, tolerate };
+        let tolerate = live.map(|_| SweepTolerance { unavailable_percent: 5, inconclusive_percent: 0, because: "Known.".into() });
+        let expectation = SystemExpectation { safety, live, strands_majority, because: "So.".into(), availability, tolerate };
         Scenario {
-            subject: Some(NodeProgram { nodes: "python3 'my raft.py'".into(), service: "echo".into() }),
+            program: Some(NodeProgram { nodes: "python3 'my raft.py'".into(), service: "echo".into() }),
             coverage: vec![CoveragePoint::SnapshotInstalled],
             swarm: None,
-            sim: live.map(|live| if live { Simulator::Turmoil } else { Simulator::Fast }),
+            sim: live.map(|live| if live { SimulatorKind::Turmoil } else { SimulatorKind::Fast }),
             snapshot_entries: None,
             retained_entries: None,
             disk_bytes: None,
@@ -356,17 +358,17 @@ prop_compose! {
             title,
             description,
             sites: vec![site("a", 3, clients, false), site("b", 3, 4, false), site("c", 1, 0, witness)],
-            latency: Latency { local_ms, wan_ms, between },
-            timing: Timing {
+            latency: LatencyConfig { local_ms, wan_ms, between },
+            timing: TimingConfig {
                 tick_ms,
                 duration_ms: 20_000,
                 heartbeat_ms,
                 election_min_ms,
                 election_max_ms,
                 takeover_after_ms,
-                ..Timing::default()
+                ..TimingConfig::default()
             },
-            workload: Workload { start_ms: 0, consistency, ..workload },
+            workload: WorkloadConfig { start_ms: 0, consistency, ..workload },
             names: DisplayNames { clients: vec!["Ana".into()], keys: vec!["14C".into()] },
             messages,
             faults,
@@ -420,16 +422,24 @@ fn fault_reference_documents_every_field() {
     let takeover_after_ms = shown.timing.takeover_after_ms;
     assert_eq!(
         shown.timing,
-        Timing { takeover_after_ms, ..defaults.timing },
+        TimingConfig { takeover_after_ms, ..defaults.timing },
         "the documented values should be the defaults"
     );
     assert_eq!((shown.workload, shown.messages), (defaults.workload, defaults.messages));
-    let tables =
-        [fields::<Scenario>(), fields::<Site>(), fields::<SitePairLatency>(), fields::<Timing>(), fields::<Workload>()];
-    let tables =
-        tables.into_iter().chain([fields::<Expectation>(), fields::<AvailabilityBound>(), fields::<SwarmConfig>()]);
-    let words: BTreeSet<&str> = page.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').collect();
+    let tables = [
+        fields::<Scenario>(),
+        fields::<SiteConfig>(),
+        fields::<SitePairLatency>(),
+        fields::<TimingConfig>(),
+        fields::<WorkloadConfig>(),
+    ];
+    let tables = tables.into_iter().chain([
+        fields::<SystemExpectation>(),
+        fields::<AvailabilityBound>(),
+        fields::<SwarmConfig>(),
+    ]);
+    let identifiers: BTreeSet<&str> = page.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').collect();
     for field in tables.flatten() {
-        assert!(words.contains(field.as_str()), "docs/reference/faults.md does not mention `{field}`");
+        assert!(identifiers.contains(field.as_str()), "docs/reference/faults.md does not mention `{field}`");
     }
 }

@@ -16,8 +16,8 @@ use proptest::prelude::*;
 use proptest::sample::subsequence;
 use proptest::test_runner::{RngSeed, TestError, TestRunner};
 use schism::check::CheckName;
-use schism::fault::model::{Fault, FaultKind, MessageChaos};
-use schism::run::{CompletedRun, RunOptions, RunOutcome, Simulator, System};
+use schism::fault::schedule::{Fault, FaultKind, MessageChaos};
+use schism::run::{CompletedRun, RunOptions, RunOutcome, SimulatorKind, System};
 use schism::scenario::{self, CoveragePoint, Scenario};
 use schism::strategy::{assume_conclusive, config, record_failure};
 use schism::strategy::{
@@ -39,7 +39,7 @@ fn cluster() -> Scenario {
 
 /// Generates a partition between the sites that lasts long enough for a takeover and for writes on both sides.
 fn long_partition() -> impl Strategy<Value = Fault> {
-    let min_ms = 3 * cluster().takeover_ms();
+    let min_ms = 3 * cluster().takeover_timeout_ms();
     site_partition(&cluster()).prop_map(move |fault| Fault { for_ms: fault.for_ms.max(Some(min_ms)), ..fault })
 }
 
@@ -64,7 +64,7 @@ fn run(system: System, faults: &[Fault], seed: u64) -> CompletedRun {
     let messages = MessageChaos { loss_ppm: 2_000, reorder_ppm: 10_000, reorder_ms: 30, ..MessageChaos::NONE };
     let scenario = Scenario { faults: faults.to_vec(), messages, ..cluster() };
     let run = schism::run::run(&scenario, system, seed, &RunOptions::default()).unwrap();
-    assert_eq!(run.outcome.sim, Some(Simulator::Turmoil));
+    assert_eq!(run.outcome.sim, Some(SimulatorKind::Turmoil));
     run
 }
 
@@ -81,7 +81,7 @@ fn raft_never_split_brains() {
     proptest!(config(40), |(faults in schedule(), seed: u64)| {
         let raft = run(System::RAFT, &faults, seed);
         if let Some(violation) = raft.outcome.safety_violations().next() {
-            return fail("raft_never_split_brains", &raft, &violation.certificate.sentence);
+            return fail("raft_never_split_brains", &raft, &violation.certificate.explanation);
         }
         prop_assert_eq!(raft.outcome.two_writers_s, 0.0);
         assume_conclusive(&raft)?;
@@ -92,7 +92,7 @@ fn raft_never_split_brains() {
     let assert_occurred = |description: &str, count: fn(&RunOutcome) -> u64| {
         assert!(
             outcomes.borrow().iter().any(|outcome| count(outcome) > 0),
-            "no case {description}: raise PROPTEST_CASES"
+            "expected a case that {description}; raise PROPTEST_CASES"
         );
     };
     assert_occurred("dropped a message", |outcome| outcome.counters.messages_dropped);
@@ -104,12 +104,13 @@ fn raft_never_split_brains() {
 proptest! {
     #![proptest_config(config(16))]
 
-    /// Liveness: once the faults have ended, every client is served and the replicas converge, within ten election timeouts.
+    /// Liveness: once the faults have ended, every client is served and the replicas converge within ten election
+    /// timeouts.
     #[test]
     fn raft_recovers_when_the_faults_end(faults in schedule(), seed: u64) {
         let raft = run(System::RAFT, &faults, seed);
         if let Some(violation) = raft.outcome.liveness_violations().next() {
-            return fail("raft_recovers_when_the_faults_end", &raft, &violation.certificate.sentence);
+            return fail("raft_recovers_when_the_faults_end", &raft, &violation.certificate.explanation);
         }
         assume_conclusive(&raft)?;
     }
@@ -124,7 +125,7 @@ proptest! {
         }
         let raft = run(System::RAFT, &faults, seed);
         if let Some(violation) = raft.outcome.safety_violations().next() {
-            return fail("dual_primary_split_brains", &raft, &violation.certificate.sentence);
+            return fail("dual_primary_split_brains", &raft, &violation.certificate.explanation);
         }
         assume_conclusive(&raft)?;
     }
@@ -134,7 +135,8 @@ proptest! {
 #[test]
 fn proptest_shrinks_a_dual_primary_split_brain_to_one_partition() {
     let (faults, seed) = minimal_split_brain((schedule(), any::<u64>().no_shrink()));
-    // proptest tries to delete faults only before it simplifies the remaining ones, which can make one of them redundant.
+    // proptest tries to delete faults only before it simplifies the remaining ones, and simplifying can make a fault
+    // redundant.
     let (faults, _) = minimal_split_brain((subsequence(faults.clone(), 1..=faults.len()), Just(seed)));
     assert!(matches!(faults[..], [Fault { kind: FaultKind::Partition(_), .. }]), "shrunk only to {faults:#?}");
 }

@@ -2,9 +2,9 @@
 
 use schism::clients::InteractiveCustomers;
 use schism::fault::kinds::{Crash, Partition, Pause};
-use schism::fault::model::{FaultKind, Target};
+use schism::fault::schedule::{FaultKind, Target};
 use schism::history::Operation;
-use schism::host::fabric::Fabric;
+use schism::host::sim_state::SimState;
 use schism::kv::{Key, Response};
 use schism::rng;
 use schism::run::{CompletedRun, RunOptions, System, run, run_interactive};
@@ -36,20 +36,20 @@ fn teacher_faults() -> [(u64, u64, FaultKind); 3] {
 }
 
 impl InteractiveCustomers for SimulatedClass {
-    fn poll_purchases(&self, now: Duration, fabric: &Fabric) -> Vec<(u32, Key)> {
+    fn poll_purchases(&self, now: Duration, sim_state: &SimState) -> Vec<(u32, Key)> {
         let now_ms = now.as_millis() as u64;
         for (index, (from, until, fault)) in teacher_faults().into_iter().enumerate() {
             let mut active_faults = self.active_faults.borrow_mut();
             if (from..until).contains(&now_ms) {
                 active_faults
                     .entry(index)
-                    .or_insert_with(|| fabric.inject_fault(fault).expect("the fault should be valid"));
+                    .or_insert_with(|| sim_state.inject_fault(fault).expect("the fault should be valid"));
             } else if let Some(fault) = active_faults.remove(&index) {
-                fabric.end_fault(fault);
+                sim_state.end_fault(fault);
             }
         }
-        let draw = rng::hash(self.seed, &[now_ms]);
-        let buys = |turn: u64| (draw >> (turn * 8) & 0xff < 3).then_some(((draw >> turn) % 6) as u32);
+        let random = rng::hash(self.seed, &[now_ms]);
+        let buys = |slot: u64| (random >> (slot * 8) & 0xff < 3).then_some(((random >> slot) % 6) as u32);
         (0..4).filter_map(buys).map(|client| (client, Key((now_ms / 500) as u32))).collect()
     }
 

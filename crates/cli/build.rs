@@ -1,4 +1,4 @@
-//! Passes cargo's build profile to the program. Sweeps print it and use it to build other revisions.
+//! Passes cargo's build profile to the program. Sweeps print the profile and use it to build other revisions.
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");

@@ -25,8 +25,8 @@ use syn::{Error, Expr, FnArg, ItemFn, Lit, LitInt, MetaNameValue, ReturnType, To
 /// * `seeds = 20`: the number of seeds to run, unless overridden by `SCHISM_SEEDS`.
 /// * `isolation = "thread"`: runs all seeds in the test process. This is only correct if every task is started with
 ///   `Host::spawn`. Defaults to `"process"`.
-/// * `parse_inconclusive = "allow"`: passes regardless of inconclusive seeds. `parse_inconclusive = 0.1` allows up to
-///   10% of the seeds to be inconclusive. Defaults to `"fail"`.
+/// * `inconclusive = "allow"`: passes regardless of inconclusive seeds. `inconclusive = 0.1` allows up to 10% of the
+///   seeds to be inconclusive. Defaults to `"fail"`.
 /// * `nemesis = "faults = 4, max_ms = 2000, ranges = { drift_ppm = 200 }"`: overrides fields of the scenario's nemesis.
 /// * `check_steps = 5_000_000` and `check_memory_mb = 512`: limit the cost of checking one key in one run.
 #[proc_macro_attribute]
@@ -38,7 +38,7 @@ pub fn test(arguments: TokenStream, item: TokenStream) -> TokenStream {
 
 struct Arguments {
     scenario: Option<String>,
-    /// Valid only for scripted tests, as is `service`.
+    /// The number of nodes. Like `service`, it is valid only for scripted tests.
     nodes: Option<LitInt>,
     service: Option<Expr>,
     /// Builder calls on `SimulationTest`.
@@ -97,7 +97,7 @@ impl Parse for Arguments {
     }
 }
 
-/// Parses the `parse_inconclusive` argument into the tokens of an enum variant.
+/// Parses the value of `inconclusive = ...` into the tokens of an `InconclusivePolicy` variant.
 fn parse_inconclusive(value: &Lit) -> syn::Result<Tokens> {
     let help = "expected \"fail\", \"allow\", or a fraction from 0.0 to 1.0";
     match value {
@@ -117,7 +117,7 @@ fn literal(value: &Expr) -> syn::Result<Lit> {
 
 fn expand(arguments: &Arguments, function: &ItemFn) -> syn::Result<Tokens> {
     let signature = &function.sig;
-    let (name, attributes, text) = (&signature.ident, &function.attrs, signature.ident.to_string());
+    let (name, attributes, name_string) = (&signature.ident, &function.attrs, signature.ident.to_string());
     let check = if signature.asyncness.is_some() {
         expand_scripted(arguments, function)?
     } else {
@@ -129,7 +129,7 @@ fn expand(arguments: &Arguments, function: &ItemFn) -> syn::Result<Tokens> {
         fn #name() {
             let location = ::schism::harness::TestLocation {
                 module: ::core::module_path!(),
-                function: #text,
+                function: #name_string,
                 package: ::core::env!("CARGO_PKG_NAME"),
                 manifest_dir: ::core::env!("CARGO_MANIFEST_DIR"),
                 file: ::core::file!(),
@@ -151,7 +151,7 @@ fn expand_scripted(arguments: &Arguments, function: &ItemFn) -> syn::Result<Toke
         return Err(Error::new_spanned(nodes, "`nodes` cannot be combined with `scenario`, which defines the nodes"));
     }
     let code = ItemFn { attrs: Vec::new(), ..function.clone() };
-    let make = match service {
+    let factory = match service {
         Some(service) => quote!(|| #service),
         // Report a missing `Default` implementation at the type of the argument.
         None => quote_spanned!(cluster.ty.span()=> ::core::default::Default::default),
@@ -161,7 +161,7 @@ fn expand_scripted(arguments: &Arguments, function: &ItemFn) -> syn::Result<Toke
     let name = &signature.ident;
     Ok(quote! {
         #code
-        ::schism::harness::SimulationTest::new_scripted(location, #scenario, #nodes)#(#settings)*.run_scripted(#make, #name);
+        ::schism::harness::SimulationTest::new_scripted(location, #scenario, #nodes)#(#settings)*.run_scripted(#factory, #name);
     })
 }
 

@@ -7,12 +7,12 @@
 //! Once the script and the faults have ended, each client checks liveness with a get and a put. The get comes first,
 //! because the put could hide a lost write. Finally, every key is read through every node.
 
-use super::shared_state::SharedState;
+use super::shared_state::SharedClientState;
 use crate::history::{Acknowledger, Operation, OperationStatus};
 use crate::host::Host;
 use crate::kv::{Command, Key, Op, RequestId, Response, Value};
 use crate::scenario::ScriptedOp;
-use crate::systems::protocol::ClientReply;
+use crate::systems::client_protocol::ClientReply;
 use crate::systems::{AttemptResult, OperationAttempt};
 use crate::trace::{EventKind, HostId};
 use std::collections::{BTreeMap, VecDeque};
@@ -32,7 +32,7 @@ const IDS_PER_CLIENT: u32 = 10_000;
 pub(crate) struct Client {
     id: u32,
     host: Host,
-    shared: Rc<SharedState>,
+    shared: Rc<SharedClientState>,
     script: OperationSource,
     /// The nodes in order of preference, starting with those of the client's own site.
     nodes: Vec<HostId>,
@@ -68,7 +68,7 @@ impl Client {
     pub(crate) fn new(
         id: u32,
         host: Host,
-        shared: Rc<SharedState>,
+        shared: Rc<SharedClientState>,
         script: OperationSource,
         nodes: Vec<HostId>,
         final_read_nodes: Vec<HostId>,
@@ -91,7 +91,7 @@ impl Client {
 
     /// Runs the script, the liveness probes, and the final reads.
     pub(crate) async fn run(mut self) {
-        while let Some(scripted) = self.next().await {
+        while let Some(scripted) = self.next_operation().await {
             // Drop the remaining operations if the client is behind schedule when the faults end. Liveness concerns new
             // operations, and a backlog would only delay them.
             if self.host.now_ns() >= self.shared.quiet_from_ns {
@@ -133,7 +133,7 @@ impl Client {
     }
 
     /// Waits until the next operation is due and returns it.
-    async fn next(&mut self) -> Option<ScriptedOp> {
+    async fn next_operation(&mut self) -> Option<ScriptedOp> {
         match &mut self.script {
             OperationSource::Planned(script) => {
                 let scripted = script.pop_front()?;
@@ -167,8 +167,7 @@ impl Client {
     async fn perform(&mut self, id: u32, planned_ns: u64, op: Op) -> OperationStatus {
         let (request_id, start_ns) = (self.request_id, self.host.now_ns());
         let (end_ns, status, attempts) = (u64::MAX, OperationStatus::Info, 0);
-        let invoked =
-            Operation { id, client: self.id, tag: request_id, op, planned_ns, start_ns, end_ns, status, attempts };
+        let invoked = Operation { id, client: self.id, request_id, op, planned_ns, start_ns, end_ns, status, attempts };
         let entry = self.shared.record_invocation(invoked);
         self.host.record(EventKind::Invoke { operation: id, client: self.id, request_id });
         let OperationResult { status, hash, attempts } = self.send_with_retries(id, Command { request_id, op }).await;
@@ -230,7 +229,7 @@ impl Client {
             let hint = match reply {
                 ClientReply::Ok { outcome, acknowledged_by, term } => {
                     if command.op.is_write() && self.shared.cluster.capabilities().leader {
-                        self.host.fabric().recorder().record_write_ack(acknowledged_by);
+                        self.host.sim_state().recorder().record_write_ack(acknowledged_by);
                     }
                     let by = Some(Acknowledger { node: acknowledged_by, term });
                     return OperationResult { status: OperationStatus::Ok { outcome, by }, hash, attempts };

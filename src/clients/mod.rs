@@ -1,41 +1,42 @@
 //! Clients that execute a script against a cluster and record the history. This workload is used for all built-in
 //! systems and third-party services.
 //!
-//! * [`load`]: the client configuration and script.
-//! * `client`: a single client. `shared_state`: the state shared by all clients.
-//! * `read_probe`: a client co-located with a node that probes for stale reads.
-//! * [`sale`]: the ticket sale workload, optionally driven by interactive customers.
-//! * `admin`: performs the membership changes that faults request.
+//! * [`load_config`]: the client configuration and script.
+//! * `client`: a single client.
+//! * `shared_state`: the state shared by all clients.
+//! * `stale_read_probe`: a client co-located with a node that probes for stale reads.
+//! * [`ticket_sale`]: the ticket sale workload, optionally driven by interactive customers.
+//! * `membership_admin`: performs the membership changes that faults request.
 
-mod admin;
 mod client;
-pub mod load;
-mod read_probe;
-pub mod sale;
+pub mod load_config;
+mod membership_admin;
 mod shared_state;
+mod stale_read_probe;
+pub mod ticket_sale;
 
-pub use load::ClientLoad;
-pub use sale::InteractiveCustomers;
+pub use load_config::ClientLoadConfig;
+pub use ticket_sale::InteractiveCustomers;
 
-use crate::fault::model::FaultKind;
+use crate::fault::schedule::FaultKind;
 use crate::fault::topology::Topology;
 use crate::history::History;
 use crate::host::Host;
-use crate::host::fabric::Fabric;
-use crate::host::recorder::Recorder;
+use crate::host::event_recorder::EventRecorder;
+use crate::host::sim_state::SimState;
 use crate::kv::{Key, Value};
 use crate::scenario::ScriptedOp;
-use crate::sim::{SimulationSpec, Workload};
+use crate::sim::{SimWorkload, SimulationSpec};
 use crate::systems::{Cluster, ProcessFuture};
 use crate::trace::{EventKind, HostId, digest};
 use client::{Client, OperationSource};
-use sale::SaleDispatcher;
-use shared_state::SharedState;
+use shared_state::SharedClientState;
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
+use ticket_sale::SaleDispatcher;
 
 /// The interval at which node states are compared after all clients have finished.
 const CONVERGENCE_POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -44,8 +45,8 @@ const CONVERGENCE_POLL_INTERVAL: Duration = Duration::from_millis(20);
 pub struct ClientWorkload {
     topology: Topology,
     tick: Duration,
-    load: ClientLoad,
-    shared: Rc<SharedState>,
+    load: ClientLoadConfig,
+    shared: Rc<SharedClientState>,
     /// The client host that runs the admin task, if the schedule has membership faults.
     administrator: Option<HostId>,
     next_poll_ns: Cell<u64>,
@@ -54,18 +55,18 @@ pub struct ClientWorkload {
 impl ClientWorkload {
     /// Creates the workload. In a ticket sale, `customers` replaces the script if given.
     pub fn new(
-        world: &SimulationSpec,
-        load: &ClientLoad,
+        spec: &SimulationSpec,
+        load: &ClientLoadConfig,
         cluster: Arc<dyn Cluster>,
         customers: Option<Rc<dyn InteractiveCustomers>>,
     ) -> ClientWorkload {
         let changes_members =
-            world.schedule.faults.iter().any(|fault| matches!(fault.kind, FaultKind::Membership { .. }));
-        let administrator = world.topology.client_hosts().next().map(|(_, host)| host).filter(|_| changes_members);
-        let shared = Rc::new(SharedState::new(load, cluster, world.quiet_from_ns(), customers));
+            spec.schedule.faults.iter().any(|fault| matches!(fault.kind, FaultKind::Membership { .. }));
+        let administrator = spec.topology.client_hosts().next().map(|(_, host)| host).filter(|_| changes_members);
+        let shared = Rc::new(SharedClientState::new(load, cluster, spec.quiet_period_start_ns(), customers));
         ClientWorkload {
-            topology: world.topology.clone(),
-            tick: Duration::from_millis(world.tick_ms),
+            topology: spec.topology.clone(),
+            tick: Duration::from_millis(spec.tick_ms),
             load: load.clone(),
             shared,
             administrator,
@@ -76,20 +77,20 @@ impl ClientWorkload {
     /// Creates the clients of a site, which all run on its client host.
     fn create_site_clients(&self, site: usize, host: &Host) -> Vec<Client> {
         let sites = &self.topology.sites;
-        let own = &sites[site].nodes;
+        let site_nodes = &sites[site].nodes;
         let others = || sites.iter().filter(|other| other.name != sites[site].name).flat_map(|other| &other.nodes);
         // The first site with clients performs the final reads for sites without clients.
-        let has_clients = |index: usize| sites[index].clients.is_some() && self.load.clients[index] > 0;
+        let has_clients = |index: usize| sites[index].client_host.is_some() && self.load.clients[index] > 0;
         let is_first = (0..sites.len()).find(|index| has_clients(*index)) == Some(site);
-        let orphans =
+        let clientless_nodes =
             (0..sites.len()).filter(|index| is_first && !has_clients(*index)).flat_map(|index| &sites[index].nodes);
-        let final_read_nodes: Vec<HostId> = own.iter().chain(orphans).copied().collect();
+        let final_read_nodes: Vec<HostId> = site_nodes.iter().chain(clientless_nodes).copied().collect();
         let client = |local: u32| {
-            let id = self.load.first_client(site) + local;
-            let mut nodes = own.clone();
+            let id = self.load.first_client_id(site) + local;
+            let mut nodes = site_nodes.clone();
             if !nodes.is_empty() {
-                let turn = local as usize % nodes.len();
-                nodes.rotate_left(turn);
+                let offset = local as usize % nodes.len();
+                nodes.rotate_left(offset);
             }
             nodes.extend(others());
             let script = match &self.shared.sale {
@@ -110,23 +111,24 @@ impl ClientWorkload {
     }
 
     /// Returns the key-value map of each node that exposes its state.
-    fn states(&self) -> BTreeMap<HostId, BTreeMap<Key, Value>> {
+    fn node_states(&self) -> BTreeMap<HostId, BTreeMap<Key, Value>> {
         let nodes = self.topology.node_ids();
         nodes.filter_map(|node| Some((node, self.shared.cluster.node_state(node)?))).collect()
     }
 }
 
-impl Workload for ClientWorkload {
-    type Record = History;
+impl SimWorkload for ClientWorkload {
+    type Output = History;
 
-    fn node(&self, host: Host) -> ProcessFuture {
+    fn node_process(&self, host: Host) -> ProcessFuture {
         let process = self.shared.cluster.node_process(host.clone());
-        let Some(pause_ms) = self.load.leader_read_interval_ms.filter(|_| self.shared.cluster.replicates_log()) else {
+        let Some(interval_ms) = self.load.leader_read_interval_ms.filter(|_| self.shared.cluster.replicates_log())
+        else {
             return process;
         };
         let (keys, until_ns) = (self.load.keys, self.shared.quiet_from_ns);
         Box::pin(async move {
-            host.spawn(read_probe::run(host.clone(), keys, Duration::from_millis(pause_ms), until_ns));
+            host.spawn(stale_read_probe::run(host.clone(), keys, Duration::from_millis(interval_ms), until_ns));
             process.await;
         })
     }
@@ -135,11 +137,11 @@ impl Workload for ClientWorkload {
         self.shared.cluster.needs_runtime_per_host()
     }
 
-    fn client_host(&self, host: Host) -> ProcessFuture {
-        let site = self.topology.site_of(host.id()).expect("a client host should belong to a site");
+    fn client_process(&self, host: Host) -> ProcessFuture {
+        let site = self.topology.site_index(host.id()).expect("a client host should belong to a site");
         let clients = self.create_site_clients(site, &host);
         let administrator = (self.administrator == Some(host.id()))
-            .then(|| admin::run_admin(host.clone(), self.shared.cluster.clone()));
+            .then(|| membership_admin::run_admin(host.clone(), self.shared.cluster.clone()));
         Box::pin(async move {
             administrator.map(|administrator| host.spawn(administrator));
             let running: Vec<_> = clients.into_iter().map(|client| host.spawn(client.run())).collect();
@@ -150,13 +152,13 @@ impl Workload for ClientWorkload {
     }
 
     fn expected_operations(&self) -> usize {
-        self.load.operations()
+        self.load.expected_operations()
     }
 
-    fn begin_instant(&self, now: Duration, fabric: &Fabric) -> Option<Duration> {
+    fn begin_instant(&self, now: Duration, sim_state: &SimState) -> Option<Duration> {
         let paced = self.shared.cluster.sync_to_real_time().then_some(now + self.tick);
         let sale = self.shared.sale.as_ref();
-        let next = sale.and_then(|sale| sale.begin_instant(now, self.shared.quiet_from_ns, fabric));
+        let next = sale.and_then(|sale| sale.dispatch_due(now, self.shared.quiet_from_ns, sim_state));
         paced.into_iter().chain(next).min()
     }
 
@@ -165,7 +167,7 @@ impl Workload for ClientWorkload {
             return false;
         }
         self.next_poll_ns.set(now_ns + CONVERGENCE_POLL_INTERVAL.as_nanos() as u64);
-        let states = self.states();
+        let states = self.node_states();
         let mut states = states.values();
         let first = states.next();
         states.all(|state| Some(state) == first)
@@ -175,8 +177,8 @@ impl Workload for ClientWorkload {
         Duration::from_millis(self.load.recovery_ms) + self.shared.cluster.convergence_delay()
     }
 
-    fn finish(&self, recorder: &Recorder) -> History {
-        for (node, state) in self.states() {
+    fn finish(&self, recorder: &EventRecorder) -> History {
+        for (node, state) in self.node_states() {
             recorder.record(node, EventKind::Final { state: digest::compute(&state).0 as u64 });
         }
         self.shared.take_history()

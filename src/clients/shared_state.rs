@@ -1,7 +1,7 @@
 //! The state shared by the clients of a run: the cluster, the history, and their progress.
 
-use super::load::ClientLoad;
-use super::sale::{InteractiveCustomers, SaleDispatcher};
+use super::load_config::ClientLoadConfig;
+use super::ticket_sale::{InteractiveCustomers, SaleDispatcher};
 use crate::history::{History, Operation};
 use crate::systems::Cluster;
 use std::cell::{Cell, RefCell};
@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub(crate) struct SharedState {
+pub(crate) struct SharedClientState {
     pub cluster: Arc<dyn Cluster>,
     /// The first ID available for unscripted operations.
     pub first_free_id: u32,
@@ -31,14 +31,14 @@ pub(crate) struct SharedState {
     finished: Cell<u32>,
 }
 
-impl SharedState {
+impl SharedClientState {
     pub(crate) fn new(
-        load: &ClientLoad,
+        load: &ClientLoadConfig,
         cluster: Arc<dyn Cluster>,
         quiet_from_ns: u64,
         customers: Option<Rc<dyn InteractiveCustomers>>,
-    ) -> SharedState {
-        SharedState {
+    ) -> SharedClientState {
+        SharedClientState {
             cluster,
             first_free_id: load.first_free_id(),
             clients: load.client_count(),
@@ -46,7 +46,7 @@ impl SharedState {
             quiet_from_ns,
             attempt_timeout: Duration::from_millis(load.attempt_timeout_ms),
             operation_timeout: Duration::from_millis(load.operation_timeout_ms),
-            sale: load.sale.then(|| SaleDispatcher::new(&load.script, customers)),
+            sale: load.is_ticket_sale.then(|| SaleDispatcher::new(&load.script, customers)),
             history: RefCell::default(),
             probed: Cell::new(0),
             finished: Cell::new(0),

@@ -3,9 +3,9 @@
 //! A service can pass without ever having been exposed to a dangerous state. The summary is written directly to stderr,
 //! because libtest hides the `eprint!` output of passing tests.
 
-use super::settings::TestSettings;
+use super::test_settings::TestSettings;
 use crate::scenario::CoveragePoint;
-use schism_viewer::style::wrap;
+use schism_viewer::terminal_style::wrap_text;
 use std::collections::BTreeMap;
 use std::io::Write;
 
@@ -42,13 +42,13 @@ impl CoverageSummary {
     /// Prints the summary, unless the test is scripted or ran only one seed.
     pub(crate) fn print(&self, test: &TestSettings) {
         if self.seeds > 1 && !test.is_scripted {
-            let lines = self.lines(&test.libtest_name(), test.scenario).join("\n");
+            let lines = self.format_lines(&test.libtest_name(), test.scenario).join("\n");
             // Ignore write errors: the summary is informational.
             let _ = writeln!(std::io::stderr(), "{lines}");
         }
     }
 
-    fn lines(&self, name: &str, scenario: &str) -> Vec<String> {
+    fn format_lines(&self, name: &str, scenario: &str) -> Vec<String> {
         // Do not suggest the scenario that the test already uses.
         let hint = |hint: &str| {
             if hint == DEFAULT_SCENARIO_HINT && scenario == DEFAULT_SCENARIO {
@@ -60,17 +60,20 @@ impl CoverageSummary {
         let points = REPORTED_POINTS
             .iter()
             .map(|(point, label, remedy)| (self.covered.get(point).copied().unwrap_or(0), label, hint(remedy)));
-        let (met, uncovered): (Vec<_>, Vec<_>) = points.partition(|(count, ..)| *count > 0);
-        let met: Vec<String> = met.iter().map(|(count, label, _)| format!("{label} ({count})")).collect();
-        let met = if met.is_empty() { "none".to_owned() } else { met.join(", ") };
+        let (covered, uncovered): (Vec<_>, Vec<_>) = points.partition(|(count, ..)| *count > 0);
+        let covered: Vec<String> = covered.iter().map(|(count, label, _)| format!("{label} ({count})")).collect();
+        let covered = if covered.is_empty() { "none".to_owned() } else { covered.join(", ") };
         let uncovered = uncovered.chunk_by(|(.., left), (.., right)| left == right).map(|group| {
             let labels: Vec<&str> = group.iter().map(|(_, label, _)| **label).collect();
             labels.join(", ") + &group[0].2
         });
         let uncovered: Vec<String> = uncovered.collect();
-        let mut text = wrap(&format!("{name}: {} seeds passed. Covered: {met}", self.seeds), LINE_WIDTH, 2);
+        let mut text = wrap_text(&format!("{name}: {} seeds passed. Covered: {covered}", self.seeds), LINE_WIDTH, 2);
         if !uncovered.is_empty() {
-            text = format!("{text}\n  {}", wrap(&format!("Not covered: {}", uncovered.join("; ")), LINE_WIDTH - 2, 4));
+            text = format!(
+                "{text}\n  {}",
+                wrap_text(&format!("Not covered: {}", uncovered.join("; ")), LINE_WIDTH - 2, 4)
+            );
         }
         let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
         if lines.len() > MAX_LINES {
@@ -90,17 +93,17 @@ mod tests {
         let mut summary = CoverageSummary::default();
         summary.add(&[(CoveragePoint::LeaderReplaced, 2), (CoveragePoint::CrashWithRequestInFlight, 0)].into());
         summary.add(&[(CoveragePoint::LeaderReplaced, 3), (CoveragePoint::ResponseAfterTimeout, 1)].into());
-        let lines = summary.lines("shop", "chaos");
+        let lines = summary.format_lines("shop", "chaos");
         assert_eq!(lines[0], "shop: 2 seeds passed. Covered: leader change (5), response after client timeout (1)");
         let all: Vec<&str> = lines.iter().flat_map(|line| line.split_whitespace()).collect();
         let uncovered = "Not covered: request to a deposed leader, crash with a request in flight (use scenario `service`); two \
          concurrent leaders (use host.record_role); power loss before sync (use host.data_dir); leader clock \
          skew (use scenario `swarm`)";
         assert!(all.join(" ").ends_with(uncovered) && lines.len() <= MAX_LINES, "{lines:#?}");
-        assert!(summary.lines("shop", "service").iter().all(|line| !line.contains("`service`")));
+        assert!(summary.format_lines("shop", "service").iter().all(|line| !line.contains("`service`")));
         let all = REPORTED_POINTS.iter().map(|(point, ..)| (*point, 100_000)).collect();
         summary.add(&all);
-        assert!(summary.lines("shop", "service").iter().all(|line| !line.contains("Not covered")));
-        assert!(CoverageSummary::default().lines("shop", "service")[0].ends_with("Covered: none"));
+        assert!(summary.format_lines("shop", "service").iter().all(|line| !line.contains("Not covered")));
+        assert!(CoverageSummary::default().format_lines("shop", "service")[0].ends_with("Covered: none"));
     }
 }

@@ -3,13 +3,13 @@
 //!
 //! The report is limited to [`MAX_LINES`] lines so that it is easy to scan in a CI log. The commands come last.
 
-use super::failure::{FailingRun, MinimizedRun, RunOrigin, TestFailure};
 use super::repro_command::repro_command;
-use super::settings::{REPLAY_VAR, SAVE_VAR, SHRINK_VAR, TestSettings};
-use crate::rng::seeds::SEED_ENV_VAR;
-use crate::run::vacuity::tally::InconclusiveSeeds;
+use super::test_failure::{FailingRun, MinimizedRun, RunOrigin, TestFailure};
+use super::test_settings::{REPLAY_VAR, SAVE_VAR, SHRINK_VAR, TestSettings};
+use crate::rng::seed_range::SEED_ENV_VAR;
+use crate::run::inconclusive::seed_tally::InconclusiveSeeds;
 use crate::shrink::join_check_names;
-use schism_viewer::style::wrap;
+use schism_viewer::terminal_style::wrap_text;
 use std::path::Path;
 
 const MAX_LINES: usize = 22;
@@ -65,7 +65,7 @@ fn format_failure(test: &TestSettings, failure: &TestFailure) -> Vec<String> {
             lines.push("add seeds or faults that meet the requirement, or set inconclusive = \"allow\"".into());
             lines
         }
-        TestFailure::Violation(broken) => self::format_failing_run(test, broken),
+        TestFailure::Violation(failing) => self::format_failing_run(test, failing),
     }
 }
 
@@ -81,7 +81,12 @@ fn format_failing_run(test: &TestSettings, failing: &FailingRun) -> Vec<String> 
     let shrink_result = failing.minimized.as_ref().map(|minimized| &minimized.shrunk);
     if shrink_result.is_none_or(|shrunk| shrunk.explanation.as_ref().is_none_or(String::is_empty)) {
         lines.extend(
-            failing.result.failed.first().iter().flat_map(|failed| wrap_lines(&failed.sentence, MAX_EVIDENCE_LINES, 2)),
+            failing
+                .result
+                .failed
+                .first()
+                .iter()
+                .flat_map(|failed| wrap_lines(&failed.explanation, MAX_EVIDENCE_LINES, 2)),
         );
     }
     if let Some(shrunk) = shrink_result {
@@ -101,7 +106,7 @@ fn format_failing_run(test: &TestSettings, failing: &FailingRun) -> Vec<String> 
             },
         ));
         // Show the evidence from the minimized run, which is free of irrelevant operations.
-        lines.extend(shrunk.explanation.iter().flat_map(|sentence| wrap_lines(sentence, MAX_EVIDENCE_LINES, 2)));
+        lines.extend(shrunk.explanation.iter().flat_map(|message| wrap_lines(message, MAX_EVIDENCE_LINES, 2)));
     }
     lines.extend(failing.result.table.iter().cloned());
     let attempts = failing.result.attempts.iter().take(RETRY_LIMITS.0);
@@ -132,7 +137,7 @@ fn format_failing_run(test: &TestSettings, failing: &FailingRun) -> Vec<String> 
     lines.extend(failing.result.html_report.iter().map(|page| format!("report:    {}", display_path(test, page))));
     match &failing.saved {
         Some(Ok(file)) => lines.push(format!("saved:     {}", display_path(test, file))),
-        Some(Err(why)) => lines.push(format!("not saved: {why}")),
+        Some(Err(error)) => lines.push(format!("not saved: {error}")),
         None if failing.minimized.is_some() => {
             lines.push(format!("to save this run as a regression test, rerun the first command with {SAVE_VAR}=1"))
         }
@@ -141,15 +146,15 @@ fn format_failing_run(test: &TestSettings, failing: &FailingRun) -> Vec<String> 
     lines
 }
 
-/// Returns a hint on how to continue after the shrink budget ran out.
+/// Returns a hint on how to continue shrinking after the budget has been exhausted.
 fn budget_hint(failing: &FailingRun) -> String {
     let budget_s = failing.minimized.as_ref().map_or(0, |minimized| minimized.budget_s);
     format!("; budget exhausted, set {SHRINK_VAR}={} to continue", budget_s.saturating_mul(4))
 }
 
-/// Wraps and indents `wrap_lines`, truncating it to `max_lines`.
+/// Wraps and indents `text`, truncating the result to `max_lines` lines.
 fn wrap_lines(text: &str, max_lines: usize, indent: usize) -> Vec<String> {
-    let wrapped = wrap(text, LINE_WIDTH - indent, 0);
+    let wrapped = wrap_text(text, LINE_WIDTH - indent, 0);
     let mut lines: Vec<String> = wrapped.lines().map(|line| format!("{:indent$}{}", "", line.trim_start())).collect();
     if lines.len() > max_lines {
         lines.truncate(max_lines);

@@ -15,34 +15,34 @@
 //!
 //! [`prelude`] exports the types that a test needs, and [`models`] provides models for common kinds of service.
 
-mod attempts;
+mod attempt_log;
 mod coverage_summary;
-mod failure;
 mod failure_report;
-mod model_checker;
+mod isolated_runner;
+mod linearizability_checker;
 pub mod models;
-mod node_output;
+mod node_logs;
 pub mod prelude;
-mod progress;
+mod progress_line;
 mod repro_command;
-mod runner;
-mod script_state;
 mod scripted_cluster;
 mod scripted_run;
-mod service;
+mod scripted_test_state;
 mod service_adapter;
-mod settings;
+mod service_traits;
 mod simulation_test;
 mod system_adapter;
 mod test_driver;
+mod test_failure;
+mod test_settings;
 
 #[doc(inline)]
-pub use crate::run::vacuity::tally::InconclusivePolicy;
+pub use crate::run::inconclusive::seed_tally::InconclusivePolicy;
 pub use models::KeyValue;
 pub use scripted_cluster::{Cluster, FaultHandle, HostNames, TestReturn};
-pub use service::{CallRequest, CallResult, ClientError, Service, WorkloadModel};
 pub use service_adapter::TestTarget;
 #[doc(hidden)]
-pub use service_adapter::{TestInstance, service_target};
-pub use settings::{Isolation, TestLocation};
+pub use service_adapter::{TestInstance, run_target_for_service};
+pub use service_traits::{CallRequest, CallResult, ClientError, Service, WorkloadModel};
 pub use simulation_test::SimulationTest;
+pub use test_settings::{Isolation, TestLocation};

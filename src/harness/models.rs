@@ -10,7 +10,7 @@ pub use crate::check::models::{
     LogResponse, PerKey, Queue, QueueOp, QueueResponse, Register, Set, SetOp, SetResponse,
 };
 
-use super::service::WorkloadModel;
+use super::service_traits::WorkloadModel;
 use crate::kv::{Key, Op, Response};
 
 impl WorkloadModel for KeyValue {
@@ -67,8 +67,8 @@ impl WorkloadModel for Log {
     }
 
     fn map_operation_after(&self, op: &Op, last: Option<&LogResponse>) -> LogOp {
-        let own = if let Some(LogResponse::Appended(Some(index))) = last { *index } else { 0 };
-        op.written_value().map_or(LogOp::Read { from: own }, LogOp::Append)
+        let start_index = if let Some(LogResponse::Appended(Some(index))) = last { *index } else { 0 };
+        op.written_value().map_or(LogOp::Read { from: start_index }, LogOp::Append)
     }
 }
 
@@ -83,7 +83,7 @@ impl WorkloadModel for Bank {
     }
 }
 
-/// A client releases the lock if it holds it, and otherwise tries to acquire it.
+/// A client that holds the lock releases it. Any other client tries to acquire it.
 impl WorkloadModel for Lock {
     fn map_operation(&self, op: &Op) -> LockOp {
         self.map_operation_after(op, None)

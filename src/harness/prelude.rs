@@ -3,7 +3,7 @@
 //! The test attribute is not included, because it would conflict with the built-in `test`. Write
 //! `#[schism::test(...)]` instead.
 
-pub use crate::check::linearizability::model::{Model, OperationTimes};
+pub use crate::check::linearizability::sequential_model::{Model, OperationTimes};
 pub use crate::harness::models::{
     Bank, BankOp, BankResponse, Counter, CounterOp, Lock, LockOp, LockResponse, Log, LogOp, LogResponse, PerKey, Queue,
     QueueOp, QueueResponse, Register, Set, SetOp, SetResponse,

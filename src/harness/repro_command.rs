@@ -1,6 +1,6 @@
 //! Builds the shell command that reproduces a test run.
 
-use super::settings::TestSettings;
+use super::test_settings::TestSettings;
 use std::path::Path;
 
 /// Returns a shell command that runs only this test, with the environment variable `variable` set to `value`.
@@ -21,16 +21,16 @@ pub(super) fn repro_command(test: &TestSettings, variable: &str, value: &str) ->
 /// Returns the cargo flag that selects the test's target.
 fn target_flag(test: &TestSettings) -> String {
     let name = test.location.module.split("::").next().unwrap_or_default();
-    let parts: Vec<&str> = test.location.file.split(['/', '\\']).collect();
-    let below = |dir: &str| {
-        let at = parts.iter().rposition(|task| *task == dir)?;
-        parts.get(at + 1).map(|task| task.trim_end_matches(".rs").to_owned())
+    let components: Vec<&str> = test.location.file.split(['/', '\\']).collect();
+    let entry_under = |dir: &str| {
+        let index = components.iter().rposition(|component| *component == dir)?;
+        components.get(index + 1).map(|component| component.trim_end_matches(".rs").to_owned())
     };
     // The module path replaces hyphens with underscores, so prefer the file name if it matches.
     let is_crate = |stem: &String| stem.replace('-', "_") == name;
-    match below("tests").filter(is_crate) {
+    match entry_under("tests").filter(is_crate) {
         Some(stem) => format!("--test {stem}"),
-        None if below("tests").is_some() => format!("--test {name}"),
+        None if entry_under("tests").is_some() => format!("--test {name}"),
         None if test.location.package.replace('-', "_") == name && !test.location.file.ends_with("main.rs") => {
             "--lib".to_owned()
         }
@@ -45,11 +45,11 @@ fn features_flag(test: &TestSettings) -> String {
         std::fs::read_to_string(Path::new(test.location.manifest_dir).join("Cargo.toml")).unwrap_or_default();
     let manifest: toml::Table = manifest.parse().unwrap_or_default();
     let tests = manifest.get("test").and_then(toml::Value::as_array).into_iter().flatten();
-    let own = test.location.module.split("::").next().unwrap_or_default();
-    let is_own = |entry: &&toml::Value| {
-        entry.get("name").and_then(toml::Value::as_str).is_some_and(|name| name.replace('-', "_") == own)
+    let target_name = test.location.module.split("::").next().unwrap_or_default();
+    let is_this_target = |entry: &&toml::Value| {
+        entry.get("name").and_then(toml::Value::as_str).is_some_and(|name| name.replace('-', "_") == target_name)
     };
-    let required = tests.filter(is_own).filter_map(|entry| entry.get("required-features")?.as_array());
+    let required = tests.filter(is_this_target).filter_map(|entry| entry.get("required-features")?.as_array());
     let defaults = manifest.get("features").and_then(|features| features.get("default")?.as_array());
     let is_default = |feature: &&toml::Value| defaults.is_some_and(|defaults| defaults.contains(feature));
     let required = required.flatten().filter(|feature| !is_default(feature));

@@ -1,7 +1,7 @@
 //! The API of scripted tests, which send requests and inject faults through a [`Cluster`].
 
-use super::script_state::{Op, Ret, ScriptState};
-use super::service::{ClientError, Service};
+use super::scripted_test_state::{Op, Ret, ScriptState};
+use super::service_traits::{ClientError, Service};
 use crate::fault::definition::FlapIntervals;
 use crate::fault::kinds::{Crash, FaultKind, Isolate, Latency, Messages, OneWay, Partition, Pause, PowerLoss};
 use crate::fault::message_chaos::MessageChaos;
@@ -18,7 +18,7 @@ use std::time::Duration;
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A handle to the running service in a scripted test:
-/// `#[schism::test(nodes = 3)] async fn name(cluster: Cluster<Log>)`.
+/// `#[schism::test(nodes = 3)] async fn host_name(cluster: Cluster<Log>)`.
 ///
 /// Nodes are named `n1`, `n2`, and so on. Methods that take host names also accept sites: `"east"`, `"east.nodes"` or
 /// `"east.clients"`. With `nodes = 3`, there is one site, `lan`. An unknown name fails the test.
@@ -117,7 +117,7 @@ impl<S: Service> Cluster<S> {
     /// Panics if `node` is not the name of a node.
     #[track_caller]
     pub fn call(&self, node: &str, op: Op<S>) -> impl Future<Output = Result<Ret<S>, ClientError>> + use<S> {
-        let host = self.client.fabric().host(node).filter(|host| self.client.fabric().is_node(*host));
+        let host = self.client.sim_state().host_by_name(node).filter(|host| self.client.sim_state().is_node(*host));
         let Some(host) = host else { panic!("unknown node `{node}`; expected one of {}", self.nodes().join(", ")) };
         self.perform(Some(host), op)
     }
@@ -139,7 +139,7 @@ impl<S: Service> Cluster<S> {
         let (cluster, location) = (self.clone(), Location::caller());
         async move {
             let Cluster { state, client } = cluster;
-            state.record_activity(location, Duration::from_nanos(client.now_ns()), state.recovery);
+            state.record_activity(location, Duration::from_nanos(client.now_ns()), state.recovery_timeout);
             let (task_state, task_client) = (state.clone(), client.clone());
             state.spawn(&client, async move { task_state.perform(&task_client, node, op).await }).await
         }
@@ -151,7 +151,7 @@ impl<S: Service> Cluster<S> {
     /// Panics if the site does not exist or has no clients.
     #[track_caller]
     pub fn at_site(&self, site: &str) -> Cluster<S> {
-        let host = self.client.fabric().host(&format!("{site}.clients"));
+        let host = self.client.sim_state().host_by_name(&format!("{site}.clients"));
         let Some(host) = host else { panic!("site `{site}` does not exist or has no clients") };
         Cluster { state: self.state.clone(), client: self.state.host(host) }
     }
@@ -174,8 +174,8 @@ impl<S: Service> Cluster<S> {
 
     /// Returns the leader with the highest term, as reported by the nodes through [`Host::record_role`].
     pub fn leader(&self) -> Option<String> {
-        let leader = self.client.fabric().recorder().leader()?;
-        Some(self.client.fabric().name(leader).to_owned())
+        let leader = self.client.sim_state().recorder().leader()?;
+        Some(self.client.sim_state().host_name(leader).to_owned())
     }
 }
 
@@ -308,27 +308,27 @@ impl<S: Service> Cluster<S> {
     /// Panics if the fault is invalid, is a membership change, or targets a role that no node currently holds.
     #[track_caller]
     pub fn inject(&self, fault: impl Into<FaultKind>) -> FaultHandle {
-        let (fault, fabric) = (fault.into(), self.client.fabric());
+        let (fault, sim_state) = (fault.into(), self.client.sim_state());
         self.state.record_activity(Location::caller(), self.now(), Duration::ZERO);
         assert!(
             !matches!(fault, FaultKind::Membership(_)),
             "membership faults are not supported; change the membership through the service's own API"
         );
         if let Some(role) = fault.role() {
-            assert!(fabric.role_holder(role).is_some(), "no node currently reports the role {role}");
+            assert!(sim_state.role_holder(role).is_some(), "no node currently reports the role {role}");
         }
         let flaps = fault.flap_intervals();
-        let fault_id = match fabric.inject_fault(fault) {
+        let fault_id = match sim_state.inject_fault(fault) {
             Ok(fault_id) => fault_id,
             Err(error) => panic!("`{}`, `{}`: {}; {}", error.kind, error.field, error.problem, error.help),
         };
         if let Some(FlapIntervals { down_ms, up_ms }) = flaps {
-            let fabric = fabric.clone();
+            let sim_state = sim_state.clone();
             drop(self.spawn(async move {
-                while fabric.with_active(|active| active.faults().any(|active| active == fault_id)) {
+                while sim_state.with_active_faults(|active| active.active_indices().any(|active| active == fault_id)) {
                     for (is_partitioned, ms) in [(false, down_ms), (true, up_ms)] {
                         tokio::time::sleep(Duration::from_millis(ms)).await;
-                        fabric.flap(fault_id, is_partitioned);
+                        sim_state.flap(fault_id, is_partitioned);
                     }
                 }
             }));
@@ -338,15 +338,15 @@ impl<S: Service> Cluster<S> {
 
     /// Ends the faults identified by `handle`.
     pub fn end_fault(&self, handle: FaultHandle) {
-        handle.0.into_iter().for_each(|fault| self.client.fabric().end_fault(fault));
+        handle.0.into_iter().for_each(|fault| self.client.sim_state().end_fault(fault));
     }
 
     /// Ends the active faults that match `predicate`. Returns `true` if there were any.
     fn end_matching(&self, predicate: impl Fn(&FaultKind) -> bool) -> bool {
-        let matching = self.client.fabric().with_active(|active| -> Vec<u32> {
-            active.faults().filter(|fault| predicate(&active.schedule().faults[*fault as usize].kind)).collect()
+        let matching = self.client.sim_state().with_active_faults(|active| -> Vec<u32> {
+            active.active_indices().filter(|fault| predicate(&active.schedule().faults[*fault as usize].kind)).collect()
         });
-        matching.iter().for_each(|fault| self.client.fabric().end_fault(*fault));
+        matching.iter().for_each(|fault| self.client.sim_state().end_fault(*fault));
         !matching.is_empty()
     }
 }

@@ -1,19 +1,19 @@
 //! Runs a scripted test: a simulation without a generated workload or fault schedule, driven entirely by the test
 //! function.
 
-use super::attempts::AttemptLog;
-use super::script_state::ScriptState;
+use super::attempt_log::AttemptLog;
 use super::scripted_cluster::{Cluster, TestReturn};
-use super::service::Service;
+use super::scripted_test_state::ScriptState;
 use super::service_adapter::{TestInstance, adapt_service};
+use super::service_traits::Service;
 use crate::history::{History, Operation};
 use crate::host::Host;
-use crate::host::processes::NodePanic;
-use crate::host::recorder::Recorder;
-use crate::run::checks::check_run;
+use crate::host::event_recorder::EventRecorder;
+use crate::host::process_table::NodePanic;
+use crate::run::verdict_checks::check_run;
 use crate::run::{CompletedRun, RunOptions, RunPlan, RunTarget, UnmetRequirement, Verdict, build_plan};
-use crate::scenario::{Expectation, Scenario, ScriptedOp, Workload as Load};
-use crate::sim::{Workload, simulate};
+use crate::scenario::{Scenario, ScriptedOp, SystemExpectation, WorkloadConfig as Load};
+use crate::sim::{SimWorkload, simulate};
 use crate::systems::{self, ProcessFuture};
 use std::cell::Cell;
 use std::future::Future;
@@ -46,37 +46,37 @@ pub(super) fn without_workload_and_faults(scenario: Scenario) -> Scenario {
         nemesis: None,
         swarm: None,
         coverage: Vec::new(),
-        subject: None,
+        program: None,
         expect: Default::default(),
         explicit: None,
         ..scenario
     }
 }
 
-/// Creates a test instance that runs `test_fn` against `service`.
+/// Creates a test instance that runs `test_fn` against `service_traits`.
 pub(super) fn instantiate<S, F>(name: &str, service: S, test_fn: TestFn<S, F>) -> TestInstance
 where
     S: Service,
     F: Future<Output: TestReturn> + 'static,
 {
     let attempts = AttemptLog::default();
-    let (adapter, subject) = adapt_service(name, service, attempts.clone());
-    let driver = move |scenario: &Scenario, subject: &RunTarget, seed: u64, options: &RunOptions| {
+    let (adapter, target) = adapt_service(name, service, attempts.clone());
+    let driver = move |scenario: &Scenario, target: &RunTarget, seed: u64, options: &RunOptions| {
         let mut plan = build_plan(scenario, seed);
         // The run ends when the test function returns.
-        plan.world.duration_ms = 0;
+        plan.spec.duration_ms = 0;
         let state = Rc::new(ScriptState::new(adapter, &plan));
         let output = simulate(
-            &plan.world,
+            &plan.spec,
             &Rc::new(ScriptedWorkload { state: state.clone(), test_fn: Cell::new(Some(test_fn)) }),
         );
-        let (mut evidence, history) = output?;
-        evidence.panics.extend(state.failure());
-        plan.world.schedule = std::mem::take(&mut evidence.schedule);
-        let scenario = reconstruct_scenario(scenario, subject, &mut plan, &history, evidence.ended_ns);
-        Ok(drop_coverage_reasons(check_run(&scenario, subject, plan, evidence, history, options)))
+        let (mut sim_output, history) = output?;
+        sim_output.panics.extend(state.failure());
+        plan.spec.schedule = std::mem::take(&mut sim_output.schedule);
+        let scenario = reconstruct_scenario(scenario, target, &mut plan, &history, sim_output.ended_ns);
+        Ok(drop_coverage_reasons(check_run(&scenario, target, plan, sim_output, history, options)))
     };
-    TestInstance { subject, attempts, driver: Some(Box::new(driver)) }
+    TestInstance { target, attempts, driver: Some(Box::new(driver)) }
 }
 
 /// The simulation workload that runs a test function.
@@ -85,10 +85,10 @@ struct ScriptedWorkload<S: Service, F> {
     test_fn: Cell<Option<TestFn<S, F>>>,
 }
 
-impl<S: Service, F: Future<Output: TestReturn> + 'static> Workload for ScriptedWorkload<S, F> {
-    type Record = History;
+impl<S: Service, F: Future<Output: TestReturn> + 'static> SimWorkload for ScriptedWorkload<S, F> {
+    type Output = History;
 
-    fn node(&self, host: Host) -> ProcessFuture {
+    fn node_process(&self, host: Host) -> ProcessFuture {
         systems::Cluster::node_process(&*self.state.adapter, host)
     }
 
@@ -96,7 +96,7 @@ impl<S: Service, F: Future<Output: TestReturn> + 'static> Workload for ScriptedW
         true
     }
 
-    fn client_host(&self, host: Host) -> ProcessFuture {
+    fn client_process(&self, host: Host) -> ProcessFuture {
         let process = self.state.client_host_process(&host);
         if host.id() == self.state.test_host() {
             let test_fn = self.test_fn.take().expect("a client host should start only once");
@@ -126,7 +126,7 @@ impl<S: Service, F: Future<Output: TestReturn> + 'static> Workload for ScriptedW
         Duration::from_secs(1 << 30)
     }
 
-    fn finish(&self, _: &Recorder) -> History {
+    fn finish(&self, _: &EventRecorder) -> History {
         self.state.take_history()
     }
 }
@@ -134,19 +134,19 @@ impl<S: Service, F: Future<Output: TestReturn> + 'static> Workload for ScriptedW
 /// Reconstructs the scenario and plan from what the test function did, for use by checks, metrics and the HTML report.
 fn reconstruct_scenario(
     scenario: &Scenario,
-    subject: &RunTarget,
+    target: &RunTarget,
     plan: &mut RunPlan,
     history: &History,
     ended_ns: u64,
 ) -> Scenario {
     let mut scenario = scenario.clone();
-    let last_end_ns = plan.world.timeline().last_end_ns().unwrap_or(0);
+    let last_end_ns = plan.spec.timeline().last_end_ns().unwrap_or(0);
     let duration_ms = ended_ns.max(last_end_ns).div_ceil(1_000_000).max(1);
-    (scenario.timing.duration_ms, plan.world.duration_ms) = (duration_ms, duration_ms);
+    (scenario.timing.duration_ms, plan.spec.duration_ms) = (duration_ms, duration_ms);
     // Omit unused clients.
     if let [site] = &mut scenario.sites[..] {
-        let needed = history.operations.iter().map(|operation| operation.client as u16 + 1).max();
-        site.clients = needed.unwrap_or(1);
+        let used_clients = history.operations.iter().map(|operation| operation.client as u16 + 1).max();
+        site.clients = used_clients.unwrap_or(1);
         plan.load.clients = vec![site.clients];
     }
     let scripted = |operation: &Operation| {
@@ -155,12 +155,14 @@ fn reconstruct_scenario(
     };
     plan.load.script = history.operations.iter().map(scripted).collect();
     // A scripted test need not end its faults, so liveness is not required.
-    scenario.expect.insert(subject.name.clone(), Expectation { live: Some(false), ..Expectation::default() });
+    scenario
+        .expect
+        .insert(target.name.clone(), SystemExpectation { live: Some(false), ..SystemExpectation::default() });
     scenario
 }
 
-/// Discards inconclusive reasons that concern coverage, which is up to the author of a scripted test. Keeps those for
-/// faults that could not take effect and for checkers that did not finish.
+/// Removes the inconclusive reasons that concern coverage, because coverage is the responsibility of a scripted test's
+/// author. Keeps the reasons that report an ineffective fault or an unfinished check.
 fn drop_coverage_reasons(mut run: CompletedRun) -> CompletedRun {
     let started_kinds = run.outcome.fault_kinds.clone();
     run.reasons.retain(|reason| match reason.requirement {

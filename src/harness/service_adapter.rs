@@ -1,15 +1,15 @@
 //! An adapter that runs a user's [`Service`] as a system under test and records its operations.
 
-use super::attempts::{self, AttemptLog};
-use super::model_checker::{CallLog, CallRecord, ModelChecker};
-use super::service::{CallRequest, CallResult, Service, WorkloadModel};
-use crate::check::linearizability::model::Model;
+use super::attempt_log::{self, AttemptLog};
+use super::linearizability_checker::{CallLog, CallRecord, LinearizabilityChecker};
+use super::service_traits::{CallRequest, CallResult, Service, WorkloadModel};
+use crate::check::linearizability::sequential_model::Model;
 use crate::host::{Host, lock};
 use crate::kv::{self, Key};
 use crate::rng;
 use crate::run::{CompletedRun, RunError, RunOptions, RunTarget};
 use crate::scenario::Scenario;
-use crate::systems::protocol::ClientReply;
+use crate::systems::client_protocol::ClientReply;
 use crate::systems::{self, AttemptFuture, Cluster, OperationAttempt, ProcessFuture, SystemCapabilities};
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -28,7 +28,7 @@ pub trait TestTarget: 'static {
 
 /// An instance of a test target for one run, with the log of its clients' attempts.
 pub struct TestInstance {
-    pub(super) subject: RunTarget,
+    pub(super) target: RunTarget,
     pub(super) attempts: AttemptLog,
     /// The function that drives the run, for a scripted test.
     pub(super) driver: Option<ScriptDriver>,
@@ -41,7 +41,7 @@ pub(super) type ScriptDriver =
 impl<S: Service> TestTarget for S {
     fn instantiate(self, name: &str, _scenario: &Scenario, _seed: u64) -> Result<TestInstance, RunError> {
         let attempts = AttemptLog::default();
-        Ok(TestInstance { subject: adapt_service(name, self, attempts.clone()).1, attempts, driver: None })
+        Ok(TestInstance { target: adapt_service(name, self, attempts.clone()).1, attempts, driver: None })
     }
 }
 
@@ -58,14 +58,14 @@ pub(super) struct ServiceCluster<S: Service> {
 }
 
 impl<S: Service> ServiceCluster<S> {
-    /// Returns the model operation for `attempt`. It is chosen once, before the first attempt.
+    /// Returns the model operation for `attempt`. The operation is chosen once, before its first attempt.
     fn model_operation(&self, attempt: &OperationAttempt<'_>) -> <S::Model as Model>::Op {
-        let decide = || {
+        let new_record = || {
             let op = &attempt.command.op;
             let last = lock(&self.last_responses).get(&(attempt.client_id, op.key())).cloned();
             CallRecord { op: self.model.map_operation_after(op, last.as_ref()), ret: None }
         };
-        lock(&self.calls).entry(attempt.operation).or_insert_with(decide).op.clone()
+        lock(&self.calls).entry(attempt.operation).or_insert_with(new_record).op.clone()
     }
 
     /// Registers an operation of a scripted test. Returns an equivalent key-value operation, which has the same key and
@@ -103,7 +103,7 @@ impl<S: Service> ServiceCluster<S> {
                 systems::AttemptResult { reply, hash: rng::hash_bytes(0, json.as_bytes()) }
             }
             CallResult::Refused { leader_hint } => {
-                let hint = leader_hint.and_then(|name| attempt.client.fabric().host(&name));
+                let hint = leader_hint.and_then(|name| attempt.client.sim_state().host_by_name(&name));
                 ClientReply::Refused { hint }.into()
             }
             CallResult::Unknown => ClientReply::Unknown.into(),
@@ -119,10 +119,10 @@ impl<S: Service> Cluster for ServiceCluster<S> {
     fn attempt<'a>(&'a self, attempt: OperationAttempt<'a>) -> AttemptFuture<'a> {
         Box::pin(async move {
             let op = self.model_operation(&attempt);
-            let node = attempt.client.fabric().name(attempt.node);
+            let node = attempt.client.sim_state().host_name(attempt.node);
             let description =
                 || if S::Model::IS_KEY_VALUE { attempt.command.op.to_string() } else { format!("{op:?}") };
-            attempts::record_start(&self.attempts, &attempt, self.model.key(&op), description);
+            attempt_log::record_start(&self.attempts, &attempt, self.model.key(&op), description);
             let call = CallRequest { node, op: &op, request_id: attempt.command.request_id, timeout: attempt.timeout };
             let response = tokio::time::timeout(attempt.timeout, self.service.call(attempt.client, call)).await;
             let description = match &response {
@@ -133,7 +133,7 @@ impl<S: Service> Cluster for ServiceCluster<S> {
                 Ok(CallResult::Unknown) => "unknown".into(),
                 Err(_) => "timed out (outcome unknown)".into(),
             };
-            attempts::record_result(&self.attempts, &attempt, description);
+            attempt_log::record_result(&self.attempts, &attempt, description);
             self.convert_result(&attempt, response.unwrap_or(CallResult::Unknown))
         })
     }
@@ -142,35 +142,36 @@ impl<S: Service> Cluster for ServiceCluster<S> {
         true
     }
 
-    /// It is not known whether the service uses its hosts' disks. Disk faults still affect it if it does.
+    /// Assumes no disks, because whether the service uses them is unknown. Disk faults still affect a service that
+    /// does.
     fn capabilities(&self) -> SystemCapabilities {
         SystemCapabilities { disks: false, members: false, leader: true }
     }
 
     fn can_retry(&self, operation: u32) -> bool {
-        lock(&self.calls).get(&operation).is_some_and(|request| self.service.is_idempotent(&request.op))
+        lock(&self.calls).get(&operation).is_some_and(|record| self.service.is_idempotent(&record.op))
     }
 }
 
 /// Wraps `service` in a target that can be run.
-pub fn service_target<S: Service>(name: &str, service: S) -> RunTarget {
+pub fn run_target_for_service<S: Service>(name: &str, service: S) -> RunTarget {
     adapt_service(name, service, AttemptLog::default()).1
 }
 
-/// Like [`service_target`], but also returns the typed adapter and logs client attempts to `attempts`.
+/// Like [`run_target_for_service`], but also returns the typed adapter and logs client attempts to `attempts`.
 pub(super) fn adapt_service<S: Service>(
     name: &str,
     service: S,
     attempts: AttemptLog,
 ) -> (Arc<ServiceCluster<S>>, RunTarget) {
     let (model, calls) = (Arc::new(service.model()), CallLog::<S::Model>::default());
-    let checker = ModelChecker { model: model.clone(), calls: calls.clone() };
+    let checker = LinearizabilityChecker { model: model.clone(), calls: calls.clone() };
     let (service, last_responses) = (Arc::new(service), Mutex::default());
     let cluster = Arc::new(ServiceCluster { service, model, calls, attempts, last_responses });
-    let subject = RunTarget {
+    let target = RunTarget {
         name: name.to_owned(),
         cluster: cluster.clone(),
         checker: if S::Model::IS_KEY_VALUE { None } else { Some(Arc::new(checker)) },
     };
-    (cluster, subject)
+    (cluster, target)
 }

@@ -1,19 +1,19 @@
 //! The test builder that `#[schism::test]` expands to.
 
-use super::failure::TestFailure;
 use super::failure_report;
-use super::progress::ProgressLine;
-use super::runner::Runner;
+use super::isolated_runner::IsolatedRunner;
+use super::progress_line::ProgressLine;
 use super::scripted_cluster::{Cluster, TestReturn};
 use super::scripted_run;
-use super::service::Service;
 use super::service_adapter::{TestInstance, TestTarget};
-use super::settings::{Isolation, REPLAY_VAR, TestLocation, TestSettings};
+use super::service_traits::Service;
 use super::test_driver::{TestDriver, output_dir};
+use super::test_failure::TestFailure;
+use super::test_settings::{Isolation, REPLAY_VAR, TestLocation, TestSettings};
 use crate::check::linearizability::SearchBudget;
-use crate::rng::seeds::SEED_ENV_VAR;
+use crate::rng::seed_range::SEED_ENV_VAR;
 use crate::run::RunError;
-use crate::run::vacuity::tally::InconclusivePolicy;
+use crate::run::inconclusive::seed_tally::InconclusivePolicy;
 use crate::scenario::{self, Nemesis, Scenario};
 use std::future::Future;
 use std::path::Path;
@@ -91,7 +91,7 @@ impl SimulationTest {
     /// # Panics
     /// Panics if the test fails, after printing a report to stderr.
     pub fn run<T: TestTarget>(&self, factory: fn() -> T) {
-        let name = self.settings.name();
+        let name = self.settings.qualified_name();
         self.run_with_factory(move |scenario, seed| factory().instantiate(&name, scenario, seed));
     }
 
@@ -104,7 +104,7 @@ impl SimulationTest {
         S: Service,
         F: Future<Output: TestReturn> + 'static,
     {
-        let name = self.settings.name();
+        let name = self.settings.qualified_name();
         self.run_with_factory(move |_, _| Ok(scripted_run::instantiate(&name, factory(), test_fn)));
     }
 
@@ -120,8 +120,13 @@ impl SimulationTest {
             Err(error) => return failure_report::fail(&self.settings, &TestFailure::Harness(error)),
         };
         let (settings, factory) = (TestSettings { isolation, ..self.settings.clone() }, Box::new(factory));
-        let runner =
-            Arc::new(Runner { settings, scenario, factory, output_dir: output_dir(), needs_mounts: false.into() });
+        let runner = Arc::new(IsolatedRunner {
+            settings,
+            scenario,
+            factory,
+            output_dir: output_dir(),
+            needs_mounts: false.into(),
+        });
         if runner.run_as_child() {
             return;
         }
@@ -132,14 +137,14 @@ impl SimulationTest {
 
     /// Loads the scenario and applies the test's nemesis overrides.
     fn load_scenario(&self) -> Result<Scenario, String> {
-        let TestSettings { location, scenario: named, nemesis, nodes, is_scripted, .. } = &self.settings;
-        if named.is_empty() {
+        let TestSettings { location, scenario: scenario_name, nemesis, nodes, is_scripted, .. } = &self.settings;
+        if scenario_name.is_empty() {
             return scripted_run::single_site_scenario(*nodes, location.function);
         }
-        let is_built_in = scenario::built_in_sources().iter().any(|(name, _)| name == named);
-        let path = Path::new(location.manifest_dir).join(named).display().to_string();
+        let is_built_in = scenario::built_in_sources().iter().any(|(name, _)| name == scenario_name);
+        let path = Path::new(location.manifest_dir).join(scenario_name).display().to_string();
         let mut scenario =
-            scenario::load(if is_built_in { named } else { &path }).map_err(|error| error.to_plain_text())?;
+            scenario::load(if is_built_in { scenario_name } else { &path }).map_err(|error| error.to_plain_text())?;
         if *is_scripted {
             return Ok(scripted_run::without_workload_and_faults(scenario));
         }

@@ -1,12 +1,12 @@
 //! An adapter for testing a named system: a built-in one, or an external program whose processes are the nodes.
 
-use super::attempts::{self, AttemptLog};
+use super::attempt_log::{self, AttemptLog};
 use super::service_adapter::{TestInstance, TestTarget};
 use crate::host::Host;
 use crate::kv::{Key, Value};
 use crate::run::{RunError, System, create_target};
 use crate::scenario::Scenario;
-use crate::systems::protocol::ClientReply;
+use crate::systems::client_protocol::ClientReply;
 use crate::systems::{
     AttemptFuture, Cluster, OperationAttempt, ProcessFuture, ReconfigureFuture, ReconfigureRequest, SystemCapabilities,
 };
@@ -17,15 +17,15 @@ use std::time::Duration;
 
 impl TestTarget for System {
     fn instantiate(self, name: &str, scenario: &Scenario, seed: u64) -> Result<TestInstance, RunError> {
-        let (mut subject, attempts) = (create_target(scenario, self, seed), AttemptLog::default());
-        subject.name = name.to_owned();
+        let (mut target, attempts) = (create_target(scenario, self, seed), AttemptLog::default());
+        target.name = name.to_owned();
         let logging = LoggingCluster {
-            inner: subject.cluster,
-            is_key_value: subject.checker.is_none(),
+            inner: target.cluster,
+            is_key_value: target.checker.is_none(),
             attempts: attempts.clone(),
         };
-        subject.cluster = Arc::from(Box::new(logging) as Box<dyn Cluster>);
-        Ok(TestInstance { subject, attempts, driver: None })
+        target.cluster = Arc::from(Box::new(logging) as Box<dyn Cluster>);
+        Ok(TestInstance { target, attempts, driver: None })
     }
 }
 
@@ -52,9 +52,9 @@ impl Cluster for LoggingCluster {
     fn attempt<'a>(&'a self, attempt: OperationAttempt<'a>) -> AttemptFuture<'a> {
         Box::pin(async move {
             let op = attempt.command.op;
-            attempts::record_start(&self.attempts, &attempt, u64::from(op.key().0), || op.to_string());
-            let attempted = self.inner.attempt(attempt).await;
-            let description = match attempted.reply {
+            attempt_log::record_start(&self.attempts, &attempt, u64::from(op.key().0), || op.to_string());
+            let result = self.inner.attempt(attempt).await;
+            let description = match result.reply {
                 ClientReply::Ok { outcome, .. } if self.is_key_value => outcome.to_string(),
                 ClientReply::Ok { .. } => "ok".into(),
                 ClientReply::Refused { hint: None } => "refused".into(),
@@ -62,8 +62,8 @@ impl Cluster for LoggingCluster {
                 ClientReply::Failed => "failed".into(),
                 ClientReply::Unknown => "outcome unknown".into(),
             };
-            attempts::record_result(&self.attempts, &attempt, description);
-            attempted
+            attempt_log::record_result(&self.attempts, &attempt, description);
+            result
         })
     }
 

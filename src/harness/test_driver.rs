@@ -1,18 +1,18 @@
 //! Drives a test: replays regressions, runs the seeds, and minimizes the first failure.
 
 use super::coverage_summary::CoverageSummary;
-use super::failure::{FailingRun, MinimizedRun, RunOrigin, TestFailure};
 use super::failure_report;
-use super::progress::ProgressLine;
-use super::runner::{CaptureOptions, HANG_CHECK, HarnessOracle, RunInput, RunResult, Runner};
-use super::settings::{Isolation, JOBS_VAR, REPLAY_VAR, SAVE_VAR, SHRINK_VAR, TestSettings};
+use super::isolated_runner::{CaptureOptions, HANG_CHECK, HarnessOracle, IsolatedRunner, RunInput, RunResult};
+use super::progress_line::ProgressLine;
+use super::test_failure::{FailingRun, MinimizedRun, RunOrigin, TestFailure};
+use super::test_settings::{Isolation, JOBS_VAR, REPLAY_VAR, SAVE_VAR, SHRINK_VAR, TestSettings};
 use crate::report::atomic_file::write_atomic;
-use crate::report::recording::{self, file_name_with_hash};
-use crate::rng::seeds::{SEED_ENV_VAR, SeedRange};
-use crate::run::vacuity::tally::InconclusiveTally;
+use crate::report::recording_file::{self, file_name_with_hash};
+use crate::rng::seed_range::{SEED_ENV_VAR, SeedRange};
+use crate::run::inconclusive::seed_tally::InconclusiveTally;
 use crate::scenario::{self, Scenario};
 use crate::shrink::{ScenarioSize, ShrinkLimits, ShrinkResult, recheck_minimized, shrink};
-use schism_viewer::event::describe_digest_mismatch;
+use schism_viewer::event_format::describe_digest_mismatch;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -27,7 +27,7 @@ const MIN_SHRINK_BUDGET_RUNS: u64 = 250;
 
 /// Executes all runs of one test.
 pub(super) struct TestDriver {
-    pub runner: Arc<Runner>,
+    pub runner: Arc<IsolatedRunner>,
     pub progress: ProgressLine,
 }
 
@@ -44,30 +44,30 @@ impl TestDriver {
         // Skip regressions if the user requested a specific seed.
         let is_single_seed = std::env::var_os(SEED_ENV_VAR).is_some();
         if !is_single_seed {
-            for file in self.regressions()? {
+            for file in self.regression_files()? {
                 self.replay(&file, RunOrigin::Regression)?;
             }
         }
         let seeds =
             SeedRange::from_env(self.settings().seeds).map_err(|error| TestFailure::Harness(error.to_string()))?;
-        let jobs = jobs().map_err(TestFailure::Harness)?;
+        let jobs = jobs_from_env().map_err(TestFailure::Harness)?;
         shrink_budget_ms(0).map_err(TestFailure::Harness)?;
-        let all: Vec<u64> = seeds.iter().collect();
-        self.check_determinism(all[0])?;
+        let seed_list: Vec<u64> = seeds.iter().collect();
+        self.check_determinism(seed_list[0])?;
         let capture = CaptureOptions { echo: is_single_seed, ..CaptureOptions::default() };
         let (mut tally, mut coverage, mut file_threads) =
             (InconclusiveTally::default(), CoverageSummary::default(), BTreeSet::new());
-        for (index, batch) in all.chunks(jobs).enumerate() {
+        for (index, batch) in seed_list.chunks(jobs).enumerate() {
             let name = self.settings().libtest_name();
-            self.progress.show(&format!("{name}: {} of {} seeds", index * jobs, all.len()));
+            self.progress.show(&format!("{name}: {} of {} seeds", index * jobs, seed_list.len()));
             let result: Vec<Result<RunResult, String>> = std::thread::scope(|scope| {
                 let run = |seed| self.runner.run(RunInput::Seed(seed), capture);
                 let running: Vec<_> = batch.iter().map(|seed| scope.spawn(move || run(*seed))).collect();
                 running.into_iter().map(|run| run.join().expect("the runner should catch panics")).collect()
             });
-            for (at, (seed, result)) in batch.iter().zip(result).enumerate() {
+            for (offset, (seed, result)) in batch.iter().zip(result).enumerate() {
                 let result = result.map_err(TestFailure::Harness)?;
-                let count = (index * jobs + at + 1) as u64;
+                let count = (index * jobs + offset + 1) as u64;
                 if !result.failed.is_empty() {
                     let origin = RunOrigin::Seed { seed: *seed, count, seeds: seeds.count() };
                     return Err(TestFailure::Violation(Box::new(self.process_failure(origin, *seed, result, jobs))));
@@ -123,7 +123,7 @@ impl TestDriver {
                  the `interpose` feature makes all of these deterministic except threads"
             }
         };
-        let difference = match [first, second].map(|result| recording::decode_trace(&result.trace?[..])) {
+        let difference = match [first, second].map(|result| recording_file::decode_trace(&result.trace?[..])) {
             [Some(first), Some(second)] => describe_digest_mismatch(&first.trace, &second.trace),
             _ => "one run did not complete".into(),
         };
@@ -149,18 +149,21 @@ impl TestDriver {
     }
 
     /// Returns the regression files for this test, sorted by name.
-    fn regressions(&self) -> Result<Vec<PathBuf>, TestFailure> {
+    fn regression_files(&self) -> Result<Vec<PathBuf>, TestFailure> {
         let dir = Path::new(self.settings().location.manifest_dir).join(REGRESSIONS_DIR);
         let Ok(entries) = std::fs::read_dir(&dir) else { return Ok(Vec::new()) };
         let mut files: Vec<PathBuf> = entries.filter_map(|entry| Some(entry.ok()?.path())).collect();
         files.retain(|path| path.extension().is_some_and(|extension| extension == "toml"));
         files.sort();
-        let is_own = |path: &PathBuf| -> Result<bool, TestFailure> {
+        let belongs_to_test = |path: &PathBuf| -> Result<bool, TestFailure> {
             let recording = scenario::load(&path.display().to_string())
                 .map_err(|error| TestFailure::Harness(error.to_plain_text()))?;
-            Ok(recording.explicit.is_some_and(|explicit| explicit.system == self.settings().name()))
+            Ok(recording.explicit.is_some_and(|explicit| explicit.system == self.settings().qualified_name()))
         };
-        files.into_iter().filter_map(|path| is_own(&path).map(|own| own.then_some(path)).transpose()).collect()
+        files
+            .into_iter()
+            .filter_map(|path| belongs_to_test(&path).map(|belongs| belongs.then_some(path)).transpose())
+            .collect()
     }
 
     /// Minimizes and saves a failing run, and returns the details for the report.
@@ -170,7 +173,7 @@ impl TestDriver {
         }
         let recorded = match &result.explicit {
             Some(text) => Scenario::parse("the recorded run", text).expect("a recorded run should be parseable"),
-            None => self.runner.scenario.to_explicit(&self.settings().name(), seed),
+            None => self.runner.scenario.to_explicit(&self.settings().qualified_name(), seed),
         };
         // Do not shrink a hang: each run would take a minute, and shrinking needs hundreds.
         let budget = if result.failed[0].check == HANG_CHECK {
@@ -206,8 +209,8 @@ impl TestDriver {
         FailingRun { origin, result, minimized, saved }
     }
 
-    /// Minimizes a run, reusing `file` if it still fails and `SCHISM_SHRINK` is unset. The flag is `true` if the file
-    /// was reused.
+    /// Minimizes a run, or reuses the run in `file` if that still fails and `SCHISM_SHRINK` is unset. The returned flag
+    /// is `true` if the file was reused.
     fn minimize(
         &self,
         recorded: &Scenario,
@@ -256,7 +259,7 @@ fn shrink_budget_ms(run_ms: u64) -> Result<u64, String> {
 }
 
 /// Returns the number of concurrent runs. Defaults to 1, because `cargo test` already runs tests in parallel.
-fn jobs() -> Result<usize, String> {
+fn jobs_from_env() -> Result<usize, String> {
     match std::env::var(JOBS_VAR) {
         Err(_) => Ok(1),
         Ok(text) => match text.parse() {

@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 /// Returns an error if `path` is a symbolic link or cannot be written. The message includes the path.
 pub fn write_atomic(path: &Path, content: impl AsRef<[u8]>) -> io::Result<()> {
     let content = content.as_ref();
-    let with_path = |error: io::Error| write_error(path, &error);
+    let with_path = |error: io::Error| add_path_to_error(path, &error);
     if let Some(dir) = path.parent().filter(|dir| !dir.as_os_str().is_empty()) {
         std::fs::create_dir_all(dir).map_err(with_path)?;
     }
@@ -50,8 +50,8 @@ pub fn write_atomic(path: &Path, content: impl AsRef<[u8]>) -> io::Result<()> {
     }
 }
 
-/// Adds `path` to a write error.
-pub fn write_error(path: &Path, error: &io::Error) -> io::Error {
+/// Returns a copy of a write error whose message includes `path`.
+pub fn add_path_to_error(path: &Path, error: &io::Error) -> io::Error {
     io::Error::new(error.kind(), format!("cannot write {}: {error}", path.display()))
 }
 
@@ -62,9 +62,9 @@ fn create_temp_file(path: &Path) -> (PathBuf, io::Result<File>) {
         let mut name = OsString::from(".");
         name.push(path.file_name().unwrap_or_default());
         name.push(format!(".{}.{number}", std::process::id()));
-        let beside = path.with_file_name(name);
-        let opened = File::create_new(&beside);
-        (beside, opened)
+        let temp_path = path.with_file_name(name);
+        let opened = File::create_new(&temp_path);
+        (temp_path, opened)
     };
     let is_taken =
         |opened: &io::Result<File>| matches!(opened, Err(error) if error.kind() == io::ErrorKind::AlreadyExists);
@@ -84,12 +84,12 @@ mod tests {
         assert_eq!(std::fs::read_to_string(&path).unwrap(), "two");
         assert_eq!(std::fs::read_dir(dir.path().join("new")).unwrap().count(), 1);
         // Simulate a process with the same PID that crashed while writing.
-        let left = path.with_file_name(format!(".one.txt.{}.0", std::process::id()));
-        std::fs::write(&left, "tw").unwrap();
+        let leftover = path.with_file_name(format!(".one.txt.{}.0", std::process::id()));
+        std::fs::write(&leftover, "tw").unwrap();
         write_atomic(&path, "three").unwrap();
         assert_eq!(std::fs::read_to_string(&path).unwrap(), "three");
         assert_eq!(
-            std::fs::read_to_string(&left).unwrap(),
+            std::fs::read_to_string(&leftover).unwrap(),
             "tw",
             "another process's temporary file should be untouched"
         );

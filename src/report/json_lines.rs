@@ -33,12 +33,12 @@ pub fn outcome_to_json_line(outcome: &RunOutcome) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::fixtures;
+    use crate::report::test_fixtures;
     use serde_json::Value;
 
     #[test]
     fn outcome_round_trips_through_json() {
-        let run = fixtures::run(&fixtures::scenario(), "dual-primary", 7);
+        let run = test_fixtures::run(&test_fixtures::scenario(), "dual-primary", 7);
         let text = outcome_to_json_line(&run.outcome);
         let value: Value = serde_json::from_str(&text).unwrap();
         assert_eq!((value["schema"].as_u64(), value["kind"].as_str()), (Some(1), Some("outcome")));

@@ -1,10 +1,10 @@
 //! Output formats for runs: recordings, JSON Lines and HTML reports.
 
 pub mod atomic_file;
-pub mod evidence;
-#[cfg(test)]
-pub(crate) mod fixtures;
 pub mod html;
 pub mod json_lines;
-pub mod recording;
-pub mod span_table;
+pub mod recording_file;
+pub mod request_span_table;
+#[cfg(test)]
+pub(crate) mod test_fixtures;
+pub mod violation_text;

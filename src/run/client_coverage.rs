@@ -6,8 +6,8 @@ use crate::scenario::CoveragePoint;
 use crate::trace::{Event, EventKind, HostId, MessageId, Role};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A node is considered deposed if another node acknowledges a write at least this long after its last one. In a system
-/// where every node acknowledges writes, no node is idle for that long.
+/// The time after a node's last acknowledged write from which another node's acknowledgement marks it as deposed. In a
+/// system where every node acknowledges writes, no node is idle for that long.
 const DEPOSED_AFTER_NS: u64 = 250_000_000;
 
 /// Tracks the client-visible state of the nodes while a trace is scanned.
@@ -16,7 +16,7 @@ pub(crate) struct ClientCoverage {
     /// The time and node of each acknowledged write not yet scanned, in reverse order.
     writes: Vec<(u64, HostId)>,
     /// The time and node of the last acknowledged write, or of the last leadership claim if the system reports roles.
-    last: Option<(u64, HostId)>,
+    last_leader: Option<(u64, HostId)>,
     reports_roles: bool,
     /// Deposed leaders that have not heard from another node since.
     stale_leaders: BTreeSet<HostId>,
@@ -36,13 +36,23 @@ impl ClientCoverage {
         let mut writes: Vec<(u64, HostId)> = writes.collect();
         writes.sort_unstable_by(|left, right| right.cmp(left));
         let (stale_leaders, pending, in_flight, stale_requests, counts) = Default::default();
-        let (last, reports_roles) = (None, false);
-        ClientCoverage { nodes, writes, last, reports_roles, stale_leaders, pending, in_flight, stale_requests, counts }
+        let (last_leader, reports_roles) = (None, false);
+        ClientCoverage {
+            nodes,
+            writes,
+            last_leader,
+            reports_roles,
+            stale_leaders,
+            pending,
+            in_flight,
+            stale_requests,
+            counts,
+        }
     }
 
     /// Returns the current leader, as reported by the nodes or inferred from acknowledgements, unless it has crashed.
     pub(crate) fn leader(&self) -> Option<HostId> {
-        self.last.map(|(_, node)| node)
+        self.last_leader.map(|(_, node)| node)
     }
 
     /// Returns the hit counts. Call this after the last event, when it is known which responses were never read.
@@ -54,7 +64,7 @@ impl ClientCoverage {
         self.counts
     }
 
-    fn hit(&mut self, point: CoveragePoint) {
+    fn record_hit(&mut self, point: CoveragePoint) {
         *self.counts.entry(point).or_default() += 1;
     }
 
@@ -95,24 +105,24 @@ impl ClientCoverage {
             }
             EventKind::Crash => {
                 if self.pending.iter().any(|(node, _)| *node == host) {
-                    self.hit(CoveragePoint::CrashWithRequestInFlight);
+                    self.record_hit(CoveragePoint::CrashWithRequestInFlight);
                 }
                 self.pending.retain(|(node, _)| *node != host);
                 self.stale_leaders.remove(&host);
-                self.last.take_if(|(_, node)| *node == host);
+                self.last_leader.take_if(|(_, node)| *node == host);
             }
             _ => {}
         }
     }
 
-    /// Records that `node` is the leader. The previous leader is deposed if it has been idle for `silent_ns`.
-    fn set_leader(&mut self, (at_ns, node): (u64, HostId), silent_ns: u64) {
+    /// Records that `node` is the leader. The previous leader is deposed if it has been idle for at least `idle_ns`.
+    fn set_leader(&mut self, (at_ns, node): (u64, HostId), idle_ns: u64) {
         self.stale_leaders.remove(&node);
-        let before = self.last.replace((at_ns, node));
-        let replaced = before.filter(|(last_ns, other)| *other != node && last_ns + silent_ns <= at_ns);
+        let before = self.last_leader.replace((at_ns, node));
+        let replaced = before.filter(|(last_ns, previous)| *previous != node && last_ns + idle_ns <= at_ns);
         if let Some((_, replaced)) = replaced {
             self.stale_leaders.insert(replaced);
-            self.hit(CoveragePoint::LeaderReplaced);
+            self.record_hit(CoveragePoint::LeaderReplaced);
         }
     }
 }
@@ -131,7 +141,7 @@ mod tests {
         Operation {
             id: end_ms as u32,
             client: 0,
-            tag: RequestId { session: 1, sequence: 1 },
+            request_id: RequestId { session: 1, sequence: 1 },
             op: Op::Put { key: Key(0), value: end_ms },
             planned_ns: 0,
             start_ns: 0,

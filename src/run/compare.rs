@@ -12,7 +12,7 @@ use crate::check::CheckName;
 use crate::history::{Operation, OperationStatus};
 use crate::kv::{self, Op};
 use crate::run::System;
-use crate::scenario::{AvailabilityBound, Expectation, ExpectedSafety, Scenario, Tolerance, materialize};
+use crate::scenario::{AvailabilityBound, ExpectedSafety, Scenario, SweepTolerance, SystemExpectation, materialize};
 use crate::trace::EventKind;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -78,7 +78,7 @@ pub enum CompletionStatus {
 
 /// The host to which a role target, such as "the leader", resolved when its fault started.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ResolvedTarget {
+pub struct ResolvedRoleTarget {
     /// The fault's index in the schedule.
     pub fault: u32,
     /// The target as written in the schedule, if the fault has a single target.
@@ -164,13 +164,13 @@ pub fn compare_runs(scenario: &Scenario, runs: Vec<CompletedRun>) -> SystemCompa
 }
 
 /// Returns the host to which each role target resolved, in the order in which the faults started.
-pub fn resolved_targets(run: &CompletedRun) -> Vec<ResolvedTarget> {
+pub fn resolved_role_targets(run: &CompletedRun) -> Vec<ResolvedRoleTarget> {
     let faults = run.plan.faults();
     run.trace
         .events
         .iter()
         .filter_map(|event| match event.kind {
-            EventKind::FaultBegin { fault, resolved: Some(host) } => Some(ResolvedTarget {
+            EventKind::FaultStart { fault, resolved: Some(host) } => Some(ResolvedRoleTarget {
                 fault,
                 target: faults.get(fault as usize).and_then(|fault| fault.kind.target()).map(|t| t.0.clone()),
                 host: run.trace.name(host).to_string(),
@@ -192,7 +192,7 @@ fn first_difference(
         }
     }
     by_id.into_iter().find_map(|(id, results)| {
-        // If a run never invoked the operation, it ended early. That is not a difference between the systems.
+        // A run that never invoked the operation ended early, which is not a difference between the systems.
         let (_, reference) = results.first().filter(|_| results.len() == runs.len())?;
         let statuses: Vec<CompletionStatus> =
             results.iter().map(|(_, operation)| CompletionStatus::from_operation(operation)).collect();
@@ -234,7 +234,7 @@ impl ObservedResult {
 
 /// Returns the known limitations that `scenario` declares for `system`, falling back to the system whose expectations
 /// it inherits.
-pub fn tolerance<'a>(scenario: &'a Scenario, system: &str) -> Option<&'a Tolerance> {
+pub fn find_tolerance<'a>(scenario: &'a Scenario, system: &str) -> Option<&'a SweepTolerance> {
     let inherited = || scenario.expect.get(system.parse::<System>().ok()?.expectations_from());
     scenario.expect.get(system).or_else(inherited)?.tolerate.as_ref()
 }
@@ -242,20 +242,19 @@ pub fn tolerance<'a>(scenario: &'a Scenario, system: &str) -> Option<&'a Toleran
 /// Describes each way in which `outcome` fails the scenario's expectations. A system that the scenario does not mention
 /// is expected to be safe and live.
 pub fn unmet_expectations(scenario: &Scenario, outcome: &RunOutcome) -> Vec<String> {
-    let default = Expectation::default();
+    let default = SystemExpectation::default();
     let expected = scenario.expect.get(&outcome.system).unwrap_or(&default);
     let system = &outcome.system;
     let mut unmet = Vec::new();
     let safety_violations: Vec<_> = outcome.violations.iter().filter(|violation| violation.check.is_safety()).collect();
     match expected.safety {
-        ExpectedSafety::Holds => unmet.extend(
-            safety_violations
-                .iter()
-                .take(1)
-                .map(|found| format!("{system} was expected to be safe, but: {}", found.certificate.sentence)),
-        ),
+        ExpectedSafety::Holds => {
+            unmet.extend(safety_violations.iter().take(1).map(|violation| {
+                format!("{system} was expected to be safe, but: {}", violation.certificate.explanation)
+            }))
+        }
         ExpectedSafety::SplitBrain => {
-            if !safety_violations.iter().any(|found| found.check == CheckName::SplitBrain) {
+            if !safety_violations.iter().any(|violation| violation.check == CheckName::SplitBrain) {
                 unmet.push(format!("{system} was expected to show a certified split-brain, but none was found"));
             }
         }
@@ -266,23 +265,25 @@ pub fn unmet_expectations(scenario: &Scenario, outcome: &RunOutcome) -> Vec<Stri
         }
         ExpectedSafety::MayBreak => {}
     }
-    let mut found = outcome.violations.iter().filter(|found| found.check == CheckName::ConnectedMajority);
-    match (expected.strands_majority, found.next()) {
-        (false, Some(found)) if tolerance(scenario, system).is_none_or(|known| known.unavailable_percent == 0) => {
+    let mut violation = outcome.violations.iter().filter(|violation| violation.check == CheckName::ConnectedMajority);
+    match (expected.strands_majority, violation.next()) {
+        (false, Some(violation))
+            if find_tolerance(scenario, system).is_none_or(|known| known.unavailable_percent == 0) =>
+        {
             unmet.push(format!(
                 "{system} was expected to stay available during faults, but: {}",
-                found.certificate.sentence
+                violation.certificate.explanation
             ));
         }
         (true, None) => unmet
             .push(format!("{system} was expected to be unavailable despite a connected majority, but was available")),
         _ => {}
     }
-    let lagging = outcome.violations.iter().find(|found| found.check == CheckName::CatchUp);
-    if let (Some(found), ExpectedSafety::Holds) = (lagging, expected.safety) {
+    let lagging = outcome.violations.iter().find(|violation| violation.check == CheckName::CatchUp);
+    if let (Some(violation), ExpectedSafety::Holds) = (lagging, expected.safety) {
         unmet.push(format!(
             "{system} was expected to keep its replicas up to date, but: {}",
-            found.certificate.sentence
+            violation.certificate.explanation
         ));
     }
     match (expected.live, outcome.liveness) {
@@ -299,11 +300,11 @@ pub fn unmet_expectations(scenario: &Scenario, outcome: &RunOutcome) -> Vec<Stri
         }
         _ => {}
     }
-    unmet.extend(expected.availability.iter().filter_map(|bound| out_of_bounds(bound, outcome)));
+    unmet.extend(expected.availability.iter().filter_map(|bound| describe_missed_bound(bound, outcome)));
     unmet
 }
 
-fn out_of_bounds(bound: &AvailabilityBound, outcome: &RunOutcome) -> Option<String> {
+fn describe_missed_bound(bound: &AvailabilityBound, outcome: &RunOutcome) -> Option<String> {
     let (system, site) = (&outcome.system, &bound.site);
     let availability = |during: &str| {
         outcome.availability.iter().find(|availability| {
@@ -335,12 +336,12 @@ fn out_of_bounds(bound: &AvailabilityBound, outcome: &RunOutcome) -> Option<Stri
 mod tests {
     use super::*;
     use crate::check::{Certificate, Violation};
-    use crate::report::fixtures;
+    use crate::report::test_fixtures;
     use crate::run::{OperationCounts, SiteAvailability};
 
     fn sample_runs() -> (Scenario, Vec<CompletedRun>) {
-        let scenario = fixtures::scenario();
-        let runs = ["raft", "dual-primary"].map(|system| fixtures::run(&scenario, system, 7)).to_vec();
+        let scenario = test_fixtures::scenario();
+        let runs = ["raft", "dual-primary"].map(|system| test_fixtures::run(&scenario, system, 7)).to_vec();
         (scenario, runs)
     }
 
@@ -363,78 +364,78 @@ mod tests {
 
     #[test]
     fn latency_is_not_a_difference() {
-        let scenario = fixtures::scenario();
-        let one = fixtures::run(&scenario, "raft", 7);
-        let mut other = one.clone();
-        other.history.operations.iter_mut().for_each(|operation| operation.end_ns += 1);
-        let comparison = compare_runs(&scenario, vec![one, other]);
+        let scenario = test_fixtures::scenario();
+        let first = test_fixtures::run(&scenario, "raft", 7);
+        let mut second = first.clone();
+        second.history.operations.iter_mut().for_each(|operation| operation.end_ns += 1);
+        let comparison = compare_runs(&scenario, vec![first, second]);
         assert_eq!(comparison.first_availability_difference, None);
         assert_eq!(comparison.first_safety_difference, None);
     }
 
     #[test]
     fn different_results_without_a_violation_are_not_unsafe() {
-        let scenario = fixtures::scenario();
-        let one = fixtures::run(&scenario, "raft", 7);
+        let scenario = test_fixtures::scenario();
+        let first = test_fixtures::run(&scenario, "raft", 7);
         // A different seed changes the values read in the fixture, without adding a violation.
-        let other = fixtures::run(&scenario, "raft", 8);
-        let comparison = compare_runs(&scenario, vec![one, other]);
+        let second = test_fixtures::run(&scenario, "raft", 8);
+        let comparison = compare_runs(&scenario, vec![first, second]);
         assert_eq!(comparison.first_safety_difference, None);
     }
 
     #[test]
     fn each_kind_of_unmet_expectation_is_reported() {
         let (mut scenario, mut runs) = sample_runs();
-        let missed = |scenario: &Scenario, run: &CompletedRun| unmet_expectations(scenario, &run.outcome).join("; ");
-        assert_eq!(missed(&scenario, &runs[0]), "");
+        let unmet = |scenario: &Scenario, run: &CompletedRun| unmet_expectations(scenario, &run.outcome).join("; ");
+        assert_eq!(unmet(&scenario, &runs[0]), "");
 
-        scenario.expect.insert("dual-primary".into(), Expectation::default());
-        assert!(missed(&scenario, &runs[1]).contains("was expected to be safe, but: client 0 put"));
+        scenario.expect.insert("dual-primary".into(), SystemExpectation::default());
+        assert!(unmet(&scenario, &runs[1]).contains("was expected to be safe, but: client 0 put"));
         scenario.expect.remove("dual-primary");
-        assert!(missed(&scenario, &runs[1]).contains("was expected to be safe"), "safety is the default");
+        assert!(unmet(&scenario, &runs[1]).contains("was expected to be safe"), "safety is the default");
 
         let raft = scenario.expect.get_mut("raft").unwrap();
         raft.safety = ExpectedSafety::Violated;
-        assert!(missed(&scenario, &runs[0]).contains("was expected to violate safety"));
+        assert!(unmet(&scenario, &runs[0]).contains("was expected to violate safety"));
         scenario.expect.get_mut("raft").unwrap().safety = ExpectedSafety::Holds;
         scenario.expect.get_mut("raft").unwrap().live = Some(false);
-        assert!(missed(&scenario, &runs[0]).contains("was not expected to recover"));
+        assert!(unmet(&scenario, &runs[0]).contains("was not expected to recover"));
         scenario.expect.get_mut("raft").unwrap().live = None;
         runs[0].outcome.liveness = LivenessResult::Failed;
-        assert!(missed(&scenario, &runs[0]).contains("was expected to recover"));
+        assert!(unmet(&scenario, &runs[0]).contains("was expected to recover"));
         runs[0].outcome.liveness = LivenessResult::Ok;
         scenario.expect.get_mut("raft").unwrap().strands_majority = true;
-        assert!(missed(&scenario, &runs[0]).contains("despite a connected majority"));
-        let certificate = Certificate { sentence: "n1 and n2 were connected".into(), ..Certificate::default() };
+        assert!(unmet(&scenario, &runs[0]).contains("despite a connected majority"));
+        let certificate = Certificate { explanation: "n1 and n2 were connected".into(), ..Certificate::default() };
         runs[0].outcome.violations.push(Violation { check: CheckName::ConnectedMajority, certificate });
-        assert_eq!(missed(&scenario, &runs[0]), "");
+        assert_eq!(unmet(&scenario, &runs[0]), "");
         scenario.expect.get_mut("raft").unwrap().strands_majority = false;
-        assert!(missed(&scenario, &runs[0]).contains("available during faults, but: n1 and n2"));
+        assert!(unmet(&scenario, &runs[0]).contains("available during faults, but: n1 and n2"));
         runs[0].outcome.violations.clear();
 
-        let figure = |site: &str, served_in_time| SiteAvailability {
+        let availability = |site: &str, served_in_time| SiteAvailability {
             site: site.into(),
             during: "faults".into(),
             from_ms: 8000,
             until_ms: 20_000,
             served: OperationCounts { offered: 200, served_in_time, late: 0, unserved: 200 - served_in_time },
         };
-        runs[0].outcome.availability = vec![figure("west", 189), figure("east", 21)];
-        let both = missed(&scenario, &runs[0]);
+        runs[0].outcome.availability = vec![availability("west", 189), availability("east", 21)];
+        let both = unmet(&scenario, &runs[0]);
         assert!(both.contains("at least 95.0 % at west") && both.contains("at most 10.0 % at east"), "{both}");
-        runs[0].outcome.availability = vec![figure("west", 190), figure("east", 20)];
-        assert_eq!(missed(&scenario, &runs[0]), "");
+        runs[0].outcome.availability = vec![availability("west", 190), availability("east", 20)];
+        assert_eq!(unmet(&scenario, &runs[0]), "");
         runs[0].outcome.availability.pop();
-        assert!(missed(&scenario, &runs[0]).contains("no operation was offered at east"));
+        assert!(unmet(&scenario, &runs[0]).contains("no operation was offered at east"));
     }
 
     #[test]
     fn tolerance_applies_to_systems_that_inherit_expectations() {
-        let mut scenario = fixtures::scenario();
-        let mut outcome = fixtures::run(&scenario, "raft-memory", 7).outcome;
+        let mut scenario = test_fixtures::scenario();
+        let mut outcome = test_fixtures::run(&scenario, "raft-memory", 7).outcome;
         outcome.violations.push(Violation { check: CheckName::ConnectedMajority, certificate: Certificate::default() });
         assert_eq!(unmet_expectations(&scenario, &outcome).len(), 1);
-        let known = Tolerance { unavailable_percent: 5, inconclusive_percent: 0, because: "Known.".into() };
+        let known = SweepTolerance { unavailable_percent: 5, inconclusive_percent: 0, because: "Known.".into() };
         scenario.expect.get_mut("raft").unwrap().tolerate = Some(known);
         assert_eq!(unmet_expectations(&scenario, &outcome), Vec::<String>::new());
     }

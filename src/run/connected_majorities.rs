@@ -1,4 +1,5 @@
-//! Finds the majorities that stayed connected despite faults, their duration, and the clients that could reach them.
+//! Finds the majorities that stayed connected despite faults, how long each lasted, and the clients that could reach
+//! it.
 //!
 //! Connectivity is derived from the active faults. The trace supplies only the leaders, because clients that cannot
 //! reach the leader cannot be served. In a connected majority, all nodes are running with healthy disks and clocks, and
@@ -6,12 +7,12 @@
 //! such as slight latency or realistic clock drift, are ignored.
 
 use super::fault_spans::fault_spans;
-use crate::check::connected_majority::ConnectedMajority;
-use crate::check::leadership::tenures;
-use crate::fault::active_faults::{ActiveFaults, ClockState, DiskState, LinkState, LinkStatus, ProcessState};
+use crate::check::leader_tenures::tenures;
+use crate::check::majority_availability::ConnectedMajority;
+use crate::fault::active_faults::{ActiveFaults, ClockSkew, DiskState, LinkState, LinkStatus, ProcessState};
 use crate::fault::effect::TargetResolver;
 use crate::fault::message_chaos::MessageChaos;
-use crate::fault::model::Fault;
+use crate::fault::schedule::Fault;
 use crate::fault::topology::TargetRole;
 use crate::sim::SimulationSpec;
 use crate::trace::{HostId, HostSet, MessageKind, Trace};
@@ -32,7 +33,7 @@ struct Connectivity {
     from_ns: u64,
     /// For each healthy node, the healthy nodes that it is connected to, including itself. Indexed by [`HostId`].
     links: Vec<HostSet>,
-    /// The nodes that each client host reaches. Empty if it cannot reach a leader.
+    /// The nodes that each client host can reach. The set is empty if the host cannot reach a leader.
     clients: Vec<(HostId, HostSet)>,
     /// Every voter set requested so far. A membership change takes time and may never complete, so any of them may be
     /// in effect.
@@ -43,41 +44,46 @@ struct Connectivity {
 /// end of the last fault or of the workload.
 ///
 /// If several majorities are connected at the same time, one is returned. Delays of up to `slack_ns` are ignored.
-pub(crate) fn find(world: &SimulationSpec, trace: &Trace, min_ns: u64, slack_ns: u64) -> Vec<ConnectedMajority> {
-    let (timeline, load_ns) = (world.timeline(), world.duration_ms * 1_000_000);
-    let last_ns = timeline.last_end_ns().filter(|_| world.schedule.all_faults_end()).unwrap_or(load_ns);
+pub(crate) fn find_connected_majorities(
+    spec: &SimulationSpec,
+    trace: &Trace,
+    min_ns: u64,
+    slack_ns: u64,
+) -> Vec<ConnectedMajority> {
+    let (timeline, load_ns) = (spec.timeline(), spec.duration_ms * 1_000_000);
+    let last_ns = timeline.last_end_ns().filter(|_| spec.schedule.all_faults_end()).unwrap_or(load_ns);
     if timeline.first_start_ns().is_none_or(|first_ns| first_ns + min_ns >= last_ns) {
         return Vec::new();
     }
-    let intervals = connectivity_intervals(world, trace, slack_ns);
-    let mut found = Vec::new();
+    let intervals = connectivity_intervals(spec, trace, slack_ns);
+    let mut majorities = Vec::new();
     let mut first = 0;
     while let Some(start) = intervals.get(first) {
-        let (mut common, mut connected, mut end) = (start.clone(), start.majority(), first + 1);
+        let (mut common, mut connected, mut end) = (start.clone(), start.find_majority(), first + 1);
         while let Some(next) = intervals.get(end).filter(|_| connected.is_some()) {
             common = common.intersect(next);
-            let Some(still) = common.majority() else { break };
-            (connected, end) = (Some(still), end + 1);
+            let Some(majority) = common.find_majority() else { break };
+            (connected, end) = (Some(majority), end + 1);
         }
         let until_ns = intervals.get(end).map_or(last_ns, |next| next.from_ns.min(last_ns));
         if let Some((nodes, clients)) = connected.filter(|_| until_ns > start.from_ns + min_ns) {
-            found.push(ConnectedMajority { nodes, clients, from_ns: start.from_ns, until_ns });
+            majorities.push(ConnectedMajority { nodes, clients, from_ns: start.from_ns, until_ns });
         }
         // The next majority survives the change that ended this one, and may have started earlier.
         first = end;
         let Some(mut common) = intervals.get(end).cloned() else { break };
-        while common.majority().is_some() {
+        while common.find_majority().is_some() {
             common = common.intersect(&intervals[first - 1]);
             first -= 1;
         }
         first = if first < end { first + 1 } else { end };
     }
-    found
+    majorities
 }
 
 /// Returns the connectivity of each interval between fault changes, starting at the first fault.
-fn connectivity_intervals(world: &SimulationSpec, trace: &Trace, slack_ns: u64) -> Vec<Connectivity> {
-    let Ok(mut active) = world.initial_fault_state() else { return Vec::new() };
+fn connectivity_intervals(spec: &SimulationSpec, trace: &Trace, slack_ns: u64) -> Vec<Connectivity> {
+    let Ok(mut active) = spec.initial_fault_state() else { return Vec::new() };
     let spans = fault_spans(trace);
     let tenures = tenures(trace);
     let leaders_during = |from_ns: u64, until_ns: u64| -> HostSet {
@@ -87,7 +93,7 @@ fn connectivity_intervals(world: &SimulationSpec, trace: &Trace, slack_ns: u64) 
     let mut voters = vec![active.voters()];
     let mut intervals: Vec<Connectivity> = Vec::new();
     let mut writes = SlowWrites::default();
-    let timeline = world.timeline();
+    let timeline = spec.timeline();
     let mut edges = timeline.transitions.iter().peekable();
     let mut now_ns = 0;
     while let Some(next_ns) = edges.peek().map(|edge| edge.t_ns).into_iter().chain(writes.next_end_ns(now_ns)).min() {
@@ -114,23 +120,23 @@ fn connectivity_intervals(world: &SimulationSpec, trace: &Trace, slack_ns: u64) 
 
 /// Describes the node that was leader throughout `from_ns..until_ns` while it had a disk fault, if there is one.
 pub(crate) fn describe_faulty_leader(
-    world: &SimulationSpec,
+    spec: &SimulationSpec,
     trace: &Trace,
     from_ns: u64,
     until_ns: u64,
 ) -> Option<String> {
     let leader =
         tenures(trace).into_iter().find(|tenure| tenure.from_ns <= from_ns && tenure.until_ns >= until_ns)?.node;
-    let (topology, spans) = (&world.topology, fault_spans(trace));
-    let affects_leader_disk = |(at, fault): &(usize, &Fault)| {
-        let resolver = TargetResolver { topology, role_holder: spans.get(at).and_then(|span| span.resolved) };
-        fault.kind.is_disk()
+    let (topology, spans) = (&spec.topology, fault_spans(trace));
+    let affects_leader_disk = |(index, fault): &(usize, &Fault)| {
+        let resolver = TargetResolver { topology, role_holder: spans.get(index).and_then(|span| span.resolved) };
+        fault.kind.is_disk_fault()
             && fault.at_ms * 1_000_000 <= from_ns
             && fault.end_ms().is_none_or(|ends_ms| ends_ms * 1_000_000 >= until_ns)
             && fault.kind.effect(&resolver).nodes().contains(leader)
     };
-    let (_, fault) = world.schedule.faults.iter().enumerate().find(affects_leader_disk)?;
-    let name = topology.name(leader);
+    let (_, fault) = spec.schedule.faults.iter().enumerate().find(affects_leader_disk)?;
+    let name = topology.host_name(leader);
     let kind = TargetRole::ALL.iter().fold(fault.kind.clone(), |kind, role| kind.with_role(*role, name));
     Some(format!("{name} was the leader throughout, despite a fault: {kind}"))
 }
@@ -147,9 +153,9 @@ struct SlowWrites {
 impl SlowWrites {
     fn update(&mut self, active: &ActiveFaults, now_ns: u64) {
         for node in active.topology().node_ids() {
-            let extra_ns = active.disk(node).extra_ns;
+            let extra_ns = active.disk_state(node).extra_ns;
             let before_ns = self.extra_ns.insert(node, extra_ns).unwrap_or(0);
-            if active.process(node).is_down() {
+            if active.process_state(node).is_down() {
                 self.end_ns.remove(&node);
             } else if before_ns > extra_ns {
                 let end_ns = self.end_ns.entry(node).or_default();
@@ -169,8 +175,8 @@ impl SlowWrites {
 }
 
 /// Returns the hosts in `among` that can communicate with `host` in both directions, including `host` itself.
-fn reached(host: HostId, among: HostSet, passes: impl Fn(HostId, HostId) -> bool) -> HostSet {
-    among.iter().filter(|other| *other == host || passes(host, *other) && passes(*other, host)).collect()
+fn reachable_hosts(host: HostId, among: HostSet, is_connected: impl Fn(HostId, HostId) -> bool) -> HostSet {
+    among.iter().filter(|other| *other == host || is_connected(host, *other) && is_connected(*other, host)).collect()
 }
 
 /// Returns `true` if `nodes` contains a majority of every voter set.
@@ -178,7 +184,7 @@ fn is_majority(nodes: HostSet, voters: &[HostSet]) -> bool {
     voters.iter().all(|voters| nodes.intersection(*voters).len() * 2 > voters.len())
 }
 
-/// Returns `true` if `chaos` is at most negligibly worse than `baseline`.
+/// Returns `true` if `message_chaos` is at most negligibly worse than `baseline_chaos`.
 fn is_negligibly_worse(chaos: MessageChaos, baseline: MessageChaos, slack_ns: u64) -> bool {
     let delay_ms = |chaos: MessageChaos| chaos.jitter_ms + if chaos.reorder_ppm > 0 { chaos.reorder_ms } else { 0 };
     chaos.loss_ppm <= baseline.loss_ppm + NEGLIGIBLE_PPM
@@ -189,7 +195,7 @@ fn is_negligibly_worse(chaos: MessageChaos, baseline: MessageChaos, slack_ns: u6
 }
 
 impl Connectivity {
-    /// Computes the connectivity under `initial_fault_state`. `leaders_in_interval` holds the nodes that were leader
+    /// Computes the connectivity under the `active` faults. `leaders_in_interval` holds the nodes that were leader
     /// before the next change.
     fn new(
         active: &ActiveFaults,
@@ -201,35 +207,37 @@ impl Connectivity {
     ) -> Connectivity {
         let topology = active.topology();
         let is_normal = |from: HostId, to: HostId| {
-            let is_baseline =
-                |kind: &MessageKind| is_negligibly_worse(active.chaos(from, to, *kind), active.baseline(), slack_ns);
-            let link = active.link(from, to);
+            let is_baseline = |kind: &MessageKind| {
+                is_negligibly_worse(active.message_chaos(from, to, *kind), active.baseline_chaos(), slack_ns)
+            };
+            let link = active.link_state(from, to);
             link.extra_ns <= slack_ns
                 && LinkState { extra_ns: 0, ..link } == LinkState::default()
                 && MessageKind::ALL.iter().all(is_baseline)
         };
-        let is_open = |from: HostId, to: HostId| matches!(active.link(from, to).status(), LinkStatus::Open { .. });
+        let is_open =
+            |from: HostId, to: HostId| matches!(active.link_state(from, to).status(), LinkStatus::Open { .. });
         let is_healthy = |node: &HostId| {
-            let (disk, ClockState { offset_ns, drift_ppm }) = (active.disk(*node), active.clock(*node));
-            active.process(*node) == ProcessState::Running
+            let (disk, ClockSkew { offset_ns, drift_ppm }) = (active.disk_state(*node), active.clock_state(*node));
+            active.process_state(*node) == ProcessState::Running
                 && disk.extra_ns <= slack_ns
                 && !writes.is_delayed(*node, from_ns, slack_ns)
                 && DiskState { extra_ns: 0, ..disk } == DiskState::default()
                 && offset_ns.unsigned_abs() <= slack_ns
                 && drift_ppm.unsigned_abs() <= u64::from(NEGLIGIBLE_PPM)
         };
-        let alive: HostSet = topology.node_ids().filter(|node| !active.process(*node).is_down()).collect();
+        let alive: HostSet = topology.node_ids().filter(|node| !active.process_state(*node).is_down()).collect();
         let healthy: HostSet = alive.iter().filter(is_healthy).collect();
         let mut links = vec![HostSet::EMPTY; topology.host_count()];
         for node in healthy.iter() {
-            links[node.index()] = reached(node, healthy, is_normal);
+            links[node.index()] = reachable_hosts(node, healthy, is_normal);
         }
         // Any node that reaches a majority can remain leader, so the system is not required to serve clients that
-        // cannot reach it.
-        let followed = |node: &HostId| is_majority(reached(*node, alive, is_open), voters);
-        let leaders: HostSet = leaders_in_interval.intersection(alive).iter().filter(followed).collect();
+        // cannot reach such a leader.
+        let reaches_majority = |node: &HostId| is_majority(reachable_hosts(*node, alive, is_open), voters);
+        let leaders: HostSet = leaders_in_interval.intersection(alive).iter().filter(reaches_majority).collect();
         let clients = topology.all_clients().iter().map(|client| {
-            let nodes = reached(client, alive, is_normal);
+            let nodes = reachable_hosts(client, alive, is_normal);
             (client, if leaders.difference(nodes).is_empty() { nodes } else { HostSet::EMPTY })
         });
         Connectivity { from_ns, links, clients: clients.collect(), voters: voters.to_vec() }
@@ -237,15 +245,15 @@ impl Connectivity {
 
     /// Returns the connectivity common to both intervals.
     fn intersect(&self, other: &Connectivity) -> Connectivity {
-        let links = self.links.iter().zip(&other.links).map(|(one, other)| one.intersection(*other)).collect();
+        let links = self.links.iter().zip(&other.links).map(|(own, other)| own.intersection(*other)).collect();
         let both = self.clients.iter().zip(&other.clients);
-        let clients = both.map(|((client, one), (_, other))| (*client, one.intersection(*other))).collect();
+        let clients = both.map(|((client, own), (_, other))| (*client, own.intersection(*other))).collect();
         let later = if self.from_ns > other.from_ns { self } else { other };
         Connectivity { from_ns: later.from_ns, links, clients, voters: later.voters.clone() }
     }
 
     /// Returns a fully connected majority that some client host reaches, and all client hosts that reach it.
-    fn majority(&self) -> Option<(HostSet, HostSet)> {
+    fn find_majority(&self) -> Option<(HostSet, HostSet)> {
         let healthy =
             (0u16..).map(HostId).zip(&self.links).filter(|(_, links)| !links.is_empty()).map(|(node, _)| node);
         let healthy: HostSet = healthy.collect();
@@ -258,7 +266,8 @@ impl Connectivity {
         Some((nodes, clients.map(|(client, _)| *client).collect()))
     }
 
-    /// Searches `nodes` for a fully connected majority. For a disconnected pair, it tries removing each side.
+    /// Searches `nodes` for a fully connected majority. If some nodes are disconnected, tries removing the least
+    /// connected node, and then the nodes that it cannot reach.
     fn find_majority_in(&self, nodes: HostSet, sets_left: &mut u32) -> Option<HostSet> {
         *sets_left = sets_left.checked_sub(1)?;
         if !is_majority(nodes, &self.voters) {
@@ -297,14 +306,18 @@ title = "Faults"
 sites = [{{ name = "east", nodes = 3, clients = 3 }}, {{ name = "west", nodes = 2, clients = 3 }}]
 faults = [{faults}]"#
         );
-        let world = build_plan(&Scenario::parse("faults", &text).unwrap(), 1).world;
-        let leads = EventKind::Role { role: Role::Leader, scope: KeyScope::All, term: 1 };
-        let leads = leader.map(|node| Event { t_ns: 0, host: HostId(node), seq: 0, kind: leads });
+        let spec = build_plan(&Scenario::parse("faults", &text).unwrap(), 1).spec;
+        let leader_event = EventKind::Role { role: Role::Leader, scope: KeyScope::All, term: 1 };
+        let leader_event = leader.map(|node| Event { t_ns: 0, host: HostId(node), seq: 0, kind: leader_event });
         let end = Event { t_ns: 30_000_000_000, host: HostId::WORLD, seq: 0, kind: EventKind::FaultEnd { fault: 0 } };
-        let trace = Trace { events: leads.into_iter().chain([end]).collect(), ..Trace::default() };
-        let all = find(&world, &trace, min_ms * 1_000_000, 25_000_000);
+        let trace = Trace { events: leader_event.into_iter().chain([end]).collect(), ..Trace::default() };
+        let all = find_connected_majorities(&spec, &trace, min_ms * 1_000_000, 25_000_000);
         let ms = |ns: u64| ns / 1_000_000;
-        all.iter().map(|one| (ms(one.from_ns), ms(one.until_ns), one.nodes.to_string(), one.clients.len())).collect()
+        all.iter()
+            .map(|majority| {
+                (ms(majority.from_ns), ms(majority.until_ns), majority.nodes.to_string(), majority.clients.len())
+            })
+            .collect()
     }
 
     const PARTITION: &str = r#"{ at_ms = 2000, for_ms = 9000, fault = "partition", groups = [["east"], ["west"]] }"#;
@@ -352,13 +365,13 @@ faults = [{faults}]"#
 
     #[test]
     fn overlapping_majorities_are_both_found() {
-        let away = |node: &str, at_ms: u64| {
+        let isolate = |node: &str, at_ms: u64| {
             format!(
                 r#"{{ at_ms = {at_ms}, for_ms = 6000, fault = "isolate", target = "{node}", from_clients = true }}"#
             )
         };
-        let both = majorities(&[away("n1", 1000), away("n2", 6000), away("n3", 11_000)].join(", "), 8000);
-        let nodes = |at: usize| (both[at].0, both[at].1, both[at].2.as_str());
+        let both = majorities(&[isolate("n1", 1000), isolate("n2", 6000), isolate("n3", 11_000)].join(", "), 8000);
+        let nodes = |index: usize| (both[index].0, both[index].1, both[index].2.as_str());
         assert_eq!((nodes(0), nodes(1), both.len()), ((1000, 11_000, "n3, n4, n5"), (7000, 17_000, "n1, n4, n5"), 2));
     }
 
@@ -412,17 +425,17 @@ faults = [{{ at_ms = 5000, for_ms = 15000, fault = "slow_disk", target = "@leade
             );
             let scenario = Scenario::parse("slow", &text).unwrap();
             let run = run(&scenario, System::RAFT, 0, &RunOptions::default()).expect("the run should complete");
-            let sentences = run.outcome.violations.into_iter().map(|violations| violations.certificate.sentence);
-            sentences.collect::<Vec<_>>().join("; ")
+            let messages = run.outcome.violations.into_iter().map(|violations| violations.certificate.explanation);
+            messages.collect::<Vec<_>>().join("; ")
         };
         let during = |fault: &str| format!(", {{ at_ms = 5000, for_ms = 15000, {fault} }}");
-        let named = "; n1 was the leader throughout, despite a fault: disk of n1 slower by 300 ms";
+        let expected_suffix = "; n1 was the leader throughout, despite a fault: disk of n1 slower by 300 ms";
         let (alone, hidden) = (
             violations(""),
             violations(&during(r#"fault = "partition", groups = [["n5"], ["east.clients", "west.clients"]]"#)),
         );
-        assert!(alone.starts_with("n2, n3, n4 and n5 were connected") && alone.ends_with(named), "{alone}");
-        assert!(hidden.starts_with("n2, n3 and n4 were connected") && hidden.ends_with(named), "{hidden}");
+        assert!(alone.starts_with("n2, n3, n4 and n5 were connected") && alone.ends_with(expected_suffix), "{alone}");
+        assert!(hidden.starts_with("n2, n3 and n4 were connected") && hidden.ends_with(expected_suffix), "{hidden}");
         let crashes = ["n4", "n5"].map(|node| during(&format!(r#"fault = "crash", target = "{node}""#)));
         assert_eq!(violations(&crashes.concat()), "", "without the slow node there is no majority");
     }

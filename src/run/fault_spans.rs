@@ -18,7 +18,7 @@ pub(super) fn fault_spans(trace: &Trace) -> BTreeMap<usize, FaultSpan> {
     let mut spans = BTreeMap::new();
     for event in &trace.events {
         match event.kind {
-            EventKind::FaultBegin { fault, resolved } => {
+            EventKind::FaultStart { fault, resolved } => {
                 spans.insert(fault as usize, FaultSpan { from_ns: event.t_ns, until_ns: u64::MAX, resolved });
             }
             EventKind::FaultEnd { fault } => {

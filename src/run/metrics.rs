@@ -2,18 +2,18 @@
 
 use super::outcome::{OperationCounts, RunCounters, SiteAvailability};
 use super::plan::RunPlan;
-use crate::fault::model::{FaultKind, Schedule};
+use crate::fault::schedule::{FaultKind, FaultSchedule};
 use crate::history::History;
 use crate::scenario::Scenario;
 use crate::trace::{EventKind, HostId, MessageId, Trace};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Counts message, link and process events.
-pub(crate) fn counters(trace: &Trace, schedule: &Schedule) -> RunCounters {
+pub(crate) fn count_events(trace: &Trace, schedule: &FaultSchedule) -> RunCounters {
     let mut counters = RunCounters::default();
     // The highest frame number delivered on each directed link, and the delivery count of each frame.
     let mut newest: BTreeMap<(HostId, HostId), u32> = BTreeMap::new();
-    let mut handled: Vec<Vec<u8>> = vec![Vec::new(); trace.names.len()];
+    let mut delivery_counts: Vec<Vec<u8>> = vec![Vec::new(); trace.names.len()];
     // Hosts that have lost power, but whose resulting crash event has not been seen yet.
     let mut without_power = BTreeSet::new();
     for event in &trace.events {
@@ -24,7 +24,7 @@ pub(crate) fn counters(trace: &Trace, schedule: &Schedule) -> RunCounters {
                 let newest = newest.entry((from, event.host)).or_default();
                 counters.messages_reordered += u64::from(message.number < *newest);
                 *newest = message.number.max(*newest);
-                counters.messages_duplicated += u64::from(count_delivery(&mut handled, message) == 2);
+                counters.messages_duplicated += u64::from(count_delivery(&mut delivery_counts, message) == 2);
             }
             EventKind::Crash if without_power.remove(&event.host) => {}
             EventKind::Crash => counters.crashes += 1,
@@ -33,7 +33,7 @@ pub(crate) fn counters(trace: &Trace, schedule: &Schedule) -> RunCounters {
                 counters.power_losses += 1;
             }
             EventKind::Pause => counters.pauses += 1,
-            EventKind::FaultBegin { fault, .. } => {
+            EventKind::FaultStart { fault, .. } => {
                 let kind = schedule.faults.get(fault as usize).map(|fault| &fault.kind);
                 counters.partitions += u64::from(kind.is_some_and(FaultKind::is_partition));
                 counters.one_way_partitions += u64::from(kind.is_some_and(FaultKind::is_one_way_partition));
@@ -45,24 +45,24 @@ pub(crate) fn counters(trace: &Trace, schedule: &Schedule) -> RunCounters {
 }
 
 /// Records a delivery of `message` and returns its total number of deliveries.
-fn count_delivery(handled: &mut [Vec<u8>], message: MessageId) -> u8 {
-    let counts = &mut handled[message.host.index()];
-    let at = message.number as usize;
-    if counts.len() <= at {
-        counts.resize(at + 1, 0);
+fn count_delivery(delivery_counts: &mut [Vec<u8>], message: MessageId) -> u8 {
+    let counts = &mut delivery_counts[message.host.index()];
+    let index = message.number as usize;
+    if counts.len() <= index {
+        counts.resize(index + 1, 0);
     }
-    counts[at] = counts[at].saturating_add(1);
-    counts[at]
+    counts[index] = counts[index].saturating_add(1);
+    counts[index]
 }
 
 /// Computes availability for each site and period.
 ///
 /// The periods are the whole run, the time during which faults are active, and the latter without its first three
 /// maximum election timeouts. An operation is *offered* in the period for which it was scheduled, even if its client
-/// was too busy to send it. Its deadline is the scheduled time plus the operation timeout. Both are therefore the same
-/// for every system, and blocking counts the same as refusing.
+/// was too busy to send it. Its deadline is the scheduled time plus the operation timeout. The offered operations and
+/// their deadlines are therefore the same for every system, and blocking counts the same as refusing.
 pub(crate) fn availability(scenario: &Scenario, plan: &RunPlan, history: &History) -> Vec<SiteAvailability> {
-    let (end_ns, timeline) = (plan.world.duration_ms * 1_000_000, plan.world.timeline());
+    let (end_ns, timeline) = (plan.spec.duration_ms * 1_000_000, plan.spec.timeline());
     let mut periods = vec![("run", 0, None)];
     if let Some(first_ns) = timeline.first_start_ns() {
         let until_ns = timeline.last_end_ns().unwrap_or(end_ns);
@@ -112,11 +112,11 @@ mod tests {
     use super::*;
     use crate::history::{Operation, OperationStatus};
     use crate::kv::{RequestId, Response};
-    use crate::report::fixtures;
+    use crate::report::test_fixtures;
 
     #[test]
     fn offered_operations_are_in_time_late_or_unserved() {
-        let scenario = fixtures::scenario();
+        let scenario = test_fixtures::scenario();
         let plan = crate::run::build_plan(&scenario, 7);
         let script = &plan.load.script;
         let deadline_ns = plan.load.operation_timeout_ms * 1_000_000;
@@ -135,7 +135,7 @@ mod tests {
             history.operations.push(Operation {
                 id,
                 client,
-                tag: request_id,
+                request_id,
                 op,
                 planned_ns,
                 start_ns,
@@ -150,10 +150,13 @@ mod tests {
             rows.iter().filter(|row| row.during == during).for_each(|row| all += row.served);
             all
         };
-        let of = |rest: u32| script.iter().filter(|op| op.id % 4 == rest).count() as u64;
+        let count_with_remainder = |rest: u32| script.iter().filter(|op| op.id % 4 == rest).count() as u64;
         let run = sum("run");
-        assert_eq!((run.offered, run.served_in_time, run.late), (script.len() as u64, of(0), of(1)));
-        assert_eq!(run.unserved, of(2) + of(3));
+        assert_eq!(
+            (run.offered, run.served_in_time, run.late),
+            (script.len() as u64, count_with_remainder(0), count_with_remainder(1))
+        );
+        assert_eq!(run.unserved, count_with_remainder(2) + count_with_remainder(3));
         for during in ["faults", "settled"] {
             let OperationCounts { offered, served_in_time, late, unserved } = sum(during);
             assert_eq!(offered, served_in_time + late + unserved, "{during}");

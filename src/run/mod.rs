@@ -2,59 +2,59 @@
 //! function of its inputs.
 
 // * `plan`: the faults and operations generated for a seed.
-// * `checks`: runs all checks and determines the verdict.
-// * `vacuity`: determines whether a run is inconclusive.
+// * `verdict_checks`: runs all checks and determines the verdict.
+// * `inconclusive`: determines whether a run is inconclusive.
 // * `fault_spans`: the interval during which each fault was active.
 // * `connected_majorities`: the majorities that stayed connected despite faults.
 // * `metrics`: counters and availability.
-// * `outages`: write outages, by fault.
-// * `coverage`, `client_coverage`: hit counts of coverage points.
+// * `write_outages`: write outages, by fault.
+// * `coverage_counts`, `client_coverage`: hit counts of coverage points.
 // * `compare`: runs several systems with the same schedule and script.
-// * `system`: the registry of systems.
+// * `system_registry`: the registry of systems.
 // * `request_spans`, `operation_spans`: the phases of each request.
-// * `determinism`: repeats a run under different conditions.
+// * `determinism_check`: repeats a run under different conditions.
 
-#[doc(hidden)]
-pub mod checks;
 mod client_coverage;
 #[doc(hidden)]
 pub mod compare;
 mod connected_majorities;
-mod coverage;
+mod coverage_counts;
 #[doc(hidden)]
-pub mod determinism;
+pub mod determinism_check;
 mod fault_spans;
+#[doc(hidden)]
+pub mod inconclusive;
 mod metrics;
 #[doc(hidden)]
 pub mod operation_spans;
-mod outages;
 mod outcome;
 #[doc(hidden)]
 pub mod plan;
 #[doc(hidden)]
 pub mod request_spans;
 #[doc(hidden)]
-pub mod system;
-mod target;
+pub mod system_registry;
+mod target_and_checker;
 #[doc(hidden)]
-pub mod vacuity;
+pub mod verdict_checks;
+mod write_outages;
 
 #[doc(inline)]
 pub use compare::{OperationDifference, SystemComparison, compare, compare_while};
+#[doc(inline)]
+pub use inconclusive::{InconclusiveReason, UnmetRequirement};
 pub use outcome::{
     CompletedRun, LivenessResult, OperationCounts, RunCounters, RunOutcome, SiteAvailability, Verdict, WriteOutage,
 };
 #[doc(hidden)]
 pub use plan::{RunPlan, build_deployment, build_plan};
 #[doc(inline)]
-pub use system::{System, SystemError};
-pub use target::RunOptions;
+pub use system_registry::{System, SystemError};
+pub use target_and_checker::RunOptions;
 #[doc(hidden)]
-pub use target::{Checker, CheckerResult, RunTarget};
-#[doc(inline)]
-pub use vacuity::{InconclusiveReason, UnmetRequirement};
+pub use target_and_checker::{ModelCheckResult, ModelChecker, RunTarget};
 
-pub use crate::sim::Simulator;
+pub use crate::sim::SimulatorKind;
 
 use crate::clients::{ClientWorkload, InteractiveCustomers};
 use crate::scenario::Scenario;
@@ -74,7 +74,7 @@ pub enum RunError {
     ExternalFailure(String),
 }
 
-/// Runs `scenario` on `system` with `seed`, and checks the result.
+/// Runs `scenario` on `system_registry` with `seed`, and checks the result.
 ///
 /// # Errors
 /// Returns an error if the schedule is invalid for the topology, or if the build is not deterministic.
@@ -134,7 +134,7 @@ fn run_system(
     run_plan(scenario, plan, &target, options, should_continue, customers)
 }
 
-/// Instantiates `system` as [`run`] would for `scenario` and `seed`. Use the result for one call to [`run_target`].
+/// Instantiates `system_registry` as [`run`] would for `scenario` and `seed`. Use the result for one call to [`run_target`].
 pub fn create_target(scenario: &Scenario, system: System, seed: u64) -> RunTarget {
     let scenario = &scenario.sample_for_seed(seed);
     system.instantiate(scenario, &build_deployment(scenario, &build_plan(scenario, seed)))
@@ -166,13 +166,13 @@ fn run_plan(
     customers: Option<Rc<dyn InteractiveCustomers>>,
 ) -> Result<CompletedRun, RunError> {
     if !target.cluster.runs_on_turmoil() {
-        plan.world.simulator = Simulator::Fast;
+        plan.spec.simulator = SimulatorKind::Fast;
     }
     let is_interactive = customers.is_some();
-    let clients = Rc::new(ClientWorkload::new(&plan.world, &plan.load, target.cluster.clone(), customers));
+    let clients = Rc::new(ClientWorkload::new(&plan.spec, &plan.load, target.cluster.clone(), customers));
     let cluster = &target.cluster;
     let keep_running = || should_continue() && cluster.external_failure().is_none();
-    let simulated = simulate_while(&plan.world, &clients, &keep_running);
+    let simulated = simulate_while(&plan.spec, &clients, &keep_running);
     let purchases = clients.take_sale_script();
     drop(clients);
     if is_interactive {
@@ -182,8 +182,8 @@ fn run_plan(
         || cluster.external_failure().map_or(Ok(()), |reason| Err(RunError::ExternalFailure(reason)));
     check_external_failure()?;
     let (mut output, history) = simulated?;
-    plan.world.schedule = std::mem::take(&mut output.schedule);
-    let run = checks::check_run(scenario, target, plan, output, history, options);
+    plan.spec.schedule = std::mem::take(&mut output.schedule);
+    let run = verdict_checks::check_run(scenario, target, plan, output, history, options);
     check_external_failure()?;
     Ok(run)
 }

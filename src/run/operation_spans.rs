@@ -20,7 +20,8 @@ struct TraceIndex {
     arrived: BTreeMap<MessageId, (u64, HostId)>,
     /// The responses delivered to each host at each instant.
     responses: BTreeMap<(HostId, u64), Vec<MessageId>>,
-    /// The times at which each command became durable in a node's log, and was applied there.
+    /// The time at which each command became durable in each node's log. `applied` holds the time at which it was
+    /// applied.
     appended: BTreeMap<(HostId, RequestId), u64>,
     applied: BTreeMap<(HostId, RequestId), u64>,
 }
@@ -53,7 +54,7 @@ impl TraceIndex {
 
     /// Finds the exchange that completed an operation acknowledged by `node`. Returns the node that received the
     /// request, and the times at which the request was sent and arrived and the response was sent.
-    fn exchange(&self, operation: &Operation, client: HostId, node: HostId) -> Option<(HostId, [u64; 3])> {
+    fn find_exchange(&self, operation: &Operation, client: HostId, node: HostId) -> Option<(HostId, [u64; 3])> {
         let candidates = self.responses.get(&(client, operation.end_ns))?.iter();
         let found = candidates.filter_map(|response| {
             let (responded_ns, by, cause) = self.sent.get(response)?;
@@ -77,15 +78,15 @@ pub fn operation_timelines<'a>(
     operations: impl IntoIterator<Item = &'a Operation>,
 ) -> Vec<RequestTimeline> {
     let index = TraceIndex::from_events(&run.trace.events);
-    let clients = clients(run);
+    let clients = client_hosts(run);
     operations
         .into_iter()
-        .map(|operation| timeline(run, &index, operation, clients.get(&operation.id).copied()))
+        .map(|operation| build_timeline(run, &index, operation, clients.get(&operation.id).copied()))
         .collect()
 }
 
 /// Returns the host on which each operation was invoked.
-fn clients(run: &CompletedRun) -> BTreeMap<u32, HostId> {
+fn client_hosts(run: &CompletedRun) -> BTreeMap<u32, HostId> {
     let invoked = |event: &Event| match event.kind {
         EventKind::Invoke { operation, .. } => Some((operation, event.host)),
         _ => None,
@@ -93,17 +94,22 @@ fn clients(run: &CompletedRun) -> BTreeMap<u32, HostId> {
     run.trace.events.iter().filter_map(invoked).collect()
 }
 
-fn timeline(run: &CompletedRun, index: &TraceIndex, operation: &Operation, client: Option<HostId>) -> RequestTimeline {
+fn build_timeline(
+    run: &CompletedRun,
+    index: &TraceIndex,
+    operation: &Operation,
+    client: Option<HostId>,
+) -> RequestTimeline {
     let is_served = matches!(operation.status, OperationStatus::Ok { .. });
     // An operation that was in flight when the run ended has no end time.
     let ended_ns = (operation.end_ns < u64::MAX).then_some(operation.end_ns);
     let until_ns = ended_ns.unwrap_or(operation.start_ns);
-    let farthest_ns = run.plan.world.latency_ns.iter().copied().max().unwrap_or_default();
+    let farthest_ns = run.plan.spec.latency_ns.iter().copied().max().unwrap_or_default();
     let mut builder = SpanBuilder { at_ns: operation.planned_ns, longest_ns: 4 * farthest_ns, spans: Vec::new() };
     builder.push(operation.start_ns, SpanKind::Queueing, "queued behind the client's previous operation".into());
     let node = operation.acknowledger().map(|by| by.node);
     if let Some((client, node)) = client.zip(node)
-        && let Some((by, [sent_ns, arrived_ns, responded_ns])) = index.exchange(operation, client, node)
+        && let Some((by, [sent_ns, arrived_ns, responded_ns])) = index.find_exchange(operation, client, node)
     {
         let name = run.trace.name(by);
         builder.push(sent_ns, SpanKind::Lost, "earlier attempts, refused or timed out".into());
@@ -112,7 +118,7 @@ fn timeline(run: &CompletedRun, index: &TraceIndex, operation: &Operation, clien
             builder.push_exchange(responded_ns, format!("{name} forwards to {}", run.trace.name(node)));
         }
         let time_in = |times: &BTreeMap<(HostId, RequestId), u64>| {
-            times.get(&(node, operation.tag)).copied().filter(|t_ns| (arrived_ns..=responded_ns).contains(t_ns))
+            times.get(&(node, operation.request_id)).copied().filter(|t_ns| (arrived_ns..=responded_ns).contains(t_ns))
         };
         if let Some(appended_ns) = time_in(&index.appended) {
             builder.push(appended_ns, SpanKind::Processing, format!("{name} appends to its log"));

@@ -1,12 +1,12 @@
 //! The results of a run.
 
+use super::inconclusive::InconclusiveReason;
 use super::plan::RunPlan;
-use super::vacuity::InconclusiveReason;
 use crate::check::{CheckName, Violation};
 use crate::fault::message_chaos::MessageFault;
 use crate::history::History;
 use crate::scenario::{CoveragePoint, ExplicitRun, RecordedVerdict, Scenario};
-use crate::sim::Simulator;
+use crate::sim::SimulatorKind;
 use crate::trace::Trace;
 use crate::trace::digest::Digest;
 use serde::{Deserialize, Serialize};
@@ -27,8 +27,8 @@ pub struct CompletedRun {
     pub trace: Trace,
     /// The clients' requests and responses.
     pub history: History,
-    /// The reasons why the run is inconclusive, regardless of its verdict. Corresponds to [`RunOutcome::inconclusive`],
-    /// in the same order.
+    /// The reasons why the run is inconclusive, regardless of its verdict. The entries correspond to those of
+    /// [`RunOutcome::inconclusive`].
     pub reasons: Vec<InconclusiveReason>,
     /// The number of bytes sent between nodes, excluding headers.
     pub bytes_between_nodes: u64,
@@ -185,7 +185,7 @@ pub struct RunOutcome {
     /// The seed.
     pub seed: u64,
     /// The simulator, or `None` for real processes and for a user's service.
-    pub sim: Option<Simulator>,
+    pub sim: Option<SimulatorKind>,
     /// The overall verdict.
     pub verdict: Verdict,
     /// The violations that were found.
@@ -235,7 +235,7 @@ pub struct RunOutcome {
     pub outages: Vec<WriteOutage>,
     /// The duration of the run, in simulated seconds.
     pub simulated_s: f64,
-    /// The simulator's tick length.
+    /// The simulator's tick length, in milliseconds.
     pub tick_ms: u64,
     /// The number of nodes.
     pub nodes: usize,

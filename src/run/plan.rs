@@ -1,7 +1,7 @@
 //! The full input of a run: the simulation configuration and the client workload.
 
-use crate::clients::ClientLoad;
-use crate::fault::model::Fault;
+use crate::clients::ClientLoadConfig;
+use crate::fault::schedule::Fault;
 use crate::scenario::{Scenario, materialize};
 use crate::sim::SimulationSpec;
 use crate::systems::{Deployment, SiteNodes};
@@ -13,16 +13,16 @@ pub(crate) const RECOVERY_ELECTION_TIMEOUTS: u64 = 10;
 /// The full input of a run, with all faults and operations generated.
 #[derive(Debug, Clone)]
 pub struct RunPlan {
-    /// Hosts, links and faults.
-    pub world: SimulationSpec,
+    /// The simulation's hosts, links and faults.
+    pub spec: SimulationSpec,
     /// The client workload.
-    pub load: ClientLoad,
+    pub load: ClientLoadConfig,
 }
 
 impl RunPlan {
     /// Returns the faults, ordered by start time.
     pub fn faults(&self) -> &[Fault] {
-        &self.world.schedule.faults
+        &self.spec.schedule.faults
     }
 }
 
@@ -30,35 +30,37 @@ impl RunPlan {
 pub fn build_plan(scenario: &Scenario, seed: u64) -> RunPlan {
     let materialized = materialize(scenario, seed);
     let (topology, timing) = (scenario.topology(), &scenario.timing);
-    let load = ClientLoad {
+    let load = ClientLoadConfig {
         clients: scenario.sites.iter().map(|site| site.clients).collect(),
         script: materialized.script,
         keys: scenario.workload.keys,
-        sale: scenario.workload.sale,
+        is_ticket_sale: scenario.workload.sale,
         attempt_timeout_ms: timing.attempt_timeout_ms,
         operation_timeout_ms: timing.operation_timeout_ms,
         leader_read_interval_ms: scenario.workload.reads_at_leaders.then_some(timing.heartbeat_ms),
         recovery_ms: RECOVERY_ELECTION_TIMEOUTS * timing.election_max_ms,
     };
-    let world = SimulationSpec {
+    let spec = SimulationSpec {
         seed,
         simulator: scenario.simulator(),
         tick_ms: timing.tick_ms,
         duration_ms: timing.duration_ms,
-        latency_ns: SimulationSpec::latency_matrix(&topology, |from, to| scenario.one_way_ns(&topology, from, to)),
+        latency_ns: SimulationSpec::latency_matrix(&topology, |from, to| {
+            scenario.one_way_latency_ns(&topology, from, to)
+        }),
         baseline: scenario.messages,
         schedule: materialized.schedule,
         message_faults: materialized.message_faults,
         topology,
     };
-    RunPlan { world, load }
+    RunPlan { spec, load }
 }
 
 /// Returns the sites and timing parameters with which a system is configured.
 pub fn build_deployment(scenario: &Scenario, plan: &RunPlan) -> Deployment {
     let millis = Duration::from_millis;
     let timing = &scenario.timing;
-    let sites = plan.world.topology.sites.iter().zip(&scenario.sites).map(|(hosts, site)| SiteNodes {
+    let sites = plan.spec.topology.sites.iter().zip(&scenario.sites).map(|(hosts, site)| SiteNodes {
         name: hosts.name.clone(),
         nodes: hosts.nodes.clone(),
         witness: site.witness,
@@ -67,8 +69,8 @@ pub fn build_deployment(scenario: &Scenario, plan: &RunPlan) -> Deployment {
     Deployment {
         sites: sites.collect(),
         heartbeat: millis(timing.heartbeat_ms),
-        election: (millis(timing.election_min_ms), millis(timing.election_max_ms)),
-        takeover_after: millis(scenario.takeover_ms()),
+        election_timeout: (millis(timing.election_min_ms), millis(timing.election_max_ms)),
+        takeover_after: millis(scenario.takeover_timeout_ms()),
         snapshot_entries: scenario.snapshot_entries,
         retained_entries: scenario.retained_entries,
         disk_bytes: scenario.disk_bytes,

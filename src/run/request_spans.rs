@@ -40,7 +40,7 @@ pub struct RequestSpan {
 pub struct RequestTimeline {
     /// The time at which the request was offered, in simulated nanoseconds.
     pub at_ns: u64,
-    /// The time at which it completed or was abandoned, or `None` if the run ended first.
+    /// The time at which the request completed or was abandoned, or `None` if the run ended first.
     pub ended_ns: Option<u64>,
     /// Whether the request was served, or `None` if this is not recorded.
     pub served: Option<bool>,

@@ -1,5 +1,5 @@
-//! The built-in scenarios from `sims/`, and loading of scenarios by name or path. See `docs/reference/faults.md` for the file
-//! format.
+//! The built-in scenarios from `sims/`, and loading of scenarios by name or path. See `docs/reference/faults.md` for
+//! the file format.
 
 #[doc(hidden)]
 pub use schism_scenario::*;
@@ -89,10 +89,10 @@ pub fn load_for_systems(name_or_path: &str, systems: Option<&[&str]>) -> Result<
         return Err(ScenarioError::without_location(
             name_or_path,
             problem,
-            suggest::allowed_names_help(name_or_path, names),
+            name_suggestions::allowed_names_help(name_or_path, names),
         ));
     }
-    let text = limits::read_limited(Path::new(name_or_path)).map_err(|error| {
+    let text = size_limits::read_scenario_file(Path::new(name_or_path)).map_err(|error| {
         let help = "specify a UTF-8 text file or the name of a built-in scenario".to_string();
         ScenarioError::without_location(name_or_path, format!("cannot read the file: {error}"), help)
     })?;

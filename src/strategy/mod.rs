@@ -7,14 +7,14 @@
 //!
 //! ```
 //! use proptest::prelude::*;
-//! use schism::run::{Options, System, run};
+//! use schism::run::{RunOptions, System, run};
 //! use schism::scenario::{self, Scenario};
 //! use schism::strategy;
 //!
 //! let base = scenario::load("failover").unwrap();
 //! proptest!(strategy::config(2), |(crash in strategy::crash(&base), seed: u64)| {
 //!     let scenario = Scenario { faults: vec![crash], ..base.clone() };
-//!     let run = run(&scenario, System::RAFT, seed, &Options::default()).unwrap();
+//!     let run = run(&scenario, System::RAFT, seed, &RunOptions::default()).unwrap();
 //!     prop_assert_eq!(run.outcome.safety_violations().count(), 0);
 //!     strategy::assume_conclusive(&run)?;
 //! });
@@ -27,8 +27,8 @@
 use crate::fault::kinds::{
     Crash, Flapping, Hold, Isolate, Latency, MajoritiesRing, Messages, OneWay, Partition, Pause,
 };
-use crate::fault::model::{Fault, FaultKind, MessageChaos, Target};
-use crate::report::recording;
+use crate::fault::schedule::{Fault, FaultKind, MessageChaos, Target};
+use crate::report::recording_file;
 use crate::run::CompletedRun;
 use crate::scenario::Scenario;
 use proptest::prelude::*;
@@ -39,29 +39,35 @@ use std::path::Path;
 
 /// Generates a partition of the nodes into two groups. Clients can still reach every node.
 pub fn partition(scenario: &Scenario) -> BoxedStrategy<Fault> {
-    timed(scenario, split(nodes(scenario)).prop_map(|(first, second)| Partition { groups: vec![first, second] }))
+    with_timing(
+        scenario,
+        split(node_targets(scenario)).prop_map(|(first, second)| Partition { groups: vec![first, second] }),
+    )
 }
 
 /// Generates a partition of the sites into two groups. Clients stay with their site.
 pub fn site_partition(scenario: &Scenario) -> BoxedStrategy<Fault> {
     let sites = scenario.sites.iter().map(|site| Target(site.name.clone())).collect();
-    timed(scenario, split(sites).prop_map(|(first, second)| Partition { groups: vec![first, second] }))
+    with_timing(scenario, split(sites).prop_map(|(first, second)| Partition { groups: vec![first, second] }))
 }
 
 /// Generates an asymmetric partition, which drops messages from one group of nodes to the other.
 pub fn one_way_partition(scenario: &Scenario) -> BoxedStrategy<Fault> {
-    timed(scenario, split(nodes(scenario)).prop_map(|(from, to)| OneWay { from, to }))
+    with_timing(scenario, split(node_targets(scenario)).prop_map(|(from, to)| OneWay { from, to }))
 }
 
 /// Generates a partition that isolates the current leader from the other nodes, and possibly from the clients.
 pub fn leader_isolation(scenario: &Scenario) -> BoxedStrategy<Fault> {
-    timed(scenario, any::<bool>().prop_map(|from_clients| Isolate { target: Target("@leader".into()), from_clients }))
+    with_timing(
+        scenario,
+        any::<bool>().prop_map(|from_clients| Isolate { target: Target("@leader".into()), from_clients }),
+    )
 }
 
 /// Generates a fault that reorders 5% to 50% of messages by delaying them for up to 300 ms.
 pub fn reordering(scenario: &Scenario) -> BoxedStrategy<Fault> {
     let delays = (50_000..=500_000u32, 20..=300u64);
-    messages(
+    message_fault(
         scenario,
         delays.prop_map(|(reorder_ppm, reorder_ms)| MessageChaos { reorder_ppm, reorder_ms, ..MessageChaos::NONE }),
     )
@@ -69,36 +75,36 @@ pub fn reordering(scenario: &Scenario) -> BoxedStrategy<Fault> {
 
 /// Generates a fault that drops 5% to 30% of messages.
 pub fn message_loss(scenario: &Scenario) -> BoxedStrategy<Fault> {
-    messages(scenario, (50_000..=300_000u32).prop_map(|loss_ppm| MessageChaos { loss_ppm, ..MessageChaos::NONE }))
+    message_fault(scenario, (50_000..=300_000u32).prop_map(|loss_ppm| MessageChaos { loss_ppm, ..MessageChaos::NONE }))
 }
 
 /// Generates a fault that duplicates 5% to 30% of messages.
 pub fn duplication(scenario: &Scenario) -> BoxedStrategy<Fault> {
     let chaos = |duplicate_ppm| MessageChaos { duplicate_ppm, reorder_ms: 60, ..MessageChaos::NONE };
-    messages(scenario, (50_000..=300_000u32).prop_map(chaos))
+    message_fault(scenario, (50_000..=300_000u32).prop_map(chaos))
 }
 
 /// Generates a node crash. The node restarts from its disk when the fault ends.
 pub fn crash(scenario: &Scenario) -> BoxedStrategy<Fault> {
-    timed(scenario, node_or_role(scenario).prop_map(|target| Crash { target }))
+    with_timing(scenario, node_or_role(scenario).prop_map(|target| Crash { target }))
 }
 
 /// Generates a process pause, such as a long garbage collection.
 pub fn pause(scenario: &Scenario) -> BoxedStrategy<Fault> {
-    timed(scenario, node_or_role(scenario).prop_map(|target| Pause { target }))
+    with_timing(scenario, node_or_role(scenario).prop_map(|target| Pause { target }))
 }
 
 /// Generates any network or process fault. In addition to the faults above, this includes flapping, slow and held
 /// links, and a majorities ring.
 pub fn any_fault(scenario: &Scenario) -> BoxedStrategy<Fault> {
-    let groups = || split(nodes(scenario));
+    let groups = || split(node_targets(scenario));
     let flapping = (groups(), 200..900u64, 200..900u64).prop_map(|((first, second), down_ms, up_ms)| Flapping {
         groups: vec![first, second],
         down_ms,
         up_ms,
     });
     let latency = (groups(), 10..300u64).prop_map(|((a, b), extra_ms)| Latency { a, b, extra_ms });
-    let ring = Just(nodes(scenario)).prop_shuffle().prop_map(|order| MajoritiesRing { order });
+    let ring = Just(node_targets(scenario)).prop_shuffle().prop_map(|order| MajoritiesRing { order });
     prop_oneof![
         3 => partition(scenario),
         3 => one_way_partition(scenario),
@@ -106,10 +112,10 @@ pub fn any_fault(scenario: &Scenario) -> BoxedStrategy<Fault> {
         2 => prop_oneof![message_loss(scenario), reordering(scenario), duplication(scenario)],
         3 => crash(scenario),
         1 => pause(scenario),
-        1 => timed(scenario, flapping),
-        1 => timed(scenario, latency),
-        1 => timed(scenario, groups().prop_map(|(a, b)| Hold { a, b })),
-        1 => timed(scenario, ring),
+        1 => with_timing(scenario, flapping),
+        1 => with_timing(scenario, latency),
+        1 => with_timing(scenario, groups().prop_map(|(a, b)| Hold { a, b })),
+        1 => with_timing(scenario, ring),
     ]
     .boxed()
 }
@@ -149,14 +155,17 @@ pub fn assume_conclusive(run: &CompletedRun) -> TestCaseResult {
 /// Shrinking overwrites the file, so it ends up holding the minimal case.
 pub fn record_failure(run: &CompletedRun, message: &str, path: &Path) -> TestCaseError {
     let file = path.display();
-    TestCaseError::fail(match recording::save_run(run, path) {
+    TestCaseError::fail(match recording_file::save_run(run, path) {
         Ok(()) => format!("{message}\nreplay: `{} replay {file}`{}\n", Program::SCHISM, Program::SCHISM.install_hint()),
         Err(error) => format!("{message}\ncannot save the run to {file}: {error}"),
     })
 }
 
 /// Adds a start time and duration that lie within the scenario's workload.
-fn timed<K: Into<FaultKind>>(scenario: &Scenario, kind: impl Strategy<Value = K> + 'static) -> BoxedStrategy<Fault> {
+fn with_timing<K: Into<FaultKind>>(
+    scenario: &Scenario,
+    kind: impl Strategy<Value = K> + 'static,
+) -> BoxedStrategy<Fault> {
     let timing = &scenario.timing;
     let (start_ms, end_ms) = (scenario.workload.start_ms, timing.duration_ms);
     let max_ms = (4 * timing.election_max_ms).min(end_ms - start_ms);
@@ -167,17 +176,17 @@ fn timed<K: Into<FaultKind>>(scenario: &Scenario, kind: impl Strategy<Value = K>
 }
 
 /// Generates a per-message fault on all links.
-fn messages(scenario: &Scenario, chaos: impl Strategy<Value = MessageChaos> + 'static) -> BoxedStrategy<Fault> {
-    timed(scenario, chaos.prop_map(|chaos| Messages { from: vec![], to: vec![], kinds: vec![], chaos }))
+fn message_fault(scenario: &Scenario, chaos: impl Strategy<Value = MessageChaos> + 'static) -> BoxedStrategy<Fault> {
+    with_timing(scenario, chaos.prop_map(|chaos| Messages { from: vec![], to: vec![], kinds: vec![], chaos }))
 }
 
-fn nodes(scenario: &Scenario) -> Vec<Target> {
+fn node_targets(scenario: &Scenario) -> Vec<Target> {
     let topology = scenario.topology();
-    topology.node_ids().map(|node| Target(topology.name(node).to_owned())).collect()
+    topology.node_ids().map(|node| Target(topology.host_name(node).to_owned())).collect()
 }
 
 fn node_or_role(scenario: &Scenario) -> impl Strategy<Value = Target> + use<> {
-    prop_oneof![select(nodes(scenario)), select(vec![Target("@leader".into()), Target("@follower".into())])]
+    prop_oneof![select(node_targets(scenario)), select(vec![Target("@leader".into()), Target("@follower".into())])]
 }
 
 /// Splits `targets` into two non-empty groups.

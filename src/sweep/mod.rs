@@ -2,14 +2,14 @@
 //!
 //! A panic or hang affects only its own seed: panics are caught, and a thread that exceeds the timeout is abandoned and
 //! replaced. To also survive an abort, a stack overflow or memory exhaustion, run the seeds in child processes with a
-//! [`pool`] of [`worker`]s.
+//! [`WorkerPool`](worker_pool::WorkerPool).
 
-pub mod pool;
 pub mod stderr_tail;
-pub mod worker;
+pub mod worker_pool;
+pub mod worker_process;
 
 use crate::host::lock;
-use crate::rng::seeds::SeedRange;
+use crate::rng::seed_range::SeedRange;
 use std::any::Any;
 use std::collections::BTreeMap;
 use std::iter::Peekable;
@@ -76,7 +76,7 @@ impl SeedQueue {
     }
 }
 
-struct Shared<T, F> {
+struct SweepState<T, F> {
     job: F,
     queue: Mutex<SeedQueue>,
     results: SyncSender<(u64, SeedResult<T>)>,
@@ -123,19 +123,19 @@ pub fn sweep_unordered<T, F>(
     let (results, receiver) = sync_channel(0);
     let seeds: Box<dyn Iterator<Item = u64> + Send> = Box::new(seeds);
     let queue = Mutex::new(SeedQueue { seeds: seeds.peekable(), started: 0, is_closed: false });
-    let shared = Arc::new(Shared { job, queue, results });
-    let mut slots: Vec<Arc<Mutex<WorkerSlot>>> = (0..jobs).map(|_| spawn(&shared)).collect();
+    let shared = Arc::new(SweepState { job, queue, results });
+    let mut slots: Vec<Arc<Mutex<WorkerSlot>>> = (0..jobs).map(|_| spawn_worker(&shared)).collect();
     // Poll often enough to detect a hang within a quarter of the timeout, and to stop promptly.
     let poll_interval = (config.seed_timeout / 4).clamp(Duration::from_millis(1), Duration::from_millis(100));
     let mut completed_count = 0;
     loop {
         let next = poll_control();
-        let is_over = {
+        let is_finished = {
             let mut queue = lock(&shared.queue);
             queue.is_closed |= next != SweepControl::Continue;
             queue.is_empty() && queue.started == completed_count
         };
-        if is_over {
+        if is_finished {
             return;
         }
         let mut completed = Vec::new();
@@ -166,7 +166,7 @@ pub fn sweep_unordered<T, F>(
 fn replace_hung_workers<T, F>(
     slots: &mut [Arc<Mutex<WorkerSlot>>],
     config: &SweepConfig,
-    shared: &Arc<Shared<T, F>>,
+    shared: &Arc<SweepState<T, F>>,
 ) -> Vec<(u64, SeedResult<T>)>
 where
     T: Send + 'static,
@@ -182,24 +182,24 @@ where
         };
         if let Some((seed, _)) = late {
             hung.push((seed, SeedResult::Hung));
-            *slot = spawn(shared);
+            *slot = spawn_worker(shared);
         }
     }
     hung
 }
 
-fn spawn<T, F>(shared: &Arc<Shared<T, F>>) -> Arc<Mutex<WorkerSlot>>
+fn spawn_worker<T, F>(shared: &Arc<SweepState<T, F>>) -> Arc<Mutex<WorkerSlot>>
 where
     T: Send + 'static,
     F: Fn(u64) -> T + Send + Sync + 'static,
 {
     let slot = Arc::new(Mutex::new(WorkerSlot::default()));
-    let (shared, own) = (Arc::clone(shared), Arc::clone(&slot));
-    std::thread::spawn(move || run_worker(&shared, &own));
+    let (shared, worker_slot) = (Arc::clone(shared), Arc::clone(&slot));
+    std::thread::spawn(move || run_worker(&shared, &worker_slot));
     slot
 }
 
-fn run_worker<T, F: Fn(u64) -> T>(shared: &Shared<T, F>, slot: &Mutex<WorkerSlot>) {
+fn run_worker<T, F: Fn(u64) -> T>(shared: &SweepState<T, F>, slot: &Mutex<WorkerSlot>) {
     loop {
         let Some(seed) = lock(&shared.queue).take() else { return };
         lock(slot).current = Some((seed, Instant::now()));
@@ -246,13 +246,13 @@ mod tests {
     #[test]
     fn every_seed_is_reported_once_in_order() {
         let seeds = SeedRange::new(5, 105).unwrap();
-        let found = collect_results(seeds, &LONG_TIMEOUT, |seed| {
+        let results = collect_results(seeds, &LONG_TIMEOUT, |seed| {
             // The first seeds take longest, so that completion order is not seed order.
             std::thread::sleep(Duration::from_micros((110 - seed) * 20));
             seed * 2
         });
         let expected: Vec<_> = seeds.iter().map(|seed| (seed, SeedResult::Completed(seed * 2))).collect();
-        assert_eq!(found, expected);
+        assert_eq!(results, expected);
     }
 
     #[test]
@@ -321,22 +321,22 @@ mod tests {
 
     #[test]
     fn panic_affects_only_its_own_seed() {
-        let found =
-            collect_results(SeedRange::first(10), &LONG_TIMEOUT, |seed| assert!(seed != 3, "seed {seed} broke"));
-        assert_eq!(found[3], (3, SeedResult::Panicked("seed 3 broke".into())));
-        assert_eq!(found.iter().filter(|(_, result)| *result == SeedResult::Completed(())).count(), 9);
+        let results =
+            collect_results(SeedRange::with_count(10), &LONG_TIMEOUT, |seed| assert!(seed != 3, "seed {seed} broke"));
+        assert_eq!(results[3], (3, SeedResult::Panicked("seed 3 broke".into())));
+        assert_eq!(results.iter().filter(|(_, result)| *result == SeedResult::Completed(())).count(), 9);
     }
 
     #[test]
     fn hang_affects_only_its_own_seed_and_worker_is_replaced() {
         // With a single worker, later seeds can run only if it is replaced.
         let config = SweepConfig { jobs: 1, seed_timeout: Duration::from_millis(200) };
-        let found = collect_results(SeedRange::first(6), &config, |seed| {
+        let results = collect_results(SeedRange::with_count(6), &config, |seed| {
             if seed == 2 {
                 std::thread::sleep(Duration::from_secs(3600));
             }
         });
-        assert_eq!(found[2], (2, SeedResult::Hung));
-        assert_eq!(found.iter().filter(|(_, result)| *result == SeedResult::Completed(())).count(), 5);
+        assert_eq!(results[2], (2, SeedResult::Hung));
+        assert_eq!(results.iter().filter(|(_, result)| *result == SeedResult::Completed(())).count(), 5);
     }
 }

@@ -19,7 +19,7 @@ pub struct StderrTail {
 
 impl StderrTail {
     /// Starts reading `stream`. Each line, including its line break, is passed to `filter`, and the last `max_lines`
-    /// results are kept.
+    /// lines that `filter` returns are kept.
     pub fn spawn(
         stream: impl Read + Send + 'static,
         max_lines: usize,
@@ -30,10 +30,10 @@ impl StderrTail {
         std::thread::spawn(move || {
             let (mut reader, mut line) = (BufReader::new(stream), Vec::new());
             while let Ok(1..) = (&mut reader).take(MAX_LINE_BYTES).read_until(b'\n', &mut line) {
-                let kept = filter(&String::from_utf8_lossy(&line));
+                let filtered = filter(&String::from_utf8_lossy(&line));
                 line.clear();
                 let mut lines = lock(&lines);
-                lines.extend(kept);
+                lines.extend(filtered);
                 if lines.len() > max_lines {
                     lines.pop_front();
                 }
@@ -43,9 +43,9 @@ impl StderrTail {
         tail
     }
 
-    /// Waits for the end of the stream and returns its last lines. The wait is bounded by `timeout`, because a process that
-    /// the child started may hold the stream open.
-    pub fn lines(&self, timeout: Duration) -> Vec<String> {
+    /// Waits for the end of the stream and returns its last lines. The wait is bounded by `timeout`, because a process
+    /// that the child started may hold the stream open.
+    pub fn wait_for_lines(&self, timeout: Duration) -> Vec<String> {
         let _ = self.end.recv_timeout(timeout);
         lock(&self.lines).iter().cloned().collect()
     }

@@ -4,45 +4,45 @@
 //! * [`dual_primary`]: timeout-based failover without consensus.
 //! * [`primary_backup`]: asynchronous, synchronous and lease-based primary-backup replication.
 //! * [`quorum`]: leaderless replication with overlapping quorums.
-//! * [`protocol`]: the protocol between clients and nodes.
-//! * [`codec`]: the wire format of messages.
-//! * [`observer`]: records the storage operations of any Raft application.
-//! * [`runtime`]: time, tasks and randomness for engines with a pluggable runtime.
+//! * [`client_protocol`]: the protocol between clients and nodes.
+//! * [`wire_codec`]: the wire format of messages.
+//! * [`storage_observer`]: records the storage operations of any Raft application.
+//! * [`host_runtime`]: time, tasks and randomness for engines with a pluggable runtime.
 //! * [`storage`]: disk storage shared by several systems.
 
 #[doc(hidden)]
-pub mod codec;
+pub mod client_protocol;
 #[doc(hidden)]
 pub mod dual_primary;
 #[doc(hidden)]
-pub mod observer;
+pub mod host_runtime;
 #[doc(hidden)]
 pub mod primary_backup;
-#[doc(hidden)]
-pub mod protocol;
 #[doc(hidden)]
 pub mod quorum;
 #[cfg(feature = "openraft")]
 pub mod raft;
 #[doc(hidden)]
-pub mod runtime;
-#[doc(hidden)]
 pub mod storage;
+#[doc(hidden)]
+pub mod storage_observer;
+#[doc(hidden)]
+pub mod wire_codec;
 
 use crate::host::Host;
-use crate::host::transport::CallError;
+use crate::host::rpc_transport::RpcError;
 use crate::kv::{Command, Key, Value};
-use crate::trace::{AttemptId, HostId, HostSet, MessageKind, encoding};
+use crate::trace::{AttemptId, HostId, HostSet, MessageKind, postcard_encoding};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::pin::Pin;
 use std::time::Duration;
 
-pub use crate::host::task::ProcessFuture;
-use protocol::{ClientReply, ClientRequest};
+pub use crate::host::host_task::ProcessFuture;
+use client_protocol::{ClientReply, ClientRequest};
 
-/// A cluster under test. It owns the state that outlives processes, such as disks.
+/// A cluster under test, which owns the state that outlives processes, such as disks.
 pub trait Cluster {
     /// Returns the process of one node. Called again after each restart.
     fn node_process(&self, host: Host) -> ProcessFuture;
@@ -93,8 +93,8 @@ pub trait Cluster {
         true
     }
 
-    /// Blocks until real time has caught up, if the processes use the system clock. Returning `true` causes this to be
-    /// called on every tick.
+    /// Blocks until real time has caught up with simulated time, if the processes use the system clock. Returns `true`
+    /// if this method must be called on every tick.
     fn sync_to_real_time(&self) -> bool {
         false
     }
@@ -201,7 +201,7 @@ pub struct AttemptResult {
 impl From<ClientReply> for AttemptResult {
     fn from(reply: ClientReply) -> AttemptResult {
         let hash = match &reply {
-            ClientReply::Ok { outcome, .. } => encoding::hash(outcome),
+            ClientReply::Ok { outcome, .. } => postcard_encoding::hash(outcome),
             ClientReply::Refused { .. } | ClientReply::Failed | ClientReply::Unknown => 0,
         };
         AttemptResult { reply, hash }
@@ -211,13 +211,13 @@ impl From<ClientReply> for AttemptResult {
 impl OperationAttempt<'_> {
     /// Sends the command using the built-in client protocol and waits for the reply.
     async fn call(self) -> AttemptResult {
-        let payload = codec::encode(&ClientRequest { command: self.command });
+        let payload = wire_codec::encode(&ClientRequest { command: self.command });
         let message_index = Some(AttemptId { operation: self.operation, attempt: self.number }.to_message_number());
         let transport = self.client.transport();
         let reply = match transport.call(self.node, MessageKind::Request, payload, self.timeout, message_index).await {
             Ok(bytes) => postcard::from_bytes(&bytes).unwrap_or(ClientReply::Unknown),
-            Err(CallError::NotSent) => ClientReply::Refused { hint: None },
-            Err(CallError::Deadline | CallError::Broken) => ClientReply::Unknown,
+            Err(RpcError::NotSent) => ClientReply::Refused { hint: None },
+            Err(RpcError::Deadline | RpcError::Broken) => ClientReply::Unknown,
         };
         reply.into()
     }
@@ -231,7 +231,7 @@ pub struct Deployment {
     /// The heartbeat interval.
     pub heartbeat: Duration,
     /// The minimum and maximum election timeouts.
-    pub election: (Duration, Duration),
+    pub election_timeout: (Duration, Duration),
     /// The time without contact after which a dual-primary node takes over another site's keys, or a backup replaces
     /// its primary. Also the lease duration.
     pub takeover_after: Duration,

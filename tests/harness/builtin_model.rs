@@ -12,7 +12,7 @@ struct LogService {
     durability: Durability,
 }
 
-/// The way in which the log is stored.
+/// The durability with which the log is stored.
 #[derive(Clone, Copy, PartialEq)]
 enum Durability {
     Durable,
@@ -101,8 +101,8 @@ fn lost_record_is_reported_and_shrunk_result_is_reused() {
 fn default_scenario_hits_two_millisecond_window() {
     let scenario = schism::scenario::load("service").unwrap();
     let verdict = |durability, seed| {
-        let subject = schism::harness::service_target("records", LogService { log: Arc::default(), durability });
-        run_target(&scenario, &subject, seed, &RunOptions::default()).unwrap().outcome.verdict
+        let target = schism::harness::run_target_for_service("records", LogService { log: Arc::default(), durability });
+        run_target(&scenario, &target, seed, &RunOptions::default()).unwrap().outcome.verdict
     };
     let fails = |durability, seeds: u64| (0..seeds).any(|seed| verdict(durability, seed) == Verdict::Violation);
     assert!(fails(Durability::NonAtomic, 20) && !fails(Durability::Durable, 5));

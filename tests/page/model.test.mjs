@@ -190,7 +190,7 @@ test("every event template is formatted with all placeholders filled in", () => 
   };
   assert.match(first(dual, "apply"), /^n\d applies #\d+ (put|cas|delete) k\d+/);
   assert.match(first(raft, "vote"), /^n\d votes for n\d in term 1$/);
-  assert.match(first(raft, "fault_begin"), /^world starts fault 0 \(.+\)$/);
+  assert.match(first(raft, "fault_start"), /^world starts fault 0 \(.+\)$/);
   assert.equal(formatList(["a", "b", "c"]), "a, b and c");
 });
 
@@ -248,7 +248,7 @@ test("search finds operations, keys, nodes, messages and events", () => {
 });
 
 test("the modules can be concatenated into one script, and each is under 600 lines", () => {
-  const names = [...fs.readFileSync(path.join(viewerSourceDir, "../src/page.rs"), "utf8").matchAll(/include_str!\("\.\.\/page\/(\w+\.mjs)"\)/g)].map(([, name]) => name);
+  const names = [...fs.readFileSync(path.join(viewerSourceDir, "../src/html_page.rs"), "utf8").matchAll(/include_str!\("\.\.\/page\/(\w+\.mjs)"\)/g)].map(([, name]) => name);
   assert.deepEqual([...names].sort(), fs.readdirSync(viewerSourceDir).filter((name) => name.endsWith(".mjs")).sort());
   const texts = names.map((name) => fs.readFileSync(path.join(viewerSourceDir, name), "utf8"));
   texts.forEach((text, i) => assert.ok(text.split("\n").length < 600, names[i]));

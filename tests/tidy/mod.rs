@@ -1,15 +1,18 @@
-//! Each check takes a file tree, so that the tests below can feed it violations.
+//! Checks that the repository follows `docs/ARCHITECTURE.md`: layers, forbidden names, import cycles, undeclared files
+//! and documentation paths.
+//!
+//! Each check takes a file tree, so that the tests below can pass it a tree with violations.
 
-mod cycles;
-mod imports;
+mod import_cycles;
+mod import_paths;
 
-use cycles::cycles;
-use imports::{internal, module, paths};
+use import_cycles::find_cycles;
+use import_paths::{module_path, referenced_paths, resolve_internal_path};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 /// The text files of a repository, keyed by path with forward slashes.
-type Tree = BTreeMap<String, String>;
+type FileTree = BTreeMap<String, String>;
 
 /// The machine-checkable rules of the architecture document.
 struct ArchitectureRules {
@@ -80,15 +83,15 @@ fn is_source(file: &str) -> bool {
     file.starts_with("src/") || file.strip_prefix("crates/").is_some_and(|rest| rest.split('/').nth(1) == Some("src"))
 }
 
-fn sources(tree: &Tree) -> impl Iterator<Item = (&String, &String)> {
+fn sources(tree: &FileTree) -> impl Iterator<Item = (&String, &String)> {
     tree.iter().filter(|(file, _)| is_source(file) && file.ends_with(".rs") && !is_test(file))
 }
 
 /// Reports imports from a higher layer or from another group of the same layer.
-fn layer_violations(tree: &Tree, rules: &ArchitectureRules) -> Vec<String> {
+fn layer_violations(tree: &FileTree, rules: &ArchitectureRules) -> Vec<String> {
     let mut errors = Vec::new();
     for (file, code) in sources(tree).filter(|(file, _)| *file != "src/lib.rs" && !file.ends_with("src/main.rs")) {
-        let Some(own) = rules.layer_of(&module(file)) else {
+        let Some(own) = rules.layer_of(&module_path(file)) else {
             // Skip a crate root that only lists its modules.
             if file.ends_with("/lib.rs") {
                 continue;
@@ -96,8 +99,8 @@ fn layer_violations(tree: &Tree, rules: &ArchitectureRules) -> Vec<String> {
             errors.push(format!("{file} has no layer in docs/ARCHITECTURE.md"));
             continue;
         };
-        for path in paths(code) {
-            let Some(target) = internal(file, &path) else { continue };
+        for path in referenced_paths(code) {
+            let Some(target) = resolve_internal_path(file, &path) else { continue };
             let is_explicit = path[0] == "crate" || path[0] == "super" || path[0].starts_with("schism");
             match rules.layer_of(&target) {
                 Some(other) if other == own || other.0 > own.0 => {}
@@ -113,15 +116,15 @@ fn layer_violations(tree: &Tree, rules: &ArchitectureRules) -> Vec<String> {
 }
 
 /// Reports uses of names that are forbidden in a directory.
-fn forbidden_names(tree: &Tree, rules: &ArchitectureRules) -> Vec<String> {
+fn forbidden_names(tree: &FileTree, rules: &ArchitectureRules) -> Vec<String> {
     let mut errors = Vec::new();
     for (file, code) in sources(tree) {
-        let own = module(file);
-        let named: BTreeSet<String> = paths(code)
+        let own = module_path(file);
+        let used_paths: BTreeSet<String> = referenced_paths(code)
             .into_iter()
             .flat_map(|path| {
                 let inside = path[0] == "crate" || path[0] == "super" || path[0].starts_with("schism");
-                let inside = inside.then(|| internal(file, &path)).flatten();
+                let inside = inside.then(|| resolve_internal_path(file, &path)).flatten();
                 [inside.map(|path| format!("crate::{}", path.replace('/', "::"))), Some(path.join("::"))]
             })
             .flatten()
@@ -132,7 +135,7 @@ fn forbidden_names(tree: &Tree, rules: &ArchitectureRules) -> Vec<String> {
             }
             for name in names {
                 if let Some(found) =
-                    named.iter().find(|path| is_within(&path.replace("::", "/"), &name.replace("::", "/")))
+                    used_paths.iter().find(|path| is_within(&path.replace("::", "/"), &name.replace("::", "/")))
                 {
                     errors.push(format!("{file} uses the forbidden name {found}"));
                 }
@@ -143,7 +146,7 @@ fn forbidden_names(tree: &Tree, rules: &ArchitectureRules) -> Vec<String> {
 }
 
 /// Reports source files that no `mod` item declares, and that are therefore never compiled.
-fn undeclared_files(tree: &Tree) -> Vec<String> {
+fn undeclared_files(tree: &FileTree) -> Vec<String> {
     let declares = |parent: &str, name: &str| {
         let code = tree.get(parent)?;
         let line = |line: &str| {
@@ -157,7 +160,7 @@ fn undeclared_files(tree: &Tree) -> Vec<String> {
         };
         code.lines().any(line).then_some(())
     };
-    let dead = |file: &&String| {
+    let is_undeclared = |file: &&String| {
         let own = file.trim_end_matches(".rs").trim_end_matches("/mod");
         let (dir, name) = own.rsplit_once('/').unwrap_or(("", own));
         let parents = [format!("{dir}/mod.rs"), format!("{dir}.rs"), format!("{dir}/lib.rs"), format!("{dir}/main.rs")];
@@ -168,13 +171,13 @@ fn undeclared_files(tree: &Tree) -> Vec<String> {
     tree.keys()
         .filter(|file| file.ends_with(".rs") && ["src/", "tests/", "crates/"].iter().any(|top| file.starts_with(top)))
         .filter(|file| !roots.iter().any(|root| file.ends_with(root)))
-        .filter(dead)
+        .filter(is_undeclared)
         .map(|file| format!("{file} is not declared by any `mod`"))
         .collect()
 }
 
 /// Reports paths in the documentation that do not exist.
-fn missing_paths(tree: &Tree, rules: &ArchitectureRules) -> Vec<String> {
+fn missing_paths(tree: &FileTree, rules: &ArchitectureRules) -> Vec<String> {
     let exists = |path: &str| tree.keys().any(|file| is_within(file, path.trim_end_matches('/')));
     let mut missing = Vec::new();
     for (doc, text) in tree.iter().filter(|(file, _)| file.ends_with(".md")) {
@@ -208,8 +211,8 @@ fn stray_files(names: impl Iterator<Item = String>, rules: &ArchitectureRules) -
 }
 
 /// Returns the repository's text files and its top-level names.
-fn repository() -> (Tree, Vec<String>) {
-    fn walk(dir: &Path, root: &Path, tree: &mut Tree) {
+fn repository() -> (FileTree, Vec<String>) {
+    fn walk(dir: &Path, root: &Path, tree: &mut FileTree) {
         for entry in std::fs::read_dir(dir).unwrap().map(Result::unwrap) {
             let path = entry.path();
             if path.is_dir() {
@@ -223,13 +226,13 @@ fn repository() -> (Tree, Vec<String>) {
         }
     }
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let mut tree = Tree::new();
+    let mut tree = FileTree::new();
     walk(root, root, &mut tree);
     let top = std::fs::read_dir(root).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
     (tree, top)
 }
 
-fn rules(tree: &Tree) -> ArchitectureRules {
+fn rules(tree: &FileTree) -> ArchitectureRules {
     ArchitectureRules::parse(&tree["docs/ARCHITECTURE.md"])
 }
 
@@ -240,7 +243,7 @@ fn repository_follows_architecture() {
     let mut errors = layer_violations(&tree, &rules);
     errors.extend(forbidden_names(&tree, &rules));
     errors.extend(undeclared_files(&tree));
-    errors.extend(cycles(&tree));
+    errors.extend(find_cycles(&tree));
     errors.extend(missing_paths(&tree, &rules));
     errors.extend(stray_files(top.into_iter(), &rules));
     assert!(errors.is_empty(), "{}", errors.join("\n"));
@@ -249,7 +252,7 @@ fn repository_follows_architecture() {
 /// Runs the import checks on a single file and returns the errors.
 fn check_file(file: &str, code: &str) -> Vec<String> {
     let rules = rules(&repository().0);
-    let tree = Tree::from([(file.to_string(), code.to_string())]);
+    let tree = FileTree::from([(file.to_string(), code.to_string())]);
     [layer_violations(&tree, &rules), forbidden_names(&tree, &rules)].concat()
 }
 
@@ -261,7 +264,7 @@ fn upward_and_sideways_imports_are_reported() {
         ("src/report/json_lines.rs", "use crate::sweep::Pool;"),
         ("src/scenario/mod.rs", "use crate::{kv::Key, run::{Options, run}};"),
         ("crates/check/src/history/mod.rs", "use crate::linearizability::check;"),
-        ("crates/sim/src/fault/model.rs", "use super::generate::nemesis;"),
+        ("crates/sim/src/fault/schedule.rs", "use super::generate::nemesis;"),
         ("crates/sim/src/fault/mod.rs", "pub use generate::nemesis;"),
         ("crates/sim/src/host/mod.rs", "fn f() { assert!(crate::sim::world()) }"),
         ("src/attic/mod.rs", "fn f() {}"),
@@ -305,23 +308,27 @@ fn forbidden_names_are_reported() {
 #[test]
 fn import_cycles_are_reported() {
     let tree = |files: &[(&str, &str)]| files.iter().map(|(file, code)| (file.to_string(), code.to_string())).collect();
-    let cycle: Tree = tree(&[
+    let cycle: FileTree = tree(&[
         ("src/a/mod.rs", "pub mod one; pub mod two; mod three; pub use three::Three;"),
         ("src/a/one.rs", "use super::two::Two;"),
         ("src/a/two.rs", "use super::Three;"),
         ("src/a/three.rs", "fn f() { crate::a::one::g() }"),
         ("src/a/four.rs", "use super::one; use super::F;"),
     ]);
-    let found = cycles(&cycle);
+    let found = find_cycles(&cycle);
     assert_eq!(found.len(), 1, "{found:?}");
     assert!(["one", "two", "three"].iter().all(|name| found[0].contains(&format!("src/a/{name}.rs"))), "{found:?}");
     assert!(!found[0].contains("four"), "{found:?}");
-    let acyclic: Tree = tree(&[
+    let acyclic: FileTree = tree(&[
         ("src/a/mod.rs", "pub mod one; pub struct A; fn f() { one::g() }"),
         ("src/a/one.rs", "use super::A; use super::super::b::B;"),
         ("src/b.rs", "#[cfg(test)]\nmod tests { use crate::a::one::g; }"),
     ]);
-    assert_eq!(cycles(&acyclic), Vec::<String>::new(), "imports from a parent mod.rs and from tests should be ignored");
+    assert_eq!(
+        find_cycles(&acyclic),
+        Vec::<String>::new(),
+        "imports from a parent mod.rs and from tests should be ignored"
+    );
 }
 
 #[test]

@@ -8,24 +8,24 @@
 //! input, in the JSON lines format of `schism check`, and prints its verdict and its fastest time in seconds, such as
 //! `true 0.25`.
 
-use schism_check::history::Columns;
-use schism_check::history::columns::{Call, Ending, Row};
-use schism_check::linearizability::generate::{OperationMix, Shape, generate};
-use schism_check::linearizability::{Options, check_columns};
-use check_stateright::semantics::register::{Register, RegisterOp, RegisterRet};
-use check_stateright::semantics::{ConsistencyTester, LinearizabilityTester};
+use schism_check::history::ColumnarHistory;
+use schism_check::history::columns::{RegisterCall, CompletionType, OperationRow};
+use schism_check::linearizability::generate::{OperationMix, GeneratorConfig, generate};
+use schism_check::linearizability::{CheckOptions, check_columns};
+use stateright::semantics::register::{Register, RegisterOp, RegisterRet};
+use stateright::semantics::{ConsistencyTester, LinearizabilityTester};
 use std::collections::BTreeMap;
 use std::io::Write;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 use todc_utils::linearizability::WGLChecker;
-use todc_utils::linearizability::history::{NodeAction, History};
+use todc_utils::linearizability::history::{Action, History};
 use todc_utils::specifications::register::{RegisterOperation, RegisterSpecification};
 
 const TIME_LIMIT: Duration = Duration::from_secs(10);
 
 /// The benchmark cases as (operations, clients, keys, has a stale read).
-const SHAPES: [(usize, usize, usize, bool); 11] = [
+const CASES: [(usize, usize, usize, bool); 11] = [
     (100, 5, 1, false),
     (100, 5, 1, true),
     (1_000, 5, 1, false),
@@ -42,15 +42,15 @@ const SHAPES: [(usize, usize, usize, bool); 11] = [
 const CHECKERS: [&str; 3] = ["schism", "stateright", "todc-utils"];
 
 fn main() {
-    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    let arguments: Vec<String> = std::env::reproduce_args().skip(1).collect();
     if let [checker, shape] = &arguments[..] {
         return measure(checker, shape.parse().expect("the argument is a row index"));
     }
     let checkers: Vec<&str> = CHECKERS.into_iter().chain(arguments.iter().map(String::as_str)).collect();
     println!("| operations / clients / keys | {} |", checkers.join(" | "));
-    println!("|---|{}", "---|".call_in_new_worker(checkers.len()));
-    for (row, (operations, clients, keys, stale)) in SHAPES.into_iter().enumerate() {
-        let times: Vec<Option<f64>> = checkers.iter().map(|checker| child(checker, row)).collect();
+    println!("|---|{}", "---|".repeat(checkers.len()));
+    for (row, (operations, clients, keys, stale)) in CASES.into_iter().enumerate() {
+        let times: Vec<Option<f64>> = checkers.iter().map(|checker| measure_in_subprocess(checker, row)).collect();
         let baseline = times[0];
         let cell = |time: &Option<f64>| match (time, baseline) {
             (None, _) => "> 10 s".to_owned(),
@@ -76,7 +76,7 @@ fn measure_in_subprocess(checker: &str, row: usize) -> Option<f64> {
     let built_in = CHECKERS.contains(&checker);
     let program = if built_in { std::env::current_exe().expect("the executable has a path") } else { checker.into() };
     let mut child = Command::new(program)
-        .args(if built_in { vec![checker.to_owned(), row.to_string()] } else { Vec::new() })
+        .reproduce_args(if built_in { vec![checker.to_owned(), row.to_string()] } else { Vec::new() })
         .stdin(if built_in { Stdio::null() } else { Stdio::piped() })
         .stdout(Stdio::piped())
         .stderr(if built_in { Stdio::null() } else { Stdio::inherit() })
@@ -88,33 +88,33 @@ fn measure_in_subprocess(checker: &str, row: usize) -> Option<f64> {
     }
     // Allow extra time for generating the history, which is not measured.
     let deadline = Instant::now() + TIME_LIMIT + Duration::from_secs(5);
-    while child.try_wait().expect("cannot wait for or kill the subprocess").is_none() {
+    while child.try_wait().expect("cannot wait for the subprocess").is_none() {
         if Instant::now() > deadline {
-            child.kill().expect("cannot wait for or kill the subprocess");
-            child.wait().expect("cannot wait for or kill the subprocess");
+            child.kill().expect("cannot kill the subprocess");
+            child.wait().expect("cannot wait for the subprocess");
             return None;
         }
         std::thread::sleep(Duration::from_millis(5));
     }
-    let output = child.wait_with_output().expect("cannot wait for or kill the subprocess");
+    let output = child.wait_with_output().expect("cannot wait for the subprocess");
     let output = String::from_utf8_lossy(&output.stdout);
     let parsed = output.trim().split_once(' ').and_then(|(verdict, seconds)| Some((verdict, seconds.parse().ok()?)));
     let (verdict, seconds): (&str, f64) =
         parsed.unwrap_or_else(|| panic!("{checker} must print a verdict and seconds (true 0.25), not {output:?}"));
-    assert_eq!(verdict, (!SHAPES[row].3).to_string(), "{checker} returned the wrong verdict for row {row}");
+    assert_eq!(verdict, (!CASES[row].3).to_string(), "{checker} returned the wrong verdict for row {row}");
     (seconds < TIME_LIMIT.as_secs_f64()).then_some(seconds)
 }
 
-fn generate_history(row: usize) -> Columns {
-    let (operations, clients, keys, stale) = SHAPES[row];
-    generate(Shape { operations, clients, keys, unknown_ppm: 0, mix: OperationMix::ReadWrite, values: None, stale }, 1)
+fn generate_history(row: usize) -> ColumnarHistory {
+    let (operations, clients, keys, stale) = CASES[row];
+    generate(GeneratorConfig { operations, clients, keys, unknown_ppm: 0, mix: OperationMix::ReadWrite, values: None, stale }, 1)
 }
 
 /// Prints the verdict and the fastest of several check times, in seconds.
 fn measure(checker: &str, row: usize) {
     let columns = generate_history(row);
     let (mut verdict, mut fastest) = (false, f64::INFINITY);
-    let begun = Instant::now();
+    let started = Instant::now();
     for _ in 0..20 {
         let (linearizable, seconds) = match checker {
             "schism" => check_schism(&columns),
@@ -123,44 +123,44 @@ fn measure(checker: &str, row: usize) {
         };
         verdict = linearizable;
         fastest = fastest.min(seconds);
-        if begun.elapsed() > Duration::from_secs(2) {
+        if started.elapsed() > Duration::from_secs(2) {
             break;
         }
     }
     println!("{verdict} {fastest}");
 }
 
-fn check_schism(columns: &Columns) -> (bool, f64) {
+fn check_schism(columns: &ColumnarHistory) -> (bool, f64) {
     let started = Instant::now();
-    let report = check_columns(columns, Options { orders: false, ..Options::default() });
+    let report = check_columns(columns, CheckOptions { record_linearizations: false, ..CheckOptions::default() });
     (report.linearizable() == Some(true), started.elapsed().as_secs_f64())
 }
 
 /// Returns the events of each key in time order, as (is a completion, row).
-fn events_by_key(columns: &Columns) -> Vec<Vec<(bool, Row)>> {
-    let mut keys: BTreeMap<u32, Vec<(u64, bool, Row)>> = BTreeMap::new();
-    for row in columns.rows().filter(|row| row.ending == Ending::Ok) {
-        let events_by_key = keys.entry(row.key).or_default();
-        events_by_key.push((row.start_ns, false, row));
-        events_by_key.push((row.end_ns, true, row));
+fn events_by_key(columns: &ColumnarHistory) -> Vec<Vec<(bool, OperationRow)>> {
+    let mut keys: BTreeMap<u32, Vec<(u64, bool, OperationRow)>> = BTreeMap::new();
+    for row in columns.rows().filter(|row| row.completion == CompletionType::Ok) {
+        let events = keys.entry(row.key).or_default();
+        events.push((row.start_ns, false, row));
+        events.push((row.end_ns, true, row));
     }
-    let in_order = |mut events_by_key: Vec<(u64, bool, Row)>| {
-        events_by_key.sort_by_key(|(at, completes, row)| (*at, *completes, row.id));
-        events_by_key.into_iter().map(|(_, completes, row)| (completes, row)).collect()
+    let in_order = |mut events: Vec<(u64, bool, OperationRow)>| {
+        events.sort_by_key(|(at, completes, row)| (*at, *completes, row.id));
+        events.into_iter().map(|(_, completes, row)| (completes, row)).collect()
     };
     keys.into_values().map(in_order).collect()
 }
 
-fn check_stateright(columns: &Columns) -> (bool, f64) {
-    let keys = events(columns);
+fn check_stateright(columns: &ColumnarHistory) -> (bool, f64) {
+    let keys = events_by_key(columns);
     let started = Instant::now();
-    let check = |events: &Vec<(bool, Row)>| {
+    let check = |events: &Vec<(bool, OperationRow)>| {
         let mut tester = LinearizabilityTester::new(Register(0u64));
         for (completes, row) in events {
             let result = match (row.call, completes) {
-                (Call::Get(_), false) => tester.on_invoke(row.client, RegisterOp::Read),
-                (Call::Put(value), false) => tester.on_invoke(row.client, RegisterOp::Write(value)),
-                (Call::Get(value), true) => tester.on_return(row.client, RegisterRet::ReadOk(value.unwrap_or(0))),
+                (RegisterCall::Get(_), false) => tester.on_invoke(row.client, RegisterOp::Read),
+                (RegisterCall::Put(value), false) => tester.on_invoke(row.client, RegisterOp::Write(value)),
+                (RegisterCall::Get(value), true) => tester.on_return(row.client, RegisterRet::ReadOk(value.unwrap_or(0))),
                 _ => tester.on_return(row.client, RegisterRet::WriteOk),
             };
             result.expect("a client runs one operation at a time");
@@ -170,18 +170,18 @@ fn check_stateright(columns: &Columns) -> (bool, f64) {
     (keys.iter().all(check), started.elapsed().as_secs_f64())
 }
 
-fn check_todc(columns: &Columns) -> (bool, f64) {
-    let keys = events(columns);
+fn check_todc(columns: &ColumnarHistory) -> (bool, f64) {
+    let keys = events_by_key(columns);
     let started = Instant::now();
-    let check = |events: &Vec<(bool, Row)>| {
-        let action = |(completes, row): &(bool, Row)| {
+    let check = |events: &Vec<(bool, OperationRow)>| {
+        let action = |(completes, row): &(bool, OperationRow)| {
             let operation = match (row.call, completes) {
-                (Call::Get(_), false) => RegisterOperation::Read(None),
-                (Call::Get(value), true) => RegisterOperation::Read(Some(value.unwrap_or(0))),
-                (Call::Put(value), _) => RegisterOperation::Write(value),
+                (RegisterCall::Get(_), false) => RegisterOperation::Read(None),
+                (RegisterCall::Get(value), true) => RegisterOperation::Read(Some(value.unwrap_or(0))),
+                (RegisterCall::Put(value), _) => RegisterOperation::Write(value),
                 _ => unreachable!("reads and writes only"),
             };
-            let action = if *completes { NodeAction::Response(operation) } else { NodeAction::Call(operation) };
+            let action = if *completes { Action::Response(operation) } else { Action::Call(operation) };
             (row.client as usize, action)
         };
         let history = History::from_actions(events.iter().map(action).collect());

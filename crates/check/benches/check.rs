@@ -6,7 +6,7 @@
 use divan::Bencher;
 use schism_check::history::ColumnarHistory;
 use schism_check::history::formats::{parse_register_history, write_json};
-use schism_check::linearizability::generate::{GeneratorConfig, OperationMix, generate};
+use schism_check::linearizability::history_generator::{GeneratorConfig, OperationMix, generate_history};
 use schism_check::linearizability::{CheckOptions, check_columns};
 
 fn main() {
@@ -23,8 +23,8 @@ const BASE: GeneratorConfig = GeneratorConfig {
     stale: false,
 };
 
-fn bench_check(bencher: Bencher, shape: GeneratorConfig, record_linearizations: bool, linearizable: bool) {
-    let columns: ColumnarHistory = generate(shape, 1);
+fn bench_check(bencher: Bencher, config: GeneratorConfig, record_linearizations: bool, linearizable: bool) {
+    let columns: ColumnarHistory = generate_history(config, 1);
     let options = CheckOptions { record_linearizations, ..CheckOptions::default() };
     assert_eq!(check_columns(&columns, options).is_linearizable(), Some(linearizable));
     bencher
@@ -58,15 +58,15 @@ mod million {
 
     #[divan::bench(sample_count = 10)]
     fn deletes_1m_100_1_5_valid(bencher: Bencher) {
-        let shape = GeneratorConfig { clients: 100, keys: 1, unknown_ppm: 50_000, mix: OperationMix::Deletes, ..BASE };
-        bench_check(bencher, shape, false, true);
+        let config = GeneratorConfig { clients: 100, keys: 1, unknown_ppm: 50_000, mix: OperationMix::Deletes, ..BASE };
+        bench_check(bencher, config, false, true);
     }
 }
 
 /// Parses one million JSON lines.
 #[divan::bench(sample_count = 5)]
 fn read_json_lines_1m(bencher: Bencher) {
-    let text = write_json(&generate(BASE, 1));
+    let text = write_json(&generate_history(BASE, 1));
     bencher.counter(divan::counter::BytesCount::new(text.len())).bench(|| {
         parse_register_history(divan::black_box(text.as_bytes()), None).expect("generated history should parse")
     });
@@ -93,15 +93,15 @@ mod presence {
 
     #[divan::bench(sample_count = 10)]
     fn creates_1m_50_1_5_valid(bencher: Bencher) {
-        let shape = GeneratorConfig { keys: 1, unknown_ppm: 50_000, mix: OperationMix::Creates, ..BASE };
-        bench_check(bencher, shape, false, true);
+        let config = GeneratorConfig { keys: 1, unknown_ppm: 50_000, mix: OperationMix::Creates, ..BASE };
+        bench_check(bencher, config, false, true);
     }
 
     #[divan::bench(args = [(1_000, 10), (1_000, 50), (10_000, 50)])]
     fn creates_valid(bencher: Bencher, (operations, clients): (usize, usize)) {
-        let shape =
+        let config =
             GeneratorConfig { operations, clients, keys: 1, unknown_ppm: 50_000, mix: OperationMix::Creates, ..BASE };
-        bench_check(bencher, shape, false, true);
+        bench_check(bencher, config, false, true);
     }
 }
 
@@ -111,15 +111,15 @@ mod repeated_values {
 
     #[divan::bench]
     fn cas_170_5_1(bencher: Bencher) {
-        let shape =
+        let config =
             GeneratorConfig { operations: 170, clients: 5, keys: 1, mix: OperationMix::Cas, values: Some(5), ..BASE };
-        bench_check(bencher, shape, false, true);
+        bench_check(bencher, config, false, true);
     }
 
     #[divan::bench]
     fn cas_170_5_1_unknown(bencher: Bencher) {
         let unknown_ppm = 200_000;
-        let shape = GeneratorConfig {
+        let config = GeneratorConfig {
             operations: 170,
             clients: 5,
             keys: 1,
@@ -128,14 +128,14 @@ mod repeated_values {
             values: Some(5),
             ..BASE
         };
-        bench_check(bencher, shape, false, true);
+        bench_check(bencher, config, false, true);
     }
 }
 
 /// Checks a history the size of a typical simulated run, recording linearizations.
 #[divan::bench]
 fn typical_run_5000_operations(bencher: Bencher) {
-    let shape = GeneratorConfig {
+    let config = GeneratorConfig {
         operations: 5_000,
         clients: 10,
         keys: 8,
@@ -143,5 +143,5 @@ fn typical_run_5000_operations(bencher: Bencher) {
         mix: OperationMix::Cas,
         ..BASE
     };
-    bench_check(bencher, shape, true, true);
+    bench_check(bencher, config, true, true);
 }

@@ -1,37 +1,37 @@
 #![doc = include_str!("../README.md")]
 
+mod cold_sort;
 pub mod history;
 pub mod linearizability;
 pub mod models;
-mod sort;
 pub mod transactions;
 
-// Checks of a simulated run, one property per file. They read the trace, so only the testbed can call them.
+// Checks of a simulated run, one property per file. They read the trace, so they are useful only to the testbed.
 #[doc(hidden)]
-pub mod catch_up;
-mod causality;
+pub mod follower_catch_up;
+mod happened_before;
 #[doc(hidden)]
-pub mod connected_majority;
+pub mod leader_tenures;
 #[doc(hidden)]
-pub mod convergence;
+pub mod lease_exclusivity;
 #[doc(hidden)]
-pub mod leadership;
-#[doc(hidden)]
-pub mod leases;
-#[doc(hidden)]
-pub mod liveness;
+pub mod liveness_after_faults;
 #[doc(hidden)]
 pub mod lost_write;
 #[doc(hidden)]
+pub mod majority_availability;
+#[doc(hidden)]
 pub mod raft;
+#[doc(hidden)]
+pub mod replica_convergence;
 #[doc(hidden)]
 pub mod split_brain;
 #[doc(hidden)]
 pub mod version_quorum;
 
 pub use linearizability::SearchBudget;
-pub use linearizability::model::{Invocation, Model, ModelVerdict, OperationTimes, ViolationEvidence};
-pub use models::typed::check;
+pub use linearizability::sequential_model::{Invocation, Model, ModelVerdict, OperationTimes, ViolationEvidence};
+pub use models::check_typed_history::check;
 
 use schism_trace::{Event, EventKind, HostId, MessageId, Trace};
 use serde::{Deserialize, Serialize};
@@ -47,9 +47,9 @@ pub struct Violation {
 
 impl Violation {
     /// Creates a violation that occurred at the time of `event`.
-    fn from_event(check: CheckName, event: &Event, nodes: &[HostId], terms: &[u64], sentence: String) -> Violation {
+    fn from_event(check: CheckName, event: &Event, nodes: &[HostId], terms: &[u64], explanation: String) -> Violation {
         let (nodes, terms, at_ns) = (nodes.to_vec(), terms.to_vec(), Some(event.t_ns));
-        Violation { check, certificate: Certificate { sentence, nodes, terms, at_ns, ..Certificate::default() } }
+        Violation { check, certificate: Certificate { explanation, nodes, terms, at_ns, ..Certificate::default() } }
     }
 }
 
@@ -57,7 +57,7 @@ impl Violation {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Certificate {
     /// A one-sentence explanation of the violation.
-    pub sentence: String,
+    pub explanation: String,
     /// The IDs of the operations involved.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub operations: Vec<u32>,
@@ -76,9 +76,9 @@ pub struct Certificate {
     /// The time at which the violation became certain, in simulated nanoseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at_ns: Option<u64>,
-    /// Whether the violation is only latent: it would have occurred had a node lost power at that time.
+    /// Whether the violation is only latent, that is, it would have occurred if a node had lost power at that time.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_averted: bool,
+    pub is_latent: bool,
 }
 
 /// Returns the cluster members at `instant_ns`, according to the latest configuration seen in any log. Returns all
@@ -179,12 +179,12 @@ impl CheckName {
         self.into()
     }
 
-    /// Returns `true` if this checks a safety property, meaning that no later event can undo a violation.
+    /// Returns `true` if this is a safety check, meaning that no later event can undo a violation.
     pub fn is_safety(self) -> bool {
         !self.is_liveness() && self != CheckName::ConnectedMajority
     }
 
-    /// Returns `true` if this checks that the system recovers after all faults have ended.
+    /// Returns `true` if this is a check that the system recovers after all faults have ended.
     pub fn is_liveness(self) -> bool {
         matches!(self, CheckName::Liveness | CheckName::Convergence | CheckName::CatchUp)
     }

@@ -18,14 +18,14 @@
 //! the time of the proof or later. Keys with repeated values, and values that were never written, are left to the
 //! linearizability check. The check takes O(n log n) time per key.
 
-mod lineage;
+mod value_lineage;
 
 use super::{Certificate, CheckName, Violation, format_seconds};
+use crate::cold_sort::ColdSort;
 use crate::history::{History, Operation};
-use crate::sort::ColdSort;
-use lineage::ValueFamilies;
 use schism_trace::kv::{Key, Op};
 use std::collections::BTreeMap;
+use value_lineage::ValueFamilies;
 
 /// Returns a violation for each lost write in `history`, in order of invocation.
 pub fn check(history: &History) -> Vec<Violation> {
@@ -47,8 +47,8 @@ fn find_lost_writes<'a>(operations: &[&'a Operation]) -> Vec<(&'a Operation, &'a
 }
 
 fn violation(write: &Operation, proof: &Operation) -> Violation {
-    let by = |operation: &Operation, preposition: &str| match operation.acknowledger() {
-        Some(by) => format!(" {preposition} {}", by.node),
+    let format_acknowledger = |operation: &Operation, preposition: &str| match operation.acknowledger() {
+        Some(format_acknowledger) => format!(" {preposition} {}", format_acknowledger.node),
         None => String::new(),
     };
     let description = match write.op {
@@ -65,21 +65,21 @@ fn violation(write: &Operation, proof: &Operation) -> Violation {
         Op::Get { .. } => format!("read {found}"),
         _ => format!("found {found} with a cas"),
     };
-    let sentence = format!(
+    let explanation = format!(
         "client {}'s {description}, acknowledged{} at {}, was lost: client {} {observation}{} at {} although nothing overwrote it",
         write.client,
-        by(write, "by"),
+        format_acknowledger(write, "by"),
         format_seconds(write.end_ns),
         proof.client,
-        by(proof, "at"),
+        format_acknowledger(proof, "at"),
         format_seconds(proof.start_ns),
     );
     let acknowledgers = [write, proof].map(|operation| operation.acknowledger());
     let certificate = Certificate {
-        sentence,
+        explanation,
         operations: vec![write.id, proof.id],
-        nodes: acknowledgers.iter().flatten().map(|by| by.node).collect(),
-        terms: acknowledgers.iter().flatten().map(|by| by.term).collect(),
+        nodes: acknowledgers.iter().flatten().map(|format_acknowledger| format_acknowledger.node).collect(),
+        terms: acknowledgers.iter().flatten().map(|format_acknowledger| format_acknowledger.term).collect(),
         at_ns: Some(proof.end_ns),
         ..Certificate::default()
     };

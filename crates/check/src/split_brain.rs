@@ -3,17 +3,17 @@
 //! The check runs only on keys that failed the linearizability check. It reports a violation only with a certificate:
 //! two acknowledged writes to the key, from two nodes whose leader tenures for the same scope overlap, where neither
 //! node had applied the other's write when it acknowledged its own. Third-party nodes do not record what they apply, so
-//! for them the check uses a stronger condition: no chain of messages connected the two nodes in time (see
-//! `causality`).
+//! for them the check uses a stronger condition: no chain of messages connected the two nodes in time (see the
+//! `happened_before` module).
 //!
 //! A stale read alone violates linearizability but is not split-brain. Two nodes that both believe they are leader are
 //! not split-brain either, if one of them acknowledges nothing.
 
-use super::causality::Causality;
-use super::leadership::{LeaderTenure, tenures};
+use super::happened_before::HappenedBefore;
+use super::leader_tenures::{LeaderTenure, tenures};
 use super::{Certificate, CheckName, Violation, format_seconds};
+use crate::cold_sort::ColdSort;
 use crate::history::{History, Operation};
-use crate::sort::ColdSort;
 use schism_trace::kv::{Key, RequestId};
 use schism_trace::{EventKind, HostId, MessageId, MessageKind, Trace};
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,7 +21,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// A key whose history is not linearizable, with its witness.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NonLinearizableKey {
-    /// The key.
+    /// The key that failed the linearizability check.
     pub key: Key,
     /// The IDs of the operations in the witness.
     pub operations: Vec<u32>,
@@ -51,14 +51,14 @@ pub fn check(history: &History, trace: &Trace, suspects: &[NonLinearizableKey]) 
     let tenures = tenures(trace);
     let log = ApplyLog::new(trace, suspects);
     let certificate = |suspect: &NonLinearizableKey| {
-        let acks = acks(history, suspect, &tenures, &log);
+        let acks = collect_acks(history, suspect, &tenures, &log);
         find_conflicting_pair(&acks, &log).map(|(a, b)| build_violation(a, b, trace))
     };
     suspects.iter().filter_map(certificate).collect()
 }
 
 /// Counts the distinct operations in the split-brain certificates among `violations`.
-pub fn conflicting_acks(violations: &[Violation]) -> u64 {
+pub fn count_conflicting_acks(violations: &[Violation]) -> u64 {
     let split = violations.iter().filter(|violation| violation.check == CheckName::SplitBrain);
     let operations: BTreeSet<u32> = split.flat_map(|violation| &violation.certificate.operations).copied().collect();
     operations.len() as u64
@@ -67,7 +67,7 @@ pub fn conflicting_acks(violations: &[Violation]) -> u64 {
 /// The trace indices at which nodes acknowledged and applied commands on the suspect keys.
 struct ApplyLog<'a> {
     /// The fallback for runs without `Apply` events.
-    causality: Option<Causality<'a>>,
+    causality: Option<HappenedBefore<'a>>,
     acknowledged: BTreeMap<RequestId, Vec<(HostId, usize, u64, u64)>>,
     applied: BTreeMap<(RequestId, HostId), usize>,
 }
@@ -76,7 +76,7 @@ impl<'a> ApplyLog<'a> {
     fn new(trace: &'a Trace, suspects: &[NonLinearizableKey]) -> Self {
         let keys: BTreeSet<Key> = suspects.iter().map(|suspect| suspect.key).collect();
         let applies = trace.events.iter().any(|event| matches!(event.kind, EventKind::Apply { .. }));
-        let causality = (!applies).then(|| Causality::new(trace));
+        let causality = (!applies).then(|| HappenedBefore::new(trace));
         let mut log = ApplyLog { causality, acknowledged: BTreeMap::new(), applied: BTreeMap::new() };
         // The log index at which each command took effect. A snapshot at or after that index contains the command.
         let mut effects = BTreeMap::<RequestId, u64>::new();
@@ -103,16 +103,16 @@ impl<'a> ApplyLog<'a> {
         log
     }
 
-    /// Returns `true` if the node of `ack` had applied `other`, or may have learned of it, when it acknowledged.
+    /// Returns `true` if the node that sent `ack` had by then applied the write of `other`, or may have learned of it.
     fn was_aware_of(&self, ack: &Ack, other: &Ack) -> bool {
         if let Some(causality) = &self.causality {
             return causality.has_causal_path(other.node, other.operation.start_ns, ack.node, ack.event);
         }
-        self.applied.get(&(other.operation.tag, ack.node)).is_some_and(|applied| *applied < ack.event)
+        self.applied.get(&(other.operation.request_id, ack.node)).is_some_and(|applied| *applied < ack.event)
     }
 }
 
-fn acks<'a>(
+fn collect_acks<'a>(
     history: &'a History,
     suspect: &NonLinearizableKey,
     tenures: &[LeaderTenure],
@@ -123,7 +123,7 @@ fn acks<'a>(
     let writes = history.operations.iter().filter(|operation| operation.key() == suspect.key);
     for operation in writes.filter(|operation| operation.is_acknowledged_write()) {
         let by = operation.acknowledger().map(|by| by.node);
-        for (node, event, term, t_ns) in log.acknowledged.get(&operation.tag).into_iter().flatten() {
+        for (node, event, term, t_ns) in log.acknowledged.get(&operation.request_id).into_iter().flatten() {
             if by.is_some_and(|by| by != *node) {
                 continue;
             }
@@ -167,7 +167,7 @@ fn find_conflicting_pair<'a>(acks: &[Ack<'a>], log: &ApplyLog) -> Option<(Ack<'a
 }
 
 /// Returns the request and the response that belong to `ack`, if they were recorded.
-fn messages(trace: &Trace, ack: &Ack) -> Vec<MessageId> {
+fn request_and_response(trace: &Trace, ack: &Ack) -> Vec<MessageId> {
     let host = |event: &&schism_trace::Event| event.host == ack.node;
     let reply = trace.events[ack.event..].iter().filter(host).find_map(|event| match event.kind {
         EventKind::Send { message, class: MessageKind::RequestReply, cause, .. } => Some((cause, message)),
@@ -198,7 +198,7 @@ fn build_violation(a: Ack, b: Ack, trace: &Trace) -> Violation {
             format_seconds(ack.t_ns)
         )
     };
-    let sentence = format!(
+    let explanation = format!(
         "{} and {}; both acted as leader for {} from {} to {}, and neither knew of the other's operation",
         describe(&a),
         describe(&b),
@@ -207,11 +207,11 @@ fn build_violation(a: Ack, b: Ack, trace: &Trace) -> Violation {
         format_seconds(until_ns)
     );
     let certificate = Certificate {
-        sentence,
+        explanation,
         operations: vec![a.operation.id, b.operation.id],
         nodes: vec![a.node, b.node],
         terms: vec![a.term, b.term],
-        messages: [messages(trace, &a), messages(trace, &b)].concat(),
+        messages: [request_and_response(trace, &a), request_and_response(trace, &b)].concat(),
         at_ns: Some(b.t_ns),
         ..Certificate::default()
     };
@@ -237,7 +237,7 @@ mod tests {
         Operation {
             id,
             client: id,
-            tag: request_id(id),
+            request_id: request_id(id),
             op,
             planned_ns: 0,
             start_ns: 0,
@@ -315,12 +315,12 @@ mod tests {
         assert_eq!(found[0].messages, [request, reply]);
         assert_eq!((&found[0].terms[..], found[0].at_ns), (&[0, 0][..], Some(6_000_000)));
         assert_eq!(
-            found[0].sentence,
+            found[0].explanation,
             "n1 (term 0) acknowledged client 1's put k3=1 at 0.003 s and n2 (term 0) acknowledged client 2's put \
              k3=2 at 0.006 s; both acted as leader for k3 from 0.001 s to 0.006 s, and neither knew of the \
              other's operation"
         );
-        assert_eq!(conflicting_acks(&duplicated_violation(&steps)), 2);
+        assert_eq!(count_conflicting_acks(&duplicated_violation(&steps)), 2);
     }
 
     #[test]

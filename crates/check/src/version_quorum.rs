@@ -19,33 +19,33 @@ type Version = (u64, RequestId);
 pub fn check(trace: &Trace) -> Option<Violation> {
     let mut stored: BTreeMap<(Key, HostId), Version> = BTreeMap::new();
     for event in &trace.events {
-        let EventKind::Version { key, counter, writer, answers } = event.kind else { continue };
+        let EventKind::Version { key, counter, writer, returned } = event.kind else { continue };
         let version = (counter, writer);
-        if !answers {
+        if !returned {
             let previous = stored.insert((key, event.host), version);
             if let Some((counter, writer)) = previous.filter(|previous| version < *previous) {
-                let sentence = format!(
+                let explanation = format!(
                     "{} had stored version {counter} of {key}, written by {writer}, but has an older version or \
                      none at {}",
                     event.host,
                     format_seconds(event.t_ns)
                 );
-                return Some(Violation::from_event(CheckName::VersionQuorum, event, &[event.host], &[], sentence));
+                return Some(Violation::from_event(CheckName::VersionQuorum, event, &[event.host], &[], explanation));
             }
             continue;
         }
-        let has = |node: &HostId| stored.get(&(key, *node)).is_some_and(|stored| *stored >= version);
-        let holders: HostSet = trace.node_ids().filter(has).collect();
+        let has_version = |node: &HostId| stored.get(&(key, *node)).is_some_and(|stored| *stored >= version);
+        let holders: HostSet = trace.node_ids().filter(has_version).collect();
         if holders.len() * 2 <= trace.nodes {
-            let on = if holders.is_empty() { "no node".to_owned() } else { format!("only {holders}") };
-            let sentence = format!(
-                "{} returned version {counter} of {key}, written by {writer}, to a client at {}, when {on} of {} \
+            let holder_names = if holders.is_empty() { "no node".to_owned() } else { format!("only {holders}") };
+            let explanation = format!(
+                "{} returned version {counter} of {key}, written by {writer}, to a client at {}, when {holder_names} of {} \
                  had stored it",
                 event.host,
                 format_seconds(event.t_ns),
                 trace.nodes
             );
-            return Some(Violation::from_event(CheckName::VersionQuorum, event, &[event.host], &[], sentence));
+            return Some(Violation::from_event(CheckName::VersionQuorum, event, &[event.host], &[], explanation));
         }
     }
     None
@@ -61,11 +61,11 @@ mod tests {
     fn violation_message(steps: &[(u16, u64, bool)]) -> Option<String> {
         let events = steps.iter().enumerate().map(|(at, (node, counter, answers))| {
             let (key, writer) = (Key(1), RequestId { session: 7, sequence: *counter });
-            let kind = EventKind::Version { key, counter: *counter, writer, answers: *answers };
+            let kind = EventKind::Version { key, counter: *counter, writer, returned: *answers };
             Event { t_ns: at as u64, host: HostId(*node), seq: at as u32, kind }
         });
         let trace = Trace { nodes: 3, events: events.collect(), ..Trace::default() };
-        check(&trace).map(|violation| violation.certificate.sentence)
+        check(&trace).map(|violation| violation.certificate.explanation)
     }
 
     #[test]

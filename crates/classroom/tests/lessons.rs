@@ -4,16 +4,16 @@
 //! Running every lesson takes more than a minute on two cores, so most tests use only the short ones.
 
 use super::test_dir::{CommandOutput, TestDir};
-use schism::rng::seeds::{SEEDS_ENV_VAR, SeedRange};
+use schism::rng::seed_range::{SEEDS_ENV_VAR, SeedRange};
 use schism::run::request_spans::{RequestTimeline, SpanKind};
 use schism_classroom::lessons::LessonVariant;
 use schism_classroom::lessons::choice_simulation::simulate_choice;
-use schism_classroom::lessons::claim::{CheckedClaim, DecidingClaim, check_predictions};
+use schism_classroom::lessons::lesson_registry::{BuiltinLesson, LESSONS, find_builtin_lesson};
 use schism_classroom::lessons::lesson_text::{grade_answers, student_seed};
+use schism_classroom::lessons::predictions::{CheckedClaim, DecidingClaim, check_predictions};
 use schism_classroom::lessons::question::{AnswerChoice, Question, find_choice_letter};
-use schism_classroom::lessons::registry::{BuiltinLesson, LESSONS, find_builtin};
 use schism_classroom::lessons::{self, LessonFile, VariantComparison, VariantRun, builtin_lessons, find_lesson};
-use schism_classroom::report::chart::Chart;
+use schism_classroom::report::evidence_chart::EvidenceChart;
 use std::ffi::OsStr;
 use std::process::Command;
 
@@ -22,8 +22,8 @@ pub(crate) fn run_lesson(file: &LessonFile, seed: u64) -> VariantComparison {
     lessons::compare_variants(&*file.model, file.model.variants(), seed).unwrap()
 }
 
-/// Builds a student's answers from `as_numeric` and choices that are all correct or all wrong. The letters depend on
-/// the student.
+/// Builds a student's answers: `number` for each numeric question, and choices that are all correct or all wrong. The
+/// letters of the choices depend on the student.
 pub(crate) fn student_answers(lesson: &str, student: &str, number: &str, is_correct: bool) -> String {
     let file = find_lesson(lesson).unwrap().with_shuffled_choices(student_seed(student, lesson));
     let answer = |question: &Question| match question.as_numeric() {
@@ -52,7 +52,7 @@ pub(crate) fn selected_lessons() -> Vec<LessonFile> {
     if std::env::var_os(SEEDS_ENV_VAR).is_some() { builtin_lessons() } else { short_lessons().collect() }
 }
 
-/// Runs a command without network access, or with it if user namespaces are disabled.
+/// Runs a command in a network namespace without network access. Runs it normally if user namespaces are disabled.
 fn run_offline(dir: &TestDir, args: &str) -> CommandOutput {
     let unshare = |program: &OsStr| {
         let mut command = Command::new("unshare");
@@ -75,8 +75,8 @@ pub(crate) fn failed_claims(claims: &[CheckedClaim]) -> Vec<String> {
     claims.iter().filter(|claim| !claim.holds).map(describe).collect()
 }
 
-/// Returns the problems with a lesson's sample answers: those that the run contradicts, and numeric questions that have
-/// none.
+/// Returns an error message for each sample answer that the run contradicts, and for each numeric question that lacks
+/// sample answers.
 fn sample_answer_errors(file: &LessonFile, comparison: &VariantComparison) -> Vec<String> {
     let mut errors = Vec::new();
     let questions = &file.lesson.questions;
@@ -94,7 +94,7 @@ fn sample_answer_errors(file: &LessonFile, comparison: &VariantComparison) -> Ve
         {
             let mut given = vec![String::new(); questions.len()];
             given[number] = answer.to_string();
-            if grade_answers(&file.lesson, &given, &comparison.claims)[number].right != is_correct {
+            if grade_answers(&file.lesson, &given, &comparison.claims)[number].is_correct != is_correct {
                 errors.push(format!("question {}: expected {answer} to be graded {is_correct}", number + 1));
             }
         }
@@ -106,7 +106,7 @@ fn sample_answer_errors(file: &LessonFile, comparison: &VariantComparison) -> Ve
 fn assert_spans_are_contiguous(file: &LessonFile, comparison: &VariantComparison) {
     for run in &comparison.runs {
         let (name, variant) = (&file.name, run.setup.variant);
-        let timelines = &run.observed.timelines;
+        let timelines = &run.results.timelines;
         assert!(timelines.len() > 1, "{name}, {variant}: no requests were traced");
         for timeline in timelines {
             let mut at_ns = timeline.at_ns;
@@ -130,8 +130,8 @@ fn assert_spans_are_contiguous(file: &LessonFile, comparison: &VariantComparison
 
 /// Asserts that a lesson's evidence yields at least one non-empty chart.
 fn assert_evidence_has_a_chart(file: &LessonFile, comparison: &VariantComparison) {
-    let shown = comparison.runs.iter().find(|run| run.setup.variant == file.lesson.evidence).unwrap();
-    let mut charts = shown.observed.evidence.iter().map(Chart::from_table);
+    let evidence_run = comparison.runs.iter().find(|run| run.setup.variant == file.lesson.evidence).unwrap();
+    let mut charts = evidence_run.results.evidence.iter().map(EvidenceChart::from_table);
     assert!(charts.any(|chart| !chart.series.is_empty() && !chart.labels.is_empty()), "{}", file.name);
 }
 
@@ -142,8 +142,9 @@ fn assert_naive_variants_are_worse(file: &LessonFile, comparison: &VariantCompar
     let values = |naive: bool| {
         let variants = file.model.variants().iter().filter(move |variant| variant.naive == naive);
         variants.filter_map(|variant| {
-            let found = comparison.claims.iter().find(|found| found.variant == variant.name && found.name == claim)?;
-            found.measured
+            let checked =
+                comparison.claims.iter().find(|checked| checked.variant == variant.name && checked.name == claim)?;
+            checked.measured
         })
     };
     let sign = if more_is_better { 1.0 } else { -1.0 };
@@ -156,7 +157,7 @@ fn assert_naive_variants_are_worse(file: &LessonFile, comparison: &VariantCompar
     assert!(best_naive < worst_fixed, "{name}: {claim}, naive {best_naive}, fixed {worst_fixed}");
 }
 
-/// The published figures use `SCHISM_SEEDS=20`. The chapter tests cover every lesson with one seed.
+/// The published numbers were produced with `SCHISM_SEEDS=20`. The chapter tests cover every lesson with one seed.
 #[test]
 fn every_seed_meets_every_prediction() {
     let seeds = SeedRange::from_env(1).unwrap();
@@ -182,7 +183,8 @@ fn every_seed_meets_every_prediction() {
     }
 }
 
-/// Returns the choices whose `correct` flag contradicts their simulation, or whose question has no criteria.
+/// Returns an error message for each choice whose `correct` flag contradicts its simulation, or whose question has no
+/// criteria.
 fn answer_key_errors(file: &LessonFile, seed: u64) -> Vec<String> {
     let questions = file.lesson.questions.iter().filter(|question| !question.choices.is_empty());
     let choices = questions.flat_map(|question| question.choices.iter().map(move |choice| (question, choice)));
@@ -213,7 +215,7 @@ fn answer_keys_match_the_simulations() {
     }
 }
 
-/// Checks the test above: it must fail if a wrong choice passes or the correct one does not.
+/// `answer_key_errors` must report a wrong choice that passes, and a correct choice that fails.
 #[test]
 fn incorrect_answer_key_is_detected() {
     for (name, from, to, expected) in [
@@ -224,7 +226,7 @@ fn incorrect_answer_key_is_detected() {
         // A short backlog is served before any client times out, whatever the retry policy.
         ("retry-storm", "stall_s = 2.0", "stall_s = 0.4", "Exponential backoff"),
     ] {
-        let text = find_builtin(name).unwrap().text;
+        let text = find_builtin_lesson(name).unwrap().text;
         assert!(text.contains(from), "{name} does not contain `{from}`");
         let file = LessonFile::parse("own.toml", &text.replace(from, to)).unwrap();
         let wrong = answer_key_errors(&file, 11);
@@ -235,15 +237,15 @@ fn incorrect_answer_key_is_detected() {
 /// Other parameters may make a different choice correct. Explanations state that their numbers refer to the defaults.
 #[test]
 fn modified_lesson_gets_its_answer_key_from_simulation() {
-    let text = find_builtin("pool-exhaustion").unwrap().text;
-    let changed = |to: &str| {
+    let text = find_builtin_lesson("pool-exhaustion").unwrap().text;
+    let lesson_with = |to: &str| {
         let mut file = LessonFile::parse("own.toml", &text.replace("slow_concurrency = 100", to))
             .unwrap()
             .with_shuffled_choices(7);
         file.lesson.compute_answer_key(&*file.model, 7).unwrap();
         file.lesson
     };
-    let lesson = changed("slow_concurrency = 400");
+    let lesson = lesson_with("slow_concurrency = 400");
     assert!(
         lesson.background.ends_with("Changed in this file: slow_concurrency is 400, not 100.\n"),
         "{}",
@@ -253,8 +255,8 @@ fn modified_lesson_gets_its_answer_key_from_simulation() {
     let bigger =
         find_choice_letter(&lesson.questions[1].choices, |choice| choice.text.starts_with("Give the pool more"));
     let graded = grade_answers(&lesson, &["50".into(), bigger], &[]).remove(1);
-    assert!(graded.right, "{graded:?}");
-    assert_eq!(graded.because, "Fast calls served in time: 100.0 %. Good.");
+    assert!(graded.is_correct, "{graded:?}");
+    assert_eq!(graded.explanation, "Fast calls served in time: 100.0 %. Good.");
     // The choice "three seconds instead of one" does not apply if the wait timeout was two seconds.
     let text = text.replace("wait_timeout_s = 1.0", "wait_timeout_s = 2.0");
     let mut lesson = LessonFile::parse("own.toml", &text).unwrap().lesson;
@@ -262,13 +264,13 @@ fn modified_lesson_gets_its_answer_key_from_simulation() {
     assert_eq!((lesson.questions.len(), lesson.skipped.len()), (1, 1));
 }
 
-/// A request that is in flight during the move is counted as refused after it, not before.
+/// A request that is in flight when the service moves is counted as refused after the move.
 #[test]
 fn no_request_is_refused_before_the_dns_move() {
     let file = lessons::find_lesson("dns-failover").unwrap();
     for seed in 0..3 {
         let comparison = lessons::compare_variants(&*file.model, file.model.variant("ttl-hour"), seed).unwrap();
-        let rows = &comparison.runs[0].observed.evidence[0].rows;
+        let rows = &comparison.runs[0].results.evidence[0].rows;
         let refused = |row: &Vec<String>| row[3].parse::<u32>().unwrap();
         let (before, after): (Vec<_>, Vec<_>) = rows.iter().partition(|row| row[0].starts_with('-'));
         assert!(before.len() == 2 && before.iter().all(|row| refused(row) == 0), "seed {seed}: {rows:?}");
@@ -289,8 +291,7 @@ fn perturbed_parameters_break_the_predictions() {
                 file.name,
                 failed_claims(&comparison.claims)
             );
-            !failed_claims(&check_predictions(&original, variant.name, &comparison.runs[0].observed.measured))
-                .is_empty()
+            !failed_claims(&check_predictions(&original, variant.name, &comparison.runs[0].results.measured)).is_empty()
         };
         let is_detected = file.perturbed.variants().iter().any(breaks);
         assert!(is_detected, "{}: {:?} changes nothing", file.name, file.perturbed.parameters());
@@ -393,18 +394,19 @@ fn background_is_printed_before_the_simulation() {
     for (name, before, after) in
         [("retry-storm", "garbage", "1. The stall is over"), ("dns-is-slow", "Is it an attack", "You have 30 minutes")]
     {
-        let both = format!("{} lesson {name} 2>&1 < /dev/null", super::PROGRAM);
-        let message = String::from_utf8(Command::new("sh").args(["-c", &both]).output().unwrap().stdout).unwrap();
-        let at = [before, "Simulating ...", after]
+        let shell_command = format!("{} lesson {name} 2>&1 < /dev/null", super::PROGRAM);
+        let message =
+            String::from_utf8(Command::new("sh").args(["-c", &shell_command]).output().unwrap().stdout).unwrap();
+        let offsets = [before, "Simulating ...", after]
             .map(|part| message.find(part).unwrap_or_else(|| panic!("{part}: {message}")));
-        assert!(at.is_sorted(), "{message}");
+        assert!(offsets.is_sorted(), "{message}");
     }
 }
 
 #[test]
 fn invalid_arguments_report_allowed_values() {
     let dir = TestDir::new();
-    for (args, code, part) in [
+    for (args, code, expected) in [
         ("lesson retry-strom", 65, "mean `retry-storm`?"),
         ("lesson retry-storm --answer 1", 64, "expected 3 answers, found 1"),
         ("lesson retry-storm --answer 1,z,a", 64, "allowed: a, b, c, d"),
@@ -420,14 +422,14 @@ fn invalid_arguments_report_allowed_values() {
         ("lesson", 64, "Usage"),
     ] {
         let output = run(&dir, args, code);
-        assert!(output.err.contains(part), "{args}: {}", output.err);
+        assert!(output.err.contains(expected), "{args}: {}", output.err);
     }
 }
 
 #[test]
 fn custom_lesson_runs_by_path() {
     let dir = TestDir::new();
-    let text = find_builtin("retry-storm").unwrap().text;
+    let text = find_builtin_lesson("retry-storm").unwrap().text;
     dir.write("own.toml", &text.replace("stall_s = 2.0", "stall_s = 1.5"));
     let custom = run(&dir, "lesson own.toml --reveal --format json", 0).last();
     assert_ne!(custom["digest"], run(&dir, "lesson retry-storm --reveal --format json", 0).last()["digest"]);
@@ -441,7 +443,10 @@ fn custom_lesson_runs_by_path() {
     let output = run(&dir, "lesson own.toml", 65);
     assert!(output.err.contains(&format!("own.toml:{line}:")), "{}", output.err);
     // A question that has no answer under the modified parameters is reported and skipped.
-    dir.write("own.toml", &find_builtin("head-of-line").unwrap().text.replace("work_ms = 1000.0", "work_ms = 30.0"));
+    dir.write(
+        "own.toml",
+        &find_builtin_lesson("head-of-line").unwrap().text.replace("work_ms = 1000.0", "work_ms = 30.0"),
+    );
     let output = run(&dir, "lesson own.toml", 0);
     assert!(output.out.contains("Skipped, because it applies only to the unmodified lesson: "), "{}", output.out);
     dir.write("scenario.toml", schism::scenario::built_in_sources()[0].1);
@@ -453,10 +458,10 @@ fn custom_lesson_runs_by_path() {
 #[test]
 fn lesson_is_written_as_html() {
     let dir = TestDir::new();
-    for (name, part) in [("retry-storm", "claims hold"), ("split-brain", "schism compare split-brain --seed 7")] {
+    for (name, expected) in [("retry-storm", "claims hold"), ("split-brain", "schism compare split-brain --seed 7")] {
         run(&dir, &format!("lesson {name} --seed 7 --reveal --html page.html"), 0);
         let page = std::fs::read_to_string(dir.path("page.html")).unwrap();
-        assert!(page.contains(part), "{name}");
+        assert!(page.contains(expected), "{name}");
     }
 }
 
@@ -464,7 +469,7 @@ mod chapters {
     //! Checks that each lesson's chapter contains the lesson's actual output.
 
     use super::*;
-    use schism_classroom::lessons::case::all_cases;
+    use schism_classroom::lessons::case_study::all_cases;
     use std::path::{Path, PathBuf};
 
     /// The seed of every transcript.
@@ -540,16 +545,21 @@ mod chapters {
 /// The span kinds agree with what the lessons measure independently.
 #[test]
 fn span_kinds_match_lesson_measurements() {
-    let mean_ms = |timelines: &[RequestTimeline], part: SpanKind| {
-        let matching = timelines.iter().flat_map(|timeline| &timeline.spans).filter(|span| span.kind == part);
+    let mean_ms = |timelines: &[RequestTimeline], kind: SpanKind| {
+        let matching = timelines.iter().flat_map(|timeline| &timeline.spans).filter(|span| span.kind == kind);
         let sum: u64 = matching.map(|span| span.until_ns - span.from_ns).sum();
         sum as f64 / timelines.len() as f64 / 1e6
     };
     let measured = |run: &VariantRun, claim: &str| {
-        run.observed.measured.iter().find(|found| found.claim == claim).map(|found| found.value).unwrap()
+        run.results
+            .measured
+            .iter()
+            .find(|measurement| measurement.claim == claim)
+            .map(|measurement| measurement.value)
+            .unwrap()
     };
     for run in run_lesson(&find_lesson("latency-not-bandwidth").unwrap(), 7).runs {
-        let timelines = &run.observed.timelines;
+        let timelines = &run.results.timelines;
         let (distance, queue) = (mean_ms(timelines, SpanKind::Distance), mean_ms(timelines, SpanKind::Queueing));
         let expected = [measured(&run, "propagation delay per page"), measured(&run, "queueing delay per page")];
         // The lesson counts all remaining time as propagation, including the rounding to a tick of each of the 30
@@ -560,20 +570,20 @@ fn span_kinds_match_lesson_measurements() {
     // Each file of the first page spends one second in processing and twice 40 ms in flight.
     let head_of_line = find_lesson("head-of-line").unwrap();
     for run in run_lesson(&head_of_line, 7).runs {
-        let page = &run.observed.timelines[..50];
-        let (work, distance) = (mean_ms(page, SpanKind::Processing), mean_ms(page, SpanKind::Distance));
-        assert!((1000.0..1010.0).contains(&work), "{}: {work}", run.setup.variant);
+        let page = &run.results.timelines[..50];
+        let (processing, distance) = (mean_ms(page, SpanKind::Processing), mean_ms(page, SpanKind::Distance));
+        assert!((1000.0..1010.0).contains(&processing), "{}: {processing}", run.setup.variant);
         assert!((80.0..100.0).contains(&distance), "{}: {distance}", run.setup.variant);
     }
     // Queueing and waiting for lost responses must not be counted as propagation.
-    let crowd = "phones = 100000\naccepted_per_s = 1000.0".parse().unwrap();
+    let overrides = "phones = 100000\naccepted_per_s = 1000.0".parse().unwrap();
     for (name, changes, naive, longest_ms) in [
         ("consistency-or-availability", toml::Table::new(), "dual-primary", 4 * 10),
-        ("million-connections", crowd, "one-address", 4 * 20),
+        ("million-connections", overrides, "one-address", 4 * 20),
     ] {
         let model = find_lesson(name).unwrap().model.with_parameters(&changes).unwrap();
         let run = lessons::compare_variants(&*model, model.variant(naive), 7).unwrap().runs.remove(0);
-        let spans = run.observed.timelines.iter().flat_map(|timeline| &timeline.spans);
+        let spans = run.results.timelines.iter().flat_map(|timeline| &timeline.spans);
         let distances = spans.filter(|span| span.kind == SpanKind::Distance);
         let longest = distances.max_by_key(|span| span.until_ns - span.from_ns).unwrap();
         assert!(longest.until_ns - longest.from_ns <= longest_ms * 1_000_000, "{name}: {longest:?}");
@@ -581,7 +591,7 @@ fn span_kinds_match_lesson_measurements() {
     // A request that timed out counts as not served.
     let one_region = find_lesson("one-region").unwrap();
     let comparison = lessons::compare_variants(&*one_region.model, one_region.model.variant("ipv6-first"), 7).unwrap();
-    let timelines = comparison.runs[0].observed.timelines.iter().filter(|timeline| timeline.at_ns > 5_000_000_000);
+    let timelines = comparison.runs[0].results.timelines.iter().filter(|timeline| timeline.at_ns > 5_000_000_000);
     let (served, unserved): (Vec<&RequestTimeline>, Vec<&RequestTimeline>) =
         timelines.partition(|timeline| timeline.served == Some(true));
     let percent_unserved = 100.0 * unserved.len() as f64 / (served.len() + unserved.len()) as f64;
@@ -589,7 +599,7 @@ fn span_kinds_match_lesson_measurements() {
     assert!((percent_unserved - expected).abs() < 0.5, "{percent_unserved} and {expected}");
     // Requests hardly queue before the storm, and queue for a long time during it.
     let comparison = run_lesson(&find_lesson("retry-storm").unwrap(), 7);
-    let storm = &comparison.runs.iter().find(|run| run.setup.variant == "immediate").unwrap().observed.timelines;
+    let storm = &comparison.runs.iter().find(|run| run.setup.variant == "immediate").unwrap().results.timelines;
     let (before, after): (Vec<RequestTimeline>, Vec<RequestTimeline>) = storm
         .iter()
         .filter(|timeline| timeline.ended_ns.is_some())

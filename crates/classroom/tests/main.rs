@@ -1,9 +1,9 @@
 //! Integration tests of the classroom command and of its lessons' claims.
 
-mod cases;
-mod hostile;
+mod case_study_cli;
 mod lessons;
-mod proposals;
+mod malicious_submissions;
+mod proposed_parameter_changes;
 
 #[allow(dead_code, reason = "each crate's tests use only some of the helpers")]
 #[path = "../../../crates/cli/tests/cli/test_dir.rs"]

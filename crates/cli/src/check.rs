@@ -1,18 +1,18 @@
 //! `schism check`: checks histories from any system for linearizability.
 
-mod models;
-mod registers;
-mod report;
+mod check_report;
+mod model_report;
+mod register_report;
 
 use super::JobsArg;
-use super::exit::{CliError, CommandStatus};
+use super::exit_status::{CliError, CommandStatus};
 use super::history_input::{HistoryInputArgs, history_error};
 use super::terminal::Terminal;
-use super::write_errors::WriteErrors;
+use super::write_errors::DeferredWriteErrors;
+use check_report::{CheckReport, CheckVerdict, max_keys_shown};
 use clap::Args;
 use clap::builder::{PossibleValue, PossibleValuesParser};
-use registers::RegisterCheck;
-use report::{CheckReport, CheckVerdict, max_keys};
+use register_report::RegisterCheck;
 use schism::check::linearizability::explain::TimelineDetail;
 use schism::check::linearizability::{CheckOptions, SearchBudget};
 use schism::check::models::{MODELS, NamedModel, infer_model};
@@ -32,15 +32,15 @@ pub(crate) struct CheckArgs {
     #[arg(required = true, value_name = "FILE")]
     files: Vec<String>,
     /// Model to check against [default: inferred from the operations, if unambiguous].
-    #[arg(long, value_name = "MODEL", value_parser = model_names())]
+    #[arg(long, value_name = "MODEL", value_parser = model_name_parser())]
     model: Option<String>,
     #[command(flatten)]
     input: HistoryInputArgs,
-    /// Step limit for the search, per key; the verdict is unknown if it is reached. Keys with unique values need no
+    /// Step limit for the search, per key; reaching it makes the verdict unknown. Keys with unique values need no
     /// search.
     #[arg(long, value_name = "STEPS")]
     check_steps: Option<u64>,
-    /// Memory limit for cached search states in MiB, divided among the jobs; the verdict is unknown if it is reached.
+    /// Memory limit for cached search states in MiB, divided among the jobs; reaching it makes the verdict unknown.
     #[arg(long, value_name = "MIB", default_value_t = 512, value_parser = clap::value_parser!(u32).range(1..))]
     check_memory: u32,
     #[command(flatten)]
@@ -66,14 +66,14 @@ pub(crate) struct CheckArgs {
 }
 
 /// Well-known models that are not supported, each with the tool that checks it.
-const UNSUPPORTED: [(&str, &str); 2] =
+const UNSUPPORTED_MODELS: [(&str, &str); 2] =
     [("rw-register", "Elle (github.com/jepsen-io/elle)"), ("kafka", "Maelstrom (github.com/jepsen-io/maelstrom)")];
 
 /// Returns a parser for the names of all models.
-fn model_names() -> PossibleValuesParser {
+fn model_name_parser() -> PossibleValuesParser {
     let register = PossibleValue::new("register").help("read/write registers, one per key");
-    let others = MODELS.iter().map(|model| PossibleValue::new(model.name).help(model.slot));
-    let unsupported = UNSUPPORTED.map(|(name, _)| PossibleValue::new(name).hide(true));
+    let others = MODELS.iter().map(|model| PossibleValue::new(model.name).help(model.description));
+    let unsupported = UNSUPPORTED_MODELS.map(|(name, _)| PossibleValue::new(name).hide(true));
     std::iter::once(register).chain(others).chain(unsupported).collect::<Vec<_>>().into()
 }
 
@@ -90,15 +90,15 @@ struct CheckSummary {
 /// The state of the `--svg` output.
 #[derive(Default)]
 struct SvgOutput {
-    /// The verdict of the history that has been drawn, if any.
+    /// The verdict of the history whose timeline was last written, if any.
     verdict: Option<CheckVerdict>,
-    write_errors: WriteErrors,
+    write_errors: DeferredWriteErrors,
 }
 
 impl CheckArgs {
     /// Checks each file in turn. An unreadable file does not prevent the others from being checked.
     pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
-        if let Some((name, tool)) = UNSUPPORTED.iter().find(|(name, _)| self.model.as_deref() == Some(name)) {
+        if let Some((name, tool)) = UNSUPPORTED_MODELS.iter().find(|(name, _)| self.model.as_deref() == Some(name)) {
             return Err(CliError::Usage(format!(
                 "the model {name} is not supported: check such histories with {tool}"
             )));
@@ -119,13 +119,13 @@ impl CheckArgs {
             summary.violations += usize::from(report.verdict == CheckVerdict::Violation);
             summary.unknown += usize::from(report.verdict == CheckVerdict::Unknown);
             verification_failed |= report.verified == Some(false);
-            terminal.report(&report)?;
+            terminal.print_report(&report)?;
             self.write_svg(svg, report.verdict, &mut svg_output, terminal)?;
         }
         if terminal.json && summary.files > 1 {
             terminal.line(&json_lines::to_json_line("checks", &summary))?;
         }
-        Ok(svg_output.write_errors.status(match summary {
+        Ok(svg_output.write_errors.final_status(match summary {
             _ if verification_failed => CommandStatus::Harness,
             CheckSummary { refused: 1.., .. } => CommandStatus::Input,
             CheckSummary { violations: 1.., .. } => CommandStatus::Violation,
@@ -136,12 +136,12 @@ impl CheckArgs {
 
     /// Reads and checks one file. Also returns its timeline if `--svg` is set.
     fn check(&self, file: &str, terminal: &Terminal) -> Result<(CheckReport, Option<String>), CliError> {
-        let (started, named) = (Instant::now(), self.model.as_deref());
+        let (started, model_name) = (Instant::now(), self.model.as_deref());
         let finish = |report: CheckReport, read_s| {
-            let keys_omitted = report.keys_violated.saturating_sub(max_keys(self.extent()));
+            let keys_omitted = report.keys_violated.saturating_sub(max_keys_shown(self.timeline_detail()));
             CheckReport { file: file.to_owned(), read_s, keys_omitted, ..report }
         };
-        let columns = match (self.input.read(file, terminal)?, named) {
+        let columns = match (self.input.read(file, terminal)?, model_name) {
             (ParsedHistory::Register(columns), None | Some("register")) => Ok(columns),
             (ParsedHistory::Register(_), Some(name)) => {
                 let reason =
@@ -149,13 +149,13 @@ impl CheckArgs {
                 Err(FormatError { line: 1, reason })
             }
             (ParsedHistory::Events(history), _) => {
-                let model =
-                    named.map_or_else(|| infer_model(&history), |name| MODELS.iter().find(|model| model.name == name));
+                let model = model_name
+                    .map_or_else(|| infer_model(&history), |name| MODELS.iter().find(|model| model.name == name));
                 if let Some(model) = model {
                     let read_s = started.elapsed().as_secs_f64();
                     return Ok((finish(self.check_model(file, model, &history)?, read_s), None));
                 }
-                history.into_register(named.is_some())
+                history.into_register(model_name.is_some())
             }
         };
         let read_s = started.elapsed().as_secs_f64();
@@ -170,7 +170,7 @@ impl CheckArgs {
         columns: ColumnarHistory,
         terminal: &Terminal,
     ) -> Result<RegisterCheck, CliError> {
-        let mut registers = RegisterCheck::check(columns, &self.initial, self.options(), self.extent())
+        let mut registers = RegisterCheck::check(columns, &self.initial, self.check_options(), self.timeline_detail())
             .map_err(|error| CliError::input(format!("{file}: --initial: {error}")))?;
         if !terminal.json {
             registers.add_violation_figures(terminal.style.unicode);
@@ -185,23 +185,23 @@ impl CheckArgs {
     }
 
     fn check_model(&self, file: &str, model: &NamedModel, history: &RawHistory) -> Result<CheckReport, CliError> {
-        let given = [
+        let register_only_options = [
             (self.verify, "--verify"),
             (self.order, "--order"),
             (self.svg.is_some(), "--svg"),
             (!self.initial.is_empty(), "--initial"),
         ];
-        if let Some((_, option)) = given.into_iter().find(|(is_given, _)| *is_given) {
+        if let Some((_, option)) = register_only_options.into_iter().find(|(is_set, _)| *is_set) {
             return Err(CliError::Usage(format!(
                 "{option} applies only to registers, but {file} is checked as {}",
-                model.slot
+                model.description
             )));
         }
-        models::check(model, self.model.is_none(), history, self.options().budget, self.extent())
+        model_report::check(model, self.model.is_none(), history, self.check_options().budget, self.timeline_detail())
             .map_err(|error| history_error(file, error))
     }
 
-    fn extent(&self) -> TimelineDetail {
+    fn timeline_detail(&self) -> TimelineDetail {
         if self.all { TimelineDetail::All } else { TimelineDetail::Core }
     }
 
@@ -213,14 +213,14 @@ impl CheckArgs {
         svg_output: &mut SvgOutput,
         terminal: &mut Terminal,
     ) -> Result<(), CliError> {
-        let is_better = svg_output
+        let should_write = svg_output
             .verdict
-            .is_none_or(|drawn| drawn != CheckVerdict::Violation && verdict == CheckVerdict::Violation);
-        if let (Some(path), Some(svg), true) = (&self.svg, svg, is_better) {
+            .is_none_or(|previous| previous != CheckVerdict::Violation && verdict == CheckVerdict::Violation);
+        if let (Some(path), Some(svg), true) = (&self.svg, svg, should_write) {
             svg_output.verdict = Some(verdict);
             let written = write_atomic(path, svg).map_err(CliError::from);
             if svg_output.write_errors.warn_on_error(written, "choose another file with --svg")?.is_some() {
-                terminal.remark(&format!("timeline: {}", path.display()))?;
+                terminal.print_note(&format!("timeline: {}", path.display()))?;
             }
         }
         Ok(())
@@ -229,13 +229,14 @@ impl CheckArgs {
     /// Returns an error if `--svg` would overwrite an input file.
     fn ensure_svg_is_not_input(&self) -> Result<(), CliError> {
         let Some(svg_path) = self.svg.as_ref().and_then(|path| path.canonicalize().ok()) else { return Ok(()) };
-        let same = self.files.iter().find(|file| Path::new(file).canonicalize().is_ok_and(|path| path == svg_path));
-        same.map_or(Ok(()), |file| {
+        let overwritten =
+            self.files.iter().find(|file| Path::new(file).canonicalize().is_ok_and(|path| path == svg_path));
+        overwritten.map_or(Ok(()), |file| {
             Err(CliError::Usage(format!("--svg would overwrite the history {file}; choose another file")))
         })
     }
 
-    fn options(&self) -> CheckOptions {
+    fn check_options(&self) -> CheckOptions {
         let jobs = self.jobs.count();
         let mut budget = SearchBudget::default();
         budget.memory_bytes = (self.check_memory as usize).saturating_mul(1 << 20) / jobs;

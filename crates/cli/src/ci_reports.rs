@@ -1,16 +1,16 @@
 //! Sweep reports for CI systems: JUnit XML, Markdown and GitHub annotations.
 
-use super::exit::CliError;
+use super::exit_status::CliError;
 use super::seed_results::{FailureClass, SeedFailure, SeedResults};
 use super::terminal::Terminal;
-use super::write_errors::{UNWRITABLE_DIR_HINT, WriteErrors};
-use crate::campaign::SweepSummary;
-use crate::report::sweep::verdicts;
+use super::write_errors::{DeferredWriteErrors, UNWRITABLE_DIR_HINT};
+use crate::report::sweep_summary::verdict_lines;
+use crate::sweep_results::SweepSummary;
 use clap::Args;
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
-use schism::history::escape::escape_control_chars;
+use schism::history::text_escaping::escape_control_chars;
 use schism::report::atomic_file::write_atomic;
-use schism_viewer::style::pluralize;
+use schism_viewer::terminal_style::pluralize;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::PathBuf;
@@ -40,20 +40,20 @@ impl CiReportArgs {
         &self,
         summary: &SweepSummary,
         results: &SeedResults,
-        write_errors: &mut WriteErrors,
+        write_errors: &mut DeferredWriteErrors,
         terminal: &mut Terminal,
     ) -> Result<(), CliError> {
         if let Some(path) = &self.junit {
-            let text = junit(summary, results);
+            let text = render_junit(summary, results);
             write_errors.warn_on_error(write_atomic(path, text).map_err(CliError::from), UNWRITABLE_DIR_HINT)?;
         }
         if let Some(path) = &self.markdown {
-            let text = markdown(summary, results);
+            let text = render_markdown(summary, results);
             write_errors.warn_on_error(write_atomic(path, text).map_err(CliError::from), UNWRITABLE_DIR_HINT)?;
         }
         if self.annotations {
             for failure in results.failures.iter().take(MAX_ANNOTATIONS) {
-                terminal.remark(&annotation(summary, failure))?;
+                terminal.print_note(&format_annotation(summary, failure))?;
             }
         }
         Ok(())
@@ -65,7 +65,7 @@ fn title(summary: &SweepSummary) -> String {
     format!("{} under {}", summary.scenario, summary.system)
 }
 
-fn junit(summary: &SweepSummary, results: &SeedResults) -> String {
+fn render_junit(summary: &SweepSummary, results: &SeedResults) -> String {
     let mut suite = TestSuite::new(title(summary));
     let class = format!("schism.{}.{}", summary.scenario, summary.system);
     let mut case = |seed: u64, status| {
@@ -92,8 +92,9 @@ fn junit(summary: &SweepSummary, results: &SeedResults) -> String {
     report.to_string().expect("the report should serialize to a string")
 }
 
-/// Groups the unexpected seeds by the name of each check that failed, or else by their reason. Each group is in seed order.
-fn groups(results: &SeedResults) -> BTreeMap<&str, Vec<&SeedFailure>> {
+/// Groups the failed seeds by the name of each failed check or, if no check failed, by their failure reason. Each group
+/// is sorted by seed.
+fn group_failures(results: &SeedResults) -> BTreeMap<&str, Vec<&SeedFailure>> {
     let mut groups: BTreeMap<&str, Vec<&SeedFailure>> = BTreeMap::new();
     for failure in &results.failures {
         let names = if failure.checks.is_empty() { std::slice::from_ref(&failure.reason) } else { &failure.checks };
@@ -105,7 +106,7 @@ fn groups(results: &SeedResults) -> BTreeMap<&str, Vec<&SeedFailure>> {
     groups
 }
 
-fn markdown(summary: &SweepSummary, results: &SeedResults) -> String {
+fn render_markdown(summary: &SweepSummary, results: &SeedResults) -> String {
     let mut text = format!("## {}: ", title(summary));
     let seeds = pluralize(summary.seeds, "seed");
     let failures = results.failures.len() as u64;
@@ -117,7 +118,7 @@ fn markdown(summary: &SweepSummary, results: &SeedResults) -> String {
         format!("**{} not as expected**", pluralize(failures, "seed"))
     };
     let _ = writeln!(text, "{seeds}, {verdict}\n");
-    text.extend(verdicts(summary).iter().map(|(line, _)| format!("* {line}\n")));
+    text.extend(verdict_lines(summary).iter().map(|(line, _)| format!("* {line}\n")));
     text.push('\n');
     if summary.not_run > 0 {
         let _ = writeln!(text, "{} did not run.\n", pluralize(summary.not_run, "seed"));
@@ -125,26 +126,32 @@ fn markdown(summary: &SweepSummary, results: &SeedResults) -> String {
     if failures > 0 {
         text.push_str("| failure | seeds | reproduce the first |\n|---|---|---|\n");
     }
-    for (name, group) in groups(results) {
+    for (name, group) in group_failures(results) {
         let mut seeds: Vec<String> =
             group.iter().take(MAX_LISTED_SEEDS).map(|failure| failure.seed.to_string()).collect();
         if group.len() > MAX_LISTED_SEEDS {
             seeds.push(format!("and {} more", group.len() - MAX_LISTED_SEEDS));
         }
-        let _ = writeln!(text, "| {} | {} | `{}` |", cell(name), seeds.join(", "), cell(&group[0].replay));
+        let _ = writeln!(
+            text,
+            "| {} | {} | `{}` |",
+            escape_table_cell(name),
+            seeds.join(", "),
+            escape_table_cell(&group[0].replay)
+        );
     }
     text
 }
 
 /// Escapes text for a Markdown table cell.
-fn cell(text: &str) -> String {
+fn escape_table_cell(text: &str) -> String {
     escape_control_chars(text).replace('|', "\\|").replace('\n', " ")
 }
 
 /// Formats an error annotation as a workflow command:
 /// <https://docs.github.com/actions/reference/workflow-commands-for-github-actions>. Line breaks and percent signs must
 /// be escaped.
-fn annotation(summary: &SweepSummary, failure: &SeedFailure) -> String {
+fn format_annotation(summary: &SweepSummary, failure: &SeedFailure) -> String {
     let escaped = |text: &str| text.replace('%', "%25").replace('\r', "%0D").replace('\n', "%0A");
     let title = escaped(&format!("{}, seed {}", title(summary), failure.seed)).replace(':', "%3A").replace(',', "%2C");
     format!(
@@ -182,7 +189,7 @@ mod tests {
     #[test]
     fn junit_has_one_case_per_seed_and_reports_harness_errors_separately() {
         let (summary, results) = sample_results();
-        let text = junit(&summary, &results);
+        let text = render_junit(&summary, &results);
         assert!(
             text.contains(r#"<testsuite name="every-fault under raft" tests="5" skipped="0" errors="1" failures="2">"#),
             "{text}"
@@ -198,12 +205,12 @@ mod tests {
     #[test]
     fn markdown_groups_seeds_by_check() {
         let (summary, results) = sample_results();
-        let text = markdown(&summary, &results);
+        let text = render_markdown(&summary, &results);
         assert!(text.starts_with("## every-fault under raft: 5 seeds, **3 seeds not as expected**\n"), "{text}");
         assert!(text.contains("| lost_write | 3, 7 | `schism run every-fault --system raft --seed 3` |\n"), "{text}");
         assert!(text.contains("| split_brain | 3 | "), "{text}");
         assert!(text.contains("| harness: <a\\|b> 100 % at \\u001b[1m | 4 |"), "{text}");
-        let clean = markdown(&summary, &SeedResults::default());
+        let clean = render_markdown(&summary, &SeedResults::default());
         assert_eq!(
             clean,
             "## every-fault under raft: 5 seeds, all as expected\n\n* safety violations: 0\n* liveness violations: 0\n\
@@ -215,7 +222,7 @@ mod tests {
     fn annotation_is_one_line() {
         let (summary, results) = sample_results();
         assert_eq!(
-            annotation(&summary, &results.failures[2]),
+            format_annotation(&summary, &results.failures[2]),
             "::error title=every-fault under raft%2C seed 4::harness: <a|b> 100 %25%0Aat \\u001b[1m%0Aschism run every-fault --system raft --seed 4"
         );
     }

@@ -1,16 +1,16 @@
 //! `schism compare`: runs several systems with the same faults and workload.
 
-use super::exit::{CliError, CommandStatus};
-use super::recordings::{self, shell_quote};
+use super::exit_status::{CliError, CommandStatus};
+use super::recording_files::{self, shell_quote};
 use super::terminal::Terminal;
 use super::warn::warn;
-use super::write_errors::WriteErrors;
-use super::{ScenarioArgs, SeedArg, SimArg, ensure_starts, parse_system, scenario_program};
-use crate::report::comparison::ComparisonReport;
+use super::write_errors::DeferredWriteErrors;
+use super::{ScenarioArgs, SeedArg, SimArg, ensure_program_starts, parse_system, scenario_program};
+use crate::report::system_comparison::ComparisonReport;
 use clap::Args;
 use schism::report::html::render_html_report;
 use schism::run::System;
-use schism::run::{Simulator, SystemComparison, compare};
+use schism::run::{SimulatorKind, SystemComparison, compare};
 use schism::scenario::Scenario;
 use schism_viewer::Program;
 use std::path::Path;
@@ -45,43 +45,44 @@ impl CompareArgs {
         let systems = if self.systems.is_empty() {
             default_systems(&scenario)?
         } else {
-            self.systems.iter().map(|system| ensure_starts(*system)).collect::<Result<_, _>>()?
+            self.systems.iter().map(|system| ensure_program_starts(*system)).collect::<Result<_, _>>()?
         };
         let seed = self.seed.resolve(&scenario);
         let scenario = self.sim.apply(scenario, &systems)?;
-        let compared = compare(&scenario, &systems, seed, &self.scenario_args.options())?;
-        let mut write_errors = WriteErrors::default();
+        let comparison = compare(&scenario, &systems, seed, &self.scenario_args.run_options())?;
+        let mut write_errors = DeferredWriteErrors::default();
         if let Some(dir) = &self.out {
-            write_errors.warn_on_error(self.write(&compared, dir), "choose another directory with --out")?;
+            write_errors
+                .warn_on_error(self.write_recordings(&comparison, dir), "choose another directory with --out")?;
         }
-        terminal.report(&ComparisonReport { comparison: &compared, verbose: self.verbose })?;
+        terminal.print_report(&ComparisonReport { comparison: &comparison, verbose: self.verbose })?;
         if let Some(path) = &self.html {
-            let command = format!("{} {}", Program::current(), self.args(seed, scenario.simulator()));
-            let page = render_html_report(&compared.runs, Some(&compared), &command);
+            let command = format!("{} {}", Program::current(), self.reproduce_args(seed, scenario.simulator()));
+            let page = render_html_report(&comparison.runs, Some(&comparison), &command);
             write_errors.warn_on_error(
-                recordings::write_html_report(&page, path, terminal),
+                recording_files::write_html_report(&page, path, terminal),
                 "choose another file with --html",
             )?;
         }
-        Ok(write_errors.status(exit_status(&compared)))
+        Ok(write_errors.final_status(comparison_status(&comparison)))
     }
 
     /// Returns the arguments that reproduce this comparison.
-    fn args(&self, seed: u64, simulator: Simulator) -> String {
-        let scenario = recordings::portable_scenario_arg(&self.scenario_args.scenario);
-        let mut again = format!("compare {scenario} --seed {seed} --sim {simulator}");
+    fn reproduce_args(&self, seed: u64, simulator: SimulatorKind) -> String {
+        let scenario = recording_files::portable_scenario_arg(&self.scenario_args.scenario);
+        let mut args = format!("compare {scenario} --seed {seed} --sim {simulator}");
         if !self.systems.is_empty() {
             let names: Vec<String> = self.systems.iter().map(|system| shell_quote(system.name())).collect();
-            again.push_str(&format!(" --systems {}", names.join(",")));
+            args.push_str(&format!(" --systems {}", names.join(",")));
         }
-        again
+        args
     }
 
-    fn write(&self, compared: &SystemComparison, dir: &Path) -> Result<(), CliError> {
-        for run in &compared.runs {
-            let path = dir.join(schism::report::recording::file_name(&run.to_recording(), ""));
-            schism::report::recording::save_run(run, &path)?;
-            warn(&format!("recorded: {}", recordings::replay_command(&path)));
+    fn write_recordings(&self, comparison: &SystemComparison, dir: &Path) -> Result<(), CliError> {
+        for run in &comparison.runs {
+            let path = dir.join(schism::report::recording_file::recording_file_name(&run.to_recording(), ""));
+            schism::report::recording_file::save_run(run, &path)?;
+            warn(&format!("recorded: {}", recording_files::format_replay_command(&path)));
         }
         Ok(())
     }
@@ -93,16 +94,16 @@ fn default_systems(scenario: &Scenario) -> Result<Vec<System>, CliError> {
     if let Some(program) = scenario_program(scenario)? {
         return Ok(vec![System::RAFT, program]);
     }
-    let mut named = System::all();
-    named.retain(|system| scenario.expect.contains_key(system.name()));
-    Ok(if named.is_empty() { vec![System::RAFT, System::DUAL_PRIMARY] } else { named })
+    let mut systems = System::all();
+    systems.retain(|system| scenario.expect.contains_key(system.name()));
+    Ok(if systems.is_empty() { vec![System::RAFT, System::DUAL_PRIMARY] } else { systems })
 }
 
 /// Returns the exit status of a comparison. An unmet expectation takes precedence over an inconclusive run.
-pub fn exit_status(compared: &SystemComparison) -> CommandStatus {
-    if compared.as_expected {
+pub fn comparison_status(comparison: &SystemComparison) -> CommandStatus {
+    if comparison.as_expected {
         CommandStatus::Expected
-    } else if compared.unexpected.is_empty() {
+    } else if comparison.unexpected.is_empty() {
         CommandStatus::Inconclusive
     } else {
         CommandStatus::Violation

@@ -1,12 +1,12 @@
 //! `schism export`: writes a history in the format of another checker, for cross-checking, or a run in the format of a
 //! trace viewer.
 
-use super::exit::{CliError, CommandStatus};
+use super::exit_status::{CliError, CommandStatus};
 use super::history_input::{HistoryInputArgs, history_error};
 use super::terminal::Terminal;
 use super::{SeedArg, SimArg, SystemArg, load_scenario, parse_system};
-use crate::report::perfetto::to_perfetto;
-use crate::report::shiviz::to_shiviz;
+use crate::report::perfetto_export::to_perfetto;
+use crate::report::shiviz_export::to_shiviz;
 use clap::{Args, ValueEnum};
 use schism::history::ColumnarHistory;
 use schism::history::formats::{self, FormatError, ParsedHistory};
@@ -73,7 +73,8 @@ impl ExportArgs {
             let system_arg = SystemArg { system: self.system };
             let (system, seed) = (system_arg.resolve(&scenario)?, self.seed.resolve(&scenario));
             let scenario = self.sim.apply(scenario, &[system])?;
-            // For other services, the script's reads and writes are only placeholders for the actual operations.
+            // For systems other than key-value stores, the recorded reads and writes are only placeholders for the
+            // actual operations.
             if self.to.is_history() && create_target(&scenario, system, seed).checker.is_some() {
                 return Err(CliError::Usage(format!(
                     "{system} is not a key-value store, so its history cannot be exported; use `run` to check \

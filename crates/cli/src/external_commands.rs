@@ -1,16 +1,16 @@
-//! Stubs for the commands and systems that other binaries of this repository provide. They tell the user how to run
-//! them.
+//! Stubs for the commands and systems that other binaries in this repository provide. Each stub tells the user which
+//! binary to run.
 
 use super::CliExtension;
-use super::exit::{CliError, CommandStatus};
-use super::recordings::shell_quote;
+use super::exit_status::{CliError, CommandStatus};
+use super::recording_files::shell_quote;
 use super::terminal::Terminal;
 use clap::{Arg, ArgMatches, Command, FromArgMatches, Subcommand};
 use schism_viewer::Program;
-use schism_viewer::style::wrap_with_prefix;
+use schism_viewer::terminal_style::wrap_with_prefix;
 
 /// The subcommands of other binaries, each with the binary that provides it.
-const COMMANDS: [(&str, Program); 8] = [
+const EXTERNAL_COMMANDS: [(&str, Program); 8] = [
     ("lesson", Program::CLASSROOM),
     ("playground", Program::CLASSROOM),
     ("fuzz", Program::EXPERIMENTS),
@@ -21,7 +21,7 @@ const COMMANDS: [(&str, Program); 8] = [
     ("real", Program::REAL),
 ];
 
-/// Returns a hint, starting on a new line, that names the binaries with more systems.
+/// Returns a hint that names the binaries that provide additional systems. The hint starts with a line break.
 pub(crate) fn systems_hint() -> String {
     let (engines, programs) = (Program::EXPERIMENTS, Program::NODES);
     let text = format!(
@@ -38,15 +38,15 @@ pub(crate) fn programs_help() -> String {
         Program::CLASSROOM,
         Program::EXPERIMENTS,
         Program::NODES,
-        Program::REAL.command("real"),
+        Program::REAL.command_line("real"),
         Program::CLASSROOM.install_hint()
     )
 }
 
 /// The ID of the argument that collects everything after the subcommand name.
-const ARGUMENTS: &str = "arguments";
+const TRAILING_ARGS_ID: &str = "arguments";
 
-/// A subcommand that another binary provides.
+/// A stub for a subcommand that another binary provides. Running it returns a usage error that names that binary.
 pub struct ExternalCommand {
     program: Program,
     arguments: String,
@@ -55,10 +55,14 @@ pub struct ExternalCommand {
 impl FromArgMatches for ExternalCommand {
     fn from_arg_matches(matches: &ArgMatches) -> Result<ExternalCommand, clap::Error> {
         let (name, matches) = matches.subcommand().expect("clap should require a subcommand");
-        let &(_, program) =
-            COMMANDS.iter().find(|(command, _)| *command == name).expect("clap should accept only known subcommands");
-        let args =
-            matches.get_many::<String>(ARGUMENTS).unwrap_or_default().map(|arg| format!(" {}", shell_quote(arg)));
+        let &(_, program) = EXTERNAL_COMMANDS
+            .iter()
+            .find(|(command, _)| *command == name)
+            .expect("clap should accept only known subcommands");
+        let args = matches
+            .get_many::<String>(TRAILING_ARGS_ID)
+            .unwrap_or_default()
+            .map(|arg| format!(" {}", shell_quote(arg)));
         Ok(ExternalCommand { program, arguments: format!("{name}{}", args.collect::<String>()) })
     }
 
@@ -70,9 +74,9 @@ impl FromArgMatches for ExternalCommand {
 
 impl Subcommand for ExternalCommand {
     fn augment_subcommands(command: Command) -> Command {
-        let any = || Arg::new(ARGUMENTS).num_args(0..).trailing_var_arg(true).allow_hyphen_values(true);
+        let any = || Arg::new(TRAILING_ARGS_ID).num_args(0..).trailing_var_arg(true).allow_hyphen_values(true);
         let hidden = |(name, _)| Command::new(name).hide(true).disable_help_flag(true).arg(any());
-        command.subcommands(COMMANDS.map(hidden))
+        command.subcommands(EXTERNAL_COMMANDS.map(hidden))
     }
 
     fn augment_subcommands_for_update(command: Command) -> Command {
@@ -80,14 +84,14 @@ impl Subcommand for ExternalCommand {
     }
 
     fn has_subcommand(name: &str) -> bool {
-        COMMANDS.iter().any(|(command, _)| *command == name)
+        EXTERNAL_COMMANDS.iter().any(|(command, _)| *command == name)
     }
 }
 
 impl CliExtension for ExternalCommand {
     fn run(self, _terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         let install = self.program.install_command().map_or(String::new(), |install| format!("  {install}\n"));
-        let command = self.program.command(&self.arguments);
+        let command = self.program.command_line(&self.arguments);
         Err(CliError::Usage(format!("this command is provided by a separate program:\n\n{install}  {command}\n")))
     }
 }

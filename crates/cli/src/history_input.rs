@@ -1,6 +1,6 @@
 //! Reads histories, optionally gzipped, from files and standard input.
 
-use super::exit::CliError;
+use super::exit_status::CliError;
 use super::terminal::Terminal;
 use clap::{Args, ValueEnum};
 use flate2::read::MultiGzDecoder;
@@ -59,7 +59,8 @@ pub(crate) fn history_error(file: &str, error: FormatError) -> CliError {
     CliError::input(format!("{file}, line {}: {}", error.line, error.reason))
 }
 
-/// Reads and decompresses a file. Stops early if the input is clearly not a history, because it may be endless.
+/// Reads and decompresses a file. Stops early if the input is clearly not a history, because the input may be an
+/// endless stream.
 fn read_bytes(
     file: &str,
     format: Option<InputFormat>,
@@ -74,7 +75,7 @@ fn read_bytes(
         let length = opened.metadata().map_err(unreadable)?.len();
         (Box::new(opened), length)
     };
-    let bar = terminal.progress(length, &format!("reading {file}"));
+    let bar = terminal.progress_bar(length, &format!("reading {file}"));
     let mut source = BufReader::new(bar.wrap_read(source));
     // Use `read_to_end`, because a pipe may deliver one byte at a time.
     let mut magic = Vec::new();

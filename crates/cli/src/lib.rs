@@ -35,23 +35,16 @@ compile_error!(
      there. Outside the repository, run: RUSTFLAGS=--cfg=tokio_unstable cargo install schism-cli"
 );
 
-mod campaign;
 mod check;
 mod ci_reports;
 mod compare;
-mod determinism;
-mod exit;
+mod determinism_check;
+mod exit_status;
 mod export;
 mod external_commands;
-#[cfg(test)]
-mod fixture;
 mod history_input;
-pub mod interrupt;
-mod isolation;
 mod list;
-mod log_writer;
-mod merge;
-pub mod recordings;
+pub mod recording_files;
 mod replay;
 mod replay_batch;
 pub mod report;
@@ -59,31 +52,38 @@ mod run;
 mod run_output;
 mod seed_arg;
 mod seed_results;
+mod seed_runner;
 mod shrink;
+pub mod stop_signals;
 mod sweep;
 mod sweep_limits;
+mod sweep_log_writer;
+mod sweep_merge;
+mod sweep_results;
 mod terminal;
+#[cfg(test)]
+mod test_fixtures;
 pub mod warn;
-mod worker;
+mod worker_process;
 pub mod write_errors;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::error::ErrorKind;
 use clap::{Args, Parser, Subcommand, ValueEnum};
-use schism::run::{RunOptions, Simulator, System, create_target};
-use schism::scenario::suggest::allowed_names_help;
+use schism::run::{RunOptions, SimulatorKind, System, create_target};
+use schism::scenario::name_suggestions::allowed_names_help;
 use schism::scenario::{NodeProgram, Scenario};
-use schism_viewer::style::wrap_with_prefix;
+use schism_viewer::terminal_style::wrap_with_prefix;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::ExitCode;
 
-pub use compare::exit_status as comparison_exit;
-pub use exit::{CliError, CommandStatus};
+pub use compare::comparison_status as comparison_exit;
+pub use exit_status::{CliError, CommandStatus};
 pub use external_commands::ExternalCommand;
 pub use seed_arg::SeedArg;
 pub use terminal::Terminal;
 #[cfg(target_os = "linux")]
-pub use worker::limit_memory;
+pub use worker_process::limit_memory;
 
 /// Subcommands that another crate adds to the command line.
 pub trait CliExtension: Subcommand {
@@ -96,7 +96,7 @@ pub trait CliExtension: Subcommand {
 
 /// A deterministic testbed for consensus and replication under network failures.
 #[derive(Parser)]
-#[command(name = "schism", version, max_term_width = schism_viewer::style::LINE_WIDTH)]
+#[command(name = "schism", version, max_term_width = schism_viewer::terminal_style::LINE_WIDTH)]
 #[command(after_help = format!("{AFTER_HELP}\n{}", external_commands::programs_help()))]
 struct Cli<M: CliExtension> {
     #[command(subcommand)]
@@ -126,7 +126,7 @@ enum Command<M: CliExtension> {
     Compare(compare::CompareArgs),
     /// Run one system with many seeds in parallel.
     #[command(after_help = "Example:\n  schism sweep chaos --system raft --seeds 0..100")]
-    Sweep(merge::SweepOrMerge),
+    Sweep(sweep_merge::SweepOrMerge),
     /// Run the seeds requested on standard input (used internally by sweep).
     #[command(hide = true)]
     Worker,
@@ -171,7 +171,7 @@ enum OutputFormat {
 pub struct ScenarioArgs {
     /// Name of a built-in scenario (see `schism list`), or path to a scenario file.
     pub scenario: String,
-    /// Step limit for the search checker; the verdict is inconclusive if it is reached.
+    /// Step limit for the search checker; reaching it makes the verdict inconclusive.
     #[arg(long, value_name = "STEPS")]
     pub check_steps: Option<u64>,
 }
@@ -186,7 +186,7 @@ impl ScenarioArgs {
     }
 
     /// Returns the run options for these arguments.
-    pub fn options(&self) -> RunOptions {
+    pub fn run_options(&self) -> RunOptions {
         run_options(self.check_steps)
     }
 }
@@ -211,15 +211,16 @@ pub fn run_options(check_steps: Option<u64>) -> RunOptions {
 pub(crate) struct SimArg {
     /// Simulator to use [default: the one in the scenario or recording, otherwise turmoil].
     #[arg(long, value_parser = simulator_parser())]
-    pub sim: Option<Simulator>,
+    pub sim: Option<SimulatorKind>,
 }
 
-fn simulator_parser() -> impl TypedValueParser<Value = Simulator> {
-    PossibleValuesParser::new(<Simulator as strum::VariantNames>::VARIANTS).try_map(|name| name.parse())
+fn simulator_parser() -> impl TypedValueParser<Value = SimulatorKind> {
+    PossibleValuesParser::new(<SimulatorKind as strum::VariantNames>::VARIANTS).try_map(|name| name.parse())
 }
 
 impl SimArg {
-    /// Sets the simulator of `scenario` for these systems.
+    /// Returns `scenario` with its simulator set to the requested one or, by default, to one that can run all of
+    /// `systems`.
     ///
     /// # Errors
     /// Returns an error if turmoil is requested for a system that cannot run on it.
@@ -227,11 +228,11 @@ impl SimArg {
         // Whether a cluster can use turmoil does not depend on the seed.
         let needs_fast = |system: &&System| !create_target(&scenario, **system, 0).cluster.runs_on_turmoil();
         let simulator = match (self.sim, systems.iter().find(needs_fast)) {
-            (Some(Simulator::Turmoil), Some(system)) => {
+            (Some(SimulatorKind::Turmoil), Some(system)) => {
                 return Err(CliError::Usage(format!("`{system}` cannot run on turmoil: omit --sim")));
             }
             (Some(simulator), _) => simulator,
-            (None, Some(_)) => Simulator::Fast,
+            (None, Some(_)) => SimulatorKind::Fast,
             (None, None) => scenario.simulator(),
         };
         Ok(scenario.with_simulator(simulator))
@@ -258,7 +259,7 @@ impl SystemArg {
             (None, Some(explicit)) => recorded_system(&explicit.system)?,
             (None, None) => scenario_program(scenario)?.unwrap_or(System::RAFT),
         };
-        ensure_starts(system)
+        ensure_program_starts(system)
     }
 }
 
@@ -270,12 +271,12 @@ fn recorded_system(name: &str) -> Result<System, CliError> {
     System::from_trusted_name(name).map_err(unknown)
 }
 
-/// Checks that an external program starts, and returns `system`. Without this check, every run would only report that
-/// all nodes crashed.
+/// Returns `system` after checking that its external program, if any, starts. Without this check, a broken program
+/// would only show up as crashes of all nodes in every run.
 ///
 /// # Errors
 /// Returns an error if the system is an external program that fails to start.
-pub fn ensure_starts(system: System) -> Result<System, CliError> {
+pub fn ensure_program_starts(system: System) -> Result<System, CliError> {
     match system.program() {
         Some(program) => (program.check_starts)().map(|()| system).map_err(|error| CliError::Usage(error.to_string())),
         None => Ok(system),
@@ -284,8 +285,8 @@ pub fn ensure_starts(system: System) -> Result<System, CliError> {
 
 /// Returns the scenario's external program as a system, if it has one.
 fn scenario_program(scenario: &Scenario) -> Result<Option<System>, CliError> {
-    let Some(NodeProgram { nodes, service }) = &scenario.subject else { return Ok(None) };
-    let invalid = |error| CliError::input(format!("[subject] of {}: {error}", scenario.name));
+    let Some(NodeProgram { nodes, service }) = &scenario.program else { return Ok(None) };
+    let invalid = |error| CliError::input(format!("[program] of {}: {error}", scenario.name));
     System::from_trusted_name(&format!("nodes/{service}:{nodes}")).map(Some).map_err(invalid)
 }
 
@@ -314,32 +315,33 @@ fn parse_system(text: &str) -> Result<System, String> {
     })
 }
 
-/// Formats the error for an unknown name in the arguments. The text is wrapped here because clap does not wrap it.
+/// Formats the error message for an unknown name on the command line. The text is wrapped here because clap does not
+/// wrap it.
 pub fn unknown_name_message(kind: &str, text: &str, names: Vec<&str>) -> String {
     format!("unknown {kind} `{text}`\n{}", wrap_with_prefix("  ", &allowed_names_help(text, names), 2))
 }
 
-/// Parses the process's arguments and runs the subcommand. `M` holds the subcommands that another crate adds; use
-/// [`ExternalCommand`] for none.
+/// Parses the process's arguments and runs the subcommand. `M` holds the subcommands that another crate adds; pass
+/// [`ExternalCommand`] if there are none.
 pub fn main<M: CliExtension>() -> ExitCode {
     let cli = match Cli::<M>::try_parse() {
         Ok(cli) => cli,
         Err(error) => {
             // Printing fails only if the pipe is closed, in which case the error cannot be reported.
             let _ = error.print();
-            let is_requested = matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion);
-            return if is_requested { CommandStatus::Expected } else { CommandStatus::Usage }.into();
+            let is_help_or_version = matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion);
+            return if is_help_or_version { CommandStatus::Expected } else { CommandStatus::Usage }.into();
         }
     };
     // A panic on any thread is an internal error. Its message is already on stderr.
     let result = catch_unwind(AssertUnwindSafe(|| dispatch(cli)));
     let result = result.unwrap_or_else(|_| Err(CliError::Harness("schism panicked; see the message above".into())));
     match result {
-        Ok(exit) => exit.into(),
-        Err(failure) => {
-            let exit = failure.status();
-            failure.print();
-            exit.into()
+        Ok(status) => status.into(),
+        Err(cli_error) => {
+            let status = cli_error.status();
+            cli_error.print();
+            status.into()
         }
     }
 }
@@ -353,7 +355,7 @@ fn dispatch<M: CliExtension>(cli: Cli<M>) -> Result<CommandStatus, CliError> {
         Command::Run(command) => command.run(terminal),
         Command::Compare(command) => command.run(terminal),
         Command::Sweep(command) => command.run(terminal),
-        Command::Worker => worker::serve(),
+        Command::Worker => worker_process::serve(),
         Command::Replay(command) => command.run(terminal),
         Command::Shrink(command) => command.run(terminal),
         Command::Check(command) => command.run(terminal),

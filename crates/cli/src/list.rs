@@ -1,15 +1,15 @@
 //! `schism list`: lists the scenarios and systems, describes one scenario, or lists the kinds of fault.
 
-use super::exit::{CliError, CommandStatus};
+use super::exit_status::{CliError, CommandStatus};
 use super::load_scenario;
 use super::terminal::Terminal;
-use crate::report::{Report, TextBuilder, faults};
+use crate::report::{Report, TextBuilder, fault_table};
 use clap::Args;
 use schism::fault::kinds::FaultKind;
 use schism::report::atomic_file::write_atomic;
-use schism::scenario::{self, Expectation, ExpectedSafety, Site};
+use schism::scenario::{self, ExpectedSafety, SiteConfig, SystemExpectation};
 use schism_viewer::Program;
-use schism_viewer::style::Highlight;
+use schism_viewer::terminal_style::Highlight;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -33,11 +33,11 @@ impl ListArgs {
         if let Some(file) = &self.markdown {
             let invalid = |cause: &dyn std::fmt::Display| CliError::input(format!("{}: {cause}", file.display()));
             let document = std::fs::read_to_string(file).map_err(|error| invalid(&error))?;
-            write_atomic(file, faults::regenerate_table(&document).map_err(|error| invalid(&error))?)?;
+            write_atomic(file, fault_table::regenerate_table(&document).map_err(|error| invalid(&error))?)?;
         }
         if self.faults {
-            FaultKind::catalogue().iter().try_for_each(|kind| terminal.report(kind))?;
-            terminal.report(&FaultsFooter { kinds: FaultKind::NAMES.len() })?;
+            FaultKind::catalogue().iter().try_for_each(|kind| terminal.print_report(kind))?;
+            terminal.print_report(&FaultsFooter { kinds: FaultKind::NAMES.len() })?;
             return Ok(CommandStatus::Expected);
         }
         let (scenarios, is_list) = match &self.scenario {
@@ -47,7 +47,7 @@ impl ListArgs {
         let column = scenarios.iter().map(|scenario| scenario.name.len() + 2).max().filter(|_| is_list);
         for scenario::Scenario { name, title, description, sites, timing, workload, expect, .. } in &scenarios {
             let (duration_ms, operations) = (timing.duration_ms, workload.operations);
-            terminal.report(&ScenarioEntry {
+            terminal.print_report(&ScenarioEntry {
                 name,
                 title,
                 description,
@@ -59,7 +59,7 @@ impl ListArgs {
             })?;
         }
         if is_list || terminal.json {
-            terminal.report(&ListFooter { scenarios: scenarios.len() })?;
+            terminal.print_report(&ListFooter { scenarios: scenarios.len() })?;
         }
         Ok(CommandStatus::Expected)
     }
@@ -73,8 +73,8 @@ struct FaultsFooter {
 impl Report for FaultsFooter {
     const KIND: &str = "faults";
 
-    fn describe(&self, text: &mut TextBuilder) {
-        text.prose("See the fault and scenario reference for details and for how the nemesis uses each kind.");
+    fn write_text(&self, text: &mut TextBuilder) {
+        text.paragraphs("See the fault and scenario reference for details and for how the nemesis uses each kind.");
     }
 }
 
@@ -86,11 +86,11 @@ struct ListFooter {
 impl Report for ListFooter {
     const KIND: &str = "list";
 
-    fn describe(&self, text: &mut TextBuilder) {
+    fn write_text(&self, text: &mut TextBuilder) {
         let program = Program::current();
-        text.prose(&format!("Systems: {}.", schism::run::System::names().join(", ")));
-        text.prose(&format!("`{program} list NAME` describes a scenario, and `{program} compare NAME` runs it."));
-        let (lessons, install) = (Program::CLASSROOM.command("lesson list"), Program::CLASSROOM.install_hint());
+        text.paragraphs(&format!("Systems: {}.", schism::run::System::names().join(", ")));
+        text.paragraphs(&format!("`{program} list NAME` describes a scenario, and `{program} compare NAME` runs it."));
+        let (lessons, install) = (Program::CLASSROOM.command_line("lesson list"), Program::CLASSROOM.install_hint());
         text.line(format!("Lessons on other failures: `{lessons}`.{install}"));
     }
 }
@@ -100,10 +100,10 @@ struct ScenarioEntry<'a> {
     name: &'a str,
     title: &'a str,
     description: &'a str,
-    sites: &'a [Site],
+    sites: &'a [SiteConfig],
     duration_ms: u64,
     operations: u32,
-    expect: &'a BTreeMap<String, Expectation>,
+    expect: &'a BTreeMap<String, SystemExpectation>,
     /// The column at which the title starts in a list, or `None` to print the full description.
     #[serde(skip)]
     column: Option<usize>,
@@ -112,25 +112,25 @@ struct ScenarioEntry<'a> {
 impl Report for ScenarioEntry<'_> {
     const KIND: &'static str = "scenario";
 
-    fn describe(&self, text: &mut TextBuilder) {
+    fn write_text(&self, text: &mut TextBuilder) {
         if let Some(column) = self.column {
             return text.row(column, self.name, self.title);
         }
         text.paragraph(Highlight::Strong, format!("{}: {}", self.name, self.title));
-        let site = |site: &Site| format!("{} ({} nodes, {} clients)", site.name, site.nodes, site.clients);
+        let site = |site: &SiteConfig| format!("{} ({} nodes, {} clients)", site.name, site.nodes, site.clients);
         text.paragraph(None, format!("Sites: {}.", self.sites.iter().map(site).collect::<Vec<_>>().join(", ")));
-        text.prose(self.description);
-        for (system, Expectation { safety, strands_majority, because, tolerate, .. }) in self.expect {
+        text.paragraphs(self.description);
+        for (system, SystemExpectation { safety, strands_majority, because, tolerate, .. }) in self.expect {
             let safety = match safety {
                 ExpectedSafety::Holds => "stays safe",
                 ExpectedSafety::SplitBrain => "has a certified split-brain",
                 ExpectedSafety::Violated => "violates safety",
                 ExpectedSafety::MayBreak => "may violate safety",
             };
-            let unserved = if *strands_majority { " and leaves a connected majority unavailable" } else { "" };
+            let unavailability = if *strands_majority { " and leaves a connected majority unavailable" } else { "" };
             let known = tolerate.as_ref().map_or(String::new(), |known| format!("Known limitation: {}", known.because));
             text.line("");
-            text.paragraph(None, format!("{system} {safety}{unserved}. {because} {known}"));
+            text.paragraph(None, format!("{system} {safety}{unavailability}. {because} {known}"));
         }
     }
 }

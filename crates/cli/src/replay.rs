@@ -1,15 +1,15 @@
 //! `schism replay`: reruns recordings and reports whether they diverge.
 
-use super::determinism::DeterminismCheck;
-use super::exit::{CliError, CommandStatus};
-use super::recordings::{load_trace_for, recorded_run, reject_in_ci, replay_command};
+use super::determinism_check::DeterminismCheck;
+use super::exit_status::{CliError, CommandStatus};
+use super::recording_files::{format_replay_command, load_trace_for, recorded_run, reject_in_ci};
 use super::replay_batch;
 use super::run_output::RunOutputArgs;
 use super::terminal::Terminal;
 use super::{SimArg, SystemArg, load_scenario, recorded_system, run_options};
-use crate::report::replay::{ReplayEntry, ReplayStatus, ReplayVerdict, headline};
+use crate::report::replay_result::{ReplayEntry, ReplayStatus, ReplayVerdict, summarize_verdict};
 use clap::Args;
-use schism::rng::seeds::parse_seed;
+use schism::rng::seed_range::parse_seed;
 use schism::run::{RunOptions, Verdict, run};
 use std::path::{Path, PathBuf};
 
@@ -22,7 +22,7 @@ pub(crate) struct ReplayArgs {
     files: Vec<PathBuf>,
     #[command(flatten)]
     overrides: ReplayOverrides,
-    /// Step limit for the search checker; the verdict is inconclusive if it is reached.
+    /// Step limit for the search checker; reaching it makes the verdict inconclusive.
     #[arg(long, value_name = "STEPS")]
     check_steps: Option<u64>,
     #[command(flatten)]
@@ -53,11 +53,11 @@ impl ReplayArgs {
             reject_in_ci("--update", "")?;
         }
         let options = run_options(self.check_steps);
-        let is_one = self.files.len() == 1 && !self.files[0].is_dir();
+        let is_single_file = self.files.len() == 1 && !self.files[0].is_dir();
         let ReplayOverrides { system_arg, seed, sim } = self.overrides;
-        let is_plain =
+        let has_default_options =
             self.show == RunOutputArgs::default() && system_arg.system.is_none() && seed.is_none() && sim.sim.is_none();
-        match (is_one, is_plain) {
+        match (is_single_file, has_default_options) {
             (true, _) if !self.update => {
                 replay(&self.files[0].display().to_string(), &self.overrides, &options, &self.show, terminal)
             }
@@ -74,7 +74,7 @@ pub(crate) fn replay(
     file: &str,
     overrides: &ReplayOverrides,
     options: &RunOptions,
-    show: &RunOutputArgs,
+    output: &RunOutputArgs,
     terminal: &mut Terminal,
 ) -> Result<CommandStatus, CliError> {
     let recording = load_scenario(file)?;
@@ -88,31 +88,31 @@ pub(crate) fn replay(
     let trace = if is_overridden { None } else { load_trace_for(Path::new(file))? };
     let replayed = run(&scenario, system, seed, options)?;
     let determinism = DeterminismCheck { scenario: &scenario, system, seed, options };
-    let mut command = replay_command(Path::new(file));
+    let mut command = format_replay_command(Path::new(file));
     if is_overridden {
         command += &format!(" --system {system} --seed {seed} --sim {}", scenario.simulator());
     }
-    let shown = show.show(&replayed, &determinism, (&command, !is_overridden), terminal)?;
+    let output_status = output.write_output(&replayed, &determinism, (&command, !is_overridden), terminal)?;
     let entry = ReplayEntry::new(file, &explicit.verdict, &replayed, trace);
-    let exit =
+    let status =
         replay_status(entry.result, entry.same_build.filter(|_| system.is_deterministic()), replayed.outcome.verdict);
-    let mut recorded = headline(&explicit.verdict);
+    let mut recorded = summarize_verdict(&explicit.verdict);
     if is_overridden {
         recorded += &format!(" with {original_system}, seed {}, on {}", explicit.seed, recording.simulator());
     }
-    terminal.report(&ReplayVerdict {
+    terminal.print_report(&ReplayVerdict {
         entry,
         recorded,
-        is_overridden: is_overridden,
+        is_overridden,
         is_deterministic: system.is_deterministic(),
     })?;
-    Ok(shown.status(exit))
+    Ok(output_status.status(status))
 }
 
-/// Returns the exit status of a replay: 1 if the violation is reproduced, 0 if the run now passes, and 70 if the build
-/// that made the recording gives a different verdict.
-fn replay_status(result: ReplayStatus, same_build: Option<bool>, now: Verdict) -> CommandStatus {
-    if !result.is_as_recorded() && same_build == Some(true) { CommandStatus::Harness } else { now.into() }
+/// Returns the exit status of a replay. This is the status of the new verdict, except that a changed verdict from the
+/// build that made the recording indicates nondeterminism (exit code 70).
+fn replay_status(result: ReplayStatus, same_build: Option<bool>, new_verdict: Verdict) -> CommandStatus {
+    if !result.is_as_recorded() && same_build == Some(true) { CommandStatus::Harness } else { new_verdict.into() }
 }
 
 #[cfg(test)]

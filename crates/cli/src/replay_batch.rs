@@ -1,18 +1,18 @@
 //! `schism replay` for several recordings, with one line of output for each.
 
-use super::exit::{CliError, CommandStatus};
-use super::recordings::{self, load_trace_for, recorded_run};
+use super::exit_status::{CliError, CommandStatus};
+use super::recording_files::{self, load_trace_for, recorded_run};
 use super::terminal::Terminal;
 use super::{load_scenario, recorded_system};
-use crate::report::replay::{ReplayEntry, ReplayStatus, ReplayTotals, headline};
+use crate::report::replay_result::{ReplayEntry, ReplayStatus, ReplayTotals, summarize_verdict};
 use schism::run::{CompletedRun, RunOptions, run};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 
-/// Replays the given files and directories. If `update` is set, overwrites the recordings that have diverged.
+/// Replays the given files and directories. If `update` is set, overwrites each recording that has diverged but kept
+/// its verdict.
 ///
-/// The exit code is 0 if all have their recorded verdict, 1 if any verdict has changed, and 65 if any file cannot be
-/// read.
+/// The exit code is 1 if any verdict has changed, otherwise 65 if any file cannot be read, otherwise 0.
 pub(crate) fn replay_all(
     paths: &[PathBuf],
     options: &RunOptions,
@@ -21,26 +21,26 @@ pub(crate) fn replay_all(
 ) -> Result<CommandStatus, CliError> {
     let mut totals = ReplayTotals::default();
     for path in paths {
-        for file in recording_files(path)? {
+        for file in list_recordings(path)? {
             // A panic in one replay must not hide the results of the others.
             let replayed = catch_unwind(AssertUnwindSafe(|| replay_file(&file, options)));
             let panicked = |_| Err(CliError::Harness("the replay panicked; see the message above".into()));
             let entry = match replayed.unwrap_or_else(panicked) {
                 Ok((entry, run)) if update && entry.result == ReplayStatus::Diverged => {
-                    recordings::write(&run, &file)?;
+                    recording_files::save_with_trace(&run, &file)?;
                     ReplayEntry { updated: true, ..entry }
                 }
                 Ok((entry, _)) => entry,
                 Err(failure) => {
-                    let (file, reason) = (file.display().to_string(), Some(failure.into_text()));
+                    let (file, reason) = (file.display().to_string(), Some(failure.into_message()));
                     ReplayEntry { file, reason, result: ReplayStatus::Unreadable, ..ReplayEntry::default() }
                 }
             };
             totals.add(&entry);
-            terminal.report(&entry)?;
+            terminal.print_report(&entry)?;
         }
     }
-    terminal.report(&totals)?;
+    terminal.print_report(&totals)?;
     Ok(match (totals.changed, totals.unreadable) {
         (1.., _) => CommandStatus::Violation,
         (_, 1..) => CommandStatus::Input,
@@ -50,7 +50,7 @@ pub(crate) fn replay_all(
 
 /// Returns `path` if it is a file, or else the recordings in that directory, sorted by name. An empty directory is an
 /// error.
-fn recording_files(path: &Path) -> Result<Vec<PathBuf>, CliError> {
+fn list_recordings(path: &Path) -> Result<Vec<PathBuf>, CliError> {
     if path.is_file() {
         return Ok(vec![path.to_path_buf()]);
     }
@@ -73,12 +73,12 @@ fn replay_file(file: &Path, options: &RunOptions) -> Result<(ReplayEntry, Comple
     // The trace only helps to explain a divergence, so an invalid one must not hide the verdict.
     let (trace, error) = match load_trace_for(file) {
         Ok(trace) => (trace, None),
-        Err(failure) => (None, Some(failure.into_text())),
+        Err(failure) => (None, Some(failure.into_message())),
     };
     let mut entry = ReplayEntry::new(&name, &explicit.verdict, &replayed, trace);
     let (expected, actual) = (
-        headline(&explicit.verdict),
-        headline(&replayed.to_recording().explicit.expect("a recording should have an explicit run").verdict),
+        summarize_verdict(&explicit.verdict),
+        summarize_verdict(&replayed.to_recording().explicit.expect("a recording should have an explicit run").verdict),
     );
     entry.reason = match entry.result {
         ReplayStatus::Identical => return Ok((entry, replayed)),

@@ -1,8 +1,8 @@
 //! `schism run`: runs one system with one seed.
 
-use super::determinism::DeterminismCheck;
-use super::exit::{CliError, CommandStatus};
-use super::recordings::{portable_scenario_arg, run_command};
+use super::determinism_check::DeterminismCheck;
+use super::exit_status::{CliError, CommandStatus};
+use super::recording_files::{format_run_command, portable_scenario_arg};
 use super::replay::{ReplayOverrides, replay};
 use super::run_output::RunOutputArgs;
 use super::terminal::Terminal;
@@ -28,7 +28,8 @@ pub(crate) struct RunArgs {
 impl RunArgs {
     /// Runs the scenario, prints the result and records it. If the scenario is a recording, replays it instead.
     pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
-        let (ScenarioArgs { scenario: argument, .. }, options) = (&self.scenario_args, self.scenario_args.options());
+        let (ScenarioArgs { scenario: argument, .. }, options) =
+            (&self.scenario_args, self.scenario_args.run_options());
         let scenario = self.scenario_args.load()?;
         if scenario.explicit.is_some() {
             let overrides = ReplayOverrides { system_arg: self.system_arg, seed: self.seed.explicit(), sim: self.sim };
@@ -38,8 +39,8 @@ impl RunArgs {
         let scenario = self.sim.apply(scenario, &[system])?;
         let result = run(&scenario, system, seed, &options)?;
         let determinism = DeterminismCheck { scenario: &scenario, system, seed, options: &options };
-        let command = run_command(&portable_scenario_arg(argument), system.name(), seed, scenario.simulator());
-        let shown = self.output.show(&result, &determinism, (&command, false), terminal)?;
-        Ok(shown.status(result.outcome.verdict.into()))
+        let command = format_run_command(&portable_scenario_arg(argument), system.name(), seed, scenario.simulator());
+        let output_status = self.output.write_output(&result, &determinism, (&command, false), terminal)?;
+        Ok(output_status.status(result.outcome.verdict.into()))
     }
 }

@@ -1,14 +1,14 @@
 //! The output and files that `run` and `replay` produce for a single run.
 
-use super::determinism::DeterminismCheck;
-use super::exit::{CliError, CommandStatus};
-use super::recordings;
+use super::determinism_check::DeterminismCheck;
+use super::exit_status::{CliError, CommandStatus};
+use super::recording_files;
 use super::terminal::Terminal;
-use super::write_errors::{UNWRITABLE_DIR_HINT, WriteErrors};
-use crate::report::timeline;
+use super::write_errors::{DeferredWriteErrors, UNWRITABLE_DIR_HINT};
+use crate::report::text_timeline;
 use clap::Args;
 use schism::report::html::render_html_report;
-use schism::report::recording;
+use schism::report::recording_file;
 use schism::run::{CompletedRun, Verdict};
 use std::path::PathBuf;
 
@@ -39,23 +39,24 @@ pub(crate) struct RunOutputArgs {
     html: Option<PathBuf>,
 }
 
-/// The results of printing a run that affect the exit code.
+/// The results of writing a run's output that affect the exit code.
 pub(crate) struct OutputStatus {
-    is_identical: bool,
-    write_errors: WriteErrors,
+    is_deterministic: bool,
+    write_errors: DeferredWriteErrors,
 }
 
 impl OutputStatus {
-    /// Returns the final exit status, given the status of the verdict.
+    /// Returns the final exit status, given the status that the verdict alone would produce.
     pub(crate) fn status(&self, verdict_status: CommandStatus) -> CommandStatus {
-        if self.is_identical { self.write_errors.status(verdict_status) } else { CommandStatus::Harness }
+        if self.is_deterministic { self.write_errors.final_status(verdict_status) } else { CommandStatus::Harness }
     }
 }
 
 impl RunOutputArgs {
-    /// Prints a run and writes the requested files. `determinism` holds the run's parameters, and `command` reproduces
-    /// it. A failing run is recorded unless `is_recorded` is set.
-    pub(crate) fn show(
+    /// Prints a run and writes the requested files. `determinism_check` holds the run's parameters, and `command` is
+    /// the shell command that reproduces the run. A failing run is recorded unless `is_recorded` indicates that a
+    /// recording already exists.
+    pub(crate) fn write_output(
         &self,
         run: &CompletedRun,
         determinism: &DeterminismCheck,
@@ -63,50 +64,52 @@ impl RunOutputArgs {
         terminal: &mut Terminal,
     ) -> Result<OutputStatus, CliError> {
         // A write error is reported in addition to the verdict, never instead of it.
-        let mut write_errors = WriteErrors::default();
+        let mut write_errors = DeferredWriteErrors::default();
         if let Some(path) = &self.trace_out {
-            let written = recording::save_trace(&run.trace, recordings::build_id(), path);
+            let written = recording_file::save_trace(&run.trace, recording_files::build_id(), path);
             write_errors.warn_on_error(written.map_err(CliError::from), "choose another file with --trace-out")?;
         }
-        let is_identical = !self.check_determinism || determinism.check(run, terminal)?;
+        let is_deterministic = !self.check_determinism || determinism.check(run, terminal)?;
         if !terminal.json {
-            terminal.report(&run.outcome)?;
+            terminal.print_report(&run.outcome)?;
         }
         if self.timeline && !terminal.json {
-            terminal.print(&format!("\n{}", timeline::timeline(std::slice::from_ref(run), terminal.style)))?;
+            terminal
+                .print(&format!("\n{}", text_timeline::render_timeline(std::slice::from_ref(run), terminal.style)))?;
         }
         let mut is_recorded = is_recorded || self.no_record || run.outcome.verdict != Verdict::Violation;
         if let Some(path) = &self.out {
-            let written = recording::save_run(run, path).map_err(CliError::from);
+            let written = recording_file::save_run(run, path).map_err(CliError::from);
             if write_errors.warn_on_error(written, "choose another file with --out")?.is_some() {
-                terminal.remark(&format!("recorded: {}", recordings::replay_command(path)))?;
+                terminal.print_note(&format!("recorded: {}", recording_files::format_replay_command(path)))?;
                 is_recorded = true;
             }
         }
         if self.save {
-            let saved = recordings::save_regression(run, "");
+            let saved = recording_files::save_regression(run, "");
             if let Some(path) = write_errors.warn_on_error(saved, "use --out FILE instead")? {
-                terminal.remark(&format!("saved: {}", recordings::replay_command(&path)))?;
+                terminal.print_note(&format!("saved: {}", recording_files::format_replay_command(&path)))?;
             }
         }
         // Fall back to the default directory if the requested file could not be written.
         if !is_recorded
-            && let Some(path) = write_errors.warn_on_error(recordings::save_to_default_dir(run), UNWRITABLE_DIR_HINT)?
+            && let Some(path) =
+                write_errors.warn_on_error(recording_files::save_to_default_dir(run), UNWRITABLE_DIR_HINT)?
         {
-            terminal.remark(&format!("reproduce: {}", recordings::replay_command(&path)))?;
-            terminal.remark(&format!("minimize: {}", recordings::shrink_command(&path)))?;
+            terminal.print_note(&format!("reproduce: {}", recording_files::format_replay_command(&path)))?;
+            terminal.print_note(&format!("minimize: {}", recording_files::format_shrink_command(&path)))?;
         }
         if let Some(path) = &self.html {
             let page = render_html_report(std::slice::from_ref(run), None, command);
             write_errors.warn_on_error(
-                recordings::write_html_report(&page, path, terminal),
+                recording_files::write_html_report(&page, path, terminal),
                 "choose another file with --html",
             )?;
         }
-        // Print this last, so that the files exist when a script reads the line.
+        // Print the JSON outcome last, so that the files exist by the time a script reads it.
         if terminal.json {
-            terminal.report(&run.outcome)?;
+            terminal.print_report(&run.outcome)?;
         }
-        Ok(OutputStatus { is_identical, write_errors })
+        Ok(OutputStatus { is_deterministic, write_errors })
     }
 }

@@ -2,7 +2,7 @@
 
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
-use schism::rng::seeds::{SEED_ENV_VAR, parse_seed};
+use schism::rng::seed_range::{SEED_ENV_VAR, parse_seed};
 use schism::scenario::Scenario;
 
 /// The name of the argument.
@@ -27,8 +27,8 @@ impl SeedArg {
         self.is_explicit.then_some(self.seed)
     }
 
-    /// Returns the seed from the command line, or else the scenario's recorded seed, or else the environment's or
-    /// default seed. The environment variable applies to all commands, so it must not override a recording.
+    /// Returns the first available of: the seed from the command line, the scenario's recorded seed, the seed from the
+    /// environment, and 0. The environment variable applies to all commands, so it must not override a recording.
     pub fn resolve(self, scenario: &Scenario) -> u64 {
         self.or_recorded(scenario.explicit.as_ref().map(|explicit| explicit.seed))
     }

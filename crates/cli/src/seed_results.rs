@@ -1,9 +1,9 @@
 //! Classifies the seeds of a sweep against the expected verdict.
 
-use super::exit::CommandStatus;
-use crate::campaign::SweepSummary;
-use crate::campaign::log::{ParsedLog, SeedEntry};
+use super::exit_status::CommandStatus;
 use crate::report::{Report, TextBuilder};
+use crate::sweep_results::SweepSummary;
+use crate::sweep_results::log::{ParsedLog, SeedEntry};
 use clap::ValueEnum;
 use schism::check::CheckName;
 use schism::run::{RunOutcome, Verdict};
@@ -51,13 +51,13 @@ pub(crate) struct SeedResults {
     pub expected: Vec<u64>,
     /// The seeds with an unexpected result.
     pub failures: Vec<SeedFailure>,
-    /// Seeds that did not pass, within the limits that the scenario tolerates.
+    /// The seeds that did not pass but are within the scenario's tolerance.
     pub tolerated: Vec<SeedFailure>,
 }
 
 impl SeedResults {
-    /// Moves the seeds that the scenario tolerates out of `failures`. Call this at the end, because tolerance depends
-    /// on the fraction of all seeds.
+    /// Moves the seeds that the scenario tolerates from `failures` to `tolerated`. Call this after the sweep, because
+    /// tolerances are fractions of the total number of seeds.
     pub(crate) fn extract_tolerated(&mut self, summary: &SweepSummary) {
         let is_tolerated = |failure: &mut SeedFailure| match failure.class {
             FailureClass::Unavailable => summary.unavailable <= summary.max_unavailable(),
@@ -74,15 +74,15 @@ impl SeedFailure {
         SeedFailure { seed, reason, replay, class: FailureClass::Harness, checks: Vec::new() }
     }
 
-    /// Returns `true` if this counts towards `--max-failures`. Inconclusive seeds and known limitations do not.
-    pub(crate) fn is_failure(&self) -> bool {
+    /// Returns `true` if this seed counts towards `--max-failures`. Inconclusive seeds and known limitations do not.
+    pub(crate) fn counts_towards_limit(&self) -> bool {
         matches!(self.class, FailureClass::Harness | FailureClass::Verdict)
     }
 }
 
 impl ExpectedVerdict {
-    /// Returns the failure for an outcome that does not match the expectation. `summary` must already include the
-    /// outcome. The caller sets `replay`.
+    /// Returns a failure if `passing_outcome` does not match this expectation. `summary` must already include the
+    /// outcome. The caller must fill in the failure's `replay` command.
     pub(crate) fn classify(self, outcome: &RunOutcome, summary: &SweepSummary) -> Option<SeedFailure> {
         let is_only_unavailable =
             outcome.violations.iter().all(|violation| violation.check == CheckName::ConnectedMajority);
@@ -122,7 +122,7 @@ impl ExpectedVerdict {
 impl Report for SeedFailure {
     const KIND: &str = "failure";
 
-    fn describe(&self, text: &mut TextBuilder) {
+    fn write_text(&self, text: &mut TextBuilder) {
         text.paragraph(None, format!("seed {}: {}", self.seed, self.reason));
         text.line(format!("  {}", self.replay));
     }
@@ -152,7 +152,7 @@ pub(crate) fn classify_log(
             }
         }
     }
-    for seed in &log.contradictions {
+    for seed in &log.nondeterministic_seeds {
         summary.add_determinism_check(*seed, false);
         let reason = "not deterministic: this seed was logged with two different digests".into();
         results.failures.push(SeedFailure::harness_error(*seed, reason, replay(*seed)));
@@ -164,15 +164,15 @@ pub(crate) fn classify_log(
 mod tests {
     use super::*;
     use schism::check::Violation;
-    use schism::scenario::Tolerance;
+    use schism::scenario::SweepTolerance;
 
-    /// Returns the exit status of a sweep of `seeds` seeds, the first of which violate the checks in `first`. `None` is
-    /// an inconclusive seed.
+    /// Returns the exit status of a sweep of `seeds` seeds. Seed `i` violates the check `first[i]`, or is inconclusive
+    /// if that is `None`. The remaining seeds pass.
     fn sweep_status(tolerated_percent: u64, seeds: u64, first: &[Option<CheckName>]) -> CommandStatus {
-        let pass = crate::fixture::outcome(7);
+        let pass = crate::test_fixtures::passing_outcome(7);
         let mut summary = SweepSummary::new("chaos", "raft", 1);
         let (unavailable_percent, inconclusive_percent) = (tolerated_percent, tolerated_percent);
-        summary.tolerate = Some(Tolerance { unavailable_percent, inconclusive_percent, because: "Known.".into() });
+        summary.tolerate = Some(SweepTolerance { unavailable_percent, inconclusive_percent, because: "Known.".into() });
         for seed in 0..seeds as usize {
             summary.add(&match first.get(seed) {
                 None => pass.clone(),

@@ -1,13 +1,13 @@
 //! `schism shrink`: reproduces a violation with fewer faults, message faults, operations and hosts.
 
-use super::exit::{CliError, CommandStatus};
-use super::recordings::{self, RECORDINGS_DIR};
+use super::exit_status::{CliError, CommandStatus};
+use super::recording_files::{self, RECORDINGS_DIR};
 use super::terminal::Terminal;
-use super::write_errors::WriteErrors;
+use super::write_errors::DeferredWriteErrors;
 use super::{JobsArg, ScenarioArgs, SeedArg, SimArg, SystemArg};
-use crate::report::shrunk::{ShrinkReport, explicit_run};
+use crate::report::shrink_result::{ShrinkReport, explicit_run};
 use clap::Args;
-use schism::report::recording;
+use schism::report::recording_file;
 use schism::run::System;
 use schism::run::run;
 use schism::scenario::Scenario;
@@ -15,7 +15,7 @@ use schism::shrink::{
     FailedCheck, InProcessOracle, PANIC_CHECK, ShrinkLimits, ShrinkOracle, ShrinkResult, TrialResult, join_check_names,
     shrink,
 };
-use schism_viewer::style::{LINE_WIDTH, wrap};
+use schism_viewer::terminal_style::{LINE_WIDTH, wrap_text};
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
@@ -27,7 +27,7 @@ const SHRUNK_SUFFIX: &str = "-shrunk";
 pub(crate) struct ShrinkArgs {
     #[command(flatten)]
     scenario_args: ScenarioArgs,
-    /// Needed only if the scenario is not a recording.
+    /// System to run; needed only if the scenario is not a recording.
     #[command(flatten)]
     system_arg: SystemArg,
     #[command(flatten)]
@@ -55,11 +55,11 @@ impl ShrinkArgs {
     pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         if self.save {
             // Fail before doing the work.
-            recordings::reject_in_ci("--save", "; use --out FILE")?;
+            recording_files::reject_in_ci("--save", "; use --out FILE")?;
         }
         let started = Instant::now();
         let scenario = self.scenario_args.load()?;
-        let options = self.scenario_args.options();
+        let options = self.scenario_args.run_options();
         let (system, seed) = self.system_and_seed(&scenario)?;
         let scenario = self.sim.apply(scenario, &[system])?;
         if !system.is_deterministic() {
@@ -70,36 +70,37 @@ impl ShrinkArgs {
         let recorded = if scenario.explicit.is_some() { scenario } else { scenario.to_explicit(system.name(), seed) };
         // The first trial determines which check to preserve, and is reused as the starting point.
         let first = oracle.run(&recorded);
-        let Some(check) = self.check(&first)? else { return self.report_no_failure(&recorded, &first, terminal) };
+        let Some(check) = self.check_to_preserve(&first)? else {
+            return self.report_no_failure(&recorded, &first, terminal);
+        };
         let first = CachedOracle { oracle, recorded: &recorded, trial: first };
         let limits = ShrinkLimits { jobs: self.jobs.count(), simulated_ms: self.budget * 1000 };
         let shrunk =
             shrink(&recorded, &check, &first, &limits).map_err(|error| CliError::Harness(error.to_string()))?;
 
-        let mut write_errors = WriteErrors::default();
-        let path = self
-            .out
-            .clone()
-            .unwrap_or_else(|| Path::new(RECORDINGS_DIR).join(recording::file_name(&shrunk.scenario, SHRUNK_SUFFIX)));
-        let (path, replay_s) = self.write(&shrunk, &check, &oracle, path, &mut write_errors, terminal)?;
+        let mut write_errors = DeferredWriteErrors::default();
+        let path = self.out.clone().unwrap_or_else(|| {
+            Path::new(RECORDINGS_DIR).join(recording_file::recording_file_name(&shrunk.scenario, SHRUNK_SUFFIX))
+        });
+        let (path, replay_s) = self.write_result(&shrunk, &check, &oracle, path, &mut write_errors, terminal)?;
         let elapsed_s = started.elapsed().as_secs_f64();
-        terminal.report(&ShrinkReport { check: &check, shrunk: &shrunk, elapsed_s, replay_s, file: &path })?;
-        Ok(write_errors.status(CommandStatus::Expected))
+        terminal.print_report(&ShrinkReport { check: &check, shrunk: &shrunk, elapsed_s, replay_s, file: &path })?;
+        Ok(write_errors.final_status(CommandStatus::Expected))
     }
 
     /// Reruns the shrunk scenario and writes its recording and trace. Returns the path and the duration of the rerun in
     /// seconds. A run that panics has no trace or verdict, so only its scenario is written.
-    fn write(
+    fn write_result(
         &self,
         shrunk: &ShrinkResult,
         check: &str,
         oracle: &InProcessOracle,
         path: PathBuf,
-        write_errors: &mut WriteErrors,
+        write_errors: &mut DeferredWriteErrors,
         terminal: &mut Terminal,
     ) -> Result<(PathBuf, Option<f64>), CliError> {
         if check == PANIC_CHECK {
-            let write = |path: &Path| Ok(recording::save_scenario(&shrunk.scenario, path)?);
+            let write = |path: &Path| Ok(recording_file::save_scenario(&shrunk.scenario, path)?);
             return Ok((write_with_fallback(path, write, write_errors)?, None));
         }
         let started = Instant::now();
@@ -108,11 +109,11 @@ impl ShrinkArgs {
         if rerun.to_recording() != shrunk.scenario {
             return Err(CliError::Harness("the shrunk run diverged when it was repeated".into()));
         }
-        let path = write_with_fallback(path, |path| recordings::write(&rerun, path), write_errors)?;
+        let path = write_with_fallback(path, |path| recording_files::save_with_trace(&rerun, path), write_errors)?;
         if self.save {
-            let saved = recordings::save_regression(&rerun, SHRUNK_SUFFIX);
+            let saved = recording_files::save_regression(&rerun, SHRUNK_SUFFIX);
             if let Some(saved) = write_errors.warn_on_error(saved, "use the file below instead")? {
-                terminal.remark(&format!("saved: {}", recordings::replay_command(&saved)))?;
+                terminal.print_note(&format!("saved: {}", recording_files::format_replay_command(&saved)))?;
             }
         }
         Ok((path, Some(replay_s)))
@@ -123,7 +124,7 @@ impl ShrinkArgs {
         let Some(explicit) = &scenario.explicit else {
             return match self.system_arg.system {
                 Some(system) => Ok((system, self.seed.seed)),
-                None if scenario.subject.is_some() => Ok((self.system_arg.resolve(scenario)?, self.seed.seed)),
+                None if scenario.program.is_some() => Ok((self.system_arg.resolve(scenario)?, self.seed.seed)),
                 None => Err(CliError::Usage(format!(
                     "{} is not a recording; select a run with --system and --seed",
                     self.scenario_args.scenario
@@ -141,19 +142,23 @@ impl ShrinkArgs {
     }
 
     /// Returns the name of the check to preserve, or `None` if no check fails.
-    fn check(&self, first: &TrialResult) -> Result<Option<String>, CliError> {
-        let is_selected = |failed: &&FailedCheck| self.check.as_ref().is_none_or(|wanted| failed.check == *wanted);
-        let kept = first.failed.iter().find(is_selected).map(|failed| failed.check.clone());
+    fn check_to_preserve(&self, first: &TrialResult) -> Result<Option<String>, CliError> {
+        let is_selected =
+            |failed: &&FailedCheck| self.check.as_ref().is_none_or(|requested| failed.check == *requested);
+        let selected = first.failed.iter().find(is_selected).map(|failed| failed.check.clone());
         match &self.check {
-            Some(wanted) if kept.is_none() && !first.failed.is_empty() => {
-                let fails = join_check_names(&first.failed);
-                Err(CliError::Usage(format!("`{wanted}` does not fail in this run; failing checks: {fails}")))
+            Some(requested) if selected.is_none() && !first.failed.is_empty() => {
+                let failing_checks = join_check_names(&first.failed);
+                Err(CliError::Usage(format!(
+                    "`{requested}` does not fail in this run; failing checks: {failing_checks}"
+                )))
             }
-            _ => Ok(kept),
+            _ => Ok(selected),
         }
     }
 
-    /// Reports that the run does not fail. This is an error if the same build recorded a violation.
+    /// Reports that the run does not fail. Returns an error if this build recorded a violation for the same run, which
+    /// indicates nondeterminism.
     fn report_no_failure(
         &self,
         recorded: &Scenario,
@@ -164,7 +169,7 @@ impl ShrinkArgs {
         let recorded_verdict = recorded.explicit.as_ref().map_or("", |explicit| explicit.verdict.verdict.as_str());
         let same_build = || {
             Ok::<_, CliError>(
-                recordings::load_trace_for(file)?.is_some_and(|trace| trace.build == recordings::build_id()),
+                recording_files::load_trace_for(file)?.is_some_and(|trace| trace.build == recording_files::build_id()),
             )
         };
         if recorded_verdict == "violation" && file.exists() && same_build()? {
@@ -174,7 +179,7 @@ impl ShrinkArgs {
                 first.verdict
             )));
         }
-        terminal.remark(&wrap(&format!("nothing to shrink: the run {}", first.verdict), LINE_WIDTH, 2))?;
+        terminal.print_note(&wrap_text(&format!("nothing to shrink: the run {}", first.verdict), LINE_WIDTH, 2))?;
         Ok(CommandStatus::Inconclusive)
     }
 }
@@ -197,7 +202,7 @@ impl ShrinkOracle for CachedOracle<'_> {
 fn write_with_fallback(
     path: PathBuf,
     write: impl Fn(&Path) -> Result<(), CliError>,
-    write_errors: &mut WriteErrors,
+    write_errors: &mut DeferredWriteErrors,
 ) -> Result<PathBuf, CliError> {
     // Use a per-process directory, because other users can create files in the temporary directory.
     let dir = std::env::temp_dir().join(format!("schism-{}", std::process::id()));

@@ -1,31 +1,31 @@
 //! `schism sweep`: runs one system with many seeds in parallel.
 
 use super::ci_reports::CiReportArgs;
-use super::exit::{CliError, CommandStatus};
-use super::interrupt::InterruptFlag;
-use super::isolation::{CompletedSeed, DeterminismSample, IsolationMode, MAX_RECORDINGS, SeedError, SeedRunner};
-use super::log_writer::LogWriter;
-use super::recordings::{self, RECORDINGS_DIR, build_id, run_command, shell_quote};
+use super::exit_status::{CliError, CommandStatus};
+use super::recording_files::{self, RECORDINGS_DIR, build_id, format_run_command, shell_quote};
 use super::seed_results::{ExpectedVerdict, SeedFailure, SeedResults, classify_log};
+use super::seed_runner::{CompletedSeed, DeterminismSample, IsolationMode, MAX_RECORDINGS, SeedError, SeedRunner};
+use super::stop_signals::InterruptFlag;
 use super::sweep_limits::SweepLimits;
+use super::sweep_log_writer::LogWriter;
 use super::terminal::Terminal;
-use super::write_errors::{UNWRITABLE_DIR_HINT, WriteErrors};
+use super::write_errors::{DeferredWriteErrors, UNWRITABLE_DIR_HINT};
 use super::{JobsArg, ScenarioArgs, SimArg, SystemArg};
-use crate::campaign::SweepSummary;
-use crate::campaign::log::{AbortReason, AbortedSeed, LogHeader, ParsedLog};
+use crate::sweep_results::SweepSummary;
+use crate::sweep_results::log::{AbortReason, AbortedSeed, LogHeader, ParsedLog};
 use clap::Args;
 use indicatif::ProgressBar;
 use schism::report::atomic_file::write_atomic;
-use schism::report::recording;
-use schism::rng::seeds::SeedRange;
+use schism::report::recording_file;
+use schism::rng::seed_range::SeedRange;
 use schism::run::RunOutcome;
 use schism::run::System;
-use schism::run::compare::tolerance;
+use schism::run::compare::find_tolerance;
 use schism::scenario::Scenario;
 use schism::sweep::{SeedResult, SweepConfig, SweepControl, sweep_unordered};
 use schism::trace::digest;
 use schism_viewer::Program;
-use schism_viewer::style::pluralize;
+use schism_viewer::terminal_style::pluralize;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -87,9 +87,9 @@ struct SweepState<'a> {
     bar: ProgressBar,
     summary: SweepSummary,
     log: Option<LogWriter>,
-    write_errors: WriteErrors,
+    write_errors: DeferredWriteErrors,
     results: SeedResults,
-    failures: u64,
+    failure_count: u64,
 }
 
 impl SweepArgs {
@@ -99,13 +99,13 @@ impl SweepArgs {
         let system = self.system_arg.resolve(&scenario)?;
         let scenario = &self.sim.apply(scenario, &[system])?;
         let seeds = self.limits.seeds()?;
-        // Use one job count for everything: more threads than cores only slow down each seed.
+        // Use the same job count for threads and workers. More threads than cores would only slow down each seed.
         let jobs = self.jobs.count();
         let runner = Arc::new(self.seed_runner(scenario, system, seeds)?);
         let seed_timeout = Duration::from_secs(self.seed_timeout);
-        // Workers are killed on time by the threads that wait for them, and a sampled seed waits up to four times, so
-        // this limit is only a backstop.
-        let pool = SweepConfig { jobs, seed_timeout: if self.in_process { seed_timeout } else { seed_timeout * 5 } };
+        // With worker processes, the thread that waits for a worker already enforces the seed timeout, so this limit is
+        // only a backstop. It is five times as long because a sampled seed waits for a worker up to four times.
+        let config = SweepConfig { jobs, seed_timeout: if self.in_process { seed_timeout } else { seed_timeout * 5 } };
         let interrupt = InterruptFlag::install()?;
         let header = self.header(scenario, system, seeds);
         let (log, previous) = self.open_log(&header)?.unzip();
@@ -115,32 +115,32 @@ impl SweepArgs {
             system,
             runner: runner.clone(),
             log,
-            bar: terminal.progress(self.limits.progress_length(seeds), &title(scenario, system, 0)),
+            bar: terminal.progress_bar(self.limits.progress_length(seeds), &progress_message(scenario, system, 0)),
             terminal,
             summary: SweepSummary::from_header(&header, jobs),
-            write_errors: WriteErrors::default(),
+            write_errors: DeferredWriteErrors::default(),
             results: SeedResults::default(),
-            failures: 0,
+            failure_count: 0,
         };
         state.restore(&previous, scenario);
         // Keep only the seed numbers, because the outcomes of a long sweep use too much memory.
-        let done: BTreeSet<u64> = previous.entries.into_keys().collect();
+        let finished_seeds: BTreeSet<u64> = previous.entries.into_keys().collect();
         let started = Instant::now();
         let mut error = None;
         sweep_unordered(
-            seeds.iter().filter(move |seed| !done.contains(seed)),
-            &pool,
+            seeds.iter().filter(move |seed| !finished_seeds.contains(seed)),
+            &config,
             move |seed| runner.run(seed),
-            &|| if interrupt.is_set() { SweepControl::Stop } else { self.limits.next(started, 0) },
+            &|| if interrupt.is_set() { SweepControl::Stop } else { self.limits.sweep_control(started, 0) },
             |seed, result| {
                 error = state.add_result(seed, result, scenario).err();
                 state.bar.inc(1);
-                // Without a reader or a log file, further results would be lost.
-                let is_unobserved = state.terminal.is_closed() && state.log.is_none();
+                // Stop if stdout cannot be written and there is no log file, because further results would be lost.
+                let is_unobserved = state.terminal.has_write_error() && state.log.is_none();
                 if error.is_some() || is_unobserved {
                     SweepControl::Stop
                 } else {
-                    self.limits.next(started, state.failures)
+                    self.limits.sweep_control(started, state.failure_count)
                 }
             },
         );
@@ -148,8 +148,11 @@ impl SweepArgs {
         if let Some(failure) = error {
             return Err(failure);
         }
-        let stop_reason =
-            if interrupt.is_set() { Some("a signal".into()) } else { self.limits.stop_reason(started, state.failures) };
+        let stop_reason = if interrupt.is_set() {
+            Some("a signal".into())
+        } else {
+            self.limits.stop_reason(started, state.failure_count)
+        };
         state.finish(started, seeds, stop_reason)
     }
 
@@ -177,7 +180,7 @@ impl SweepArgs {
         };
         Ok(SeedRunner::new(
             scenario,
-            (system, self.scenario_args.options()),
+            (system, self.scenario_args.run_options()),
             (mode, sample),
             // Expected violations are not recorded.
             self.expect == ExpectedVerdict::Pass,
@@ -192,38 +195,40 @@ impl SweepArgs {
             argument: self.scenario_args.scenario.clone(),
             system: system.name().into(),
             sim: scenario.simulator(),
-            tolerate: tolerance(scenario, system.name()).cloned(),
+            tolerate: find_tolerance(scenario, system.name()).cloned(),
             first_seed: seeds.iter().start,
             seeds: seeds.count(),
-            check_steps: self.scenario_args.options().budget.steps,
+            check_steps: self.scenario_args.run_options().budget.steps,
             build: build_id().into(),
-            part: self.limits.shard_info(),
-            is_open: self.limits.is_unbounded(),
+            shard_info: self.limits.shard_info(),
+            is_unbounded: self.limits.is_unbounded(),
         }
     }
 
-    fn command(&self, scenario: &Scenario, system: System, seed: u64) -> String {
-        run_command(&shell_quote(&self.scenario_args.scenario), system.name(), seed, scenario.simulator())
+    fn reproduce_command(&self, scenario: &Scenario, system: System, seed: u64) -> String {
+        format_run_command(&shell_quote(&self.scenario_args.scenario), system.name(), seed, scenario.simulator())
     }
 }
 
 /// Returns the message of the progress bar.
-fn title(scenario: &Scenario, system: System, failures: u64) -> String {
+fn progress_message(scenario: &Scenario, system: System, failures: u64) -> String {
     let title = format!("{} {system}", scenario.name);
     if failures == 0 { title } else { format!("{title}, {}", pluralize(failures, "failure")) }
 }
 
 impl SweepState<'_> {
-    /// Adds the results from before the sweep was resumed. Their failures have already been reported.
+    /// Adds the results logged before the sweep was interrupted. Their failures have already been reported.
     fn restore(&mut self, previous: &ParsedLog, scenario: &Scenario) {
         let (sweep, system) = (self.sweep, self.system);
-        self.results =
-            classify_log(previous, sweep.expect, &mut self.summary, &|seed| sweep.command(scenario, system, seed));
-        self.failures = self.results.failures.iter().filter(|failure| failure.is_failure()).count() as u64;
+        self.results = classify_log(previous, sweep.expect, &mut self.summary, &|seed| {
+            sweep.reproduce_command(scenario, system, seed)
+        });
+        self.failure_count =
+            self.results.failures.iter().filter(|failure| failure.counts_towards_limit()).count() as u64;
         self.summary.mark_resumed();
         self.bar.set_position(previous.entries.len() as u64);
         self.bar.reset_eta();
-        self.bar.set_message(title(scenario, system, self.failures));
+        self.bar.set_message(progress_message(scenario, system, self.failure_count));
         self.bar.tick();
     }
 
@@ -241,12 +246,12 @@ impl SweepState<'_> {
         let ran_all_seeds = !sweep.limits.is_unbounded() && summary.not_run == 0;
         summary.stopped = stop_reason.filter(|_| !ran_all_seeds);
         results.extract_tolerated(&summary);
-        let is_complete = log.is_none_or(LogWriter::finish);
+        let is_log_complete = log.is_none_or(LogWriter::finish);
         summary.resume = (summary.stopped.is_some() && sweep.out.is_some()).then(resume_command);
-        terminal.report(&summary)?;
+        terminal.print_report(&summary)?;
         sweep.reports.write(&summary, &results, &mut write_errors, terminal)?;
-        let exit = write_errors.status(sweep.expect.status(&summary));
-        Ok(if is_complete || exit == CommandStatus::Violation { exit } else { CommandStatus::Harness })
+        let status = write_errors.final_status(sweep.expect.status(&summary));
+        Ok(if is_log_complete || status == CommandStatus::Violation { status } else { CommandStatus::Harness })
     }
 
     /// Adds the result of a finished seed, and reports any failure immediately.
@@ -257,25 +262,25 @@ impl SweepState<'_> {
         scenario: &Scenario,
     ) -> Result<(), CliError> {
         let (cause, reason) = match result {
-            SeedResult::Completed(Ok(done)) => return self.add_outcome(seed, &done, scenario),
-            SeedResult::Completed(Err(SeedError::Refused(reason))) | SeedResult::Panicked(reason) => {
-                (AbortReason::Refused, format!("harness: {reason}"))
+            SeedResult::Completed(Ok(completed)) => return self.add_outcome(seed, &completed, scenario),
+            SeedResult::Completed(Err(SeedError::Harness(reason))) | SeedResult::Panicked(reason) => {
+                (AbortReason::HarnessError, format!("harness: {reason}"))
             }
             SeedResult::Completed(Err(SeedError::Crashed(reason))) => {
-                let bound = format!(" (--memory allows {} MiB)", self.sweep.memory);
-                let hint = if reason.contains("memory allocation of") { bound.as_str() } else { "" };
-                (AbortReason::Died, format!("harness: {reason}{hint}"))
+                let memory_hint = format!(" (--memory allows {} MiB)", self.sweep.memory);
+                let hint = if reason.contains("memory allocation of") { memory_hint.as_str() } else { "" };
+                (AbortReason::Crashed, format!("harness: {reason}{hint}"))
             }
             SeedResult::Hung | SeedResult::Completed(Err(SeedError::TimedOut)) => {
-                (AbortReason::Hung, format!("timed out after {} s", self.sweep.seed_timeout))
+                (AbortReason::TimedOut, format!("timed out after {} s", self.sweep.seed_timeout))
             }
         };
         self.summary.add_aborted(cause);
         let aborted = AbortedSeed { seed, cause, reason };
         if let Some(log) = &mut self.log {
-            log.add(seed, Err(&aborted));
+            log.append(seed, Err(&aborted));
         }
-        let replay = self.sweep.command(scenario, self.system, seed);
+        let replay = self.sweep.reproduce_command(scenario, self.system, seed);
         self.report_failure(SeedFailure::harness_error(seed, aborted.reason, replay), scenario)
     }
 
@@ -283,12 +288,13 @@ impl SweepState<'_> {
     fn add_outcome(&mut self, seed: u64, completed: &CompletedSeed, scenario: &Scenario) -> Result<(), CliError> {
         self.summary.add(&completed.outcome);
         if let Some(log) = &mut self.log {
-            log.add(seed, Ok(&completed.line));
+            log.append(seed, Ok(&completed.line));
         }
         if let Some(compared) = &completed.determinism {
             self.summary.add_determinism_check(seed, compared.is_ok());
             if let Err(reason) = compared {
-                let replay = format!("{} --check-determinism", self.sweep.command(scenario, self.system, seed));
+                let replay =
+                    format!("{} --check-determinism", self.sweep.reproduce_command(scenario, self.system, seed));
                 self.report_failure(SeedFailure::harness_error(seed, reason.clone(), replay), scenario)?;
             }
         }
@@ -297,37 +303,38 @@ impl SweepState<'_> {
             return Ok(());
         };
         let replay = match &completed.recording {
-            Some(text) if self.runner.recorded.load(Ordering::Relaxed) < MAX_RECORDINGS => {
-                self.record(&completed.outcome, text)?
+            Some(text) if self.runner.recordings_written.load(Ordering::Relaxed) < MAX_RECORDINGS => {
+                self.save_recording(&completed.outcome, text)?
             }
             _ => None,
         };
-        let replay = replay.unwrap_or_else(|| self.sweep.command(scenario, self.system, seed));
+        let replay = replay.unwrap_or_else(|| self.sweep.reproduce_command(scenario, self.system, seed));
         self.report_failure(SeedFailure { replay, ..failure }, scenario)
     }
 
-    /// Records a violation and returns the command that replays it, or `None` if it cannot be recorded.
-    fn record(&mut self, outcome: &RunOutcome, text: &str) -> Result<Option<String>, CliError> {
-        let name = recording::file_name_from_parts((&outcome.scenario, &outcome.system, outcome.seed), "", text);
+    /// Writes the recording of a violation and returns the command that replays it, or `None` if the file cannot be
+    /// written.
+    fn save_recording(&mut self, outcome: &RunOutcome, text: &str) -> Result<Option<String>, CliError> {
+        let name = recording_file::file_name_from_parts((&outcome.scenario, &outcome.system, outcome.seed), "", text);
         let path = Path::new(RECORDINGS_DIR).join(name);
         if let Err(error) = write_atomic(&path, text) {
             // Warn only once, because later recordings would fail in the same way.
-            self.runner.recorded.store(MAX_RECORDINGS, Ordering::Relaxed);
+            self.runner.recordings_written.store(MAX_RECORDINGS, Ordering::Relaxed);
             return self
                 .bar
                 .suspend(|| self.write_errors.warn_on_error::<String>(Err(error.into()), UNWRITABLE_DIR_HINT));
         }
-        self.runner.recorded.fetch_add(1, Ordering::Relaxed);
-        Ok(Some(recordings::replay_command(&path)))
+        self.runner.recordings_written.fetch_add(1, Ordering::Relaxed);
+        Ok(Some(recording_files::format_replay_command(&path)))
     }
 
     /// Prints a seed's failure and counts it in the progress bar.
     fn report_failure(&mut self, failure: SeedFailure, scenario: &Scenario) -> Result<(), CliError> {
         let terminal = &mut *self.terminal;
-        self.bar.suspend(|| terminal.report(&failure))?;
-        self.failures += u64::from(failure.is_failure());
+        self.bar.suspend(|| terminal.print_report(&failure))?;
+        self.failure_count += u64::from(failure.counts_towards_limit());
         self.results.failures.push(failure);
-        self.bar.set_message(title(scenario, self.system, self.failures));
+        self.bar.set_message(progress_message(scenario, self.system, self.failure_count));
         Ok(())
     }
 }

@@ -1,11 +1,11 @@
 //! The seeds that a sweep runs and the limits that stop it early.
 
-use super::exit::CliError;
-use crate::campaign::log::ShardInfo;
+use super::exit_status::CliError;
+use crate::sweep_results::log::ShardInfo;
 use clap::Args;
-use schism::rng::seeds::{SEEDS_ENV_VAR, SeedRange, Shard};
+use schism::rng::seed_range::{SEEDS_ENV_VAR, SeedRange, SeedShard};
 use schism::sweep::SweepControl;
-use schism_viewer::style::pluralize;
+use schism_viewer::terminal_style::pluralize;
 use std::time::{Duration, Instant};
 
 /// The number of seeds per shard in an unbounded sweep, which is more than any machine can run.
@@ -33,7 +33,7 @@ pub(crate) struct SweepLimits {
     /// Run one shard of the seeds, such as 1/8 for the first of eight; `schism sweep merge` combines the logs. `job/8`
     /// takes the index from Kubernetes (JOB_COMPLETION_INDEX) or Slurm (SLURM_ARRAY_TASK_ID).
     #[arg(long, env = "SCHISM_SHARD", value_name = "INDEX/COUNT", value_parser = parse_shard)]
-    shard: Option<Shard>,
+    shard: Option<SeedShard>,
 }
 
 impl SweepLimits {
@@ -46,20 +46,20 @@ impl SweepLimits {
     fn all_seeds(&self) -> SeedRange {
         let shards = self.shard.map_or(1, |shard| shard.of);
         let default_count = if self.is_unbounded() { UNBOUNDED_SEEDS.saturating_mul(shards) } else { DEFAULT_SEEDS };
-        self.seeds.unwrap_or_else(|| SeedRange::first(default_count))
+        self.seeds.unwrap_or_else(|| SeedRange::with_count(default_count))
     }
 
     /// Returns the seeds of this shard.
     pub(crate) fn seeds(&self) -> Result<SeedRange, CliError> {
         let all = self.all_seeds();
         let Some(shard) = self.shard else { return Ok(all) };
-        let none = || {
+        let empty_shard_error = || {
             CliError::Usage(format!(
                 "--shard {shard} is empty because the sweep has only {}",
                 pluralize(all.count(), "seed")
             ))
         };
-        shard.select_seeds(all).ok_or_else(none)
+        shard.select_seeds(all).ok_or_else(empty_shard_error)
     }
 
     /// Returns this machine's shard, if the sweep is sharded.
@@ -82,7 +82,7 @@ impl SweepLimits {
     }
 
     /// Returns whether the sweep should continue or finish.
-    pub(crate) fn next(&self, started: Instant, failures: u64) -> SweepControl {
+    pub(crate) fn sweep_control(&self, started: Instant, failures: u64) -> SweepControl {
         if self.stop_reason(started, failures).is_some() { SweepControl::Finish } else { SweepControl::Continue }
     }
 
@@ -93,13 +93,13 @@ impl SweepLimits {
 }
 
 /// Parses a shard whose index may come from a job scheduler's environment variable.
-fn parse_shard(text: &str) -> Result<Shard, String> {
+fn parse_shard(text: &str) -> Result<SeedShard, String> {
     let variable = |name: &str| std::env::var(name).ok();
-    resolve_job_index(text, &variable)?.parse().map_err(|error: schism::rng::seeds::ShardError| error.to_string())
+    resolve_job_index(text, &variable)?.parse().map_err(|error: schism::rng::seed_range::ShardError| error.to_string())
 }
 
 fn resolve_job_index(text: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<String, String> {
-    let Some(parts) = text.strip_prefix("job/") else { return Ok(text.into()) };
+    let Some(shard_count) = text.strip_prefix("job/") else { return Ok(text.into()) };
     let number = |name: &str| -> Result<Option<u64>, String> {
         let Some(value) = variable(name) else { return Ok(None) };
         value.parse().map(Some).map_err(|_| format!("{name}={value} is not a job index"))
@@ -109,7 +109,7 @@ fn resolve_job_index(text: &str, variable: &dyn Fn(&str) -> Option<String>) -> R
     let first = number("SLURM_ARRAY_TASK_MIN")?.unwrap_or(1);
     let slurm = number("SLURM_ARRAY_TASK_ID")?.map(|index| (index + 1).saturating_sub(first));
     match (kubernetes, slurm) {
-        (Some(index), None) | (None, Some(index)) => Ok(format!("{index}/{parts}")),
+        (Some(index), None) | (None, Some(index)) => Ok(format!("{index}/{shard_count}")),
         (None, None) => {
             Err("neither JOB_COMPLETION_INDEX nor SLURM_ARRAY_TASK_ID is set; give an index, such as 3/8".into())
         }

@@ -1,11 +1,11 @@
-//! Standard output and its capabilities.
+//! Writes text or JSON to standard output, and detects colour and Unicode support.
 
-use super::exit::{CliError, CommandStatus};
+use super::exit_status::{CliError, CommandStatus};
 use super::warn::warn;
 use super::{OutputArgs, OutputFormat};
 use crate::report::Report;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-use schism::history::escape::escape_control_chars;
+use schism::history::text_escaping::escape_control_chars;
 use schism_viewer::TerminalStyle;
 use std::io::{self, ErrorKind, IsTerminal, Write, stderr, stdout};
 use tracing_subscriber::filter::Targets;
@@ -21,7 +21,7 @@ pub struct Terminal {
     pub style: TerminalStyle,
     /// Whether output is JSON lines.
     pub json: bool,
-    /// The first write error. After it, output is discarded, but the command continues and its exit code still reports
+    /// The first write error. Later output is discarded, but the command continues so that its exit code still reports
     /// the result.
     error: Option<io::Error>,
 }
@@ -40,7 +40,7 @@ impl Terminal {
     ///
     /// # Errors
     /// Currently never fails: write errors are deferred until the command exits.
-    pub fn report(&mut self, report: &impl Report) -> Result<(), CliError> {
+    pub fn print_report(&mut self, report: &impl Report) -> Result<(), CliError> {
         if self.json { self.line(&report.to_json()) } else { self.print(&report.to_text(self.style)) }
     }
 
@@ -55,13 +55,14 @@ impl Terminal {
         Ok(())
     }
 
-    /// Returns `true` if a write has failed because the pipe was closed (`schism sweep | head -1`) or the disk is full.
-    pub fn is_closed(&self) -> bool {
+    /// Returns `true` if a write has failed, for example because the pipe was closed (`schism sweep | head -1`) or the
+    /// disk is full.
+    pub fn has_write_error(&self) -> bool {
         self.error.is_some()
     }
 
-    /// Flushes the output and returns the final exit status. A closed pipe is not an error. Any other write error is,
-    /// but it never hides a violation.
+    /// Flushes the output and returns the final exit status. A closed pipe is ignored. Any other write error changes
+    /// the status to [`CommandStatus::Harness`], unless `status` reports a violation.
     pub(crate) fn finish(&mut self, status: CommandStatus) -> CommandStatus {
         if self.error.is_none() {
             self.error = stdout().lock().flush().err();
@@ -94,11 +95,11 @@ impl Terminal {
         self.print(&format!("{text}\n"))
     }
 
-    /// Writes a note that is not part of the result. It goes to stderr if the output is JSON.
+    /// Writes a note that is not part of the result. The note goes to stderr if the output format is JSON.
     ///
     /// # Errors
     /// Currently never fails: write errors are deferred until the command exits.
-    pub fn remark(&mut self, text: &str) -> Result<(), CliError> {
+    pub fn print_note(&mut self, text: &str) -> Result<(), CliError> {
         if self.json {
             warn(text);
             return Ok(());
@@ -111,7 +112,7 @@ impl Terminal {
     ///
     /// # Panics
     /// Panics if the built-in template is invalid, which would be a bug.
-    pub fn progress(&self, length: impl Into<Option<u64>>, message: &str) -> ProgressBar {
+    pub fn progress_bar(&self, length: impl Into<Option<u64>>, message: &str) -> ProgressBar {
         let length = length.into();
         let target = if stderr().is_terminal() { ProgressDrawTarget::stderr() } else { ProgressDrawTarget::hidden() };
         let bar =

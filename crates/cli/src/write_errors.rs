@@ -1,22 +1,23 @@
-//! Deferred errors from writing output files. They are reported with a hint and never replace the command's result.
+//! Deferred errors from writing output files. Each error is printed as a warning with a hint, and the command still
+//! reports its result.
 
-use super::exit::{CliError, CommandStatus};
+use super::exit_status::{CliError, CommandStatus};
 use super::warn::warn;
 
-/// The hint for when the recordings directory is not writable.
+/// The hint that is printed when the recordings directory is not writable.
 pub const UNWRITABLE_DIR_HINT: &str = "run in a writable directory, or choose a file with --out";
 
-/// A record of whether any requested output file could not be written.
+/// A flag that records whether writing any requested output file has failed.
 #[derive(Default)]
-pub struct WriteErrors {
+pub struct DeferredWriteErrors {
     has_failed: bool,
 }
 
-impl WriteErrors {
+impl DeferredWriteErrors {
     /// Returns the value of a successful write. On a write error, prints a warning with `hint` and returns `None`.
     ///
     /// # Errors
-    /// Passes on any error that is not a write error.
+    /// Returns the error in `written` unchanged if it is not a write error.
     pub fn warn_on_error<T>(&mut self, written: Result<T, CliError>, hint: &str) -> Result<Option<T>, CliError> {
         match written {
             Ok(written) => Ok(Some(written)),
@@ -29,8 +30,9 @@ impl WriteErrors {
         }
     }
 
-    /// Returns the final exit status. A write error turns any status except a violation into an internal error.
-    pub fn status(&self, result: CommandStatus) -> CommandStatus {
+    /// Returns the final exit status. After a write error, any status except a violation becomes
+    /// [`CommandStatus::Harness`].
+    pub fn final_status(&self, result: CommandStatus) -> CommandStatus {
         if self.has_failed && result != CommandStatus::Violation { CommandStatus::Harness } else { result }
     }
 }

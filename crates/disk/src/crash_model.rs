@@ -1,6 +1,6 @@
 //! Crash models, which define the data that survives a power loss.
 
-use super::random::{keyed_random, scale_below};
+use super::keyed_random::{keyed_random, scale_below};
 use std::time::Duration;
 
 /// The rules for which unsynced data survives a power loss.
@@ -28,7 +28,7 @@ pub enum CrashModel {
 impl CrashModel {
     /// The journal time of a change that no journal commit makes durable.
     pub(crate) const NOT_JOURNALLED: u64 = u64::MAX;
-    /// The maximum age of uncommitted journal entries and of dirty data.
+    /// The maximum ages of uncommitted journal entries and of dirty data, respectively.
     const COMMIT_INTERVAL: Duration = Duration::from_secs(5);
     const WRITEBACK_DELAY: Duration = Duration::from_secs(30);
 
@@ -48,17 +48,17 @@ impl CrashModel {
         }
     }
 
-    /// Returns the changes that are durable at `now`, given that the journal was last committed explicitly at
-    /// `committed`.
+    /// Returns the horizon up to which changes are durable at `now`, given that the journal was last committed
+    /// explicitly at `committed`.
     pub fn durable_horizon(self, committed: u64, now: u64) -> DurableHorizon {
         let before = |age: Duration| now.saturating_sub(age.as_nanos() as u64);
         match self {
             CrashModel::Ext4 => DurableHorizon {
-                journal: committed.max(before(CrashModel::COMMIT_INTERVAL)),
-                bytes: before(CrashModel::WRITEBACK_DELAY),
+                journal_time: committed.max(before(CrashModel::COMMIT_INTERVAL)),
+                writeback_time: before(CrashModel::WRITEBACK_DELAY),
                 is_ordered: true,
             },
-            CrashModel::Posix => DurableHorizon { journal: 0, bytes: 0, is_ordered: false },
+            CrashModel::Posix => DurableHorizon { journal_time: 0, writeback_time: 0, is_ordered: false },
         }
     }
 }
@@ -68,27 +68,28 @@ impl CrashModel {
 #[derive(Debug, Clone, Copy)]
 pub struct DurableHorizon {
     /// The time up to which the journal is committed.
-    pub journal: u64,
+    pub journal_time: u64,
     /// The time up to which data has been written back.
-    pub bytes: u64,
+    pub writeback_time: u64,
     /// Whether data is written before the length of its file is updated.
     pub is_ordered: bool,
 }
 
 impl DurableHorizon {
-    /// Returns the horizon of a disk that was synced at `at` and writes nothing back on its own.
-    pub fn synced_at(at: u64) -> DurableHorizon {
-        DurableHorizon { journal: at, bytes: 0, is_ordered: false }
+    /// Returns the horizon of a disk that was synced at `time` and writes nothing back on its own.
+    pub fn synced_at(time: u64) -> DurableHorizon {
+        DurableHorizon { journal_time: time, writeback_time: 0, is_ordered: false }
     }
 
     /// Advances the journal to a random time no later than `now`, for a power loss with torn writes.
     pub fn with_torn_journal(self, seed: u64, now: u64) -> DurableHorizon {
-        let journal = self.journal + scale_below(keyed_random(seed, 0), now.saturating_sub(self.journal) + 1);
-        DurableHorizon { journal, ..self }
+        let journal_time =
+            self.journal_time + scale_below(keyed_random(seed, 0), now.saturating_sub(self.journal_time) + 1);
+        DurableHorizon { journal_time, ..self }
     }
 
     /// Returns `true` if a change made at `time`, which needs the journal up to `journal_time`, is durable.
     pub fn is_durable(&self, time: u64, journal_time: u64) -> bool {
-        journal_time <= self.journal || time <= self.bytes
+        journal_time <= self.journal_time || time <= self.writeback_time
     }
 }

@@ -21,7 +21,7 @@ pub struct DiskFaults {
     /// write or sync after the entry was added.
     pub fails_at: BTreeMap<u32, u64>,
     /// The write or sync at which the power fails, if any.
-    pub power_at: Option<PowerLossPoint>,
+    pub power_loss_at: Option<PowerLossPoint>,
     /// Whether a power loss preserves a random subset of the unsynced sectors.
     pub torn: bool,
 }
@@ -50,26 +50,27 @@ pub enum IoOutcome {
     PowerLost,
 }
 
-/// Counts the writes and syncs of a disk and decides which of them faults affect.
+/// A counter of a disk's writes and syncs, which decides the operations that faults affect.
 #[derive(Debug, Default)]
-pub struct OperationCounter {
+pub struct DiskOperationCounter {
     operations: u64,
     /// The file and end offset of the last write.
     last_write_end: Option<(u64, u64)>,
     /// The absolute numbers of the operations that fail, by fault ID.
     fails_at: BTreeMap<u32, u64>,
-    /// The pending power loss and its absolute operation number, which is unknown until the seek from which it counts.
-    power_at: Option<(PowerLossPoint, Option<u64>)>,
+    /// The pending power loss and its absolute operation number. If the power loss counts from a seek, the number is
+    /// unknown until that seek occurs.
+    power_loss_at: Option<(PowerLossPoint, Option<u64>)>,
 }
 
-impl OperationCounter {
+impl DiskOperationCounter {
     /// Replaces the active faults; see [`DiskFaults`]. Faults that were already active keep their position.
     pub fn set_faults(&mut self, fails_at: &BTreeMap<u32, u64>, power_at: Option<PowerLossPoint>) {
         let (known, now) = (std::mem::take(&mut self.fails_at), self.operations);
         let at = |fault_id: &u32, nth: &u64| known.get(fault_id).copied().unwrap_or(now + nth);
         self.fails_at = fails_at.iter().map(|(fault_id, nth)| (*fault_id, at(fault_id, nth))).collect();
-        let armed = self.power_at;
-        self.power_at = power_at.map(|new| {
+        let armed = self.power_loss_at;
+        self.power_loss_at = power_at.map(|new| {
             let same = armed.filter(|(known, _)| known.fault_id == new.fault_id);
             same.unwrap_or((new, (!new.from_seek).then_some(now + new.nth)))
         });
@@ -81,7 +82,7 @@ impl OperationCounter {
     }
 
     /// Returns the number of writes and syncs so far.
-    pub fn operations(&self) -> u64 {
+    pub fn operation_count(&self) -> u64 {
         self.operations
     }
 
@@ -90,11 +91,11 @@ impl OperationCounter {
         self.operations += 1;
         if let Some((file, Range { start, end })) = written
             && self.last_write_end.replace((file, end)) != Some((file, start))
-            && let Some((PowerLossPoint { nth, .. }, at @ None)) = &mut self.power_at
+            && let Some((PowerLossPoint { nth, .. }, at @ None)) = &mut self.power_loss_at
         {
             *at = Some(self.operations + *nth - 1);
         }
-        if self.power_at.is_some_and(|(_, at)| at.is_some_and(|at| self.operations >= at)) {
+        if self.power_loss_at.is_some_and(|(_, at)| at.is_some_and(|at| self.operations >= at)) {
             return IoOutcome::PowerLost;
         }
         match self.fails_at.values().any(|at| *at == self.operations) {
@@ -111,7 +112,7 @@ mod tests {
     /// Returns the index of the operation at which the power fails. Each operation is a write of a range, or `None` for
     /// a sync.
     fn power_loss_index(nth: u64, from_seek: bool, operations: &[Option<Range<u64>>]) -> Option<usize> {
-        let mut counter = OperationCounter::default();
+        let mut counter = DiskOperationCounter::default();
         assert_eq!(counter.record(Some((0, 0..9))), IoOutcome::Done);
         counter.set_faults(&BTreeMap::new(), Some(PowerLossPoint { fault_id: 3, nth, from_seek }));
         operations
@@ -128,7 +129,7 @@ mod tests {
 
     #[test]
     fn first_write_of_a_process_is_a_seek() {
-        let mut counter = OperationCounter::default();
+        let mut counter = DiskOperationCounter::default();
         counter.record(Some((0, 0..9)));
         counter.reset_write_position();
         counter.set_faults(&BTreeMap::new(), Some(PowerLossPoint { fault_id: 3, nth: 1, from_seek: true }));

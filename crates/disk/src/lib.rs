@@ -1,13 +1,14 @@
 //! A model of file contents and their durability across power loss. It is shared by the simulated disks and by the
 //! `schism-files` file system.
 //!
-//! * [`content`]: sparse file contents. [`mod@file`]: a file that tracks its unsynced changes.
+//! * [`sparse_content`]: sparse file contents.
+//! * [`sim_file`]: a file that tracks its unsynced changes.
 //! * [`crash_model`]: the rules for which data becomes durable without a sync.
 //! * [`faults`]: other disk faults and the operations that they affect.
-//! * [`random`]: the seeded randomness for torn writes.
+//! * [`keyed_random`]: the seeded randomness for torn writes.
 
-pub mod content;
 pub mod crash_model;
 pub mod faults;
-pub mod file;
-pub mod random;
+pub mod keyed_random;
+pub mod sim_file;
+pub mod sparse_content;

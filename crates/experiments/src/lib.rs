@@ -2,20 +2,20 @@
 //!
 //! * `cli` (feature `cli`): the subcommands that this crate adds.
 //! * [`upstream`]: reproductions of real bugs in published engines.
-//! * `bugs` (feature `cli`): measures which injected bugs are detected, and after how many seeds.
+//! * `bug_detection` (feature `cli`): measures which injected bugs are detected, and after how many seeds.
 //! * `fuzz` (feature `cli`): a coverage-guided search for failing schedules.
-//! * `table` (feature `cli`): comparison tables of systems and scenarios.
+//! * `comparison_table` (feature `cli`): comparison tables of systems and scenarios.
 //! * [`systems`]: the key-value store on other engines, and variants with injected bugs.
 
 #![cfg_attr(not(feature = "cli"), allow(dead_code, reason = "some code is used only by the CLI"))]
 
 #[cfg(feature = "cli")]
-mod bugs;
+mod bug_detection;
 #[cfg(feature = "cli")]
 pub mod cli;
 #[cfg(feature = "cli")]
+mod comparison_table;
+#[cfg(feature = "cli")]
 mod fuzz;
 pub mod systems;
-#[cfg(feature = "cli")]
-mod table;
 pub mod upstream;

@@ -2,13 +2,13 @@
 
 use schism::check::CheckName;
 use schism::fault::kinds::{Crash, DiskErrors};
-use schism::fault::model::{Fault, Target};
+use schism::fault::schedule::{Fault, Target};
 use schism::fault::trigger::{Trigger, TriggerEvent};
-use schism::rng::seeds::SeedRange;
+use schism::rng::seed_range::SeedRange;
 use schism::run::System;
 use schism::run::{RunOptions, Verdict, run};
 use schism::scenario::{Scenario, load};
-use schism_experiments::systems::injected::Bug;
+use schism_experiments::systems::injected_bugs::Bug;
 
 /// The scenario used by `bugs --measure`.
 const SCENARIO: &str = "every-fault";
@@ -52,7 +52,7 @@ fn injected_bugs_do_not_panic_the_engine() {
     ] {
         let outcome = run(&scenario, system.parse().unwrap(), seed, &RunOptions::default()).unwrap().outcome;
         for panic in outcome.violations.iter().filter(|violation| violation.check == CheckName::Panic) {
-            let message = &panic.certificate.sentence;
+            let message = &panic.certificate.explanation;
             let mut locations = message.split(" s: ").skip(1).chain(message.split("also at ").skip(1));
             assert!(
                 locations.all(|location| ["src/", "crates/"].iter().any(|own| location.starts_with(own))),
@@ -89,7 +89,7 @@ fn assert_client_visible(bug: Bug, scenario: &str, seed: u64) {
     assert_eq!(correct.failed_checks(), [""; 0], "{} without {bug}", scenario.name);
 }
 
-/// Hand-written schedules show that the bugs that random seeds initially missed do affect clients.
+/// Checks with hand-written schedules that the bugs which random seeds initially missed do affect clients.
 #[test]
 fn rarely_triggered_bugs_are_client_visible() {
     for bug in [
@@ -99,7 +99,7 @@ fn rarely_triggered_bugs_are_client_visible() {
         Bug::OldMembersDropped,
         Bug::OwnGrantGivenAway,
     ] {
-        assert_client_visible(bug, &format!("{}/tests/recordings/{bug}.toml", env!("CARGO_MANIFEST_DIR")), 0);
+        assert_client_visible(bug, &format!("{}/tests/recording_replay/{bug}.toml", env!("CARGO_MANIFEST_DIR")), 0);
     }
     assert_client_visible(Bug::GrantForgotten, "rolling-restart", 0);
 }
@@ -113,7 +113,7 @@ fn clock_bugs_are_detected_by_their_documented_scenario() {
         ("clock-set-back", Bug::LeaseByWallClock, 0),
     ] {
         assert_client_visible(bug, name, seed);
-        let reason = bug.info().rarity_reason.expect("the bug has a rarity reason");
+        let reason = bug.info().rarity_reason.expect("the bug should have a rarity reason");
         assert!(reason.contains(&format!("sweep {name} --system {bug}")), "{reason}");
     }
 }
@@ -130,7 +130,7 @@ fn power_loss_scenario_detects_storage_bugs() {
         let outcome = |system| run(&scenario, system, seed, &RunOptions::default()).unwrap().outcome;
         assert!(outcome(bug.system()).violates(check), "{bug}");
         assert_eq!(outcome(System::RAFT).failed_checks(), [""; 0], "{bug}");
-        let reason = bug.info().rarity_reason.expect("the bug has a rarity reason");
+        let reason = bug.info().rarity_reason.expect("the bug should have a rarity reason");
         assert!(reason.contains(&format!("sweep power-loss --system {bug}")), "{reason}");
     }
 }
@@ -155,7 +155,7 @@ fn lease_and_state_checks_detect_bugs_invisible_to_clients() {
 /// A restarted leader that has lost its commit index serves a stale read. The correct system waits.
 #[test]
 fn restarted_leader_reapplies_before_serving_reads() {
-    let scenario = load("tests/recordings/zoo-read-after-restart-1939-shrunk.toml").unwrap().prefer_fast();
+    let scenario = load("tests/recording_replay/zoo-read-after-restart-1939-shrunk.toml").unwrap().prefer_fast();
     let verdict = |system| run(&scenario, system, 1939, &RunOptions::default()).unwrap().outcome.failed_checks();
     assert!(verdict(Bug::ReadAfterRestart.system()).contains(&"linearizability".to_string()));
     assert!(verdict(System::RAFT).is_empty());
@@ -180,9 +180,9 @@ fn nodes_that_forget_their_votes_violate_election_safety() {
     let scenario = with_all_nodes_down();
     for seed in 0..3 {
         let checks = |system| run(&scenario, system, seed, &RunOptions::default()).unwrap().outcome.failed_checks();
-        let forgetful = checks(Bug::RaftAmnesia.system());
-        assert!(forgetful.contains(&"election_safety".to_string()), "seed {seed}: {forgetful:?}");
-        assert!(checks(System::RAFT).is_empty(), "seed {seed}: raft passes under the same crashes");
+        let failed = checks(Bug::RaftAmnesia.system());
+        assert!(failed.contains(&"election_safety".to_string()), "seed {seed}: {failed:?}");
+        assert!(checks(System::RAFT).is_empty(), "seed {seed}: raft should pass under the same crashes");
     }
 }
 
@@ -192,8 +192,8 @@ fn generated_report_matches_bug_descriptions() {
     let page =
         std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/results/injected-bugs.md")).unwrap();
     let rows: Vec<&str> = page.lines().filter(|line| line.starts_with("| `") && line.contains("](https://")).collect();
-    assert_eq!(rows.len(), Bug::tuned().count());
-    for (row, bug) in rows.iter().zip(Bug::tuned()) {
+    assert_eq!(rows.len(), Bug::tuning_set().count());
+    for (row, bug) in rows.iter().zip(Bug::tuning_set()) {
         let info = bug.info();
         let (layer, (title, url)) = (info.layer.name(), info.reference);
         assert!(
@@ -211,7 +211,7 @@ fn fence_prevents_log_matching_violation() {
         let run = run(&scenario, system, seed, &RunOptions::default()).unwrap();
         run.outcome.violates(CheckName::LogMatching)
     };
-    // These seeds hit the race, as about two in five do. `sweep deposed-leader --system raft-unfenced` finds more.
+    // About two in five seeds hit the race, including these. `sweep deposed-leader --system raft-unfenced` finds more.
     let racing_seeds = [3, 4, 5];
     for seed in racing_seeds {
         let unfenced = Bug::RaftUnfenced.system();
@@ -222,8 +222,8 @@ fn fence_prevents_log_matching_violation() {
     }
 }
 
-/// A small snapshot is installed in the step in which it arrives, so the fault must be triggered when it is sent.
-/// Snapshots sent while the node is down do not count.
+/// A small snapshot is installed in the same step in which it arrives, so the fault must be triggered when the snapshot
+/// is sent. Snapshots sent while the node is down do not count.
 #[test]
 fn single_disk_error_hits_snapshot_installation() {
     let mut scenario = load("every-fault").unwrap().prefer_fast();

@@ -1,7 +1,7 @@
 //! The integration tests of this crate, built as one binary.
 
-mod commands;
-mod databases;
+mod database_crash_recovery;
 mod injected_bugs;
-mod recordings;
-mod upstream;
+mod recording_replay;
+mod subcommands;
+mod upstream_reproductions;

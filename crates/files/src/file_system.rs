@@ -1,15 +1,15 @@
 //! The file system as processes see it: files, directories and links, independent of any kernel.
 //!
-//! Every operation takes place at the time last passed to [`FileSystem::set_time`]. Durability is handled in
-//! [`durability`](super::power).
+//! Every operation takes place at the time last passed to [`SimFileSystem::set_time`]. Durability is handled in
+//! [`sync_and_power_loss`](super::sync_and_power_loss).
 
-pub use super::directory::{Directory, FileName, InodeId};
+pub use super::sim_directory::{FileName, InodeId, SimDirectory};
 use nix::errno::Errno;
 use nix::libc::{S_IFDIR, S_IFLNK, S_IFMT, S_IFREG, S_ISGID};
-use schism_disk::content::PAGE_SIZE;
 use schism_disk::crash_model::CrashModel;
-use schism_disk::faults::{DiskFaults, IoOutcome, OperationCounter};
-use schism_disk::file::SimFile;
+use schism_disk::faults::{DiskFaults, DiskOperationCounter, IoOutcome};
+use schism_disk::sim_file::SimFile;
+use schism_disk::sparse_content::PAGE_SIZE;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
@@ -22,24 +22,24 @@ pub const MAX_NAME_LEN: usize = 255;
 const MAX_FILE_LEN: u64 = i64::MAX as u64;
 
 /// An in-memory file system that tracks durability and injects disk faults.
-pub struct FileSystem {
+pub struct SimFileSystem {
     pub(super) crash_model: CrashModel,
     pub(super) inodes: BTreeMap<InodeId, Inode>,
     pub(super) next_inode: InodeId,
     /// The time of the last operation. Each change has a distinct time, except for the two halves of a rename.
     pub(super) now: u64,
     /// The time up to which the journal has been committed.
-    pub(super) committed: u64,
+    pub(super) journal_committed: u64,
     /// The directories with entries that are not durable.
     pub(super) dirty_dirs: BTreeSet<InodeId>,
     /// The number of pages in use.
     pub(super) pages: u64,
     pub(super) max_pages: u64,
     pub(super) faults: DiskFaults,
-    pub(super) counter: OperationCounter,
+    pub(super) counter: DiskOperationCounter,
     pub(super) reads: u64,
     pub(super) syncs: u64,
-    pub(super) synced: u64,
+    pub(super) synced_changes: u64,
     failures: u64,
     pub(super) is_off: bool,
 }
@@ -55,12 +55,12 @@ pub(super) struct Inode {
     /// The number of other references: lookups, and unsynced changes that may need to be undone.
     pub ref_count: u64,
     /// The time of the last change of any kind.
-    pub touched: u64,
+    pub last_change: u64,
 }
 
 pub(super) enum InodeKind {
     File(SimFile),
-    Directory(Directory),
+    Directory(SimDirectory),
     Symlink(Vec<u8>),
     /// A named pipe, socket or device.
     Special,
@@ -100,31 +100,31 @@ pub struct FileStat {
     pub links: u32,
 }
 
-impl FileSystem {
+impl SimFileSystem {
     /// Creates an empty file system with a capacity of `bytes`.
     ///
     /// # Panics
     /// Panics if the root directory is missing after its creation, which would be a bug.
-    pub fn new(crash_model: CrashModel, bytes: u64) -> FileSystem {
-        let mut files = FileSystem {
+    pub fn new(crash_model: CrashModel, bytes: u64) -> SimFileSystem {
+        let mut files = SimFileSystem {
             crash_model,
             inodes: BTreeMap::new(),
             next_inode: ROOT_INODE,
             now: 1,
-            committed: 0,
+            journal_committed: 0,
             dirty_dirs: BTreeSet::new(),
             pages: 0,
             max_pages: bytes / PAGE_SIZE,
             faults: DiskFaults::default(),
-            counter: OperationCounter::default(),
+            counter: DiskOperationCounter::default(),
             reads: 0,
             syncs: 0,
-            synced: 0,
+            synced_changes: 0,
             failures: 0,
             is_off: false,
         };
         let meta = FileAttributes { mode: S_IFDIR | 0o755, ..FileAttributes::default() };
-        files.add_inode(InodeKind::Directory(Directory::new(ROOT_INODE)), meta);
+        files.add_inode(InodeKind::Directory(SimDirectory::new(ROOT_INODE)), meta);
         files.inodes.get_mut(&ROOT_INODE).expect("the root was just added").link_count = 1;
         files
     }
@@ -147,11 +147,11 @@ impl FileSystem {
 
     /// Returns the number of file changes that syncs have made durable.
     pub fn synced_changes(&self) -> u64 {
-        self.synced
+        self.synced_changes
     }
 
     /// Counts an injected failure and returns `error`.
-    pub(super) fn injected(&mut self, error: Errno) -> Errno {
+    pub(super) fn inject_failure(&mut self, error: Errno) -> Errno {
         self.failures += 1;
         error
     }
@@ -168,7 +168,7 @@ impl FileSystem {
 
     /// Replaces the active faults.
     pub fn set_faults(&mut self, faults: DiskFaults) {
-        self.counter.set_faults(&faults.fails_at, faults.power_at);
+        self.counter.set_faults(&faults.fails_at, faults.power_loss_at);
         self.faults = faults;
     }
 
@@ -176,7 +176,7 @@ impl FileSystem {
         let (id, now) = (self.next_inode, self.now);
         self.next_inode += 1;
         let meta = FileAttributes { accessed: now, modified: now, changed: now, ..meta };
-        self.inodes.insert(id, Inode { kind, meta, link_count: 0, subdir_count: 0, ref_count: 0, touched: now });
+        self.inodes.insert(id, Inode { kind, meta, link_count: 0, subdir_count: 0, ref_count: 0, last_change: now });
         id
     }
 
@@ -184,7 +184,7 @@ impl FileSystem {
         self.inodes.get_mut(&id).ok_or(Errno::ENOENT)
     }
 
-    fn directory(&mut self, id: InodeId) -> Result<&mut Directory, Errno> {
+    fn directory(&mut self, id: InodeId) -> Result<&mut SimDirectory, Errno> {
         match &mut self.inode(id)?.kind {
             InodeKind::Directory(dir) => Ok(dir),
             _ => Err(Errno::ENOTDIR),
@@ -214,7 +214,7 @@ impl FileSystem {
         Ok(FileStat { id, meta: *meta, length, pages, links })
     }
 
-    /// Returns the inode that `set_entry` refers to in a directory.
+    /// Returns the inode that `name` refers to in a directory.
     ///
     /// # Errors
     /// Returns `ENAMETOOLONG`, `ENOTDIR` or `ENOENT`, as path resolution does.
@@ -257,7 +257,7 @@ impl FileSystem {
                 InodeKind::Symlink(to.to_vec())
             }
             (S_IFREG, _) => InodeKind::File(SimFile::default()),
-            (S_IFDIR, _) => InodeKind::Directory(Directory::new(dir)),
+            (S_IFDIR, _) => InodeKind::Directory(SimDirectory::new(dir)),
             _ => InodeKind::Special,
         };
         if parent_meta.mode & S_ISGID != 0 {
@@ -271,14 +271,14 @@ impl FileSystem {
         Ok(id)
     }
 
-    /// Checks that `set_entry` can be added to a directory.
+    /// Checks that `name` can be added to a directory.
     fn check_can_add(&mut self, dir: InodeId, name: &[u8]) -> Result<(), Errno> {
         self.check_writable()?;
         match self.lookup(dir, name) {
             Ok(_) => Err(Errno::EEXIST),
             // Entries cannot be created in a removed directory.
             Err(Errno::ENOENT) if self.inode(dir)?.link_count == 0 => Err(Errno::ENOENT),
-            Err(Errno::ENOENT) if self.faults.full => Err(self.injected(Errno::ENOSPC)),
+            Err(Errno::ENOENT) if self.faults.full => Err(self.inject_failure(Errno::ENOSPC)),
             Err(Errno::ENOENT) => Ok(()),
             Err(error) => Err(error),
         }
@@ -287,7 +287,7 @@ impl FileSystem {
     pub(super) fn check_writable(&mut self) -> Result<(), Errno> {
         match (self.is_off, self.faults.fails) {
             (true, _) => Err(Errno::EIO),
-            (_, true) => Err(self.injected(Errno::EIO)),
+            (_, true) => Err(self.inject_failure(Errno::EIO)),
             _ => Ok(()),
         }
     }
@@ -297,13 +297,13 @@ impl FileSystem {
         let (now, journal_time) = (self.now, self.crash_model.metadata_journal_time(self.now));
         let directory = self.directory(dir).expect("the caller has checked the directory");
         let before = directory.get(name);
-        directory.set(name, to, now, journal_time);
+        directory.set_entry(name, to, now, journal_time);
         self.dirty_dirs.insert(dir);
         for (id, is_new) in before.map(|id| (id, false)).into_iter().chain(to.map(|id| (id, true))) {
             let node = self.inodes.get_mut(&id).expect("directory entries refer to existing inodes");
             node.link_count = if is_new { node.link_count + 1 } else { node.link_count - 1 };
             node.ref_count += u64::from(!is_new);
-            (node.touched, node.meta.changed) = (now, now);
+            (node.last_change, node.meta.changed) = (now, now);
             if let InodeKind::Directory(inner) = &mut node.kind {
                 inner.parent = if is_new { dir } else { inner.parent };
                 let parent = self.inodes.get_mut(&dir).expect("the directory exists");
@@ -311,7 +311,7 @@ impl FileSystem {
             }
         }
         let parent = self.inodes.get_mut(&dir).expect("the directory exists");
-        (parent.touched, parent.meta.modified, parent.meta.changed) = (now, now, now);
+        (parent.last_change, parent.meta.modified, parent.meta.changed) = (now, now, now);
     }
 
     /// Creates a hard link.
@@ -404,7 +404,7 @@ impl FileSystem {
         self.check_writable()?;
         let now = self.now;
         let node = self.inode(id)?;
-        (node.meta, node.touched) = (meta, now);
+        (node.meta, node.last_change) = (meta, now);
         Ok(())
     }
 
@@ -415,7 +415,7 @@ impl FileSystem {
     pub fn read(&mut self, id: InodeId, offset: u64, length: u64, out: &mut Vec<u8>) -> Result<(), Errno> {
         // Reads succeed even without power, because a process that has mapped the file could not handle an error.
         if self.faults.fails {
-            return Err(self.injected(Errno::EIO));
+            return Err(self.inject_failure(Errno::EIO));
         }
         let start = out.len();
         self.file(id)?.read(offset, length, out);
@@ -440,7 +440,7 @@ impl FileSystem {
             return Err(Errno::EFBIG);
         }
         if grows && self.faults.full {
-            return Err(self.injected(Errno::ENOSPC));
+            return Err(self.inject_failure(Errno::ENOSPC));
         }
         if grows && self.pages >= self.max_pages {
             self.sync_directories();
@@ -450,16 +450,16 @@ impl FileSystem {
         }
         let outcome = self.counter.record(written.map(|range| (id, range)));
         if outcome == IoOutcome::Failed {
-            return Err(self.injected(Errno::EIO));
+            return Err(self.inject_failure(Errno::EIO));
         }
         let file = self.file(id)?;
         file.discard_durable_undo(&durable_up_to);
         change(file, crash_model, now);
         self.pages = self.pages + self.file(id)?.page_count() - before;
         let node = self.inode(id)?;
-        (node.touched, node.meta.modified, node.meta.changed) = (now, now, now);
+        (node.last_change, node.meta.modified, node.meta.changed) = (now, now, now);
         match outcome {
-            IoOutcome::PowerLost => Err(self.cut_power()),
+            IoOutcome::PowerLost => Err(self.power_off()),
             _ => Ok(()),
         }
     }
@@ -485,9 +485,9 @@ impl FileSystem {
     ///
     /// # Errors
     /// Returns the errors of fallocate(2), including injected ones.
-    pub fn zero_range(&mut self, id: InodeId, at: u64, end: u64, keeps_length: bool) -> Result<(), Errno> {
+    pub fn zero_range(&mut self, id: InodeId, start: u64, end: u64, keeps_length: bool) -> Result<(), Errno> {
         self.modify_file(id, if keeps_length { 0 } else { end }, None, |file, crash_model, now| {
-            file.clear(at, end, crash_model, now);
+            file.clear(start, end, crash_model, now);
             if !keeps_length && end > file.length() {
                 file.set_length(end, crash_model, now);
             }
@@ -498,8 +498,8 @@ impl FileSystem {
     ///
     /// # Errors
     /// Returns `ENXIO` if there is none, or another error if the inode is not a regular file.
-    pub fn seek(&mut self, id: InodeId, from: u64, data: bool) -> Result<u64, Errno> {
-        self.file(id)?.seek(from, data).ok_or(Errno::ENXIO)
+    pub fn seek_data_or_hole(&mut self, id: InodeId, from: u64, data: bool) -> Result<u64, Errno> {
+        self.file(id)?.seek_data_or_hole(from, data).ok_or(Errno::ENXIO)
     }
 
     /// Records that a file descriptor was closed.
@@ -513,14 +513,14 @@ impl FileSystem {
     }
 
     /// Adds a reference that keeps an inode alive even without any links.
-    pub fn retain(&mut self, id: InodeId) {
+    pub fn retain_inode(&mut self, id: InodeId) {
         if let Some(node) = self.inodes.get_mut(&id) {
             node.ref_count += 1;
         }
     }
 
-    /// Drops `record` references to an inode, and frees it if it is then unused.
-    pub fn release(&mut self, id: InodeId, count: u64) {
+    /// Drops `count` references to an inode, and frees the inode if it is then unused.
+    pub fn release_inode(&mut self, id: InodeId, count: u64) {
         if let Some(node) = self.inodes.get_mut(&id) {
             node.ref_count = node.ref_count.saturating_sub(count);
             self.free_if_unused(id);

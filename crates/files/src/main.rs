@@ -57,7 +57,7 @@ usage: schism-files [--crash-model ext4|posix] [--torn SEED] DIR COMMAND...
         })
     }
 
-    /// Re-executes this program in new namespaces, as root and as the first process, whose exit kills all others.
+    /// Re-executes this program in new namespaces, as root and as PID 1, so that its exit kills all other processes.
     fn enter_namespaces() -> std::io::Result<ExitCode> {
         let namespaces =
             ["--user", "--map-root-user", "--mount", "--pid", "--fork", "--kill-child=KILL", "--mount-proc"];
@@ -71,7 +71,7 @@ usage: schism-files [--crash-model ext4|posix] [--torn SEED] DIR COMMAND...
             MountedDisk::new(Path::new(&arguments.dir), arguments.crash_model, CAPACITY_BYTES, DiskClient::Processes)?;
         let faults =
             DiskFaults { torn: arguments.torn.is_some(), sync_latency: Duration::ZERO, ..DiskFaults::default() };
-        disk.files().set_faults(faults);
+        disk.file_system().set_faults(faults);
         let mut code = 0;
         for (index, command) in arguments.commands.iter().enumerate() {
             if index > 0 {

@@ -1,8 +1,8 @@
 //! Tests of the file system against a reference model that logs every operation and derives the surviving state from
 //! that log.
 
-use super::durability::LostChanges;
-use super::file_system::{FileAttributes, FileSystem, InodeId, ROOT_INODE};
+use super::file_system::{FileAttributes, InodeId, ROOT_INODE, SimFileSystem};
+use super::sync_and_power_loss::LostChanges;
 use nix::errno::Errno;
 use nix::libc::{S_IFDIR, S_IFREG};
 use proptest::prelude::*;
@@ -63,8 +63,8 @@ struct ReferenceFs {
     committed: u64,
     names: BTreeMap<EntryPath, InodeId>,
     contents: BTreeMap<InodeId, Vec<u8>>,
-    renamed: Vec<(u64, EntryPath, Option<InodeId>)>,
-    changed: Vec<(u64, InodeId, Step)>,
+    entry_changes: Vec<(u64, EntryPath, Option<InodeId>)>,
+    content_changes: Vec<(u64, InodeId, Step)>,
     synced: Vec<(u64, InodeId)>,
     synced_dirs: Vec<(u64, usize)>,
     /// The renames that replaced an existing file.
@@ -75,7 +75,7 @@ struct ReferenceFs {
 impl ReferenceFs {
     fn new(crash_model: CrashModel) -> ReferenceFs {
         let (names, contents, touched) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
-        let (renamed, changed, synced, synced_dirs, replaced) = (vec![], vec![], vec![], vec![], vec![]);
+        let (entry_changes, content_changes, synced, synced_dirs, replaced) = (vec![], vec![], vec![], vec![], vec![]);
         let (now, committed) = (10, 1);
         ReferenceFs {
             crash_model,
@@ -83,8 +83,8 @@ impl ReferenceFs {
             committed,
             names,
             contents,
-            renamed,
-            changed,
+            entry_changes,
+            content_changes,
             synced,
             synced_dirs,
             replaced,
@@ -113,7 +113,7 @@ impl ReferenceFs {
     fn names(&self, after_power_loss: bool) -> BTreeMap<EntryPath, InodeId> {
         let journal = self.journal();
         let mut names = self.names.clone();
-        for (at, path, to) in &self.renamed {
+        for (at, path, to) in &self.entry_changes {
             let survives = match self.crash_model {
                 CrashModel::Ext4 => *at <= journal,
                 CrashModel::Posix => self.synced_dirs.iter().any(|(when, dir)| when > at && *dir == path.0),
@@ -133,15 +133,15 @@ impl ReferenceFs {
     }
 
     fn content(&self, id: InodeId, after_power_loss: bool) -> Vec<u8> {
-        let (journal, old) = (self.journal(), self.now.saturating_sub(30 * SECOND));
+        let (journal, writeback_time) = (self.journal(), self.now.saturating_sub(30 * SECOND));
         let mut bytes = self.contents.get(&id).cloned().unwrap_or_default();
-        for (at, _, step) in self.changed.iter().filter(|(_, file, _)| *file == id) {
+        for (at, _, step) in self.content_changes.iter().filter(|(_, file, _)| *file == id) {
             let is_synced = self.synced.iter().any(|(when, file)| when > at && *file == id);
             let is_data = matches!(step, Step::Write(..));
             let is_flushed_by_rename =
                 self.replaced.iter().any(|(when, file)| when > at && *file == id && *when <= journal);
             let is_written_back = self.crash_model == CrashModel::Ext4
-                && (*at <= old || is_flushed_by_rename || !is_data && *at <= journal);
+                && (*at <= writeback_time || is_flushed_by_rename || !is_data && *at <= journal);
             if is_synced || is_written_back || !after_power_loss {
                 ReferenceFs::apply(&mut bytes, step);
             }
@@ -163,7 +163,7 @@ impl ReferenceFs {
 
 /// The file system under test and the reference model, driven in lockstep.
 struct Lockstep {
-    files: FileSystem,
+    files: SimFileSystem,
     reference: ReferenceFs,
     dirs: [InodeId; 2],
 }
@@ -174,7 +174,7 @@ fn name(path: EntryPath) -> [u8; 1] {
 
 impl Lockstep {
     fn new(crash_model: CrashModel) -> Lockstep {
-        let mut files = FileSystem::new(crash_model, 1 << 30);
+        let mut files = SimFileSystem::new(crash_model, 1 << 30);
         let meta = FileAttributes { mode: S_IFDIR | 0o755, ..FILE };
         let inner = files.create(ROOT_INODE, b"inner", meta, None).expect("the disk should be empty");
         files.sync_all();
@@ -193,8 +193,8 @@ impl Lockstep {
             self.reference.replaced.push((self.reference.now, id));
             self.reference.touch(*replaced);
         }
-        self.reference.renamed.push((self.reference.now, from, None));
-        self.reference.renamed.push((self.reference.now, to, Some(id)));
+        self.reference.entry_changes.push((self.reference.now, from, None));
+        self.reference.entry_changes.push((self.reference.now, to, Some(id)));
         self.touch_dirs(&[from.0, to.0]);
         self.reference.touch(id);
         Ok(())
@@ -220,7 +220,7 @@ impl Lockstep {
             Step::Create(at) => {
                 let (dir, name) = path(at);
                 let id = self.files.create(dir, &name, FILE, None)?;
-                self.reference.renamed.push((now, *at, Some(id)));
+                self.reference.entry_changes.push((now, *at, Some(id)));
                 self.touch_dirs(&[at.0]);
                 self.reference.touch(id);
             }
@@ -233,7 +233,7 @@ impl Lockstep {
                     Step::Clear(_, at, end) => self.files.zero_range(id, *at, *end, true)?,
                     _ => {}
                 }
-                self.reference.changed.push((now, id, step.clone()));
+                self.reference.content_changes.push((now, id, step.clone()));
                 self.reference.touch(id);
             }
             Step::Rename(from, to) => self.rename(*from, *to)?,
@@ -241,7 +241,7 @@ impl Lockstep {
                 let ((dir, name), (to_dir, new)) = (path(from), path(to));
                 let id = self.files.lookup(dir, &name)?;
                 self.files.link(id, to_dir, &new)?;
-                self.reference.renamed.push((now, *to, Some(id)));
+                self.reference.entry_changes.push((now, *to, Some(id)));
                 self.touch_dirs(&[to.0]);
                 self.reference.touch(id);
             }
@@ -249,7 +249,7 @@ impl Lockstep {
                 let (dir, name) = path(at);
                 let id = self.files.lookup(dir, &name)?;
                 self.files.remove(dir, &name, false)?;
-                self.reference.renamed.push((now, *at, None));
+                self.reference.entry_changes.push((now, *at, None));
                 self.touch_dirs(&[at.0]);
                 self.reference.touch(id);
             }
@@ -313,7 +313,7 @@ proptest! {
     fn torn_sector_holds_a_previous_version(
         synced in 0..4usize, writes in prop::collection::vec((0..8u64, 1..5u64), 1..12), seed: u64, is_ext4: bool
     ) {
-        let mut files = FileSystem::new(if is_ext4 { CrashModel::Ext4 } else { CrashModel::Posix }, 1 << 30);
+        let mut files = SimFileSystem::new(if is_ext4 { CrashModel::Ext4 } else { CrashModel::Posix }, 1 << 30);
         files.set_faults(DiskFaults { torn: true, ..DiskFaults::default() });
         let id = files.create(ROOT_INODE, b"f", FILE, None).unwrap();
         let mut versions = vec![Vec::new()];
@@ -345,10 +345,10 @@ proptest! {
 fn torn_power_loss_keeps_any_subset_of_sectors() {
     let mut outcomes = BTreeMap::new();
     for seed in 0..200 {
-        let mut files = FileSystem::new(CrashModel::Ext4, 1 << 30);
+        let mut files = SimFileSystem::new(CrashModel::Ext4, 1 << 30);
         files.set_faults(DiskFaults {
             torn: true,
-            power_at: Some(PowerLossPoint { fault_id: 1, nth: 2, from_seek: false }),
+            power_loss_at: Some(PowerLossPoint { fault_id: 1, nth: 2, from_seek: false }),
             ..DiskFaults::default()
         });
         let id = files.create(ROOT_INODE, b"f", FILE, None).unwrap();
@@ -356,7 +356,7 @@ fn torn_power_loss_keeps_any_subset_of_sectors() {
         files.sync_all();
         // Power is lost while this write is in flight.
         assert_eq!(files.write(id, 0, &[1; 1024]), Err(Errno::EIO));
-        assert!(files.is_off() && files.write(id, 0, b"late") == Err(Errno::EIO));
+        assert!(files.is_powered_off() && files.write(id, 0, b"late") == Err(Errno::EIO));
         files.lose_power(seed);
         let mut bytes = Vec::new();
         files.read(id, 0, 1024, &mut bytes).unwrap();
@@ -368,7 +368,7 @@ fn torn_power_loss_keeps_any_subset_of_sectors() {
 #[test]
 fn ext4_replace_by_rename_never_leaves_an_empty_file() {
     let replace = |crash_model: CrashModel, wait_s: u64| {
-        let mut files = FileSystem::new(crash_model, 1 << 30);
+        let mut files = SimFileSystem::new(crash_model, 1 << 30);
         let old = files.create(ROOT_INODE, b"f", FILE, None).unwrap();
         files.write(old, 0, b"old").unwrap();
         files.sync_all();
@@ -388,11 +388,11 @@ fn ext4_replace_by_rename_never_leaves_an_empty_file() {
 
 #[test]
 fn disk_faults_affect_file_operations() {
-    let mut files = FileSystem::new(CrashModel::Ext4, 1 << 20);
+    let mut files = SimFileSystem::new(CrashModel::Ext4, 1 << 20);
     let id = files.create(ROOT_INODE, b"f", FILE, None).unwrap();
     files.write(id, 0, &[7; 4096]).unwrap();
     files.set_faults(DiskFaults { fails_at: BTreeMap::from([(3, 2)]), ..DiskFaults::default() });
-    let write = |files: &mut FileSystem| files.write(id, 0, b"x");
+    let write = |files: &mut SimFileSystem| files.write(id, 0, b"x");
     assert_eq!([write(&mut files), write(&mut files), write(&mut files)], [Ok(()), Err(Errno::EIO), Ok(())]);
     files.set_faults(DiskFaults { full: true, ..DiskFaults::default() });
     assert_eq!((write(&mut files), files.write(id, 4096, b"x")), (Ok(()), Err(Errno::ENOSPC)));

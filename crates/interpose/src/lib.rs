@@ -2,14 +2,16 @@
 //!
 //! Most code does not let its caller supply a clock or a random number generator. `HashMap`, `rand::rng()`, `uuid`,
 //! `SystemTime::now()` and connection pools all end up calling libc. This crate defines functions with the same names
-//! as libc's (symbol interposition), so the program, the standard library and all dependencies call them instead. They
-//! return simulated values on a thread that is in a simulation, and forward to libc on every other thread.
+//! as libc's (symbol interposition), so the program, the standard library and all dependencies call these overrides
+//! instead. The overrides return simulated values on a thread that is in a simulation, and forward to libc on every
+//! other thread.
 //!
 //! This does not cover other threads, code that queries the kernel or the processor directly (`rdtsc`), or libraries
-//! that are already bound to libc. It works only on Linux with glibc. Elsewhere, [`simulate`] returns `None`.
+//! that are already bound to libc. It works only on Linux with glibc. Elsewhere, [`start_interposition`] returns
+//! `None`.
 
 #[cfg(all(target_os = "linux", target_env = "gnu", not(target_feature = "crt-static")))]
-mod symbols;
+mod libc_overrides;
 
 use std::cell::Cell;
 use std::marker::PhantomData;
@@ -40,7 +42,7 @@ struct ThreadState {
     skew_ns: i64,
     /// The last reading and the number of times that it was repeated.
     last: (Duration, u32),
-    threads: u32,
+    spawned_threads: u32,
 }
 
 thread_local! {
@@ -58,15 +60,15 @@ pub struct InterposeGuard {
 
 /// Derives this thread's entropy from `seed` and its clocks from simulated time, until the guard is dropped.
 ///
-/// Inside a runtime, the clocks follow tokio's paused clock. Outside, they follow [`set_time`]. Returns `None` if libc
+/// Inside a runtime, the clocks follow tokio's paused clock. Outside, they follow [`set_simulated_time`]. Returns `None` if libc
 /// cannot be interposed, either on this platform or because another part of the program already does so.
 ///
 /// Random state that was initialized earlier is unaffected. Call this first on a new thread, or in a new process for
 /// code that uses statics.
 #[must_use]
-pub fn simulate(seed: u64) -> Option<InterposeGuard> {
+pub fn start_interposition(seed: u64) -> Option<InterposeGuard> {
     #[cfg(all(target_os = "linux", target_env = "gnu", not(target_feature = "crt-static")))]
-    symbols::link();
+    libc_overrides::force_link();
     let mut state = ThreadState {
         entropy: seed,
         seed_offset: Duration::ZERO,
@@ -74,26 +76,26 @@ pub fn simulate(seed: u64) -> Option<InterposeGuard> {
         elapsed: Duration::ZERO,
         skew_ns: 0,
         last: (Duration::ZERO, 0),
-        threads: 0,
+        spawned_threads: 0,
     };
     state.seed_offset = Duration::from_secs(state.random() % SECONDS_PER_DAY);
     SIMULATED.set(Some(state));
-    let simulation = InterposeGuard { _thread: PhantomData };
+    let guard = InterposeGuard { _thread: PhantomData };
     // Take the start instant again, now from the simulated clock.
     with_state(|state| state.start = Instant::now());
-    (SystemTime::now() == UNIX_EPOCH + BASE_DATE + state.seed_offset).then_some(simulation)
+    (SystemTime::now() == UNIX_EPOCH + BASE_DATE + state.seed_offset).then_some(guard)
 }
 
 /// Sets the time that this thread reads outside a runtime, for example while one is being built.
 ///
 /// `elapsed` is the time since the simulation started. `skew_ns` offsets the wall clock, both inside and outside
 /// runtimes.
-pub fn set_time(elapsed: Duration, skew_ns: i64) {
+pub fn set_simulated_time(elapsed: Duration, skew_ns: i64) {
     with_state(|state| (state.elapsed, state.skew_ns) = (elapsed, skew_ns));
 }
 
 /// Returns the wall-clock time at which this thread's simulation started, as a duration since the Unix epoch.
-pub fn start_time() -> Duration {
+pub fn simulated_start_time() -> Duration {
     BASE_DATE + SIMULATED.get().map_or(Duration::ZERO, |state| state.seed_offset)
 }
 
@@ -112,16 +114,16 @@ pub fn is_simulated() -> bool {
 
 /// Returns the number of threads that simulated code on this thread has spawned. Those threads use real time.
 pub fn spawned_thread_count() -> u32 {
-    SIMULATED.get().map_or(0, |state| state.threads)
+    SIMULATED.get().map_or(0, |state| state.spawned_threads)
 }
 
 /// Disables address space layout randomization (ASLR) for child processes, because some hashers are seeded from
 /// addresses.
 ///
-/// Has no effect if a container forbids it.
-pub fn disable_aslr() {
+/// Has no effect if a container forbids disabling ASLR.
+pub fn disable_aslr_for_children() {
     #[cfg(all(target_os = "linux", target_env = "gnu", not(target_feature = "crt-static")))]
-    symbols::disable_aslr();
+    libc_overrides::disable_aslr_for_children();
 }
 
 impl Drop for InterposeGuard {
@@ -163,7 +165,7 @@ enum Clock {
 fn read_clock(clock: Clock) -> Option<Duration> {
     let ThreadState { start, elapsed, .. } = SIMULATED.get()?;
     let now = match IS_READING_CLOCK.replace(true) {
-        true => return with_state(|state| state.reading(clock, elapsed)),
+        true => return with_state(|state| state.clock_value(clock, elapsed)),
         false if Handle::try_current().is_ok() => {
             tokio::time::Instant::now().into_std().saturating_duration_since(start)
         }
@@ -174,13 +176,13 @@ fn read_clock(clock: Clock) -> Option<Duration> {
         let (last, count) = state.last;
         state.last = (now, if last == now { count.saturating_add(1) } else { 0 });
         // Advance the clock so that busy-wait loops terminate.
-        let moved = Duration::from_micros(u64::from(state.last.1.saturating_sub(MAX_IDENTICAL_READS)));
-        state.reading(clock, now + moved)
+        let extra = Duration::from_micros(u64::from(state.last.1.saturating_sub(MAX_IDENTICAL_READS)));
+        state.clock_value(clock, now + extra)
     })
 }
 
 impl ThreadState {
-    fn reading(&self, clock: Clock, now: Duration) -> Duration {
+    fn clock_value(&self, clock: Clock, now: Duration) -> Duration {
         match clock {
             Clock::Uptime => BASE_UPTIME + self.seed_offset + now,
             Clock::Realtime => {

@@ -1,11 +1,13 @@
-use super::{set_time, simulate, spawned_thread_count, start_time, without_interposition};
+use super::{
+    set_simulated_time, simulated_start_time, spawned_thread_count, start_interposition, without_interposition,
+};
 use std::collections::HashMap;
 use std::time::{Duration, Instant, SystemTime};
 
 /// Returns the hash order, entropy and time that a new thread observes with `seed`.
 fn readings(seed: u64) -> (Vec<u32>, u64, SystemTime) {
     let thread = std::thread::spawn(move || {
-        let _simulation = simulate(seed).expect("libc interposition should be available");
+        let _simulation = start_interposition(seed).expect("libc interposition should be available");
         let order: HashMap<u32, ()> = (0..50).map(|key| (key, ())).collect();
         let mut bytes = [0; 8];
         // SAFETY: the buffer has eight bytes.
@@ -25,11 +27,11 @@ fn seed_determines_entropy_and_start_time() {
 
 #[test]
 fn clocks_follow_runtime_or_set_time() {
-    let simulation = simulate(7).unwrap();
+    let simulation = start_interposition(7).unwrap();
     let (start, date) = (Instant::now(), SystemTime::now());
     std::thread::sleep(Duration::from_millis(5));
     assert_eq!(start.elapsed(), Duration::ZERO, "real time should not advance the clock");
-    set_time(Duration::from_secs(5), 0);
+    set_simulated_time(Duration::from_secs(5), 0);
     assert_eq!(start.elapsed(), Duration::from_secs(5));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
     runtime.block_on(async {
@@ -37,7 +39,7 @@ fn clocks_follow_runtime_or_set_time() {
         tokio::time::sleep(Duration::from_secs(3600)).await;
         assert_eq!(start.elapsed(), Duration::from_secs(3605));
         assert_eq!(tokio::time::Instant::now().into_std(), Instant::now());
-        set_time(Duration::from_secs(5), -2_000_000_000);
+        set_simulated_time(Duration::from_secs(5), -2_000_000_000);
         assert_eq!(date.elapsed().unwrap(), Duration::from_secs(3603), "the skew should affect the wall clock");
         assert_eq!(start.elapsed(), Duration::from_secs(3605), "the skew should not affect the monotonic clock");
     });
@@ -49,17 +51,17 @@ fn clocks_follow_runtime_or_set_time() {
 
 #[test]
 fn busy_wait_on_clock_terminates() {
-    let _simulation = simulate(7).unwrap();
+    let _simulation = start_interposition(7).unwrap();
     let start = Instant::now();
     while start.elapsed() < Duration::from_micros(50) {}
 }
 
 #[test]
 fn spawned_threads_are_counted_and_use_real_time() {
-    let _simulation = simulate(7).unwrap();
+    let _simulation = start_interposition(7).unwrap();
     let real_time = std::thread::spawn(SystemTime::now).join().unwrap();
     without_interposition(|| std::thread::spawn(|| ()).join()).unwrap();
     assert_eq!(spawned_thread_count(), 1, "threads spawned without interposition should not be counted");
-    assert_eq!(SystemTime::now(), SystemTime::UNIX_EPOCH + start_time());
+    assert_eq!(SystemTime::now(), SystemTime::UNIX_EPOCH + simulated_start_time());
     assert!(real_time > SystemTime::now(), "the simulated date should be in the past");
 }

@@ -1,5 +1,5 @@
-//! Runs programs written in any language as the nodes of a simulated cluster (`docs/guides/external-programs.md`), and grades a course in
-//! which students write such programs (`docs/guides/course.md`).
+//! Runs programs written in any language as the nodes of a simulated cluster (`docs/guides/external-programs.md`), and
+//! grades a course in which students write such programs (`docs/guides/course.md`).
 //!
 //! Each node is a child process that runs in lockstep with simulated time. It receives one event as a line of JSON on
 //! standard input, responds with lines on standard output, and is idle until the next event. A run therefore depends
@@ -14,9 +14,9 @@
 //! }
 //! ```
 //!
-//! * [`system`]: creates a system from a command line or from its name.
+//! * [`program_system`]: creates a system from a command line or from a system name.
 //! * `cluster`: the nodes and clients of such a system.
-//! * `services`: the workloads other than the key-value store, and their checkers.
+//! * `workloads`: the workloads other than the key-value store, and their checkers.
 //! * `course`: the steps, trials and grading of a course.
 //! * `sandbox`: the isolation of student programs on Linux.
 //! * `cli`: the `course` command.
@@ -24,16 +24,16 @@
 mod cli;
 mod cluster;
 mod course;
+pub mod program_system;
 #[cfg(target_os = "linux")]
 mod sandbox;
-mod services;
-pub mod system;
+mod workloads;
 
-pub use cluster::program::{ClockMode, NodeService};
+pub use cluster::node_program::{ClockMode, NodeService};
 
+use program_system::ParseProgramError;
 use schism::run::{System, SystemError};
 use std::process::ExitCode;
-use system::ParseProgramError;
 
 /// Returns a system whose nodes are processes of `command` and serve the key-value workload.
 ///
@@ -48,12 +48,12 @@ pub fn program(command: &str) -> System {
 /// # Panics
 /// Panics if `command` is not a valid command line.
 pub fn program_with_service(service: NodeService, command: &str) -> System {
-    system::from_command(command, service, ClockMode::Lockstep).unwrap_or_else(|error| panic!("{error}"))
+    program_system::from_command(command, service, ClockMode::Lockstep).unwrap_or_else(|error| panic!("{error}"))
 }
 
-/// Registers the system names that contain a command line, such as `nodes:python3 raft.py`.
+/// Registers a resolver for system names that contain a command line, such as `nodes:python3 raft.py`.
 pub fn register_program_systems() {
-    System::register_program_resolver(|name| match system::from_name(name) {
+    System::register_program_resolver(|name| match program_system::from_name(name) {
         Err(ParseProgramError::MissingPrefix) => None,
         named => Some(named.map_err(|error| SystemError::InvalidProgram(error.to_string()))),
     });
@@ -64,8 +64,12 @@ pub fn main() -> ExitCode {
     // Grading starts thousands of these helper processes, so dispatch them before parsing arguments.
     #[cfg(target_os = "linux")]
     match std::env::args_os().nth(1) {
-        Some(role) if role == cli::grader::CELL_SUBCOMMAND => return sandbox::exec(std::env::args_os().skip(2)).into(),
-        Some(role) if role == cli::grader::GRADER_SUBCOMMAND => sandbox::descriptors::close_inherited(),
+        Some(subcommand) if subcommand == cli::grader_process::ISOLATED_NODE_SUBCOMMAND => {
+            return sandbox::exec(std::env::args_os().skip(2)).into();
+        }
+        Some(subcommand) if subcommand == cli::grader_process::GRADER_SUBCOMMAND => {
+            sandbox::inherited_descriptors::close_inherited()
+        }
         _ => {}
     }
     register_program_systems();

@@ -1,8 +1,8 @@
 //! A flush callback that runs a closure when a log storage reports that entries are durable.
 //!
-//! openraft creates its own callbacks. Other crates can only create one that sends the result through a channel. A task
-//! on the receiving end would see the result after tasks that the storage woke earlier, so the trace would record
-//! events out of order. The closure therefore runs in the channel's waker, during the storage's call.
+//! openraft creates its own callbacks. Other crates can only create a callback that sends the result through a channel.
+//! A task on the receiving end would see the result after tasks that the storage woke earlier, so the trace would
+//! record events out of order. The closure therefore runs in the channel's waker, during the storage's call.
 
 use openraft_0_10::RaftTypeConfig;
 use openraft_0_10::storage::IOFlushed;
@@ -27,8 +27,8 @@ impl<C: RaftTypeConfig> FlushWaker<C> {
         let waker = Waker::from(self.clone());
         let mut waiting = lock(&self.0);
         let Some((receiver, _)) = waiting.as_mut() else { return };
-        // Bypass the running task's cooperative budget. If it is exhausted, tokio would invoke this waker again in an
-        // endless loop.
+        // Bypass the running task's cooperative budget. If the budget were exhausted, tokio would invoke this waker
+        // again in an endless loop.
         let mut receiver = tokio::task::unconstrained(receiver);
         let Poll::Ready(result) = Pin::new(&mut receiver).poll(&mut Context::from_waker(&waker)) else { return };
         let done = waiting.take();

@@ -9,19 +9,19 @@
 //! `LeaderId` and `Term`. The wrappers for openraft 0.9 are in `schism` itself, behind the `openraft` feature.
 
 mod flush_callback;
-mod log;
-mod state_machine;
+mod observed_log;
+mod observed_state_machine;
 
-pub use log::ObservedLog;
-pub use state_machine::ObservedStateMachine;
+pub use observed_log::ObservedLog;
+pub use observed_state_machine::ObservedStateMachine;
 
 use openraft_0_10::entry::RaftEntry;
 use openraft_0_10::impls::leader_id_adv::LeaderId;
 use openraft_0_10::type_config::alias::{EntryOf, LogIdOf, StoredMembershipOf};
 use openraft_0_10::{LogId, RaftTypeConfig};
-use schism::systems::observer::{MembershipId, host_id};
+use schism::systems::storage_observer::{MembershipId, host_id};
 use schism::trace::LogPosition;
-use schism::trace::encoding::hash;
+use schism::trace::postcard_encoding::hash;
 
 /// An openraft type configuration that the wrappers support.
 pub trait SupportedTypeConfig: RaftTypeConfig<NodeId = u64, Term = u64, LeaderId = LeaderId<u64, u64>> {}
@@ -43,6 +43,6 @@ fn optional_position<C: SupportedTypeConfig>(log_id: &Option<LogIdOf<C>>) -> Opt
     log_id.as_ref().map(log_position)
 }
 
-fn members<C: SupportedTypeConfig>(stored: &StoredMembershipOf<C>) -> Option<MembershipId> {
+fn membership_id<C: SupportedTypeConfig>(stored: &StoredMembershipOf<C>) -> Option<MembershipId> {
     stored.log_id().as_ref().map(|log_id| (log_position(log_id), hash(stored.membership())))
 }

@@ -13,7 +13,8 @@ from pymongo.write_concern import WriteConcern
 from schism_adapter import TIMEOUT_S, Refused, serve
 
 REPLICA_SET = "schism"
-# The server was not primary and did nothing. Other errors, such as 11602 on stepping down, may follow the write.
+# Error codes which mean that the server was not primary and did nothing. Other errors, such as 11602 on stepping down,
+# may occur after the write.
 NOT_PRIMARY = {10058, 10107, 13435}
 # The history must show each attempt, so the driver must not retry.
 OPTIONS = {"retryWrites": False, "retryReads": False, "socketTimeoutMS": TIMEOUT_S * 1000}
@@ -33,7 +34,7 @@ class LastServer(monitoring.CommandListener, threading.local):
 
 
 class Client:
-    """Follows the primary, as an application does. A direct connection would also read from a secondary."""
+    """A client that follows the primary, as an application does. A direct connection would also read from a secondary."""
 
     driver, driver_lock, last_server = None, threading.Lock(), LastServer()
 

@@ -24,7 +24,7 @@ def wait(coroutine):
 
 
 async def ignore(_error):
-    """Errors also surface in the requests that they affect."""
+    """Ignores a connection error, which also surfaces in the requests that it affects."""
 
 
 class Client:

@@ -35,7 +35,7 @@ class Client:
                 cursor = self.execute("UPDATE kv SET v = %s WHERE k = %s AND v = %s", [value, key, expected])
             if cursor.rowcount:
                 return expected
-            # If the key has changed to the expected value in between, try again.
+            # Retry if the key has changed to the expected value in the meantime.
             if (found := self.get(key)) != expected:
                 return found
 

@@ -1,6 +1,6 @@
 """RabbitMQ through pika: one quorum queue, with publisher confirms. pika never retries.
 
-A message is acknowledged on delivery: no client gets it twice, and it is gone if the response is lost.
+A message is acknowledged on delivery: no client receives it twice, and it is lost if the response is lost.
 """
 
 import base64
@@ -38,7 +38,7 @@ class Client:
 
 
 class Monitor:
-    """Uses the management plugin, because AMQP does not say which node leads a queue."""
+    """Uses the management plugin, because AMQP does not report which node leads a queue."""
 
     def __init__(self, node, config):
         self.node, self.config = node, config

@@ -3,11 +3,11 @@
 An adapter passes two classes to `serve`. Each is constructed with a node's address and the `Config`, and has `close()`:
 
 * the client has `get(key)`, `put(key, value)`, `delete(key)` and `cas(key, expected, value)`, or `enqueue(value)` and
-  `dequeue()`. It may set `self.node` to the address of the node that answered;
+  `dequeue()`. It may set `self.node` to the address of the node that responded;
 * the monitor has `status()`, which returns a dictionary with `leader`, `ready` and optionally `term`.
 
 An instance serves one request at a time and is closed after an error. Its methods must not repeat a write whose outcome
-is unknown, and must raise an error eventually if the store does not answer.
+is unknown, and must raise an error eventually if the store does not respond.
 """
 
 import collections
@@ -47,7 +47,7 @@ def serve(client, monitor, errors=(), session=None):
     """Serves requests until standard input ends.
 
     `errors` are the exceptions by which the library reports a failure of the store or the network. They and OSError
-    give `info`. Any other exception is a bug in the adapter and ends it, so that the store is not blamed.
+    produce an `info` response. Any other exception is a bug and terminates the adapter, so that the store is not blamed.
 
     `session` is needed for locks only. It is constructed with a node, the `Config` and the session timeout in
     milliseconds, and has `renew()`, `acquire()`, `release()`, `close()` and the attribute `valid_ms`.
@@ -107,17 +107,17 @@ class _Server:
             _spawn(self.close, connection)
             raise
         response = {"value": value, "node": getattr(connection, "node", None)}
-        self.keep(slot, connection)
+        self.return_to_pool(slot, connection)
         return response
 
     def connect(self, slot, request):
-        """Connects, or refuses in time for the harness to try another node. A slow connection serves a later request."""
+        """Connects, or raises Refused in time for the harness to try another node. A late connection is pooled."""
         finished, problems = threading.Event(), []
 
         def attempt():
             try:
                 factory = self.monitor if request["f"] == "status" else self.client
-                self.keep(slot, factory(request["node"], self.config))
+                self.return_to_pool(slot, factory(request["node"], self.config))
             except (Refused, *self.errors) as error:
                 problems.append(repr(error))
             finished.set()
@@ -129,7 +129,7 @@ class _Server:
             raise Refused(f"not connected: {problems or 'timeout'}")
         return connection
 
-    def keep(self, slot, connection):
+    def return_to_pool(self, slot, connection):
         if self.idle.setdefault(slot, connection) is not connection:
             _spawn(self.close, connection)
 

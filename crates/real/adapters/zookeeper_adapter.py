@@ -1,6 +1,6 @@
 """ZooKeeper through kazoo: one znode per key, and an ephemeral znode as the lock.
 
-A server answers reads from its own state, so each read follows a `sync`, as ZooKeeper's documentation advises.
+A server serves reads from its own state, so each read follows a `sync`, as ZooKeeper's documentation advises.
 """
 
 import contextlib
@@ -48,7 +48,7 @@ class Client:
                 return
 
     def delete(self, key):
-        # The znode stays: a new one would start again at version 0, and a `cas` could not tell it from the old one.
+        # Keep the znode. A new one would restart at version 0, and `cas` could not distinguish it from the old one.
         with contextlib.suppress(NoNodeError):
             self.zk.set(f"/{key}", b"")
 
@@ -73,7 +73,8 @@ class Session(Client):
     """A contender for the lock."""
 
     def __init__(self, node, config, session_ms):
-        # The server would shorten the session, and kazoo does not report the result. The default limit is 20 ticks.
+        # The server silently shortens a session that exceeds its limit (20 ticks by default), and kazoo does not report
+        # the result.
         if session_ms > config.settings.get("max_session_ms", 40_000):
             raise ValueError("lock_session_ms is too long: raise maxSessionTimeout, and set max_session_ms in `settings`")
         super().__init__(node, config, session_ms)
@@ -106,7 +107,7 @@ class Monitor:
             server.sendall(b"srvr")
             fields = dict(line.strip().split(": ", 1) for line in lines if ": " in line)
         mode = fields.get("Mode")
-        # The upper half of a transaction id is the leader's epoch.
+        # The upper 32 bits of a transaction ID are the leader's epoch.
         epoch = int(fields.get("Zxid", "0"), 16) >> 32
         return {"leader": mode in ("leader", "standalone"), "ready": mode is not None, "term": epoch}
 

@@ -1,12 +1,12 @@
 //! Runs a node of a built-in system as a process. The code is the same as in the simulator, but it uses real sockets, a
 //! real file and real time. Its events are sent to the supervisor.
 
-use super::clock::RunClock;
+use super::run_clock::RunClock;
 use super::tcp_rpc::TcpRpc;
 use schism::host::Host;
-use schism::host::external_io::ExternalIo;
-use schism::host::fabric::{Fabric, FabricConfig};
-use schism::host::recorder::Recorder;
+use schism::host::event_recorder::EventRecorder;
+use schism::host::real_io::RealIo;
+use schism::host::sim_state::{SimState, SimStateConfig};
 use schism::run::{System, build_deployment, build_plan};
 use schism::scenario::Scenario;
 use schism::systems::{AttemptFuture, Cluster, OperationAttempt, ProcessFuture, ReconfigureFuture, ReconfigureRequest};
@@ -19,7 +19,7 @@ use std::time::Duration;
 use tokio::net::TcpSocket;
 
 /// The hidden subcommand that runs a node.
-pub(crate) const SUBCOMMAND: &str = "real-node";
+pub(crate) const NODE_SUBCOMMAND: &str = "real-node";
 /// The interval between checks for panicked tasks.
 const PANIC_POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// The exit code of a node after a panic in a task or the main thread.
@@ -29,7 +29,7 @@ const PANIC_PREFIX: &str = "schism: the node panicked: ";
 
 /// The configuration that a node process reads from standard input.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct NodeConfig {
+pub(crate) struct BuiltinNodeConfig {
     /// The scenario as TOML.
     pub scenario: String,
     /// The seed of the run.
@@ -44,7 +44,7 @@ pub(crate) struct NodeConfig {
     pub started_ns: u64,
 }
 
-/// Reads a [`NodeConfig`] from standard input and runs that node until it is killed, writing its events to standard
+/// Reads a [`BuiltinNodeConfig`] from standard input and runs that node until it is killed, writing its events to standard
 /// output.
 ///
 /// # Errors
@@ -52,31 +52,32 @@ pub(crate) struct NodeConfig {
 pub(crate) fn serve() -> io::Result<()> {
     let mut text = String::new();
     io::stdin().lock().read_to_string(&mut text)?;
-    let config: NodeConfig = serde_json::from_str(&text)?;
+    let config: BuiltinNodeConfig = serde_json::from_str(&text)?;
     let scenario = Scenario::parse("the scenario of the run", &config.scenario).map_err(io::Error::other)?;
     let plan = build_plan(&scenario, config.seed);
-    let world = &plan.world;
-    let names = world.topology.names.clone();
+    let spec = &plan.spec;
+    let names = spec.topology.host_names.clone();
     let clock = Arc::new(RunClock::from_start_ns(config.started_ns));
-    let recorder =
-        Recorder::new(names.clone(), world.topology.nodes).with_clock(clock).with_listener(Box::new(write_event));
-    let fabric_config = FabricConfig {
-        seed: world.seed,
-        latency_ns: world.latency_ns.clone(),
-        active: world.initial_fault_state().map_err(io::Error::other)?,
+    let recorder = EventRecorder::new(names.clone(), spec.topology.node_count)
+        .with_clock(clock)
+        .with_listener(Box::new(write_event));
+    let fabric_config = SimStateConfig {
+        seed: spec.seed,
+        latency_ns: spec.latency_ns.clone(),
+        active_faults: spec.initial_fault_state().map_err(io::Error::other)?,
         message_faults: None,
     };
     let transport = Arc::new(TcpRpc::new(Box::new(|_| TcpSocket::new_v4())));
-    let external_io = ExternalIo { transport, disk: Some(config.disk.clone()) };
-    let fabric = Arc::new(Fabric::new(recorder, names, fabric_config).with_external_io(external_io));
+    let external_io = RealIo { transport, disk: Some(config.disk.clone()) };
+    let sim_state = Arc::new(SimState::new(recorder, names, fabric_config).with_real_io(external_io));
     let cluster = config.system.instantiate(&scenario, &build_deployment(&scenario, &plan)).cluster;
-    let host = Host::new(config.node, fabric.clone());
+    let host = Host::new(config.node, sim_state.clone());
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     tokio::task::LocalSet::new().block_on(&runtime, async {
         host.spawn(cluster.node_process(host.clone()));
         loop {
             tokio::time::sleep(PANIC_POLL_INTERVAL).await;
-            if let Some(panic) = fabric.processes().take_panics().first() {
+            if let Some(panic) = sim_state.processes().take_panics().first() {
                 let message = panic.message.replace('\n', " ");
                 // If stderr is closed, the exit code still reports the panic.
                 let _ = writeln!(io::stderr(), "{PANIC_PREFIX}{message}");
@@ -94,7 +95,7 @@ pub(super) fn panic_message(last_lines: &str) -> String {
 
 /// Writes and flushes an event, so that it is not lost if the process is killed.
 fn write_event(event: &Event) {
-    let bytes = postcard::to_stdvec(event).expect("an event always encodes");
+    let bytes = postcard::to_stdvec(event).expect("an event should always be encodable");
     let mut frame = (bytes.len() as u32).to_be_bytes().to_vec();
     frame.extend(bytes);
     // Ignore errors: if the supervisor has exited, this process is being killed too.

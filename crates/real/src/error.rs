@@ -1,6 +1,6 @@
 //! The error type for runs on real processes.
 
-use schism::host::processes::NodePanic;
+use schism::host::process_table::NodePanic;
 use std::io;
 use std::net::Ipv4Addr;
 

@@ -1,19 +1,23 @@
 //! Runs a scenario against real processes on a real kernel, with the same fault schedule, workload and checks as the
 //! simulator. Linux only. See `docs/guides/real-processes.md` for the design and results.
 //!
-//! * `system_spec`: the file that describes a third-party system. `store`: clients for etcd and Redis, and adapters for
-//!   other stores.
-//! * `queue`: the checker for queues.
-//! * `launch`: starts the `supervisor` in its own namespaces and collects the result.
-//! * `supervisor`: the process that owns a run. `driver`: applies the schedule in wall-clock time. `clock`: the clock
-//!   of a run.
-//! * `namespace`: the network namespace of a host. `router`: forwards packets according to the simulator's links and
-//!   faults.
-//! * `builtin_node`: runs a node of a built-in system as a process. `tcp_rpc`: its RPCs over TCP.
-//! * `fidelity`: compares simulated runs with real ones.
-//! * `nodes`: node processes. `disks`: their storage in scenarios with disk faults. `ineffective`: faults that have no
-//!   effect on real processes. `error`: the error type.
 //! * [`cli`]: the `real` command.
+//! * `system_spec`: the file that describes a third-party system.
+//! * `store_clients`: clients for etcd and Redis, and adapters for other stores.
+//! * `queue_checker`: the checker for queues.
+//! * `run_launcher`: starts the supervisor in its own namespaces and collects the result.
+//! * `supervisor`: the process that owns a run.
+//! * `run_driver`: applies the fault schedule in wall-clock time.
+//! * `run_clock`: the clock of a run.
+//! * `network_namespaces`: the network namespace of a host.
+//! * `packet_router`: forwards packets according to the simulator's links and faults.
+//! * `builtin_node`: runs a node of a built-in system as a process.
+//! * `tcp_rpc`: the RPCs of built-in nodes over TCP.
+//! * `simulation_fidelity`: compares simulated runs with real ones.
+//! * `node_processes`: node processes.
+//! * `disk_faults`: the nodes' storage in scenarios with disk faults.
+//! * `unsupported_faults`: faults that have no effect on real processes.
+//! * `error`: the error type.
 #![cfg(target_os = "linux")]
 
 /// Embeds files from a directory of this crate as (name, contents) pairs.
@@ -25,23 +29,23 @@ macro_rules! embed {
 
 mod builtin_node;
 pub mod cli;
-mod clock;
-mod disks;
-mod driver;
+mod disk_faults;
 mod error;
-mod fidelity;
-mod ineffective;
-mod launch;
-mod namespace;
-mod nodes;
-mod queue;
-mod router;
-mod store;
+mod network_namespaces;
+mod node_processes;
+mod packet_router;
+mod queue_checker;
+mod run_clock;
+mod run_driver;
+mod run_launcher;
+mod simulation_fidelity;
+mod store_clients;
 mod supervisor;
 mod system_spec;
 mod tcp_rpc;
+mod unsupported_faults;
 
-use disks::{CrashModelArg, DiskStats};
-use launch::{RealRun, run};
-use router::DeliveryLag;
+use disk_faults::{CrashModelArg, DiskFaultStats};
+use packet_router::DeliveryLag;
+use run_launcher::{RealRun, run_on_real_processes};
 use supervisor::SystemUnderTest;

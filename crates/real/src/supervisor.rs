@@ -1,31 +1,31 @@
 //! The supervisor process, which owns all resources of a run. It is the first process in its PID namespace, so the
 //! kernel kills all other processes of the run when it exits for any reason.
 
-use super::builtin_node::{self, NodeConfig, RemoteCluster};
-use super::clock::RunClock;
-use super::disks::{CrashModelArg, DiskStats};
-use super::driver::Driver;
+use super::builtin_node::{self, BuiltinNodeConfig, RemoteCluster};
+use super::disk_faults::{CrashModelArg, DiskFaultStats};
 use super::error::RealRunError;
-use super::ineffective;
-use super::namespace::NetworkNamespaces;
-use super::nodes::{EventListener, NodeProcesses};
-use super::router::{DeliveryLag, Router};
-use super::store::{self, StoreClient, ThirdPartyCluster};
+use super::network_namespaces::NetworkNamespaces;
+use super::node_processes::{EventListener, NodeProcesses};
+use super::packet_router::{DeliveryLag, PacketRouter};
+use super::run_clock::RunClock;
+use super::run_driver::RunDriver;
+use super::store_clients::{self, StoreClient, ThirdPartyCluster};
 use super::system_spec::{self, ClusterLayout, ProcessSpec, SystemSpec, SystemSpecError};
 use super::tcp_rpc::TcpRpc;
+use super::unsupported_faults;
 use nix::mount::{MsFlags, mount};
 use schism::clients::ClientWorkload;
 use schism::fault::active_faults::Topology;
 use schism::fault::message_chaos::MessageFault;
-use schism::fault::model::IneffectiveFault;
+use schism::fault::schedule::IneffectiveFault;
 use schism::history::History;
-use schism::host::external_io::ExternalIo;
-use schism::host::fabric::{Fabric, FabricConfig};
-use schism::host::processes::NodePanic;
-use schism::host::recorder::Recorder;
+use schism::host::event_recorder::EventRecorder;
+use schism::host::process_table::NodePanic;
+use schism::host::real_io::RealIo;
+use schism::host::sim_state::{SimState, SimStateConfig};
 use schism::run::{RunPlan, System, build_deployment, build_plan};
 use schism::scenario::Scenario;
-use schism::sim::Workload;
+use schism::sim::SimWorkload;
 use schism::systems::Cluster;
 use schism::trace::{Event, HostId, Trace};
 use serde::{Deserialize, Serialize};
@@ -76,7 +76,9 @@ impl SystemUnderTest {
     pub(crate) fn resolve(name_or_path: &str) -> Result<SystemUnderTest, SystemSpecError> {
         match name_or_path.parse() {
             Ok(system) => Ok(SystemUnderTest::Builtin(system)),
-            Err(_) => system_spec::load(name_or_path).map(|spec| SystemUnderTest::ThirdParty(Box::new(spec))),
+            Err(_) => {
+                system_spec::load_system_spec(name_or_path).map(|spec| SystemUnderTest::ThirdParty(Box::new(spec)))
+            }
         }
     }
 
@@ -127,7 +129,7 @@ pub(crate) struct SupervisorOutput {
     /// The lag with which the router delivered packets.
     pub delivery_lag: DeliveryLag,
     /// Disk statistics, if the scenario has disk faults.
-    pub disks: Option<DiskStats>,
+    pub disks: Option<DiskFaultStats>,
 }
 
 /// Reads a request from standard input, performs the run and writes the result to standard output. Exits the process
@@ -135,7 +137,7 @@ pub(crate) struct SupervisorOutput {
 ///
 /// # Errors
 /// Returns an error if standard input or output fails, or if the request is invalid.
-pub(crate) fn serve() -> io::Result<()> {
+pub(crate) fn run_supervisor_process() -> io::Result<()> {
     let mut line = String::new();
     io::stdin().lock().read_line(&mut line)?;
     std::thread::spawn(|| {
@@ -161,18 +163,21 @@ fn supervise(request: &RunRequest) -> Result<SupervisorOutput, RealRunError> {
 
 async fn run(request: &RunRequest, scenario: &Scenario, plan: &RunPlan) -> Result<SupervisorOutput, RealRunError> {
     let (driver, cluster) = set_up(request, scenario, plan).await?;
-    let clients = ClientWorkload::new(&plan.world, &plan.load, cluster, None);
-    let (fabric, router) = (driver.fabric.clone(), driver.router.clone());
-    for reason in
-        ineffective::classify_unsupported(scenario, &plan.world, matches!(request.system, SystemUnderTest::Builtin(_)))
-            .0
+    let clients = ClientWorkload::new(&plan.spec, &plan.load, cluster, None);
+    let (sim_state, router) = (driver.fabric.clone(), driver.router.clone());
+    for reason in unsupported_faults::classify_unsupported(
+        scenario,
+        &plan.spec,
+        matches!(request.system, SystemUnderTest::Builtin(_)),
+    )
+    .0
     {
-        fabric.report_ineffective_fault(reason);
+        sim_state.report_ineffective_fault(reason);
     }
     let driver = Rc::new(driver);
     let panics = driver.clone().run(&clients).await?;
-    let disks = has_disk_faults(plan).then(|| driver.disks.take());
-    let output = SupervisorOutput { panics, disks, ..collect_output(&fabric, &router, &clients) };
+    let disks = has_disk_faults(plan).then(|| driver.disk_stats.take());
+    let output = SupervisorOutput { panics, disks, ..collect_output(&sim_state, &router, &clients) };
     if let Some(store) = &driver.store {
         store.finish().await?;
     }
@@ -185,22 +190,22 @@ async fn set_up<'a>(
     request: &RunRequest,
     scenario: &Scenario,
     plan: &'a RunPlan,
-) -> Result<(Driver<'a>, Arc<dyn Cluster>), RealRunError> {
+) -> Result<(RunDriver<'a>, Arc<dyn Cluster>), RealRunError> {
     mount(Some("tmpfs"), DATA_ROOT, Some("tmpfs"), MsFlags::empty(), None::<&str>)
         .map_err(|error| RealRunError::Harness(format!("cannot mount {DATA_ROOT}: {error}")))?;
-    let topology = &plan.world.topology;
+    let topology = &plan.spec.topology;
     let (networks, devices) = NetworkNamespaces::new(topology.host_count() - 1).map_err(RealRunError::Network)?;
     let networks = Arc::new(networks);
     let clock = Arc::new(RunClock::default());
-    let fabric = build_fabric(plan, clock.clone(), networks.clone())?;
-    let router = Router::new(fabric.clone(), devices, &plan.world.latency_ns).map_err(RealRunError::Network)?;
+    let sim_state = build_fabric(plan, clock.clone(), networks.clone())?;
+    let router = PacketRouter::new(sim_state.clone(), devices, &plan.spec.latency_ns).map_err(RealRunError::Network)?;
     let routing = router.clone();
     std::thread::spawn(move || {
         // The run is meaningless without the router.
         routing.run().unwrap_or_else(|_| std::process::exit(1))
     });
     let (cluster, store, processes) = match &request.system {
-        SystemUnderTest::ThirdParty(spec) => third_party_parts(scenario, topology, spec, &networks, &fabric).await?,
+        SystemUnderTest::ThirdParty(spec) => third_party_parts(scenario, topology, spec, &networks, &sim_state).await?,
         SystemUnderTest::Builtin(system) => {
             clock.start();
             builtin_parts(request, *system, scenario, plan, clock.started_ns())
@@ -208,20 +213,28 @@ async fn set_up<'a>(
     };
     let disk = has_disk_faults(plan).then(|| request.crash_model.to_crash_model());
     let nodes = topology.node_ids().zip(processes).map(|(node, processes)| {
-        let result =
-            NodeProcesses::new(node, &format!("{DATA_ROOT}/{node}"), processes, event_listener(fabric.clone()), disk);
+        let result = NodeProcesses::new(
+            node,
+            &format!("{DATA_ROOT}/{node}"),
+            processes,
+            event_listener(sim_state.clone()),
+            disk,
+        );
         result.map_err(|error| RealRunError::Node(format!("cannot create the data directory of {node}: {error}")))
     });
     let nodes = RefCell::new(nodes.collect::<Result<_, _>>()?);
-    let (world, statuses) = (&plan.world, RefCell::default());
-    let disks = RefCell::new(DiskStats { crash_model: request.crash_model, ..DiskStats::default() });
-    Ok((Driver { world, fabric, networks, router, clock, nodes, store, statuses, disks }, cluster))
+    let (sim_spec, statuses) = (&plan.spec, RefCell::default());
+    let disk_stats = RefCell::new(DiskFaultStats { crash_model: request.crash_model, ..DiskFaultStats::default() });
+    Ok((
+        RunDriver { spec: sim_spec, fabric: sim_state, networks, router, clock, nodes, store, statuses, disk_stats },
+        cluster,
+    ))
 }
 
 /// Returns `true` if the plan has disk faults. Each node then gets its own fault-injecting disk instead of plain
 /// memory.
 fn has_disk_faults(plan: &RunPlan) -> bool {
-    plan.world.schedule.faults.iter().any(|fault| fault.kind.is_disk())
+    plan.spec.schedule.faults.iter().any(|fault| fault.kind.is_disk_fault())
 }
 
 /// The clients' view of the cluster, the store client for a third-party system, and the processes of each node.
@@ -232,13 +245,13 @@ async fn third_party_parts(
     topology: &Topology,
     spec: &SystemSpec,
     networks: &Arc<NetworkNamespaces>,
-    fabric: &Arc<Fabric>,
+    sim_state: &Arc<SimState>,
 ) -> Result<ClusterParts, RealRunError> {
     let layout = ClusterLayout::new(scenario, topology, spec.initial_leader, DATA_ROOT);
     let (directory, timeout_ms) = (Path::new(DATA_ROOT).join("adapters"), scenario.timing.attempt_timeout_ms);
-    let store = store::start_client(&spec.protocol, topology, networks, &directory, timeout_ms).await?;
+    let store = store_clients::start_client(&spec.protocol, topology, networks, &directory, timeout_ms).await?;
     let processes = topology.node_ids().map(|node| layout.processes(spec, node));
-    let cluster = ThirdPartyCluster::new(store.clone(), fabric, spec.protocol.lock_session());
+    let cluster = ThirdPartyCluster::new(store.clone(), sim_state, spec.protocol.lock_session());
     Ok((into_shared(cluster), Some(store), processes.collect()))
 }
 
@@ -252,29 +265,30 @@ fn builtin_parts(
     let cluster = system.instantiate(scenario, &build_deployment(scenario, plan)).cluster;
     let process = |node: HostId| {
         let (scenario, disk) = (request.scenario.clone(), format!("{DATA_ROOT}/{node}/data").into());
-        let config = NodeConfig { scenario, seed: request.seed, system, node, disk, started_ns };
+        let config = BuiltinNodeConfig { scenario, seed: request.seed, system, node, disk, started_ns };
         ProcessSpec {
-            command: vec![SELF_EXE.to_owned(), builtin_node::SUBCOMMAND.to_owned()],
+            command: vec![SELF_EXE.to_owned(), builtin_node::NODE_SUBCOMMAND.to_owned()],
             after_ms: 0,
             files: BTreeMap::new(),
             input: Some(serde_json::to_string(&config).expect("the configuration serializes to JSON")),
         }
     };
-    let processes = plan.world.topology.node_ids().map(|node| vec![process(node)]);
+    let processes = plan.spec.topology.node_ids().map(|node| vec![process(node)]);
     (into_shared(RemoteCluster(cluster)), None, processes.collect())
 }
 
-/// Wraps a cluster for the clients. Avoids `Arc::new` because the cluster is neither `Send` nor `Sync`.
+/// Wraps a cluster for the clients. This avoids `Arc::new`, which Clippy rejects for types that are neither `Send` nor
+/// `Sync`.
 fn into_shared(cluster: impl Cluster + 'static) -> Arc<dyn Cluster> {
     Arc::from(Box::new(cluster) as Box<dyn Cluster>)
 }
 
 /// Returns a listener that records the events written by a node process, on a separate thread.
-fn event_listener(fabric: Arc<Fabric>) -> EventListener {
+fn event_listener(sim_state: Arc<SimState>) -> EventListener {
     Arc::new(move |mut output| {
-        let fabric = fabric.clone();
+        let sim_state = sim_state.clone();
         std::thread::spawn(move || {
-            builtin_node::read_events(&mut output, |event| fabric.recorder().append_remote(event))
+            builtin_node::read_events(&mut output, |event| sim_state.recorder().append_remote(event))
         });
     })
 }
@@ -283,33 +297,33 @@ fn build_fabric(
     plan: &RunPlan,
     clock: Arc<RunClock>,
     networks: Arc<NetworkNamespaces>,
-) -> Result<Arc<Fabric>, RealRunError> {
-    let world = &plan.world;
-    let names = world.topology.names.clone();
-    let recorder = Recorder::new(names.clone(), world.topology.nodes).with_clock(clock);
-    let active = world.initial_fault_state().map_err(|error| RealRunError::Harness(error.to_string()))?;
-    let (latency_ns, message_faults) = (world.latency_ns.clone(), world.message_faults.clone());
-    let config = FabricConfig { seed: world.seed, latency_ns, active, message_faults };
-    let open = move |host| networks.within(host, TcpSocket::new_v4)?;
-    let external_io = ExternalIo { transport: Arc::new(TcpRpc::new(Box::new(open))), disk: None };
-    Ok(Arc::new(Fabric::new(recorder, names, config).with_external_io(external_io)))
+) -> Result<Arc<SimState>, RealRunError> {
+    let sim_spec = &plan.spec;
+    let names = sim_spec.topology.host_names.clone();
+    let recorder = EventRecorder::new(names.clone(), sim_spec.topology.node_count).with_clock(clock);
+    let active_faults = sim_spec.initial_fault_state().map_err(|error| RealRunError::Harness(error.to_string()))?;
+    let (latency_ns, message_faults) = (sim_spec.latency_ns.clone(), sim_spec.message_faults.clone());
+    let config = SimStateConfig { seed: sim_spec.seed, latency_ns, active_faults, message_faults };
+    let open = move |host| networks.run_in_namespace(host, TcpSocket::new_v4)?;
+    let external_io = RealIo { transport: Arc::new(TcpRpc::new(Box::new(open))), disk: None };
+    Ok(Arc::new(SimState::new(recorder, names, config).with_real_io(external_io)))
 }
 
-fn collect_output(fabric: &Fabric, router: &Router, clients: &ClientWorkload) -> SupervisorOutput {
-    let ended_ns = fabric.recorder().now_ns();
-    let history = clients.finish(fabric.recorder());
+fn collect_output(sim_state: &SimState, router: &PacketRouter, clients: &ClientWorkload) -> SupervisorOutput {
+    let ended_ns = sim_state.recorder().now_ns();
+    let history = clients.finish(sim_state.recorder());
     let delivery_lag = router.stop();
-    let Trace { events, .. } = fabric.recorder().take_trace();
-    let message_faults: Vec<MessageFault> = fabric.take_message_faults();
+    let Trace { events, .. } = sim_state.recorder().take_trace();
+    let message_faults: Vec<MessageFault> = sim_state.take_message_faults();
     SupervisorOutput {
         events,
         history,
         message_faults: serde_json::to_string(&message_faults).expect("message faults serialize to JSON"),
-        ineffective: fabric.ineffective_faults(),
-        disk_failures: fabric.take_disk_failures(),
+        ineffective: sim_state.ineffective_faults(),
+        disk_failures: sim_state.take_disk_failures(),
         panics: Vec::new(),
         ended_ns,
-        bytes_between_nodes: fabric.bytes_between_nodes(),
+        bytes_between_nodes: sim_state.bytes_between_nodes(),
         delivery_lag,
         disks: None,
     }

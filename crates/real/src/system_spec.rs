@@ -1,8 +1,8 @@
 //! System files, which specify how to start the nodes of a third-party store and how to connect to them.
 
 use schism::fault::active_faults::Topology;
-use schism::host::address::host_address;
-use schism::scenario::{Expectation, Scenario};
+use schism::host::ip_address::host_address;
+use schism::scenario::{Scenario, SystemExpectation};
 use schism::trace::HostId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -11,7 +11,7 @@ use std::process::Command;
 use std::time::Duration;
 
 /// The version of the file format.
-const VERSION: u32 = 1;
+const FORMAT_VERSION: u32 = 1;
 
 /// The contents of a system file: the processes of a node and the client protocol.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -33,7 +33,8 @@ pub(crate) struct SystemSpec {
     /// Whether the system is a single server, which requires a scenario with one node.
     #[serde(default)]
     pub single_node: bool,
-    /// The system's own maximum election timeout, from which client timeouts are scaled. Defaults to the scenario's.
+    /// The system's own maximum election timeout, in milliseconds, from which client timeouts are scaled. Defaults to
+    /// the scenario's timeout.
     #[serde(default)]
     pub election_ms: Option<u64>,
     /// The node that starts as the leader, for systems that are configured with one.
@@ -47,7 +48,7 @@ pub(crate) struct SystemSpec {
     pub process: Vec<ProcessTemplate>,
     /// The expected results by scenario name.
     #[serde(default)]
-    pub expect: BTreeMap<String, Expectation>,
+    pub expect: BTreeMap<String, SystemExpectation>,
 }
 
 /// The client protocol of a store.
@@ -162,7 +163,7 @@ pub(crate) struct SystemSpecError {
 }
 
 /// The system files embedded in the binary, as (name, TOML text) pairs.
-const EMBEDDED: &[(&str, &str)] = embed!("systems", ".toml":
+const EMBEDDED_SYSTEMS: &[(&str, &str)] = embed!("systems", ".toml":
     "etcd", "etcd-local-reads", "etcd-lock", "etcd-pre-vote",
     "mongodb", "mongodb-defaults", "mongodb-defaults-w1", "mongodb-linearizable", "mongodb-w1",
     "nats", "nats-alone", "nats-always", "postgres", "postgres-async", "rabbitmq",
@@ -173,16 +174,16 @@ const EMBEDDED: &[(&str, &str)] = embed!("systems", ".toml":
 ///
 /// # Errors
 /// Returns an error if neither exists, or if the file is unreadable or invalid.
-pub(crate) fn load(name_or_path: &str) -> Result<SystemSpec, SystemSpecError> {
-    if let Some((name, text)) = EMBEDDED.iter().find(|(name, _)| *name == name_or_path) {
+pub(crate) fn load_system_spec(name_or_path: &str) -> Result<SystemSpec, SystemSpecError> {
+    if let Some((name, text)) = EMBEDDED_SYSTEMS.iter().find(|(name, _)| *name == name_or_path) {
         return SystemSpec::parse(&format!("{name}.toml"), text);
     }
     let invalid = |problem: String| SystemSpecError { file: name_or_path.to_owned(), problem };
     if !Path::new(name_or_path).exists() {
-        let names: Vec<&str> = EMBEDDED.iter().map(|(name, _)| *name).collect();
+        let names: Vec<&str> = EMBEDDED_SYSTEMS.iter().map(|(name, _)| *name).collect();
         return Err(invalid(format!("no such system or file; available systems: {}", names.join(", "))));
     }
-    let text = schism::scenario::limits::read_limited(Path::new(name_or_path))
+    let text = schism::scenario::size_limits::read_scenario_file(Path::new(name_or_path))
         .map_err(|error| invalid(format!("cannot read the file: {error}")))?;
     let mut spec = SystemSpec::parse(name_or_path, &text)?;
     if let ClientProtocol::Adapter(config) = &mut spec.protocol {
@@ -202,8 +203,11 @@ impl SystemSpec {
         let invalid = |problem: String| SystemSpecError { file: file.to_owned(), problem };
         let spec: SystemSpec =
             toml::from_str(text).map_err(|error| invalid(error.to_string().trim_end().to_owned()))?;
-        if spec.version != VERSION {
-            return Err(invalid(format!("unsupported version {}; this build reads version {VERSION}", spec.version)));
+        if spec.version != FORMAT_VERSION {
+            return Err(invalid(format!(
+                "unsupported version {}; this build reads version {FORMAT_VERSION}",
+                spec.version
+            )));
         }
         if spec.process.is_empty() || spec.process.iter().any(|program| program.command.is_empty()) {
             return Err(invalid("expected at least one [[process]], each with a `command`".to_owned()));
@@ -229,13 +233,13 @@ impl SystemSpec {
     fn check_placeholders(&self) -> Result<(), String> {
         let mut known: Vec<&str> = ClusterLayout::PLACEHOLDERS.to_vec();
         for text in self.lists.values() {
-            expand(text, &|name| known.contains(&name).then(String::new))
+            expand_placeholders(text, &|name| known.contains(&name).then(String::new))
                 .map_err(|name| unknown_placeholder(&name, &known))?;
         }
         known.extend(self.lists.keys().map(String::as_str));
         for program in &self.process {
             for text in program.command.iter().chain(&program.follower_args).chain(program.files.values()) {
-                expand(text, &|name| known.contains(&name).then(String::new))
+                expand_placeholders(text, &|name| known.contains(&name).then(String::new))
                     .map_err(|name| unknown_placeholder(&name, &known))?;
             }
         }
@@ -250,7 +254,7 @@ impl SystemSpec {
             Command::new(&command[0]).args(&command[1..]).output().map(|output| output.stdout).unwrap_or_default();
         let stdout = String::from_utf8_lossy(&stdout);
         let words: Vec<&str> = stdout.lines().next().unwrap_or("unknown").split(' ').collect();
-        let last = words.iter().position(|word| word.contains(|meta: char| meta.is_ascii_digit()));
+        let last = words.iter().position(|word| word.contains(|c: char| c.is_ascii_digit()));
         words[..last.map_or(words.len(), |last| last + 1)].join(" ")
     }
 
@@ -274,7 +278,7 @@ fn unknown_placeholder(name: &str, known: &[&str]) -> String {
 ///
 /// # Errors
 /// Returns the first name that has no value.
-fn expand(text: &str, value: &dyn Fn(&str) -> Option<String>) -> Result<String, String> {
+fn expand_placeholders(text: &str, value: &dyn Fn(&str) -> Option<String>) -> Result<String, String> {
     let (mut expanded, mut rest) = (String::new(), text);
     while let Some((before, after)) = rest.split_once('{') {
         if let Some(after) = after.strip_prefix('{') {
@@ -338,7 +342,7 @@ impl ClusterLayout {
             initial_leader: site.map_or(HostId(1), |site| site.nodes[0]),
             heartbeat_ms: scenario.timing.heartbeat_ms,
             election_ms: scenario.timing.election_max_ms,
-            takeover_ms: scenario.takeover_ms(),
+            takeover_ms: scenario.takeover_timeout_ms(),
             data_root: data_root.to_owned(),
         }
     }
@@ -370,14 +374,15 @@ impl ClusterLayout {
     pub(crate) fn processes(&self, spec: &SystemSpec, node: HostId) -> Vec<ProcessSpec> {
         let list = |text: &String| {
             let expand_for = |node: &HostId| {
-                expand(text, &|name| self.placeholder_value(*node, name)).expect("placeholders were validated")
+                expand_placeholders(text, &|name| self.placeholder_value(*node, name))
+                    .expect("placeholders were validated")
             };
             self.nodes.iter().map(expand_for).collect::<Vec<_>>().join(",")
         };
         let lists: BTreeMap<&str, String> = spec.lists.iter().map(|(name, text)| (name.as_str(), list(text))).collect();
         let expand_text = |text: &String| {
             let value = |name: &str| self.placeholder_value(node, name).or_else(|| lists.get(name).cloned());
-            expand(text, &value).expect("placeholders were validated")
+            expand_placeholders(text, &value).expect("placeholders were validated")
         };
         let to_process = |program: &ProcessTemplate| {
             let follower_args = program.follower_args.iter().filter(|_| node != self.initial_leader);
@@ -397,26 +402,26 @@ mod tests {
     use super::*;
     use schism::scenario;
 
-    const FILE: &str = r#"
+    const SYSTEM_FILE: &str = r#"
 version = 1
 name = "mine"
 title = "a store of mine"
 install = "make install"
 initial_leader = "smallest_site"
 protocol = { kind = "redis", port = 6379 }
-lists = { all = "{node}={address}" }
+lists = { all = "{node}={ip_address}" }
 
 [[process]]
-command = ["store", "--me", "{node}", "--of", "{all}", "--dir", "{data_root}"]
-follower_args = ["--follow", "{initial_leader}"]
+command = ["store", "--me", "{node}", "--of", "{all}", "--dir", "{data}"]
+follower_args = ["--follow", "{first}"]
 files = { "store.conf" = "quorum {{ {quorum} }" }
 "#;
 
     #[test]
     fn every_embedded_system_is_valid_and_loads_by_name() {
         let scenarios: Vec<String> = scenario::built_in_scenarios().into_iter().map(|scenario| scenario.name).collect();
-        for (name, _) in EMBEDDED {
-            let spec = load(name).expect("the system file is valid");
+        for (name, _) in EMBEDDED_SYSTEMS {
+            let spec = load_system_spec(name).expect("the system file is valid");
             assert_eq!(spec.name, *name);
             let unknown: Vec<_> = spec.expect.keys().filter(|name| !scenarios.contains(name)).collect();
             assert!(unknown.is_empty(), "{name} has expectations for unknown scenarios {unknown:?}");
@@ -425,7 +430,7 @@ files = { "store.conf" = "quorum {{ {quorum} }" }
 
     #[test]
     fn placeholders_are_expanded_for_each_node() {
-        let spec = SystemSpec::parse("mine.toml", FILE).expect("the system file is valid");
+        let spec = SystemSpec::parse("mine.toml", SYSTEM_FILE).expect("the system file is valid");
         let scenario = scenario::find_built_in("split-brain").expect("the scenario is embedded");
         let layout = ClusterLayout::new(&scenario, &scenario.topology(), spec.initial_leader, "/data");
         let all = "n1=10.0.0.1,n2=10.0.0.2,n3=10.0.0.3,n4=10.0.0.4,n5=10.0.0.5";
@@ -445,17 +450,20 @@ files = { "store.conf" = "quorum {{ {quorum} }" }
         let adapted = |text: &str| {
             SystemSpec::parse("mine.toml", text).expect("the system file is valid").with_expectations(&scenario)
         };
-        assert_eq!(adapted(FILE), scenario);
+        assert_eq!(adapted(SYSTEM_FILE), scenario);
         assert_eq!(
-            adapted(&FILE.replace("initial_leader", "election_ms = 9000\ninitial_leader")).timing.election_max_ms,
+            adapted(&SYSTEM_FILE.replace("initial_leader", "election_ms = 9000\ninitial_leader"))
+                .timing
+                .election_max_ms,
             9000
         );
     }
 
     #[test]
     fn errors_name_the_file_and_the_problem() {
-        let error =
-            |from: &str, to: &str| SystemSpec::parse("mine.toml", &FILE.replace(from, to)).unwrap_err().to_string();
+        let error = |from: &str, to: &str| {
+            SystemSpec::parse("mine.toml", &SYSTEM_FILE.replace(from, to)).unwrap_err().to_string()
+        };
         assert!(
             error("{node}\", \"--of", "{nod}\", \"--of")
                 .starts_with("mine.toml: unknown placeholder {nod}; expected one of: node, ")
@@ -465,7 +473,7 @@ files = { "store.conf" = "quorum {{ {quorum} }" }
         let typo = error("title =", "titel =");
         assert!(typo.contains("line 4") && typo.contains("titel"), "{typo}");
         assert!(error("\"redis\"", "\"memcached\"").contains("line 7"), "the error includes the line number");
-        let missing = load("no-such-system").unwrap_err().to_string();
+        let missing = load_system_spec("no-such-system").unwrap_err().to_string();
         assert!(missing.contains("systems: etcd, "), "{missing}");
     }
 }

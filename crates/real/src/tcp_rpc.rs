@@ -1,13 +1,14 @@
-//! RPCs of the built-in systems over real TCP, as a backend for [`Transport`](schism::host::transport::Transport).
+//! RPCs of the built-in systems over real TCP, as a backend for
+//! [`RpcTransport`](schism::host::rpc_transport::RpcTransport).
 //!
-//! Each frame has a four-byte length prefix. As in the simulator, each direction of calling has its own connection. A
-//! connection is abandoned after consecutive timeouts, because during a partition TCP would keep retransmitting with
-//! ever longer backoff.
+//! Each frame has a four-byte length prefix. As in the simulator, each ordered pair of caller and callee has its own
+//! connection. A connection is abandoned after consecutive timeouts, because during a partition TCP would keep
+//! retransmitting with increasing backoff.
 
-use schism::host::address::{host_address, host_at_address};
-use schism::host::external_io::{RealTransport, RpcCall};
-use schism::host::task;
-use schism::host::transport::{CallError, IncomingRequest, RpcHandler};
+use schism::host::host_task;
+use schism::host::ip_address::{host_address, host_at_address};
+use schism::host::real_io::{RealTransport, RpcCall};
+use schism::host::rpc_transport::{RpcError, RpcHandler, RpcRequest};
 use schism::trace::{HostId, MessageKind};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -37,8 +38,8 @@ pub(crate) type SocketFactory = Box<dyn Fn(HostId) -> io::Result<TcpSocket> + Se
 
 /// An RPC client and server over TCP.
 pub(crate) struct TcpRpc {
-    open: SocketFactory,
-    next_call: AtomicU64,
+    open_socket: SocketFactory,
+    next_call_id: AtomicU64,
     peers: Mutex<BTreeMap<(HostId, HostId), Arc<Peer>>>,
 }
 
@@ -102,9 +103,9 @@ impl Drop for PendingCallGuard<'_> {
 }
 
 impl TcpRpc {
-    /// Creates an endpoint that obtains its sockets from `open`.
-    pub(crate) fn new(open: SocketFactory) -> TcpRpc {
-        TcpRpc { open, next_call: AtomicU64::new(1), peers: Mutex::default() }
+    /// Creates an endpoint that obtains its sockets from the given factory.
+    pub(crate) fn new(open_socket: SocketFactory) -> TcpRpc {
+        TcpRpc { open_socket, next_call_id: AtomicU64::new(1), peers: Mutex::default() }
     }
 
     /// Returns the connection between two hosts, opening it if necessary.
@@ -117,7 +118,7 @@ impl TcpRpc {
         if let Some(connection) = slot.as_ref().filter(|connection| !connection.state().is_closed) {
             return Ok(connection.clone());
         }
-        let socket = (self.open)(from)?;
+        let socket = (self.open_socket)(from)?;
         socket.set_nodelay(true)?;
         let connecting = socket.connect((host_address(to), PORT).into());
         let stream = tokio::time::timeout(CONNECT_TIMEOUT, connecting).await??;
@@ -130,12 +131,12 @@ impl TcpRpc {
         Ok(connection)
     }
 
-    async fn send_request(&self, call: RpcCall) -> Result<Vec<u8>, CallError> {
+    async fn send_request(&self, call: RpcCall) -> Result<Vec<u8>, RpcError> {
         let RpcCall { from, to, kind, payload, deadline } = call;
-        let end = tokio::time::Instant::now() + deadline;
-        let connected = tokio::time::timeout_at(end, self.connection(from, to)).await;
-        let connection = connected.ok().and_then(Result::ok).ok_or(CallError::NotSent)?;
-        let call = self.next_call.fetch_add(1, Ordering::Relaxed);
+        let deadline_at = tokio::time::Instant::now() + deadline;
+        let connected = tokio::time::timeout_at(deadline_at, self.connection(from, to)).await;
+        let connection = connected.ok().and_then(Result::ok).ok_or(RpcError::NotSent)?;
+        let call = self.next_call_id.fetch_add(1, Ordering::Relaxed);
         let (response_tx, response_rx) = oneshot::channel();
         let received = {
             let mut state = connection.state();
@@ -143,13 +144,10 @@ impl TcpRpc {
             state.received
         };
         let _guard = PendingCallGuard { connection: &connection, call };
-        connection
-            .outgoing
-            .send(encode_frame(&RequestFrame { call, kind, payload }))
-            .map_err(|_| CallError::NotSent)?;
-        match tokio::time::timeout_at(end, response_rx).await {
+        connection.outgoing.send(encode_frame(&RequestFrame { call, kind, payload })).map_err(|_| RpcError::NotSent)?;
+        match tokio::time::timeout_at(deadline_at, response_rx).await {
             Ok(Ok(payload)) => Ok(payload),
-            Ok(Err(_)) => Err(CallError::Broken),
+            Ok(Err(_)) => Err(RpcError::Broken),
             Err(_) => {
                 let mut state = connection.state();
                 state.consecutive_timeouts =
@@ -159,7 +157,7 @@ impl TcpRpc {
                 if is_dead {
                     connection.close();
                 }
-                Err(CallError::Deadline)
+                Err(RpcError::Deadline)
             }
         }
     }
@@ -171,12 +169,12 @@ impl TcpRpc {
             let SocketAddr::V4(peer) = peer else { continue };
             stream.set_nodelay(true)?;
             let serving = serve_connection(stream, host_at_address(*peer.ip()), handler.clone());
-            task::spawn(task::current_host(), serving);
+            host_task::spawn(host_task::current_host(), serving);
         }
     }
 
     fn listen(&self, host: HostId) -> io::Result<TcpListener> {
-        let socket = (self.open)(host)?;
+        let socket = (self.open_socket)(host)?;
         // Connections of a killed process may still occupy the port.
         socket.set_reuseaddr(true)?;
         socket.bind(SocketAddr::new(IpAddr::V4(host_address(host)), PORT))?;
@@ -185,7 +183,7 @@ impl TcpRpc {
 }
 
 impl RealTransport for TcpRpc {
-    fn call(&self, call: RpcCall) -> Pin<Box<dyn Future<Output = Result<Vec<u8>, CallError>> + Send + '_>> {
+    fn call(&self, call: RpcCall) -> Pin<Box<dyn Future<Output = Result<Vec<u8>, RpcError>> + Send + '_>> {
         Box::pin(self.send_request(call))
     }
 
@@ -244,9 +242,9 @@ async fn serve_connection(stream: TcpStream, from: HostId, handler: RpcHandler) 
     let (outgoing, queue) = mpsc::unbounded_channel();
     tokio::task::spawn_local(write_frames(writer, queue));
     while let Ok(RequestFrame { call, kind, payload }) = read_frame(&mut reader).await {
-        let response = handler(IncomingRequest { from, kind, payload });
+        let response = handler(RpcRequest { from, kind, payload });
         let outgoing = outgoing.clone();
-        task::spawn(task::current_host(), async move {
+        host_task::spawn(host_task::current_host(), async move {
             if let Some(payload) = response.await {
                 // The connection may have broken in the meantime.
                 let _ = outgoing.send(encode_frame(&ResponseFrame { call, payload }));

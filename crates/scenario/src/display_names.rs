@@ -2,7 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Names for clients and keys in diagrams and messages, indexed by number. Those without a name are shown by number.
+/// Names for clients and keys in diagrams and messages, indexed by number. Clients and keys without a name are shown by
+/// number.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct DisplayNames {
@@ -17,11 +18,11 @@ impl DisplayNames {
         self.clients.is_empty() && self.keys.is_empty()
     }
 
-    /// Returns `sentence` with references such as `client 5` and `k2` replaced by their display names.
-    pub fn substitute(&self, sentence: &str) -> String {
+    /// Returns `text` with references such as `client 5` and `k2` replaced by their display names.
+    pub fn substitute(&self, text: &str) -> String {
         let number = |word: &str| word.parse::<usize>().ok();
-        let mut output = String::with_capacity(sentence.len());
-        let mut rest = sentence;
+        let mut output = String::with_capacity(text.len());
+        let mut rest = text;
         while let Some(first) = rest.chars().next() {
             let is_word = |c: char| c.is_ascii_alphanumeric();
             let (word, after) = rest.split_at(rest.find(|c| is_word(c) != is_word(first)).unwrap_or(rest.len()));

@@ -4,34 +4,34 @@
 //! nemesis, an operation mix) or contains their output ([`ExplicitRun`]), which overrides them.
 //!
 //! [`Scenario::parse`] reads and validates a file, [`Scenario::to_toml`] writes one, [`materialize`] generates the
-//! faults and operations of a run before it starts, and [`shrink`](mod@shrink) minimizes a failing scenario.
+//! faults and operations of a run before the run starts, and [`shrink`](mod@shrink) minimizes a failing scenario.
 
-mod coverage;
+pub mod client_script;
+mod coverage_points;
 mod display_names;
-pub mod limits;
 mod materialize;
+pub mod name_suggestions;
 mod parse;
-mod row_format;
-pub mod script;
+mod recording_rows;
 mod serialize;
 pub mod shrink;
-pub mod suggest;
-pub mod swarm;
-mod validate;
+pub mod size_limits;
+pub mod swarm_testing;
+mod validation;
 
-pub use coverage::CoveragePoint;
+pub use coverage_points::CoveragePoint;
 pub use display_names::DisplayNames;
 pub use materialize::{MaterializedRun, materialize};
 pub use parse::ScenarioError;
 pub use parse::TomlDocument;
 pub use schism_sim::fault::nemesis::Nemesis;
-pub use swarm::SwarmConfig;
+pub use swarm_testing::SwarmConfig;
 
-use schism_check::history::transaction::ConsistencyLevel;
+use schism_check::history::list_append::ConsistencyLevel;
 use schism_sim::fault::message_chaos::MessageFault;
-use schism_sim::fault::model::{Fault, MessageChaos};
+use schism_sim::fault::schedule::{Fault, MessageChaos};
 use schism_sim::fault::topology::{SiteSpec, Topology};
-use schism_sim::sim::Simulator;
+use schism_sim::sim::SimulatorKind;
 use schism_trace::HostId;
 use schism_trace::digest::Digest;
 use schism_trace::kv::{Key, Op};
@@ -39,13 +39,13 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// The version of the file format that this build reads and writes.
-pub const VERSION: u32 = 1;
+pub const FORMAT_VERSION: u32 = 1;
 
 /// The definition of a run, excluding the system under test and the seed.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Scenario {
-    /// The file format version. Must be [`VERSION`].
+    /// The file format version. Must be [`FORMAT_VERSION`].
     pub version: u32,
     /// The name used on the command line. May contain lower-case letters, digits and hyphens.
     pub name: String,
@@ -56,18 +56,18 @@ pub struct Scenario {
     pub description: String,
     /// The simulator, if the file specifies one. See [`Scenario::simulator`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub sim: Option<Simulator>,
+    pub sim: Option<SimulatorKind>,
     /// The data centres. Nodes are numbered `n1`, `n2`, ... across all sites, in order.
-    pub sites: Vec<Site>,
+    pub sites: Vec<SiteConfig>,
     /// One-way latencies.
     #[serde(default)]
-    pub latency: Latency,
+    pub latency: LatencyConfig,
     /// The run duration and the protocol timeouts.
     #[serde(default)]
-    pub timing: Timing,
+    pub timing: TimingConfig,
     /// The client workload.
     #[serde(default)]
-    pub workload: Workload,
+    pub workload: WorkloadConfig,
     /// Display names for clients and keys.
     #[serde(default, skip_serializing_if = "DisplayNames::is_empty")]
     pub names: DisplayNames,
@@ -97,10 +97,10 @@ pub struct Scenario {
     pub coverage: Vec<CoveragePoint>,
     /// The external program to run if no system is specified.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub subject: Option<NodeProgram>,
+    pub program: Option<NodeProgram>,
     /// The expected result for each system, keyed by system name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub expect: BTreeMap<String, Expectation>,
+    pub expect: BTreeMap<String, SystemExpectation>,
     /// The materialized run, if the file contains one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub explicit: Option<ExplicitRun>,
@@ -113,31 +113,31 @@ pub struct NodeProgram {
     /// The command line that starts a node.
     pub nodes: String,
     /// The workload that the nodes serve. See `docs/reference/node-protocol.md` for the valid names.
-    #[serde(default = "lin_kv")]
+    #[serde(default = "default_service")]
     pub service: String,
 }
 
-fn lin_kv() -> String {
+fn default_service() -> String {
     "lin-kv".to_owned()
 }
 
-/// The site name, which faults can use as a target.
+/// A data centre, with its nodes and clients.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Site {
-    /// The number of nodes.
+pub struct SiteConfig {
+    /// The site name, which faults can use as a target.
     pub name: String,
-    /// The number of clients. They share one client host, which is omitted if this is 0.
+    /// The number of nodes.
     pub nodes: u16,
-    /// Whether this is a witness site, which votes but is not the home of any key. In dual-primary, it owns no keys.
+    /// The number of clients. They share one client host, which is omitted if this is 0.
     #[serde(default)]
     pub clients: u16,
-    /// Whether this is a standby site, which is not the home of any key but takes over when it loses contact with the
-    /// other sites. With a standby, dual-primary has a single primary until a partition occurs.
+    /// Whether this is a witness site, which votes but is not the home of any key. In dual-primary, a witness owns no
+    /// keys.
     #[serde(default)]
     pub witness: bool,
-    /// A standby site is no key's home either, but takes over when it hears nothing of the others: dual-primary then has one
-    /// primary until a cut makes it two.
+    /// Whether this is a standby site, which is not the home of any key but takes over when it loses contact with the
+    /// other sites. With a standby, dual-primary has a single primary until a partition occurs.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub standby: bool,
 }
@@ -145,7 +145,7 @@ pub struct Site {
 /// One-way latencies in milliseconds.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Latency {
+pub struct LatencyConfig {
     /// The latency within a site.
     pub local_ms: u64,
     /// The latency between sites that have no entry in `between`.
@@ -167,15 +167,15 @@ pub struct SitePairLatency {
     pub ms: u64,
 }
 
-/// Durations, in simulated milliseconds.
+/// The run duration and the protocol and client timeouts, in simulated milliseconds.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Timing {
+pub struct TimingConfig {
     /// The maximum tick length. On turmoil, and for a user's service, hosts take turns running for one tick each, and
     /// faults are applied between ticks. The `fast` simulator has no ticks.
     pub tick_ms: u64,
-    /// The duration of the workload and faults. It is followed by a fault-free period for the liveness check and the
-    /// final reads.
+    /// The duration of the workload and faults. A fault-free period follows, for the liveness check and the final
+    /// reads.
     pub duration_ms: u64,
     /// The heartbeat interval.
     pub heartbeat_ms: u64,
@@ -195,7 +195,7 @@ pub struct Timing {
 /// The parameters of the client workload, an open-loop script generated from the seed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Workload {
+pub struct WorkloadConfig {
     /// The number of operations, which are spread evenly over the run.
     pub operations: u32,
     /// The scheduled time of the first operation.
@@ -210,8 +210,8 @@ pub struct Workload {
     pub delete: u32,
     /// Relative weight of compare-and-set operations.
     pub cas: u32,
-    /// Whether each node has a co-located client that reads from it while it is the leader. Partitions do not separate
-    /// this client from its node. Applies only to systems that replicate a log.
+    /// Whether each node has a co-located client that reads from the node while it is the leader. Partitions do not
+    /// separate this client from its node. Applies only to systems that replicate a log.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub reads_at_leaders: bool,
     /// The consistency model to check for a transactional service. Ignored for other services.
@@ -233,10 +233,10 @@ fn is_default_consistency(consistency: &ConsistencyLevel) -> bool {
 /// The expected result of running a scenario on a particular system.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct Expectation {
+pub struct SystemExpectation {
     /// The expected safety verdict.
     pub safety: ExpectedSafety,
-    /// Whether liveness is required after the last fault. If `None`, it is required whenever a quorum retains its
+    /// Whether liveness is required after the last fault. If `None`, liveness is required whenever a quorum retains its
     /// disks.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub live: Option<bool>,
@@ -250,7 +250,7 @@ pub struct Expectation {
     pub availability: Vec<AvailabilityBound>,
     /// Known limitations, which a sweep reports without failing.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub tolerate: Option<Tolerance>,
+    pub tolerate: Option<SweepTolerance>,
 }
 
 /// The percentage of a sweep's seeds that may hit a known limitation, rounded up to a whole number of seeds.
@@ -258,7 +258,7 @@ pub struct Expectation {
 /// Safety and liveness violations cannot be tolerated.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Tolerance {
+pub struct SweepTolerance {
     /// The percentage of seeds in which the system may be unavailable despite a connected majority.
     #[serde(default)]
     pub unavailable_percent: u64,
@@ -315,7 +315,8 @@ pub struct ScriptedOp {
 }
 
 impl ScriptedOp {
-    /// Creates an operation that buys the seat `key` if it is free. Like any write, it writes the operation ID.
+    /// Creates an operation that buys the seat `key` if the seat is free. Like any write, the operation writes its own
+    /// ID as the value.
     pub fn purchase(id: u32, client: u32, at_us: u64, key: Key) -> ScriptedOp {
         let op = Op::Cas { key, expected: None, new: u64::from(id) };
         ScriptedOp { id, client, at_us, op, fixed_expectation: true }
@@ -357,20 +358,20 @@ pub struct RecordedVerdict {
 
 impl Scenario {
     /// Returns the simulator to run on. The default is turmoil, or `fast` for a recording.
-    pub fn simulator(&self) -> Simulator {
-        self.sim.unwrap_or(if self.explicit.is_some() { Simulator::Fast } else { Simulator::Turmoil })
+    pub fn simulator(&self) -> SimulatorKind {
+        self.sim.unwrap_or(if self.explicit.is_some() { SimulatorKind::Fast } else { SimulatorKind::Turmoil })
     }
 
     /// Sets the simulator.
     #[must_use]
-    pub fn with_simulator(self, simulator: Simulator) -> Scenario {
+    pub fn with_simulator(self, simulator: SimulatorKind) -> Scenario {
         Scenario { sim: Some(simulator), ..self }
     }
 
     /// Selects the `fast` simulator unless the scenario specifies one. Intended for long sweeps and interactive use.
     #[must_use]
     pub fn prefer_fast(self) -> Scenario {
-        Scenario { sim: self.sim.or(Some(Simulator::Fast)), ..self }
+        Scenario { sim: self.sim.or(Some(SimulatorKind::Fast)), ..self }
     }
 
     /// Returns the hosts and sites of a run.
@@ -381,14 +382,14 @@ impl Scenario {
         Topology::from_sites(self.sites.iter().map(|site| SiteSpec {
             name: site.name.clone(),
             nodes: site.nodes,
-            clients: site.clients > 0,
-            witness: site.witness,
+            has_clients: site.clients > 0,
+            is_witness: site.witness,
         }))
     }
 
     /// Returns the one-way latency between two hosts, in nanoseconds.
-    pub fn one_way_ns(&self, topology: &Topology, a: HostId, b: HostId) -> u64 {
-        let name = |host| topology.site_of(host).map(|index| topology.sites[index].name.as_str());
+    pub fn one_way_latency_ns(&self, topology: &Topology, a: HostId, b: HostId) -> u64 {
+        let name = |host| topology.site_index(host).map(|index| topology.sites[index].name.as_str());
         1_000_000
             * match (name(a), name(b)) {
                 (Some(a), Some(b)) => self.latency.one_way_ms(a, b),
@@ -398,7 +399,7 @@ impl Scenario {
 
     /// Returns the time without contact after which a dual-primary site takes over the other site's keys, in
     /// milliseconds.
-    pub fn takeover_ms(&self) -> u64 {
+    pub fn takeover_timeout_ms(&self) -> u64 {
         self.timing.takeover_after_ms.unwrap_or(self.timing.election_max_ms)
     }
 
@@ -409,7 +410,7 @@ impl Scenario {
     }
 }
 
-impl Latency {
+impl LatencyConfig {
     /// Returns the one-way latency between two sites in milliseconds, or the local latency if `a` and `b` are the same
     /// site.
     pub fn one_way_ms(&self, a: &str, b: &str) -> u64 {
@@ -422,15 +423,15 @@ impl Latency {
     }
 }
 
-impl Default for Latency {
+impl Default for LatencyConfig {
     fn default() -> Self {
-        Latency { local_ms: 1, wan_ms: 10, between: Vec::new() }
+        LatencyConfig { local_ms: 1, wan_ms: 10, between: Vec::new() }
     }
 }
 
-impl Default for Timing {
+impl Default for TimingConfig {
     fn default() -> Self {
-        Timing {
+        TimingConfig {
             tick_ms: 1,
             duration_ms: 30_000,
             heartbeat_ms: 200,
@@ -443,9 +444,9 @@ impl Default for Timing {
     }
 }
 
-impl Default for Workload {
+impl Default for WorkloadConfig {
     fn default() -> Self {
-        Workload {
+        WorkloadConfig {
             operations: 1000,
             start_ms: 2000,
             keys: 8,

@@ -1,15 +1,15 @@
 //! Generation of the fault schedule and client script before a run starts.
 
-use super::{ExplicitRun, RecordedVerdict, Scenario, ScriptedOp, script};
+use super::{ExplicitRun, RecordedVerdict, Scenario, ScriptedOp, client_script};
 use schism_sim::fault::message_chaos::MessageFault;
-use schism_sim::fault::model::Schedule;
+use schism_sim::fault::schedule::FaultSchedule;
 use schism_trace::digest;
 
 /// The generated faults and operations of a run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MaterializedRun {
     /// The faults, ordered by start time.
-    pub schedule: Schedule,
+    pub schedule: FaultSchedule,
     /// The client operations, ordered by scheduled time.
     pub script: Vec<ScriptedOp>,
     /// The message faults, or `None` if they are derived by hashing.
@@ -20,7 +20,7 @@ pub struct MaterializedRun {
 /// generators.
 pub fn materialize(scenario: &Scenario, seed: u64) -> MaterializedRun {
     if let Some(explicit) = &scenario.explicit {
-        let schedule = Schedule { faults: explicit.schedule.clone() };
+        let schedule = FaultSchedule { faults: explicit.schedule.clone() };
         return MaterializedRun {
             schedule,
             script: explicit.script.clone(),
@@ -31,8 +31,9 @@ pub fn materialize(scenario: &Scenario, seed: u64) -> MaterializedRun {
     faults.extend(scenario.nemesis.iter().flat_map(|nemesis| nemesis.generate(&scenario.topology(), seed)));
     // The sort is stable, so faults with the same start time keep their original order.
     faults.sort_by_key(|fault| fault.at_ms);
-    let script = script::generate(&scenario.workload, &scenario.client_sites(), scenario.timing.duration_ms, seed);
-    MaterializedRun { schedule: Schedule { faults }, script, message_faults: None }
+    let script =
+        client_script::generate_script(&scenario.workload, &scenario.client_sites(), scenario.timing.duration_ms, seed);
+    MaterializedRun { schedule: FaultSchedule { faults }, script, message_faults: None }
 }
 
 impl Scenario {

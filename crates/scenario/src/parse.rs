@@ -1,12 +1,12 @@
 //! Scenario parsing, with errors that point to the offending line.
 
-use super::limits;
-use super::row_format;
-use super::suggest::allowed_names_help;
-use super::validate::{PathSegment, ValidationError, validate};
-use super::{ExplicitRun, RecordedVerdict, Scenario, VERSION};
-use schism_check::history::escape::{escape_control_chars, mask_control_chars};
-use schism_sim::fault::model::{Fault, FaultKind};
+use super::name_suggestions::allowed_names_help;
+use super::recording_rows;
+use super::size_limits;
+use super::validation::{PathSegment, ValidationError, validate};
+use super::{ExplicitRun, FORMAT_VERSION, RecordedVerdict, Scenario};
+use schism_check::history::text_escaping::{escape_control_chars, mask_control_chars};
+use schism_sim::fault::schedule::{Fault, FaultKind};
 use serde::Deserialize;
 use std::fmt;
 use std::ops::Range;
@@ -42,7 +42,7 @@ pub struct ScenarioError {
 const MAX_QUOTED_LINE_BYTES: usize = 1_000;
 
 impl ScenarioError {
-    fn at(file: &str, text: &str, span: Range<usize>, problem: String, help: Option<String>) -> ScenarioError {
+    fn with_span(file: &str, text: &str, span: Range<usize>, problem: String, help: Option<String>) -> ScenarioError {
         let start = span.start.min(text.len());
         let before = &text[..start];
         let line_start = before.rfind('\n').map_or(0, |newline| newline + 1);
@@ -111,7 +111,8 @@ impl Scenario {
         let root = root.into_inner();
         document.check_version(&root)?;
         let scenario = document.parse_scenario(&root, span)?;
-        validate(&scenario, systems).map_err(|complaint| document.convert_validation_error(&root, complaint))?;
+        validate(&scenario, systems)
+            .map_err(|validation_error| document.convert_validation_error(&root, validation_error))?;
         Ok(scenario)
     }
 }
@@ -147,7 +148,7 @@ struct ExplicitHead {
     _message_faults: (),
 }
 
-/// A TOML source file, used to create errors with locations. Also used for formats other than scenarios.
+/// A TOML source file, used to create errors with locations in scenarios and in other TOML formats.
 #[derive(Clone, Copy)]
 pub struct TomlDocument<'a> {
     /// The file name.
@@ -159,7 +160,7 @@ pub struct TomlDocument<'a> {
 impl TomlDocument<'_> {
     /// Creates an error that points to the byte range `span`.
     pub fn error(&self, span: Range<usize>, problem: impl Into<String>, help: impl Into<String>) -> ScenarioError {
-        ScenarioError::at(self.file, self.text, span, problem.into(), Some(help.into()))
+        ScenarioError::with_span(self.file, self.text, span, problem.into(), Some(help.into()))
     }
 
     /// Checks that the document is within the size limits.
@@ -167,27 +168,29 @@ impl TomlDocument<'_> {
     /// # Errors
     /// Returns an error if the document has too many bytes or values.
     pub fn check_size(&self) -> Result<(), ScenarioError> {
-        let values = limits::estimate_value_count(self.text);
-        if self.text.len() as u64 <= limits::MAX_FILE_BYTES && values <= limits::MAX_TOML_VALUES {
+        let values = size_limits::estimate_value_count(self.text);
+        if self.text.len() as u64 <= size_limits::MAX_FILE_BYTES && values <= size_limits::MAX_TOML_VALUES {
             return Ok(());
         }
         let problem = format!("file is too large: {} bytes, {values} values", self.text.len());
-        let help = format!("allowed: {} bytes, {} values", limits::MAX_FILE_BYTES, limits::MAX_TOML_VALUES);
+        let help = format!("allowed: {} bytes, {} values", size_limits::MAX_FILE_BYTES, size_limits::MAX_TOML_VALUES);
         Err(ScenarioError::without_location(self.file, problem, help))
     }
 
-    /// Checks the `check_version` field.
+    /// Checks the `version` field.
     ///
     /// # Errors
-    /// Returns an error if the field is missing or is not [`VERSION`].
+    /// Returns an error if the field is missing or is not [`FORMAT_VERSION`].
     pub fn check_version(&self, root: &DeTable) -> Result<(), ScenarioError> {
-        let help = format!("this build supports version {VERSION}; write `version = {VERSION}`, or upgrade schism");
+        let help = format!(
+            "this build supports version {FORMAT_VERSION}; write `version = {FORMAT_VERSION}`, or upgrade schism"
+        );
         let Some(version) = root.get("version") else {
             return Err(self.error(0..0, "missing field `version`", help));
         };
         let number = version.get_ref().as_integer().and_then(|number| number.as_str().parse::<u64>().ok());
         match number {
-            Some(number) if number == u64::from(VERSION) => Ok(()),
+            Some(number) if number == u64::from(FORMAT_VERSION) => Ok(()),
             Some(number) => Err(self.error(version.span(), format!("unsupported format version {number}"), help)),
             None => Err(self.error(version.span(), "expected the version to be an integer", help)),
         }
@@ -242,18 +245,19 @@ impl TomlDocument<'_> {
         }
         let head: ExplicitHead = self.deserialize(&Spanned::new(value.span(), DeValue::Table(rest)))?;
         let row_error =
-            |row: &Spanned<DeValue>, (problem, help): row_format::RowError| self.error(row.span(), problem, help);
+            |row: &Spanned<DeValue>, (problem, help): recording_rows::RowError| self.error(row.span(), problem, help);
         let missing = |field: &str| {
             self.error(value.span(), format!("missing field `{field}`"), format!("write `{field} = [...]` here"))
         };
         let seed = self.parse_seed(table.get("seed").ok_or_else(|| missing("seed"))?)?;
         let script = self.rows(table, "script")?.ok_or_else(|| missing("script"))?;
-        let script = script.iter().map(|row| row_format::read_op(row.get_ref()).map_err(|error| row_error(row, error)));
+        let script =
+            script.iter().map(|row| recording_rows::read_op(row.get_ref()).map_err(|error| row_error(row, error)));
         // Message faults cannot be parsed without valid sites. Validation reports invalid sites later.
-        let topology = super::validate::validate_sites(scenario).is_ok().then(|| scenario.topology());
+        let topology = super::validation::validate_sites(scenario).is_ok().then(|| scenario.topology());
         let message_faults = self.rows(table, "message_faults")?.zip(topology).map(|(rows, topology)| {
             let read = |row: &Spanned<DeValue>| {
-                row_format::read_message_fault(row.get_ref(), &topology).map_err(|error| row_error(row, error))
+                recording_rows::read_message_fault(row.get_ref(), &topology).map_err(|error| row_error(row, error))
             };
             rows.iter().map(read).collect::<Result<Vec<_>, _>>()
         });
@@ -286,7 +290,7 @@ impl TomlDocument<'_> {
             None => Err(self.error(
                 value.span(),
                 format!("expected `{field}` to be a list of rows"),
-                row_format::ROW_FORMAT_HELP,
+                recording_rows::ROW_FORMAT_HELP,
             )),
         }
     }
@@ -337,13 +341,13 @@ impl TomlDocument<'_> {
     }
 
     fn convert_validation_error(&self, root: &DeTable, error: ValidationError) -> ScenarioError {
-        self.error(locate(root, &error.path), error.problem, error.help)
+        self.error(span_of_path(root, &error.path), error.problem, error.help)
     }
 }
 
 /// Returns the span of the value at `path`. If the value is absent (an invalid default), returns the span of its
 /// closest ancestor.
-fn locate(root: &DeTable, path: &[PathSegment]) -> Range<usize> {
+fn span_of_path(root: &DeTable, path: &[PathSegment]) -> Range<usize> {
     let mut span = 0..0;
     let mut table = Some(root);
     let mut array = None;
@@ -361,8 +365,8 @@ fn locate(root: &DeTable, path: &[PathSegment]) -> Range<usize> {
                 array.and_then(|array: &toml::de::DeArray| array.get(*index)).map(|value| (value.span(), value))
             }
         };
-        let Some((at, value)) = next else { break };
-        span = at;
+        let Some((next_span, value)) = next else { break };
+        span = next_span;
         table = value.get_ref().as_table();
         array = value.get_ref().as_array();
     }

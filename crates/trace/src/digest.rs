@@ -3,7 +3,7 @@
 //! Values are encoded in the postcard 1.x wire format and hashed with XXH3-128. Both have stable specifications, so
 //! digests are comparable across builds. `Debug` output, pointers and wall-clock times are never hashed.
 
-use super::encoding;
+use super::postcard_encoding;
 use serde::{Serialize, de};
 use std::fmt;
 use xxhash_rust::xxh3::Xxh3;
@@ -41,7 +41,7 @@ impl<'de> de::Deserialize<'de> for Digest {
 }
 
 /// Accumulates values into a [`Digest`].
-pub struct Hasher {
+pub struct DigestHasher {
     hash: Xxh3,
     /// Bytes that have not been hashed yet. Hashing one large chunk is faster than hashing many small ones.
     pending: Vec<u8>,
@@ -50,13 +50,13 @@ pub struct Hasher {
 /// The number of pending bytes that triggers a hash update.
 const CHUNK_BYTES: usize = 4096;
 
-impl Default for Hasher {
+impl Default for DigestHasher {
     fn default() -> Self {
-        Hasher { hash: Xxh3::new(), pending: Vec::with_capacity(2 * CHUNK_BYTES) }
+        DigestHasher { hash: Xxh3::new(), pending: Vec::with_capacity(2 * CHUNK_BYTES) }
     }
 }
 
-impl Hasher {
+impl DigestHasher {
     /// Adds the postcard encoding of `value`, prefixed with its length so that different sequences cannot collide.
     ///
     /// # Panics
@@ -65,7 +65,7 @@ impl Hasher {
         let length_at = self.pending.len();
         let value_at = length_at + size_of::<u64>();
         self.pending.resize(value_at, 0);
-        self.pending = encoding::append(value, std::mem::take(&mut self.pending));
+        self.pending = postcard_encoding::append(value, std::mem::take(&mut self.pending));
         let length = (self.pending.len() - value_at) as u64;
         self.pending[length_at..value_at].copy_from_slice(&length.to_le_bytes());
         if self.pending.len() >= CHUNK_BYTES {
@@ -87,7 +87,7 @@ impl Hasher {
 /// # Panics
 /// Panics if postcard cannot encode `value`.
 pub fn compute<T: Serialize + ?Sized>(value: &T) -> Digest {
-    let mut hasher = Hasher::default();
+    let mut hasher = DigestHasher::default();
     hasher.add(value);
     hasher.finish()
 }
@@ -99,10 +99,10 @@ mod tests {
     #[test]
     fn digest_is_stable_and_length_prefixed() {
         assert_eq!(compute(&(1u32, "a")).to_string(), "3790961cd1b9fbc05fe57858c0cebe95");
-        let mut split = Hasher::default();
+        let mut split = DigestHasher::default();
         split.add("ab");
         split.add("c");
-        let mut other = Hasher::default();
+        let mut other = DigestHasher::default();
         other.add("a");
         other.add("bc");
         assert_ne!(split.finish(), other.finish());

@@ -55,7 +55,7 @@ pub enum MessageKind {
     InstallSnapshot,
     /// The reply to `InstallSnapshot`.
     InstallSnapshotReply,
-    /// A heartbeat between primaries.
+    /// A heartbeat between the primaries of the dual-primary system.
     Heartbeat,
     /// The reply to a `Heartbeat`.
     HeartbeatReply,
@@ -263,7 +263,7 @@ pub enum EventKind {
         by_ns: u64,
     },
     /// A fault started. Recorded on [`HostId::WORLD`].
-    FaultBegin {
+    FaultStart {
         /// The fault's index in the schedule.
         fault: u32,
         /// The host to which the fault's role target resolved, if any.
@@ -379,8 +379,8 @@ pub enum EventKind {
         /// The request ID of the command.
         request_id: RequestId,
     },
-    /// A co-located client requested a value from its node.
-    Ask {
+    /// A client on the same host as a node sent that node a read request.
+    LocalRead {
         /// The request ID of the command.
         request_id: RequestId,
         /// The key.
@@ -473,7 +473,7 @@ pub enum EventKind {
     /// The node's storage returned an item that differs from the one stored.
     Misread {
         /// The kind of item that was read.
-        kept: StorageItem,
+        item: StorageItem,
         /// The position of the returned item, if any. The index is meaningless for a vote.
         found: Option<LogPosition>,
         /// The position of the stored item.
@@ -504,6 +504,6 @@ pub enum EventKind {
         /// The command that wrote the version.
         writer: RequestId,
         /// Whether the node returned the version to a client, implying that a majority has this version or a newer one.
-        answers: bool,
+        returned: bool,
     },
 }

@@ -4,7 +4,7 @@ use super::HostId;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// A set of hosts, one bit each.
+/// A set of hosts, stored as a 64-bit mask.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct HostSet(u64);

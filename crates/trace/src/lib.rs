@@ -5,19 +5,19 @@
 //! hash over a stable encoding of the trace. This crate defines only shared types and does not depend on any system
 //! under test.
 
-mod attempt;
+mod attempt_id;
 pub mod digest;
-pub mod encoding;
 mod event;
+mod event_labels;
 mod host_set;
 pub mod kv;
-mod labels;
+pub mod postcard_encoding;
 pub mod rng;
 
-pub use attempt::AttemptId;
+pub use attempt_id::AttemptId;
 pub use event::{DropReason, Event, EventKind, KeyScope, LogPosition, MessageId, MessageKind, Role, StorageItem};
+pub use event_labels::EventLabels;
 pub use host_set::HostSet;
-pub use labels::EventLabels;
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -37,7 +37,7 @@ pub const RECORDS_PER_LEASE: u64 = 8;
 pub struct HostId(pub u16);
 
 impl HostId {
-    /// The pseudo-host that records faults.
+    /// The pseudo-host that represents the simulator and records faults.
     pub const WORLD: HostId = HostId(0);
 
     /// Returns the index of this host in per-host tables.

@@ -56,7 +56,7 @@ export function buildRun(page, raw, index) {
   // Overlapping leaders are harmless if one of the two was always stale and could not acknowledge writes.
   run.areOverlapsHarmless = run.outcome.two_writers_s === 0 && run.outcome.linearizable === true;
   run.stalls = raw.outcome.violations.filter(({ check }) => check === "connected_majority")
-    .map(({ certificate: { since_ns, at_ns, nodes, sentence } }) => ({ from: since_ns / 1e6, until: at_ns / 1e6, nodes, sentence }));
+    .map(({ certificate: { since_ns, at_ns, nodes, explanation: sentence } }) => ({ from: since_ns / 1e6, until: at_ns / 1e6, nodes, sentence }));
   run.evidence = indexEvidence(run);
   run.minorityOutages = findMinorityOutages(run);
   return run;

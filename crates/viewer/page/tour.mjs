@@ -70,7 +70,7 @@ function conflictStop(run) {
   const split = check === "split_brain";
   return {
     title: split ? "Two conflicting acknowledgements" : `The violation: ${formatCheckName(check)}`,
-    text: `${capitalizeSentence(run.substituteNames(certificate.sentence).replace(/\.$/, ""))}.${split ? " A line joins the two acknowledgements in the clients' rows." : ""}`,
+    text: `${capitalizeSentence(run.substituteNames(certificate.explanation).replace(/\.$/, ""))}.${split ? " A line joins the two acknowledgements in the clients' rows." : ""}`,
     system: run.index, t: instantOf(certificate, operations), ...windowOf(certificate, operations), operations: certificate.operations ?? [],
     nodes: certificate.nodes ?? [],
   };
@@ -100,7 +100,7 @@ function lostWriteStop(run) {
   const operations = operationsOf(run, certificate);
   return {
     title: "A lost write",
-    text: `${capitalizeSentence(run.substituteNames(certificate.sentence))}.${more ? ` Another ${more.toLocaleString("en")} acknowledged writes were lost.` : ""}`,
+    text: `${capitalizeSentence(run.substituteNames(certificate.explanation))}.${more ? ` Another ${more.toLocaleString("en")} acknowledged writes were lost.` : ""}`,
     system: run.index, t: instantOf(certificate, operations), ...windowOf(certificate, operations), operations: certificate.operations ?? [],
     nodes: certificate.nodes ?? [],
   };

@@ -1,15 +1,16 @@
 //! Trace presentation: the HTML viewer and terminal output.
 //!
-//! * [`page`] builds the viewer as a self-contained HTML file, and [`columns`] encodes its data.
-//! * [`templates`] holds the text template for each kind of event, and [`event`] formats an event as one line.
-//! * [`style`] handles colour, character set and line width. [`Program`] formats commands for hints.
+//! * [`html_page`] builds the viewer as a self-contained HTML file, and [`columnar_encoding`] encodes its data.
+//! * [`event_templates`] holds the text template for each kind of event, and [`event_format`] formats an event as one
+//!   line.
+//! * [`terminal_style`] handles colour, character set and line width. [`Program`] formats commands for hints.
 
-pub mod columns;
-pub mod event;
-pub mod page;
-mod program;
-pub mod style;
-pub mod templates;
+pub mod columnar_encoding;
+pub mod event_format;
+pub mod event_templates;
+pub mod html_page;
+mod program_name;
+pub mod terminal_style;
 
-pub use program::Program;
-pub use style::TerminalStyle;
+pub use program_name::Program;
+pub use terminal_style::TerminalStyle;

@@ -23,7 +23,7 @@ class Elections:
         """Called before the new term or vote is sent to any other node."""
 
     def position(self):
-        """Returns the term and index of the last log entry, which determine votes (section 5.4.1)."""
+        """Returns the term and index of the last log entry, which voters compare (section 5.4.1)."""
         return [0, 0]
 
     def became_leader(self):
@@ -93,7 +93,7 @@ class Elections:
         node.send(src, type="request_vote_reply", term=self.term, granted=granted)
 
     def accept_leader(self, src, term):
-        """Follows `src` and returns True, unless its term is stale."""
+        """Follows `src` and returns True, or returns False if `term` is stale."""
         self.observe_term(term)
         if term < self.term:
             return False

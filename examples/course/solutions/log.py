@@ -93,7 +93,7 @@ class Log(Elections):
             self.advance_commit()
         elif body["lacks"] < self.next[src]:
             self.next[src] = max(body["lacks"], self.match[src] + 1)
-            # Otherwise the reply may be stale, so wait for the next heartbeat.
+            # Retry immediately only if the reply cannot be stale. Otherwise, wait for the next heartbeat.
             if body["lacks"] > self.match[src]:
                 self.replicate(src)
 
@@ -124,7 +124,7 @@ class Log(Elections):
         node.send(src, type="append_entries_reply", term=self.term, has=has, lacks=0)
 
     def retry_from(self, before):
-        """Skips a whole conflicting term (section 5.3). Backing off by one entry would multiply duplicated messages."""
+        """Returns the index to retry from. Skips a whole conflicting term, to avoid a retry per entry (section 5.3)."""
         index = min(before, self.last() + 1)
         while index > self.commit + 1 and self.term_at(index - 1) == self.term_at(index):
             index -= 1

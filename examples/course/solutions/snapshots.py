@@ -60,9 +60,9 @@ class Snapshots(Persistent):
             # If the snapshot conflicts with the log, remove the later entries before saving it.
             if self.term_at(snapshot["index"]) != snapshot["term"]:
                 self.truncate(snapshot["index"] + 1)
-            kept = self.log[snapshot["index"] - self.base :]
+            retained = self.log[snapshot["index"] - self.base :]
             self.save_snapshot(snapshot)
-            self.log = kept
+            self.log = retained
             self.restore(snapshot)
         node.send(src, type="append_entries_reply", term=self.term, has=snapshot["index"], lacks=0)
 

@@ -22,7 +22,7 @@ impl Acceptor {
         self.locks.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Promises `ballot`, unless a higher one was promised before.
+    /// Promises `ballot`, unless a higher ballot has already been promised.
     pub fn prepare(&self, Prepare { lock, ballot }: Prepare) -> Promise {
         let mut locks = self.locks();
         let slot = locks.entry(lock).or_default();
@@ -41,8 +41,8 @@ impl Acceptor {
         Accepted { promised: slot.promised }
     }
 
-    /// Returns a new ballot for `node` that is higher than any it has seen, with this node's own promise. The promise
-    /// survives restarts, so a node never reuses a ballot.
+    /// Returns a new ballot for `node` that is higher than any ballot it has seen, together with this node's own
+    /// promise for that ballot. The promise survives restarts, so a node never reuses a ballot.
     pub fn next_ballot(&self, lock: &str, node: u64, highest_seen: Ballot) -> (Ballot, Promise) {
         let mut locks = self.locks();
         let slot = locks.entry(lock.to_owned()).or_default();

@@ -29,10 +29,10 @@ pub mod wire {
     }
 }
 
-/// A bug that can be injected into the service. Real services have shipped with each of them.
+/// A bug that can be injected into the service. Each of these has occurred in real services.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum InjectedBug {
-    /// A node grants a lock once its own acceptor has it, without waiting for a majority.
+    /// A node grants a lock as soon as its own acceptor has accepted the grant, without waiting for a majority.
     GrantsWithoutQuorum,
     /// The acceptor state is kept only in memory and is lost on restart.
     VolatileAcceptor,

@@ -31,12 +31,12 @@ pub struct Proposer {
     pub bug: Option<InjectedBug>,
 }
 
-/// The reason why a change did not complete.
+/// The reason why a change to a lock did not complete.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ChangeError {
     /// No acceptor received the change, so it did not and will not take effect.
     NotApplied,
-    /// A node may have accepted it, so it may still take effect.
+    /// A node may have accepted the change, so it may still take effect.
     Unknown,
 }
 
@@ -49,8 +49,8 @@ enum AttemptOutcome {
 }
 
 impl Proposer {
-    /// Applies `change` to a lock. It may be attempted several times, so it must record in the state that it was
-    /// applied.
+    /// Applies `change` to a lock. The change may be attempted several times, so it must record in the state that it
+    /// has been applied.
     ///
     /// # Errors
     /// Returns an error if no majority agrees. The error indicates whether the change may have taken effect.

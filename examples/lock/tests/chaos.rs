@@ -9,7 +9,7 @@ use lock::messages::{LockStatus, Request};
 use lock::proposer::Proposer;
 use lock::service::routes;
 use lock::wire::locks::locks_client::LocksClient;
-use schism::check::linearizability::model::Model;
+use schism::check::linearizability::sequential_model::Model;
 use schism::harness::{CallRequest, CallResult, Service, WorkloadModel};
 use schism::host::stream::StreamListener;
 use schism::host::{Host, grpc};

@@ -31,16 +31,16 @@ where
     F: Future<Output = std::io::Result<C>>,
 {
     let key = request.headers().get(IDEMPOTENCY_KEY).filter(|_| retry == RetryPolicy::IfIdempotent);
-    let is_repeatable = retry == RetryPolicy::Always || key.is_some() || request.method().is_safe();
-    let attempts = if is_repeatable { MAX_ATTEMPTS } else { 1 };
-    let path: Uri = request.uri().path().parse().expect("a request path is a valid URI");
+    let is_retryable = retry == RetryPolicy::Always || key.is_some() || request.method().is_safe();
+    let attempts = if is_retryable { MAX_ATTEMPTS } else { 1 };
+    let path: Uri = request.uri().path().parse().expect("a request path should be a valid URI");
     for _ in 0..attempts {
-        let mut copy = Request::builder().method(request.method()).uri(path.clone()).header("host", "meter");
+        let mut forwarded = Request::builder().method(request.method()).uri(path.clone()).header("host", "meter");
         if let Some(key) = key {
-            copy = copy.header(IDEMPOTENCY_KEY, key);
+            forwarded = forwarded.header(IDEMPOTENCY_KEY, key);
         }
-        let copy = copy.body(Empty::new()).expect("the parts come from a request");
-        if let Ok(Some(response)) = tokio::time::timeout(ATTEMPT_TIMEOUT, send_once(copy, dial())).await {
+        let forwarded = forwarded.body(Empty::new()).expect("parts copied from a valid request should be valid");
+        if let Ok(Some(response)) = tokio::time::timeout(ATTEMPT_TIMEOUT, send_once(forwarded, dial())).await {
             return response;
         }
     }

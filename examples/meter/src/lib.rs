@@ -1,11 +1,11 @@
 //! An HTTP service that meters the usage of each customer.
 //!
 //! `POST /CUSTOMER/AMOUNT` adds to a customer's account and returns the new total. `GET /CUSTOMER` returns the total.
-//! [`meter`] stores the accounts, and [`gateway`] masks its short outages. Both work over any connection: TCP in
+//! [`usage_accounts`] stores the accounts, and [`gateway`] masks its short outages. Both work over any connection: TCP in
 //! `main.rs` and a simulated network in `tests/`.
 
 pub mod gateway;
-pub mod meter;
+pub mod usage_accounts;
 
 use bytes::Bytes;
 use http_body_util::Full;

@@ -1,7 +1,7 @@
-//! Usage: `meter serve ADDRESS` or `meter gateway ADDRESS METER_ADDRESS`.
+//! Usage: `usage_accounts serve ADDRESS` or `usage_accounts gateway ADDRESS METER_ADDRESS`.
 
 use meter::gateway::{RetryPolicy, forward};
-use meter::meter::Accounts;
+use meter::usage_accounts::UsageAccounts;
 use meter::serve;
 use std::sync::Arc;
 use tokio::net::{TcpListener, TcpStream};
@@ -12,7 +12,7 @@ async fn main() -> std::io::Result<()> {
     let args: Vec<&str> = arguments.iter().map(String::as_str).collect();
     match args[..] {
         ["serve", address] => {
-            let (listener, accounts) = (TcpListener::bind(address).await?, Arc::new(Accounts::default()));
+            let (listener, accounts) = (TcpListener::bind(address).await?, Arc::new(UsageAccounts::default()));
             loop {
                 let (connection, accounts) = (listener.accept().await?.0, accounts.clone());
                 tokio::spawn(async move { serve(connection, async |request| accounts.handle(&request)).await });

@@ -6,9 +6,9 @@ use hyper::client::conn::http1;
 use hyper::{Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use meter::gateway::{RetryPolicy, forward};
-use meter::meter::Accounts;
+use meter::usage_accounts::UsageAccounts;
 use meter::{IDEMPOTENCY_KEY, serve};
-use schism::check::linearizability::model::Model;
+use schism::check::linearizability::sequential_model::Model;
 use schism::harness::{CallRequest, CallResult, Service, WorkloadModel};
 use schism::host::Host;
 use schism::kv;
@@ -68,13 +68,13 @@ impl WorkloadModel for Account {
 
 /// The service, with the meter on n1 and the gateway on n2.
 struct Meter {
-    accounts: Accounts,
+    accounts: UsageAccounts,
     retry: RetryPolicy,
 }
 
 impl Meter {
     fn new(retry: RetryPolicy) -> Meter {
-        Meter { accounts: Accounts::default(), retry }
+        Meter { accounts: UsageAccounts::default(), retry }
     }
 }
 
@@ -86,7 +86,7 @@ impl Service for Meter {
     }
 
     async fn run_node(self: Arc<Self>, host: Host) {
-        let listener = host.listen(80).expect("nothing else listens on this port");
+        let listener = host.listen(80).expect("the port should be free");
         loop {
             let connection = listener.accept().await;
             let (meter, this) = (self.clone(), host.clone());
@@ -112,11 +112,11 @@ impl Service for Meter {
             AccountOp::Total { customer } => Request::get(format!("/{customer}")),
         };
         let request = request.header("host", "meter").header(IDEMPOTENCY_KEY, call.request_id.to_string());
-        let request = request.body(Empty::<Bytes>::new()).expect("the request is well formed");
+        let request = request.body(Empty::<Bytes>::new()).expect("the request should be well formed");
         exchange(TokioIo::new(connection), request).await.unwrap_or(CallResult::Unknown)
     }
 
-    /// Every request carries an idempotency key, and the meter caches the response to each key.
+    /// Returns `true`, because every request carries an idempotency key and the meter caches the response to each key.
     fn is_idempotent(&self, _op: &AccountOp) -> bool {
         true
     }

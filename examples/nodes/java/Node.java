@@ -57,7 +57,7 @@ public class Node {
     public void sync() { write("sync", true); }
 
     /** Reports a role ("leader", "candidate", "follower" or your own) for the viewer and for fault targets. */
-   public void role(String name, long term) { write("role", name, "term", term); }
+    public void role(String name, long term) { write("role", name, "term", term); }
 
     public void log(String text) { write("log", text); }
 

@@ -106,8 +106,8 @@ class Raft:
     def become(self, role):
         if role != "leader":
             node.stop("heartbeat")
-            # Another leader may still commit the pending writes, so do not respond to them. Reads can safely be
-            # retried.
+            # Another leader may still commit the pending writes, so do not respond to them. Reject the pending reads,
+            # which can safely be retried.
             for message, _, _ in self.reads:
                 self.refuse(message)
             self.reads, self.waiting = [], {}
@@ -257,10 +257,10 @@ class Raft:
             # If the snapshot conflicts with the log, remove the later entries before saving it (section 7).
             if self.term_at(snapshot["index"]) != snapshot["term"]:
                 self.truncate(snapshot["index"] + 1)
-            kept = self.log[snapshot["index"] - self.base :]
+            remaining = self.log[snapshot["index"] - self.base :]
             self.save_snapshot(snapshot)
             node.sync()
-            self.log = kept
+            self.log = remaining
             self.restore(snapshot)
             self.synced = self.last
         node.send(

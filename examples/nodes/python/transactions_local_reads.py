@@ -1,5 +1,5 @@
 """transactions.py with a common shortcut: any node serves read-only transactions from its own state, which may lag behind
-the leader's. Each of them sees a consistent but possibly stale snapshot, so the store is serializable but not strictly
+the leader's. Each such transaction sees a consistent but possibly stale snapshot, so the store is serializable but not strictly
 serializable.
 
     cargo nodes sweep chaos --system "nodes/txn-list-append:python3 examples/nodes/python/transactions_local_reads.py" --seeds 4

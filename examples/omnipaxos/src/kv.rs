@@ -34,9 +34,9 @@ pub enum KvResponse {
 #[derive(Debug, Clone, PartialEq, Eq, Entry, Serialize, Deserialize)]
 pub struct Command {
     /// The client's session and sequence number, which identify the request for deduplication.
-    pub request: (u64, u64),
-    /// The request.
-    pub ask: KvRequest,
+    #[serde(rename = "request")] pub request_id: (u64, u64),
+    /// The operation to execute.
+    #[serde(rename = "ask")] pub operation: KvRequest,
 }
 
 /// The key-value state machine.
@@ -50,12 +50,12 @@ pub struct KvStore {
 impl KvStore {
     /// Executes a command, or returns the cached response if it was already executed.
     pub fn apply(&mut self, command: &Command) -> KvResponse {
-        let (session, sequence) = command.request;
+        let (session, sequence) = command.request_id;
         // A client has one request in flight at a time, so the response to an older request is never used.
         if let Some((_, response)) = self.sessions.get(&session).filter(|(last, _)| *last >= sequence) {
             return *response;
         }
-        let response = self.execute(command.ask);
+        let response = self.execute(command.operation);
         self.sessions.insert(session, (sequence, response));
         response
     }

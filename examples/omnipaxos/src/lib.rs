@@ -3,9 +3,9 @@
 //! * [`kv`]: the replicated state machine.
 //! * [`storage`]: a node's durable state.
 //! * [`node`]: a node, independent of network and clock.
-//! * [`wire`]: the wire format, one JSON object per line.
+//! * [`json_lines`]: the wire format, one JSON object per line.
 
 pub mod kv;
 pub mod node;
 pub mod storage;
-pub mod wire;
+pub mod json_lines;

@@ -1,7 +1,7 @@
 //! A node without a network or a clock: its caller passes in messages and ticks, and sends its outgoing messages.
 
 use crate::kv::{Command, KvRequest, KvResponse, KvStore};
-use crate::storage::Disk;
+use crate::storage::SharedStorage;
 use omnipaxos::messages::Message;
 use omnipaxos::util::LogEntry;
 use omnipaxos::{ClusterConfig, OmniPaxos, OmniPaxosConfig, ServerConfig};
@@ -27,27 +27,27 @@ pub enum ReadMode {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reply {
     /// The result of the request.
-    Told(KvResponse),
+    #[serde(rename = "Told")] Ok(KvResponse),
     /// The node knows of no leader, and the request had no effect.
     NoLeader,
 }
 
 /// An omnipaxos replica with its state machine.
-pub struct Node {
-    paxos: OmniPaxos<Command, Disk>,
+pub struct PaxosNode {
+    paxos: OmniPaxos<Command, SharedStorage>,
     store: KvStore,
     /// The number of log entries applied to the store.
     applied: usize,
-    reads: ReadMode,
+    read_mode: ReadMode,
     waiting: BTreeMap<(u64, u64), oneshot::Sender<Reply>>,
 }
 
-impl Node {
+impl PaxosNode {
     /// Creates node `pid` of a cluster numbered from 1 to `nodes`, recovering its state from `disk`.
     ///
     /// # Panics
     /// Panics if `pid` and `nodes` do not form a valid cluster configuration.
-    pub fn new(pid: u64, nodes: u64, disk: Disk, reads: ReadMode) -> Node {
+    pub fn new(pid: u64, nodes: u64, disk: SharedStorage, read_mode: ReadMode) -> PaxosNode {
         let config = OmniPaxosConfig {
             cluster_config: ClusterConfig {
                 configuration_id: 1,
@@ -61,15 +61,15 @@ impl Node {
                 ..ServerConfig::default()
             },
         };
-        let paxos = config.build(disk).expect("the cluster configuration is valid");
-        Node { paxos, store: KvStore::default(), applied: 0, reads, waiting: BTreeMap::new() }
+        let paxos = config.build(disk).expect("the cluster configuration should be valid");
+        PaxosNode { paxos, store: KvStore::default(), applied: 0, read_mode, waiting: BTreeMap::new() }
     }
 
     /// Submits a client's request. The result is sent through `reply`.
     pub fn submit(&mut self, command: Command, reply: oneshot::Sender<Reply>) {
-        let immediate = match command.ask {
-            KvRequest::Get { key } if self.reads == ReadMode::Local => {
-                Some(Reply::Told(KvResponse::Value(self.store.get(key))))
+        let immediate = match command.operation {
+            KvRequest::Get { key } if self.read_mode == ReadMode::Local => {
+                Some(Reply::Ok(KvResponse::Value(self.store.get(key))))
             }
             _ if self.paxos.get_current_leader().is_none() => Some(Reply::NoLeader),
             _ => None,
@@ -79,7 +79,7 @@ impl Node {
             let _ = reply.send(response);
             return;
         }
-        let request = command.request;
+        let request = command.request_id;
         // omnipaxos forwards the command to the leader. It rejects commands only during reconfiguration, which is not
         // used here.
         if self.paxos.append(command).is_ok() {
@@ -93,8 +93,8 @@ impl Node {
         self.apply();
     }
 
-    /// Reports that the connection to `pid` was reopened, so messages may have been lost.
-    pub fn reconnected(&mut self, pid: u64) {
+    /// Notifies the node that the connection to `pid` was reopened, so messages may have been lost.
+    pub fn on_reconnected(&mut self, pid: u64) {
         self.paxos.reconnected(pid);
     }
 
@@ -116,8 +116,8 @@ impl Node {
             let LogEntry::Decided(command) = entry else { continue };
             self.applied += 1;
             let response = self.store.apply(&command);
-            if let Some(reply) = self.waiting.remove(&command.request) {
-                let _ = reply.send(Reply::Told(response));
+            if let Some(reply) = self.waiting.remove(&command.request_id) {
+                let _ = reply.send(Reply::Ok(response));
             }
         }
     }

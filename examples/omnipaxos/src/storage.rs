@@ -8,15 +8,15 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 /// A shared handle to omnipaxos's in-memory storage.
 #[derive(Clone, Default)]
-pub struct Disk(Arc<Mutex<MemoryStorage<Command>>>);
+pub struct SharedStorage(Arc<Mutex<MemoryStorage<Command>>>);
 
-impl Disk {
+impl SharedStorage {
     fn with<T>(&self, access: impl FnOnce(&mut MemoryStorage<Command>) -> T) -> T {
         access(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }
 
-impl Storage<Command> for Disk {
+impl Storage<Command> for SharedStorage {
     fn write_atomically(&mut self, ops: Vec<StorageOp<Command>>) -> StorageResult<()> {
         self.with(|disk| disk.write_atomically(ops))
     }

@@ -5,9 +5,9 @@ mod failing;
 
 use omnipaxos::messages::Message;
 use omnipaxos_kv::kv::{Command, KvRequest, KvResponse};
-use omnipaxos_kv::node::{Node, ReadMode, Reply};
-use omnipaxos_kv::storage::Disk;
-use omnipaxos_kv::wire::{read, write};
+use omnipaxos_kv::node::{PaxosNode, ReadMode, Reply};
+use omnipaxos_kv::storage::SharedStorage;
+use omnipaxos_kv::json_lines::{read_json_line, write_json_line};
 use schism::harness::{CallRequest, CallResult, ClientError, Cluster, KeyValue, Service};
 use schism::host::Host;
 use schism::kv::{Key, Op, Response};
@@ -18,7 +18,7 @@ use std::time::Duration;
 use tokio::io::BufReader;
 use tokio::sync::{mpsc, oneshot};
 
-/// The ports for clients and for peers.
+/// The ports on which a node listens for clients and for peers.
 const CLIENT_PORT: u16 = 80;
 const PEER_PORT: u16 = 81;
 /// The duration of one omnipaxos tick.
@@ -33,20 +33,20 @@ enum Event {
 
 /// The configuration of a cluster and the durable state of its nodes.
 struct PaxosCluster {
-    disks: Mutex<BTreeMap<u64, Disk>>,
-    reads: ReadMode,
+    disks: Mutex<BTreeMap<u64, SharedStorage>>,
+    read_mode: ReadMode,
     is_durable: bool,
 }
 
 impl PaxosCluster {
-    fn new(reads: ReadMode, is_durable: bool) -> PaxosCluster {
-        PaxosCluster { disks: Mutex::default(), reads, is_durable }
+    fn new(read_mode: ReadMode, is_durable: bool) -> PaxosCluster {
+        PaxosCluster { disks: Mutex::default(), read_mode, is_durable }
     }
 }
 
 /// Receives messages from peers.
 async fn receive_from_peers(host: Host, events: mpsc::UnboundedSender<Event>) {
-    let listener = host.listen(PEER_PORT).expect("nothing else listens on this port");
+    let listener = host.listen(PEER_PORT).expect("the port should be free");
     loop {
         let stream = listener.accept().await;
         let from = stream.peer();
@@ -55,7 +55,7 @@ async fn receive_from_peers(host: Host, events: mpsc::UnboundedSender<Event>) {
             // Messages on the previous connection may be lost.
             let _ = events.send(Event::Reconnected(u64::from(from.0)));
             let mut lines = BufReader::new(stream);
-            while let Ok(Some(message)) = read(&mut lines).await {
+            while let Ok(Some(message)) = read_json_line(&mut lines).await {
                 let _ = events.send(Event::PeerMessage(message));
             }
         });
@@ -75,7 +75,7 @@ async fn send_to_peer(host: Host, pid: u64, mut messages: mpsc::UnboundedReceive
         while messages.try_recv().is_ok() {}
         loop {
             let Some(message) = messages.recv().await else { return };
-            if write(&mut stream, &message).await.is_err() {
+            if write_json_line(&mut stream, &message).await.is_err() {
                 break;
             }
         }
@@ -84,16 +84,16 @@ async fn send_to_peer(host: Host, pid: u64, mut messages: mpsc::UnboundedReceive
 
 /// Serves client connections.
 async fn serve(host: Host, events: mpsc::UnboundedSender<Event>) {
-    let listener = host.listen(CLIENT_PORT).expect("nothing else listens on this port");
+    let listener = host.listen(CLIENT_PORT).expect("the port should be free");
     loop {
         let (mut stream, events) = (BufReader::new(listener.accept().await), events.clone());
         host.spawn(async move {
-            while let Ok(Some(command)) = read(&mut stream).await {
+            while let Ok(Some(command)) = read_json_line(&mut stream).await {
                 let (reply, response) = oneshot::channel();
                 let _ = events.send(Event::Request(command, reply));
                 // If the node drops the request, close the connection without a response.
                 let Ok(response) = response.await else { return };
-                if write(&mut stream, &response).await.is_err() {
+                if write_json_line(&mut stream, &response).await.is_err() {
                     return;
                 }
             }
@@ -112,9 +112,9 @@ impl Service for PaxosCluster {
         let (pid, nodes) = (u64::from(host.id().0), host.nodes().len() as u64);
         let disk = match self.is_durable {
             true => self.disks.lock().unwrap().entry(pid).or_default().clone(),
-            false => Disk::default(),
+            false => SharedStorage::default(),
         };
-        let mut node = Node::new(pid, nodes, disk, self.reads);
+        let mut node = PaxosNode::new(pid, nodes, disk, self.read_mode);
         let (sender, mut events) = mpsc::unbounded_channel();
         let mut peers = BTreeMap::new();
         for peer in (1..=nodes).filter(|peer| *peer != pid) {
@@ -128,10 +128,10 @@ impl Service for PaxosCluster {
         loop {
             tokio::select! {
                 biased;
-                event = events.recv() => match event.expect("the listeners live as long as the node") {
+                event = events.recv() => match event.expect("the listeners should live as long as the node") {
                     Event::Request(command, reply) => node.submit(command, reply),
                     Event::PeerMessage(message) => node.handle(message),
-                    Event::Reconnected(peer) => node.reconnected(peer),
+                    Event::Reconnected(peer) => node.on_reconnected(peer),
                 },
                 _ = ticks.tick() => node.tick(),
             }
@@ -148,13 +148,13 @@ impl Service for PaxosCluster {
             Op::Delete { key } => KvRequest::Delete { key: key.0 },
             Op::Cas { key, expected, new } => KvRequest::Cas { key: key.0, expected, new },
         };
-        let command = Command { request: (call.request_id.session, call.request_id.sequence), ask: op };
+        let command = Command { request_id: (call.request_id.session, call.request_id.sequence), operation: op };
         let stream = match client.connect(call.node, CLIENT_PORT).await {
             Ok(stream) => stream,
             Err(error) => return error.into(),
         };
         match exchange(BufReader::new(stream), &command).await {
-            Ok(Some(Reply::Told(response))) => CallResult::Ok(match response {
+            Ok(Some(Reply::Ok(response))) => CallResult::Ok(match response {
                 KvResponse::Value(value) => Response::Value(value),
                 KvResponse::Done => Response::Done,
                 KvResponse::Swapped => Response::Swapped,
@@ -165,15 +165,15 @@ impl Service for PaxosCluster {
         }
     }
 
-    /// The store deduplicates requests by session and sequence number.
+    /// Returns `true`, because the store deduplicates requests by session and sequence number.
     fn is_idempotent(&self, _: &Op) -> bool {
         true
     }
 }
 
 async fn exchange(mut stream: BufReader<schism::host::stream::Stream>, command: &Command) -> io::Result<Option<Reply>> {
-    write(&mut stream, command).await?;
-    read(&mut stream).await
+    write_json_line(&mut stream, command).await?;
+    read_json_line(&mut stream).await
 }
 
 #[schism::test(scenario = "sims/chaos.toml", seeds = 5, isolation = "thread")]

@@ -23,7 +23,7 @@ use std::io::{self, Cursor};
 use std::sync::{Arc, Mutex};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 
-/// Snapshots are bytes in memory.
+/// The in-memory contents of a snapshot.
 type SnapshotBytes = Cursor<Vec<u8>>;
 type Node = Raft<TypeConfig, ObservedStateMachine<TypeConfig, Arc<MemStateMachine>, SnapshotBytes>>;
 
@@ -87,9 +87,9 @@ impl RaftNetworkV2<TypeConfig> for Peer {
 /// A node's response to a client.
 #[derive(Serialize, Deserialize)]
 enum Reply {
-    Told(Response),
+    #[serde(rename = "Told")] Ok(Response),
     /// The request had no effect. Carries the leader, if known.
-    NotHere(Option<u64>),
+    #[serde(rename = "NotHere")] NotLeader(Option<u64>),
     /// The write may or may not take effect.
     Unknown,
 }
@@ -119,8 +119,8 @@ async fn handle_rpc(raft: &Node, store: &MemStateMachine, method: &str, request:
 
 async fn put(raft: &Node, client: String, serial: u64) -> Reply {
     match raft.client_write(ClientRequest { client, serial, status: serial.to_string() }).await {
-        Ok(_) => Reply::Told(Response::Done),
-        Err(RaftError::APIError(ClientWriteError::ForwardToLeader(to))) => Reply::NotHere(to.leader_id),
+        Ok(_) => Reply::Ok(Response::Done),
+        Err(RaftError::APIError(ClientWriteError::ForwardToLeader(to))) => Reply::NotLeader(to.leader_id),
         Err(_) => Reply::Unknown,
     }
 }
@@ -129,9 +129,9 @@ async fn get(raft: &Node, store: &MemStateMachine, client: String) -> Reply {
     match raft.ensure_linearizable(ReadPolicy::ReadIndex).await {
         Ok(_) => {
             let state = store.get_state_machine().await;
-            Reply::Told(Response::Value(state.client_status.get(&client).map(|status| status.parse().unwrap())))
+            Reply::Ok(Response::Value(state.client_status.get(&client).map(|status| status.parse().unwrap())))
         }
-        Err(error) => Reply::NotHere(error.forward_to_leader().and_then(|to| to.leader_id)),
+        Err(error) => Reply::NotLeader(error.forward_to_leader().and_then(|to| to.leader_id)),
     }
 }
 
@@ -190,8 +190,8 @@ impl Service for RaftCluster {
 
     async fn call(&self, _: &Host, call: CallRequest<'_, Op>) -> CallResult<Response> {
         match send_request(call.node, "client", call.op).await {
-            Ok(Reply::Told(response)) => CallResult::Ok(response),
-            Ok(Reply::NotHere(leader)) => CallResult::Refused { leader_hint: leader.map(|id| format!("n{id}")) },
+            Ok(Reply::Ok(response)) => CallResult::Ok(response),
+            Ok(Reply::NotLeader(leader)) => CallResult::Refused { leader_hint: leader.map(|id| format!("n{id}")) },
             Ok(Reply::Unknown) => CallResult::Unknown,
             Err(error) => error.into(),
         }

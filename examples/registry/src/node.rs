@@ -1,7 +1,7 @@
 //! A running node and the client protocol, in which each request and each response is one line of JSON.
 
 use crate::state_machine::RegistryStateMachine;
-use crate::types::{Register, RegistryTypeConfig};
+use crate::type_config::{RegisterCommand, RegistryTypeConfig};
 use openraft::error::{CheckIsLeaderError, RaftError};
 use openraft::{BasicNode, Config, Raft, SnapshotPolicy};
 use serde::{Deserialize, Serialize};
@@ -13,7 +13,7 @@ use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, AsyncWriteExt, BufReader
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum RegistryRequest {
     /// Registers a service.
-    Register(Register),
+    Register(RegisterCommand),
     /// Looks up the address of a service.
     LookUp(String),
 }
@@ -35,7 +35,7 @@ pub enum RegistryResponse {
 ///
 /// # Panics
 /// Panics if openraft rejects the configuration, which does not happen with these values.
-pub fn config() -> Arc<Config> {
+pub fn raft_config() -> Arc<Config> {
     let config = Config {
         cluster_name: "registry".into(),
         heartbeat_interval: 200,
@@ -45,11 +45,11 @@ pub fn config() -> Arc<Config> {
         max_in_snapshot_log_to_keep: 50,
         ..Config::default()
     };
-    Arc::new(config.validate().expect("the configuration is valid"))
+    Arc::new(config.validate().expect("the configuration should be valid"))
 }
 
 /// Returns the members of a cluster of `nodes` nodes.
-pub fn members(nodes: u64) -> std::collections::BTreeMap<u64, BasicNode> {
+pub fn initial_members(nodes: u64) -> std::collections::BTreeMap<u64, BasicNode> {
     (1..=nodes).map(|id| (id, BasicNode::new(format!("n{id}")))).collect()
 }
 
@@ -96,8 +96,8 @@ async fn handle_request<C: RegistryTypeConfig>(
             if leader != Some(raft.metrics().borrow().id) {
                 return RegistryResponse::NotLeader(leader);
             }
-            // From here on, even "forward to the leader" is not a definite failure: this node may have dropped the
-            // entry from its log while another still commits it.
+            // After this point, even a `ForwardToLeader` error is not a definite failure: this node may drop the entry
+            // from its log while another node still commits it.
             raft.client_write(register).await.map_or(RegistryResponse::Unknown, |_| RegistryResponse::Registered)
         }
         RegistryRequest::LookUp(name) => match raft.ensure_linearizable().await {

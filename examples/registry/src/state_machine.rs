@@ -1,6 +1,6 @@
 //! The registry's state machine and its snapshots.
 
-use crate::types::RegistryTypeConfig;
+use crate::type_config::RegistryTypeConfig;
 use openraft::storage::RaftStateMachine;
 use openraft::{
     BasicNode, Entry, EntryPayload, LogId, OptionalSend, RaftSnapshotBuilder, Snapshot, SnapshotMeta, StorageError,

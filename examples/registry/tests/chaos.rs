@@ -1,17 +1,17 @@
 //! Tests the registry under faults. The setup differs from `main.rs` by one type parameter and three wrappers.
 
 use openraft::{BasicNode, Entry, Raft};
-use registry::log::LogStore;
-use registry::node::{RegistryRequest, RegistryResponse, config, members, send_request, serve};
-use registry::router::Router;
+use registry::log_store::LogStore;
+use registry::node::{RegistryRequest, RegistryResponse, raft_config, initial_members, send_request, serve};
+use registry::in_process_network::InProcessNetwork;
 use registry::state_machine::RegistryStateMachine;
-use registry::types::Register;
+use registry::type_config::RegisterCommand;
 use schism::harness::{CallRequest, CallResult, KeyValue, Service};
 use schism::host::Host;
 use schism::kv::{Op, Response};
 use schism::systems::raft::faulty_log::FaultyLog;
 use schism::systems::raft::faulty_network::FaultyNetworkFactory;
-use schism::systems::raft::observe::{ObservedLog, ObservedStateMachine};
+use schism::systems::raft::observed_storage::{ObservedLog, ObservedStateMachine};
 use schism::systems::raft::runtime::HostRuntime;
 use std::collections::BTreeMap;
 use std::io::Cursor;
@@ -20,7 +20,7 @@ use std::sync::{Arc, Mutex};
 openraft::declare_raft_types!(
     /// The type configuration for a simulated host.
     pub Simulated:
-        D = Register,
+        D = RegisterCommand,
         R = (),
         NodeId = u64,
         Node = BasicNode,
@@ -33,7 +33,7 @@ openraft::declare_raft_types!(
 #[derive(Default)]
 struct Registry {
     disks: Mutex<BTreeMap<u64, (LogStore<Simulated>, RegistryStateMachine)>>,
-    router: Router<Simulated>,
+    router: InProcessNetwork<Simulated>,
 }
 
 impl Service for Registry {
@@ -50,12 +50,12 @@ impl Service for Registry {
         let observed = ObservedLog::new(FaultyLog::new(log, host.clone()), host.clone(), ());
         let applied = ObservedStateMachine::new(machine.clone(), host.clone(), ());
         let raft =
-            Raft::new(id, config(), network, observed, applied).await.expect("the node starts from its stored state");
+            Raft::new(id, raft_config(), network, observed, applied).await.expect("the node should start from its stored state");
         self.router.register(id, raft.clone());
-        if id == 1 && !raft.is_initialized().await.expect("the node is running") {
-            raft.initialize(members(nodes)).await.expect("an uninitialized node can initialize the cluster");
+        if id == 1 && !raft.is_initialized().await.expect("the node should be running") {
+            raft.initialize(initial_members(nodes)).await.expect("an uninitialized node should be able to initialize the cluster");
         }
-        let listener = host.listen(80).expect("nothing else listens on this port");
+        let listener = host.listen(80).expect("the port should be free");
         loop {
             // The client handles broken connections.
             host.spawn(serve(listener.accept().await, raft.clone(), machine.clone()));
@@ -65,7 +65,7 @@ impl Service for Registry {
     async fn call(&self, client: &Host, call: CallRequest<'_, Op>) -> CallResult<Response> {
         let name = call.op.key().to_string();
         let request = match call.op.written_value() {
-            Some(value) => RegistryRequest::Register(Register {
+            Some(value) => RegistryRequest::Register(RegisterCommand {
                 request: (call.request_id.session, call.request_id.sequence),
                 name,
                 address: value.to_string(),
@@ -79,7 +79,7 @@ impl Service for Registry {
         match send_request(connection, &request).await {
             Ok(RegistryResponse::Registered) => CallResult::Ok(Response::Done),
             Ok(RegistryResponse::Address(address)) => CallResult::Ok(Response::Value(
-                address.map(|value| value.parse().expect("only numbers are registered")),
+                address.map(|value| value.parse().expect("only numbers should be registered")),
             )),
             Ok(RegistryResponse::NotLeader(leader)) => {
                 CallResult::Refused { leader_hint: leader.map(|id| format!("n{id}")) }
@@ -89,7 +89,7 @@ impl Service for Registry {
         }
     }
 
-    /// The state machine deduplicates registrations by sequence number.
+    /// Returns `true`, because the state machine deduplicates registrations by sequence number.
     fn is_idempotent(&self, _op: &Op) -> bool {
         true
     }

@@ -2,11 +2,11 @@
 
 use schism::report::recording::save_scenario;
 use schism::rng::seeds::SeedRange;
-use schism::run::{Options, Outcome, Run, RunError, System, run};
+use schism::run::{RunOptions, Outcome, CompletedRun, RunError, System, run};
 use schism::scenario::{self, Scenario};
 use schism::shrink::{Limits, InProcessOracle, shrink};
-use schism::sweep::{Fate, Pool, sweep};
-use schism_experiments::upstream::{UpstreamFix, Reproduction};
+use schism::sweep::{SeedResult, ConnectionPool, sweep};
+use schism_experiments::upstream::{UpstreamFix, BugReproduction};
 use schism_viewer::event;
 use std::error::Error;
 use std::path::Path;
@@ -15,18 +15,18 @@ use std::time::Duration;
 
 const USAGE: &str = "\
 usage: upstream show FILE                              replay a reproduction; exits with 0 if it passes,
-                                                    1 if the recorded checks fail, 2 if others do
-      upstream fixed FILE                             replay it on the system that has the fix
-      upstream events FILE FROM TO                    print the events between two times, in seconds
-      upstream sweep SCENARIO SYSTEM SEEDS            list the seeds that fail
-      upstream shrink SCENARIO SYSTEM SEED CHECK OUT  write the smallest run that still fails CHECK";
+                                                       1 if the recorded checks fail, 2 if others do
+       upstream fixed FILE                             replay it on the system that has the fix
+       upstream events FILE FROM TO                    print the events between two times, in seconds
+       upstream sweep SCENARIO SYSTEM SEEDS            list the seeds that fail
+       upstream shrink SCENARIO SYSTEM SEED CHECK OUT  write the smallest run that still fails CHECK";
 
 /// The exit code for a command that could not be executed.
 const EXIT_HARNESS_ERROR: u8 = 70;
 
 fn main() -> ExitCode {
     schism_experiments::systems::register();
-    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    let arguments: Vec<String> = std::env::reproduce_args().skip(1).collect();
     dispatch(&arguments).unwrap_or_else(|error| {
         eprintln!("error: {error}");
         ExitCode::from(EXIT_HARNESS_ERROR)
@@ -36,14 +36,14 @@ fn main() -> ExitCode {
 fn dispatch(arguments: &[String]) -> Result<ExitCode, Box<dyn Error>> {
     match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         ["show", file] => {
-            let exhibit = load_reproduction(file)?;
-            let system = exhibit.recorded().system.parse()?;
-            Ok(replay(&exhibit, system)?)
+            let reproduction = load_reproduction(file)?;
+            let system = reproduction.recording().system.parse()?;
+            Ok(replay(&reproduction, system)?)
         }
         ["fixed", file] => {
-            let exhibit = load_reproduction(file)?;
-            match &exhibit.label.fix {
-                UpstreamFix::System(system) => Ok(replay(&exhibit, system.parse()?)?),
+            let reproduction = load_reproduction(file)?;
+            match &reproduction.bug.fix {
+                UpstreamFix::System(system) => Ok(replay(&reproduction, system.parse()?)?),
                 UpstreamFix::Release(release) => Err(format!("{file}: the fix is release {release}, not a system").into()),
             }
         }
@@ -59,15 +59,15 @@ fn dispatch(arguments: &[String]) -> Result<ExitCode, Box<dyn Error>> {
     }
 }
 
-fn load_reproduction(file: &str) -> Result<Reproduction, Box<dyn Error>> {
+fn load_reproduction(file: &str) -> Result<BugReproduction, Box<dyn Error>> {
     let text = std::fs::read_to_string(file).map_err(|error| format!("cannot read {file}: {error}"))?;
-    Ok(Reproduction::parse(file, &text).map_err(|error| error.plain())?)
+    Ok(BugReproduction::parse(file, &text).map_err(|error| error.to_plain_text())?)
 }
 
 /// Replays a reproduction on a system and prints the results of the checks.
-fn replay(exhibit: &Reproduction, system: System) -> Result<ExitCode, RunError> {
-    let recorded = exhibit.recorded();
-    let Run { outcome: result, .. } = run(&exhibit.scenario, system, recorded.seed, &Options::default())?;
+fn replay(reproduction: &BugReproduction, system: System) -> Result<ExitCode, RunError> {
+    let recorded = reproduction.recording();
+    let CompletedRun { outcome: result, .. } = run(&reproduction.scenario, system, recorded.seed, &RunOptions::default())?;
     println!("{} under {system}: {}\n{}", result.scenario, result.verdict.name(), certificates(&result));
     let failed = result.failed_checks();
     Ok(if failed.is_empty() {
@@ -83,16 +83,16 @@ fn replay(exhibit: &Reproduction, system: System) -> Result<ExitCode, RunError> 
 /// Runs many seeds and prints those that fail.
 fn sweep_seeds(scenario: &str, system: System, seeds: SeedRange) -> Result<ExitCode, Box<dyn Error>> {
     let scenario = scenario::load(scenario)?.prefer_fast();
-    let pool = Pool { jobs: jobs(), watchdog: Duration::from_secs(120) };
-    let job = move |seed| run(&scenario, system, seed, &Options::default()).map(|run| run.outcome);
+    let pool = ConnectionPool { jobs: jobs(), seed_timeout: Duration::from_secs(120) };
+    let job = move |seed| run(&scenario, system, seed, &RunOptions::default()).map(|run| run.outcome);
     let mut failing = Vec::new();
     sweep(seeds, &pool, job, |seed, result| {
         let message = match result {
-            Fate::Completed(Ok(outcome)) if outcome.violations.is_empty() => return,
-            Fate::Completed(Ok(outcome)) => certificates(&outcome),
-            Fate::Completed(Err(error)) => error.to_string(),
-            Fate::Panicked(message) => message,
-            Fate::Hung => "timed out after two minutes".into(),
+            SeedResult::Completed(Ok(outcome)) if outcome.violations.is_empty() => return,
+            SeedResult::Completed(Ok(outcome)) => certificates(&outcome),
+            SeedResult::Completed(Err(error)) => error.to_string(),
+            SeedResult::Panicked(message) => message,
+            SeedResult::Hung => "timed out after two minutes".into(),
         };
         println!("seed {seed}: {message}");
         failing.push(seed);
@@ -104,10 +104,10 @@ fn sweep_seeds(scenario: &str, system: System, seeds: SeedRange) -> Result<ExitC
 /// Prints the events of a recorded run, for comparison with the library's source.
 fn print_events(recorded: &Scenario, from_s: f64, to_s: f64) -> Result<ExitCode, Box<dyn Error>> {
     let explicit = recorded.explicit.as_ref().ok_or("the file does not contain a recorded run")?;
-    let Run { trace, .. } = run(recorded, explicit.system.parse()?, explicit.seed, &Options::default())?;
+    let CompletedRun { trace, .. } = run(recorded, explicit.system.parse()?, explicit.seed, &RunOptions::default())?;
     let range = from_s * 1e9..to_s * 1e9;
-    for entry in trace.print_events.iter().filter(|entry| range.contains(&(entry.t_ns as f64))) {
-        println!("{}", event::event(&trace, entry));
+    for entry in trace.events.iter().filter(|entry| range.contains(&(entry.t_ns as f64))) {
+        println!("{}", event::format_event(&trace, entry));
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -120,7 +120,7 @@ fn shrink_run(
     check: &str,
     out: &Path,
 ) -> Result<ExitCode, Box<dyn Error>> {
-    let oracle = InProcessOracle { system, options: Options::default() };
+    let oracle = InProcessOracle { system, options: RunOptions::default() };
     let recorded =
         if scenario.explicit.is_some() { scenario.clone() } else { scenario.to_explicit(system.name(), seed) };
     let limits = Limits { jobs: jobs(), simulated_ms: 4_000_000 };

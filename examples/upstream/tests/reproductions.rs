@@ -1,7 +1,7 @@
 //! Checks that the bugs of the openraft release pinned in this crate's lock file reproduce.
 
-use schism::run::{Options, run};
-use schism_experiments::upstream::{Reproduction, exhibits};
+use schism::run::{RunOptions, run};
+use schism_experiments::upstream::{BugReproduction, reproductions};
 
 /// Returns the version of a crate in this crate's lock file.
 fn locked_version(engine: &str) -> &'static str {
@@ -13,16 +13,16 @@ fn locked_version(engine: &str) -> &'static str {
 #[test]
 fn reproductions_fail_on_the_last_release_with_the_bug() {
     schism_experiments::systems::register();
-    let is_for_locked_release = |exhibit: &Reproduction| exhibit.label.engine == "openraft" && exhibit.label.affected == locked_version("openraft");
-    let applicable: Vec<Reproduction> = exhibits().into_iter().filter(is_for_locked_release).collect();
+    let is_for_locked_release = |reproduction: &BugReproduction| reproduction.bug.engine == "openraft" && reproduction.bug.affected == locked_version("openraft");
+    let applicable: Vec<BugReproduction> = reproductions().into_iter().filter(is_for_locked_release).collect();
     assert!(applicable.len() >= 2, "expected reproductions for the release in the lock file");
-    for exhibit in applicable {
-        let recorded = exhibit.recorded();
+    for reproduction in applicable {
+        let recorded = reproduction.recording();
         let system = recorded.system.parse().expect("the recorded system exists");
-        let outcome = run(&exhibit.scenario, system, recorded.seed, &Options::default()).expect("the run failed").outcome;
-        assert_eq!(outcome.failed_checks(), recorded.verdict.checks, "{}", exhibit.name());
+        let outcome = run(&reproduction.scenario, system, recorded.seed, &RunOptions::default()).expect("the run failed").outcome;
+        assert_eq!(outcome.failed_checks(), recorded.verdict.checks, "{}", reproduction.name());
         let has_certificate =
-            outcome.violations.iter().has_failed(|violation| violation.certificate.sentence == exhibit.label.certificate.trim());
-        assert!(has_certificate, "{}: the recorded certificate differs from this run's", exhibit.name());
+            outcome.violations.iter().any(|violation| violation.certificate.sentence == reproduction.bug.certificate.trim());
+        assert!(has_certificate, "{}: the recorded certificate differs from this run's", reproduction.name());
     }
 }

@@ -1,8 +1,8 @@
-//! Builds an HTML report by embedding runs in the viewer ([`schism_viewer::page`]).
+//! Builds an HTML report by embedding runs in the viewer ([`schism_viewer::html_page`]).
 //!
 //! The output depends only on the runs. It contains no date, path or build information.
 
-mod summary;
+mod summary_cards;
 pub mod viewer_data;
 
 use crate::run::{CompletedRun, SystemComparison};
@@ -14,24 +14,24 @@ pub fn render_html_report(runs: &[CompletedRun], comparison: Option<&SystemCompa
         let systems: Vec<&str> = runs.iter().map(|run| run.outcome.system.as_str()).collect();
         format!("{}, seed {}: {}", run.outcome.scenario, run.outcome.seed, systems.join(" and "))
     });
-    schism_viewer::page::render(
+    schism_viewer::html_page::render_viewer(
         &title,
         &viewer_data::encode_runs(runs, comparison),
-        &summary::render_summary(runs, comparison, command),
+        &summary_cards::render_summary(runs, comparison, command),
     )
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::fixtures;
+    use crate::report::test_fixtures;
     use crate::run::compare::compare_runs;
-    use schism_viewer::page::csp_hash_source;
+    use schism_viewer::html_page::csp_hash_source;
 
     fn render_sample(title: &str) -> String {
-        let mut scenario = fixtures::scenario();
+        let mut scenario = test_fixtures::scenario();
         scenario.title = title.into();
-        let runs = ["raft", "dual-primary"].map(|system| fixtures::run(&scenario, system, 7)).to_vec();
+        let runs = ["raft", "dual-primary"].map(|system| test_fixtures::run(&scenario, system, 7)).to_vec();
         let comparison = compare_runs(&scenario, runs.clone());
         render_html_report(&runs, Some(&comparison), "schism compare split-brain --seed 7")
     }
@@ -41,8 +41,8 @@ mod tests {
         let page = render_sample("A cut");
         assert!(!page.contains("{{"), "a placeholder was not replaced");
         for external in ["http://", "https://", "src=", "@import", "url("] {
-            let found = page.replace("http://www.w3.org/2000/svg", "");
-            assert!(!found.contains(external), "{external}");
+            let without_namespace = page.replace("http://www.w3.org/2000/svg", "");
+            assert!(!without_namespace.contains(external), "{external}");
         }
         assert!(!page.lines().any(|line| line.starts_with("import ") || line.starts_with("export ")));
     }
@@ -55,7 +55,7 @@ mod tests {
         assert!(page.contains(&format!("script-src {};", csp_hash_source(between("<script>", "</script>")))));
         assert!(page.contains(&format!("style-src {};", csp_hash_source(between("<style>", "</style>")))));
         assert!(!between("Content-Security-Policy", ">").contains("unsafe"));
-        let markup = schism_viewer::page::HTML_TEMPLATE.to_owned() + between("<div class=\"top\">", "</main>");
+        let markup = schism_viewer::html_page::HTML_TEMPLATE.to_owned() + between("<div class=\"top\">", "</main>");
         let is_handler = |rest: &str| rest.trim_start_matches(|c: char| c.is_ascii_lowercase()).starts_with('=');
         assert!(!markup.contains(" style=") && !markup.split(" on").skip(1).any(is_handler), "inline style or handler");
     }

@@ -3,16 +3,16 @@
 //! The data is columnar JSON (see [`columns`](schism_viewer::columns)), compressed with zlib and encoded as base64. A
 //! new kind of event needs only an [`event_template`], which is embedded with it.
 
-use crate::check::leadership::overlaps;
+use crate::check::leader_tenures::overlaps;
 use crate::fault::active_faults::affected_links;
-use crate::fault::model::{Fault, FaultKind};
+use crate::fault::schedule::{Fault, FaultKind};
 use crate::fault::timeline::TransitionKind;
 use crate::fault::topology::Topology;
-use crate::history::columns::MAX_TIME_NS;
+use crate::history::columnar::MAX_TIME_NS;
 use crate::history::{Operation, OperationStatus};
 use crate::kv::{Op, Response};
-use crate::report::evidence;
-use crate::report::span_table::RequestSpanTable;
+use crate::report::request_span_table::RequestSpanTable;
+use crate::report::violation_text;
 use crate::run::compare::unmet_expectations;
 use crate::run::operation_spans::operation_timelines;
 use crate::run::{CompletedRun, OperationDifference, RunPlan, SystemComparison};
@@ -22,8 +22,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use flate2::Compression;
 use flate2::write::ZlibEncoder;
-use schism_viewer::columns::{ColumnTable, HashInterner, delta_encode, split_variant};
-use schism_viewer::templates::event_template;
+use schism_viewer::columnar_encoding::{ColumnTable, HashInterner, delta_encode, split_variant};
+use schism_viewer::event_templates::event_template;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -55,42 +55,42 @@ pub fn runs_to_json(runs: &[CompletedRun], comparison: Option<&SystemComparison>
             "title": scenario.title,
             "story": scenario.description,
             "duration_ns": scenario.timing.duration_ms * 1_000_000,
-            "sites": sites(scenario, &plan.world.topology),
+            "sites": sites_to_json(scenario, &plan.spec.topology),
             "names": scenario.names,
             "sale": scenario.workload.sale,
         },
-        "faults": faults(plan),
+        "faults": faults_to_json(plan),
         "comparison": comparison.map(|comparison| json!({
             "as_expected": comparison.as_expected,
-            "availability": comparison.first_availability_difference.as_ref().map(difference),
-            "safety": comparison.first_safety_difference.as_ref().map(difference),
+            "availability": comparison.first_availability_difference.as_ref().map(difference_to_json),
+            "safety": comparison.first_safety_difference.as_ref().map(difference_to_json),
         })),
-        "systems": runs.iter().map(system).collect::<Vec<_>>(),
+        "systems": runs.iter().map(run_to_json).collect::<Vec<_>>(),
     })
 }
 
-fn difference(found: &OperationDifference) -> Value {
-    json!({ "operation": found.operation, "sentence": evidence::describe_difference(found) })
+fn difference_to_json(difference: &OperationDifference) -> Value {
+    json!({ "operation": difference.operation, "sentence": violation_text::describe_difference(difference) })
 }
 
-fn sites(scenario: &Scenario, topology: &Topology) -> Vec<Value> {
+fn sites_to_json(scenario: &Scenario, topology: &Topology) -> Vec<Value> {
     let client_sites = scenario.client_sites();
     let clients = |index| client_sites.iter().enumerate().filter(move |(_, site)| **site == index).map(|(id, _)| id);
     let site = |(index, site): (usize, &crate::fault::topology::SiteHosts)| {
         json!({
             "name": site.name,
             "nodes": site.nodes,
-            "client_host": site.clients,
+            "client_host": site.client_host,
             "clients": clients(index).collect::<Vec<_>>(),
-            "witness": site.witness,
+            "witness": site.is_witness,
             "standby": scenario.sites[index].standby,
         })
     };
     topology.sites.iter().enumerate().map(site).collect()
 }
 
-fn faults(plan: &RunPlan) -> Vec<Value> {
-    let timeline = plan.world.timeline();
+fn faults_to_json(plan: &RunPlan) -> Vec<Value> {
+    let timeline = plan.spec.timeline();
     let fault = |(index, fault): (usize, &Fault)| {
         // The times at which a flapping link goes up (0) or down (1).
         let edges = timeline.transitions.iter().filter(|edge| edge.fault as usize == index);
@@ -108,25 +108,25 @@ fn faults(plan: &RunPlan) -> Vec<Value> {
             "cut": fault.kind.is_partition(),
             "flaps": flaps.collect::<Vec<_>>(),
             "target": fault.kind.target().map(|target| &target.0),
-            "links": links(&fault.kind, &plan.world.topology, None),
+            "links": blocked_links(&fault.kind, &plan.spec.topology, None),
         })
     };
     plan.faults().iter().enumerate().map(fault).collect()
 }
 
 /// Returns the directed links that a partition blocks, or an empty list for other kinds of fault.
-fn links(kind: &FaultKind, topology: &Topology, resolved: Option<HostId>) -> Vec<(HostId, HostId)> {
+fn blocked_links(kind: &FaultKind, topology: &Topology, resolved: Option<HostId>) -> Vec<(HostId, HostId)> {
     if kind.is_partition() { affected_links(kind, topology, resolved) } else { Vec::new() }
 }
 
-fn system(run: &CompletedRun) -> Value {
+fn run_to_json(run: &CompletedRun) -> Value {
     let mut hashes = HashInterner::default();
-    let (faults, topology) = (run.plan.faults(), &run.plan.world.topology);
+    let (faults, topology) = (run.plan.faults(), &run.plan.spec.topology);
     // If a fault targets a role, its links are known only after it has started.
     let resolved = run.trace.events.iter().filter_map(|event| match event.kind {
-        EventKind::FaultBegin { fault, resolved: Some(host) } => {
+        EventKind::FaultStart { fault, resolved: Some(host) } => {
             let kind = &faults.get(fault as usize)?.kind;
-            Some(json!({ "fault": fault, "host": host, "links": links(kind, topology, Some(host)) }))
+            Some(json!({ "fault": fault, "host": host, "links": blocked_links(kind, topology, Some(host)) }))
         }
         _ => None,
     });
@@ -134,12 +134,12 @@ fn system(run: &CompletedRun) -> Value {
         "outcome": run.outcome,
         "because": run.scenario.expect.get(&run.outcome.system).map(|expected| &expected.because),
         "as_expected": unmet_expectations(&run.scenario, &run.outcome).is_empty(),
-        "safety_checks": run.outcome.violations.iter().map(|found| found.check.is_safety()).collect::<Vec<_>>(),
+        "safety_checks": run.outcome.violations.iter().map(|violation| violation.check.is_safety()).collect::<Vec<_>>(),
         "names": run.trace.names,
         "nodes": run.trace.nodes,
         "resolved": resolved.collect::<Vec<_>>(),
-        "events": events(run, &mut hashes),
-        "operations": operations(run, &mut hashes),
+        "events": events_to_json(run, &mut hashes),
+        "operations": operations_to_json(run, &mut hashes),
         // In the order of the operations.
         "lives": RequestSpanTable::from_requests(&operation_timelines(run, &run.history.operations)),
         "overlaps": overlaps(&run.trace).iter().map(|overlap| json!({
@@ -152,12 +152,12 @@ fn system(run: &CompletedRun) -> Value {
 
 /// Encodes all events. Times, hosts and kinds are listed in trace order, and the fields are stored in one table per
 /// event name. Events with the same name but different templates are different kinds.
-fn events(run: &CompletedRun, hashes: &mut HashInterner) -> Value {
+fn events_to_json(run: &CompletedRun, hashes: &mut HashInterner) -> Value {
     let events = &run.trace.events;
     let unit_ns = events.iter().fold(0, |unit, event| gcd(unit, event.t_ns)).max(1);
     let mut kinds: Vec<(String, &str)> = Vec::new();
     let mut tables: BTreeMap<String, ColumnTable> = BTreeMap::new();
-    let mut of_kind = Vec::with_capacity(events.len());
+    let mut kind_indices = Vec::with_capacity(events.len());
     let mut labels = LabelTracker::default();
     for event in events {
         let (name, mut fields) = split_variant(&event.kind);
@@ -170,7 +170,7 @@ fn events(run: &CompletedRun, hashes: &mut HashInterner) -> Value {
             kinds.push((name.clone(), template));
             kinds.len() - 1
         });
-        of_kind.push(kind);
+        kind_indices.push(kind);
         tables.entry(name).or_default().push(&fields);
     }
     let tables: BTreeMap<_, _> = tables.iter().map(|(name, table)| (name, table.encode(hashes))).collect();
@@ -178,7 +178,7 @@ fn events(run: &CompletedRun, hashes: &mut HashInterner) -> Value {
         "unit_ns": unit_ns,
         "t": delta_encode(events.iter().map(|event| Some((event.t_ns / unit_ns) as i64))),
         "host": events.iter().map(|event| event.host).collect::<Vec<_>>(),
-        "kind": of_kind,
+        "kind": kind_indices,
         "kinds": kinds.iter().map(|(name, text)| json!({ "name": name, "words": text })).collect::<Vec<_>>(),
         "tables": tables,
     })
@@ -209,14 +209,14 @@ fn gcd(a: u64, b: u64) -> u64 {
     if b == 0 { a } else { gcd(b, a % b) }
 }
 
-fn operations(run: &CompletedRun, hashes: &mut HashInterner) -> Value {
+fn operations_to_json(run: &CompletedRun, hashes: &mut HashInterner) -> Value {
     let mut table = ColumnTable::default();
-    run.history.operations.iter().for_each(|operation| table.push(&row(operation)));
+    run.history.operations.iter().for_each(|operation| table.push(&operation_to_row(operation)));
     table.encode(hashes)
 }
 
 /// Converts an operation to a table row. `value` is the written value and `found` is the observed value.
-fn row(operation: &Operation) -> Value {
+fn operation_to_row(operation: &Operation) -> Value {
     let (kind, value, expected) = match operation.op {
         Op::Get { .. } => ("get", None, None),
         Op::Put { value, .. } => ("put", Some(value), None),
@@ -239,8 +239,8 @@ fn row(operation: &Operation) -> Value {
     json!({
         "id": operation.id,
         "client": operation.client,
-        "session": operation.tag.session,
-        "sequence": operation.tag.sequence,
+        "session": operation.request_id.session,
+        "sequence": operation.request_id.sequence,
         "op": kind,
         "key": operation.key(),
         "value": value,
@@ -261,7 +261,7 @@ fn row(operation: &Operation) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::fixtures;
+    use crate::report::test_fixtures;
     use crate::run::compare::compare_runs;
     use flate2::read::ZlibDecoder;
     use std::io::Read;
@@ -272,7 +272,7 @@ mod tests {
         serde_json::from_str(&uncompressed).unwrap()
     }
 
-    fn undelta(column: &Value) -> Vec<Option<i64>> {
+    fn delta_decode(column: &Value) -> Vec<Option<i64>> {
         let mut last = 0;
         let mut add = |delta: i64| {
             last += delta;
@@ -282,8 +282,8 @@ mod tests {
     }
 
     fn sample_comparison() -> (Vec<CompletedRun>, SystemComparison) {
-        let scenario = fixtures::scenario();
-        let runs = ["raft", "dual-primary"].map(|system| fixtures::run(&scenario, system, 7)).to_vec();
+        let scenario = test_fixtures::scenario();
+        let runs = ["raft", "dual-primary"].map(|system| test_fixtures::run(&scenario, system, 7)).to_vec();
         (runs.clone(), compare_runs(&scenario, runs))
     }
 
@@ -294,7 +294,7 @@ mod tests {
         for (run, system) in runs.iter().zip(data["systems"].as_array().unwrap()) {
             let embedded = &system["events"];
             let unit = embedded["unit_ns"].as_i64().unwrap();
-            let times: Vec<_> = undelta(&embedded["t"]).into_iter().map(|t| (t.unwrap() * unit) as u64).collect();
+            let times: Vec<_> = delta_decode(&embedded["t"]).into_iter().map(|t| (t.unwrap() * unit) as u64).collect();
             assert_eq!(times, run.trace.events.iter().map(|event| event.t_ns).collect::<Vec<_>>());
             let mut next: BTreeMap<&str, usize> = BTreeMap::new();
             for (index, event) in run.trace.events.iter().enumerate() {
@@ -308,7 +308,7 @@ mod tests {
             for (kind, rows) in next {
                 assert_eq!(embedded["tables"][kind]["rows"], rows, "{kind}");
             }
-            let keys = undelta(&embedded["tables"]["acknowledge"]["columns"]["key"]["numbers"]);
+            let keys = delta_decode(&embedded["tables"]["acknowledge"]["columns"]["key"]["numbers"]);
             let recorded = run.trace.events.iter().filter_map(|event| match event.kind {
                 EventKind::Acknowledge { key, .. } => Some(Some(i64::from(key.0))),
                 _ => None,
@@ -321,7 +321,7 @@ mod tests {
     fn unfinished_operation_has_no_end_time() {
         let (mut runs, _) = sample_comparison();
         runs[0].history.operations[1].end_ns = u64::MAX;
-        let ends = undelta(&runs_to_json(&runs, None)["systems"][0]["operations"]["columns"]["end_ns"]["numbers"]);
+        let ends = delta_decode(&runs_to_json(&runs, None)["systems"][0]["operations"]["columns"]["end_ns"]["numbers"]);
         assert_eq!((ends[0], ends[1]), (Some(2_005_000_000), None));
     }
 
@@ -333,7 +333,7 @@ mod tests {
             let columns = &system["operations"]["columns"];
             let history = &run.history.operations;
             let recorded = |field: fn(&Operation) -> Option<i64>| history.iter().map(field).collect::<Vec<_>>();
-            let embedded = |name: &str| undelta(&columns[name]["numbers"]);
+            let embedded = |name: &str| delta_decode(&columns[name]["numbers"]);
             assert_eq!(embedded("id"), recorded(|operation| Some(i64::from(operation.id))));
             assert_eq!(embedded("end_ns"), recorded(|operation| Some(operation.end_ns as i64)));
             assert_eq!(

@@ -6,7 +6,7 @@
 
 use super::messages::Heartbeat;
 use super::node::Node;
-use super::shards::Claim;
+use super::shard_layout::Claim;
 use crate::host::lock;
 use crate::trace::{HostId, KeyScope, Role};
 use std::rc::Rc;
@@ -83,11 +83,11 @@ impl Node {
         let predecessors = || self.layout.succession_order(shard).take_while(|node| *node != self.id());
         if claim.holder == self.id() {
             let mut memory = self.memory.borrow_mut();
-            let is_back = |node: &HostId| {
+            let has_returned = |node: &HostId| {
                 memory.peer_table.is_responsive(*node, now_ns)
                     && memory.peer_table.peer(*node).is_some_and(|peer| peer.joined)
             };
-            let Some(successor) = predecessors().find(is_back) else { return };
+            let Some(successor) = predecessors().find(has_returned) else { return };
             if memory.handing_back.insert(shard) {
                 self.host.spawn(self.clone().hand_back(shard, claim, successor));
             }
@@ -132,10 +132,10 @@ impl Node {
     /// Records role changes in the trace.
     pub(crate) fn record_roles(&self) {
         for shard in self.layout.shards() {
-            let now = self.serving_term(shard);
-            let before = std::mem::replace(&mut self.memory.borrow_mut().serving[usize::from(shard)], now);
-            let (role, term) = match (before, now) {
-                (before, now) if before == now => continue,
+            let current = self.serving_term(shard);
+            let before = std::mem::replace(&mut self.memory.borrow_mut().serving[usize::from(shard)], current);
+            let (role, term) = match (before, current) {
+                (before, current) if before == current => continue,
                 (_, Some(term)) => (Role::Leader, term),
                 (_, None) => (Role::Follower, self.claim(shard).term),
             };

@@ -1,7 +1,7 @@
 //! The messages between nodes.
 
-use super::replica::Update;
-use super::shards::Claim;
+use super::lww_store::Update;
+use super::shard_layout::Claim;
 use serde::{Deserialize, Serialize};
 
 /// A liveness message. It is included in every message between nodes and in every response.
@@ -13,8 +13,8 @@ pub(crate) struct Heartbeat {
     pub claims: Vec<(u16, Claim)>,
 }
 
-/// A batch of updates for replication, or a full state for anti-entropy. The response to the latter is the receiver's
-/// full state.
+/// A batch of updates for replication, or a full state for anti-entropy. The receiver of a full state responds with its
+/// own.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct UpdateBatch {
     pub heartbeat: Heartbeat,

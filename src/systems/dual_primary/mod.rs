@@ -10,23 +10,23 @@
 //! the other's keys, because it cannot distinguish a partition from a crash. This split-brain demonstrates the need for
 //! a quorum.
 //!
-//! * `replica`: the versioned store and merging.
-//! * `shards`: the shards and their succession order.
-//! * `peers`: failure detection and replication progress for each peer.
+//! * `lww_store`: the versioned store and last-writer-wins merging.
+//! * `shard_layout`: the shards and their succession order.
+//! * `peer_table`: failure detection and replication progress for each peer.
 //! * `messages`: the messages between nodes.
 //! * `node`: the state and main loop of a process.
 //! * `failover`: takeover and handback.
-//! * `service`: client request handling.
+//! * `client_requests`: client request handling.
 //! * `replication`: replication to each peer.
 
+mod client_requests;
 mod failover;
+mod lww_store;
 mod messages;
 mod node;
-mod peers;
-mod replica;
+mod peer_table;
 mod replication;
-mod service;
-mod shards;
+mod shard_layout;
 
 #[cfg(test)]
 mod tests;
@@ -36,7 +36,7 @@ use crate::host::{Host, lock};
 use crate::kv::{Key, Value};
 use crate::trace::HostId;
 use node::{Node, PersistentState};
-use shards::ShardLayout;
+use shard_layout::ShardLayout;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 

@@ -1,12 +1,12 @@
 //! A dual-primary node: its state, heartbeats, and handling of messages from other nodes.
 
+use super::lww_store::{Replica, Update};
 use super::messages::{Heartbeat, UpdateBatch};
-use super::peers::PeerTable;
-use super::replica::{Replica, Update};
-use super::shards::{Claim, ShardLayout};
-use crate::host::transport::IncomingRequest;
+use super::peer_table::PeerTable;
+use super::shard_layout::{Claim, ShardLayout};
+use crate::host::rpc_transport::RpcRequest;
 use crate::host::{Host, lock};
-use crate::systems::codec::{decode, encode};
+use crate::systems::wire_codec::{decode, encode};
 use crate::trace::{HostId, MessageKind};
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -66,10 +66,10 @@ impl Node {
     /// Runs the node until it crashes.
     pub(crate) async fn run(host: Host, layout: Arc<ShardLayout>, disk: Arc<Mutex<PersistentState>>) {
         let now_ns = host.local_ns();
-        let silence_ns = layout.takeover_after.as_nanos() as u64;
+        let failure_timeout_ns = layout.takeover_after.as_nanos() as u64;
         let shards = layout.shards().count();
         let memory = VolatileState {
-            peer_table: PeerTable::new(layout.peers(host.id()), silence_ns, now_ns),
+            peer_table: PeerTable::new(layout.peers(host.id()), failure_timeout_ns, now_ns),
             joined: false,
             joining_since_ns: now_ns,
             last_heartbeat_ns: now_ns,
@@ -84,7 +84,7 @@ impl Node {
             host.spawn(node.clone().replicate_to(peer));
         }
         host.spawn(node.clone().heartbeat_loop());
-        let handler = Rc::new(move |incoming: IncomingRequest| {
+        let handler = Rc::new(move |incoming: RpcRequest| {
             let response: Pin<Box<dyn Future<Output = Option<Vec<u8>>>>> = Box::pin(node.clone().handle(incoming));
             response
         });
@@ -135,8 +135,8 @@ impl Node {
 
     async fn send_heartbeat(self: Rc<Self>, peer: HostId) {
         let heartbeat = encode(&self.heartbeat_for(peer));
-        let deadline = self.layout.takeover_after / 2;
-        let response = self.host.transport().call(peer, MessageKind::Heartbeat, heartbeat, deadline, None).await;
+        let timeout = self.layout.takeover_after / 2;
+        let response = self.host.transport().call(peer, MessageKind::Heartbeat, heartbeat, timeout, None).await;
         if let Some(heartbeat) = response.ok().and_then(|bytes| decode::<Heartbeat>(&bytes)) {
             self.memory.borrow_mut().peer_table.on_response(peer, self.host.local_ns());
             self.on_heartbeat(peer, &heartbeat);
@@ -145,14 +145,17 @@ impl Node {
 
     /// Returns the heartbeat to send to `peer`.
     pub(crate) fn heartbeat_for(&self, peer: HostId) -> Heartbeat {
-        let concerns = |claim: &Claim| claim.holder == self.id() || claim.holder == peer;
+        let is_relevant = |claim: &Claim| claim.holder == self.id() || claim.holder == peer;
         let disk = lock(&self.disk);
         let claims = self.layout.shards().map(|shard| (shard, disk.claims[usize::from(shard)]));
-        Heartbeat { joined: self.memory.borrow().joined, claims: claims.filter(|(_, claim)| concerns(claim)).collect() }
+        Heartbeat {
+            joined: self.memory.borrow().joined,
+            claims: claims.filter(|(_, claim)| is_relevant(claim)).collect(),
+        }
     }
 
     /// Handles a request. Returns `None` if it cannot be decoded.
-    async fn handle(self: Rc<Self>, incoming: IncomingRequest) -> Option<Vec<u8>> {
+    async fn handle(self: Rc<Self>, incoming: RpcRequest) -> Option<Vec<u8>> {
         let from = incoming.from;
         self.memory.borrow_mut().peer_table.on_message(from, self.host.local_ns());
         match incoming.kind {

@@ -4,7 +4,7 @@
 use super::messages::{Heartbeat, UpdateBatch};
 use super::node::Node;
 use crate::host::lock;
-use crate::systems::codec::{decode, encode};
+use crate::systems::wire_codec::{decode, encode};
 use crate::trace::{HostId, MessageKind};
 use std::rc::Rc;
 
@@ -43,8 +43,8 @@ impl Node {
     async fn send_batch(self: &Rc<Self>, peer: HostId, is_neighbour: bool) -> bool {
         let (updates, upto) = self.memory.borrow().peer_table.pending(peer, MAX_BATCH_SIZE);
         let batch = encode(&UpdateBatch { heartbeat: self.heartbeat_for(peer), updates });
-        let deadline = if is_neighbour { self.layout.heartbeat } else { self.layout.takeover_after / 2 };
-        let response = self.host.transport().call(peer, MessageKind::Replicate, batch, deadline, None).await;
+        let timeout = if is_neighbour { self.layout.heartbeat } else { self.layout.takeover_after / 2 };
+        let response = self.host.transport().call(peer, MessageKind::Replicate, batch, timeout, None).await;
         let Some(heartbeat) = response.ok().and_then(|bytes| decode::<Heartbeat>(&bytes)) else { return false };
         {
             let peer_table = &mut self.memory.borrow_mut().peer_table;
@@ -57,12 +57,12 @@ impl Node {
 
     /// Exchanges the full state with `peer`. Both sides keep the newer version of each record.
     async fn exchange(self: &Rc<Self>, peer: HostId) -> bool {
-        let number = self.memory.borrow_mut().peer_table.begin_exchange(peer);
+        let number = self.memory.borrow_mut().peer_table.start_exchange(peer);
         let full_state =
             UpdateBatch { heartbeat: self.heartbeat_for(peer), updates: lock(&self.disk).replica.to_updates() };
-        let deadline = self.layout.takeover_after / 2;
+        let timeout = self.layout.takeover_after / 2;
         let transport = self.host.transport();
-        let call = transport.call(peer, MessageKind::AntiEntropy, encode(&full_state), deadline, None);
+        let call = transport.call(peer, MessageKind::AntiEntropy, encode(&full_state), timeout, None);
         let response = call.await.ok().and_then(|bytes| decode::<UpdateBatch>(&bytes));
         if let Some(batch) = &response {
             self.memory.borrow_mut().peer_table.on_response(peer, self.host.local_ns());

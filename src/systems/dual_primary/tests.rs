@@ -1,18 +1,18 @@
-//! Tests that dual-primary is linearizable without faults, and has a split-brain during long partitions.
+//! Tests that `dual-primary` is linearizable without faults, and suffers a split-brain during long partitions.
 
 use crate::check::linearizability::{self, SearchBudget};
 use crate::check::split_brain::{self, NonLinearizableKey};
-use crate::check::{Violation, convergence, liveness, lost_write};
-use crate::clients::{ClientLoad, ClientWorkload};
+use crate::check::{Violation, liveness_after_faults, lost_write, replica_convergence};
+use crate::clients::{ClientLoadConfig, ClientWorkload};
 use crate::fault::active_faults::{SiteSpec, Topology};
 use crate::fault::kinds::{Crash, Partition, Pause};
-use crate::fault::model::{Fault, FaultKind, MessageChaos, Schedule, Target};
+use crate::fault::schedule::{Fault, FaultKind, FaultSchedule, MessageChaos, Target};
 use crate::history::History;
 use crate::kv::{Key, Op};
 use crate::rng;
 use crate::run::RunPlan;
 use crate::run::plan::RECOVERY_ELECTION_TIMEOUTS;
-use crate::scenario::{ScriptedOp, Timing};
+use crate::scenario::{ScriptedOp, TimingConfig};
 use crate::sim::{self, SimOutput, simulate};
 use crate::systems::dual_primary::DualPrimaryCluster;
 use crate::systems::{Cluster, Deployment, SiteNodes};
@@ -43,40 +43,41 @@ impl TestSetup {
     }
 
     fn plan(&self, seed: u64) -> RunPlan {
-        let shape = |(index, (nodes, clients)): (usize, &(u16, u16))| SiteSpec {
+        let site_spec = |(index, (nodes, clients)): (usize, &(u16, u16))| SiteSpec {
             name: format!("site{}", index + 1),
             nodes: *nodes,
-            clients: *clients > 0,
-            witness: *clients == 0,
+            has_clients: *clients > 0,
+            is_witness: *clients == 0,
         };
-        let topology = Topology::from_sites(self.sites.iter().enumerate().map(shape));
-        let one_way_ns = |from, to| if topology.site_of(from) == topology.site_of(to) { 4_000_000 } else { 12_000_000 };
+        let topology = Topology::from_sites(self.sites.iter().enumerate().map(site_spec));
+        let one_way_ns =
+            |from, to| if topology.site_index(from) == topology.site_index(to) { 4_000_000 } else { 12_000_000 };
         let latency_ns = sim::SimulationSpec::latency_matrix(&topology, one_way_ns);
         let clients: Vec<u16> = self.sites.iter().map(|(_, clients)| *clients).collect();
         let count = clients.iter().map(|count| u32::from(*count)).sum();
-        let timing = Timing::default();
-        let load = ClientLoad {
+        let timing = TimingConfig::default();
+        let load = ClientLoadConfig {
             clients,
             script: self.script(seed, count),
             keys: KEYS,
-            sale: false,
+            is_ticket_sale: false,
             attempt_timeout_ms: timing.attempt_timeout_ms,
             operation_timeout_ms: timing.operation_timeout_ms,
             leader_read_interval_ms: None,
             recovery_ms: RECOVERY_ELECTION_TIMEOUTS * timing.election_max_ms,
         };
-        let world = sim::SimulationSpec {
-            simulator: sim::Simulator::Turmoil,
+        let spec = sim::SimulationSpec {
+            simulator: sim::SimulatorKind::Turmoil,
             seed,
             tick_ms: 4,
             duration_ms: self.duration_ms,
             latency_ns,
             baseline: self.chaos,
-            schedule: Schedule { faults: self.faults.clone() },
+            schedule: FaultSchedule { faults: self.faults.clone() },
             message_faults: None,
             topology,
         };
-        RunPlan { world, load }
+        RunPlan { spec, load }
     }
 
     fn script(&self, seed: u64, clients: u32) -> Vec<ScriptedOp> {
@@ -102,23 +103,23 @@ impl TestSetup {
         let site = |site: &crate::fault::active_faults::SiteHosts| SiteNodes {
             name: site.name.clone(),
             nodes: site.nodes.clone(),
-            witness: site.witness,
+            witness: site.is_witness,
             standby: false,
         };
-        let (millis, timing) = (Duration::from_millis, Timing::default());
+        let (millis, timing) = (Duration::from_millis, TimingConfig::default());
         let deployment = Deployment {
-            sites: plan.world.topology.sites.iter().map(site).collect(),
+            sites: plan.spec.topology.sites.iter().map(site).collect(),
             heartbeat: millis(timing.heartbeat_ms),
-            election: (millis(timing.election_min_ms), millis(timing.election_max_ms)),
+            election_timeout: (millis(timing.election_min_ms), millis(timing.election_max_ms)),
             takeover_after: millis(timing.election_max_ms),
             snapshot_entries: None,
             retained_entries: None,
             disk_bytes: None,
         };
         let cluster: Box<dyn Cluster> = Box::new(DualPrimaryCluster::new(&deployment));
-        let clients = ClientWorkload::new(&plan.world, &plan.load, cluster.into(), None);
+        let clients = ClientWorkload::new(&plan.spec, &plan.load, cluster.into(), None);
         let (SimOutput { trace, .. }, history) =
-            simulate(&plan.world, &Rc::new(clients)).expect("the simulation should complete");
+            simulate(&plan.spec, &Rc::new(clients)).expect("the simulation should complete");
         CheckedRun::new(trace, &history, &plan)
     }
 }
@@ -128,9 +129,9 @@ struct CheckedRun {
     seed: u64,
     trace: Trace,
     linearizable: Option<bool>,
-    lost: Vec<Violation>,
-    split: Vec<Violation>,
-    live: liveness::LivenessReport,
+    lost_writes: Vec<Violation>,
+    split_brains: Vec<Violation>,
+    live: liveness_after_faults::LivenessReport,
     acked_fraction: f64,
 }
 
@@ -141,7 +142,7 @@ impl CheckedRun {
             .witnesses()
             .map(|witness| NonLinearizableKey { key: witness.key, operations: witness.operations.clone() })
             .collect();
-        let params = liveness::LivenessParams {
+        let params = liveness_after_faults::LivenessParams {
             last_fault_end_ns: plan.faults().iter().filter_map(Fault::end_ms).max().unwrap_or(0) * 1_000_000,
             limit_ns: plan.load.recovery_ms * 1_000_000,
             clients: plan.load.client_count(),
@@ -149,11 +150,11 @@ impl CheckedRun {
         };
         let acked = history.operations.iter().filter(|operation| operation.outcome().is_some()).count();
         CheckedRun {
-            seed: plan.world.seed,
+            seed: plan.spec.seed,
             linearizable: report.is_linearizable(),
-            lost: lost_write::check(history),
-            split: split_brain::check(history, &trace, &suspects),
-            live: liveness::check(history, &trace, &params),
+            lost_writes: lost_write::check(history),
+            split_brains: split_brain::check(history, &trace, &suspects),
+            live: liveness_after_faults::check(history, &trace, &params),
             acked_fraction: acked as f64 / history.operations.len() as f64,
             trace,
         }
@@ -161,9 +162,9 @@ impl CheckedRun {
 
     fn assert_healthy(&self) {
         let seed = self.seed;
-        assert_eq!(self.linearizable, Some(true), "seed {seed}: {:?}", self.lost);
-        assert!(self.lost.is_empty(), "seed {seed}: {:?}", self.lost);
-        assert_eq!(convergence::check(&self.trace), None, "seed {seed}");
+        assert_eq!(self.linearizable, Some(true), "seed {seed}: {:?}", self.lost_writes);
+        assert!(self.lost_writes.is_empty(), "seed {seed}: {:?}", self.lost_writes);
+        assert_eq!(replica_convergence::check(&self.trace), None, "seed {seed}");
         assert!(self.live.live, "seed {seed}: {:?}", self.live.violation);
     }
 
@@ -192,9 +193,9 @@ const UNRELIABLE_NETWORK: MessageChaos =
 /// Asserts that runs without scheduled faults are linearizable, alternating between two deployments.
 fn assert_linearizable_without_faults(seeds: std::ops::Range<u64>, chaos: MessageChaos) {
     for seed in seeds {
-        let mut world = TestSetup::new(if seed % 2 == 0 { &[(3, 3), (2, 3)] } else { &[(2, 2), (2, 2), (1, 0)] });
-        world.chaos = chaos;
-        let checked = world.run(seed);
+        let mut setup = TestSetup::new(if seed % 2 == 0 { &[(3, 3), (2, 3)] } else { &[(2, 2), (2, 2), (1, 0)] });
+        setup.chaos = chaos;
+        let checked = setup.run(seed);
         checked.assert_healthy();
         assert!(checked.acked_fraction > 0.97, "seed {seed}: {}", checked.acked_fraction);
         let terms: Vec<u64> = checked.holders(2).into_iter().map(|(term, _)| term).collect();
@@ -215,15 +216,15 @@ fn is_linearizable_with_lost_reordered_and_duplicated_messages() {
 #[test]
 fn long_partition_always_causes_split_brain() {
     for seed in 0..20 {
-        let world = TestSetup::new(&[(3, 3), (2, 3)]).with_fault(2_500, 4_000, partition(&[&["site1"], &["site2"]]));
-        let checked = world.run(seed);
+        let setup = TestSetup::new(&[(3, 3), (2, 3)]).with_fault(2_500, 4_000, partition(&[&["site1"], &["site2"]]));
+        let checked = setup.run(seed);
         assert_eq!(checked.linearizable, Some(false), "seed {seed}");
-        assert!(!checked.split.is_empty(), "seed {seed}: no certificate");
-        assert_eq!(convergence::check(&checked.trace), None, "seed {seed}: replicas should converge");
+        assert!(!checked.split_brains.is_empty(), "seed {seed}: no certificate");
+        assert_eq!(replica_convergence::check(&checked.trace), None, "seed {seed}: replicas should converge");
         assert!(checked.live.live, "seed {seed}: {:?}", checked.live.violation);
-        let home = checked.holders(2);
+        let holders = checked.holders(2);
         assert_eq!(
-            home.iter().map(|(_, node)| node.0).collect::<Vec<_>>(),
+            holders.iter().map(|(_, node)| node.0).collect::<Vec<_>>(),
             [1, 4],
             "seed {seed}: shards should be handed back"
         );
@@ -235,16 +236,16 @@ fn witness_without_quorum_does_not_prevent_split_brain() {
     for seed in 0..20 {
         let fault = partition(&[&["site1"], &["site2"]]);
         let checked = TestSetup::new(&[(2, 3), (2, 3), (1, 0)]).with_fault(2_500, 4_000, fault).run(seed);
-        assert!(!checked.split.is_empty(), "seed {seed}: no certificate");
-        assert_eq!(convergence::check(&checked.trace), None, "seed {seed}: replicas should converge");
+        assert!(!checked.split_brains.is_empty(), "seed {seed}: no certificate");
+        assert_eq!(replica_convergence::check(&checked.trace), None, "seed {seed}: replicas should converge");
     }
 }
 
 #[test]
 fn short_partition_is_harmless() {
     for seed in 0..20 {
-        let world = TestSetup::new(&[(3, 3), (2, 3)]).with_fault(2_500, 800, partition(&[&["site1"], &["site2"]]));
-        world.run(seed).assert_healthy();
+        let setup = TestSetup::new(&[(3, 3), (2, 3)]).with_fault(2_500, 800, partition(&[&["site1"], &["site2"]]));
+        setup.run(seed).assert_healthy();
     }
 }
 

@@ -22,20 +22,20 @@
 //! * `node`: the state of a process.
 //! * [`primary_state`]: the state of a primary.
 //! * `replication`: keeps backups up to date.
-//! * `backup`: handles requests from the primary.
+//! * `backup_role`: handles requests from the primary.
 //! * `takeover`: makes a node the primary.
-//! * `service`: handles client requests.
-//! * [`rules`]: the safety rules, which other crates can override to inject bugs.
+//! * `client_requests`: handles client requests.
+//! * [`safety_rules`]: the safety rules, which other crates can override to inject bugs.
 
-mod backup;
+mod backup_role;
+mod client_requests;
+mod messages;
 mod node;
 pub mod primary_state;
 pub mod replica;
 mod replication;
-pub mod rules;
-mod service;
+pub mod safety_rules;
 mod takeover;
-mod wire;
 
 #[cfg(test)]
 mod tests;
@@ -47,13 +47,13 @@ use crate::kv::{Key, Value};
 use crate::trace::HostId;
 use node::PrimaryBackupNode;
 use replica::Replica;
-use rules::{CorrectRules, PrimaryBackupRules};
+use safety_rules::{CorrectRules, PrimaryBackupRules};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
 /// The value of the `format` row on disk.
-const FORMAT: &str = "schism primary-backup storage 1";
+const STORAGE_FORMAT: &str = "schism primary-backup storage 1";
 
 /// The acknowledgement and failover policy of a primary-backup cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -105,7 +105,7 @@ impl PrimaryBackupCluster {
 impl Cluster for PrimaryBackupCluster {
     fn node_process(&self, host: Host) -> ProcessFuture {
         let config = self.config.clone();
-        self.states.process(host, FORMAT, move |host, database, replica| {
+        self.states.process(host, STORAGE_FORMAT, move |host, database, replica| {
             PrimaryBackupNode::new(host, config.clone(), database, replica)
         })
     }

@@ -1,17 +1,17 @@
 //! A primary-backup node: its state, message dispatch and handling of disk failures.
 
+use super::messages::PeerRequest;
 use super::primary_state::PrimaryState;
 use super::replica::{Epoch, Replica};
-use super::wire::PeerRequest;
 use super::{ClusterConfig, ReplicationPolicy};
 use crate::host::Host;
-use crate::host::transport::IncomingRequest;
-use crate::systems::codec::{decode, encode};
-use crate::systems::storage::database::Database;
+use crate::host::rpc_transport::RpcRequest;
 use crate::systems::storage::node_states::SharedNodeState;
-use crate::systems::storage::rows::RowChange;
-use crate::systems::storage::supervisor;
+use crate::systems::storage::node_supervisor;
+use crate::systems::storage::row_database::Database;
+use crate::systems::storage::typed_rows::RowChange;
 use crate::systems::storage::write_queue::WriteQueue;
+use crate::systems::wire_codec::{decode, encode};
 use crate::trace::{EventKind, HostId, KeyScope, MessageKind, Role};
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -45,7 +45,7 @@ impl VolatileState {
 /// One process of a primary-backup node.
 pub(super) struct PrimaryBackupNode {
     pub host: Host,
-    pub setup: Rc<ClusterConfig>,
+    pub config: Rc<ClusterConfig>,
     pub queue: WriteQueue<RowChange>,
     pub replica: SharedNodeState<Replica>,
     pub volatile: RefCell<VolatileState>,
@@ -60,16 +60,16 @@ impl PrimaryBackupNode {
     /// Creates a node from the state recovered from its disk.
     pub(crate) fn new(
         host: &Host,
-        setup: Rc<ClusterConfig>,
+        config: Rc<ClusterConfig>,
         database: Database,
         replica: SharedNodeState<Replica>,
     ) -> Rc<PrimaryBackupNode> {
         let now_ns = host.local_ns();
         let is_blank = *replica.borrow() == Replica::default();
         // A restarted node does not know which lease it granted before.
-        let lease_ns = setup.takeover_timeout.as_nanos() as u64;
-        let granted_until_ns = if is_blank { 0 } else { setup.rules.first_grant_after_restart_ns(now_ns, lease_ns) };
-        if !is_blank && setup.policy == ReplicationPolicy::Lease {
+        let lease_ns = config.takeover_timeout.as_nanos() as u64;
+        let granted_until_ns = if is_blank { 0 } else { config.rules.first_grant_after_restart_ns(now_ns, lease_ns) };
+        if !is_blank && config.policy == ReplicationPolicy::Lease {
             let to = HostId::WORLD;
             host.record(EventKind::Lease {
                 to,
@@ -91,7 +91,7 @@ impl PrimaryBackupNode {
         Rc::new(PrimaryBackupNode {
             queue: WriteQueue::new(host.clone(), database, Database::write),
             host: host.clone(),
-            setup,
+            config,
             replica,
             volatile: RefCell::new(volatile),
             changed: Notify::new(),
@@ -107,7 +107,7 @@ impl PrimaryBackupNode {
 
     /// Returns the other nodes.
     pub(crate) fn peers(&self) -> impl Iterator<Item = HostId> + '_ {
-        self.setup.nodes.iter().copied().filter(|node| *node != self.id())
+        self.config.nodes.iter().copied().filter(|node| *node != self.id())
     }
 
     /// Waits until all changes so far are durable. Returns `None` if the disk has failed, which ends the process.
@@ -129,8 +129,8 @@ impl PrimaryBackupNode {
     pub(crate) fn serving_round(&self) -> Option<u64> {
         let volatile = self.volatile.borrow();
         let primary_state = volatile.primary_state.as_ref()?;
-        let is_leased = self.setup.policy != ReplicationPolicy::Lease
-            || self.setup.rules.now_ns(&self.host) < primary_state.leased_until_ns();
+        let is_leased = self.config.policy != ReplicationPolicy::Lease
+            || self.config.rules.now_ns(&self.host) < primary_state.leased_until_ns();
         (is_leased && !self.has_failed()).then_some(primary_state.epoch.round)
     }
 
@@ -154,12 +154,12 @@ impl PrimaryBackupNode {
     }
 }
 
-impl supervisor::SupervisedNode for PrimaryBackupNode {
+impl node_supervisor::SupervisedNode for PrimaryBackupNode {
     fn spawn_tasks(self: &Rc<Self>) {
         self.host.spawn(self.clone().failover_loop());
     }
 
-    async fn handle(self: Rc<Self>, incoming: IncomingRequest) -> Option<Vec<u8>> {
+    async fn handle(self: Rc<Self>, incoming: RpcRequest) -> Option<Vec<u8>> {
         if incoming.kind == MessageKind::Request {
             return Some(encode(&self.serve(decode(&incoming.payload)?).await));
         }
@@ -167,7 +167,7 @@ impl supervisor::SupervisedNode for PrimaryBackupNode {
         Some(encode(&self.handle_message(incoming.from, message).await?))
     }
 
-    async fn failed(&self) {
+    async fn wait_for_storage_failure(&self) {
         loop {
             let changed = self.changed.notified();
             if self.has_failed() {

@@ -37,7 +37,7 @@ pub struct PrimaryState {
     /// The index, key and previous value of each update that may be unconfirmed.
     unconfirmed: VecDeque<(u64, Key, Option<Value>)>,
     backups: BTreeMap<HostId, BackupProgress>,
-    /// See [`Rules::compares_epochs`](super::rules::PrimaryBackupRules::compares_epochs).
+    /// See [`PrimaryBackupRules::compares_epochs`](super::safety_rules::PrimaryBackupRules::compares_epochs).
     compares_epochs: bool,
 }
 
@@ -70,7 +70,7 @@ impl PrimaryState {
     }
 
     /// Appends an update with its key's previous value. `confirmed` is the number of confirmed updates.
-    pub fn push(&mut self, update: Update, before: Option<Value>, confirmed: u64) {
+    pub fn append_update(&mut self, update: Update, before: Option<Value>, confirmed: u64) {
         let settled = self.unconfirmed.partition_point(|(index, ..)| *index <= confirmed);
         self.unconfirmed.drain(..settled);
         self.unconfirmed.push_back((update.position.index, update.key, before));
@@ -80,7 +80,8 @@ impl PrimaryState {
         }
     }
 
-    /// Returns the value of a key before its first unconfirmed update, or `None` if it has no such update.
+    /// Returns the value that `key` had before its first unconfirmed update, or `None` if the key has no unconfirmed
+    /// update.
     pub fn value_before_unconfirmed(&self, key: Key, confirmed: u64) -> Option<Option<Value>> {
         let mut unconfirmed = self.unconfirmed.iter();
         unconfirmed.find(|(index, other, _)| *index > confirmed && *other == key).map(|(_, _, before)| *before)
@@ -150,7 +151,7 @@ impl PrimaryState {
 
     /// Returns the number of updates that a majority holds durably.
     pub(crate) fn held_by_majority(&self) -> u64 {
-        self.held_by(self.majority())
+        self.updates_held_by(self.majority())
     }
 
     /// Returns the size of a majority.
@@ -162,7 +163,7 @@ impl PrimaryState {
     ///
     /// # Panics
     /// Panics if `nodes` is zero or exceeds the size of the cluster.
-    pub fn held_by(&self, nodes: usize) -> u64 {
+    pub fn updates_held_by(&self, nodes: usize) -> u64 {
         let mut held: Vec<u64> = self.backups.values().map(|backup| backup.acked).chain([self.durable]).collect();
         held.sort_unstable();
         held[held.len() - nodes]

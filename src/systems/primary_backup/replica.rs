@@ -4,11 +4,11 @@
 
 use crate::kv::store::ClientSession;
 use crate::kv::{Command, Key, Op, RequestId, Response, Value};
-use crate::systems::storage::database::DatabaseOpenError;
 use crate::systems::storage::node_states::RowBackedState;
-use crate::systems::storage::rows::{EncodedValue, RowChange};
+use crate::systems::storage::row_database::DatabaseOpenError;
+use crate::systems::storage::typed_rows::{EncodedValue, RowChange};
 use crate::trace::HostId;
-use crate::trace::encoding::hash;
+use crate::trace::postcard_encoding::hash;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -76,9 +76,9 @@ pub(crate) struct SessionRecord {
 /// The replication progress of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaProgress {
-    /// The highest epoch that this node has accepted. It rejects all lower ones.
+    /// The highest epoch that this node has accepted. The node rejects all lower epochs.
     pub promised: Epoch,
-    /// The last epoch for which this node has all updates that the primary started with.
+    /// The last epoch for which this node holds every update that the epoch's primary had when the epoch started.
     pub synced_epoch: Epoch,
     /// The position of the last update.
     pub position: UpdatePosition,
@@ -106,7 +106,7 @@ pub enum ExecutionResult {
 /// The key of a row on the disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RowKey {
-    /// The row that holds the [`Progress`].
+    /// The row that holds the [`ReplicaProgress`].
     Progress,
     /// The row that holds a key's [`KeyRecord`].
     Key(Key),

@@ -1,10 +1,10 @@
 //! Replicates updates to a backup and renews its lease grant.
 
+use super::messages::{PeerRequest, PeerResponse};
 use super::node::PrimaryBackupNode;
 use super::primary_state::CatchUpPlan;
 use super::replica::Epoch;
-use super::wire::{PeerRequest, PeerResponse};
-use crate::systems::codec::{decode, encode};
+use crate::systems::wire_codec::{decode, encode};
 use crate::trace::HostId;
 use std::rc::Rc;
 use std::time::Duration;
@@ -26,9 +26,9 @@ impl PrimaryBackupNode {
                 }
                 continue;
             }
-            due_ns = now_ns + self.setup.heartbeat.as_nanos() as u64;
+            due_ns = now_ns + self.config.heartbeat.as_nanos() as u64;
             if self.send_to_backup(peer, epoch, &message).await.is_none() {
-                self.host.sleep(self.setup.heartbeat / 4).await;
+                self.host.sleep(self.config.heartbeat / 4).await;
             }
         }
     }
@@ -47,17 +47,17 @@ impl PrimaryBackupNode {
     /// Sends one message. Returns `None` unless the backup accepted it.
     async fn send_to_backup(self: &Rc<Self>, peer: HostId, epoch: Epoch, message: &PeerRequest) -> Option<()> {
         let sent_ns = self.host.local_ns();
-        let deadline = self.setup.takeover_timeout / 4;
+        let timeout = self.config.takeover_timeout / 4;
         let transport = self.host.transport();
-        let response = transport.call(peer, message.kind(), encode(message), deadline, None).await.ok()?;
+        let response = transport.call(peer, message.kind(), encode(message), timeout, None).await.ok()?;
         match decode(&response)? {
             PeerResponse::Accepted(progress) => {
-                let from_ns = self.setup.rules.leased_from_ns(sent_ns, self.host.local_ns());
+                let from_ns = self.config.rules.leased_from_ns(sent_ns, self.host.local_ns());
                 {
                     let mut volatile = self.volatile.borrow_mut();
                     let primary_state =
                         volatile.primary_state.as_mut().filter(|primary_state| primary_state.epoch == epoch)?;
-                    primary_state.record_grant(peer, from_ns + self.setup.takeover_timeout.as_nanos() as u64);
+                    primary_state.record_grant(peer, from_ns + self.config.takeover_timeout.as_nanos() as u64);
                     primary_state.record_progress(peer, &progress);
                 }
                 self.record_held_leases();

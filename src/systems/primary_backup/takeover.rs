@@ -1,12 +1,12 @@
-//! Failover: the way in which a node becomes primary under each policy.
+//! Failover: the procedure by which a node becomes primary under each policy.
 
 use super::ReplicationPolicy;
+use super::messages::{PeerRequest, PeerResponse};
 use super::node::PrimaryBackupNode;
 use super::primary_state::PrimaryState;
 use super::replica::{Epoch, Replica};
-use super::wire::{PeerRequest, PeerResponse};
 use crate::rng;
-use crate::systems::codec::{decode, encode};
+use crate::systems::wire_codec::{decode, encode};
 use crate::trace::HostId;
 use std::rc::Rc;
 use std::time::Duration;
@@ -18,15 +18,15 @@ impl PrimaryBackupNode {
         let mut last_ns = self.host.local_ns();
         while !self.has_failed() {
             let now_ns = self.host.local_ns();
-            if now_ns - last_ns > 2 * self.setup.heartbeat.as_nanos() as u64 {
-                // This node was paused, so the silence says nothing about the primary.
+            if now_ns - last_ns > 2 * self.config.heartbeat.as_nanos() as u64 {
+                // This node was paused, so the lack of messages does not mean that the primary has failed.
                 self.volatile.borrow_mut().last_heard_ns = now_ns;
             }
             last_ns = now_ns;
             // The lease may have expired.
             self.record_role();
             if self.should_take_over() {
-                match self.setup.policy {
+                match self.config.policy {
                     ReplicationPolicy::Synchronous | ReplicationPolicy::Asynchronous => self.take_over().await,
                     ReplicationPolicy::Lease => self.acquire_lease().await,
                 }
@@ -37,9 +37,9 @@ impl PrimaryBackupNode {
     }
 
     fn next_check_delay(&self) -> Duration {
-        let interval = self.setup.heartbeat / 2;
+        let interval = self.config.heartbeat / 2;
         match &self.volatile.borrow().primary_state {
-            Some(primary_state) if self.setup.policy == ReplicationPolicy::Lease => {
+            Some(primary_state) if self.config.policy == ReplicationPolicy::Lease => {
                 let remaining_ns = primary_state.leased_until_ns().saturating_sub(self.host.local_ns());
                 if remaining_ns == 0 { interval } else { interval.min(Duration::from_nanos(remaining_ns)) }
             }
@@ -52,20 +52,20 @@ impl PrimaryBackupNode {
         if self.volatile.borrow().primary_state.is_some() {
             return false;
         }
-        let is_first = self.setup.nodes.first() == Some(&self.id());
+        let is_first = self.config.nodes.first() == Some(&self.id());
         let promised = self.promised();
         let heard_ns = self.volatile.borrow().last_heard_ns;
-        let silent_from_ns = match self.setup.policy {
+        let silent_from_ns = match self.config.policy {
             ReplicationPolicy::Synchronous => return is_first,
             _ if promised == Epoch::NONE && is_first => return true,
-            ReplicationPolicy::Asynchronous => heard_ns + self.setup.takeover_timeout.as_nanos() as u64,
+            ReplicationPolicy::Asynchronous => heard_ns + self.config.takeover_timeout.as_nanos() as u64,
             ReplicationPolicy::Lease => self.next_grant_ns().max(heard_ns),
         };
         // Nodes take turns in a fixed order, starting with the last primary in case it has restarted.
-        let index_of = |node| self.setup.nodes.iter().position(|other| *other == node).unwrap_or(0);
-        let nodes = self.setup.nodes.len();
+        let index_of = |node| self.config.nodes.iter().position(|other| *other == node).unwrap_or(0);
+        let nodes = self.config.nodes.len();
         let rank = (index_of(self.id()) + nodes - index_of(promised.node)) % nodes;
-        let wait_ns = rank as u64 * 3 * self.setup.heartbeat.as_nanos() as u64;
+        let wait_ns = rank as u64 * 3 * self.config.heartbeat.as_nanos() as u64;
         self.host.local_ns() >= silent_from_ns + wait_ns
     }
 
@@ -99,7 +99,7 @@ impl PrimaryBackupNode {
             return;
         }
         let progress = self.replica.borrow().progress;
-        let mut primary_state = PrimaryState::new(&progress, self.peers(), self.setup.rules.compares_epochs());
+        let mut primary_state = PrimaryState::new(&progress, self.peers(), self.config.rules.compares_epochs());
         grants.iter().for_each(|(peer, until_ns)| primary_state.record_grant(*peer, *until_ns));
         let leased_until_ns = primary_state.leased_until_ns();
         {
@@ -123,15 +123,15 @@ impl PrimaryBackupNode {
         for peer in self.peers() {
             let (node, response_tx) = (self.clone(), response_tx.clone());
             self.host.spawn(async move {
-                // The lease counts from before it was requested.
+                // The lease is measured from before the request is sent.
                 let sent_ns = node.host.local_ns();
                 let response = node.call_peer(peer, &PeerRequest::Acquire { epoch }).await;
                 drop(response_tx.send((peer, sent_ns, response)));
             });
         }
         drop(response_tx);
-        let majority = self.setup.nodes.len() / 2 + 1;
-        let lease_ns = self.setup.takeover_timeout.as_nanos() as u64;
+        let majority = self.config.nodes.len() / 2 + 1;
+        let lease_ns = self.config.takeover_timeout.as_nanos() as u64;
         let mut grants = Vec::new();
         let recency = |state: &Replica| (state.progress.synced_epoch, state.progress.position.index);
         let mut newest: Option<Replica> = None;
@@ -166,7 +166,7 @@ impl PrimaryBackupNode {
         self.broadcast_release(epoch);
         let random = self.host.with_rng(rand::Rng::next_u64);
         self.host
-            .sleep(Duration::from_nanos(rng::scale_below(random, self.setup.takeover_timeout.as_nanos() as u64)))
+            .sleep(Duration::from_nanos(rng::scale_below(random, self.config.takeover_timeout.as_nanos() as u64)))
             .await;
     }
 
@@ -180,8 +180,8 @@ impl PrimaryBackupNode {
 
     /// Sends one message and waits for the response.
     async fn call_peer(&self, peer: HostId, message: &PeerRequest) -> Option<PeerResponse> {
-        let deadline = self.setup.takeover_timeout / 4;
-        let response = self.host.transport().call(peer, message.kind(), encode(message), deadline, None).await;
+        let timeout = self.config.takeover_timeout / 4;
+        let response = self.host.transport().call(peer, message.kind(), encode(message), timeout, None).await;
         decode(&response.ok()?)
     }
 }

@@ -3,16 +3,16 @@
 use super::{PrimaryBackupCluster, ReplicationPolicy};
 use crate::check::CheckName;
 use crate::fault::kinds::{DiskErrors, Isolate, PowerLoss};
-use crate::fault::model::{Fault, FaultKind, MessageChaos, Target};
 use crate::fault::nemesis::Nemesis;
-use crate::rng::seeds::SeedRange;
+use crate::fault::schedule::{Fault, FaultKind, MessageChaos, Target};
+use crate::rng::seed_range::SeedRange;
 use crate::run::{CompletedRun, RunOptions, RunTarget, Verdict, build_deployment, build_plan, run_target};
 use crate::scenario::{Scenario, load};
 use crate::systems::Cluster;
 use crate::trace::{EventKind, Role};
 
 /// Returns an eight-second scenario with two sites and no faults.
-fn quiet() -> Scenario {
+fn fault_free_scenario() -> Scenario {
     let mut scenario = load("failover").unwrap();
     scenario.faults.clear();
     scenario.expect.clear();
@@ -26,7 +26,7 @@ fn quiet() -> Scenario {
 }
 
 /// Returns a twenty-second version of the named scenario whose nemesis omits the fault kinds in `without`.
-fn chaos(name: &str, without: &[&str]) -> Scenario {
+fn nemesis_scenario(name: &str, without: &[&str]) -> Scenario {
     let mut scenario = load(name).unwrap();
     scenario.expect.clear();
     scenario.timing.duration_ms = 20_000;
@@ -70,7 +70,7 @@ const POLICIES: [ReplicationPolicy; 3] =
 
 #[test]
 fn healthy_cluster_is_linearizable_without_failover() {
-    let (quiet, mut lossy) = (quiet(), quiet());
+    let (quiet, mut lossy) = (fault_free_scenario(), fault_free_scenario());
     lossy.messages =
         MessageChaos { loss_ppm: 10_000, reorder_ppm: 30_000, reorder_ms: 60, duplicate_ppm: 20_000, jitter_ms: 2 };
     for policy in POLICIES {
@@ -88,14 +88,14 @@ fn healthy_cluster_is_linearizable_without_failover() {
 #[test]
 fn seed_determines_the_run() {
     for policy in POLICIES {
-        let digest = || run(&chaos("chaos", &[]), policy, 3).outcome.digest;
+        let digest = || run(&nemesis_scenario("chaos", &[]), policy, 3).outcome.digest;
         assert_eq!(digest(), digest(), "{policy:?}");
     }
 }
 
 #[test]
 fn lease_and_sync_are_safe_under_message_link_and_process_faults() {
-    let chaos = chaos("chaos", &[]);
+    let chaos = nemesis_scenario("chaos", &[]);
     for seed in SeedRange::from_env(5).unwrap().iter() {
         assert_clean(&run(&chaos, ReplicationPolicy::Lease, seed));
         assert_clean(&run(&chaos, ReplicationPolicy::Synchronous, seed));
@@ -104,7 +104,7 @@ fn lease_and_sync_are_safe_under_message_link_and_process_faults() {
 
 #[test]
 fn lease_and_sync_are_safe_under_power_loss_and_disk_faults() {
-    let chaos = chaos("power-loss", &["clock", "isolate", "one_way", "pause"]);
+    let chaos = nemesis_scenario("power-loss", &["clock", "isolate", "one_way", "pause"]);
     let mut power_losses = 0;
     for seed in 0..20 {
         let lease = run(&chaos, ReplicationPolicy::Lease, seed);
@@ -117,7 +117,7 @@ fn lease_and_sync_are_safe_under_power_loss_and_disk_faults() {
 
 #[test]
 fn cluster_wide_power_loss_loses_no_acknowledged_write() {
-    let mut blackout = quiet();
+    let mut blackout = fault_free_scenario();
     let target = || Target("east.nodes".to_owned());
     blackout.faults = vec![
         fault(4000, 700, PowerLoss { target: target(), torn: true, at_operation: None, from_seek: false }.into()),
@@ -136,7 +136,7 @@ fn cluster_wide_power_loss_loses_no_acknowledged_write() {
 
 #[test]
 fn node_restarts_after_a_disk_failure() {
-    let mut broken = quiet();
+    let mut broken = fault_free_scenario();
     broken.faults = vec![fault(3000, 1500, DiskErrors { target: n1(), at_operation: None }.into())];
     for policy in POLICIES {
         let run = run(&broken, policy, 1);
@@ -182,7 +182,7 @@ fn lease_is_unsafe_under_clock_drift() {
 
 #[test]
 fn unrenewed_lease_expires_before_the_next_starts() {
-    let mut isolation = quiet();
+    let mut isolation = fault_free_scenario();
     isolation.faults = vec![fault(2500, 4000, Isolate { target: n1(), from_clients: false }.into())];
     let run = run(&isolation, ReplicationPolicy::Lease, 4);
     assert_clean(&run);

@@ -3,7 +3,7 @@
 use super::node::QuorumNode;
 use super::replica::{CommandClaim, QueryResult, ReplicaRequest, ReplicaResponse, Version, VersionedValue};
 use crate::kv::{Command, Key, Op, Response};
-use crate::systems::protocol::{ClientReply, ClientRequest};
+use crate::systems::client_protocol::{ClientReply, ClientRequest};
 use crate::trace::EventKind;
 use std::rc::Rc;
 use tokio::sync::mpsc::{self, UnboundedReceiver};
@@ -24,21 +24,22 @@ impl QuorumNode {
         let command = request.command;
         let refused = ClientReply::Refused { hint: None };
         // Nothing has taken effect yet, because a claim alone changes no value.
-        let Some(found) = self.query(&command).await else { return refused };
+        let Some(read) = self.query(&command).await else { return refused };
         let key = command.op.key();
-        if !found.is_claimed {
-            return self.complete_claimed(&command, found.newest).await;
+        if !read.is_claimed {
+            return self.complete_claimed(&command, read.newest).await;
         }
-        let value = found.newest.and_then(|record| record.value);
+        let value = read.newest.and_then(|record| record.value);
         let (outcome, written) = match command.op {
             Op::Get { .. } => (Response::Value(value), None),
             Op::Put { value, .. } => (Response::Done, Some(Some(value))),
             Op::Delete { .. } => (Response::Done, Some(None)),
-            // Another coordinator can do the same from the same version, which is why cas is not linearizable here.
+            // Another coordinator can do the same from the same version, which is why compare-and-set is not
+            // linearizable here.
             Op::Cas { expected, new, .. } if value == expected => (Response::Swapped, Some(Some(new))),
             Op::Cas { .. } => (Response::Mismatch { found: value }, None),
         };
-        let returned = match (written, found.newest) {
+        let returned = match (written, read.newest) {
             (Some(value), newest) => {
                 let counter = newest.map_or(0, |record| record.version.counter) + 1;
                 let record = VersionedValue { version: Version { counter, writer: command.request_id }, value };
@@ -48,7 +49,7 @@ impl QuorumNode {
                 Some(record)
             }
             // Write back, so that a later read cannot return an older value.
-            (None, Some(newest)) if !found.is_stored && self.config.rules.awaits_repair => {
+            (None, Some(newest)) if !read.is_stored && self.config.rules.awaits_repair => {
                 if !self.store_at_majority(key, newest).await {
                     return refused;
                 }
@@ -76,7 +77,7 @@ impl QuorumNode {
     fn acknowledge(&self, command: &Command, outcome: Response, returned: Option<VersionedValue>) -> ClientReply {
         let key = command.op.key();
         if let Some(VersionedValue { version: Version { counter, writer }, .. }) = returned {
-            self.host.record(EventKind::Version { key, counter, writer, answers: true });
+            self.host.record(EventKind::Version { key, counter, writer, returned: true });
         }
         self.host.record_acknowledge(command.request_id, key, 0);
         ClientReply::Ok { outcome, acknowledged_by: self.host.id(), term: 0 }
@@ -111,10 +112,10 @@ impl QuorumNode {
         let mut response_rx = self.broadcast(ReplicaRequest::Query { key, claim });
         let mut responses: Vec<QueryResult> = Vec::new();
         while let Some(response) = response_rx.recv().await {
-            if let ReplicaResponse::Found(found) = response {
-                responses.push(found);
+            if let ReplicaResponse::Found(result) = response {
+                responses.push(result);
             }
-            let claimed = responses.iter().filter(|found| found.is_claimed).count();
+            let claimed = responses.iter().filter(|result| result.is_claimed).count();
             let is_claim_impossible = responses.len() - claimed > self.config.nodes.len() - self.majority();
             if claimed >= self.majority() || (is_claim_impossible && responses.len() >= self.majority()) {
                 break;
@@ -123,9 +124,9 @@ impl QuorumNode {
         if responses.len() < self.majority() {
             return None;
         }
-        let newest = responses.iter().filter_map(|found| found.record).max_by_key(|record| record.version);
-        let holders = responses.iter().filter(|found| found.record == newest).count();
-        let claimed = responses.iter().filter(|found| found.is_claimed).count();
+        let newest = responses.iter().filter_map(|result| result.record).max_by_key(|record| record.version);
+        let holders = responses.iter().filter(|result| result.record == newest).count();
+        let claimed = responses.iter().filter(|result| result.is_claimed).count();
         Some(QuorumRead { newest, is_stored: holders >= self.majority(), is_claimed: claimed >= self.majority() })
     }
 

@@ -36,7 +36,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 /// The format identifier stored on each disk.
-const FORMAT: &str = "schism quorum storage 1";
+const STORAGE_FORMAT: &str = "schism quorum storage 1";
 
 /// The safety-critical behaviour of a node. Tests change it to verify that the checks detect the bug.
 #[derive(Clone, Copy)]
@@ -78,7 +78,7 @@ impl QuorumCluster {
 impl Cluster for QuorumCluster {
     fn node_process(&self, host: Host) -> ProcessFuture {
         let config = self.config.clone();
-        self.states.process(host, FORMAT, move |host, database, replica| {
+        self.states.process(host, STORAGE_FORMAT, move |host, database, replica| {
             QuorumNode::new(host, config.clone(), database, replica)
         })
     }

@@ -3,14 +3,14 @@
 use super::QuorumConfig;
 use super::replica::{CommandClaim, QueryResult, Replica, ReplicaRequest, ReplicaResponse, Version, VersionedValue};
 use crate::host::Host;
-use crate::host::transport::IncomingRequest;
+use crate::host::rpc_transport::RpcRequest;
 use crate::kv::{Key, RequestId};
-use crate::systems::codec::{decode, encode};
-use crate::systems::storage::database::Database;
 use crate::systems::storage::node_states::SharedNodeState;
-use crate::systems::storage::rows::RowChange;
-use crate::systems::storage::supervisor;
+use crate::systems::storage::node_supervisor;
+use crate::systems::storage::row_database::Database;
+use crate::systems::storage::typed_rows::RowChange;
 use crate::systems::storage::write_queue::WriteQueue;
+use crate::systems::wire_codec::{decode, encode};
 use crate::trace::{EventKind, HostId, MessageKind};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -95,7 +95,7 @@ impl QuorumNode {
         if is_newer {
             self.recorded_versions.borrow_mut().insert(key, version);
             let Version { counter, writer } = version;
-            self.host.record(EventKind::Version { key, counter, writer, answers: false });
+            self.host.record(EventKind::Version { key, counter, writer, returned: false });
         }
     }
 
@@ -163,19 +163,19 @@ impl QuorumNode {
     }
 }
 
-impl supervisor::SupervisedNode for QuorumNode {
+impl node_supervisor::SupervisedNode for QuorumNode {
     fn spawn_tasks(self: &Rc<Self>) {
         self.host.spawn(self.clone().anti_entropy_loop());
     }
 
-    async fn handle(self: Rc<Self>, incoming: IncomingRequest) -> Option<Vec<u8>> {
+    async fn handle(self: Rc<Self>, incoming: RpcRequest) -> Option<Vec<u8>> {
         if incoming.kind == MessageKind::Request {
             return Some(encode(&self.serve(decode(&incoming.payload)?).await));
         }
         Some(encode(&self.handle_peer_request(decode(&incoming.payload)?).await?))
     }
 
-    async fn failed(&self) {
+    async fn wait_for_storage_failure(&self) {
         self.failure.notified().await;
     }
 }

@@ -1,9 +1,9 @@
 //! The state of one replica: the newest known version of each key, and the attempt that claimed each command.
 
 use crate::kv::{Key, RequestId, Value};
-use crate::systems::storage::database::DatabaseOpenError;
 use crate::systems::storage::node_states::RowBackedState;
-use crate::systems::storage::rows::{EncodedValue, RowChange};
+use crate::systems::storage::row_database::DatabaseOpenError;
+use crate::systems::storage::typed_rows::{EncodedValue, RowChange};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

@@ -3,10 +3,10 @@
 use super::{QuorumCluster, QuorumRules};
 use crate::check::CheckName;
 use crate::fault::kinds::Isolate;
-use crate::fault::model::{Fault, Target};
 use crate::fault::nemesis::Nemesis;
+use crate::fault::schedule::{Fault, Target};
 use crate::fault::topology::TargetRole;
-use crate::rng::seeds::SeedRange;
+use crate::rng::seed_range::SeedRange;
 use crate::run::System;
 use crate::run::{CompletedRun, RunOptions, RunTarget, Verdict, build_deployment, build_plan, run, run_target};
 use crate::scenario::{Scenario, load};
@@ -89,7 +89,7 @@ fn run_is_conclusive_if_some_generated_faults_take_effect() {
     assert_eq!(run.outcome.verdict, Verdict::Pass, "{:?}", run.outcome.inconclusive);
     assert_eq!(run_scenario(&run.to_recording()).outcome.verdict, Verdict::Pass, "replay of the recording");
 
-    let named = Isolate { target: Target("@leader".to_owned()), from_clients: false };
+    let leader_isolation = Isolate { target: Target("@leader".to_owned()), from_clients: false };
     let harmless = Fault {
         at_ms: 10_000,
         for_ms: Some(2000),
@@ -101,7 +101,7 @@ fn run_is_conclusive_if_some_generated_faults_take_effect() {
         Verdict::Pass,
         "n1 exists"
     );
-    let faults = vec![Fault { at_ms: 2000, for_ms: Some(500), kind: named.into(), when: None }];
+    let faults = vec![Fault { at_ms: 2000, for_ms: Some(500), kind: leader_isolation.into(), when: None }];
     assert_eq!(
         run_scenario(&Scenario { faults, ..scenario.clone() }).outcome.verdict,
         Verdict::Inconclusive,
@@ -120,8 +120,8 @@ fn non_blocking_read_repair_is_detected_before_a_stale_read() {
     let failed = |awaits_repair, seed| {
         let deployment = build_deployment(&scenario, &build_plan(&scenario, seed));
         let cluster: Box<dyn Cluster> = Box::new(QuorumCluster::with_rules(&deployment, QuorumRules { awaits_repair }));
-        let subject = RunTarget { name: "quorum".to_owned(), cluster: cluster.into(), checker: None };
-        run_target(&scenario, &subject, seed, &RunOptions::default()).unwrap().outcome.failed_checks()
+        let target = RunTarget { name: "quorum".to_owned(), cluster: cluster.into(), checker: None };
+        run_target(&scenario, &target, seed, &RunOptions::default()).unwrap().outcome.failed_checks()
     };
     let seed = (0..10)
         .find(|seed| failed(false, *seed) == ["version_quorum"])

@@ -8,10 +8,10 @@
 //!
 //! Once sent, a message is delivered even if its sender has stopped waiting.
 
-use super::types::host_id;
-use crate::host::fabric::{Fabric, OutgoingMessage};
-use crate::host::link::DeliveryPolicy;
-use crate::host::network::{MessageBody, MessageMeta};
+use super::type_config::host_id;
+use crate::host::link_model::DeliveryPolicy;
+use crate::host::sim_network::{MessageBody, MessageMeta};
+use crate::host::sim_state::{OutgoingMessage, SimState};
 use crate::host::{Host, lock};
 use crate::trace::{DropReason, MessageId, MessageKind};
 use openraft::error::{InstallSnapshotError, NetworkError, RPCError, RaftError, Unreachable};
@@ -100,13 +100,13 @@ enum Arrival {
 struct ArrivalNotifier(mpsc::UnboundedSender<Arrival>);
 
 impl MessageBody for ArrivalNotifier {
-    fn on_delivery(self: Arc<Self>, at: &Host, letter: &MessageMeta) {
-        let fabric = at.fabric();
-        let arrival = if fabric.is_down(letter.to) {
-            fabric.recorder().record(letter.from, letter.drop_event(DropReason::Crash));
+    fn on_delivery(self: Arc<Self>, host: &Host, meta: &MessageMeta) {
+        let sim_state = host.sim_state();
+        let arrival = if sim_state.is_down(meta.to) {
+            sim_state.recorder().record(meta.from, meta.drop_event(DropReason::Crash));
             Arrival::Refused
         } else {
-            fabric.recorder().record(letter.to, letter.deliver_event());
+            sim_state.recorder().record(meta.to, meta.deliver_event());
             Arrival::Delivered
         };
         // The receiver may have been dropped.
@@ -122,14 +122,14 @@ impl MessageBody for ArrivalNotifier {
 
 /// Sends a message. Returns its ID and a channel that yields each arriving copy and closes after the last one.
 fn send(
-    fabric: &Fabric,
-    sending: OutgoingMessage<'_>,
+    sim_state: &SimState,
+    outgoing: OutgoingMessage<'_>,
     policy: DeliveryPolicy,
 ) -> (MessageId, mpsc::UnboundedReceiver<Arrival>) {
-    let sent = fabric.send(sending);
+    let sent = sim_state.record_send(outgoing);
     let message = sent.meta.message;
     let (notifier, arrivals) = mpsc::unbounded_channel();
-    fabric.transmit(sent, policy, Arc::new(ArrivalNotifier(notifier)));
+    sim_state.transmit(sent, policy, Arc::new(ArrivalNotifier(notifier)));
     (message, arrivals)
 }
 
@@ -148,9 +148,9 @@ impl<C: RaftTypeConfig<NodeId = u64>, F: RaftNetworkFactory<C>> FaultyNetwork<C,
     {
         let bytes = postcard::to_stdvec(&request).map_err(|error| RPCError::Network(NetworkError::new(&error)))?;
         let (from, to) = (self.host.id(), host_id(self.target));
-        let sending = OutgoingMessage { from, to, class: kind, cause: None, payload: &bytes, attempt_number: None };
-        // The sender's host makes the wrapped call, so it must be notified when the request arrives.
-        let (message, mut arrivals) = send(self.host.fabric(), sending, DeliveryPolicy::AwaitedDatagram);
+        let outgoing = OutgoingMessage { from, to, class: kind, cause: None, payload: &bytes, attempt_number: None };
+        // The sender's host makes the wrapped call, so that host must be notified when the request arrives.
+        let (message, mut arrivals) = send(self.host.sim_state(), outgoing, DeliveryPolicy::AwaitedDatagram);
         let (response, received) = oneshot::channel();
         // Only the first response counts, as in any network that numbers its requests.
         let response = Arc::new(Mutex::new(Some(response)));
@@ -195,9 +195,9 @@ impl<C: RaftTypeConfig<NodeId = u64>, F: RaftNetworkFactory<C>> FaultyNetwork<C,
     /// Sends the peer's response and waits for it. Returns `true` if it was delivered.
     async fn send_response(&self, class: MessageKind, cause: MessageId) -> bool {
         let (from, to) = (host_id(self.target), self.host.id());
-        let sending = OutgoingMessage { from, to, class, cause: Some(cause), payload: &[], attempt_number: None };
+        let outgoing = OutgoingMessage { from, to, class, cause: Some(cause), payload: &[], attempt_number: None };
         // The caller accepts only one response, so the first copy is enough.
-        let (_, mut arrivals) = send(self.host.fabric(), sending, DeliveryPolicy::Datagram);
+        let (_, mut arrivals) = send(self.host.sim_state(), outgoing, DeliveryPolicy::Datagram);
         matches!(arrivals.recv().await, Some(Arrival::Delivered))
     }
 

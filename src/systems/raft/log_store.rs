@@ -9,11 +9,11 @@
 //! when `apply` returns; the committed log ID is durable; or the application guards reads after a restart. This store
 //! uses the third. The committed log ID is written with the next database commit, so it may be stale after a restart.
 //! This matters only for a leader that resumes its term, which openraft 0.9 allows. Such a leader serves no reads until
-//! it has applied its entire recovered log ([`Service`](super::service::RaftClientService)), which contains every
-//! acknowledged entry.
+//! it has applied its entire recovered log, which contains every acknowledged entry (see
+//! [`RaftClientService`](super::client_requests::RaftClientService)).
 
-use super::durable::{RaftDurableLog, RaftStateChange};
-use super::types::{Entry, NodeId, StorageError, TypeConfig};
+use super::state_types::{RaftDurableLog, RaftStateChange};
+use super::type_config::{Entry, NodeId, StorageError, TypeConfig};
 use crate::host::lock;
 use crate::systems::storage::write_queue::WriteQueue;
 use openraft::storage::{LogFlushed, LogState, RaftLogStorage};
@@ -104,9 +104,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let entries: Vec<Entry> = entries.into_iter().collect();
         self.enqueue(|| RaftStateChange::Append(entries.clone()));
         lock(&self.disk).log.extend(entries.into_iter().map(|entry| (entry.log_id.index, entry)));
-        // openraft 0.9 waits for this callback before it continues, so waiting here costs nothing. It also means that a
-        // wrapper (see `observe`) records an entry only once it is durable: an entry lost to an earlier power loss was
-        // never in the log.
+        // openraft 0.9 waits for this callback before it continues, so waiting here costs nothing. It also means that
+        // `ObservedLog` records an entry only once the entry is durable, so an entry lost to an earlier power loss
+        // never counts as part of the log.
         let flushed = self.flushed().await;
         let write_error = flushed.as_ref().err().map(StorageIOError::write_logs);
         callback.log_io_completed(flushed);

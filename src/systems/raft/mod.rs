@@ -3,59 +3,62 @@
 //! The store consists of these modules:
 //!
 //! * [`node`]: node startup and request dispatch.
-//! * [`service`]: the client protocol. [`membership`]: membership changes.
-//! * [`network`]: RPCs over the host's transport. [`fence`]: keeps a deposed leader from replicating.
-//! * [`durable`]: openraft's types for the persistent state. [`log_store`], [`state_machine`]: openraft's storage
-//!   traits, implemented on that state.
-//! * [`sessions`]: tracks the commands that a process has appended.
-//! * [`types`], [`runtime`]: openraft's type parameters, and time, tasks and randomness from the host.
+//! * [`client_requests`]: the client protocol.
+//! * [`membership_changes`]: membership changes.
+//! * [`rpc_network`]: RPCs over the host's transport.
+//! * [`leader_fence`]: keeps a deposed leader from replicating.
+//! * [`state_types`]: openraft's types for the persistent state.
+//! * [`log_store`], [`state_machine`]: openraft's storage traits, implemented on that state.
+//! * [`appended_commands`]: tracks the commands that a process has appended.
+//! * [`type_config`]: openraft's type parameters.
+//! * [`runtime`]: time, tasks and randomness from the host.
 //!
 //! To test your own openraft application, change only its type parameters. Use [`runtime`] and these wrappers:
 //!
-//! * [`observe`]: records Raft's storage calls through an [observer](crate::systems::observer).
+//! * [`observed_storage`]: records Raft's storage calls through an [observer](crate::systems::storage_observer).
 //! * [`faulty_network`]: injects network faults into any `RaftNetwork`.
 //! * [`faulty_log`]: injects disk faults into any `RaftLogStorage`.
 
 #[doc(hidden)]
-pub mod durable;
+pub mod appended_commands;
+#[doc(hidden)]
+pub mod client_requests;
 pub mod faulty_log;
 pub mod faulty_network;
 #[doc(hidden)]
-pub mod fence;
+pub mod leader_fence;
 #[doc(hidden)]
 pub mod log_store;
 #[doc(hidden)]
-pub mod membership;
-#[doc(hidden)]
-pub mod network;
+pub mod membership_changes;
 #[doc(hidden)]
 pub mod node;
-pub mod observe;
+pub mod observed_storage;
+#[doc(hidden)]
+pub mod rpc_network;
 pub mod runtime;
-#[doc(hidden)]
-pub mod service;
-#[doc(hidden)]
-pub mod sessions;
 #[doc(hidden)]
 pub mod state_machine;
 #[doc(hidden)]
-pub mod types;
+pub mod state_types;
+#[doc(hidden)]
+pub mod type_config;
 
-use super::protocol;
-use super::storage::durable::{LOGS_KEPT_AFTER_SNAPSHOT, LOGS_PER_SNAPSHOT, SNAPSHOT_LAG_THRESHOLD};
-use super::storage::supervisor;
+use super::client_protocol;
+use super::storage::node_supervisor;
+use super::storage::state_types::{LOGS_KEPT_AFTER_SNAPSHOT, LOGS_PER_SNAPSHOT, SNAPSHOT_LAG_THRESHOLD};
 use super::{Cluster, Deployment, ProcessFuture, ReconfigureFuture, ReconfigureRequest, SystemCapabilities};
 use crate::host::{Host, lock};
 use crate::kv::{Key, Value};
 use crate::trace::HostId;
+use client_requests::ReadMode;
 use node::{PersistentState, RaftClusterConfig, StorageMedium};
 use openraft::{Config, EmptyNode, SnapshotPolicy};
-use service::ReadMode;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
-use types::node_id;
+use type_config::node_id;
 
 /// The options that distinguish the Raft systems from each other.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -84,13 +87,13 @@ impl RaftCluster {
         let config = Config {
             cluster_name: "schism".to_owned(),
             heartbeat_interval: millis(deployment.heartbeat),
-            election_timeout_min: millis(deployment.election.0),
-            election_timeout_max: millis(deployment.election.1),
+            election_timeout_min: millis(deployment.election_timeout.0),
+            election_timeout_max: millis(deployment.election_timeout.1),
             snapshot_policy: SnapshotPolicy::LogsSinceLast(deployment.snapshot_entries.unwrap_or(LOGS_PER_SNAPSHOT)),
             max_in_snapshot_log_to_keep: deployment.retained_entries.unwrap_or(LOGS_KEPT_AFTER_SNAPSHOT),
             replication_lag_threshold: SNAPSHOT_LAG_THRESHOLD,
             purge_batch_size: 1,
-            install_snapshot_timeout: millis(deployment.election.0),
+            install_snapshot_timeout: millis(deployment.election_timeout.0),
             ..Config::default()
         };
         let config = Arc::new(config.validate().expect("scenario timeouts are validated"));
@@ -105,8 +108,10 @@ impl RaftCluster {
 
 impl Cluster for RaftCluster {
     fn node_process(&self, host: Host) -> ProcessFuture {
-        let (setup, persistent) = (self.config.clone(), self.nodes[&host.id()].clone());
-        Box::pin(supervisor::supervise(host, async move |host: &Host| node::start(&setup, host, &persistent).await))
+        let (config, persistent) = (self.config.clone(), self.nodes[&host.id()].clone());
+        Box::pin(node_supervisor::supervise(host, async move |host: &Host| {
+            node::start_node(&config, host, &persistent).await
+        }))
     }
 
     fn replicates_log(&self) -> bool {
@@ -118,11 +123,11 @@ impl Cluster for RaftCluster {
     }
 
     fn node_state(&self, node: HostId) -> Option<BTreeMap<Key, Value>> {
-        let machine = lock(&self.nodes[&node].machine).clone();
+        let machine = lock(&self.nodes[&node].applied_state).clone();
         Some(machine.map_or_else(BTreeMap::new, |machine| lock(&machine).store.values().clone()))
     }
 
     fn reconfigure<'a>(&'a self, request: ReconfigureRequest<'a>) -> Option<ReconfigureFuture<'a>> {
-        Some(protocol::send_reconfigure(request))
+        Some(client_protocol::send_reconfigure(request))
     }
 }

@@ -1,20 +1,20 @@
 //! Startup and request dispatch of a Raft node.
 
-use super::durable::{RaftAppliedState, RaftDurableLog, RaftStateChange};
-use super::fence::FencedNetwork;
+use super::appended_commands::AppendedCommands;
+use super::client_requests::{RaftClientService, ReadMode};
+use super::leader_fence::FencedNetwork;
 use super::log_store::LogStore;
-use super::network::HostNetworkFactory;
-use super::observe::{ObservedLog, ObservedStateMachine};
-use super::service::{RaftClientService, ReadMode};
-use super::sessions::AppendedCommands;
+use super::observed_storage::{ObservedLog, ObservedStateMachine};
+use super::rpc_network::HostNetworkFactory;
 use super::state_machine::{KvStateMachine, restore};
-use super::types::{NodeId, Raft, TypeConfig, node_id};
-use super::{membership, network};
-use crate::host::transport::IncomingRequest;
+use super::state_types::{RaftAppliedState, RaftDurableLog, RaftStateChange};
+use super::type_config::{NodeId, Raft, TypeConfig, node_id};
+use super::{membership_changes, rpc_network};
+use crate::host::rpc_transport::RpcRequest;
 use crate::host::{Host, lock};
 use crate::systems::storage::durability_probe::durability_probe;
 use crate::systems::storage::write_queue::WriteQueue;
-use crate::systems::storage::{layout, supervisor};
+use crate::systems::storage::{disk_layout, node_supervisor};
 use crate::trace::MessageKind;
 use openraft::network::RaftNetworkFactory;
 use openraft::storage::{RaftLogStorage, RaftStateMachine};
@@ -52,7 +52,7 @@ pub struct PersistentState {
     /// The node's state if the medium is [`StorageMedium::Memory`].
     pub memory: Arc<Mutex<RaftDurableLog>>,
     /// The state machine of the most recent process, for inspecting the node from outside.
-    pub machine: Arc<Mutex<Option<Arc<Mutex<RaftAppliedState>>>>>,
+    pub applied_state: Arc<Mutex<Option<Arc<Mutex<RaftAppliedState>>>>>,
 }
 
 /// A running Raft node.
@@ -65,18 +65,18 @@ pub struct RaftNode {
 ///
 /// # Errors
 /// Returns an error if the storage cannot be opened or read, or if Raft fails to start.
-pub async fn start(
-    setup: &RaftClusterConfig,
+pub async fn start_node(
+    config: &RaftClusterConfig,
     host: &Host,
     persistent: &PersistentState,
 ) -> Result<Rc<RaftNode>, Box<dyn Error>> {
-    let (disk, machine, queue) = match setup.medium {
+    let (disk, machine, queue) = match config.medium {
         StorageMedium::Memory => (persistent.memory.clone(), restore(&persistent.memory)?, None),
         StorageMedium::Disk => {
-            let database = layout::open::<TypeConfig>(host.disk())?;
-            let (disk, machine) = layout::load(&database)?;
+            let database = disk_layout::open_database::<TypeConfig>(host.disk())?;
+            let (disk, machine) = disk_layout::load_node_state(&database)?;
             let queue: WriteQueue<RaftStateChange> =
-                WriteQueue::new(host.clone(), database, layout::write).with_probe(durability_probe(host));
+                WriteQueue::new(host.clone(), database, disk_layout::write_changes).with_probe(durability_probe(host));
             (Arc::new(Mutex::new(disk)), machine, Some(queue))
         }
     };
@@ -84,12 +84,12 @@ pub async fn start(
     let log = LogStore::new(disk.clone(), queue.clone());
     let machine = KvStateMachine::new(machine, disk.clone(), queue);
     let store = machine.shared_state();
-    *lock(&persistent.machine) = Some(store.clone());
+    *lock(&persistent.applied_state) = Some(store.clone());
     let network = FencedNetwork::new(HostNetworkFactory::new(host.clone()), disk);
     let appended = AppendedCommands::default();
-    let raft = start_raft(setup, host, network, log, machine, appended.clone()).await?;
+    let raft = start_raft(config, host, network, log, machine, appended.clone()).await?;
     let service =
-        RaftClientService::new(host.clone(), raft.clone(), store, appended, setup.read_mode, prior_leadership);
+        RaftClientService::new(host.clone(), raft.clone(), store, appended, config.read_mode, prior_leadership);
     Ok(Rc::new(RaftNode::new(raft, service)))
 }
 
@@ -99,7 +99,7 @@ pub async fn start(
 /// # Errors
 /// Returns an error if Raft fails to start or the cluster cannot be initialized.
 pub async fn start_raft(
-    setup: &RaftClusterConfig,
+    config: &RaftClusterConfig,
     host: &Host,
     network: impl RaftNetworkFactory<TypeConfig>,
     log: impl RaftLogStorage<TypeConfig>,
@@ -109,10 +109,10 @@ pub async fn start_raft(
     let id = node_id(host.id());
     let log = ObservedLog::new(log, host.clone(), appended.clone());
     let machine = ObservedStateMachine::new(machine, host.clone(), appended);
-    let raft = Raft::new(id, setup.config.clone(), network, log, machine).await?;
+    let raft = Raft::new(id, config.config.clone(), network, log, machine).await?;
     // One node bootstraps the cluster. The others join when they receive its log.
-    if setup.members.keys().next() == Some(&id) && !raft.is_initialized().await? {
-        raft.initialize(setup.members.clone()).await?;
+    if config.members.keys().next() == Some(&id) && !raft.is_initialized().await? {
+        raft.initialize(config.members.clone()).await?;
     }
     Ok(raft)
 }
@@ -124,18 +124,20 @@ impl RaftNode {
     }
 }
 
-impl supervisor::SupervisedNode for RaftNode {
-    async fn handle(self: Rc<Self>, incoming: IncomingRequest) -> Option<Vec<u8>> {
+impl node_supervisor::SupervisedNode for RaftNode {
+    async fn handle(self: Rc<Self>, incoming: RpcRequest) -> Option<Vec<u8>> {
         // openraft's futures are kilobytes in size. Box them so that moving the enclosing future is cheap.
         match incoming.kind {
             MessageKind::Request => self.service.handle_request(&incoming.payload).await,
-            MessageKind::Members => Box::pin(membership::handle_request(&self.raft, &incoming.payload)).await,
-            _ => network::handle_rpc(&self.raft, &incoming).await,
+            MessageKind::Members => {
+                Box::pin(membership_changes::handle_reconfigure_request(&self.raft, &incoming.payload)).await
+            }
+            _ => rpc_network::handle_rpc(&self.raft, &incoming).await,
         }
     }
 
     /// Completes when openraft has stopped, which it does when its storage fails.
-    async fn failed(&self) {
+    async fn wait_for_storage_failure(&self) {
         let mut metrics = self.raft.metrics();
         while metrics.borrow_and_update().running_state.is_ok() {
             if metrics.changed().await.is_err() {

@@ -4,8 +4,8 @@
 //! host's own stream, so one node's election timeouts do not depend on other nodes. Time comes from the host's clock,
 //! which may be skewed.
 
-use crate::host::task;
-use crate::systems::runtime::to_true_duration;
+use crate::host::host_task;
+use crate::systems::host_runtime::to_true_duration;
 use openraft::OptionalSend;
 use openraft::async_runtime::AsyncRuntime;
 use openraft::impls::TokioRuntime;
@@ -13,7 +13,7 @@ use rand_0_8::RngCore;
 use std::future::Future;
 use std::time::Duration;
 
-pub use crate::systems::runtime::{HostInstant, HostRng, HostRuntime};
+pub use crate::systems::host_runtime::{HostInstant, HostRng, HostRuntime};
 
 impl openraft::Instant for HostInstant {
     fn now() -> HostInstant {
@@ -57,7 +57,7 @@ impl AsyncRuntime for HostRuntime {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
-        task::spawn(task::current_host(), future)
+        host_task::spawn(host_task::current_host(), future)
     }
 
     fn sleep(duration: Duration) -> Self::Sleep {

@@ -1,8 +1,8 @@
 //! openraft's state machine for the key-value store. Reads are served from memory, and writes are made durable through
 //! a [`WriteQueue`].
 
-use super::durable::{RaftAppliedState, RaftApplyEffects, RaftDurableLog, RaftStateChange, StoredSnapshot};
-use super::types::{Entry, NodeId, StorageError, TypeConfig};
+use super::state_types::{RaftAppliedState, RaftApplyEffects, RaftDurableLog, RaftStateChange, StoredSnapshot};
+use super::type_config::{Entry, NodeId, StorageError, TypeConfig};
 use crate::host::lock;
 use crate::kv::ApplyResult;
 use crate::systems::storage::write_queue::WriteQueue;
@@ -26,7 +26,8 @@ pub(crate) fn restore(disk: &Mutex<RaftDurableLog>) -> Result<RaftAppliedState, 
     snapshot.map_or_else(|| Ok(RaftAppliedState::default()), |snapshot| snapshot.decode_state())
 }
 
-/// An implementation of openraft's state machine on a [`Machine`]. Snapshots are stored in a [`RaftDurableLog`].
+/// An implementation of openraft's state machine on a [`RaftAppliedState`]. Snapshots are stored in a
+/// [`RaftDurableLog`].
 #[derive(Clone)]
 pub struct KvStateMachine {
     machine: Arc<Mutex<RaftAppliedState>>,
@@ -90,7 +91,7 @@ impl KvStateMachine {
     ///
     /// # Errors
     /// Returns an error if the write fails.
-    pub async fn replace(&self, machine: RaftAppliedState, snapshot: StoredSnapshot) -> Result<(), StorageError> {
+    pub async fn replace_state(&self, machine: RaftAppliedState, snapshot: StoredSnapshot) -> Result<(), StorageError> {
         lock(&self.machine).clone_from(&machine);
         lock(&self.disk).snapshot = Some(snapshot.clone());
         let meta = snapshot.meta.clone();
@@ -162,7 +163,7 @@ impl RaftStateMachine<TypeConfig> for KvStateMachine {
         let snapshot = StoredSnapshot { meta: meta.clone(), data: snapshot.into_inner() };
         let machine = snapshot.decode_state();
         let machine = machine.map_err(|error| StorageIOError::read_snapshot(Some(meta.signature()), &error))?;
-        self.replace(machine, snapshot).await
+        self.replace_state(machine, snapshot).await
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<TypeConfig>>, StorageError> {

@@ -10,12 +10,12 @@
 //! much faster to read than a copy. However, a process reads its own writes from memory, so only a copy shows whether
 //! the next process will find them after the recovered data. The first probes of each process therefore use copies.
 
-use super::database::Database;
-use super::durable::{AppliedState, DurableLog, EngineTypes, StateChange};
-use super::layout;
+use super::disk_layout;
+use super::row_database::Database;
+use super::state_types::{AppliedState, DurableLog, EngineTypes, StateChange};
 use crate::host::{Host, lock};
 use crate::rng;
-use crate::systems::codec::encode;
+use crate::systems::wire_codec::encode;
 use crate::trace::{EventKind, HostId};
 use std::sync::Mutex;
 
@@ -32,19 +32,21 @@ struct ProbeState {
     probes: u32,
     /// The time of the last probe.
     probed_at_ns: u64,
-    /// Whether the commit changed only the end of the log.
+    /// Whether the previous commit changed only the end of the log.
     was_routine: bool,
     /// The disk's operation count, if it had no unsynced data.
-    settled: Option<u64>,
+    synced_operations: Option<u64>,
 }
 
-/// Returns a probe that inspects the disk of `host` before a commit. It runs before each commit that changes votes,
-/// snapshots or existing entries, before the commit that follows, and otherwise periodically.
+/// Returns a probe that inspects the disk of `host` before a commit. The probe runs before each commit that changes
+/// votes, snapshots or existing entries, before the commit that follows, and otherwise periodically.
 pub fn durability_probe<E: EngineTypes>(
     host: &Host,
 ) -> impl Fn(&Database, &[StateChange<E>]) -> Option<[EventKind; 2]> + Send + Sync + 'static {
-    let (host, last) =
-        (host.clone(), Mutex::new(ProbeState { probes: 0, probed_at_ns: 0, was_routine: true, settled: None }));
+    let (host, last) = (
+        host.clone(),
+        Mutex::new(ProbeState { probes: 0, probed_at_ns: 0, was_routine: true, synced_operations: None }),
+    );
     move |database, changes| {
         let now_ns = host.now_ns();
         let is_routine = changes
@@ -53,7 +55,7 @@ pub fn durability_probe<E: EngineTypes>(
         let can_use_live_database = {
             let mut last = lock(&last);
             let settled = host.disk_operations_if_synced();
-            let before = std::mem::replace(&mut last.settled, settled);
+            let before = std::mem::replace(&mut last.synced_operations, settled);
             let was_routine = std::mem::replace(&mut last.was_routine, is_routine);
             if is_routine && was_routine && now_ns - last.probed_at_ns < ROUTINE_PROBE_INTERVAL_NS {
                 return None;
@@ -62,30 +64,31 @@ pub fn durability_probe<E: EngineTypes>(
             // If the commit caused no disk operation, either it or the node's whole database is only in memory.
             last.probes > INITIAL_COPY_PROBES && before.zip(settled).is_some_and(|(before, settled)| before < settled)
         };
-        if can_use_live_database && let Ok(seen) = layout::load_with_last_entry::<E>(database) {
+        if can_use_live_database && let Ok(seen) = disk_layout::load_with_last_entry::<E>(database) {
             return Some(surviving_state_events(&seen));
         }
-        let copy = host.durable_disk()?;
-        let recovered = layout::open::<E>(copy).and_then(|database| layout::load_with_last_entry::<E>(&database));
+        let copy = host.durable_disk_copy()?;
+        let recovered = disk_layout::open_database::<E>(copy)
+            .and_then(|database| disk_layout::load_with_last_entry::<E>(&database));
         // A node that cannot start has no surviving state.
         Some(surviving_state_events(&recovered.unwrap_or_default()))
     }
 }
 
-fn surviving_state_events<E: EngineTypes>((disk, machine): &(DurableLog<E>, AppliedState<E>)) -> [EventKind; 2] {
+fn surviving_state_events<E: EngineTypes>((disk, applied_state): &(DurableLog<E>, AppliedState<E>)) -> [EventKind; 2] {
     let (term, candidate) = disk.vote.as_ref().map_or((0, HostId::WORLD), E::term_and_candidate);
     let log = EventKind::SurvivingLog { term, candidate, last: disk.last_position().as_ref().map(E::trace_position) };
     let index = |at: &Option<E::Position>| at.as_ref().map_or(0, E::index);
     let purged = index(&disk.purged);
-    // A follower that needs purged entries is sent the snapshot. If the snapshot ends before the purge point, it is the
-    // only state that this node can provide.
+    // A follower that needs purged entries is sent the snapshot. If the snapshot ends before the purge point, that
+    // outdated snapshot is the only state that this node can provide.
     let outdated = disk.snapshot.as_ref().and_then(|snapshot| snapshot.decode_state().ok());
     let outdated = outdated.filter(|snapshot| index(&snapshot.applied) < purged);
-    let machine = outdated.as_ref().unwrap_or(machine);
-    let applied = index(&machine.applied);
+    let applied_state = outdated.as_ref().unwrap_or(applied_state);
+    let applied = index(&applied_state.applied);
     // Hash the state in the same way as a snapshot. Index 0 denotes two states, one without members and one with
     // openraft's initial membership, so hash only the store that they share.
-    let state = if applied == 0 { encode(&machine.store) } else { encode(machine) };
+    let state = if applied == 0 { encode(&applied_state.store) } else { encode(applied_state) };
     let state = rng::hash_bytes(0, &state);
     [log, EventKind::SurvivingState { purged, applied, state }]
 }

@@ -1,9 +1,9 @@
 //! The states of a cluster's nodes. Each is loaded from disk when a process starts, kept in memory while it runs, and
 //! can be inspected from outside at any time.
 
-use super::database::{Database, DatabaseOpenError};
-use super::rows::{self, EncodedValue};
-use super::supervisor::{SupervisedNode, supervise};
+use super::node_supervisor::{SupervisedNode, supervise};
+use super::row_database::{Database, DatabaseOpenError};
+use super::typed_rows::{self, EncodedValue};
 use crate::host::Host;
 use crate::kv::{Key, Value};
 use crate::systems::ProcessFuture;
@@ -53,7 +53,7 @@ impl<S: RowBackedState> NodeStates<S> {
         let latest = self.latest[&host.id()].clone();
         Box::pin(supervise(host, async move |host: &Host| -> Result<Rc<N>, DatabaseOpenError> {
             let database = Database::open(host.disk(), format)?;
-            let state = Rc::new(RefCell::new(S::load(&rows::load(&database)?)?));
+            let state = Rc::new(RefCell::new(S::load(&typed_rows::load_rows(&database)?)?));
             *latest.borrow_mut() = state.clone();
             Ok(node(host, database, state))
         }))

@@ -5,7 +5,7 @@
 //! latency. Changes queued in the meantime wait for the next flush. If power fails before the sync, either the whole
 //! batch survives or none of it.
 
-use super::database::Database;
+use super::row_database::Database;
 use crate::host::{Host, lock};
 use crate::trace::EventKind;
 use std::io;
@@ -102,10 +102,10 @@ impl<C: 'static> WriteQueue<C> {
     /// # Errors
     /// Returns an error if the disk fails or the process ends before the flush completes.
     pub async fn flushed(&self) -> io::Result<()> {
-        let (done, is_done) = oneshot::channel();
+        let (sender, receiver) = oneshot::channel();
         // The receiver may have been dropped.
-        self.flush(|result| drop(done.send(result)));
-        is_done.await.unwrap_or_else(|_| Err(io::Error::other("the process ended before the flush completed")))
+        self.flush(|result| drop(sender.send(result)));
+        receiver.await.unwrap_or_else(|_| Err(io::Error::other("the process ended before the flush completed")))
     }
 
     async fn run(&self) {

@@ -4,15 +4,15 @@
 //! and `info` (may take effect at any time after its invocation, or never). This module is independent of systems,
 //! networks and faults.
 
-pub mod columns;
-#[doc(hidden)]
-pub mod escape;
+pub mod columnar;
 pub mod formats;
-pub mod transaction;
+pub mod list_append;
+#[doc(hidden)]
+pub mod text_escaping;
 
-pub use columns::ColumnarHistory;
+pub use columnar::ColumnarHistory;
 
-use crate::sort::ColdSort;
+use crate::cold_sort::ColdSort;
 use schism_trace::HostId;
 use schism_trace::kv::{Key, Op, RequestId, Response};
 use serde::{Deserialize, Serialize};
@@ -27,13 +27,13 @@ pub struct History {
 /// An operation as observed by its client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Operation {
-    /// The operation's ID in the script. Unique within a history.
+    /// The operation's ID in the workload script. Unique within a history.
     pub id: u32,
     /// The client that invoked the operation.
     pub client: u32,
     /// The request ID shared by all attempts. Its `session` identifies the client *process*, which changes after every
     /// indeterminate outcome.
-    pub tag: RequestId,
+    pub request_id: RequestId,
     /// The requested operation.
     pub op: Op,
     /// The scheduled start time, in nanoseconds since the start of the run.

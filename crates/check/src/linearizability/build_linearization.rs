@@ -4,9 +4,9 @@
 //! a backward zone is placed at the zone's low end, or directly after a read of absence that still depends on the
 //! preceding delete.
 
-use super::blind_deletes::DeletePlacement;
+use super::blind_delete_placement::DeletePlacement;
 use super::partition_by_key::{EventTime, PackedOp};
-use super::zones::{Zone, ZoneLayout};
+use super::zone_algorithm::{Zone, ZoneLayout};
 
 /// A position in the linearization: an instant, a priority within that instant, and a tie-breaker.
 type SortKey = (EventTime, u8, u32);
@@ -99,7 +99,7 @@ impl ClusterReads {
         ClusterReads { offsets, operations: sorted }
     }
 
-    /// Appends a chain to `build_linearization`: each write followed by its reads.
+    /// Appends a chain to `order`: each write followed by its reads.
     pub(crate) fn append_chain(&self, operations: &[PackedOp], layout: &ZoneLayout, head: u32, order: &mut Vec<u32>) {
         for (at, cluster) in layout.chain(head) {
             order.extend(operations.get(cluster.writer as usize).map(|_| cluster.writer));

@@ -1,10 +1,10 @@
 //! Converts a conflict found by a checking algorithm into a self-contained witness.
 
 use super::partition_by_key::{NEVER, PackedOp};
-use super::witness::{ChainLifetime, RequiredDelete, Witness, WitnessReason};
-use super::zones::{Conflict, ZoneBounds};
+use super::violation_witness::{ChainLifetime, RequiredDelete, Witness, WitnessReason};
+use super::zone_algorithm::{Conflict, ZoneBounds};
+use crate::cold_sort::ColdSort;
 use crate::history::ColumnarHistory;
-use crate::sort::ColdSort;
 use schism_trace::kv::Key;
 
 /// Builds a witness by translating the per-key indices in `conflict` to operation IDs.
@@ -12,10 +12,10 @@ pub(super) fn build_witness(columns: &ColumnarHistory, key: u32, packed: &[Packe
     let id = |at: u32| columns.ids[packed[at as usize].row as usize];
     let ids = |all: Vec<u32>| -> Vec<u32> { all.into_iter().map(id).collect() };
     let optional_id = |at: u32| (at != u32::MAX).then(|| id(at));
-    let lifetime = |limits: ZoneBounds| ChainLifetime {
-        writes: ids(limits.links),
-        first_completed: optional_id(limits.first_completed),
-        last_invoked: optional_id(limits.last_invoked),
+    let lifetime = |bounds: ZoneBounds| ChainLifetime {
+        writes: ids(bounds.links),
+        first_completed: optional_id(bounds.first_completed),
+        last_invoked: optional_id(bounds.last_invoked),
     };
     let reason = match conflict {
         Conflict::Impossible { operation } => WitnessReason::Impossible { operation: id(operation) },
@@ -28,8 +28,8 @@ pub(super) fn build_witness(columns: &ColumnarHistory, key: u32, packed: &[Packe
         Conflict::Overlap { first, second } => {
             WitnessReason::Overlap { first: lifetime(first), second: lifetime(second) }
         }
-        Conflict::WithinLifetime { lifetime: limits, operation } => {
-            WitnessReason::WithinLifetime { lifetime: lifetime(limits), operation: id(operation) }
+        Conflict::WithinLifetime { lifetime: bounds, operation } => {
+            WitnessReason::WithinLifetime { lifetime: lifetime(bounds), operation: id(operation) }
         }
         Conflict::TooFewDeletes { windows, deletes, lifetimes } => WitnessReason::TooFewDeletes {
             needs: windows
@@ -46,10 +46,10 @@ pub(super) fn build_witness(columns: &ColumnarHistory, key: u32, packed: &[Packe
             until_ns: if until == NEVER { u64::MAX } else { (until - 3) / 2 },
         },
     };
-    finish(columns, key, packed, reason)
+    assemble_witness(columns, key, packed, reason)
 }
 
-fn finish(columns: &ColumnarHistory, key: u32, packed: &[PackedOp], reason: WitnessReason) -> Witness {
+fn assemble_witness(columns: &ColumnarHistory, key: u32, packed: &[PackedOp], reason: WitnessReason) -> Witness {
     let mut rows: Vec<usize> = reason.operations().iter().filter_map(|id| columns.index_of(*id)).collect();
     if !matches!(reason, WitnessReason::NoLinearization { .. }) {
         add_observers(packed, &mut rows);
@@ -61,8 +61,8 @@ fn finish(columns: &ColumnarHistory, key: u32, packed: &[PackedOp], reason: Witn
         _ => last_completion_ns.unwrap_or(0),
     };
     let operations = rows.iter().map(|row| columns.ids[*row]).collect();
-    let sentence = super::explain::describe_reason(columns, key, &reason);
-    Witness { key: Key(key), operations, reason, sentence, at_ns }
+    let explanation = super::explain::describe_reason(columns, key, &reason);
+    Witness { key: Key(key), operations, reason, explanation, at_ns }
 }
 
 /// Adds evidence that each indeterminate write in `rows` took effect: a read that observed it, or a cas that observed

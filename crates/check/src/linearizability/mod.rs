@@ -4,45 +4,45 @@
 //! response, explains every response (Herlihy and Wing, "Linearizability: A Correctness Condition for Concurrent
 //! Objects", TOPLAS 12(3), 1990). Each key is checked independently by the first algorithm that applies:
 //!
-//! * `zones` takes O(n log n) time and requires unique written values. It supports put, get, cas, blind deletes and
-//!   indeterminate operations.
-//! * `presence` also takes O(n log n) time, and extends `zones` to keys with both deletes and cas operations that
-//!   expect absence.
-//! * `search` is an exhaustive search within a budget, and handles everything else.
+//! * `zone_algorithm` takes O(n log n) time and requires unique written values. It supports put, get, cas, blind
+//!   deletes and indeterminate operations.
+//! * `presence_sweep` also takes O(n log n) time, and extends the zone algorithm to keys with both deletes and cas
+//!   operations that expect absence.
+//! * `exhaustive_search` runs within a budget and handles everything else.
 //!
 //! A passing key comes with a linearization, and a violation with a [`Witness`]. [`verify`] checks both and shares no
-//! code with the algorithms. [`explain`] renders a witness as text and timelines. [`model`] runs the search on objects
-//! other than registers, and [`generate`] produces test histories.
+//! code with the algorithms. [`explain`] renders a witness as text and timelines. [`sequential_model`] runs the search
+//! on objects other than registers, and [`history_generator`] produces test histories.
 //!
 //! This module depends only on histories. It is independent of systems, traces and file formats, and manages its own
 //! threads.
 
-mod blind_deletes;
+mod blind_delete_placement;
 mod build_linearization;
 mod build_witness;
+mod exhaustive_search;
 pub mod explain;
-pub mod generate;
-pub mod model;
+pub mod history_generator;
+mod minimize_violation;
 mod partition_by_key;
-mod presence;
+mod presence_sweep;
 mod register_search;
-mod search;
-mod shrink;
+pub mod sequential_model;
 mod state_cache;
-mod string_states;
-mod value_index;
+mod string_state_interner;
+mod value_to_write_index;
 pub mod verify;
-mod witness;
-mod zones;
+mod violation_witness;
+mod zone_algorithm;
 
-pub use witness::{ChainLifetime, RequiredDelete, Witness, WitnessReason};
+pub use violation_witness::{ChainLifetime, RequiredDelete, Witness, WitnessReason};
 
+use crate::cold_sort::ColdSort;
 use crate::history::{ColumnarHistory, History};
-use crate::sort::ColdSort;
 use partition_by_key::{OperationsByKey, PackedOp};
 use schism_trace::kv::Key;
 use serde::{Deserialize, Serialize};
-use zones::{Conflict, ZoneResult};
+use zone_algorithm::{Conflict, ZoneResult};
 
 /// Per-key resource limits for the search. If a limit is exceeded, the result is inconclusive. The other algorithms
 /// need no budget.
@@ -82,14 +82,14 @@ impl Default for CheckOptions {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LinearizabilityReport {
     /// The overall verdict.
-    pub verdict: Verdict,
+    pub verdict: LinearizabilityVerdict,
     /// The result for each key, in ascending key order.
     pub keys: Vec<KeyReport>,
 }
 
 /// The linearizability verdict for a whole history.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Verdict {
+pub enum LinearizabilityVerdict {
     /// Every key is linearizable. See [`KeyReport::verdict`] for the linearizations.
     Linearizable,
     /// At least one key is not linearizable.
@@ -150,9 +150,9 @@ impl LinearizabilityReport {
     /// Returns whether the history is linearizable, or `None` if the check was inconclusive.
     pub fn is_linearizable(&self) -> Option<bool> {
         match self.verdict {
-            Verdict::Linearizable => Some(true),
-            Verdict::Violation { .. } => Some(false),
-            Verdict::Unknown => None,
+            LinearizabilityVerdict::Linearizable => Some(true),
+            LinearizabilityVerdict::Violation { .. } => Some(false),
+            LinearizabilityVerdict::Unknown => None,
         }
     }
 
@@ -178,11 +178,13 @@ pub fn check_columns(columns: &ColumnarHistory, options: CheckOptions) -> Linear
         check_key(columns, key, operations, options)
     });
     let undecided = keys.iter().any(|key| key.verdict == KeyVerdict::Unknown);
-    let mut report =
-        LinearizabilityReport { verdict: if undecided { Verdict::Unknown } else { Verdict::Linearizable }, keys };
+    let mut report = LinearizabilityReport {
+        verdict: if undecided { LinearizabilityVerdict::Unknown } else { LinearizabilityVerdict::Linearizable },
+        keys,
+    };
     let first = report.witnesses().min_by_key(|witness| (witness.at_ns, witness.key)).cloned();
     if let Some(witness) = first {
-        report.verdict = Verdict::Violation { witness: Box::new(witness) };
+        report.verdict = LinearizabilityVerdict::Violation { witness: Box::new(witness) };
     }
     report
 }
@@ -203,7 +205,7 @@ fn check_key(columns: &ColumnarHistory, key: u32, operations: &[PackedOp], optio
         }
         ZoneOutcome::NeedsPresence(layout) => (
             CheckAlgorithm::Presence,
-            KeySearchResult { verdict: presence::decide(operations, &layout).map(Some), steps: 0 },
+            KeySearchResult { verdict: presence_sweep::decide(operations, &layout).map(Some), steps: 0 },
         ),
         ZoneOutcome::NotApplicable => {
             (CheckAlgorithm::Search, register_search::decide(columns, operations, options.budget))
@@ -228,13 +230,13 @@ enum ZoneOutcome {
     /// A linearization (empty unless requested), or the conflict that rules one out.
     Decided(Result<Vec<u32>, Conflict>),
     /// The zones are compatible, but the key has both deletes and cas operations that expect absence.
-    NeedsPresence(zones::ZoneLayout),
+    NeedsPresence(zone_algorithm::ZoneLayout),
     /// The zone algorithm does not apply.
     NotApplicable,
 }
 
 fn check_with_zones<const MUTANT: u8>(operations: &[PackedOp], record_linearization: bool) -> ZoneOutcome {
-    let layout = match zones::decide::<MUTANT>(operations) {
+    let layout = match zone_algorithm::decide::<MUTANT>(operations) {
         ZoneResult::NotApplicable => return ZoneOutcome::NotApplicable,
         ZoneResult::Conflict(conflict) => return ZoneOutcome::Decided(Err(conflict)),
         ZoneResult::Compatible(layout) if layout.has_deletes && layout.has_creates => {
@@ -243,11 +245,11 @@ fn check_with_zones<const MUTANT: u8>(operations: &[PackedOp], record_linearizat
         ZoneResult::Compatible(layout) => layout,
     };
     let placement = match layout.has_deletes {
-        true => match blind_deletes::place::<MUTANT>(operations, &layout) {
+        true => match blind_delete_placement::place::<MUTANT>(operations, &layout) {
             Ok(placement) => placement,
             Err(conflict) => return ZoneOutcome::Decided(Err(conflict)),
         },
-        false => blind_deletes::DeletePlacement::default(),
+        false => blind_delete_placement::DeletePlacement::default(),
     };
     ZoneOutcome::Decided(Ok(if record_linearization {
         build_linearization::build_linearization(operations, &layout, &placement)

@@ -3,7 +3,7 @@
 //! Linearizability is a local property (Herlihy and Wing, 1990, theorem 1), so each key can be checked independently.
 //! One sequential pass packs the fields that the algorithms need into contiguous memory.
 
-use crate::history::columns::{ColumnarHistory, EffectFlags, NEVER_NS};
+use crate::history::columnar::{ColumnarHistory, EffectFlags, NEVER_NS};
 
 /// An event time. An invocation at `t` maps to `2t + 2` and a completion to `2t + 3`, so a single strict comparison
 /// orders all events, with invocations before completions at equal times.
@@ -63,7 +63,7 @@ pub(super) struct OperationsByKey {
 }
 
 impl OperationsByKey {
-    /// Groups the operations of `columns` by key, preserving row order within each group.
+    /// Groups the operations of `columnar` by key, preserving row order within each group.
     pub(crate) fn new(columns: &ColumnarHistory) -> OperationsByKey {
         let relevant = |row: usize| {
             let effect = columns.effects[row];

@@ -1,12 +1,9 @@
-//! Adapts a register to the search.
-//!
-//! Handles the cases that zones cannot: repeated values, failed cas operations that do not report the value found,
-//! deletes that report whether the key existed, and appends.
+//! Adapts a register to the exhaustive linearization search.
 
+use super::exhaustive_search::{Interval, SearchMachine, SearchOutcome, search};
+use super::minimize_violation;
 use super::partition_by_key::PackedOp;
-use super::search::{Interval, SearchMachine, SearchOutcome, search};
-use super::shrink;
-use super::string_states::StringStates;
+use super::string_state_interner::StringStates;
 use super::{KeySearchResult, SearchBudget};
 use crate::history::ColumnarHistory;
 
@@ -23,7 +20,7 @@ enum Precondition {
 enum Update {
     Keep,
     Set(u32),
-    /// Appends the string with the given label.
+    /// Appends the string with the given interned ID.
     Append(u64),
 }
 
@@ -169,9 +166,9 @@ impl SearchMachine for Register<'_> {
 
 /// Runs the search on one key. The resulting linearization or conflict refers to indices into `operations`.
 pub(super) fn decide(columns: &ColumnarHistory, operations: &[PackedOp], budget: SearchBudget) -> KeySearchResult {
-    let kept = relevant(operations);
-    let chosen: Vec<PackedOp> = kept.iter().map(|at| operations[*at as usize]).collect();
-    let to_original = |order: Vec<u32>| -> Vec<u32> { order.into_iter().map(|at| kept[at as usize]).collect() };
+    let retained = relevant_indices(operations);
+    let chosen: Vec<PackedOp> = retained.iter().map(|at| operations[*at as usize]).collect();
+    let to_original = |order: Vec<u32>| -> Vec<u32> { order.into_iter().map(|at| retained[at as usize]).collect() };
     let (outcome, mut steps) = run_search(columns, &chosen, budget);
     let verdict = match outcome {
         SearchOutcome::BudgetExhausted => Ok(None),
@@ -180,7 +177,7 @@ pub(super) fn decide(columns: &ColumnarHistory, operations: &[PackedOp], budget:
             // Limit the explanation to several times the cost of the verdict.
             let mut remaining = SearchBudget { steps: 10 * steps.max(20_000), ..budget };
             let granted = remaining.steps;
-            let conflict = shrink::minimize(&chosen, |subset| {
+            let conflict = minimize_violation::minimize(&chosen, |subset| {
                 let (outcome, cost) = run_search(columns, subset, remaining);
                 remaining.steps = remaining.steps.saturating_sub(cost);
                 match outcome {
@@ -190,7 +187,7 @@ pub(super) fn decide(columns: &ColumnarHistory, operations: &[PackedOp], budget:
                 }
             });
             steps += granted - remaining.steps;
-            Err(conflict.map_operations(&|at| kept[at as usize]))
+            Err(conflict.map_operations(&|at| retained[at as usize]))
         }
     };
     KeySearchResult { verdict, steps }
@@ -203,7 +200,7 @@ fn run_search(columns: &ColumnarHistory, operations: &[PackedOp], budget: Search
 }
 
 /// Returns the indices of all operations except indeterminate writes that nothing could have observed.
-fn relevant(operations: &[PackedOp]) -> Vec<u32> {
+fn relevant_indices(operations: &[PackedOp]) -> Vec<u32> {
     let keep_all = operations.iter().any(|operation| operation.effect.is_negated() || operation.effect.is_special());
     let value = |absent: bool, value: u64| (!absent).then_some(value);
     let mut seen: Vec<Option<u64>> = operations

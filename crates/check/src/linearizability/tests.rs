@@ -2,18 +2,18 @@
 //! confirm that the tests can fail.
 
 use super::*;
-use crate::history::columns::{CompletionType, NEVER_NS, OperationRow, RegisterCall};
+use crate::history::columnar::{CompletionType, NEVER_NS, OperationRow, RegisterCall};
 use rand::RngExt;
 use schism_trace::rng;
 
 mod corrupted_certificates;
-mod histories;
-mod snapshot;
+mod output_snapshot;
+mod random_histories;
 
-use histories::{contradictory, small_history, small_history_with};
+use random_histories::{contradictory_history, small_history, small_history_with};
 
 /// Formats a history with one operation per line, for failure messages.
-fn listing(columns: &ColumnarHistory) -> String {
+fn format_history(columns: &ColumnarHistory) -> String {
     let line = |row: OperationRow| {
         format!("{} {:?} [{}, {}] {:?}", row.id, row.call, row.start_ns, row.end_ns, row.completion)
     };
@@ -26,12 +26,13 @@ fn brute_force(columns: &ColumnarHistory) -> bool {
         .into_iter()
         .filter(|row| row.completion == CompletionType::Ok || !matches!(row.call, RegisterCall::Get(_)))
         .collect();
-    verify::exhaustive::is_linearizable(&rows, &columns.labels, u64::MAX).expect("an unlimited search should finish")
+    verify::brute_force_search::is_linearizable(&rows, &columns.interned, u64::MAX)
+        .expect("an unlimited search should finish")
 }
 
 /// Returns the seeds selected by `SCHISM_SEED` or `SCHISM_SEEDS`, or else the first `default` seeds.
 fn seeds(default: u64) -> std::ops::Range<u64> {
-    rng::seeds::SeedRange::from_env(default).unwrap_or_else(|error| panic!("{error}")).iter()
+    rng::seed_range::SeedRange::from_env(default).unwrap_or_else(|error| panic!("{error}")).iter()
 }
 
 fn check_seed(seed: u64) -> LinearizabilityReport {
@@ -41,12 +42,12 @@ fn check_seed(seed: u64) -> LinearizabilityReport {
 fn assert_matches_brute_force(seed: u64, columns: &ColumnarHistory) -> LinearizabilityReport {
     let report = check_columns(columns, CheckOptions::default());
     let expected = brute_force(columns);
-    assert_eq!(report.is_linearizable(), Some(expected), "seed {seed}: \n{}", listing(columns));
+    assert_eq!(report.is_linearizable(), Some(expected), "seed {seed}: \n{}", format_history(columns));
     if let Err(error) = verify::verify_report(columns, &report) {
-        panic!("seed {seed}: {error}\n{:?}\n{}", report.keys, listing(columns));
+        panic!("seed {seed}: {error}\n{:?}\n{}", report.keys, format_history(columns));
     }
     for witness in report.witnesses() {
-        let shown = explain::shown_operations(columns, witness, explain::TimelineDetail::Core);
+        let shown = explain::timeline_operation_ids(columns, witness, explain::TimelineDetail::Core);
         let essential = witness.reason.essential_operations();
         assert!(essential.iter().all(|id| shown.contains(id)), "seed {seed}: {witness:?} shows {shown:?}");
     }
@@ -76,7 +77,7 @@ fn presence_algorithm_matches_brute_force() {
 /// Runs a mutant of the zone algorithm. Returns `None` if zones alone do not decide some key.
 fn run_mutant(mutant: u8, columns: &ColumnarHistory) -> Option<bool> {
     let by_key = OperationsByKey::new(columns);
-    (0..by_key.len()).try_fold(true, |so_far, index| {
+    (0..by_key.len()).try_fold(true, |all_passed, index| {
         let (_, operations) = by_key.get(index);
         let verdict = match mutant {
             1 => check_with_zones::<1>(operations, false),
@@ -98,7 +99,7 @@ fn run_mutant(mutant: u8, columns: &ColumnarHistory) -> Option<bool> {
             _ => unreachable!("there are only 16 mutants"),
         };
         match verdict {
-            ZoneOutcome::Decided(verdict) => Some(so_far && verdict.is_ok()),
+            ZoneOutcome::Decided(verdict) => Some(all_passed && verdict.is_ok()),
             ZoneOutcome::NeedsPresence(_) | ZoneOutcome::NotApplicable => None,
         }
     })
@@ -148,7 +149,7 @@ fn stale_read_is_explained_as_stale() {
         row(2, 3, RegisterCall::Get(Some(17)), 4_210 * MS, 4_250 * MS),
     ]);
     let expected = "client 3 read 17 at 4.210 s, but 21 had replaced it at 3.980 s, and both writes were acknowledged.";
-    assert_eq!(witness.sentence, expected);
+    assert_eq!(witness.explanation, expected);
     assert_eq!(witness.operations, [0, 1, 2]);
     assert_eq!(witness.at_ns, 4_250 * MS);
 }
@@ -173,14 +174,17 @@ fn read_of_value_replaced_by_cas_is_explained_as_stale() {
         row(2, 3, RegisterCall::Get(Some(1)), 1_030 * MS, 1_040 * MS),
     ]);
     let expected = "client 3 read 1 at 1.030 s, but 2 had replaced 1 at 1.020 s, acknowledged to client 2.";
-    assert_eq!(witness.sentence, expected);
+    assert_eq!(witness.explanation, expected);
 }
 
 #[test]
 fn lost_write_names_the_read_that_missed_it() {
     let witness = witness_of(&[row(0, 1, RegisterCall::Put(1), 0, 5), row(1, 2, RegisterCall::Get(None), 10, 20)]);
     assert_eq!(witness.operations, [0, 1]);
-    assert_eq!(witness.sentence, "client 2 found k7 absent at 10 ns, but 1 had been written and acknowledged by 5 ns.");
+    assert_eq!(
+        witness.explanation,
+        "client 2 found k7 absent at 10 ns, but 1 had been written and acknowledged by 5 ns."
+    );
 }
 
 #[test]
@@ -188,7 +192,7 @@ fn read_of_failed_write_mentions_the_failure() {
     let failed = OperationRow { completion: CompletionType::Fail, ..row(0, 1, RegisterCall::Put(9), 0, 5) };
     let witness = witness_of(&[failed, row(1, 2, RegisterCall::Get(Some(9)), 10, 20)]);
     let expected = "client 2 read 9 (from 10 ns to 20 ns), but the only write of 9, by client 1 at 0 ns, had failed.";
-    assert_eq!(witness.sentence, expected);
+    assert_eq!(witness.explanation, expected);
 }
 
 #[test]
@@ -200,7 +204,7 @@ fn unrelated_failed_writes_are_not_mentioned() {
         failed(other_key),
         row(2, 2, RegisterCall::Get(Some(9)), 10, 20),
     ];
-    assert!(witness_of(&rows).sentence.ends_with("but no client ever wrote 9 to k7."));
+    assert!(witness_of(&rows).explanation.ends_with("but no client ever wrote 9 to k7."));
 }
 
 /// A failed write does not count as a second write of its value.
@@ -234,11 +238,11 @@ fn appended_value_is_not_reported_as_never_written() {
         row(2, 2, RegisterCall::Get(Some(2)), 10, 20),
     ];
     let mut columns: ColumnarHistory = rows.into_iter().collect();
-    let text = |text: &str| crate::history::columns::Label::Text(text.into());
-    columns.labels.values = [(0, text("a")), (1, text("b")), (2, text("ab"))].into();
+    let text = |text: &str| crate::history::columnar::InternedValue::Text(text.into());
+    columns.interned.values = [(0, text("a")), (1, text("b")), (2, text("ab"))].into();
     assert_eq!(check_columns(&columns, CheckOptions::default()).is_linearizable(), Some(true));
     let reason = WitnessReason::NeverWritten { operation: 2 };
-    let witness = Witness { key: Key(7), operations: vec![2], reason, sentence: String::new(), at_ns: 20 };
+    let witness = Witness { key: Key(7), operations: vec![2], reason, explanation: String::new(), at_ns: 20 };
     assert!(verify::verify_witness(&columns, &witness).is_err());
 }
 
@@ -282,7 +286,7 @@ fn indeterminate_write_takes_effect_only_if_needed() {
     .into_iter()
     .collect();
     let report = check_columns(&columns, CheckOptions::default());
-    assert_eq!(report.verdict, Verdict::Linearizable);
+    assert_eq!(report.verdict, LinearizabilityVerdict::Linearizable);
     assert_eq!(report.keys[0].verdict, KeyVerdict::Linearizable { order: Some(vec![0, 3, 1, 4]) });
 }
 
@@ -297,7 +301,7 @@ fn exhausted_budget_is_inconclusive() {
     let columns: ColumnarHistory = rows.into_iter().collect();
     let budget = SearchBudget { steps: 2, ..SearchBudget::default() };
     let report = check_columns(&columns, CheckOptions { budget, ..CheckOptions::default() });
-    assert_eq!((report.verdict, report.keys[0].algorithm), (Verdict::Unknown, CheckAlgorithm::Search));
+    assert_eq!((report.verdict, report.keys[0].algorithm), (LinearizabilityVerdict::Unknown, CheckAlgorithm::Search));
 }
 
 #[test]
@@ -307,7 +311,7 @@ fn simulator_histories_are_checked_directly() {
     let operation = |id: u32, op, outcome, start_ns, end_ns| Operation {
         id,
         client: id,
-        tag: RequestId { session: u64::from(id), sequence: 1 },
+        request_id: RequestId { session: u64::from(id), sequence: 1 },
         op,
         planned_ns: start_ns,
         start_ns,
@@ -329,7 +333,7 @@ fn simulator_histories_are_checked_directly() {
     history.operations.push(operation(13, Op::Put { key, value: 1 }, Response::Done, 11, 12));
     assert_eq!(check(&history, SearchBudget { steps: 0, ..SearchBudget::default() }).is_linearizable(), None);
     history.operations.pop();
-    let Verdict::Violation { witness } = &report.verdict else { panic!("{report:?}") };
+    let LinearizabilityVerdict::Violation { witness } = &report.verdict else { panic!("{report:?}") };
     assert_eq!(witness.operations, [10, 11, 12]);
     history.operations.pop();
     assert_eq!(check(&history, SearchBudget::default()).is_linearizable(), Some(true));
@@ -374,7 +378,7 @@ fn truncated_timeline_keeps_the_breaking_operation() {
     let WitnessReason::NoLinearization { breaking_operation, .. } = &witness.reason else { panic!("{witness:?}") };
     assert_eq!(*breaking_operation, Some(culprit));
     assert!(witness.operations.len() > explain::TimelineDetail::MAX_OPERATIONS, "{witness:?}");
-    assert!(witness.sentence.starts_with(&format!("client {} read 0", culprit % 3)), "{}", witness.sentence);
+    assert!(witness.explanation.starts_with(&format!("client {} read 0", culprit % 3)), "{}", witness.explanation);
     let columns: ColumnarHistory = rows.into_iter().collect();
     let gaps = |text: &str| -> usize {
         text.split("... ").skip(1).map(|gap| gap.split(' ').next().unwrap().parse::<usize>().unwrap()).sum()
@@ -431,7 +435,7 @@ fn witness_starts_at_the_last_read_that_fixes_the_state() {
 fn explanation_ignores_repeated_values_outside_the_witness() {
     let witness = witness_of(&sequential(&[RegisterCall::Put(1), RegisterCall::Put(1), RegisterCall::Get(Some(8))]));
     assert_eq!(witness.operations, [2]);
-    assert_eq!(witness.sentence, "client 2 read 8 (from 20 ns to 25 ns), but no client ever wrote 8 to k7.");
+    assert_eq!(witness.explanation, "client 2 read 8 (from 20 ns to 25 ns), but no client ever wrote 8 to k7.");
     // Values repeat, but not among the operations of the witness.
     let witness = witness_of(&sequential(&[
         RegisterCall::Put(1),
@@ -440,7 +444,7 @@ fn explanation_ignores_repeated_values_outside_the_witness() {
         RegisterCall::Put(3),
         RegisterCall::Get(Some(2)),
     ]));
-    assert!(witness.sentence.contains("but 3 had replaced it"), "{}", witness.sentence);
+    assert!(witness.explanation.contains("but 3 had replaced it"), "{}", witness.explanation);
 }
 
 /// The last read immediately shows that there is no linearization, but deciding the prefix before it exceeds any
@@ -456,7 +460,7 @@ fn whole_history_witness_is_dated_at_the_last_response() {
     let witness = report.witnesses().next().unwrap();
     assert_eq!(witness.at_ns, 310);
     assert!(
-        explain::shown_operations(&columns, witness, explain::TimelineDetail::Core).contains(&43),
+        explain::timeline_operation_ids(&columns, witness, explain::TimelineDetail::Core).contains(&43),
         "the last response should be shown"
     );
 }
@@ -482,7 +486,7 @@ fn verifier_distinguishes_exhausted_budget_from_invalid_witness() {
 /// certificate.
 mod generated {
     use super::*;
-    use crate::linearizability::generate::{GeneratorConfig, OperationMix, generate};
+    use crate::linearizability::history_generator::{GeneratorConfig, OperationMix, generate_history};
 
     const BASE: GeneratorConfig = GeneratorConfig {
         operations: 2_000,
@@ -502,7 +506,8 @@ mod generated {
                 .cycle(),
         ) {
             for stale in [false, true] {
-                let columns = generate(GeneratorConfig { mix, stale, clients: 5 + 9 * seed as usize, ..BASE }, seed);
+                let columns =
+                    generate_history(GeneratorConfig { mix, stale, clients: 5 + 9 * seed as usize, ..BASE }, seed);
                 let report = check_columns(&columns, CheckOptions::default());
                 assert_eq!(report.is_linearizable(), Some(!stale), "{mix:?}, seed {seed}");
                 verify::verify_report(&columns, &report)
@@ -517,7 +522,7 @@ mod generated {
         for stale in [false, true] {
             let config =
                 GeneratorConfig { operations: 20_000, clients: 50, keys: 1, mix: OperationMix::Creates, stale, ..BASE };
-            let columns = generate(config, 1);
+            let columns = generate_history(config, 1);
             let budget = SearchBudget { steps: 0, memory_bytes: 0 };
             let report = check_columns(&columns, CheckOptions { budget, ..CheckOptions::default() });
             assert_eq!((report.is_linearizable(), report.keys[0].steps), (Some(!stale), 0));
@@ -530,7 +535,7 @@ mod generated {
         for seed in 0..20 {
             let config =
                 GeneratorConfig { operations: 170, clients: 5, keys: 1, unknown_ppm: 150_000, values: Some(5), ..BASE };
-            let columns = generate(config, seed);
+            let columns = generate_history(config, seed);
             let report = check_columns(&columns, CheckOptions::default());
             assert_eq!(report.is_linearizable(), Some(true), "seed {seed}");
             // Seed 8 needs more steps.
@@ -554,7 +559,7 @@ mod generated {
         };
         let (mut long, mut unnamed) = (0, Vec::new());
         for seed in 0..40 {
-            let columns = generate(GeneratorConfig { stale: true, ..config }, seed);
+            let columns = generate_history(GeneratorConfig { stale: true, ..config }, seed);
             let report = check_columns(&columns, CheckOptions::default());
             let Some(witness) = report.witnesses().next() else { continue };
             let WitnessReason::NoLinearization { breaking_operation, until_ns, .. } = witness.reason else { continue };
@@ -563,7 +568,7 @@ mod generated {
                 continue;
             };
             assert!(
-                explain::shown_operations(&columns, witness, explain::TimelineDetail::Core)
+                explain::timeline_operation_ids(&columns, witness, explain::TimelineDetail::Core)
                     .contains(&breaking_operation),
                 "seed {seed}"
             );
@@ -586,14 +591,14 @@ mod generated {
 
     #[test]
     fn result_is_independent_of_thread_count() {
-        let columns = generate(GeneratorConfig { stale: true, keys: 20, ..BASE }, 3);
+        let columns = generate_history(GeneratorConfig { stale: true, keys: 20, ..BASE }, 3);
         let with = |jobs| check_columns(&columns, CheckOptions { jobs, ..CheckOptions::default() });
         assert_eq!(with(1), with(4));
     }
 
     #[test]
     fn corrupted_certificates_are_rejected() {
-        let columns = generate(BASE, 1);
+        let columns = generate_history(BASE, 1);
         let report = check_columns(&columns, CheckOptions::default());
         let KeyVerdict::Linearizable { order: Some(order) } = &report.keys[0].verdict else { panic!("{report:?}") };
         let key = report.keys[0].key.0;
@@ -609,10 +614,10 @@ mod generated {
         verify::verify_linearization(&columns, key, &duplicated).unwrap_err();
 
         let valid = columns;
-        let columns = generate(GeneratorConfig { stale: true, ..BASE }, 1);
+        let columns = generate_history(GeneratorConfig { stale: true, ..BASE }, 1);
         let stale = (0..columns.len()).find(|at| columns.row(*at) != valid.row(*at)).expect("one read should be stale");
         let report = check_columns(&columns, CheckOptions::default());
-        let Verdict::Violation { witness } = report.verdict else { panic!("{report:?}") };
+        let LinearizabilityVerdict::Violation { witness } = report.verdict else { panic!("{report:?}") };
         verify::verify_witness(&columns, &witness).unwrap();
         let mut incomplete = (*witness).clone();
         incomplete.operations.retain(|id| *id != columns.ids[stale]);

@@ -12,7 +12,7 @@ const KEY: Key = Key(7);
 fn operation(id: u32, op: Op, span: (u64, u64), status: OperationStatus) -> Operation {
     let request_id = RequestId { session: u64::from(id), sequence: 1 };
     let (start_ns, end_ns) = span;
-    Operation { id, client: id, tag: request_id, op, planned_ns: start_ns, start_ns, end_ns, status, attempts: 1 }
+    Operation { id, client: id, request_id, op, planned_ns: start_ns, start_ns, end_ns, status, attempts: 1 }
 }
 
 fn ok(outcome: Response) -> OperationStatus {
@@ -102,8 +102,8 @@ fn observed_delete_is_not_lost_unless_another_delete_explains_the_read() {
         losses(&[(0, 1, put(1)), (2, 3, delete()), (4, 5, get(Some(1))), (6, 7, delete()), (seen_at, 9, get(None))])
     };
     assert_eq!(by_another(8), [[1, 2]]);
-    assert_eq!(by_another(6), [[1, 2]], "at the same time");
-    assert!(by_another(5).is_empty(), "before");
+    assert_eq!(by_another(6), [[1, 2]], "the read is invoked at the same time as the second delete");
+    assert!(by_another(5).is_empty(), "the read is invoked before the second delete");
 }
 
 /// All writes are concurrent, so only their values reveal their order.
@@ -154,7 +154,7 @@ fn certificate_names_clients_times_and_nodes() {
     assert_eq!(certificate.nodes, [HostId(1), HostId(1)]);
     assert_eq!((certificate.terms.len(), certificate.at_ns), (2, Some(9_900_000_000)));
     assert_eq!(
-        certificate.sentence,
+        certificate.explanation,
         "client 1's put k7=21, acknowledged by n1 at 4.210 s, was lost: client 2 read 17 at n1 at 9.800 s although nothing overwrote it"
     );
 }
@@ -218,15 +218,15 @@ fn random_history(seed: u64) -> History {
 /// Soundness: a history with a reported lost write is never linearizable.
 #[test]
 fn linearizable_history_has_no_lost_writes() {
-    let (mut linearizable_histories, mut fired) = (0, 0);
+    let (mut linearizable_histories, mut with_lost_write) = (0, 0);
     for seed in 0..200_000 {
         let history = random_history(seed);
         let lost = check(&history);
         let legal = linearizable(&history.operations);
         assert!(!legal || lost.is_empty(), "seed {seed}: {lost:?}\n{:#?}", history.operations);
         linearizable_histories += u32::from(legal);
-        fired += u32::from(!lost.is_empty());
+        with_lost_write += u32::from(!lost.is_empty());
     }
     assert!(linearizable_histories > 10_000, "only {linearizable_histories} histories were linearizable");
-    assert!(fired > 10_000, "only {fired} histories had a lost write");
+    assert!(with_lost_write > 10_000, "only {with_lost_write} histories had a lost write");
 }

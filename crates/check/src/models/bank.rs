@@ -5,11 +5,11 @@
 //! largest transfer.
 
 use super::named_model::{KeyEvents, NamedModel};
-use super::timeline::Timeline;
-use crate::history::columns::CompletionType;
+use super::operation_timeline::OperationTimeline;
+use crate::history::columnar::CompletionType;
 use crate::history::formats::{Edn, FormatError, RawOperation};
 use crate::linearizability::SearchBudget;
-use crate::linearizability::model::{Invocation, Model, ModelVerdict, ViolationEvidence};
+use crate::linearizability::sequential_model::{Invocation, Model, ModelVerdict, ViolationEvidence};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -97,13 +97,13 @@ impl Model for Bank {
                 _ => {}
             }
         }
-        Some(ModelVerdict::Invalid(vec![total_changed(&Timeline::new(history), &reads)?]))
+        Some(ModelVerdict::Invalid(vec![total_changed(&OperationTimeline::new(history), &reads)?]))
     }
 }
 
 pub(super) const MODEL: NamedModel = NamedModel {
     name: "bank",
-    slot: "a bank (checked by totals)",
+    description: "a bank (checked by totals)",
     consistency: "snapshot-isolated",
     operations: &["transfer", "read"],
     is_unambiguous: |operations: &[RawOperation]| {
@@ -212,7 +212,7 @@ fn total_below_transfer(events: &KeyEvents, reads: &[Read]) -> Option<ViolationE
     Some(ViolationEvidence { message, operations: vec![transfer, read.at], explained_by })
 }
 
-fn total_changed(timeline: &Timeline, reads: &[Read]) -> Option<ViolationEvidence> {
+fn total_changed(timeline: &OperationTimeline, reads: &[Read]) -> Option<ViolationEvidence> {
     let mut counts: BTreeMap<i128, usize> = BTreeMap::new();
     reads.iter().for_each(|read| *counts.entry(read.total).or_default() += 1);
     let max = counts.values().copied().max()?;

@@ -12,21 +12,19 @@
 //! An add may return the total before or after it. The counter held that total while the add was in flight, so the add
 //! also counts as a read, and a contradiction among such reads is a violation. If there is none, the search decides.
 
+use super::fallback_search::{self, IndexedCall};
 use super::named_model::{KeyEvents, NamedModel};
-use super::search::{self, IndexedCall};
-use super::timeline::Timeline;
-use crate::history::columns::CompletionType;
+use super::operation_timeline::OperationTimeline;
+use crate::cold_sort::ColdSort;
+use crate::history::columnar::CompletionType;
 use crate::history::formats::{Edn, FormatError, RawOperation};
 use crate::linearizability::SearchBudget;
-use crate::linearizability::model::{Invocation, Model, ModelVerdict, ViolationEvidence};
-use crate::sort::ColdSort;
+use crate::linearizability::sequential_model::{Invocation, Model, ModelVerdict, ViolationEvidence};
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};
 
-/// A model of a counter that starts at 0 and only increases.
-///
-/// A response is the total after the operation, or `None` for an add if the service does not report it.
+/// A response is the total after the operation, or `None` for an add whose total the service does not report.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Counter;
 
@@ -83,7 +81,7 @@ impl Model for Counter {
             _ => None,
         };
         let history: Vec<_> = history.iter().map(signed).collect::<Option<_>>()?;
-        let timeline = Timeline::new(&history);
+        let timeline = OperationTimeline::new(&history);
         let counter = CounterHistory::from_typed(&timeline, &history);
         (!counter.reads.is_empty() && !counter.overflows()).then(|| counter.decide(budget))
     }
@@ -142,10 +140,10 @@ impl PnCounter {
         history: &[Invocation<PnCounterOp, Option<i64>>],
         final_reads: &[(usize, String)],
     ) -> Vec<ViolationEvidence> {
-        let timeline = Timeline::new(history);
+        let timeline = OperationTimeline::new(history);
         let counter = CounterHistory::from_typed(&timeline, history);
-        let invented = counter.bounds(true).find(|((_, sum), min, max)| sum < min || sum > max);
-        let invented = invented.map(|((at, sum), min, max)| {
+        let out_of_range = counter.bounds(true).find(|((_, sum), min, max)| sum < min || sum > max);
+        let out_of_range = out_of_range.map(|((at, sum), min, max)| {
             let bound = if sum > max { format!("at most {max}") } else { format!("at least {min}") };
             ViolationEvidence::new(
                 format!("{} read {sum}, but {bound} had been added", timeline.describe_response(at)),
@@ -168,13 +166,13 @@ impl PnCounter {
             );
             Some(ViolationEvidence::new(message, &[*at]))
         });
-        invented.into_iter().chain(lost).collect()
+        out_of_range.into_iter().chain(lost).collect()
     }
 }
 
 pub(super) const MODEL: NamedModel = NamedModel {
     name: "counter",
-    slot: "a counter",
+    description: "a counter",
     consistency: "linearizable",
     operations: &["add", "read"],
     is_unambiguous: |operations: &[RawOperation]| {
@@ -198,7 +196,7 @@ type IndexedAmount = (usize, i64);
 
 #[derive(Clone)]
 struct CounterHistory<'a> {
-    timeline: &'a Timeline<'a>,
+    timeline: &'a OperationTimeline<'a>,
     adds: Vec<IndexedAmount>,
     /// The reads, including adds that returned a total.
     reads: Vec<IndexedAmount>,
@@ -227,9 +225,9 @@ fn check_events(events: &KeyEvents, budget: SearchBudget) -> Result<ModelVerdict
             "an inc returned 1, which could be either the amount added or the total".to_owned(),
         ));
     }
-    let is_chosen =
+    let lacks_amount =
         |add: &RawOperation| &*add.f == "add" && add.argument == Edn::Nil && add.completion == CompletionType::Ok;
-    Ok(match (verdict, events.operations.iter().position(|add| is_chosen(add))) {
+    Ok(match (verdict, events.operations.iter().position(|add| lacks_amount(add))) {
         (ModelVerdict::Invalid(_), Some(at)) => {
             let client = events.describe(at);
             ModelVerdict::Inconclusive(format!(
@@ -261,12 +259,15 @@ impl PrefixSums {
 }
 
 impl<'a> CounterHistory<'a> {
-    fn new(timeline: &'a Timeline<'a>) -> CounterHistory<'a> {
+    fn new(timeline: &'a OperationTimeline<'a>) -> CounterHistory<'a> {
         CounterHistory { timeline, adds: Vec::new(), reads: Vec::new(), adds_with_total: Vec::new() }
     }
 
     /// Collects the adds and acknowledged reads of a typed history. Totals returned by adds are ignored.
-    fn from_typed(timeline: &'a Timeline<'a>, history: &[Invocation<PnCounterOp, Option<i64>>]) -> CounterHistory<'a> {
+    fn from_typed(
+        timeline: &'a OperationTimeline<'a>,
+        history: &[Invocation<PnCounterOp, Option<i64>>],
+    ) -> CounterHistory<'a> {
         let mut counter = CounterHistory::new(timeline);
         for (at, call) in history.iter().enumerate() {
             match call.op {
@@ -413,7 +414,7 @@ impl<'a> CounterHistory<'a> {
             .then(|| "an eventually consistent counter: the last read is correct (Maelstrom's pn-counter)".to_owned())
     }
 
-    /// Describes a read, for example `client 3 (line 12) from_events`.
+    /// Describes a read, for example `client 3 (line 12) read`.
     fn describe_read(&self, at: usize) -> String {
         let verb = if self.returned_total(at) { "received" } else { "read" };
         format!("{} {verb}", self.timeline.describe(at))
@@ -468,8 +469,8 @@ impl<'a> CounterHistory<'a> {
             (partition_point(max + 1, |add| by(add) < start), partition_point(max + 2, |add| from(add) <= end) - 1)
         };
         let mut adds: Vec<(usize, usize)> = self.adds.iter().map(position).collect();
-        if let Some(nowhere) = adds.iter().find(|(first, last)| first > last) {
-            return Err(*nowhere);
+        if let Some(unplaceable) = adds.iter().find(|(first, last)| first > last) {
+            return Err(*unplaceable);
         }
         adds.cold_sort();
         let (mut next, mut waiting) = (0, BinaryHeap::new());
@@ -538,10 +539,10 @@ impl<'a> CounterHistory<'a> {
     }
 
     fn search(&self, budget: SearchBudget) -> ModelVerdict {
-        let after = search::check_calls(&PnCounter, self.timeline, &self.calls(false), budget);
+        let after = fallback_search::check_calls(&PnCounter, self.timeline, &self.calls(false), budget);
         match (self.adds_with_total.is_empty(), &after) {
             (false, ModelVerdict::Invalid(_)) => {
-                match search::check_calls(&PnCounter, self.timeline, &self.calls(true), budget) {
+                match fallback_search::check_calls(&PnCounter, self.timeline, &self.calls(true), budget) {
                     ModelVerdict::Invalid(_) => after,
                     before => before,
                 }

@@ -2,11 +2,11 @@
 
 use super::named_model::{KeyEvents, NamedModel};
 use crate::Violation;
-use crate::history::columns::{CompletionType, LabelTable};
+use crate::history::columnar::{CompletionType, InternTable};
 use crate::history::formats::{Edn, FormatError, RawOperation};
-use crate::history::transaction::{ConsistencyLevel, MicroOp};
+use crate::history::list_append::{ConsistencyLevel, MicroOp};
 use crate::linearizability::SearchBudget;
-use crate::linearizability::model::{ModelVerdict, ViolationEvidence};
+use crate::linearizability::sequential_model::{ModelVerdict, ViolationEvidence};
 use crate::transactions::{Transaction, TransactionOutcome, check};
 use schism_trace::kv::{Key, Value};
 use std::cmp::Reverse;
@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) const MODEL: NamedModel = NamedModel {
     name: "list-append",
-    slot: "transactions on lists",
+    description: "transactions on lists",
     consistency: "strict-serializable",
     operations: &["txn"],
     is_unambiguous: |operations: &[RawOperation]| operations.iter().any(|operation| operation.has_micro_op("append")),
@@ -36,7 +36,7 @@ fn check_events(events: &KeyEvents, _: SearchBudget) -> Result<ModelVerdict, For
     }
     let evidence = |Violation { certificate, .. }: Violation| {
         let involved: BTreeSet<usize> = certificate.operations.iter().map(|id| *id as usize).collect();
-        let message = reader.names.restore_names(events, &certificate.sentence);
+        let message = reader.names.restore_names(events, &certificate.explanation);
         let mut evidence =
             ViolationEvidence { message, operations: involved.into_iter().collect(), explained_by: None };
         add_ordering_read(events, &transactions, &mut evidence);
@@ -128,7 +128,7 @@ impl Interner {
         match value {
             Edn::Integer(number @ 0..) => *number as u64,
             other => {
-                let next = LabelTable::FIRST_ID + self.values.len() as u64;
+                let next = InternTable::FIRST_ID + self.values.len() as u64;
                 *self.values.entry(other.to_edn_string()).or_insert(next)
             }
         }
@@ -167,12 +167,13 @@ impl Interner {
 fn add_ordering_read(events: &KeyEvents, transactions: &[Transaction], evidence: &mut ViolationEvidence) {
     let committed = |at: &usize| transactions[*at].outcome == TransactionOutcome::Committed;
     let reads = |at: usize| {
-        let read =
-            |micro: &'_ MicroOp| if let MicroOp::Read { key, list } = micro { Some((*key, list.len())) } else { None };
+        let read = |micro_op: &'_ MicroOp| {
+            if let MicroOp::Read { key, list } = micro_op { Some((*key, list.len())) } else { None }
+        };
         transactions[at].micro_ops.iter().filter_map(read).filter(|(_, length)| *length > 0)
     };
     let appended = |at: &usize| {
-        transactions[*at].micro_ops.iter().filter_map(|micro| match micro {
+        transactions[*at].micro_ops.iter().filter_map(|micro_op| match micro_op {
             MicroOp::Append { key, .. } => Some(*key),
             MicroOp::Read { .. } => None,
         })
@@ -182,11 +183,11 @@ fn add_ordering_read(events: &KeyEvents, transactions: &[Transaction], evidence:
     // The keys to which two of these transactions appended.
     let keys: BTreeSet<Key> = keys.windows(2).filter(|pair| pair[0] == pair[1]).map(|pair| pair[0]).collect();
     for key in keys {
-        let of_key = |at: usize| reads(at).filter(|(read, _)| *read == key).map(|(_, length)| length).max();
-        if evidence.operations.iter().filter(|at| committed(at)).any(|at| of_key(*at).is_some()) {
+        let longest_read = |at: usize| reads(at).filter(|(read, _)| *read == key).map(|(_, length)| length).max();
+        if evidence.operations.iter().filter(|at| committed(at)).any(|at| longest_read(*at).is_some()) {
             continue;
         }
-        let readers = (0..transactions.len()).filter(committed).filter_map(|at| Some((of_key(at)?, Reverse(at))));
+        let readers = (0..transactions.len()).filter(committed).filter_map(|at| Some((longest_read(at)?, Reverse(at))));
         if let Some((_, Reverse(reader))) = readers.max() {
             evidence.message += &format!("; {} read that order", events.describe(reader));
             evidence.operations.push(reader);

@@ -2,49 +2,49 @@
 //!
 //! Each data type has one module with its typed [`Model`](crate::Model), its specialized checker, and its parser for
 //! events from a file. The specialized checkers decide the histories that tests usually produce. The search in
-//! [`crate::linearizability::model`] handles the rest, within its budget. [`Set`] and [`PnCounter`] can also be checked
-//! for eventual consistency.
+//! [`crate::linearizability::sequential_model`] handles the rest, within its budget. [`Set`] and [`PnCounter`] can also
+//! be checked for eventual consistency.
 //!
 //! Check a typed history with [`check`](crate::check), and events from a file with a [`NamedModel`]. See [`MODELS`] and
 //! [`infer_model`].
 
+mod append_only_log;
 mod bank;
+pub(crate) mod check_typed_history;
 mod counter;
+mod fallback_search;
+mod fenced_lock;
+mod grow_only_set;
 mod list_append;
-mod lock;
-mod log;
 mod mutex;
 mod named_model;
+mod operation_timeline;
 mod per_key;
 mod queue;
 mod register;
-mod search;
-mod set;
 #[cfg(test)]
 mod tests;
-mod timeline;
-pub(crate) mod typed;
 mod versioned_register;
 
+pub use append_only_log::{Log, LogOp, LogResponse};
 pub use bank::{Bank, BankOp, BankResponse};
 pub use counter::{Counter, CounterOp, PnCounter, PnCounterOp};
-pub use lock::{Lock, LockOp, LockResponse, LockState};
-pub use log::{Log, LogOp, LogResponse};
+pub use fenced_lock::{Lock, LockOp, LockResponse, LockState};
+pub use grow_only_set::{Set, SetOp, SetResponse};
 pub use named_model::{KeyModelVerdict, NamedModel};
 pub use per_key::PerKey;
 pub use queue::{Queue, QueueOp, QueueResponse};
 pub use register::{KeyValue, Register};
-pub use set::{Set, SetOp, SetResponse};
 
 use crate::history::formats::RawHistory;
 
 /// The models for events from a file. For registers, use [`RawHistory::into_register`] instead.
 pub static MODELS: &[NamedModel] = &[
     versioned_register::MODEL,
-    set::MODEL,
+    grow_only_set::MODEL,
     counter::MODEL,
     queue::MODEL,
-    log::MODEL,
+    append_only_log::MODEL,
     mutex::MODEL,
     bank::MODEL,
     list_append::MODEL,

@@ -4,18 +4,18 @@
 //! gives its holder a fencing token greater than all earlier ones (Hazelcast's `FencedLock`; Kleppmann, "How to do
 //! distributed locking", 2016). The search must then find a linearization in which the tokens increase.
 
+use super::fallback_search::{self, IndexedCall as SearchCall};
 use super::named_model::{KeyEvents, NamedModel};
-use super::search::{self, IndexedCall as SearchCall};
+use crate::cold_sort::ColdSort;
 use crate::history::ColumnarHistory;
-use crate::history::columns::{CompletionType, NEVER_NS, OperationRow, RegisterCall};
+use crate::history::columnar::{CompletionType, NEVER_NS, OperationRow, RegisterCall};
 use crate::history::formats::{Edn, FormatError, RawOperation};
-use crate::linearizability::model::{Model, ModelVerdict, ViolationEvidence};
-use crate::linearizability::{CheckOptions, SearchBudget, Verdict, check_columns};
-use crate::sort::ColdSort;
+use crate::linearizability::sequential_model::{Model, ModelVerdict, ViolationEvidence};
+use crate::linearizability::{CheckOptions, LinearizabilityVerdict, SearchBudget, check_columns};
 
 pub(super) const MODEL: NamedModel = NamedModel {
     name: "mutex",
-    slot: "a lock that any client may release",
+    description: "a lock that any client may release",
     consistency: "linearizable",
     operations: &["acquire", "release"],
     is_unambiguous: |operations: &[RawOperation]| !operations.is_empty(),
@@ -32,12 +32,14 @@ fn check_events(events: &KeyEvents, budget: SearchBudget) -> Result<ModelVerdict
     if !events.has_acknowledged("acquire") {
         return Ok(ModelVerdict::Inconclusive("no acquire was acknowledged".to_owned()));
     }
-    let fences = fences(events)?;
+    let fences = fencing_tokens(events)?;
     Ok(match verdict_at(events, NEVER_NS, budget) {
-        Verdict::Linearizable if fences.is_empty() => ModelVerdict::Valid,
-        Verdict::Linearizable => check_fences(events, &fences, budget),
-        Verdict::Unknown => ModelVerdict::Inconclusive("the search budget ran out (raise --check-steps)".to_owned()),
-        Verdict::Violation { .. } => {
+        LinearizabilityVerdict::Linearizable if fences.is_empty() => ModelVerdict::Valid,
+        LinearizabilityVerdict::Linearizable => check_fences(events, &fences, budget),
+        LinearizabilityVerdict::Unknown => {
+            ModelVerdict::Inconclusive("the search budget ran out (raise --check-steps)".to_owned())
+        }
+        LinearizabilityVerdict::Violation { .. } => {
             let evidence = find_concurrent_holders(events).unwrap_or_else(|| first_illegal_response(events, budget));
             ModelVerdict::Invalid(vec![ViolationEvidence { explained_by: Some(VARIANTS.to_owned()), ..evidence }])
         }
@@ -45,7 +47,7 @@ fn check_events(events: &KeyEvents, budget: SearchBudget) -> Result<ModelVerdict
 }
 
 /// Checks the history as it was known at `instant_ns`, treating later responses as missing.
-fn verdict_at(events: &KeyEvents, instant_ns: u64, budget: SearchBudget) -> Verdict {
+fn verdict_at(events: &KeyEvents, instant_ns: u64, budget: SearchBudget) -> LinearizabilityVerdict {
     let invoked = (0..).zip(&events.operations).filter(|(_, operation)| operation.start_ns <= instant_ns);
     let row = |(id, operation): (u32, &&RawOperation)| {
         let [expected, new] = if &*operation.f == "acquire" { [FREE, HELD] } else { [HELD, FREE] };
@@ -63,10 +65,11 @@ fn verdict_at(events: &KeyEvents, instant_ns: u64, budget: SearchBudget) -> Verd
 
 /// Describes the first response that cannot be linearized.
 fn first_illegal_response(events: &KeyEvents, budget: SearchBudget) -> ViolationEvidence {
-    let happened =
+    let not_failed =
         (0..events.operations.len()).filter(|at| events.operations[*at].completion != CompletionType::Fail).collect();
-    let is_linearizable = |instant_ns| !matches!(verdict_at(events, instant_ns, budget), Verdict::Violation { .. });
-    let (breaking, operations) = search::find_breaking_response(events, happened, is_linearizable);
+    let is_linearizable =
+        |instant_ns| !matches!(verdict_at(events, instant_ns, budget), LinearizabilityVerdict::Violation { .. });
+    let (breaking, operations) = fallback_search::find_breaking_response(events, not_failed, is_linearizable);
     let (verb, state) =
         if &*events.operations[breaking].f == "acquire" { ("acquired", "free") } else { ("released", "held") };
     let message = format!(
@@ -77,7 +80,7 @@ fn first_illegal_response(events: &KeyEvents, budget: SearchBudget) -> Violation
 }
 
 /// Returns the fencing token of each acquire that returned one.
-fn fences(events: &KeyEvents) -> Result<Vec<(usize, i64)>, FormatError> {
+fn fencing_tokens(events: &KeyEvents) -> Result<Vec<(usize, i64)>, FormatError> {
     let mut fences = Vec::new();
     for (at, operation) in events.operations.iter().enumerate() {
         let RawOperation { f, argument, result, completion, .. } = operation;
@@ -151,8 +154,10 @@ fn check_fences(events: &KeyEvents, fences: &[(usize, i64)], budget: SearchBudge
         let fence = fences.binary_search_by_key(&at, |(at, _)| *at).ok().map(|position| fences[position].1);
         SearchCall { at, op: (is_acquire, fence), ret: (operation.completion == CompletionType::Ok).then_some(()) }
     };
-    let happened = (0..events.operations.len()).filter(|at| events.operations[*at].completion != CompletionType::Fail);
-    let mut verdict = search::check_calls(&FencedLock, events, &happened.map(call).collect::<Vec<_>>(), budget);
+    let not_failed =
+        (0..events.operations.len()).filter(|at| events.operations[*at].completion != CompletionType::Fail);
+    let mut verdict =
+        fallback_search::check_calls(&FencedLock, events, &not_failed.map(call).collect::<Vec<_>>(), budget);
     if let ModelVerdict::Invalid(evidence) = &mut verdict {
         evidence.iter_mut().for_each(|item| item.explained_by.clone_from(&explained_by));
     }
@@ -191,10 +196,11 @@ impl Model for FencedLock {
 /// Finds two clients that held the lock at the same time, with no possible release by another client in between.
 fn find_concurrent_holders(events: &KeyEvents) -> Option<ViolationEvidence> {
     let count = events.operations.len();
-    let is =
+    let is_call_of =
         |at: usize, f: &str| &*events.operations[at].f == f && events.operations[at].completion != CompletionType::Fail;
-    let acquired =
-        || (0..count).filter(|at| is(*at, "acquire") && events.operations[*at].completion == CompletionType::Ok);
+    let acquired = || {
+        (0..count).filter(|at| is_call_of(*at, "acquire") && events.operations[*at].completion == CompletionType::Ok)
+    };
     let process = |at: usize| events.operations[at].process;
     // The current holder is the client that last acquired the lock and has not yet invoked a release.
     let mut holder: Option<usize> = None;
@@ -202,10 +208,12 @@ fn find_concurrent_holders(events: &KeyEvents) -> Option<ViolationEvidence> {
     in_order.cold_sort_by_key(|at| events.end(*at));
     for second in in_order {
         if let Some(first) = holder.filter(|first| events.end(*first) < events.start(second)) {
-            let release = (first..count).find(|at| is(*at, "release") && process(*at) == process(first));
+            let release = (first..count).find(|at| is_call_of(*at, "release") && process(*at) == process(first));
             let until = release.map_or(u64::MAX, |at| events.start(at));
             let by_another = |at: usize| {
-                is(at, "release") && events.start(at) < events.end(second) && events.end(at) > events.start(first)
+                is_call_of(at, "release")
+                    && events.start(at) < events.end(second)
+                    && events.end(at) > events.start(first)
             };
             if events.end(second) < until && !(0..count).any(by_another) {
                 let outcome = release.map_or("never released it".to_owned(), |at| {

@@ -1,10 +1,10 @@
 //! Checks events from a file against a model selected by name.
 
-use super::timeline::Timeline;
-use crate::history::columns::CompletionType;
+use super::operation_timeline::OperationTimeline;
+use crate::history::columnar::CompletionType;
 use crate::history::formats::{Edn, FormatError, RawHistory, RawOperation};
 use crate::linearizability::SearchBudget;
-use crate::linearizability::model::ModelVerdict;
+use crate::linearizability::sequential_model::ModelVerdict;
 use std::collections::BTreeMap;
 use std::ops::Deref;
 
@@ -13,12 +13,13 @@ pub struct NamedModel {
     /// The name on the command line, such as `queue`.
     pub name: &'static str,
     /// A description of the data type, such as `a first-in, first-out queue`.
-    pub slot: &'static str,
+    pub description: &'static str,
     /// The consistency model that is checked, such as `linearizable`.
     pub consistency: &'static str,
     /// The names of the supported operations.
     pub operations: &'static [&'static str],
-    /// Returns `true` if operations that all have supported names can only belong to this model or a variant of it.
+    /// Given operations that all have supported names, returns `true` if they can only belong to this model or a
+    /// variant of it.
     pub(super) is_unambiguous: fn(&[RawOperation]) -> bool,
     pub(super) check_events: fn(&KeyEvents, SearchBudget) -> Result<ModelVerdict, FormatError>,
 }
@@ -46,25 +47,25 @@ impl NamedModel {
                 let reason = format!(
                     ":{} is not an operation of {}, which supports: {known}; if it is an alias of one of these, \
                      rename it",
-                    operation.f, self.slot
+                    operation.f, self.description
                 );
                 return Err(history.locate_error(FormatError { line: operation.line, reason }));
             }
             let key = operation.key.as_ref().map(Edn::to_edn_string);
-            let events = *keys.entry(key.clone()).or_insert(objects.len());
-            if events == objects.len() {
+            let object_index = *keys.entry(key.clone()).or_insert(objects.len());
+            if object_index == objects.len() {
                 objects.push((key, Vec::new()));
             }
-            objects[events].1.push(at);
+            objects[object_index].1.push(at);
         }
         let check_key = |(key, indices): (Option<String>, Vec<usize>)| {
-            // An indeterminate update with an unknown value may not have taken effect, so a history that is valid
-            // without it is valid.
+            // An indeterminate update with an unknown value may not have taken effect, so the history is valid if it is
+            // valid without that update.
             let (valueless, indices): (Vec<usize>, Vec<usize>) =
                 indices.into_iter().partition(|at| has_unknown_value(&history.operations[*at]));
             let operations = indices.iter().map(|at| &history.operations[*at]).collect();
-            let check_key = (self.check_events)(&KeyEvents::new(operations, history), budget);
-            let mut verdict = check_key.map_err(|error| history.locate_error(error))?;
+            let result = (self.check_events)(&KeyEvents::new(operations, history), budget);
+            let mut verdict = result.map_err(|error| history.locate_error(error))?;
             if let ModelVerdict::Invalid(evidence) = &mut verdict {
                 evidence.iter_mut().flat_map(|item| &mut item.operations).for_each(|at| *at = indices[*at]);
             }
@@ -89,24 +90,24 @@ fn has_unknown_value(operation: &RawOperation) -> bool {
 }
 
 /// Returns `true` if the responses to all operations named `f` carry no information beyond success.
-pub(super) fn only_acknowledged(operations: &[RawOperation], f: &str) -> bool {
+pub(super) fn has_plain_acknowledgements(operations: &[RawOperation], f: &str) -> bool {
     let is_plain = |RawOperation { argument, result, .. }: &RawOperation| {
         *argument == Edn::Nil || result == argument || matches!(result, Edn::Nil | Edn::Bool(true))
     };
     operations.iter().filter(|operation| &*operation.f == f && operation.completion == CompletionType::Ok).all(is_plain)
 }
 
-/// The operations on one key, in order of invocation. Dereferences to their [`Timeline`].
+/// The operations on one key, in order of invocation. Dereferences to their [`OperationTimeline`].
 pub(super) struct KeyEvents<'a> {
     pub operations: Vec<&'a RawOperation>,
     /// The history that contains the operations.
     pub history: &'a RawHistory,
-    timeline: Timeline<'a>,
+    timeline: OperationTimeline<'a>,
 }
 
 impl<'a> KeyEvents<'a> {
     pub(crate) fn new(operations: Vec<&'a RawOperation>, history: &'a RawHistory) -> KeyEvents<'a> {
-        KeyEvents { timeline: Timeline::from_events(&operations, history), operations, history }
+        KeyEvents { timeline: OperationTimeline::from_events(&operations, history), operations, history }
     }
 
     /// Returns an error for an operation that does not have the form that the model expects.
@@ -121,9 +122,9 @@ impl<'a> KeyEvents<'a> {
 }
 
 impl<'a> Deref for KeyEvents<'a> {
-    type Target = Timeline<'a>;
+    type Target = OperationTimeline<'a>;
 
-    fn deref(&self) -> &Timeline<'a> {
+    fn deref(&self) -> &OperationTimeline<'a> {
         &self.timeline
     }
 }

@@ -1,8 +1,8 @@
 //! Register and key-value models. They use [`crate::linearizability`] as their specialized checker.
 
-use crate::history::columns::{CompletionType, LabelTable, MAX_TIME_NS, NEVER_NS, OperationRow, RegisterCall};
-use crate::linearizability::model::{Invocation, Model, ModelVerdict};
-use crate::linearizability::{CheckOptions, SearchBudget, Verdict, check_columns};
+use crate::history::columnar::{CompletionType, InternTable, MAX_TIME_NS, NEVER_NS, OperationRow, RegisterCall};
+use crate::linearizability::sequential_model::{Invocation, Model, ModelVerdict};
+use crate::linearizability::{CheckOptions, LinearizabilityVerdict, SearchBudget, check_columns};
 use schism_trace::kv::{Op, Response, Value};
 
 /// A model of a key-value store with get, put, delete and cas. Keys are initially absent.
@@ -42,12 +42,12 @@ impl Model for KeyValue {
     fn fast_check(&self, history: &[Invocation<&Op, &Response>], budget: SearchBudget) -> Option<ModelVerdict> {
         let columns = (0..).zip(history).map(|(id, call)| row(id, call)).collect::<Option<_>>()?;
         let report = check_columns(&columns, CheckOptions { budget, record_linearizations: false, jobs: 1 });
-        (report.verdict == Verdict::Linearizable).then_some(ModelVerdict::Valid)
+        (report.verdict == LinearizabilityVerdict::Linearizable).then_some(ModelVerdict::Valid)
     }
 }
 
 /// Converts an invocation to a row. Returns `None` if the response does not match the request, or if a value is in the
-/// range reserved for labels.
+/// range reserved for interned IDs.
 fn row(id: u32, invocation: &Invocation<&Op, &Response>) -> Option<OperationRow> {
     let Invocation { client, op, ret, start_ns, end_ns } = *invocation;
     let (call, max_value) = match (*op, ret) {
@@ -67,7 +67,7 @@ fn row(id: u32, invocation: &Invocation<&Op, &Response>) -> Option<OperationRow>
     let start_ns = start_ns.min(MAX_TIME_NS);
     let (completion, end_ns) =
         ret.map_or((CompletionType::Info, NEVER_NS), |_| (CompletionType::Ok, end_ns.clamp(start_ns, MAX_TIME_NS)));
-    (max_value < Some(LabelTable::FIRST_ID)).then_some(OperationRow {
+    (max_value < Some(InternTable::FIRST_ID)).then_some(OperationRow {
         id,
         client,
         key: 0,

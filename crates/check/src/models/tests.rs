@@ -1,25 +1,25 @@
 //! Differential tests of the specialized checkers against the search, on thousands of small valid and corrupted
 //! histories.
 
-mod cases;
-mod typed;
+mod handwritten_histories;
+mod typed_models;
 
 use super::named_model::KeyEvents;
 use super::*;
-use crate::history::columns::{CompletionType, NEVER_NS};
+use crate::history::columnar::{CompletionType, NEVER_NS};
 use crate::history::formats::{Edn, FormatError, RawOperation};
 use crate::{ModelVerdict, SearchBudget};
 use rand::RngExt;
-use schism_trace::rng::{self, Stream, seeds::SeedRange};
+use schism_trace::rng::{self, RngStream, seed_range::SeedRange};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-type Checker = fn(&KeyEvents, SearchBudget) -> Result<ModelVerdict, FormatError>;
+type CheckFn = fn(&KeyEvents, SearchBudget) -> Result<ModelVerdict, FormatError>;
 
 /// A sequential implementation of an object.
 trait Implementation {
     /// Generates a request, with few repeats.
-    fn request(&mut self, random: &mut Stream) -> (&'static str, Edn);
+    fn request(&mut self, random: &mut RngStream) -> (&'static str, Edn);
     /// Executes a request and returns its response.
     fn respond(&mut self, f: &str, argument: &Edn) -> Edn;
 }
@@ -76,14 +76,14 @@ fn random_history(implementation: &mut dyn Implementation, seed: u64) -> RawHist
 }
 
 /// Asserts that both checkers agree on random histories, and that enough of the histories are valid and invalid.
-fn assert_checkers_agree(new_implementation: fn(u64) -> Box<dyn Implementation>, fast: Checker, slow: Checker) {
+fn assert_checkers_agree(new_implementation: fn(u64) -> Box<dyn Implementation>, fast: CheckFn, slow: CheckFn) {
     let seeds = SeedRange::from_env(4_000).unwrap();
     let mut counts = [0; 2];
     for seed in seeds.iter() {
         let history = random_history(&mut *new_implementation(seed), seed);
         let operations = history.operations.iter().collect();
         let events = KeyEvents::new(operations, &history);
-        let run = |checker: Checker| match checker(&events, SearchBudget::default()).unwrap() {
+        let run = |checker: CheckFn| match checker(&events, SearchBudget::default()).unwrap() {
             ModelVerdict::Valid => Some(true),
             ModelVerdict::Invalid(_) => Some(false),
             ModelVerdict::Inconclusive(_) => None,
@@ -110,7 +110,7 @@ struct Fifo {
 }
 
 impl Implementation for Fifo {
-    fn request(&mut self, random: &mut Stream) -> (&'static str, Edn) {
+    fn request(&mut self, random: &mut RngStream) -> (&'static str, Edn) {
         self.next += 1;
         match random.random_range(0..20) {
             0..11 => ("enqueue", Edn::Integer(if self.repeats { self.next % 3 } else { self.next })),
@@ -178,7 +178,7 @@ struct GrowOnlySet {
 }
 
 impl Implementation for GrowOnlySet {
-    fn request(&mut self, random: &mut Stream) -> (&'static str, Edn) {
+    fn request(&mut self, random: &mut RngStream) -> (&'static str, Edn) {
         self.next += 1;
         let element = Edn::Integer(if self.repeats { self.next % 3 } else { self.next });
         if random.random() { ("add", element) } else { ("read", Edn::Nil) }
@@ -200,7 +200,7 @@ fn set_checker_matches_search() {
     let set = |seed| -> Box<dyn Implementation> {
         Box::new(GrowOnlySet { elements: Vec::new(), next: 0, repeats: seed % 8 == 0 })
     };
-    assert_checkers_agree(set, set::MODEL.check_events, set::check_by_search);
+    assert_checkers_agree(set, grow_only_set::MODEL.check_events, grow_only_set::check_by_search);
 }
 
 /// A counter that adds up to `max_amount` at a time. With `is_buggy`, a read may be one too low. With `returns_totals`,
@@ -214,7 +214,7 @@ struct TestCounter {
 }
 
 impl Implementation for TestCounter {
-    fn request(&mut self, random: &mut Stream) -> (&'static str, Edn) {
+    fn request(&mut self, random: &mut RngStream) -> (&'static str, Edn) {
         match random.random_range(0..2) {
             0 => {
                 ("add", Edn::Integer(if self.max_amount == 1 { 1 } else { random.random_range(-1..=self.max_amount) }))
@@ -247,13 +247,13 @@ fn counter_checker_matches_search() {
 }
 
 #[derive(Default)]
-struct Versioned {
+struct TestVersionedRegister {
     version: i64,
     value: Edn,
 }
 
-impl Implementation for Versioned {
-    fn request(&mut self, random: &mut Stream) -> (&'static str, Edn) {
+impl Implementation for TestVersionedRegister {
+    fn request(&mut self, random: &mut RngStream) -> (&'static str, Edn) {
         let value = Edn::Integer(random.random_range(0..3));
         match random.random_range(0..4) {
             0 => ("write", Edn::Vector(vec![Edn::Nil, value])),
@@ -277,6 +277,6 @@ impl Implementation for Versioned {
 
 #[test]
 fn versioned_register_checker_matches_search() {
-    let register = |_| -> Box<dyn Implementation> { Box::<Versioned>::default() };
+    let register = |_| -> Box<dyn Implementation> { Box::<TestVersionedRegister>::default() };
     assert_checkers_agree(register, versioned_register::MODEL.check_events, versioned_register::check_by_search);
 }

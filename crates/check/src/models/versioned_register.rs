@@ -7,19 +7,19 @@
 //! time. Versions that only an indeterminate update can have created are left to the search, which tries such updates
 //! only at those versions.
 
+use super::fallback_search::{self, IndexedCall};
 use super::named_model::{KeyEvents, NamedModel};
-use super::search::{self, IndexedCall};
-use super::timeline::ValueInterner;
-use crate::history::columns::CompletionType;
+use super::operation_timeline::ValueInterner;
+use crate::cold_sort::ColdSort;
+use crate::history::columnar::CompletionType;
 use crate::history::formats::{Edn, FormatError, RawOperation};
 use crate::linearizability::SearchBudget;
-use crate::linearizability::model::{Model, ModelVerdict, ViolationEvidence};
-use crate::sort::ColdSort;
+use crate::linearizability::sequential_model::{Model, ModelVerdict, ViolationEvidence};
 use std::collections::BTreeMap;
 
 pub(super) const MODEL: NamedModel = NamedModel {
     name: "versioned-register",
-    slot: "a versioned register",
+    description: "a versioned register",
     consistency: "linearizable",
     operations: &["read", "write", "cas"],
     is_unambiguous: |operations: &[RawOperation]| {
@@ -49,7 +49,7 @@ struct VersionedOp {
 }
 
 struct VersionedHistory<'a> {
-    object: &'a KeyEvents<'a>,
+    events: &'a KeyEvents<'a>,
     values: ValueInterner,
     /// The updates that did not fail.
     updates: Vec<VersionedOp>,
@@ -76,7 +76,7 @@ fn check_events(events: &KeyEvents, budget: SearchBudget) -> Result<ModelVerdict
         }
     }
     if let Some(evidence) = register
-        .contradiction(&creators)
+        .find_contradiction(&creators)
         .or_else(|| register.order_violation())
         .or_else(|| register.find_missing_version(&creators))
     {
@@ -94,12 +94,8 @@ fn check_events(events: &KeyEvents, budget: SearchBudget) -> Result<ModelVerdict
 
 impl<'a> VersionedHistory<'a> {
     fn from_events(events: &'a KeyEvents<'a>) -> Result<VersionedHistory<'a>, FormatError> {
-        let mut register = VersionedHistory {
-            object: events,
-            values: ValueInterner::default(),
-            updates: Vec::new(),
-            reads: Vec::new(),
-        };
+        let mut register =
+            VersionedHistory { events, values: ValueInterner::default(), updates: Vec::new(), reads: Vec::new() };
         for (at, operation) in events.operations.iter().enumerate() {
             let (f, completion) = (&*operation.f, operation.completion);
             if completion == CompletionType::Fail || f == "read" && completion == CompletionType::Info {
@@ -172,28 +168,29 @@ impl<'a> VersionedHistory<'a> {
         let version = newest.version.filter(|_| !has_unversioned_update)?;
         let message = format!(
             "{} saw version {version}, but no update created version {missing}",
-            self.object.describe(newest.at)
+            self.events.describe(newest.at)
         );
         Some(ViolationEvidence::new(message, &[newest.at]))
     }
 
     /// Finds two responses that disagree about the value of a version.
-    fn contradiction(&self, creators: &BTreeMap<u64, VersionedOp>) -> Option<ViolationEvidence> {
-        let client = |seen: &VersionedOp| self.object.describe(seen.at);
+    fn find_contradiction(&self, creators: &BTreeMap<u64, VersionedOp>) -> Option<ViolationEvidence> {
+        let client = |seen: &VersionedOp| self.events.describe(seen.at);
         // The first operation to report each version's value. A read that reports only the version is ignored.
         let mut held: BTreeMap<u64, VersionedOp> = creators.clone();
         for read in self.reads.iter().filter(|read| read.value.is_some()) {
             let Some(version) = read.version else { continue };
             let known = *held.entry(version).or_insert(*read);
-            let (saw, in_version) = (self.name(read.value), format!("in version {version}"));
+            let (observed, in_version) = (self.name(read.value), format!("in version {version}"));
             if version == 0 {
-                let message = format!("{} read {saw} {in_version}, before the first update", client(read));
+                let message = format!("{} read {observed} {in_version}, before the first update", client(read));
                 return Some(ViolationEvidence::new(message, &[read.at]));
             }
             if known.value != read.value {
                 let verb = if creators.contains_key(&version) { "wrote" } else { "read" };
                 let (known_by, other) = (client(&known), self.name(known.value));
-                let message = format!("{} read {saw} {in_version}, but {known_by} {verb} {other} there", client(read));
+                let message =
+                    format!("{} read {observed} {in_version}, but {known_by} {verb} {other} there", client(read));
                 return Some(ViolationEvidence::new(message, &[known.at, read.at]));
             }
         }
@@ -220,7 +217,7 @@ impl<'a> VersionedHistory<'a> {
         let mut order: Vec<(u64, bool, usize)> =
             updates.chain(self.reads.iter().filter_map(|read| position(read, true))).collect();
         order.cold_sort();
-        let events = self.object;
+        let events = self.events;
         // The last-invoked operation among all earlier positions.
         let mut last: Option<(u64, usize)> = None;
         for group in order.chunk_by(|left, right| (left.0, left.1) == (right.0, right.1)) {
@@ -242,11 +239,11 @@ impl<'a> VersionedHistory<'a> {
     }
 
     fn search(&self, creators: BTreeMap<u64, VersionedOp>, budget: SearchBudget) -> ModelVerdict {
-        search::check_calls(&Versioned { creators }, self.object, &self.calls(), budget)
+        fallback_search::check_calls(&VersionedRegisterModel { creators }, self.events, &self.calls(), budget)
     }
 
     fn calls(&self) -> Vec<IndexedCall<(VersionedOp, bool), ()>> {
-        let ret = |seen: &VersionedOp| (self.object.operations[seen.at].completion == CompletionType::Ok).then_some(());
+        let ret = |seen: &VersionedOp| (self.events.operations[seen.at].completion == CompletionType::Ok).then_some(());
         let call = |seen: &VersionedOp, is_read| IndexedCall { at: seen.at, op: (*seen, is_read), ret: ret(seen) };
         let updates = self.updates.iter().map(|update| call(update, false));
         updates.chain(self.reads.iter().map(|read| call(read, true))).collect()
@@ -254,11 +251,11 @@ impl<'a> VersionedHistory<'a> {
 }
 
 /// The search model, which knows the creator of each acknowledged version.
-struct Versioned {
+struct VersionedRegisterModel {
     creators: BTreeMap<u64, VersionedOp>,
 }
 
-impl Model for Versioned {
+impl Model for VersionedRegisterModel {
     /// The version and the value.
     type State = (u64, Option<u32>);
     /// The operation, and whether it is a read.

@@ -12,7 +12,7 @@
 //! A node that crashed between a sync and the corresponding event holds more entries than it recorded. It counts as
 //! holding every entry up to the end of the log that it recovered on restart.
 
-use super::{LeaderId, Property, Replicas, format_seconds, violation};
+use super::{ClusterState, LeaderId, Property, format_seconds, violation};
 use crate::{CheckName, Violation};
 use schism_trace::{Event, EventKind, HostId, HostSet, LogPosition};
 use std::collections::BTreeMap;
@@ -44,7 +44,7 @@ pub(crate) struct CommitQuorum {
 
 impl CommitQuorum {
     /// Returns the voters of the newest configuration in the log or snapshot of `host`.
-    fn active_voters(&self, host: HostId, cluster: &Replicas) -> Option<Voters> {
+    fn active_voters(&self, host: HostId, cluster: &ClusterState) -> Option<Voters> {
         let node = cluster.node(host);
         self.configurations.iter().rev().find_map(|(index, candidates)| {
             let is_active = |known: &&Configuration| match node.leader_at(*index) {
@@ -92,7 +92,7 @@ impl CommitQuorum {
 }
 
 impl Property for CommitQuorum {
-    fn observe(&mut self, event: &Event, before: &Replicas) -> Option<Violation> {
+    fn observe(&mut self, event: &Event, before: &ClusterState) -> Option<Violation> {
         self.hosts = self.hosts.union(HostSet::singleton(event.host));
         match event.kind {
             EventKind::Members { at, voters, joint, .. } => {
@@ -124,7 +124,7 @@ impl Property for CommitQuorum {
                     return None;
                 }
                 let voters = self.active_voters(event.host, before)?;
-                let holders: HostSet = self.hosts.iter().filter(|host| holds(before, *host, upto)).collect();
+                let holders: HostSet = self.hosts.iter().filter(|host| holds_entry(before, *host, upto)).collect();
                 let lacking = voters.into_iter().find(|set| {
                     // An empty set means that the configuration is not joint.
                     !set.is_empty() && holders.intersection(*set).len() * 2 <= set.len()
@@ -144,7 +144,7 @@ impl Property for CommitQuorum {
     }
 }
 
-fn holds(cluster: &Replicas, host: HostId, at: LogPosition) -> bool {
+fn holds_entry(cluster: &ClusterState, host: HostId, at: LogPosition) -> bool {
     let node = cluster.node(host);
     match node.leader_at(at.index) {
         Some(leader) => leader == at.into(),
@@ -193,10 +193,10 @@ mod tests {
     #[test]
     fn apply_time_configuration_binds_only_nodes_that_applied_it() {
         let initial = |holder| (holder, members(0, &[1, 2, 3, 4], &[]));
-        let begin = |holder| [(holder, append(at(1, 1, 1), 1)), (holder, append(at(1, 1, 2), 2))];
+        let initial_appends = |holder| [(holder, append(at(1, 1, 1), 1)), (holder, append(at(1, 1, 2), 2))];
         let applied = |node| [(node, apply(at(1, 1, 1), 1)), (node, members(1, &[1, 2], &[1, 2, 3, 4]))];
         let commit = |index| (1, EventKind::Commit { upto: at(1, 1, index) });
-        let log = [&[initial(1)][..], &begin(1), &begin(3), &begin(4)].concat();
+        let log = [&[initial(1)][..], &initial_appends(1), &initial_appends(3), &initial_appends(4)].concat();
         assert_eq!(
             violated(&[&log[..], &applied(2), &[commit(2)]].concat()),
             [],
@@ -221,12 +221,12 @@ mod tests {
             let voters = voters.iter().map(|node| n(*node)).collect();
             EventKind::Members { at: leader, voters, joint: HostSet::EMPTY, learners: HostSet::EMPTY }
         };
-        let (lost, kept) = (at(1, 1, 2), at(2, 3, 2));
+        let (lost, surviving) = (at(1, 1, 2), at(2, 3, 2));
         let both = [
             (1, append(lost, 1)),
             (1, configured(lost, &[4, 5])),
-            (3, append(kept, 2)),
-            (3, configured(kept, &[2, 3])),
+            (3, append(surviving, 2)),
+            (3, configured(surviving, &[2, 3])),
         ];
         let commit = |index| (3, EventKind::Commit { upto: at(2, 3, index) });
         assert_eq!(
@@ -236,7 +236,7 @@ mod tests {
         );
         // n2 installs a snapshot that covers the configuration, then appends an entry of its own term.
         let last = at(2, 3, 3);
-        let taken = [(2, append(kept, 2)), (3, append(last, 3)), (2, append(last, 3)), commit(3)];
+        let taken = [(2, append(surviving, 2)), (3, append(last, 3)), (2, append(last, 3)), commit(3)];
         let snapshot = (2, EventKind::SnapshotInstalled { upto: Some(last), payload: 0 });
         let next = at(3, 2, 4);
         let after = [snapshot, (2, append(next, 4)), (3, append(next, 4)), (2, EventKind::Commit { upto: next })];
@@ -247,8 +247,8 @@ mod tests {
         );
         let snapshot = (1, EventKind::SnapshotInstalled { upto: Some(last), payload: 0 });
         let after = [snapshot, (2, append(next, 4)), (3, append(next, 4)), (1, EventKind::Commit { upto: next })];
-        let heard = [&both[..], &taken, &after].concat();
-        assert_eq!(violated(&heard), [], "the snapshot replaced the configuration that n1 had appended");
+        let steps_with_snapshot = [&both[..], &taken, &after].concat();
+        assert_eq!(violated(&steps_with_snapshot), [], "the snapshot replaced the configuration that n1 had appended");
     }
 
     /// Models openraft 0.10: n1 adds n4 and n5 before the configuration entry is durable on its own disk.
@@ -270,13 +270,14 @@ mod tests {
         let start = |last: u64| {
             [(2, EventKind::Crash), (2, EventKind::Start), (2, EventKind::FoundLog { last: Some(at(1, 1, last)) })]
         };
-        let begin = |holder| [(holder, append(at(1, 1, 1), 1)), (holder, members(1, &[1, 2, 3], &[]))];
+        let initial_appends = |holder| [(holder, append(at(1, 1, 1), 1)), (holder, members(1, &[1, 2, 3], &[]))];
         let commit = [(1, append(at(1, 1, 2), 2)), (1, EventKind::Commit { upto: at(1, 1, 2) })];
-        let steps = |last| [&begin(1)[..], &begin(2), &start(last), &commit].concat();
+        let steps = |last| [&initial_appends(1)[..], &initial_appends(2), &start(last), &commit].concat();
         assert_eq!(violated(&steps(2)), []);
         assert_eq!(violated(&steps(1)), [CheckName::CommitQuorum]);
         let truncated =
-            [&begin(1)[..], &begin(2), &start(2), &[(2, EventKind::Truncate { from: 2 })], &commit].concat();
+            [&initial_appends(1)[..], &initial_appends(2), &start(2), &[(2, EventKind::Truncate { from: 2 })], &commit]
+                .concat();
         assert_eq!(violated(&truncated), [CheckName::CommitQuorum]);
     }
 

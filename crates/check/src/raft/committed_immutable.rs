@@ -17,21 +17,21 @@
 //!   that covers them. openraft clears everything above its commit index before it installs a snapshot over a
 //!   conflicting suffix.
 
-use super::{LeaderId, Property, Replicas, format_seconds, violation};
+use super::{ClusterState, LeaderId, Property, format_seconds, violation};
 use crate::{CheckName, Violation};
 use schism_trace::{Event, EventKind, HostId, LogPosition};
 use std::collections::BTreeMap;
 
-/// Checker for the immutability of the committed entries tracked in [`Replicas`].
+/// Checker for the immutability of the committed entries tracked in [`ClusterState`].
 #[derive(Default)]
 pub(crate) struct CommittedImmutable {
-    /// Truncations that the node's next event must cover with a snapshot: the last committed index removed, and the
-    /// violation to report otherwise.
+    /// The truncations that each node's next event must cover with a snapshot. Each holds the last committed index that
+    /// was removed, and the violation to report if no snapshot follows.
     uncovered: BTreeMap<HostId, (u64, Violation)>,
 }
 
 impl Property for CommittedImmutable {
-    fn observe(&mut self, event: &Event, before: &Replicas) -> Option<Violation> {
+    fn observe(&mut self, event: &Event, before: &ClusterState) -> Option<Violation> {
         if let Some((last, violation)) = self.uncovered.remove(&event.host) {
             match event.kind {
                 EventKind::Purge { upto } | EventKind::SnapshotInstalled { upto: Some(upto), .. }
@@ -76,14 +76,14 @@ impl Property for CommittedImmutable {
     }
 }
 
-fn check_snapshot_end(event: &Event, before: &Replicas, upto: LogPosition, action: &str) -> Option<Violation> {
+fn check_snapshot_end(event: &Event, before: &ClusterState, upto: LogPosition, action: &str) -> Option<Violation> {
     check_same_entry(event, before, upto.index, upto.into(), None, action)
 }
 
 /// Returns a violation if a different entry is known to be committed at `index`.
 fn check_same_entry(
     event: &Event,
-    before: &Replicas,
+    before: &ClusterState,
     index: u64,
     leader: LeaderId,
     payload: Option<u64>,
@@ -108,11 +108,12 @@ fn check_same_entry(
 
 /// Checks the removal of all entries starting at `from`. If any is committed, returns the last such index and a
 /// violation.
-fn check_removal(event: &Event, before: &Replicas, from: u64, action: &str) -> Option<(u64, Violation)> {
+fn check_removal(event: &Event, before: &ClusterState, from: u64, action: &str) -> Option<(u64, Violation)> {
     let node = before.node(event.host);
     let mut removed = node.log.range(from..).filter_map(|(index, held)| {
         let known = before.committed.get(index)?;
-        let is_behind = node.vote.zip(known.committed_under).is_some_and(|((leader, _), under)| leader < under);
+        let is_behind =
+            node.vote.zip(known.committed_under).is_some_and(|((leader, _), committed_under)| leader < committed_under);
         (known.leader == held.leader && !is_behind).then_some((*index, known))
     });
     let (index, known) = removed.next()?;

@@ -11,7 +11,7 @@
 //! Two cases are legal: a node that restarts with a committed vote for itself resumes as leader without an election,
 //! and a delayed candidate may win after a higher one.
 
-use super::{LeaderId, Property, Replicas, format_seconds, violation};
+use super::{ClusterState, LeaderId, Property, format_seconds, violation};
 use crate::{CheckName, Violation};
 use schism_trace::{Event, EventKind, HostId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -56,7 +56,7 @@ impl ElectionSafety {
 }
 
 impl Property for ElectionSafety {
-    fn observe(&mut self, event: &Event, _: &Replicas) -> Option<Violation> {
+    fn observe(&mut self, event: &Event, _: &ClusterState) -> Option<Violation> {
         let EventKind::Vote { term, candidate, committed } = event.kind else { return None };
         let leader = LeaderId { term, node: candidate };
         if !committed {
@@ -104,7 +104,7 @@ mod tests {
     use super::*;
 
     /// Returns whether the events violate election safety. A vote regression also violates `monotonic`.
-    fn unsafe_election(steps: &[(u16, EventKind)]) -> bool {
+    fn violates_election_safety(steps: &[(u16, EventKind)]) -> bool {
         violated(steps).contains(&CheckName::ElectionSafety)
     }
 
@@ -119,7 +119,7 @@ mod tests {
             (3, vote(1, 3, true)),
             (1, vote(1, 3, true)),
         ];
-        assert!(!unsafe_election(&steps));
+        assert!(!violates_election_safety(&steps));
     }
 
     #[test]
@@ -132,7 +132,7 @@ mod tests {
             (3, vote(2, 3, true)),
             (1, vote(1, 1, true)), // the votes were delayed in flight
         ];
-        assert!(!unsafe_election(&steps));
+        assert!(!violates_election_safety(&steps));
     }
 
     #[test]
@@ -146,7 +146,7 @@ mod tests {
             (1, EventKind::Start),
             (1, vote(2, 1, true)),
         ];
-        assert!(!unsafe_election(&steps));
+        assert!(!violates_election_safety(&steps));
     }
 
     #[test]
@@ -161,8 +161,8 @@ mod tests {
             (2, vote(1, 1, false)), // lower than its vote before the restart
             (1, vote(1, 1, true)),
         ];
-        assert!(unsafe_election(&steps));
-        assert!(!unsafe_election(&steps[..7]), "a lower campaign that never wins is harmless");
+        assert!(violates_election_safety(&steps));
+        assert!(!violates_election_safety(&steps[..7]), "a lower campaign that never wins is harmless");
     }
 
     /// Only n1's vote regresses, and n1 never granted its vote to n3. Following a leader counts as participating in its
@@ -181,9 +181,9 @@ mod tests {
             (4, vote(1, 1, false)),
             (1, vote(1, 1, true)),
         ];
-        assert!(unsafe_election(&steps));
+        assert!(violates_election_safety(&steps));
         let not_followed = [&steps[..4], &steps[5..]].concat();
-        assert!(!unsafe_election(&not_followed), "n1 never followed n3");
+        assert!(!violates_election_safety(&not_followed), "n1 never followed n3");
     }
 
     #[test]
@@ -192,10 +192,10 @@ mod tests {
         let mut twice = once.to_vec();
         twice.extend([(1, EventKind::Crash), (1, EventKind::Start)]);
         twice.extend(once);
-        assert!(!unsafe_election(&once));
-        assert!(unsafe_election(&twice));
+        assert!(!violates_election_safety(&once));
+        assert!(violates_election_safety(&twice));
         let [campaign, _, victory] = once;
-        assert!(unsafe_election(&[campaign, campaign, victory]), "votes from two campaigns");
-        assert!(unsafe_election(&[victory, campaign, victory]), "a campaign after a victory");
+        assert!(violates_election_safety(&[campaign, campaign, victory]), "votes from two campaigns");
+        assert!(violates_election_safety(&[victory, campaign, victory]), "a campaign after a victory");
     }
 }

@@ -5,7 +5,7 @@
 //! replicas diverge if one of them loses a session. After a restart, a node may reapply entries whose effects it had
 //! not persisted.
 
-use super::{Property, Replicas, format_seconds, violation};
+use super::{ClusterState, Property, format_seconds, violation};
 use crate::{CheckName, Violation};
 use schism_trace::kv::RequestId;
 use schism_trace::{Event, EventKind, HostId};
@@ -19,7 +19,7 @@ pub(crate) struct ExactlyOnce {
 }
 
 impl Property for ExactlyOnce {
-    fn observe(&mut self, event: &Event, _: &Replicas) -> Option<Violation> {
+    fn observe(&mut self, event: &Event, _: &ClusterState) -> Option<Violation> {
         let EventKind::Apply { request_id, entry: Some(at), .. } = event.kind else { return None };
         let index = at.index;
         let (first, by) = *self.effects.entry(request_id).or_insert((index, event.host));

@@ -7,7 +7,7 @@
 //! The committing leader is inferred from the vote of the node that learned of the commit. That vote is an upper bound,
 //! so the check may miss a violation but never reports a false one.
 
-use super::{LeaderId, Property, Replicas, format_seconds, violation};
+use super::{ClusterState, LeaderId, Property, format_seconds, violation};
 use crate::{CheckName, Violation};
 use schism_trace::{Event, EventKind};
 use std::collections::BTreeSet;
@@ -19,7 +19,7 @@ pub(crate) struct LeaderCompleteness {
 }
 
 impl Property for LeaderCompleteness {
-    fn observe(&mut self, event: &Event, before: &Replicas) -> Option<Violation> {
+    fn observe(&mut self, event: &Event, before: &ClusterState) -> Option<Violation> {
         let EventKind::Vote { term, candidate, committed: true } = event.kind else { return None };
         let leader = LeaderId { term, node: candidate };
         if candidate != event.host || !self.won.insert(leader) {
@@ -29,7 +29,7 @@ impl Property for LeaderCompleteness {
         // Entries covered by the snapshot cannot be compared.
         let from = winner.covered.map_or(0, |covered| covered.index + 1);
         let missing = before.committed.range(from..).find(|(index, entry)| {
-            entry.committed_under.is_some_and(|under| under < leader)
+            entry.committed_under.is_some_and(|committed_under| committed_under < leader)
                 && winner.log.get(index).map_or(!winner.may_hold(**index), |held| held.leader != entry.leader)
         });
         let (index, entry) = missing?;

@@ -6,7 +6,7 @@
 //! different entry at the same index, or end in an entry from an older leader. A process must make the recovered log
 //! durable before it continues.
 
-use super::{LeaderId, Property, Replicas, format_seconds, violation};
+use super::{ClusterState, LeaderId, Property, format_seconds, violation};
 use crate::{CheckName, Violation};
 use schism_trace::{Event, EventKind, HostId, LogPosition};
 use std::collections::BTreeMap;
@@ -19,7 +19,7 @@ pub(crate) struct LogDurability {
 }
 
 impl Property for LogDurability {
-    fn observe(&mut self, event: &Event, before: &Replicas) -> Option<Violation> {
+    fn observe(&mut self, event: &Event, before: &ClusterState) -> Option<Violation> {
         let durable = before.node(event.host).log.last_key_value().map(|(index, entry)| (*index, entry.leader));
         match event.kind {
             EventKind::SnapshotInstalled { upto: Some(upto), .. } => {
@@ -133,18 +133,20 @@ mod tests {
     #[test]
     fn entry_that_would_not_survive_power_loss_is_a_violation() {
         let log = [(1, append(at(1, 1, 1), 1)), (1, append(at(1, 1, 2), 2))];
-        let left = |last| [&log[..], &[(1, EventKind::SurvivingLog { term: 0, candidate: n(0), last })]].concat();
-        assert_eq!(violated(&left(Some(at(1, 1, 2)))), []);
-        assert_eq!(violated(&left(Some(at(1, 1, 1)))), [CheckName::LogDurability]);
+        let surviving_log =
+            |last| [&log[..], &[(1, EventKind::SurvivingLog { term: 0, candidate: n(0), last })]].concat();
+        assert_eq!(violated(&surviving_log(Some(at(1, 1, 2)))), []);
+        assert_eq!(violated(&surviving_log(Some(at(1, 1, 1)))), [CheckName::LogDurability]);
     }
 
     #[test]
     fn recovered_log_must_be_durable() {
         let found = (1, EventKind::FoundLog { last: Some(at(1, 1, 2)) });
-        let left = |index| (1, EventKind::SurvivingLog { term: 0, candidate: n(0), last: Some(at(1, 1, index)) });
-        assert_eq!(violated(&[found, left(2)]), []);
-        assert_eq!(violated(&[found, left(1)]), [CheckName::LogDurability]);
-        assert_eq!(violated(&[found, (1, EventKind::Truncate { from: 2 }), left(1)]), []);
+        let surviving_log =
+            |index| (1, EventKind::SurvivingLog { term: 0, candidate: n(0), last: Some(at(1, 1, index)) });
+        assert_eq!(violated(&[found, surviving_log(2)]), []);
+        assert_eq!(violated(&[found, surviving_log(1)]), [CheckName::LogDurability]);
+        assert_eq!(violated(&[found, (1, EventKind::Truncate { from: 2 }), surviving_log(1)]), []);
     }
 
     #[test]

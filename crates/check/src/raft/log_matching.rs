@@ -1,10 +1,10 @@
 //! Log matching: an entry's index and leader determine its payload and everything before it.
 //!
 //! See the Raft paper, section 5.3 and figure 3, and `LogMatching` in `raft.tla`. The invariant is checked by
-//! induction. Whenever a node appends (index, leader), the payload and the leader of the preceding entry must match
-//! what every other node has ever held there. This costs one lookup per append and avoids comparing logs.
+//! induction. Whenever a node appends an entry, its payload and the leader of the preceding entry must match those of
+//! every other entry with the same index and leader. This costs one lookup per append and avoids comparing logs.
 
-use super::{LeaderId, Property, Replicas, format_seconds, violation};
+use super::{ClusterState, LeaderId, Property, format_seconds, violation};
 use crate::{CheckName, Violation};
 use schism_trace::{Event, EventKind, HostId};
 use std::collections::BTreeMap;
@@ -27,7 +27,7 @@ pub(crate) struct LogMatching {
 }
 
 impl Property for LogMatching {
-    fn observe(&mut self, event: &Event, before: &Replicas) -> Option<Violation> {
+    fn observe(&mut self, event: &Event, before: &ClusterState) -> Option<Violation> {
         let EventKind::Append { at, payload, .. } = event.kind else { return None };
         let leader = LeaderId::from(at);
         let previous = at.index.checked_sub(1).and_then(|index| before.node(event.host).leader_at(index));
@@ -115,11 +115,11 @@ mod tests {
     #[test]
     fn preceding_entry_is_taken_from_first_node_that_knows_it() {
         let unknown = (3, append(at(3, 3, 2), 5));
-        let one = [unknown, (1, append(at(1, 1, 1), 1)), (1, append(at(3, 3, 2), 5))];
-        assert_eq!(violated(&one), []);
-        let another = [&one[..], &[(2, append(at(2, 2, 1), 2)), (2, append(at(3, 3, 2), 5))]].concat();
-        assert_eq!(violated(&another), [CheckName::LogMatching]);
-        let unknown_last = [&one[1..], &[unknown]].concat();
+        let first_node = [unknown, (1, append(at(1, 1, 1), 1)), (1, append(at(3, 3, 2), 5))];
+        assert_eq!(violated(&first_node), []);
+        let conflicting = [&first_node[..], &[(2, append(at(2, 2, 1), 2)), (2, append(at(3, 3, 2), 5))]].concat();
+        assert_eq!(violated(&conflicting), [CheckName::LogMatching]);
+        let unknown_last = [&first_node[1..], &[unknown]].concat();
         assert_eq!(violated(&unknown_last), []);
     }
 }

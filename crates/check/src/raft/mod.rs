@@ -22,18 +22,18 @@ mod state_machine_safety;
 mod storage_contract;
 
 use super::{CheckName, Violation, format_seconds};
-use crate::sort::ColdSort;
-use replicas::{LeaderId, Replicas};
+use crate::cold_sort::ColdSort;
+use replicas::{ClusterState, LeaderId};
 use schism_trace::{Event, EventKind, HostId, Trace};
 
 /// A Raft property that is checked one event at a time.
 trait Property {
     /// Returns the violation that `event` causes, if any, given the cluster state just before it.
-    fn observe(&mut self, event: &Event, before: &Replicas) -> Option<Violation>;
+    fn observe(&mut self, event: &Event, before: &ClusterState) -> Option<Violation>;
 }
 
-/// Checks all Raft invariants on a sorted trace, and returns at most one violation per property. Takes O(events * log
-/// entries) time.
+/// Checks all Raft invariants on a sorted trace, and returns at most one violation per property. Takes O(e log n) time
+/// for `e` events and `n` log entries.
 pub fn check(trace: &Trace) -> Vec<Violation> {
     let mut properties: Vec<Box<dyn Property>> = vec![
         Box::new(election_safety::ElectionSafety::default()),
@@ -49,7 +49,7 @@ pub fn check(trace: &Trace) -> Vec<Violation> {
         Box::new(snapshot_agreement::SnapshotAgreement::default()),
         Box::new(storage_contract::StorageContract),
     ];
-    let mut cluster = Replicas::default();
+    let mut cluster = ClusterState::default();
     let mut violations = Vec::new();
     for event in trace.events.iter().filter(|event| is_raft_event(&event.kind)) {
         properties.retain_mut(|property| match property.observe(event, &cluster) {
@@ -86,7 +86,7 @@ pub fn inapplicable_checks(trace: &Trace) -> &'static [CheckName] {
     }
 }
 
-/// Returns `true` if any property uses this kind of event. Most events in a trace are messages, which none does.
+/// Returns `true` if any property uses this kind of event. Most events in a trace are messages, which no property uses.
 fn is_raft_event(kind: &EventKind) -> bool {
     matches!(
         kind,
@@ -105,7 +105,7 @@ fn is_raft_event(kind: &EventKind) -> bool {
             | EventKind::State { .. }
             | EventKind::Role { .. }
             | EventKind::Invoke { .. }
-            | EventKind::Ask { .. }
+            | EventKind::LocalRead { .. }
             | EventKind::Acknowledge { .. }
             | EventKind::Members { .. }
             | EventKind::Misread { .. }
@@ -118,7 +118,7 @@ fn is_raft_event(kind: &EventKind) -> bool {
 /// Creates a violation that occurred at `event`.
 fn violation(check: CheckName, event: &Event, nodes: &[HostId], terms: &[u64], message: String) -> Violation {
     let mut violation = Violation::from_event(check, event, nodes, terms, message);
-    violation.certificate.is_averted =
+    violation.certificate.is_latent =
         matches!(event.kind, EventKind::SurvivingLog { .. } | EventKind::SurvivingState { .. });
     violation
 }
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn latent_violations_are_marked_as_averted() {
+    fn latent_violations_are_marked() {
         let check_with =
             |last: EventKind| check(&trace(&[(1, vote(2, 2, false)), (1, append(at(1, 1, 1), 1)), (1, last)]));
         let survives = EventKind::SurvivingLog { term: 1, candidate: n(1), last: None };
@@ -229,10 +229,7 @@ mod tests {
         {
             let violations = check_with(last);
             assert!(!violations.is_empty());
-            assert!(
-                violations.iter().all(|violations| violations.certificate.is_averted == is_latent),
-                "{violations:?}"
-            );
+            assert!(violations.iter().all(|violation| violation.certificate.is_latent == is_latent), "{violations:?}");
         }
     }
 

@@ -4,7 +4,7 @@
 //! are monotonic and volatile. The vote must therefore not regress even across restarts, but the commit and applied
 //! indices may restart from the snapshot or from 0.
 
-use super::{Property, Replicas, format_seconds, violation};
+use super::{ClusterState, Property, format_seconds, violation};
 use crate::{CheckName, Violation};
 use schism_trace::{Event, EventKind, HostId, LogPosition};
 use std::collections::BTreeMap;
@@ -29,7 +29,7 @@ impl Monotonic {
 }
 
 impl Property for Monotonic {
-    fn observe(&mut self, event: &Event, before: &Replicas) -> Option<Violation> {
+    fn observe(&mut self, event: &Event, before: &ClusterState) -> Option<Violation> {
         match event.kind {
             EventKind::Vote { term, candidate, committed } => {
                 let (leader, was_committed) = before.node(event.host).vote?;
@@ -123,13 +123,13 @@ mod tests {
     #[test]
     fn vote_that_would_not_survive_power_loss_is_a_violation() {
         let surviving = |term, candidate| (1, EventKind::SurvivingLog { term, candidate: n(candidate), last: None });
-        let granted = |left| regresses(&[(1, vote(2, 2, false)), left]);
+        let granted = |surviving_log| regresses(&[(1, vote(2, 2, false)), surviving_log]);
         assert!(!granted(surviving(2, 2)));
         assert!(!granted(surviving(2, 3)), "the write of a newer vote is in flight");
         assert!(!granted(surviving(3, 1)));
         assert!(granted(surviving(2, 1)));
         assert!(granted(surviving(1, 3)));
-        let elected = |left| regresses(&[(1, vote(2, 2, true)), left]);
+        let elected = |surviving_log| regresses(&[(1, vote(2, 2, true)), surviving_log]);
         assert!(!elected(surviving(2, 0)), "the electing quorum has persisted the vote");
         assert!(elected(surviving(1, 3)));
     }

@@ -6,7 +6,7 @@
 //!
 //! Nodes that have never been leader are not checked, because they may offer explicitly stale reads.
 
-use super::{Property, Replicas, format_seconds, violation};
+use super::{ClusterState, Property, format_seconds, violation};
 use crate::{CheckName, Violation};
 use schism_trace::kv::RequestId;
 use schism_trace::{Event, EventKind, HostId, Role};
@@ -39,22 +39,22 @@ pub(crate) struct ReadIndex {
 }
 
 impl ReadIndex {
-    fn record_request(&mut self, event: &Event, tag: RequestId, operation: Option<u32>) {
+    fn record_request(&mut self, event: &Event, request_id: RequestId, operation: Option<u32>) {
         let before = self.highest.iter().rev().flatten().find(|write| write.at_ns < event.t_ns);
         if let Some(before) = before {
-            self.requests.entry(tag).or_insert((*before, operation));
+            self.requests.entry(request_id).or_insert((*before, operation));
         }
     }
 
-    fn check_acknowledgement(&mut self, event: &Event, tag: RequestId, term: u64) -> Option<Violation> {
-        if let Some(index) = self.effects.get(&tag) {
+    fn check_acknowledgement(&mut self, event: &Event, request_id: RequestId, term: u64) -> Option<Violation> {
+        if let Some(index) = self.effects.get(&request_id) {
             if self.highest[1].is_none_or(|highest| highest.index < *index) {
                 let next = AcknowledgedWrite { index: *index, by: event.host, at_ns: event.t_ns };
                 self.highest = [self.highest[1], Some(next)];
             }
             return None;
         }
-        let (required, operation) = *self.requests.get(&tag)?;
+        let (required, operation) = *self.requests.get(&request_id)?;
         let applied = self.applied.get(&event.host).copied().unwrap_or(0);
         if applied >= required.index || !self.leaders.contains(&event.host) {
             return None;
@@ -75,11 +75,11 @@ impl ReadIndex {
 }
 
 impl Property for ReadIndex {
-    fn observe(&mut self, event: &Event, _: &Replicas) -> Option<Violation> {
+    fn observe(&mut self, event: &Event, _: &ClusterState) -> Option<Violation> {
         let node = event.host;
         match event.kind {
             EventKind::Invoke { request_id, operation, .. } => self.record_request(event, request_id, Some(operation)),
-            EventKind::Ask { request_id, .. } => self.record_request(event, request_id, None),
+            EventKind::LocalRead { request_id, .. } => self.record_request(event, request_id, None),
             EventKind::Apply { request_id, entry: Some(at), .. } => {
                 self.effects.entry(request_id).or_insert(at.index);
             }
@@ -107,16 +107,16 @@ mod tests {
 
     const CLIENT: u16 = 5;
 
-    fn tag(session: u64) -> RequestId {
+    fn request_id_for(session: u64) -> RequestId {
         RequestId { session, sequence: 1 }
     }
 
     fn invoke(session: u64) -> (u16, EventKind) {
-        (CLIENT, EventKind::Invoke { operation: session as u32, client: 0, request_id: tag(session) })
+        (CLIENT, EventKind::Invoke { operation: session as u32, client: 0, request_id: request_id_for(session) })
     }
 
     fn acknowledge(node: u16, session: u64) -> (u16, EventKind) {
-        (node, EventKind::Acknowledge { request_id: tag(session), key: Key(session as u32), term: 1 })
+        (node, EventKind::Acknowledge { request_id: request_id_for(session), key: Key(session as u32), term: 1 })
     }
 
     fn lead(node: u16) -> (u16, EventKind) {
@@ -125,7 +125,7 @@ mod tests {
 
     /// Returns the events in which the command of `session` takes effect at `index`.
     fn effect(node: u16, session: u64, index: u64) -> [(u16, EventKind); 2] {
-        let (request_id, at) = (tag(session), at(1, 1, index));
+        let (request_id, at) = (request_id_for(session), at(1, 1, index));
         let applied = EventKind::ApplyEntry { at, payload: index, command: Some(request_id) };
         [(node, applied), (node, EventKind::Apply { request_id, key: Key(session as u32), entry: Some(at) })]
     }
@@ -186,7 +186,7 @@ mod tests {
     #[test]
     fn local_reads_follow_the_same_rule() {
         let write = [&[lead(1), lead(2), invoke(1)][..], &effect(1, 1, 1), &[acknowledge(1, 1)]].concat();
-        let local_read = (2, EventKind::Ask { request_id: tag(2), key: Key(9) });
+        let local_read = (2, EventKind::LocalRead { request_id: request_id_for(2), key: Key(9) });
         assert!(is_stale(&[&write, &[local_read, acknowledge(2, 2)]]));
         let restarted = [(2, EventKind::Crash), (2, EventKind::Start), local_read, acknowledge(2, 2)];
         assert!(!is_stale(&[&write, &restarted]), "this process was never leader");

@@ -28,7 +28,7 @@ impl From<LogPosition> for LeaderId {
 
 /// A log entry without its index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Entry {
+pub(crate) struct LogEntry {
     /// The leader that created the entry.
     pub leader: LeaderId,
     /// The hash of the payload.
@@ -37,9 +37,9 @@ pub(crate) struct Entry {
 
 /// The state of one node, reconstructed from its events.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Replica {
+pub(crate) struct ReplicaState {
     /// The log entries, by index.
-    pub log: BTreeMap<u64, Entry>,
+    pub log: BTreeMap<u64, LogEntry>,
     /// The last position that a purge or an installed snapshot covers.
     pub covered: Option<LogPosition>,
     /// The last saved vote: the leader ID and whether the vote is committed.
@@ -49,11 +49,11 @@ pub(crate) struct Replica {
     /// The last log index that the current incarnation recovered, lowered when entries are overwritten. The recovered
     /// log may hold entries whose append was never recorded.
     pub recovered_index: Option<u64>,
-    /// The highest index that this node has contributed to [`Replicas::committed`], across incarnations.
+    /// The highest index that this node has contributed to [`ClusterState::committed`], across incarnations.
     pub reported: u64,
 }
 
-impl Replica {
+impl ReplicaState {
     /// Returns the leader of the entry at `index`, if the entry is in the log or is the last one covered by a snapshot
     /// or purge.
     pub(crate) fn leader_at(&self, index: u64) -> Option<LeaderId> {
@@ -98,16 +98,16 @@ pub(crate) struct CommittedEntry {
 
 /// The state of all nodes, and the entries that any node knows to be committed.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Replicas {
-    nodes: Vec<Replica>,
-    empty_node: Replica,
+pub(crate) struct ClusterState {
+    nodes: Vec<ReplicaState>,
+    empty_node: ReplicaState,
     /// Committed entries by index. The first report for an index is kept.
     pub committed: BTreeMap<u64, CommittedEntry>,
 }
 
-impl Replicas {
+impl ClusterState {
     /// Returns the state of `host`.
-    pub(crate) fn node(&self, host: HostId) -> &Replica {
+    pub(crate) fn node(&self, host: HostId) -> &ReplicaState {
         self.nodes.get(host.index()).unwrap_or(&self.empty_node)
     }
 
@@ -132,17 +132,17 @@ impl Replicas {
     pub(crate) fn apply(&mut self, event: &Event) {
         let index = event.host.index();
         if self.nodes.len() <= index {
-            self.nodes.resize_with(index + 1, Replica::default);
+            self.nodes.resize_with(index + 1, ReplicaState::default);
         }
         match event.kind {
             EventKind::Commit { upto } => self.commit(event, upto),
             EventKind::ApplyEntry { at, payload, .. } => {
-                let under = self.nodes[index].vote.map(|(leader, _)| leader);
-                self.record_committed(event, at.index, at.into(), Some(payload), under);
+                let committed_under = self.nodes[index].vote.map(|(leader, _)| leader);
+                self.record_committed(event, at.index, at.into(), Some(payload), committed_under);
             }
             EventKind::SnapshotInstalled { upto: Some(upto), .. } => {
-                let under = self.nodes[index].vote.map(|(leader, _)| leader);
-                self.record_committed(event, upto.index, upto.into(), None, under);
+                let committed_under = self.nodes[index].vote.map(|(leader, _)| leader);
+                self.record_committed(event, upto.index, upto.into(), None, committed_under);
                 let node = &mut self.nodes[index];
                 node.cover(upto);
                 node.reported = node.reported.max(upto.index);
@@ -156,7 +156,7 @@ impl Replicas {
             }
             EventKind::Append { at, payload, .. } => {
                 // Overwriting an entry also discards all later entries.
-                let entry = Entry { leader: at.into(), payload };
+                let entry = LogEntry { leader: at.into(), payload };
                 if node.log.last_key_value().is_some_and(|(last, _)| *last >= at.index)
                     && node.log.get(&at.index) != Some(&entry)
                 {
@@ -181,10 +181,10 @@ impl Replicas {
     }
 
     fn commit(&mut self, event: &Event, upto: LogPosition) {
-        let under = self.node(event.host).vote.map(|(leader, _)| leader);
+        let committed_under = self.node(event.host).vote.map(|(leader, _)| leader);
         let newly_committed: Vec<_> = self.newly_committed(event.host, upto).collect();
         for (index, leader, payload) in newly_committed {
-            self.record_committed(event, index, leader, payload, under);
+            self.record_committed(event, index, leader, payload, committed_under);
         }
         let node = &mut self.nodes[event.host.index()];
         node.commit = node.commit.max(Some(upto.index));
@@ -218,7 +218,7 @@ mod tests {
 
     #[test]
     fn entries_already_reported_are_not_newly_committed() {
-        let mut cluster = Replicas::default();
+        let mut cluster = ClusterState::default();
         let entries = (1..=3).map(|index| (1, append(at(1, 1, index), index)));
         let steps: Vec<_> = entries.chain([(1, EventKind::Commit { upto: at(1, 1, 1) })]).collect();
         trace(&steps).events.iter().for_each(|event| cluster.apply(event));

@@ -6,7 +6,7 @@
 //! that the application offers for comparison is compared, because serialized bytes may depend on the node or on hash
 //! map order.
 
-use super::{Property, Replicas, format_seconds, violation};
+use super::{ClusterState, Property, format_seconds, violation};
 use crate::{CheckName, Violation};
 use schism_trace::{Event, EventKind, HostId, LogPosition};
 use std::collections::BTreeMap;
@@ -39,18 +39,18 @@ pub(crate) struct SnapshotAgreement {
 }
 
 /// Returns the map key for a committed index. Applied entries are committed, so the index alone identifies them.
-fn committed(index: u64) -> LogPosition {
+fn committed_position(index: u64) -> LogPosition {
     LogPosition { term: 0, leader: HostId::WORLD, index }
 }
 
 impl Property for SnapshotAgreement {
-    fn observe(&mut self, event: &Event, _: &Replicas) -> Option<Violation> {
+    fn observe(&mut self, event: &Event, _: &ClusterState) -> Option<Violation> {
         let (last, content, location, terms) = match event.kind {
             EventKind::SnapshotBuilt { upto: Some(upto), payload: Some(payload) } => {
-                (Some(committed(upto.index)), payload, StateLocation::Snapshot, vec![upto.term])
+                (Some(committed_position(upto.index)), payload, StateLocation::Snapshot, vec![upto.term])
             }
             EventKind::SurvivingState { applied, state, .. } => {
-                ((applied > 0).then(|| committed(applied)), state, StateLocation::Disk, Vec::new())
+                ((applied > 0).then(|| committed_position(applied)), state, StateLocation::Disk, Vec::new())
             }
             EventKind::State { at, state } => (Some(at), state, StateLocation::Memory, vec![at.term]),
             _ => return None,
@@ -69,7 +69,7 @@ impl Property for SnapshotAgreement {
         let mut result = violation(CheckName::SnapshotAgreement, event, &[by, event.host], &terms, message);
         // A bad snapshot can be sent to other nodes at any time, whereas a bad disk state matters only after a power
         // loss.
-        result.certificate.is_averted = [location, first_location] == [StateLocation::Disk; 2];
+        result.certificate.is_latent = [location, first_location] == [StateLocation::Disk; 2];
         Some(result)
     }
 }
@@ -110,9 +110,9 @@ mod tests {
         );
         let first = (1, EventKind::SnapshotBuilt { upto: Some(at(1, 1, 0)), payload: Some(8) });
         assert_eq!(violated(&[surviving(1, 0, 7), first]), [], "a snapshot also includes the membership");
-        let is_averted = |steps: &[_]| check(&trace(steps))[0].certificate.is_averted;
-        assert!(is_averted(&[surviving(1, 5, 7), surviving(2, 5, 8)]), "harmless without a power loss");
-        assert!(!is_averted(&[built(8), surviving(1, 5, 7)]), "the snapshot may be sent");
+        let is_latent = |steps: &[_]| check(&trace(steps))[0].certificate.is_latent;
+        assert!(is_latent(&[surviving(1, 5, 7), surviving(2, 5, 8)]), "harmless without a power loss");
+        assert!(!is_latent(&[built(8), surviving(1, 5, 7)]), "the snapshot may be sent");
     }
 
     #[test]

@@ -1,11 +1,11 @@
 //! State-machine safety: no two nodes, and no two incarnations of one node, apply different entries at one index.
 //!
 //! See the Raft paper, section 5.4.3 and figure 3, and `StateMachineSafety` in `raft.tla`. A restarted node reapplies
-//! the entries that it had not persisted, and these must be the same entries. A node must not skip an entry. It must
-//! not recover a state that it never applied, unless some node has a snapshot at that position: it may have crashed
-//! while installing that snapshot. Snapshot contents are compared by the snapshot agreement check.
+//! the entries that it had not persisted, and these must be the same entries. A node must not skip an entry. Nor may a
+//! node recover a state that it never applied, unless some node has a snapshot at that position, in which case the node
+//! may have crashed while installing that snapshot. Snapshot contents are compared by the snapshot agreement check.
 
-use super::{LeaderId, Property, Replicas, format_seconds, violation};
+use super::{ClusterState, LeaderId, Property, format_seconds, violation};
 use crate::{CheckName, Violation};
 use schism_trace::{Event, EventKind, HostId, LogPosition};
 use std::collections::{BTreeMap, BTreeSet};
@@ -38,7 +38,7 @@ impl AppliedPosition {
 }
 
 impl Property for StateMachineSafety {
-    fn observe(&mut self, event: &Event, _: &Replicas) -> Option<Violation> {
+    fn observe(&mut self, event: &Event, _: &ClusterState) -> Option<Violation> {
         let machine = self.machines.entry(event.host).or_default();
         let (at, payload) = match event.kind {
             EventKind::ApplyEntry { at, payload, .. } => (at, payload),
@@ -106,7 +106,7 @@ mod tests {
     use super::super::{check, testing::*};
     use super::*;
 
-    fn unsafe_apply(steps: &[(u16, EventKind)]) -> bool {
+    fn violates_state_machine_safety(steps: &[(u16, EventKind)]) -> bool {
         violated(steps).contains(&CheckName::StateMachineSafety)
     }
 
@@ -122,17 +122,17 @@ mod tests {
     #[test]
     fn skipping_an_entry_is_detected_but_resuming_from_snapshot_is_legal() {
         let resume = |from: EventKind, at_index| [(1, from), (1, apply(at(1, 1, at_index), 1))];
-        assert!(unsafe_apply(&resume(apply(at(1, 1, 1), 1), 3)));
-        assert!(!unsafe_apply(&resume(apply(at(1, 1, 1), 1), 2)));
-        assert!(unsafe_apply(&[(1, apply(at(1, 1, 2), 1))]), "the first entry was skipped");
+        assert!(violates_state_machine_safety(&resume(apply(at(1, 1, 1), 1), 3)));
+        assert!(!violates_state_machine_safety(&resume(apply(at(1, 1, 1), 1), 2)));
+        assert!(violates_state_machine_safety(&[(1, apply(at(1, 1, 2), 1))]), "the first entry was skipped");
         let installed = EventKind::SnapshotInstalled { upto: Some(at(1, 1, 7)), payload: 0 };
-        assert!(!unsafe_apply(&resume(installed, 8)));
-        assert!(unsafe_apply(&resume(installed, 9)));
+        assert!(!violates_state_machine_safety(&resume(installed, 8)));
+        assert!(violates_state_machine_safety(&resume(installed, 9)));
         let mut restarted = vec![(1, EventKind::SnapshotInstalled { upto: Some(at(1, 1, 7)), payload: 0 })];
         restarted.extend([(1, apply(at(1, 1, 8), 1)), (1, EventKind::Crash), (1, EventKind::Start)]);
         let again = |index| [&restarted[..], &[(1, apply(at(1, 1, index), 1))]].concat();
-        assert!(!unsafe_apply(&again(8)));
-        assert!(unsafe_apply(&again(9)), "entries after the snapshot were only in memory");
+        assert!(!violates_state_machine_safety(&again(8)));
+        assert!(violates_state_machine_safety(&again(9)), "entries after the snapshot were only in memory");
     }
 
     #[test]
@@ -143,23 +143,32 @@ mod tests {
                 [(1, apply(at(1, 1, 1), 1)), (1, apply(at(1, 1, 2), 2)), (1, EventKind::Crash), (1, EventKind::Start)];
             [&first[..], &[(1, restored), (1, apply(at(1, 1, next), next))]].concat()
         };
-        assert!(!unsafe_apply(&restart(2, 3)));
-        assert!(!unsafe_apply(&restart(1, 2)), "unsynced state may be lost");
-        assert!(unsafe_apply(&restart(1, 3)), "lost entries must be reapplied");
-        assert!(unsafe_apply(&restart(3, 4)), "index 3 was never applied");
+        assert!(!violates_state_machine_safety(&restart(2, 3)));
+        assert!(!violates_state_machine_safety(&restart(1, 2)), "unsynced state may be lost");
+        assert!(violates_state_machine_safety(&restart(1, 3)), "lost entries must be reapplied");
+        assert!(violates_state_machine_safety(&restart(3, 4)), "index 3 was never applied");
         let snapshot = (2, EventKind::SnapshotBuilt { upto: Some(at(1, 1, 3)), payload: None });
-        assert!(!unsafe_apply(&[&[snapshot][..], &restart(3, 4)].concat()), "n1 received n2's snapshot");
-        assert!(unsafe_apply(&[&[snapshot][..], &restart(4, 5)].concat()));
+        assert!(
+            !violates_state_machine_safety(&[&[snapshot][..], &restart(3, 4)].concat()),
+            "n1 received n2's snapshot"
+        );
+        assert!(violates_state_machine_safety(&[&[snapshot][..], &restart(4, 5)].concat()));
     }
 
     #[test]
     fn different_entries_at_one_index_are_detected() {
-        assert!(unsafe_apply(&[(1, apply(at(1, 1, 1), 1)), (2, apply(at(2, 2, 1), 1))]), "different leader");
-        assert!(unsafe_apply(&[(1, apply(at(1, 1, 1), 1)), (2, apply(at(1, 1, 1), 2))]), "different payload");
+        assert!(
+            violates_state_machine_safety(&[(1, apply(at(1, 1, 1), 1)), (2, apply(at(2, 2, 1), 1))]),
+            "different leader"
+        );
+        assert!(
+            violates_state_machine_safety(&[(1, apply(at(1, 1, 1), 1)), (2, apply(at(1, 1, 1), 2))]),
+            "different payload"
+        );
         let restarted =
             [(1, apply(at(1, 1, 1), 1)), (1, EventKind::Crash), (1, EventKind::Start), (1, apply(at(1, 1, 1), 2))];
-        assert!(unsafe_apply(&restarted), "different incarnation");
-        let message = |steps: &[(u16, EventKind)]| check(&trace(steps))[0].certificate.sentence.clone();
+        assert!(violates_state_machine_safety(&restarted), "different incarnation");
+        let message = |steps: &[(u16, EventKind)]| check(&trace(steps))[0].certificate.explanation.clone();
         let others = [(1, apply(at(1, 1, 1), 1)), (2, apply(at(1, 1, 1), 2))];
         assert!(message(&others).contains("but n1 had applied a different entry"), "{}", message(&others));
         assert!(message(&restarted).contains("but n1 itself had applied a different entry"), "{}", message(&restarted));

@@ -6,7 +6,7 @@
 //! systems built on openraft 0.9 and for applications that wrap their storage in `ObservedLog` and
 //! `ObservedStateMachine`.
 
-use super::{LeaderId, Property, Replicas, format_seconds, violation};
+use super::{ClusterState, LeaderId, Property, format_seconds, violation};
 use crate::{CheckName, Violation};
 use schism_trace::{Event, EventKind, LogPosition, StorageItem};
 
@@ -14,11 +14,11 @@ use schism_trace::{Event, EventKind, LogPosition, StorageItem};
 pub(crate) struct StorageContract;
 
 impl Property for StorageContract {
-    fn observe(&mut self, event: &Event, _before: &Replicas) -> Option<Violation> {
-        let EventKind::Misread { kept, found, expected } = event.kind else { return None };
+    fn observe(&mut self, event: &Event, _before: &ClusterState) -> Option<Violation> {
+        let EventKind::Misread { item, found, expected } = event.kind else { return None };
         let (node, at) = (event.host, format_seconds(event.t_ns));
         let entry = |at: LogPosition| format!("index {} from {}", at.index, LeaderId::from(at));
-        let message = match (kept, found) {
+        let message = match (item, found) {
             (StorageItem::Vote, found) => {
                 let found = found.map_or("no vote".to_owned(), |vote| format!("a vote for {}", LeaderId::from(vote)));
                 format!(
@@ -55,11 +55,11 @@ mod tests {
 
     #[test]
     fn each_contract_violation_has_a_message() {
-        let message = |kept, found, expected| {
-            let violations = super::super::check(&trace(&[(2, EventKind::Misread { kept, found, expected })]));
+        let message = |item, found, expected| {
+            let violations = super::super::check(&trace(&[(2, EventKind::Misread { item, found, expected })]));
             assert_eq!(violations.len(), 1);
             assert_eq!(violations[0].check, CheckName::StorageContract);
-            violations[0].certificate.sentence.clone()
+            violations[0].certificate.explanation.clone()
         };
         let (old, new) = (at(1, 1, 7), at(3, 2, 7));
         let vote = |found| message(StorageItem::Vote, found, at(3, 2, 0));

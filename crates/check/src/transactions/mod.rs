@@ -7,18 +7,18 @@
 //! The method is Elle's (Kingsbury and Alvaro, "Elle: Inferring Isolation Anomalies from Experimental Observations",
 //! VLDB 2020). The anomaly names are Adya's ("Weak Consistency", PhD thesis, MIT 1999, chapters 3 and 4).
 //!
-//! * `observed` infers version orders and detects anomalies that need no cycle.
-//! * `graph` builds the dependency graph and searches it for cycles.
+//! * `version_order` infers version orders and detects anomalies that need no cycle.
+//! * `dependency_graph` builds the dependency graph and searches it for cycles.
 
-mod graph;
-mod observed;
+mod dependency_graph;
 #[cfg(test)]
 mod tests;
+mod version_order;
 
 use super::{Certificate, CheckName, Violation};
-use crate::history::transaction::{ConsistencyLevel, MicroOp};
-use graph::worst_cycle;
-use observed::Observations;
+use crate::history::list_append::{ConsistencyLevel, MicroOp};
+use dependency_graph::worst_cycle;
+use version_order::Observations;
 
 /// A transaction as observed by its client.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -87,7 +87,7 @@ enum Anomaly {
 }
 
 impl Anomaly {
-    /// Returns the weakest consistency model that prohibits this anomaly.
+    /// Returns the weakest consistency level that prohibits this anomaly.
     fn prohibited_by(self) -> ConsistencyLevel {
         match self {
             Anomaly::Duplicate | Anomaly::Unwritten | Anomaly::IncompatibleOrder | Anomaly::G0 => {
@@ -116,7 +116,7 @@ struct DetectedAnomaly {
     transactions: Vec<usize>,
 }
 
-/// Checks `transactions` against the consistency model `consistency`.
+/// Checks `transactions` against the given consistency level.
 ///
 /// Returns the first invalid read of each kind and the most severe dependency cycle.
 pub fn check(transactions: &[Transaction], consistency: ConsistencyLevel) -> Vec<Violation> {
@@ -150,7 +150,7 @@ fn violation(transactions: &[Transaction], consistency: ConsistencyLevel, findin
     Violation {
         check: CheckName::Transactions,
         certificate: Certificate {
-            sentence: format!("{consistency} is violated by {name}: {message}"),
+            explanation: format!("{consistency} is violated by {name}: {message}"),
             operations: involved.iter().map(|transaction| transaction.id).collect(),
             at_ns: involved.iter().map(|transaction| transaction.end_ns).filter(|end_ns| *end_ns < u64::MAX).max(),
             ..Certificate::default()

@@ -18,18 +18,18 @@ fn append(key: Key, value: Value) -> MicroOp {
 
 /// Builds a history of concurrent transactions, so that real-time order imposes no constraints.
 fn concurrent(transactions: &[(TransactionOutcome, &[MicroOp])]) -> Vec<Transaction> {
-    timed(&transactions.iter().map(|(outcome, micros)| (*outcome, (0, 100), *micros)).collect::<Vec<_>>())
+    timed(&transactions.iter().map(|(outcome, micro_ops)| (*outcome, (0, 100), *micro_ops)).collect::<Vec<_>>())
 }
 
 /// The outcome, start and end times, and micro-operations of a transaction.
 type TimedTransaction<'a> = (TransactionOutcome, (u64, u64), &'a [MicroOp]);
 
 fn timed(transactions: &[TimedTransaction]) -> Vec<Transaction> {
-    let of = |(id, timed): (u32, &TimedTransaction)| {
-        let (outcome, (start_ns, end_ns), micros) = *timed;
-        Transaction { id, client: id % 3, start_ns, end_ns, outcome, micro_ops: micros.to_vec() }
+    let to_transaction = |(id, timed): (u32, &TimedTransaction)| {
+        let (outcome, (start_ns, end_ns), micro_ops) = *timed;
+        Transaction { id, client: id % 3, start_ns, end_ns, outcome, micro_ops: micro_ops.to_vec() }
     };
-    (0..).zip(transactions).map(of).collect()
+    (0..).zip(transactions).map(to_transaction).collect()
 }
 
 fn anomalies(transactions: &[Transaction], consistency: ConsistencyLevel) -> Vec<(Anomaly, bool)> {
@@ -147,7 +147,7 @@ fn real_time_order_applies_only_to_strict_serializability() {
         timed(&[(OK, (0, 10), &[append(X, 1)]), (OK, (20, 30), &[read(X, &[])]), (OK, (0, 90), &[read(X, &[1])])]);
     assert_eq!(anomalies(&stale, ConsistencyLevel::Serializable), []);
     let violations = check(&stale, ConsistencyLevel::StrictSerializable);
-    let Certificate { sentence: message, operations, at_ns, .. } = &violations[0].certificate;
+    let Certificate { explanation: message, operations, at_ns, .. } = &violations[0].certificate;
     assert_eq!(
         message,
         "strict-serializable is violated by G-single-realtime, read skew in real-time order: client 1's #1 read \
@@ -168,17 +168,17 @@ fn real_time_order_applies_only_to_strict_serializability() {
 fn first_shortest_cycle_is_reported() {
     // Cycles of length three, two and two.
     let ring = [(0, 1), (1, 2), (2, 0), (3, 4), (4, 3), (5, 6), (6, 5)];
-    let micros = ring.map(|(own, of)| [append(Key(own), own.into()), read(Key(of), &[of.into()])]);
-    let cycles = concurrent(&micros.each_ref().map(|micros| (OK, &micros[..])));
+    let micro_ops = ring.map(|(own, source)| [append(Key(own), own.into()), read(Key(source), &[source.into()])]);
+    let cycles = concurrent(&micro_ops.each_ref().map(|micro_ops| (OK, &micro_ops[..])));
     assert_eq!(check(&cycles, ConsistencyLevel::ReadCommitted)[0].certificate.operations, [4, 3]);
     // The path through the long second transaction has fewer instants but one more transaction.
     let elsewhere = [read(Y, &[])];
     let short = |start_ns| (OK, (start_ns, start_ns + 1), &elsewhere[..]);
     let (first, last) = ([append(X, 1)], [read(X, &[])]);
     let long = (OK, (20, 100), &elsewhere[..]);
-    let is_real_time =
+    let history =
         [(OK, (0, 10), &first[..]), long, short(30), short(40), short(50), short(60), (OK, (200, 210), &last)];
-    assert_eq!(check(&timed(&is_real_time), ConsistencyLevel::StrictSerializable)[0].certificate.operations, [6, 0]);
+    assert_eq!(check(&timed(&history), ConsistencyLevel::StrictSerializable)[0].certificate.operations, [6, 0]);
 }
 
 #[test]
@@ -219,7 +219,7 @@ fn violation_names_reader_value_and_time() {
         (TransactionOutcome::Unknown, (0, u64::MAX), &[append(X, 1), append(X, 2)]),
         (OK, (0, 100), &[read(X, &[1])]),
     ]);
-    let Certificate { sentence: message, operations, at_ns, .. } =
+    let Certificate { explanation: message, operations, at_ns, .. } =
         check(&half, ConsistencyLevel::ReadCommitted).remove(0).certificate;
     assert_eq!(
         message,
@@ -245,7 +245,7 @@ fn many_unread_appends_do_not_hide_an_anti_dependency() {
         let torn = [append(X, 1), append(Y, 2)];
         let reader = [read(X, &[]), read(Y, &[2])];
         let mut history: Vec<(TransactionOutcome, &[MicroOp])> =
-            others.iter().map(|micros| (OK, &micros[..])).collect();
+            others.iter().map(|micro_ops| (OK, &micro_ops[..])).collect();
         history.extend([(outcome, &torn[..]), (OK, &reader[..])]);
         assert_eq!(
             anomalies(&concurrent(&history), ConsistencyLevel::Serializable),
@@ -258,21 +258,21 @@ fn many_unread_appends_do_not_hide_an_anti_dependency() {
 }
 
 /// Returns whether some commit order explains every read by an earlier snapshot, without write-write conflicts.
-fn snapshots_explain(left: &[&Transaction], states: &[BTreeMap<Key, Vec<Value>>]) -> bool {
+fn snapshots_explain(remaining: &[&Transaction], states: &[BTreeMap<Key, Vec<Value>>]) -> bool {
     // Indeterminate transactions need not have taken effect.
-    if left.iter().all(|transaction| transaction.outcome == TransactionOutcome::Unknown) {
+    if remaining.iter().all(|transaction| transaction.outcome == TransactionOutcome::Unknown) {
         return true;
     }
-    (0..left.len()).any(|at| {
+    (0..remaining.len()).any(|at| {
         let keys: BTreeSet<Key> =
-            left[at].micro_ops.iter().filter(|micro| micro.is_append()).map(MicroOp::key).collect();
-        let rest = [&left[..at], &left[at + 1..]].concat();
+            remaining[at].micro_ops.iter().filter(|micro_op| micro_op.is_append()).map(MicroOp::key).collect();
+        let rest = [&remaining[..at], &remaining[at + 1..]].concat();
         let now = states.last().expect("the initial state exists");
         states.iter().any(|snapshot| {
             let (mut after, mut next) = (snapshot.clone(), now.clone());
-            let results = serve(&mut after, &left[at].micro_ops);
+            let results = execute(&mut after, &remaining[at].micro_ops);
             if keys.iter().any(|key| snapshot.get(key) != now.get(key))
-                || left[at].outcome == OK && results != left[at].micro_ops
+                || remaining[at].outcome == OK && results != remaining[at].micro_ops
             {
                 return false;
             }
@@ -283,15 +283,15 @@ fn snapshots_explain(left: &[&Transaction], states: &[BTreeMap<Key, Vec<Value>>]
 }
 
 /// Executes the micro-operations serially and returns their results.
-fn serve(state: &mut BTreeMap<Key, Vec<Value>>, micros: &[MicroOp]) -> Vec<MicroOp> {
-    let mut step = |micro: &MicroOp| match micro {
+fn execute(state: &mut BTreeMap<Key, Vec<Value>>, micro_ops: &[MicroOp]) -> Vec<MicroOp> {
+    let mut step = |micro_op: &MicroOp| match micro_op {
         MicroOp::Read { key, .. } => read(*key, state.get(key).map_or(&[], Vec::as_slice)),
         MicroOp::Append { key, value } => {
             state.entry(*key).or_default().push(*value);
-            micro.clone()
+            micro_op.clone()
         }
     };
-    micros.iter().map(&mut step).collect()
+    micro_ops.iter().map(&mut step).collect()
 }
 
 /// Returns whether some serial order of the transactions explains every read.
@@ -309,7 +309,7 @@ fn some_order_explains(transactions: &[Transaction], is_real_time: bool) -> bool
                 return false;
             }
             let mut after = state.clone();
-            let results = serve(&mut after, &next.micro_ops);
+            let results = execute(&mut after, &next.micro_ops);
             let rest: Vec<&Transaction> =
                 left.iter().enumerate().filter(|(other, _)| *other != at).map(|(_, other)| *other).collect();
             (next.outcome == TransactionOutcome::Unknown || results == next.micro_ops)
@@ -322,16 +322,16 @@ fn some_order_explains(transactions: &[Transaction], is_real_time: bool) -> bool
 }
 
 /// Generates micro-operations with empty read results and unique appended values.
-fn any_micros(count: usize) -> impl Strategy<Value = Vec<Vec<MicroOp>>> {
-    let micro = (any::<bool>(), 0u32..2);
-    let transactions = prop::collection::vec(prop::collection::vec(micro, 1..4), 1..=count);
+fn any_micro_ops(count: usize) -> impl Strategy<Value = Vec<Vec<MicroOp>>> {
+    let micro_op = (any::<bool>(), 0u32..2);
+    let transactions = prop::collection::vec(prop::collection::vec(micro_op, 1..4), 1..=count);
     transactions.prop_map(|transactions| {
         let mut values = 1..;
-        let mut of = |(is_append, key): (bool, u32)| match is_append {
+        let mut to_micro_op = |(is_append, key): (bool, u32)| match is_append {
             true => append(Key(key), values.next().expect("the range is unbounded")),
             false => read(Key(key), &[]),
         };
-        transactions.into_iter().map(|micros| micros.into_iter().map(&mut of).collect()).collect()
+        transactions.into_iter().map(|micro_ops| micro_ops.into_iter().map(&mut to_micro_op).collect()).collect()
     })
 }
 
@@ -339,7 +339,7 @@ prop_compose! {
     /// Generates a serial history in which each transaction takes effect within its interval. Some transactions are
     /// indeterminate, and some of those never take effect.
     fn any_serial_history()(
-        requested in any_micros(40),
+        requested in any_micro_ops(40),
         slack in prop::collection::vec((0u64..60, 0u64..60, 0u8..8), 40),
     ) -> Vec<Transaction> {
         let mut state = BTreeMap::new();
@@ -349,11 +349,11 @@ prop_compose! {
             let (outcome, micro_ops) = match outcome {
                 0 => (TransactionOutcome::Unknown, micro_ops.clone()),
                 1 => {
-                    serve(&mut state, micro_ops);
+                    execute(&mut state, micro_ops);
                     (TransactionOutcome::Unknown, micro_ops.clone())
                 }
                 2 => (TransactionOutcome::Aborted, micro_ops.clone()),
-                _ => (TransactionOutcome::Committed, serve(&mut state, micro_ops)),
+                _ => (TransactionOutcome::Committed, execute(&mut state, micro_ops)),
             };
             let end_ns = if outcome == TransactionOutcome::Unknown { u64::MAX } else { now + after };
             history.push(Transaction { id: at, client: 0, start_ns: now - before, end_ns, outcome, micro_ops });
@@ -365,40 +365,40 @@ prop_compose! {
 prop_compose! {
     /// Generates a small history in which reads are arbitrary prefixes of one version order per key.
     fn any_small_history()(
-        requested in any_micros(5),
+        requested in any_micro_ops(5),
         order in prop::collection::vec(any::<u32>(), 16),
-        cuts in prop::collection::vec(0usize..6, 16),
+        prefix_lengths in prop::collection::vec(0usize..6, 16),
         times in prop::collection::vec((0u64..40, 0u64..40), 5),
-        fates in prop::collection::vec(0u8..7, 5),
+        outcomes in prop::collection::vec(0u8..7, 5),
     ) -> Vec<Transaction> {
         let mut orders: BTreeMap<Key, Vec<Value>> = BTreeMap::new();
-        for micro in requested.iter().flatten() {
-            if let MicroOp::Append { key, value } = micro {
+        for micro_op in requested.iter().flatten() {
+            if let MicroOp::Append { key, value } = micro_op {
                 orders.entry(*key).or_default().push(*value);
             }
         }
         for values in orders.values_mut() {
             values.sort_by_key(|value| order[*value as usize % order.len()]);
         }
-        let mut cuts = cuts.into_iter().cycle();
-        let mut answer = |micro: &MicroOp| match micro {
+        let mut prefix_lengths = prefix_lengths.into_iter().cycle();
+        let mut with_result = |micro_op: &MicroOp| match micro_op {
             MicroOp::Read { key, .. } => {
                 let all = orders.get(key).map_or(&[][..], Vec::as_slice);
-                read(*key, &all[..cuts.next().expect("the iterator is infinite").min(all.len())])
+                read(*key, &all[..prefix_lengths.next().expect("the iterator is infinite").min(all.len())])
             }
             append => append.clone(),
         };
-        let mut of = |(at, micro_ops): (usize, &Vec<MicroOp>)| {
+        let mut to_transaction = |(at, micro_ops): (usize, &Vec<MicroOp>)| {
             let (start_ns, length) = times[at];
-            let (outcome, end_ns) = match fates[at] {
+            let (outcome, end_ns) = match outcomes[at] {
                 0 => (TransactionOutcome::Unknown, u64::MAX),
                 1 => (TransactionOutcome::Aborted, start_ns + length),
                 _ => (TransactionOutcome::Committed, start_ns + length),
             };
-            let micro_ops = micro_ops.iter().map(&mut answer).collect();
+            let micro_ops = micro_ops.iter().map(&mut with_result).collect();
             Transaction { id: at as u32, client: at as u32, start_ns, end_ns, outcome, micro_ops }
         };
-        requested.iter().enumerate().map(&mut of).collect()
+        requested.iter().enumerate().map(&mut to_transaction).collect()
     }
 }
 
@@ -412,14 +412,14 @@ proptest! {
 
     #[test]
     fn verdict_matches_exhaustive_search(transactions in any_small_history()) {
-        let promises = [
+        let levels = [
             ConsistencyLevel::ReadUncommitted,
             ConsistencyLevel::ReadCommitted,
             ConsistencyLevel::SnapshotIsolation,
             ConsistencyLevel::Serializable,
             ConsistencyLevel::StrictSerializable,
         ];
-        let is_broken = promises.map(|consistency| !find_anomalies(&transactions, consistency).is_empty());
+        let is_broken = levels.map(|consistency| !find_anomalies(&transactions, consistency).is_empty());
         prop_assert!(is_broken.is_sorted(), "a violation of one model must also violate all stronger models: {:?}", is_broken);
         for (consistency, is_real_time) in [(ConsistencyLevel::Serializable, false), (ConsistencyLevel::StrictSerializable, true)] {
             let found = find_anomalies(&transactions, consistency);

@@ -4,24 +4,24 @@
 //! replayed under Raft with the same purchases and faults. A played round is an ordinary scenario.
 //!
 //! * [`players`]: the players and their rate limits.
-//! * [`round`]: the state of one sale.
-//! * [`ledger`]: the outcome of each purchase and the final owner of each seat.
-//! * [`runner`]: runs and replays a round.
-//! * [`state`]: the state shared by the HTTP servers and the run.
+//! * [`sale_round`]: the state of one sale.
+//! * [`purchase_ledger`]: the outcome of each purchase and the final owner of each seat.
+//! * [`round_runner`]: runs and replays a round.
+//! * [`shared_state`]: the state shared by the HTTP servers and the run.
 //! * [`teacher`]: the projected page, served only to the local machine.
 //! * [`phones`]: the endpoints exposed to the room's network.
 
-pub(crate) mod ledger;
-pub(crate) mod phones;
+pub(crate) mod phone_api;
 pub(crate) mod players;
-pub(crate) mod round;
-pub(crate) mod runner;
-pub(crate) mod state;
-pub(crate) mod teacher;
+pub(crate) mod purchase_ledger;
+pub(crate) mod round_runner;
+pub(crate) mod sale_round;
+pub(crate) mod shared_state;
+pub(crate) mod teacher_api;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use phones::CONNECTION_LIMITS;
+pub(crate) use phone_api::CONNECTION_LIMITS;
 
 use axum::Router;
 use rand::random_range;
@@ -41,12 +41,13 @@ pub(crate) struct ClassSession {
     pub phones: Router,
 }
 
-/// Creates a class that phones join at `join_url`, with sales that last `length_ms`.
-pub(crate) fn open(join_url: SocketAddr, length_ms: u64) -> ClassSession {
+/// Creates a class with a random join code and sales that last `length_ms`. Phones connect to the socket address
+/// `join_url`.
+pub(crate) fn create_session(join_url: SocketAddr, length_ms: u64) -> ClassSession {
     let code: String =
         (0..JOIN_CODE_LEN).map(|_| char::from(JOIN_CODE_ALPHABET[random_range(0..JOIN_CODE_ALPHABET.len())])).collect();
     let join_url = format!("http://{join_url}/{code}");
-    let shared = state::SharedClass::new(length_ms);
-    let teacher = teacher::router(shared.clone(), &join_url);
-    ClassSession { join_url, teacher, phones: phones::router(shared, &code) }
+    let shared = shared_state::SharedClass::new(length_ms);
+    let teacher = teacher_api::router(shared.clone(), &join_url);
+    ClassSession { join_url, teacher, phones: phone_api::router(shared, &code) }
 }

@@ -1,7 +1,7 @@
 //! The players (phones, keyboard players and bots) and the limits on each phone.
 
 use rand::random;
-use schism::history::escape::needs_escaping;
+use schism::history::text_escaping::needs_escaping;
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
@@ -53,12 +53,12 @@ pub(crate) struct Player {
     /// The index of the site at which the player buys.
     pub side: usize,
     /// The source of the player's input.
-    pub controller: Controller,
+    pub input: PlayerInput,
 }
 
 /// The source of a player's input.
 #[derive(Debug, Clone)]
-pub(crate) enum Controller {
+pub(crate) enum PlayerInput {
     /// A phone in the room.
     Phone(PhoneSession),
     /// A key on the teacher's keyboard.
@@ -73,9 +73,9 @@ pub(crate) struct PhoneSession {
     /// The secret that authenticates the phone's requests.
     token: String,
     address: IpAddr,
-    /// The time of the last request, at which `allowance` was updated.
+    /// The time of the last request.
     last_seen: Instant,
-    allowance: f64,
+    request_allowance: f64,
 }
 
 /// The reason why a phone's request is rejected.
@@ -122,14 +122,14 @@ impl Players {
             self.players.remove(idle);
         }
         let token = format!("{:016x}{:016x}", random::<u64>(), random::<u64>());
-        let phone = PhoneSession { token: token.clone(), address, last_seen: now, allowance: REQUEST_BURST };
+        let phone = PhoneSession { token: token.clone(), address, last_seen: now, request_allowance: REQUEST_BURST };
         let count_on = |side| self.players.iter().filter(|player| player.side == side).count();
         let side = match count_on(0).cmp(&count_on(1)) {
             std::cmp::Ordering::Less => 0,
             std::cmp::Ordering::Equal => usize::from(random::<bool>()),
             std::cmp::Ordering::Greater => 1,
         };
-        self.add(&name, side, Controller::Phone(phone));
+        self.add(&name, side, PlayerInput::Phone(phone));
         Ok(token)
     }
 
@@ -139,14 +139,14 @@ impl Players {
     /// Returns an error if the token is unknown or the rate limit is exceeded.
     pub(crate) fn authorize(&mut self, token: &str, now: Instant) -> Result<u32, AuthError> {
         for player in &mut self.players {
-            if let Controller::Phone(phone) = &mut player.controller
+            if let PlayerInput::Phone(phone) = &mut player.input
                 && phone.token == token
             {
-                let earned = (now - phone.last_seen).as_secs_f64() * REQUESTS_PER_SECOND;
-                phone.allowance = (phone.allowance + earned).min(REQUEST_BURST) - 1.0;
+                let refill = (now - phone.last_seen).as_secs_f64() * REQUESTS_PER_SECOND;
+                phone.request_allowance = (phone.request_allowance + refill).min(REQUEST_BURST) - 1.0;
                 phone.last_seen = now;
-                if phone.allowance < 0.0 {
-                    phone.allowance = 0.0;
+                if phone.request_allowance < 0.0 {
+                    phone.request_allowance = 0.0;
                     return Err(AuthError::RateLimited);
                 }
                 return Ok(player.id);
@@ -158,10 +158,10 @@ impl Players {
     /// Adds the keyboard players, or removes them if they are present.
     pub(crate) fn toggle_keyboard(&mut self) {
         let before = self.players.len();
-        self.players.retain(|player| !matches!(player.controller, Controller::Key(_)));
+        self.players.retain(|player| !matches!(player.input, PlayerInput::Key(_)));
         if self.players.len() == before {
             for (key, name, side) in KEYBOARD_PLAYERS {
-                self.add(name, side, Controller::Key(key));
+                self.add(name, side, PlayerInput::Key(key));
             }
         }
     }
@@ -169,11 +169,11 @@ impl Players {
     /// Adds bots until there are twenty players, or removes all bots if there are any.
     pub(crate) fn toggle_bots(&mut self) {
         let before = self.players.len();
-        self.players.retain(|player| !matches!(player.controller, Controller::Bot));
+        self.players.retain(|player| !matches!(player.input, PlayerInput::Bot));
         if self.players.len() == before {
             for name in BOT_NAMES.iter().skip(before) {
                 let west = self.players.iter().filter(|player| player.side == 1).count();
-                self.add(name, usize::from(west * 2 < self.players.len()), Controller::Bot);
+                self.add(name, usize::from(west * 2 < self.players.len()), PlayerInput::Bot);
             }
         }
     }
@@ -183,7 +183,7 @@ impl Players {
         self.players.retain(|player| player.id != id);
     }
 
-    fn add(&mut self, name: &str, side: usize, controller: Controller) {
+    fn add(&mut self, name: &str, side: usize, input: PlayerInput) {
         if self.players.len() >= MAX_PLAYERS {
             return;
         }
@@ -192,15 +192,15 @@ impl Players {
         let mut names = std::iter::once(name.to_owned()).chain(numbered);
         let name = names.find(|name| is_free(name)).expect("the sequence of numbered names is infinite");
         self.last_id += 1;
-        self.players.push(Player { id: self.last_id, name, side, controller });
+        self.players.push(Player { id: self.last_id, name, side, input });
     }
 }
 
 impl Player {
     fn phone(&self) -> Option<&PhoneSession> {
-        match &self.controller {
-            Controller::Phone(phone) => Some(phone),
-            Controller::Key(_) | Controller::Bot => None,
+        match &self.input {
+            PlayerInput::Phone(phone) => Some(phone),
+            PlayerInput::Key(_) | PlayerInput::Bot => None,
         }
     }
 }

@@ -1,8 +1,8 @@
-//! Tests that a malicious phone cannot exceed its permissions.
+//! Tests of access control and rate limits for phones, and of fault severity tracking.
 
-use super::round::{Component, FaultSeverity, Round};
-use super::state::SharedClass;
-use super::{phones, teacher};
+use super::sale_round::{BreakableComponent, FaultSeverity, Round};
+use super::shared_state::SharedClass;
+use super::{phone_api, teacher_api};
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::{Request, header};
@@ -44,9 +44,9 @@ fn send(router: &Router, TestRequest { path, cookie, body }: TestRequest<'_>) ->
     })
 }
 
-fn class() -> (Arc<SharedClass>, Router) {
+fn new_class() -> (Arc<SharedClass>, Router) {
     let shared = SharedClass::new(6000);
-    (shared.clone(), phones::router(shared, CODE))
+    (shared.clone(), phone_api::router(shared, CODE))
 }
 
 fn join(router: &Router, name: &str) -> String {
@@ -56,23 +56,23 @@ fn join(router: &Router, name: &str) -> String {
 
 #[test]
 fn phones_can_reach_only_game_routes_under_join_code() {
-    let (shared, phones) = class();
-    let teacher = teacher::router(shared, "http://192.168.0.1:7879/abcde");
-    let status = |router: &Router, path: &str| send(router, TestRequest { path, cookie: "", body: "" });
+    let (shared, phones) = new_class();
+    let teacher = teacher_api::router(shared, "http://192.168.0.1:7879/abcde");
+    let get = |router: &Router, path: &str| send(router, TestRequest { path, cookie: "", body: "" });
     for path in ["/class", "/class/news", "/class/round.toml", "/class/runs"] {
-        assert_ne!(status(&teacher, path).body, "", "{path}: the teacher's router must serve it");
-        assert_eq!(status(&phones, path).status, 404, "{path}");
+        assert_ne!(get(&teacher, path).body, "", "{path}: the teacher's router must serve it");
+        assert_eq!(get(&phones, path).status, 404, "{path}");
     }
     for path in ["/", "/ask", "/edcba", "/news", "/edcba/news", "/abcde/class", "/abcde/../class"] {
-        let response = status(&phones, path);
+        let response = get(&phones, path);
         assert_eq!((response.status, response.body.as_str()), (404, ""), "{path}");
     }
-    assert!(status(&phones, "/abcde").body.contains("Your first name"));
+    assert!(get(&phones, "/abcde").body.contains("Your first name"));
 }
 
 #[test]
 fn phone_cannot_act_for_another_player() {
-    let (shared, phones) = class();
+    let (shared, phones) = new_class();
     let [ana, ben] = ["Ana", "Ben"].map(|name| join(&phones, name));
     assert_ne!(ana, ben);
     shared.with(|class| {
@@ -107,15 +107,15 @@ fn phone_cannot_act_for_another_player() {
 /// The explanation shown after a round depends on the worst fault, even if it was repaired.
 #[test]
 fn round_tracks_highest_fault_severity() {
-    let (shared, _) = class();
+    let (shared, _) = new_class();
     shared.update(|class| class.players.toggle_bots());
     let severity = |components: &[&str]| {
         let mut round = shared.with(|class| Round::new(&class.players, 1, 6000).unwrap());
         for component in components {
             round.toggle(if component.is_empty() {
-                Component::Cable
+                BreakableComponent::Cable
             } else {
-                Component::Server((*component).to_owned())
+                BreakableComponent::Server((*component).to_owned())
             });
         }
         round.max_severity
@@ -129,7 +129,7 @@ fn round_tracks_highest_fault_severity() {
 
 #[test]
 fn oversized_and_excessive_requests_are_rejected() {
-    let (_, phones) = class();
+    let (_, phones) = new_class();
     let ana = join(&phones, "Ana");
     let long = format!("{{\"name\":\"{}\"}}", "a".repeat(300));
     assert_eq!(send(&phones, TestRequest { path: "/abcde/join", cookie: "", body: &long }).status, 413);

@@ -1,12 +1,12 @@
 //! The subcommands that this crate adds to `schism`.
 
-mod case;
-mod catalogue;
-mod console;
-mod grades;
-mod lesson;
-mod playground;
-mod submission;
+mod case_study_command;
+mod grade_command;
+mod lesson_command;
+mod list_command;
+mod playground_command;
+mod submission_file;
+mod terminal_io;
 
 use clap::Subcommand;
 use schism_cli::{CliError, CliExtension, CommandStatus, Terminal};
@@ -16,10 +16,10 @@ use schism_cli::{CliError, CliExtension, CommandStatus, Terminal};
 pub enum ClassroomCommand {
     /// Run a lesson or a case study.
     #[command(after_help = "Example:\n  cargo classroom lesson retry-storm --reveal")]
-    Lesson(Box<lesson::LessonArgs>),
+    Lesson(Box<lesson_command::LessonArgs>),
     /// Serve the interactive playground on localhost.
     #[command(after_help = "Example:\n  cargo classroom playground --port 7878")]
-    Playground(playground::PlaygroundArgs),
+    Playground(playground_command::PlaygroundArgs),
 }
 
 impl CliExtension for ClassroomCommand {

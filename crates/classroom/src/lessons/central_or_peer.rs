@@ -8,17 +8,17 @@
 //! which costs c attempts. A balancer detects it once for all clients, at a cost of lambda / n attempts per second
 //! until its health checks fail.
 
-use super::claim::Tolerance::{Absolute, Relative};
-use super::claim::{Measurement, Predictions};
 use super::components::{self, BalancingPolicy, FifoQueue, HealthCheck, ServerPicker, balancer_name, server_name};
-use super::evidence::{EvidenceTable, mean};
+use super::evidence_tables::{EvidenceTable, mean};
 use super::http::{HttpResponse, get_ok, serve};
-use super::model::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
-use super::simulation::{
+use super::lesson_model::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
+use super::predictions::Tolerance::{Absolute, Relative};
+use super::predictions::{Measurement, Predictions};
+use super::simulation_helpers::{
     assign_random_kinds, blackhole, count_in, paced_arrivals_with_surge, secs_to_ns, timed_fault, workload_rng,
 };
 use hyper::StatusCode;
-use schism::fault::model::Fault;
+use schism::fault::schedule::Fault;
 use schism::host::Host;
 use schism::rng;
 use schism::run::RunError;
@@ -126,18 +126,18 @@ type Sim = components::LessonSim<CentralOrPeer, Vec<u64>, u64>;
 
 impl LessonModel for CentralOrPeer {
     fn bounds(&self) -> Vec<ParameterBound> {
-        let (each, all) = (self.served_per_s, f64::from(self.servers) * self.served_per_s);
+        let (server_capacity, total_capacity) = (self.served_per_s, f64::from(self.servers) * self.served_per_s);
         // Each client must reach the crashed server twice during the outage, but not again before its first attempt
         // times out.
         let per_server = self.requests_per_s / f64::from(self.servers);
         let clients = (2.0 * self.timeout_s * per_server).ceil()..=(self.down_s * per_server / 2.0).floor();
         vec![
-            ("requests_per_s", 10.0..=(0.8 * self.balanced_per_s).min(0.8 * (all - each))),
+            ("requests_per_s", 10.0..=(0.8 * self.balanced_per_s).min(0.8 * (total_capacity - server_capacity))),
             ("down_s", 3.0 * self.total_timeout_s()..=30.0),
             ("clients", clients),
             ("failed_checks", 1.0..=(self.down_s / self.check_interval_s - 2.0).floor()),
             ("exclude_s", self.down_s..=self.down_s + 4.0),
-            ("surge_per_s", self.requests_per_s..=0.85 * all),
+            ("surge_per_s", self.requests_per_s..=0.85 * total_capacity),
             ("surge_s", SURGE_WINDOW_S + 2.0..=60.0),
             // A request through a balancer must be able to complete in time.
             ("latency_ms", 1.0..=(1000.0 * self.timeout_s / 20.0).floor()),
@@ -180,12 +180,12 @@ impl LessonModel for CentralOrPeer {
                 _ => (100.0, "the retry goes to the other balancer"),
             };
             claims.add(SERVED_BALANCER_DOWN, variant, (served_percent, "%"), served, explanation);
-            if let Some(late) = self.served_in_surge(balancers) {
-                let explanation = match late {
+            if let Some(late_served_percent) = self.served_in_surge(balancers) {
+                let explanation = match late_served_percent {
                     0.0 => "lambda' > C: after C T / (lambda' - C), every forwarded request has timed out",
                     _ => "lambda' < C for each balancer",
                 };
-                claims.add(SERVED_IN_SURGE, variant, (late, "%"), served, explanation);
+                claims.add(SERVED_IN_SURGE, variant, (late_served_percent, "%"), served, explanation);
             }
         }
         let sampled = clients * (1.0 - (-self.requests_per_s * self.down_s / servers / clients).exp());
@@ -205,11 +205,11 @@ impl LessonModel for CentralOrPeer {
         }
     }
 
-    fn load(&self, seed: u64) -> Vec<RequestArrival> {
+    fn generate_load(&self, seed: u64) -> Vec<RequestArrival> {
         let mut stream = workload_rng(seed);
-        let quiet = (self.requests_per_s, self.surge_at_s());
+        let normal_load = (self.requests_per_s, self.surge_at_s());
         assign_random_kinds(
-            paced_arrivals_with_surge(&mut stream, quiet, (self.surge_per_s, self.surge_s)),
+            paced_arrivals_with_surge(&mut stream, normal_load, (self.surge_per_s, self.surge_s)),
             &mut stream,
             self.clients,
         )
@@ -222,9 +222,9 @@ impl LessonModel for CentralOrPeer {
 
     fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
         Sim::deploy(self, setup, self.tick_ms, self.surge_ends_s() + self.total_timeout_s() + 1.0, self.latency_ms)
-            .hosts(self.servers as usize, server_name, |scene, host, _| scene.server(host))
+            .hosts(self.servers as usize, server_name, |sim, host, _| sim.server(host))
             // Deploy the balancers in every variant, so that the fault schedule is the same.
-            .hosts(2, balancer_name, |scene, host, _| scene.balancer(host))
+            .hosts(2, balancer_name, |sim, host, _| sim.balancer(host))
             .host("clients", Sim::clients)
             .run(Sim::measure, Sim::evidence)
     }
@@ -287,7 +287,7 @@ impl Sim {
         let pickers: Vec<ServerPicker> = (0..self.params.clients)
             .map(|client| ServerPicker::new(BalancingPolicy::RoundRobin, targets.len(), first(client)))
             .collect();
-        self.offer(host, async move |scene, host, number| scene.request(host, &targets, &pickers, number).await).await;
+        self.offer(host, async move |sim, host, number| sim.request(host, &targets, &pickers, number).await).await;
     }
 
     async fn request(&self, host: &Host, targets: &[String], pickers: &[ServerPicker], number: usize) -> bool {
@@ -300,7 +300,7 @@ impl Sim {
                 picker.pick(0, &available)
             };
             let result = self.attempt(host, &targets[target]).await;
-            picker.done(target);
+            picker.finish_request(target);
             if let Some(spent_ns) = result {
                 *self.detail(number) = spent_ns;
                 return true;
@@ -313,22 +313,25 @@ impl Sim {
 
     fn measure(&self) -> Vec<Measurement> {
         let (p, requests) = (&self.params, self.requests());
-        let quiet = requests.offered(BASELINE_WINDOW_S).served();
-        let network_ns = quiet.iter().filter_map(|request| Some(request.ended_ns? - request.at_ns - request.detail));
+        let baseline = requests.offered_in(BASELINE_WINDOW_S).served();
+        let network_ns = baseline.iter().filter_map(|request| Some(request.ended_ns? - request.at_ns - request.detail));
         vec![
             Measurement::new(NETWORK_TIME, mean(network_ns) / 1e6),
             Measurement::new(
                 ATTEMPTS_AT_CRASHED_SERVER,
                 count_in(&self.log(), (SERVER_CRASH_AT_S, SERVER_CRASH_AT_S + p.down_s)) as f64,
             ),
-            Measurement::new(SERVED_SERVER_DOWN, requests.offered(p.outage_window(SERVER_CRASH_AT_S)).percent_served()),
+            Measurement::new(
+                SERVED_SERVER_DOWN,
+                requests.offered_in(p.outage_window(SERVER_CRASH_AT_S)).percent_served(),
+            ),
             Measurement::new(
                 SERVED_BALANCER_DOWN,
-                requests.offered(p.outage_window(p.balancer_crash_at_s())).percent_served(),
+                requests.offered_in(p.outage_window(p.balancer_crash_at_s())).percent_served(),
             ),
             Measurement::new(
                 SERVED_IN_SURGE,
-                requests.offered((p.surge_ends_s() - SURGE_WINDOW_S, p.surge_ends_s())).percent_served(),
+                requests.offered_in((p.surge_ends_s() - SURGE_WINDOW_S, p.surge_ends_s())).percent_served(),
             ),
         ]
     }
@@ -338,11 +341,11 @@ impl Sim {
         let header = ["second", "offered", "served in time", "to crashed server", "median ms", "99 % ms"];
         let mut table = EvidenceTable::new("client metrics while one server is down", &header);
         for second in (-2..5).map(|after| SERVER_CRASH_AT_S + f64::from(after)) {
-            let offered = self.requests().offered((second, second + 1.0));
+            let offered = self.requests().offered_in((second, second + 1.0));
             let is_down = (SERVER_CRASH_AT_S..SERVER_CRASH_AT_S + self.params.down_s).contains(&second);
             let failed_attempts = if is_down { count_in(&self.log(), (second, second + 1.0)) } else { 0 };
-            let (median, high) = (offered.latency_ms(0.5), offered.latency_ms(0.99));
-            table.push_cells(&[&second, &offered.count(), &offered.served().count(), &failed_attempts, &median, &high]);
+            let (median, p99) = (offered.latency_ms(0.5), offered.latency_ms(0.99));
+            table.push_cells(&[&second, &offered.count(), &offered.served().count(), &failed_attempts, &median, &p99]);
         }
         vec![table]
     }

@@ -5,12 +5,12 @@
 //! the correct one must meet all criteria, and each wrong one must fail at least one. In a lesson with modified
 //! parameters, the runs determine which choices are correct.
 
-use super::claim::{Measurement, boolean_statement, claim_names, format_quantity, is_predicted};
-use super::compare::run_variant;
-use super::model::{LessonModel, ValidationError};
+use super::lesson_model::{LessonModel, ValidationError};
+use super::predictions::{Measurement, boolean_statement, claim_names, format_quantity, is_predicted};
 use super::question::{AnswerChoice, ChoiceSimulation, Question, SuccessCriterion};
+use super::variant_comparison::run_variant;
 use schism::run::RunError;
-use schism::scenario::suggest::allowed_names_help;
+use schism::scenario::name_suggestions::allowed_names_help;
 use serde::Serialize;
 use std::sync::Arc;
 
@@ -91,7 +91,7 @@ pub(crate) fn validate_simulations(model: &dyn LessonModel, question: &Question)
 }
 
 /// Merges the parameter overrides of a criterion and a choice. The choice takes precedence.
-fn changes(simulation: &ChoiceSimulation, criterion: &SuccessCriterion) -> toml::Table {
+fn merged_overrides(simulation: &ChoiceSimulation, criterion: &SuccessCriterion) -> toml::Table {
     criterion.parameters.clone().into_iter().chain(simulation.parameters.clone()).collect()
 }
 
@@ -101,7 +101,7 @@ fn apply_overrides(
     simulation: &ChoiceSimulation,
     criterion: &SuccessCriterion,
 ) -> Result<Arc<dyn LessonModel>, ValidationError> {
-    model.with_parameters(&changes(simulation, criterion))
+    model.with_parameters(&merged_overrides(simulation, criterion))
 }
 
 /// Simulates a choice against its question's criteria, stopping at the first that fails. Returns `None` if the choice
@@ -123,14 +123,14 @@ pub fn simulate_choice(
     let mut runs: Vec<(toml::Table, Vec<Measurement>)> = Vec::new();
     let mut results = Vec::new();
     for criterion in &question.criteria {
-        let changes = changes(simulation, criterion);
-        let known = runs.iter().position(|(known, _)| *known == changes);
+        let overrides = merged_overrides(simulation, criterion);
+        let known = runs.iter().position(|(known, _)| *known == overrides);
         let index = known.unwrap_or(runs.len());
         if known.is_none() {
             let model =
                 apply_overrides(model, simulation, criterion).expect("choices are validated when the file is parsed");
             let run = run_variant(&*model, model.setup(variant, seed))?;
-            runs.push((changes, run.observed.measured));
+            runs.push((overrides, run.results.measured));
         }
         let measured = runs[index]
             .1
@@ -146,18 +146,19 @@ pub fn simulate_choice(
     Ok(Some(results))
 }
 
-/// Marks each choice as correct or wrong according to its simulation, and describes the measurements if it has no
-/// explanation. Several choices may be correct. Returns whether the simulated choices include both a correct and a
-/// wrong one.
+/// Marks each choice as correct or wrong according to its simulation. A choice without an explanation gets one that
+/// describes its measurements. Several choices may be correct.
+///
+/// Returns `true` if the simulated choices include both a correct and a wrong one.
 ///
 /// # Errors
 /// Returns an error if a simulation cannot be run.
 ///
 /// # Panics
 /// Panics if a choice has not been validated or the lesson's code panics.
-pub fn mark_choices(model: &dyn LessonModel, question: &mut Question, seed: u64) -> Result<bool, RunError> {
+pub fn mark_correct_choices(model: &dyn LessonModel, question: &mut Question, seed: u64) -> Result<bool, RunError> {
     let shared = &*question;
-    let all: Vec<_> = std::thread::scope(|scope| {
+    let outcomes: Vec<_> = std::thread::scope(|scope| {
         let start = |choice| scope.spawn(move || simulate_choice(model, shared, choice, seed));
         let threads: Vec<_> = shared.choices.iter().map(start).collect();
         threads
@@ -169,7 +170,7 @@ pub fn mark_choices(model: &dyn LessonModel, question: &mut Question, seed: u64)
     let unit = |claim: &str| {
         predictions.iter().find(|prediction| prediction.claim == claim).map_or("", |prediction| prediction.unit)
     };
-    for (choice, outcome) in question.choices.iter_mut().zip(all) {
+    for (choice, outcome) in question.choices.iter_mut().zip(outcomes) {
         let Some(outcome) = outcome? else { continue };
         choice.correct = outcome.iter().all(|outcome| outcome.met);
         if choice.explanation.is_empty() {
@@ -184,12 +185,12 @@ pub fn mark_choices(model: &dyn LessonModel, question: &mut Question, seed: u64)
 #[cfg(test)]
 mod tests {
     use super::super::lesson_file::LessonFile;
-    use super::super::registry::find_builtin;
+    use super::super::lesson_registry::find_builtin_lesson;
 
     #[test]
     fn invalid_simulations_are_rejected() {
-        let text = find_builtin("retry-storm").unwrap().text;
-        for (from, to, part) in [
+        let text = find_builtin_lesson("retry-storm").unwrap().text;
+        for (from, to, expected) in [
             ("simulation = { variant = \"budget\" }", "", "has no simulation"),
             ("simulation = { variant = \"budget\" }", "not_simulated = \"it is obvious\"", "has no simulation"),
             (
@@ -203,7 +204,7 @@ mod tests {
         ] {
             assert!(text.contains(from), "the lesson does not contain `{from}`");
             let message = LessonFile::parse("own.toml", &text.replacen(from, to, 1)).unwrap_err().to_plain_text();
-            assert!(message.starts_with("own.toml:") && message.contains(part), "{part} in:\n{message}");
+            assert!(message.starts_with("own.toml:") && message.contains(expected), "{expected} in:\n{message}");
         }
     }
 }

@@ -5,13 +5,15 @@
 //! the connection in TIME-WAIT, so P ephemeral ports are exhausted after P / lambda. An application that accepts mu <
 //! lambda connections per second fills its accept queue after B / (lambda - mu).
 
-use super::claim::Tolerance::{Absolute, Relative};
-use super::claim::{Measurement, Predictions};
 use super::components;
-use super::evidence::{EvidenceTable, mean, percent, seconds};
-use super::model::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
+use super::evidence_tables::{EvidenceTable, mean, ns_to_secs_or_nan, percent};
+use super::lesson_model::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
+use super::predictions::Tolerance::{Absolute, Relative};
+use super::predictions::{Measurement, Predictions};
 use super::request_tracing::{self, CallGuard, CallKey};
-use super::simulation::{host_id, period_ns, poisson_arrivals, secs_to_ns, sleep_until, with_timeout, workload_rng};
+use super::simulation_helpers::{
+    host_id, period_ns, poisson_arrivals, secs_to_ns, sleep_until, with_timeout, workload_rng,
+};
 use crate::tcp::events::DropCounters;
 use crate::tcp::{RTO, State, TcpError, TcpHandle, TcpSettings, TcpStream};
 use schism::host::Host;
@@ -135,14 +137,14 @@ impl ConnectionStorm {
             accept_backlog: self.accept_backlog as usize,
             ports: FIRST_PORT..=FIRST_PORT + (self.ports - 1),
             time_wait: Duration::from_secs_f64(self.time_wait_s),
-            buffer: BUFFER_BYTES,
+            buffer_bytes: BUFFER_BYTES,
             ..TcpSettings::default()
         }
     }
 }
 
-/// Each request records whether it failed for lack of a port.
-type Sim = components::LessonSim<ConnectionStorm, Log, bool>;
+/// The lesson's simulation state. The detail of each request is whether it failed for lack of a port.
+type Sim = components::LessonSim<ConnectionStorm, RunLog, bool>;
 
 /// A sample of the server's TCP stack.
 #[derive(Debug, Clone, Copy, Default)]
@@ -153,7 +155,7 @@ struct StackSample {
 }
 
 #[derive(Default)]
-struct Log {
+struct RunLog {
     samples: Vec<StackSample>,
     first_accepted_ns: Option<u64>,
     /// The number of connections in TIME-WAIT at the end, on the client and on the server.
@@ -162,17 +164,17 @@ struct Log {
 
 impl LessonModel for ConnectionStorm {
     fn bounds(&self) -> Vec<ParameterBound> {
-        let spread = |mean: f64| mean + 5.0 * mean.sqrt();
+        let with_headroom = |mean: f64| mean + 5.0 * mean.sqrt();
         let rate = self.requests_per_s;
         vec![
             // Clients must time out before the kernel retransmits a dropped SYN.
             ("timeout_s", 2.0 * self.unpooled_latency_s()..=RTO.as_secs_f64() - 0.1),
-            ("longer_backlog", spread(self.half_open()).ceil()..=8192.0),
+            ("longer_backlog", with_headroom(self.half_open()).ceil()..=8192.0),
             ("accepts_per_s", 10.0..=0.8 * rate),
             // The ports must run out before the final window.
             ("ports", 1000.0..=(rate * (self.storm_s - FINAL_WINDOW_S - 0.2)).clamp(1000.0, 28_232.0)),
             ("time_wait_s", self.duration_s()..=240.0),
-            ("pool_size", spread(self.required_pool_size()).ceil()..=4000.0),
+            ("pool_size", with_headroom(self.required_pool_size()).ceil()..=4000.0),
             // The pool must be small enough that waits exceed the timeout before the final window.
             ("small_pool_size", 1.0..=(0.6 * self.required_pool_size()).floor()),
             ("tick_ms", 1.0..=self.latency_ms.min(5) as f64),
@@ -185,28 +187,40 @@ impl LessonModel for ConnectionStorm {
 
     fn add_predictions(&self, claims: &mut Predictions) {
         let (relative, percent_points) = (Relative(0.1), Absolute(3.0));
-        let lost = erlang_b(self.syn_backlog, self.half_open());
+        let drop_probability = erlang_b(self.syn_backlog, self.half_open());
         let offered = self.requests_per_s * self.storm_s;
         let ports = f64::from(self.ports);
-        let opened = (1000.0 * self.unpooled_latency_s(), "ms");
+        let unpooled_latency = (1000.0 * self.unpooled_latency_s(), "ms");
         for variant in [PER_REQUEST, LONGER_QUEUE, SERVER_CLOSES, RESET] {
-            claims.add(LATENCY, variant, opened, relative, "2 RTT + S: one round trip to connect, one for the request");
+            claims.add(
+                LATENCY,
+                variant,
+                unpooled_latency,
+                relative,
+                "2 RTT + S: one round trip to connect, one for the request",
+            );
         }
-        claims.add(SYNS_DROPPED, PER_REQUEST, (100.0 * lost, "%"), percent_points, "Erlang-B(B, lambda RTT)");
-        let used = offered * (1.0 - lost);
+        claims.add(
+            SYNS_DROPPED,
+            PER_REQUEST,
+            (100.0 * drop_probability, "%"),
+            percent_points,
+            "Erlang-B(B, lambda RTT)",
+        );
+        let ports_used = offered * (1.0 - drop_probability);
         // If the ports run out as well, the two causes cannot be separated.
-        if used < 0.9 * ports {
+        if ports_used < 0.9 * ports {
             claims.add(
                 SERVED_AT_END,
                 PER_REQUEST,
-                (100.0 * (1.0 - lost), "%"),
+                (100.0 * (1.0 - drop_probability), "%"),
                 percent_points,
                 "the requests whose SYN was not dropped",
             );
             claims.add(
                 CLIENT_TIME_WAIT,
                 PER_REQUEST,
-                (used, "ports"),
+                (ports_used, "ports"),
                 relative,
                 "each closed connection stays in TIME-WAIT beyond the storm",
             );
@@ -223,14 +237,21 @@ impl LessonModel for ConnectionStorm {
         claims.add(SERVED_AT_END, LONGER_QUEUE, (0.0, "%"), percent_points, "no port is released until TIME-WAIT ends");
         claims.add(CLIENT_TIME_WAIT, LONGER_QUEUE, (ports, "ports"), relative, "P");
         let growing_per_s = self.requests_per_s - self.accepts_per_s;
-        let full_s = f64::from(self.accept_backlog) / growing_per_s;
+        let queue_full_s = f64::from(self.accept_backlog) / growing_per_s;
         // Arrivals are random, so allow four standard deviations of their count, and at least 10 %.
-        let random = 4.0 * (self.requests_per_s * full_s).sqrt() / f64::from(self.accept_backlog);
-        if random <= 0.15 && full_s < 0.9 * ports / self.requests_per_s {
-            claims.add(QUEUE_FULL_AFTER, SLOW_ACCEPT, (full_s, "s"), Relative(random.max(0.1)), "B / (lambda - mu)");
+        let relative_noise = 4.0 * (self.requests_per_s * queue_full_s).sqrt() / f64::from(self.accept_backlog);
+        if relative_noise <= 0.15 && queue_full_s < 0.9 * ports / self.requests_per_s {
+            claims.add(
+                QUEUE_FULL_AFTER,
+                SLOW_ACCEPT,
+                (queue_full_s, "s"),
+                Relative(relative_noise.max(0.1)),
+                "B / (lambda - mu)",
+            );
         }
-        let useless_s = 1.2 * self.timeout_s / (self.required_pool_size() / f64::from(self.small_pool_size) - 1.0);
-        if useless_s + FINAL_WINDOW_S < self.storm_s {
+        let timeouts_start_s =
+            1.2 * self.timeout_s / (self.required_pool_size() / f64::from(self.small_pool_size) - 1.0);
+        if timeouts_start_s + FINAL_WINDOW_S < self.storm_s {
             claims.add(
                 SERVED_AT_END,
                 FEW_CONNECTIONS,
@@ -268,7 +289,7 @@ impl LessonModel for ConnectionStorm {
         claims.add(LATENCY, POOL, (1000.0 * self.pooled_latency_s(), "ms"), relative, "RTT + S");
     }
 
-    fn load(&self, seed: u64) -> Vec<RequestArrival> {
+    fn generate_load(&self, seed: u64) -> Vec<RequestArrival> {
         let mut load = poisson_arrivals(&mut workload_rng(seed), self.requests_per_s, self.storm_s, 0);
         load.iter_mut().for_each(|arrival| arrival.at_us += (STORM_START_S * 1e6) as u64);
         load
@@ -320,9 +341,9 @@ impl Sim {
             if request.is_empty() {
                 return;
             }
-            let wire = CallKey::Port(host_id(&host, CLIENT), stream.client_port());
+            let call_key = CallKey::Port(host_id(&host, CLIENT), stream.client_port());
             let (task_host, work) = (host.clone(), Duration::from_secs_f64(self.params.service_ms / 1000.0));
-            request_tracing::handle_in_context(&host, &wire, || async move { task_host.sleep(work).await }).await;
+            request_tracing::handle_in_context(&host, &call_key, || async move { task_host.sleep(work).await }).await;
             if stream.write(b"answer").await.is_err() || self.variant == SERVER_CLOSES {
                 return;
             }
@@ -341,7 +362,7 @@ impl Sim {
     async fn client(self: Rc<Self>, host: Host) {
         let tcp = self.start_stack(&host, 0);
         let pool_size = self.params.pool_size_of(self.variant).unwrap_or_default();
-        let pool = Rc::new(Pool { free: Semaphore::new(0), idle: RefCell::default() });
+        let pool = Rc::new(ConnectionPool { permits: Semaphore::new(0), idle: RefCell::default() });
         for number in 0..pool_size {
             let (pool, tcp, task_host) = (pool.clone(), tcp.clone(), host.clone());
             host.spawn(async move {
@@ -354,7 +375,7 @@ impl Sim {
         self.offer(host, async move |sim, host, number| sim.request(host, &tcp, &pool, number).await).await;
     }
 
-    async fn request(&self, host: &Host, tcp: &TcpHandle, pool: &Pool, number: usize) -> bool {
+    async fn request(&self, host: &Host, tcp: &TcpHandle, pool: &ConnectionPool, number: usize) -> bool {
         let at_ns = host.now_ns();
         let result = if self.params.pool_size_of(self.variant).is_some() {
             // A request that has been sent is never abandoned, so that its connection can be reused.
@@ -364,7 +385,7 @@ impl Sim {
                 None => Err(TcpError::TimedOut),
             }
         } else {
-            let opened = async {
+            let attempt = async {
                 let handshake =
                     CallGuard::begin(host, None, "SYN sent: connecting to the api", self.params.round_trip_ns());
                 let stream = tcp.connect(host_id(host, API), PORT).await?;
@@ -381,24 +402,24 @@ impl Sim {
                 }
                 Ok(())
             };
-            with_timeout(self.params.timeout_s, opened).await.unwrap_or(Err(TcpError::TimedOut))
+            with_timeout(self.params.timeout_s, attempt).await.unwrap_or(Err(TcpError::TimedOut))
         };
         *self.detail(number) = result == Err(TcpError::NoPort);
         result.is_ok() && host.now_ns() - at_ns <= secs_to_ns(self.params.timeout_s)
     }
 
     async fn send_request(&self, host: &Host, stream: &TcpStream) -> Result<(), TcpError> {
-        let wire = Some(CallKey::Port(host.id(), stream.client_port()));
-        let leg = CallGuard::begin(host, wire, "established: request to the api", self.params.round_trip_ns() / 2);
+        let call_key = Some(CallKey::Port(host.id(), stream.client_port()));
+        let call = CallGuard::begin(host, call_key, "established: request to the api", self.params.round_trip_ns() / 2);
         stream.write(b"question").await?;
         let response = stream.read().await?;
-        leg.complete();
+        call.complete();
         if response.is_empty() { Err(TcpError::Closed) } else { Ok(()) }
     }
 
     fn measure(&self) -> Vec<Measurement> {
         let (p, log, requests) = (&self.params, self.log(), self.requests());
-        let took_ms: f64 = requests.latencies_ns().map(|ns| ns as f64 / 1e6).sum();
+        let total_latency_ms: f64 = requests.latencies_ns().map(|ns| ns as f64 / 1e6).sum();
         let dropped = log.samples.last().map_or(0, |sample| sample.counts.syn_queue_full);
         let no_port = requests.filter(|request| request.detail);
         let no_port_ns = no_port.iter().map(|request| request.at_ns).min();
@@ -410,17 +431,17 @@ impl Sim {
         let full = log.samples.iter().find(|sample| sample.counts.accept_queue_full > 0);
         let full_ns = full.zip(log.first_accepted_ns).map(|(sample, from_ns)| sample.at_ns - from_ns);
         vec![
-            Measurement::new(LATENCY, took_ms / requests.served().count() as f64),
+            Measurement::new(LATENCY, total_latency_ms / requests.served().count() as f64),
             Measurement::new(SYNS_DROPPED, percent(dropped as usize, requests.count() - no_port.count())),
             Measurement::new(HALF_OPEN, mean(half_open)),
-            Measurement::new(QUEUE_FULL_AFTER, seconds(full_ns)),
+            Measurement::new(QUEUE_FULL_AFTER, ns_to_secs_or_nan(full_ns)),
             Measurement::new(
                 PORTS_EXHAUSTED_AFTER,
                 no_port_ns.map_or(f64::NAN, |at_ns| at_ns as f64 / 1e9 - STORM_START_S),
             ),
             Measurement::new(
                 SERVED_AT_END,
-                requests.offered((p.storm_end_s() - FINAL_WINDOW_S, p.duration_s())).percent_served(),
+                requests.offered_in((p.storm_end_s() - FINAL_WINDOW_S, p.duration_s())).percent_served(),
             ),
             Measurement::new(CLIENT_TIME_WAIT, log.time_wait[0] as f64),
             Measurement::new(SERVER_TIME_WAIT, log.time_wait[1] as f64),
@@ -439,7 +460,7 @@ impl Sim {
             let dropped = |sample: Option<&&StackSample>| sample.map_or(0, |sample| sample.counts.syn_queue_full);
             let dropped = dropped(samples.last()) - dropped(samples.first());
             let half_open = samples.last().map_or(0, |sample| sample.half_open);
-            let (at, offered) = (format!("{:.1}", f64::from(row) * ROW_S), requests.offered(period_s));
+            let (at, offered) = (format!("{:.1}", f64::from(row) * ROW_S), requests.offered_in(period_s));
             let (served, no_port) = (offered.served().count(), offered.filter(|request| request.detail).count());
             table.push_cells(&[
                 &at,
@@ -456,20 +477,20 @@ impl Sim {
 }
 
 /// A connection pool that serves waiters in FIFO order.
-struct Pool {
-    free: Semaphore,
+struct ConnectionPool {
+    permits: Semaphore,
     idle: RefCell<Vec<TcpStream>>,
 }
 
-impl Pool {
+impl ConnectionPool {
     async fn take(&self) -> TcpStream {
-        self.free.acquire().await.expect("the semaphore is never closed").forget();
+        self.permits.acquire().await.expect("the semaphore is never closed").forget();
         self.idle.borrow_mut().pop().expect("each permit has an idle connection")
     }
 
     fn put(&self, stream: TcpStream) {
         self.idle.borrow_mut().push(stream);
-        self.free.add_permits(1);
+        self.permits.add_permits(1);
     }
 }
 

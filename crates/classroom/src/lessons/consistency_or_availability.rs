@@ -6,14 +6,14 @@
 //! on a write that cannot be acknowledged, and its reads would appear to fail. Half of each site's clients therefore
 //! only read, and the others only write.
 
-use super::claim::Tolerance::Absolute;
-use super::claim::{Measurement, Predictions};
-use super::model::{DerivedValue, HasDescription, LessonModel, VariantResults, VariantSetup};
+use super::lesson_model::{DerivedValue, HasModelDescription, LessonModel, VariantResults, VariantSetup};
+use super::predictions::Tolerance::Absolute;
+use super::predictions::{Measurement, Predictions};
 use super::replicated_systems::{
-    OperationFilter, availability_table, fit_duration, indicator, majority, partition, partition_figures,
-    percent_served, run_checked, scenario, settled_period_s, site,
+    OperationFilter, availability_table, builtin_scenario, fit_duration, indicator, majority, partition,
+    partition_derived_values, percent_served, run_checked, settled_period_s, site,
 };
-use schism::fault::model::Fault;
+use schism::fault::schedule::Fault;
 use schism::kv::Op;
 use schism::run::RunError;
 use schism::run::System;
@@ -29,7 +29,7 @@ const CLIENTS_PER_ROLE: u16 = 3;
 
 /// The nodes that a design must reach before it responds.
 #[derive(Clone, Copy, PartialEq)]
-enum Requirement {
+enum NodeRequirement {
     /// Any node.
     One,
     /// The primary, which is in the east and never fails over.
@@ -41,13 +41,13 @@ enum Requirement {
 }
 
 /// Each design with its requirements for reads and for writes.
-const DESIGNS: [(System, Requirement, Requirement); 6] = [
-    (System::DUAL_PRIMARY, Requirement::One, Requirement::One),
-    (System::PRIMARY_BACKUP_ASYNC, Requirement::One, Requirement::One),
-    (System::PRIMARY_BACKUP_SYNC, Requirement::Primary, Requirement::All),
-    (System::LEASE, Requirement::Majority, Requirement::Majority),
-    (System::QUORUM, Requirement::Majority, Requirement::Majority),
-    (System::RAFT, Requirement::Majority, Requirement::Majority),
+const DESIGNS: [(System, NodeRequirement, NodeRequirement); 6] = [
+    (System::DUAL_PRIMARY, NodeRequirement::One, NodeRequirement::One),
+    (System::PRIMARY_BACKUP_ASYNC, NodeRequirement::One, NodeRequirement::One),
+    (System::PRIMARY_BACKUP_SYNC, NodeRequirement::Primary, NodeRequirement::All),
+    (System::LEASE, NodeRequirement::Majority, NodeRequirement::Majority),
+    (System::QUORUM, NodeRequirement::Majority, NodeRequirement::Majority),
+    (System::RAFT, NodeRequirement::Majority, NodeRequirement::Majority),
 ];
 
 /// The lesson's parameters, documented with their symbols in `lessons/consistency-or-availability.toml`.
@@ -61,20 +61,20 @@ pub(super) struct ConsistencyOrAvailability {
 }
 
 impl ConsistencyOrAvailability {
-    /// Returns whether the east and the west meet the requirement.
-    fn available_sides(&self, requirement: Requirement) -> [bool; 2] {
+    /// Returns whether each side, east and west, meets `requirement` during the partition.
+    fn available_sides(&self, requirement: NodeRequirement) -> [bool; 2] {
         let all = self.east + self.west;
         match requirement {
-            Requirement::One => [true, true],
-            Requirement::Primary => [true, false],
-            Requirement::All => [self.east, self.west].map(|side| side == all),
-            Requirement::Majority => [self.east, self.west].map(|side| side >= majority(all)),
+            NodeRequirement::One => [true, true],
+            NodeRequirement::Primary => [true, false],
+            NodeRequirement::All => [self.east, self.west].map(|side| side == all),
+            NodeRequirement::Majority => [self.east, self.west].map(|side| side >= majority(all)),
         }
     }
 
     /// Builds the partition scenario, with clients that either read or write.
     fn scenario(&self, system: System, setup: &VariantSetup) -> Scenario {
-        let mut scenario = scenario("split-brain");
+        let mut scenario = builtin_scenario("split-brain");
         scenario.sites =
             vec![site("east", self.east, 2 * CLIENTS_PER_ROLE), site("west", self.west, 2 * CLIENTS_PER_ROLE)];
         scenario.faults = setup.faults.clone();
@@ -83,9 +83,9 @@ impl ConsistencyOrAvailability {
         let mut scenario = scenario.to_explicit(system.name(), setup.seed);
         for scripted in scenario.explicit.iter_mut().flat_map(|explicit| &mut explicit.script) {
             let key = scripted.op.key();
-            let reads = scripted.client % 2 == 0;
+            let is_reader = scripted.client % 2 == 0;
             // By convention, a write's value is its operation ID.
-            scripted.op = if reads { Op::Get { key } } else { Op::Put { key, value: u64::from(scripted.id) } };
+            scripted.op = if is_reader { Op::Get { key } } else { Op::Put { key, value: u64::from(scripted.id) } };
         }
         scenario
     }
@@ -93,27 +93,28 @@ impl ConsistencyOrAvailability {
 
 impl LessonModel for ConsistencyOrAvailability {
     fn derived_values(&self) -> Vec<DerivedValue> {
-        [partition_figures(self.partition_at_s, self.partition_s), vec![("each", CLIENTS_PER_ROLE.into())]].concat()
+        [partition_derived_values(self.partition_at_s, self.partition_s), vec![("each", CLIENTS_PER_ROLE.into())]]
+            .concat()
     }
 
     fn add_predictions(&self, claims: &mut Predictions) {
         for ((_, reads, writes), variant) in DESIGNS.iter().zip(self.variants()) {
             for (names, requirement) in [(READS, *reads), (WRITES, *writes)] {
                 let rationale = match requirement {
-                    Requirement::One => "each side has a node that responds",
-                    Requirement::Primary => "the primary is in the east, responds on its own, and never fails over",
-                    Requirement::All => "neither side has every node",
-                    Requirement::Majority => "at most one side has a majority",
+                    NodeRequirement::One => "each side has a node that responds",
+                    NodeRequirement::Primary => "the primary is in the east, responds on its own, and never fails over",
+                    NodeRequirement::All => "neither side has every node",
+                    NodeRequirement::Majority => "at most one side has a majority",
                 };
                 for (claim, served) in names.into_iter().zip(self.available_sides(requirement)) {
-                    let (share, within) = ((100.0 * indicator(served), "%"), Absolute(5.0));
-                    claims.add(claim, variant.name, share, within, rationale);
+                    let (availability, tolerance) = ((100.0 * indicator(served), "%"), Absolute(5.0));
+                    claims.add(claim, variant.name, availability, tolerance, rationale);
                 }
             }
             // If only one side writes, the other cannot contradict it.
-            let contradicts = self.available_sides(*writes) == [true, true];
-            let rationale = if contradicts { "both sides write" } else { "at most one side writes" };
-            let linearizable = (indicator(!contradicts), "");
+            let both_sides_write = self.available_sides(*writes) == [true, true];
+            let rationale = if both_sides_write { "both sides write" } else { "at most one side writes" };
+            let linearizable = (indicator(!both_sides_write), "");
             claims.add(LINEARIZABLE, variant.name, linearizable, Absolute(0.0), rationale);
         }
     }
@@ -128,13 +129,13 @@ impl LessonModel for ConsistencyOrAvailability {
         let scenario = self.scenario(system, setup);
         let period_s = settled_period_s(&scenario, self.partition_at_s, self.partition_s);
         run_checked(&scenario, system, setup, availability_table, |run| {
-            let share = |site: &str, writes| {
+            let availability = |site: &str, writes| {
                 percent_served(run, OperationFilter { sites: &[site], period_s, writes: Some(writes) })
             };
             let mut measured = Vec::new();
             for (side, site) in ["east", "west"].into_iter().enumerate() {
-                measured.push(Measurement::new(READS[side], share(site, false)));
-                measured.push(Measurement::new(WRITES[side], share(site, true)));
+                measured.push(Measurement::new(READS[side], availability(site, false)));
+                measured.push(Measurement::new(WRITES[side], availability(site, true)));
             }
             measured.push(Measurement::new(LINEARIZABLE, run.outcome.linearizable.map_or(f64::NAN, indicator)));
             measured

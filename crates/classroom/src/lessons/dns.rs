@@ -7,7 +7,7 @@ use hickory_proto::rr::rdata::{A, NS};
 use hickory_proto::rr::{Name, RData, Record, RecordType};
 use rand::RngExt;
 use schism::host::Host;
-pub(crate) use schism::host::address::{host_address, host_at_address};
+pub(crate) use schism::host::ip_address::{host_address, host_at_address};
 use schism::trace::HostId;
 use std::net::Ipv4Addr;
 use std::rc::Rc;
@@ -39,10 +39,10 @@ fn encode_query(id: u16, name: &str) -> Vec<u8> {
     encode(&message)
 }
 
-fn encode_response(request: &Message, name: &Name, answer: DnsResponse) -> Vec<u8> {
+fn encode_response(request: &Message, name: &Name, response: DnsResponse) -> Vec<u8> {
     let mut message = Message::response(request.metadata.id, OpCode::Query);
     message.add_queries(request.queries.iter().cloned());
-    match answer {
+    match response {
         DnsResponse::Address(address, ttl_s) => {
             message.add_answer(Record::from_rdata(name.clone(), ttl_s, RData::A(A(address))));
         }
@@ -78,12 +78,14 @@ fn decode_response(message: &Message) -> DnsResponse {
 pub(crate) async fn query(host: &Host, server: HostId, name: &str, timeout: Duration) -> Option<DnsResponse> {
     let socket = host.bind_datagram_socket(None).ok()?;
     let id = host.with_rng(|rng| rng.random());
-    let (label, one_way_ns) =
-        (format!("DNS query to {}", host.fabric().name(server)), host.fabric().one_way_latency(host.id(), server));
-    let leg =
+    let (label, one_way_ns) = (
+        format!("DNS query to {}", host.sim_state().host_name(server)),
+        host.sim_state().one_way_latency(host.id(), server),
+    );
+    let call =
         CallGuard::begin(host, Some(CallKey::Port(host.id(), socket.port())), &label, one_way_ns.as_nanos() as u64);
     socket.send(&encode_query(id, name), (server, PORT));
-    let answer = async {
+    let response = async {
         loop {
             let datagram = socket.receive().await;
             match Message::from_vec(&datagram.bytes) {
@@ -94,11 +96,11 @@ pub(crate) async fn query(host: &Host, server: HostId, name: &str, timeout: Dura
             }
         }
     };
-    let answer = tokio::time::timeout(timeout, answer).await.ok();
-    if answer.is_some() {
-        leg.complete();
+    let response = tokio::time::timeout(timeout, response).await.ok();
+    if response.is_some() {
+        call.complete();
     }
-    answer
+    response
 }
 
 /// Serves queries forever, each in its own task.
@@ -111,11 +113,11 @@ pub(crate) async fn serve(host: Host, handler: impl AsyncFn(&Host, String) -> Dn
         let Some(name) = request.queries.first().map(|query| query.name().clone()) else { continue };
         let (from, port) = datagram.from;
         let (handler, server, ascii) = (handler.clone(), host.clone(), name.to_ascii());
-        let answer = request_tracing::handle_in_context(&host, &CallKey::Port(from, port), || async move {
+        let response = request_tracing::handle_in_context(&host, &CallKey::Port(from, port), || async move {
             handler(&server, ascii).await
         });
         let socket = socket.clone();
-        host.spawn(async move { socket.send(&encode_response(&request, &name, answer.await), datagram.from) });
+        host.spawn(async move { socket.send(&encode_response(&request, &name, response.await), datagram.from) });
     }
 }
 
@@ -155,10 +157,11 @@ mod tests {
         let request = Message::from_vec(&encode_query(7, "www.shop.example.")).unwrap();
         assert_eq!((request.metadata.id, request.queries[0].name()), (7, &name));
         let server = host_address(HostId(300));
-        for answer in [DnsResponse::Address(server, 60), DnsResponse::Delegation(server, 86_400), DnsResponse::Failure]
+        for response in
+            [DnsResponse::Address(server, 60), DnsResponse::Delegation(server, 86_400), DnsResponse::Failure]
         {
-            let message = Message::from_vec(&encode_response(&request, &name, answer)).unwrap();
-            assert_eq!((message.metadata.id, decode_response(&message)), (7, answer));
+            let message = Message::from_vec(&encode_response(&request, &name, response)).unwrap();
+            assert_eq!((message.metadata.id, decode_response(&message)), (7, response));
         }
         assert_eq!(host_at_address(server), HostId(300));
     }

@@ -5,15 +5,15 @@
 //! fraction r TTL / (1 + r TTL) of the time, and one with more than t left to live for a fraction r (TTL - t) / (1 + r
 //! TTL).
 
-use super::claim::Tolerance::{Absolute, Relative};
-use super::claim::{Measurement, Predictions};
 use super::components;
 use super::dns::{self, DnsResponse, IterativeResolver, host_address, host_at_address};
-use super::evidence::{EvidenceTable, percentile, seconds};
+use super::evidence_tables::{EvidenceTable, ns_to_secs_or_nan, percentile};
 use super::http::{HttpConnection, HttpResponse, get, get_ok, serve};
-use super::model::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
+use super::lesson_model::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
+use super::predictions::Tolerance::{Absolute, Relative};
+use super::predictions::{Measurement, Predictions};
 use super::request_tracing;
-use super::simulation::{
+use super::simulation_helpers::{
     assign_random_kinds, blackhole, host_id, poisson_arrivals, sleep_until, timed_fault, with_timeout, workload_rng,
 };
 use hyper::StatusCode;
@@ -36,8 +36,8 @@ const LOWERED_LATE: &str = "lowered-late";
 const RESOLVER: &str = "one-resolver";
 const KEEP_ALIVE: &str = "keep-alive";
 const BALANCER: &str = "balancer";
-const DEAD_ADDRESS: &str = "dead-address";
-const DEAD_BEHIND_BALANCER: &str = "dead-behind-balancer";
+const CRASHED_SERVER: &str = "dead-address";
+const CRASHED_BEHIND_BALANCER: &str = "dead-behind-balancer";
 
 const STALE_REQUESTS: &str = "requests to the old address after TTL / 2";
 const LAST_STALE_REQUEST: &str = "last request to the old address";
@@ -46,7 +46,7 @@ const FAILED: &str = "requests that failed after the move";
 const FAILURE_LATENCY: &str = "latency of a failed request";
 
 /// The name of the service that moves.
-const NAME: &str = "www.shop.example.";
+const SERVICE_NAME: &str = "www.shop.example.";
 /// The DNS timeout of clients and resolvers.
 const DNS_TIMEOUT: Duration = Duration::from_secs(1);
 /// The TTL of delegations, in seconds.
@@ -83,7 +83,7 @@ impl DnsFailover {
     /// Returns the TTL that the authoritative server hands out at time `t_s`.
     fn ttl_s(&self, variant: &str, t_s: f64) -> u32 {
         let lowered_s = match variant {
-            TTL_HOUR | RESOLVER | DEAD_ADDRESS => f64::INFINITY,
+            TTL_HOUR | RESOLVER | CRASHED_SERVER => f64::INFINITY,
             LOWERED_IN_TIME => self.move_at_min - self.old_ttl_s(),
             LOWERED_LATE => self.move_at_min - self.late_fraction * self.old_ttl_s(),
             _ => f64::NEG_INFINITY,
@@ -111,26 +111,26 @@ impl DnsFailover {
         let failed = per_s * self.requests_per_min * old_s.powi(2) / 2.0 / (1.0 + self.requests_per_min * old_s);
         let rationale =
             "summed over all minutes, c r x r TTL^2 / 2 / (1 + r TTL), whether the server is down or refuses";
-        for variant in [TTL_HOUR, DEAD_ADDRESS] {
+        for variant in [TTL_HOUR, CRASHED_SERVER] {
             claims.add(FAILED, variant, (failed, "lost"), Relative(0.15), rationale);
         }
         let rationale = "one round trip to connect and one for the 503";
         claims.add(FAILURE_LATENCY, TTL_HOUR, (4.0 * self.one_way_s(), "min"), Relative(0.15), rationale);
         let rationale = "no response arrives, so the client waits for its timeout";
-        claims.add(FAILURE_LATENCY, DEAD_ADDRESS, (self.timeout_min, "min"), Relative(0.15), rationale);
-        let noticed = (self.detection_time_s(), "min");
+        claims.add(FAILURE_LATENCY, CRASHED_SERVER, (self.timeout_min, "min"), Relative(0.15), rationale);
+        let detection_time = (self.detection_time_s(), "min");
         let width = self.check_interval_min / 2.0 + 6.0 * self.one_way_s();
         let rationale = "the midpoint of (k - 1) I + tau and k I + tau";
-        claims.add(LAST_STALE_REQUEST, DEAD_BEHIND_BALANCER, noticed, Absolute(width), rationale);
+        claims.add(LAST_STALE_REQUEST, CRASHED_BEHIND_BALANCER, detection_time, Absolute(width), rationale);
         // Four round trips for the lookup, and two for each of three servers.
         let network_s = 20.0 * self.one_way_s();
         if self.balancer_timeout_min + network_s < self.timeout_min {
             let rationale = "the load balancer times out before its clients and retries on the other server";
-            claims.add(FAILED, DEAD_BEHIND_BALANCER, (0.0, "lost"), Absolute(1.0), rationale);
+            claims.add(FAILED, CRASHED_BEHIND_BALANCER, (0.0, "lost"), Absolute(1.0), rationale);
         } else if self.balancer_timeout_min > self.timeout_min {
             let rationale = "clients time out before the load balancer: c r until its health checks fail";
-            let within = Absolute(per_s * width + 0.15 * per_s * noticed.0);
-            claims.add(FAILED, DEAD_BEHIND_BALANCER, (per_s * noticed.0, "lost"), within, rationale);
+            let tolerance = Absolute(per_s * width + 0.15 * per_s * detection_time.0);
+            claims.add(FAILED, CRASHED_BEHIND_BALANCER, (per_s * detection_time.0, "lost"), tolerance, rationale);
         }
     }
 
@@ -139,12 +139,12 @@ impl DnsFailover {
     }
 }
 
-/// Each request records whether it went to the old address, which is stale after the move.
-type Sim = components::LessonSim<DnsFailover, Log, bool>;
+/// The lesson's simulation state. The detail of each request is whether it went to the old address.
+type Sim = components::LessonSim<DnsFailover, RunLog, bool>;
 
 /// The observations recorded during a run.
 #[derive(Default)]
-struct Log {
+struct RunLog {
     /// The times of queries to the authoritative server.
     queries_s: Vec<f64>,
     /// The times at which the load balancer forwarded a request to the old address.
@@ -172,44 +172,63 @@ impl LessonModel for DnsFailover {
     fn add_predictions(&self, claims: &mut Predictions) {
         let (old_s, half_s) = (self.old_ttl_s(), self.old_ttl_s() / 2.0);
         let clients = f64::from(self.clients);
-        let none = Absolute(1.0);
-        let share = |share: f64| (100.0 * share, "%");
+        let one_point = Absolute(1.0);
+        let as_percent = |fraction: f64| (100.0 * fraction, "%");
         // Allow 15 % or 3.3 standard errors of the sampling noise, whichever is larger.
         let active_clients = clients * (1.0 - (-self.requests_per_min * 2.0 * HALF_WINDOW_S).exp());
-        let sampling_tolerance =
-            |share: f64, min: f64| Absolute(100.0 * min.max(3.3 * (share * (1.0 - share) / active_clients).sqrt()));
+        let sampling_tolerance = |fraction: f64, min: f64| {
+            Absolute(100.0 * min.max(3.3 * (fraction * (1.0 - fraction) / active_clients).sqrt()))
+        };
         let rationale = "r (TTL - t) / (1 + r TTL), t = TTL / 2";
-        let holding = self.cached_fraction(old_s, half_s);
-        for variant in [TTL_HOUR, DEAD_ADDRESS] {
-            claims.add(STALE_REQUESTS, variant, share(holding), sampling_tolerance(holding, 0.15 * holding), rationale);
+        let stale_fraction = self.cached_fraction(old_s, half_s);
+        for variant in [TTL_HOUR, CRASHED_SERVER] {
+            claims.add(
+                STALE_REQUESTS,
+                variant,
+                as_percent(stale_fraction),
+                sampling_tolerance(stale_fraction, 0.15 * stale_fraction),
+                rationale,
+            );
         }
         let late_s = half_s + self.late_fraction * old_s;
         let rationale = "only records cached before the TTL was lowered live this long: r (TTL - a - t) / (1 + r TTL)";
-        let holding = self.cached_fraction(old_s, late_s);
+        let stale_fraction = self.cached_fraction(old_s, late_s);
         claims.add(
             STALE_REQUESTS,
             LOWERED_LATE,
-            share(holding),
-            sampling_tolerance(holding, 0.15 * holding),
+            as_percent(stale_fraction),
+            sampling_tolerance(stale_fraction, 0.15 * stale_fraction),
             rationale,
         );
         // The resolver looks the name up at 0, TTL, 2 TTL, ...
-        let flip_s = (self.move_at_min / old_s).ceil() * old_s - self.move_at_min;
+        let cache_expiry_s = (self.move_at_min / old_s).ceil() * old_s - self.move_at_min;
         let rationale = "all clients share one cached record and switch when it expires";
-        let before = if half_s + HALF_WINDOW_S < flip_s { 1.0 } else { 0.0 };
-        if (half_s - flip_s).abs() > HALF_WINDOW_S {
-            claims.add(STALE_REQUESTS, RESOLVER, share(before), none, rationale);
+        let resolver_stale_fraction = if half_s + HALF_WINDOW_S < cache_expiry_s { 1.0 } else { 0.0 };
+        if (half_s - cache_expiry_s).abs() > HALF_WINDOW_S {
+            claims.add(STALE_REQUESTS, RESOLVER, as_percent(resolver_stale_fraction), one_point, rationale);
         }
         // A client whose first request comes after the move uses the new address.
-        let known = 1.0 - (-self.requests_per_min * self.move_at_min).exp();
+        let connected_fraction = 1.0 - (-self.requests_per_min * self.move_at_min).exp();
         let rationale = "an open connection needs no DNS lookup";
-        claims.add(STALE_REQUESTS, KEEP_ALIVE, share(known), sampling_tolerance(known, 0.02), rationale);
+        claims.add(
+            STALE_REQUESTS,
+            KEEP_ALIVE,
+            as_percent(connected_fraction),
+            sampling_tolerance(connected_fraction, 0.02),
+            rationale,
+        );
         let rationale = "no cached record lives that long";
         for variant in [TTL_MINUTE, LOWERED_IN_TIME] {
-            claims.add(STALE_REQUESTS, variant, share(0.0), none, rationale);
+            claims.add(STALE_REQUESTS, variant, as_percent(0.0), one_point, rationale);
         }
-        for variant in [BALANCER, DEAD_BEHIND_BALANCER] {
-            claims.add(STALE_REQUESTS, variant, share(0.0), none, "the load balancer's address never changes");
+        for variant in [BALANCER, CRASHED_BEHIND_BALANCER] {
+            claims.add(
+                STALE_REQUESTS,
+                variant,
+                as_percent(0.0),
+                one_point,
+                "the load balancer's address never changes",
+            );
         }
         claims.add(
             LAST_STALE_REQUEST,
@@ -221,7 +240,7 @@ impl LessonModel for DnsFailover {
         claims.add(
             LAST_STALE_REQUEST,
             RESOLVER,
-            (flip_s, "min"),
+            (cache_expiry_s, "min"),
             Relative(0.1),
             "when the shared cached record expires",
         );
@@ -245,7 +264,7 @@ impl LessonModel for DnsFailover {
         self.predict_crashed(claims);
     }
 
-    fn load(&self, seed: u64) -> Vec<RequestArrival> {
+    fn generate_load(&self, seed: u64) -> Vec<RequestArrival> {
         let mut stream = workload_rng(seed);
         let load =
             poisson_arrivals(&mut stream, self.requests_per_min * f64::from(self.clients), self.duration_s() - 1.0, 0);
@@ -255,7 +274,7 @@ impl LessonModel for DnsFailover {
 
     fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
         let mut setup = setup.clone();
-        if [DEAD_ADDRESS, DEAD_BEHIND_BALANCER].contains(&setup.variant) {
+        if [CRASHED_SERVER, CRASHED_BEHIND_BALANCER].contains(&setup.variant) {
             setup.faults.push(timed_fault(self.move_at_min, self.old_ttl_s() + 3.0, blackhole("old")));
         }
         Sim::deploy(self, &setup, self.tick_ms, self.duration_s(), self.latency_ms)
@@ -282,35 +301,35 @@ fn now_s(host: &Host) -> f64 {
 }
 
 /// The DNS cache of a client or resolver, for a single name.
-struct Cache {
+struct DnsCache {
     /// The address and its expiry time in seconds.
     entry: Cell<Option<(Ipv4Addr, f64)>>,
     resolver: Cell<IterativeResolver>,
 }
 
-impl Cache {
-    fn new(host: &Host, entry: Option<(Ipv4Addr, f64)>) -> Cache {
-        Cache { entry: Cell::new(entry), resolver: Cell::new(IterativeResolver::from_root(host_id(host, "root"))) }
+impl DnsCache {
+    fn new(host: &Host, entry: Option<(Ipv4Addr, f64)>) -> DnsCache {
+        DnsCache { entry: Cell::new(entry), resolver: Cell::new(IterativeResolver::from_root(host_id(host, "root"))) }
     }
 
     /// Returns the address and its remaining TTL in seconds, unless the entry has expired.
     fn get(&self, host: &Host) -> Option<(Ipv4Addr, f64)> {
-        let (address, ends_s) = self.entry.get()?;
-        (ends_s > now_s(host)).then(|| (address, ends_s - now_s(host)))
+        let (address, expires_s) = self.entry.get()?;
+        (expires_s > now_s(host)).then(|| (address, expires_s - now_s(host)))
     }
 
     /// Resolves the name and caches the delegations.
     async fn resolve(&self, host: &Host) -> Option<(Ipv4Addr, u32)> {
-        let mut recursion = self.resolver.get();
-        let found = recursion.resolve(host, NAME, DNS_TIMEOUT).await?;
-        self.resolver.set(recursion);
-        Some(found)
+        let mut resolver = self.resolver.get();
+        let record = resolver.resolve(host, SERVICE_NAME, DNS_TIMEOUT).await?;
+        self.resolver.set(resolver);
+        Some(record)
     }
 }
 
 /// Runs a caching resolver that all clients share.
 async fn resolver(host: Host) {
-    let cache = Cache::new(&host, None);
+    let cache = DnsCache::new(&host, None);
     dns::serve(host, async move |host, _| {
         if let Some((address, left_s)) = cache.get(host) {
             request_tracing::annotate(host, SpanKind::Processing, "resolver cache hit");
@@ -324,7 +343,7 @@ async fn resolver(host: Host) {
 }
 
 struct Client {
-    cache: Cache,
+    cache: DnsCache,
     connection: RefCell<Option<HttpConnection>>,
 }
 
@@ -336,7 +355,7 @@ impl Sim {
     /// Returns the currently published address.
     fn published(&self, host: &Host) -> Ipv4Addr {
         let server = match self.variant {
-            BALANCER | DEAD_BEHIND_BALANCER => "balancer",
+            BALANCER | CRASHED_BEHIND_BALANCER => "balancer",
             _ if self.has_moved(host) => "new",
             _ => "old",
         };
@@ -396,11 +415,11 @@ impl Sim {
     fn steady_state_client(&self, host: &Host, number: u32) -> Client {
         let ttl_s = f64::from(self.params.ttl_s(self.variant, 0.0));
         let sample = |purpose: u64| rng::hash(self.seed, &[number.into(), purpose]);
-        let left_s = ttl_s * rng::scale_below(sample(1), 1 << 32) as f64 / (1u64 << 32) as f64;
-        let holds = self.variant != RESOLVER
+        let remaining_s = ttl_s * rng::scale_below(sample(1), 1 << 32) as f64 / (1u64 << 32) as f64;
+        let has_record = self.variant != RESOLVER
             && rng::bernoulli(sample(0), (self.params.cached_fraction(ttl_s, 0.0) * 1e6) as u32);
         Client {
-            cache: Cache::new(host, holds.then_some((self.published(host), left_s))),
+            cache: DnsCache::new(host, has_record.then_some((self.published(host), remaining_s))),
             connection: RefCell::new(None),
         }
     }
@@ -408,7 +427,7 @@ impl Sim {
     async fn clients(self: Rc<Self>, host: Host) {
         let clients: Rc<[Client]> =
             (0..self.params.clients).map(|number| self.steady_state_client(&host, number)).collect();
-        host.spawn(self.clone().inspect(host.clone(), clients.clone()));
+        host.spawn(self.clone().sample_caches(host.clone(), clients.clone()));
         self.offer(host, async move |sim, host, number| {
             let (client, target) = (&clients[sim.load[number].kind as usize], Cell::new(None));
             let reply = with_timeout(sim.params.timeout_min, sim.send_request(host, client, &target)).await.flatten();
@@ -420,7 +439,7 @@ impl Sim {
     }
 
     /// Samples some clients' caches shortly after the move.
-    async fn inspect(self: Rc<Self>, host: Host, clients: Rc<[Client]>) {
+    async fn sample_caches(self: Rc<Self>, host: Host, clients: Rc<[Client]>) {
         host.sleep(Duration::from_secs_f64(self.params.move_at_min + self.params.old_ttl_s() / 6.0)).await;
         let old = host_address(host_id(&host, "old"));
         let entry = |client: &Client| client.cache.get(&host).map(|(address, left_s)| (address == old, left_s));
@@ -439,7 +458,7 @@ impl Sim {
             None => {
                 let server = host_at_address(self.look_up(host, client).await?);
                 target.set(Some(server));
-                HttpConnection::open(host, host.fabric().name(server)).await.ok()?
+                HttpConnection::open(host, host.sim_state().host_name(server)).await.ok()?
             }
         };
         let reply = connection.get("/").await.ok();
@@ -462,7 +481,7 @@ impl Sim {
             return Some(address);
         }
         let (address, ttl_s) = if self.variant == RESOLVER {
-            match dns::query(host, host_id(host, "resolver"), NAME, 4 * DNS_TIMEOUT).await? {
+            match dns::query(host, host_id(host, "resolver"), SERVICE_NAME, 4 * DNS_TIMEOUT).await? {
                 DnsResponse::Address(address, ttl_s) => (address, ttl_s),
                 DnsResponse::Delegation(..) | DnsResponse::Failure => return None,
             }
@@ -478,51 +497,50 @@ impl Sim {
         let ended = self.requests().filter(|request| request.ended_ns.is_some());
         let measured_at_s = p.move_at_min + p.old_ttl_s() / 2.0;
         let near = ended.filter(|request| (request.at_ns as f64 / 1e9 - measured_at_s).abs() <= HALF_WINDOW_S);
-        let after = ended.offered((p.move_at_min, p.duration_s()));
+        let after = ended.offered_in((p.move_at_min, p.duration_s()));
         let to_old_s: Vec<f64> = match self.variant {
             // A crashed server does not respond, so use the load balancer's log.
-            DEAD_BEHIND_BALANCER => log.forwarded_to_old_s.clone(),
+            CRASHED_BEHIND_BALANCER => log.forwarded_to_old_s.clone(),
             _ => after.iter().filter(|request| request.detail).map(|request| request.at_ns as f64 / 1e9).collect(),
         };
         let failed = after.unserved();
-        let took_us = failed
+        let latencies_us = failed
             .iter()
             .filter(|request| request.detail)
-            .map(|request| ((seconds(request.ended_ns) - request.at_ns as f64 / 1e9) * 1e6) as u64);
+            .map(|request| ((ns_to_secs_or_nan(request.ended_ns) - request.at_ns as f64 / 1e9) * 1e6) as u64);
         let first_s = p.move_at_min / 10.0;
         let queries = log.queries_s.iter().filter(|t_s| (first_s..p.move_at_min).contains(*t_s)).count();
         vec![
             Measurement::new(STALE_REQUESTS, near.percent(|request| request.detail)),
             Measurement::new(LAST_STALE_REQUEST, to_old_s.into_iter().fold(p.move_at_min, f64::max) - p.move_at_min),
             Measurement::new(FAILED, failed.count() as f64),
-            Measurement::new(FAILURE_LATENCY, percentile(took_us, 0.5).map_or(f64::NAN, |us| us as f64 / 1e6)),
+            Measurement::new(FAILURE_LATENCY, percentile(latencies_us, 0.5).map_or(f64::NAN, |us| us as f64 / 1e6)),
             Measurement::new(QUERIES, queries as f64 / (p.move_at_min - first_s)),
         ]
     }
 
-    /// Builds tables of the responses around the move and of some caches ten minutes after it. Responses are grouped by
-    /// completion time, as in a server log: a request in flight during the move starts before it and is refused after
-    /// it.
+    /// Builds tables of the responses around the move, and of some caches ten minutes later. Responses are grouped by
+    /// completion time, as in a server log, because a request that starts before the move can be refused after it.
     fn evidence(&self) -> Vec<EvidenceTable> {
         let p = &self.params;
         let header = ["minutes after the move", "responses", "200", "503 from the old address"];
         let mut errors = EvidenceTable::new("monitoring of both addresses", &header);
         let step_s = p.old_ttl_s() / 30.0;
         for from_s in (-2..5).map(|step| f64::from(step) * step_s) {
-            let responses = self.requests().ended((p.move_at_min + from_s, p.move_at_min + from_s + step_s));
+            let responses = self.requests().ended_in((p.move_at_min + from_s, p.move_at_min + from_s + step_s));
             let refused = responses.unserved().filter(|request| request.detail).count();
             let minutes = format!("{from_s:.0} to {:.0}", from_s + step_s);
             errors.push_cells(&[&minutes, &responses.count(), &responses.served().count(), &refused]);
         }
-        let title = format!("dig {NAME} at six customers, {:.0} minutes after the move", p.old_ttl_s() / 6.0);
+        let title = format!("dig {SERVICE_NAME} at six customers, {:.0} minutes after the move", p.old_ttl_s() / 6.0);
         let mut caches = EvidenceTable::new(title, &["customer", "address", "minutes left"]);
-        for (number, held) in (1..).zip(&self.log().cache_samples) {
-            let (address, left) = match held {
+        for (number, entry) in (1..).zip(&self.log().cache_samples) {
+            let (address, remaining) = match entry {
                 Some((true, left_s)) => ("old", format!("{left_s:.0}")),
                 Some((false, left_s)) => ("new", format!("{left_s:.0}")),
                 None => ("not cached", "-".into()),
             };
-            caches.push_cells(&[&number, &address, &left]);
+            caches.push_cells(&[&number, &address, &remaining]);
         }
         vec![errors, caches]
     }

@@ -5,17 +5,17 @@
 //! request causes (1 - p^(A^L)) / (1 - p) attempts on average, or A^L if all fail. To the operator of the authoritative
 //! server, the network outage looks like an attack.
 
-use super::claim::Tolerance::{Absolute, Relative};
-use super::claim::{Measurement, Predictions};
 use super::components;
 use super::dns::{self, DnsResponse, host_address, query};
-use super::evidence::{EvidenceTable, mean};
-use super::model::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
+use super::evidence_tables::{EvidenceTable, mean};
+use super::lesson_model::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
+use super::predictions::Tolerance::{Absolute, Relative};
+use super::predictions::{Measurement, Predictions};
 use super::request_tracing;
-use super::simulation::{assign_random_kinds, count_in, host_id, paced_arrivals, packet_loss, workload_rng};
+use super::simulation_helpers::{assign_random_kinds, count_in, host_id, paced_arrivals, packet_loss, workload_rng};
 use rand::RngExt;
 use schism::fault::kinds::{Latency, Partition};
-use schism::fault::model::{Fault, Target};
+use schism::fault::schedule::{Fault, Target};
 use schism::host::Host;
 use schism::run::RunError;
 use schism::run::request_spans::SpanKind;
@@ -40,7 +40,7 @@ const QUERIES: [&str; 4] = [
 ];
 const SERVED: [&str; 4] =
     ["served in time, partitioned", "served in time, most lost", "served in time, half lost", "served in time, slow"];
-/// The outages are, in order: a partition, heavy loss, 50 % loss, and high latency.
+/// The index of the first outage. The outages are, in order: a partition, heavy loss, 50 % loss, and high latency.
 const PARTITIONED: usize = 0;
 const SLOW: usize = 3;
 
@@ -113,7 +113,8 @@ impl DnsOutage {
     }
 }
 
-/// The log holds the time of each authoritative query, and each request counts the queries that it caused.
+/// The lesson's simulation state. The log holds the time of each authoritative query, and the detail of each request is
+/// the number of queries that it caused.
 type Sim = components::LessonSim<DnsOutage, Vec<u64>, u32>;
 
 impl LessonModel for DnsOutage {
@@ -136,13 +137,17 @@ impl LessonModel for DnsOutage {
     fn add_predictions(&self, claims: &mut Predictions) {
         for variant in [NAIVE, ONE_LAYER] {
             let max_attempts: u32 = self.attempts(variant).iter().product();
-            for (outage, failing) in self.failure_probabilities().into_iter().enumerate() {
-                let lost = failing.powi(max_attempts as i32);
-                let queries = if failing < 1.0 { (1.0 - lost) / (1.0 - failing) } else { f64::from(max_attempts) };
-                let rationale = format!("(1 - p^{max_attempts}) / (1 - p), p = {failing}");
+            for (outage, failure_probability) in self.failure_probabilities().into_iter().enumerate() {
+                let all_attempts_fail = failure_probability.powi(max_attempts as i32);
+                let queries = if failure_probability < 1.0 {
+                    (1.0 - all_attempts_fail) / (1.0 - failure_probability)
+                } else {
+                    f64::from(max_attempts)
+                };
+                let rationale = format!("(1 - p^{max_attempts}) / (1 - p), p = {failure_probability}");
                 claims.add(QUERIES[outage], variant, (queries, "queries"), Relative(0.15), rationale);
-                let rationale = format!("1 - p^{max_attempts}, p = {failing}");
-                let served = (100.0 * (1.0 - lost), "%");
+                let rationale = format!("1 - p^{max_attempts}, p = {failure_probability}");
+                let served = (100.0 * (1.0 - all_attempts_fail), "%");
                 claims.add(SERVED[outage], variant, served, Absolute(7.0), rationale);
             }
         }
@@ -159,7 +164,7 @@ impl LessonModel for DnsOutage {
         }
     }
 
-    fn load(&self, seed: u64) -> Vec<RequestArrival> {
+    fn generate_load(&self, seed: u64) -> Vec<RequestArrival> {
         let mut stream = workload_rng(seed);
         assign_random_kinds(
             paced_arrivals(&mut stream, self.requests_per_s, self.duration_s() - 1.0, 0),
@@ -228,8 +233,8 @@ impl Sim {
             let until_ns = host.now_ns() + RECHECK_MS * 1_000_000;
             cache.borrow_mut().insert(name.into(), CacheEntry { until_ns, ..cached });
         }
-        let found = self.recurse(host, query_name, request).await;
-        match (found, cached) {
+        let resolved = self.recurse(host, query_name, request).await;
+        match (resolved, cached) {
             (Some(address), _) => {
                 let until_ns = host.now_ns() + u64::from(self.params.ttl_s) * 1_000_000_000;
                 cache.borrow_mut().insert(name.into(), CacheEntry { address, until_ns });
@@ -264,7 +269,7 @@ impl Sim {
         let [app, stub, _] = self.params.attempts(self.variant);
         let [app_timeout, stub_timeout, _] = self.params.timeouts(self.variant);
         for attempt in 0..app {
-            let by_stub = async {
+            let stub_lookup = async {
                 for _ in 0..stub {
                     let response = query(host, host_id(host, "resolver"), name, stub_timeout).await;
                     if matches!(response, Some(DnsResponse::Address(..))) {
@@ -273,7 +278,7 @@ impl Sim {
                 }
                 false
             };
-            if tokio::time::timeout(app_timeout, by_stub).await == Ok(true) {
+            if tokio::time::timeout(app_timeout, stub_lookup).await == Ok(true) {
                 return true;
             }
             if [ONE_LAYER, BOTH].contains(&self.variant) {
@@ -289,7 +294,7 @@ impl Sim {
     fn measure(&self) -> Vec<Measurement> {
         let measure_outage = |outage: usize| {
             let (from_s, until_s) = self.params.outage(outage);
-            let measured = self.requests().offered((from_s + 0.1, until_s - self.params.max_request_s()));
+            let measured = self.requests().offered_in((from_s + 0.1, until_s - self.params.max_request_s()));
             let queries = mean(measured.iter().map(|request| request.detail.into()));
             [Measurement::new(QUERIES[outage], queries), Measurement::new(SERVED[outage], measured.percent_served())]
         };
@@ -300,10 +305,10 @@ impl Sim {
     fn evidence(&self) -> Vec<EvidenceTable> {
         let header = ["second", "offered", "served in time", "unserved", "median ms", "authoritative queries"];
         let mut table = EvidenceTable::new("application and resolver counters", &header);
-        let (requests, begin_s) = (self.requests(), self.params.outage(PARTITIONED).0 as u32);
-        for second in begin_s - 3..begin_s + 4 {
+        let (requests, start_s) = (self.requests(), self.params.outage(PARTITIONED).0 as u32);
+        for second in start_s - 3..start_s + 4 {
             let period_s = (f64::from(second), f64::from(second + 1));
-            let (offered, ended) = (requests.offered(period_s).count(), requests.ended(period_s));
+            let (offered, ended) = (requests.offered_in(period_s).count(), requests.ended_in(period_s));
             let (served, unserved, median) = (ended.served().count(), ended.unserved().count(), ended.latency_ms(0.5));
             table.push_cells(&[&second, &offered, &served, &unserved, &median, &count_in(&self.log(), period_s)]);
         }

@@ -4,20 +4,20 @@
 //! where m is half the number of voters, rounded down. A client adds its own round trip to the leader. A linearizable
 //! read confirms leadership with a majority, and so takes as long (Raft dissertation, section 6.4).
 
-use super::claim::Tolerance::{Absolute, Relative};
-use super::claim::{Measurement, Predictions};
-use super::evidence::percentile;
-use super::model::{DerivedValue, HasDescription, LessonModel, VariantResults, VariantSetup};
+use super::evidence_tables::percentile;
+use super::lesson_model::{DerivedValue, HasModelDescription, LessonModel, VariantResults, VariantSetup};
+use super::predictions::Tolerance::{Absolute, Relative};
+use super::predictions::{Measurement, Predictions};
 use super::replicated_systems::{
-    OperationFilter, availability_table, majority, percent_served, run_checked, scenario, site, timeout_s,
+    OperationFilter, availability_table, builtin_scenario, majority, percent_served, run_checked, site, timeout_s,
 };
-use super::simulation::timed_fault;
+use super::simulation_helpers::timed_fault;
 use schism::fault::kinds::Crash;
-use schism::fault::model::{Fault, Target};
+use schism::fault::schedule::{Fault, Target};
 use schism::history::OperationStatus;
 use schism::run::System;
 use schism::run::{CompletedRun, RunError};
-use schism::scenario::{Scenario, Site};
+use schism::scenario::{Scenario, SiteConfig};
 use serde::{Deserialize, Serialize};
 
 const FRANKFURT: &str = "leader-in-frankfurt";
@@ -31,14 +31,16 @@ const READ_NEAR: &str = "read latency from Frankfurt";
 const ONE_DOWN: &str = "served in time, one site down";
 const TWO_DOWN: &str = "served in time, two sites down";
 
-/// In seconds: when the largest site crashes, when the two largest crash, the length of each outage, and the time that
-/// every node needs to detect it.
+/// The time at which the largest site crashes, in seconds.
 const ONE_DOWN_S: f64 = 42.0;
+/// The time at which the two largest sites crash, in seconds.
 const TWO_DOWN_S: f64 = 76.0;
+/// The length of each outage, in seconds.
 const DOWN_S: f64 = 24.0;
+/// The time within which every node detects an outage, in seconds.
 const DETECTION_S: f64 = 12.0;
 /// The period in which latencies are measured: after the first election and before the first fault.
-const QUIET_S: (f64, f64) = (8.0, 41.0);
+const FAULT_FREE_PERIOD_S: (f64, f64) = (8.0, 41.0);
 /// The latency quantile that is measured. At least this fraction of operations is not delayed by anything else.
 const UNDISTURBED_QUANTILE: f64 = 0.25;
 
@@ -63,13 +65,17 @@ fn voters(variant: &str) -> &'static [(&'static str, u16)] {
 impl FiveDataCentres {
     /// Builds the five-city scenario with the variant's voters.
     fn scenario(&self, variant: &str) -> Scenario {
-        let mut scenario = scenario("five-data-centres");
-        let homes = voters(variant);
-        let rest = ["frankfurt", "dublin", "virginia", "oregon", "tokyo"]
+        let mut scenario = builtin_scenario("five-data-centres");
+        let voters_by_city = voters(variant);
+        let cities_without_voters = ["frankfurt", "dublin", "virginia", "oregon", "tokyo"]
             .into_iter()
-            .filter(|city| !homes.iter().any(|(home, _)| home == city));
-        let sites: Vec<Site> =
-            homes.iter().copied().chain(rest.map(|city| (city, 0))).map(|(city, nodes)| site(city, nodes, 1)).collect();
+            .filter(|city| !voters_by_city.iter().any(|(voter_city, _)| voter_city == city));
+        let sites: Vec<SiteConfig> = voters_by_city
+            .iter()
+            .copied()
+            .chain(cities_without_voters.map(|city| (city, 0)))
+            .map(|(city, nodes)| site(city, nodes, 1))
+            .collect();
         scenario.sites = sites;
         for between in &mut scenario.latency.between {
             if between.b == "tokyo" && ["frankfurt", "dublin"].contains(&between.a.as_str()) {
@@ -101,9 +107,9 @@ impl FiveDataCentres {
     }
 
     /// Returns the round-trip time from the leader to a majority, in milliseconds.
-    fn commit_ms(scenario: &Scenario, homes: &[(&str, u16)]) -> f64 {
-        let leader = homes[0].0;
-        let mut others: Vec<f64> = homes
+    fn commit_ms(scenario: &Scenario, voters_by_city: &[(&str, u16)]) -> f64 {
+        let leader = voters_by_city[0].0;
+        let mut others: Vec<f64> = voters_by_city
             .iter()
             .flat_map(|(city, nodes)| {
                 let others = if *city == leader { nodes - 1 } else { *nodes };
@@ -111,31 +117,31 @@ impl FiveDataCentres {
             })
             .collect();
         others.sort_by(f64::total_cmp);
-        let all = homes.iter().map(|(_, nodes)| nodes).sum();
-        others[usize::from(majority(all)) - 2]
+        let total_voters = voters_by_city.iter().map(|(_, nodes)| nodes).sum();
+        others[usize::from(majority(total_voters)) - 2]
     }
 }
 
 /// Returns the names of the nodes in the variant's `sites` largest sites, and the number of remaining voters.
 fn nodes_of_largest_sites(variant: &str, sites: usize) -> (Vec<String>, u16) {
     let mut first = 1;
-    let mut homes: Vec<(u16, std::ops::Range<u16>)> = Vec::new();
+    let mut sites_by_size: Vec<(u16, std::ops::Range<u16>)> = Vec::new();
     for (_, nodes) in voters(variant) {
-        homes.push((*nodes, first..first + nodes));
+        sites_by_size.push((*nodes, first..first + nodes));
         first += nodes;
     }
-    homes.sort_by_key(|(nodes, range)| (std::cmp::Reverse(*nodes), range.start));
-    let crashed: Vec<u16> = homes.into_iter().take(sites).flat_map(|(_, range)| range).collect();
-    let left = first - 1 - crashed.len() as u16;
-    (crashed.into_iter().map(|node| format!("n{node}")).collect(), left)
+    sites_by_size.sort_by_key(|(nodes, range)| (std::cmp::Reverse(*nodes), range.start));
+    let crashed: Vec<u16> = sites_by_size.into_iter().take(sites).flat_map(|(_, range)| range).collect();
+    let remaining = first - 1 - crashed.len() as u16;
+    (crashed.into_iter().map(|node| format!("n{node}")).collect(), remaining)
 }
 
 impl LessonModel for FiveDataCentres {
     fn derived_values(&self) -> Vec<DerivedValue> {
         let scenario = self.scenario(FRANKFURT);
         vec![
-            ("quiet_from_s", QUIET_S.0),
-            ("quiet_until_s", QUIET_S.1),
+            ("quiet_from_s", FAULT_FREE_PERIOD_S.0),
+            ("quiet_until_s", FAULT_FREE_PERIOD_S.1),
             ("undisturbed", UNDISTURBED_QUANTILE),
             ("down_s", DOWN_S),
             ("one_down_s", ONE_DOWN_S),
@@ -148,21 +154,21 @@ impl LessonModel for FiveDataCentres {
 
     fn add_predictions(&self, claims: &mut Predictions) {
         for variant in self.variants() {
-            let (scenario, homes) = (self.scenario(variant.name), voters(variant.name));
-            let commit_ms = FiveDataCentres::commit_ms(&scenario, homes);
+            let (scenario, voters_by_city) = (self.scenario(variant.name), voters(variant.name));
+            let commit_ms = FiveDataCentres::commit_ms(&scenario, voters_by_city);
             for (claim, city) in [(WRITE_NEAR, "frankfurt"), (READ_NEAR, "frankfurt"), (WRITE_FAR, "tokyo")] {
-                let latency_ms = FiveDataCentres::round_trip_ms(&scenario, city, homes[0].0) + commit_ms;
+                let latency_ms = FiveDataCentres::round_trip_ms(&scenario, city, voters_by_city[0].0) + commit_ms;
                 let rationale = "the client's round trip to the leader plus the leader's to a quorum";
                 let latency = (latency_ms, "ms");
-                let within = Relative(0.15);
-                claims.add(claim, variant.name, latency, within, rationale);
+                let tolerance = Relative(0.15);
+                claims.add(claim, variant.name, latency, tolerance, rationale);
             }
-            let all: u16 = homes.iter().map(|(_, nodes)| nodes).sum();
+            let total_voters: u16 = voters_by_city.iter().map(|(_, nodes)| nodes).sum();
             for (claim, sites) in [(ONE_DOWN, 1), (TWO_DOWN, 2)] {
-                let (_, left) = nodes_of_largest_sites(variant.name, sites);
-                let share = if left >= majority(all) { 100.0 } else { 0.0 };
-                let rationale = format!("{left} of {all} voters remain");
-                claims.add(claim, variant.name, (share, "%"), Absolute(5.0), rationale);
+                let (_, remaining) = nodes_of_largest_sites(variant.name, sites);
+                let availability = if remaining >= majority(total_voters) { 100.0 } else { 0.0 };
+                let rationale = format!("{remaining} of {total_voters} voters remain");
+                claims.add(claim, variant.name, (availability, "%"), Absolute(5.0), rationale);
             }
         }
     }
@@ -178,17 +184,17 @@ impl LessonModel for FiveDataCentres {
             .collect::<Vec<Fault>>();
         let scenario = FiveDataCentres::align_to_ticks(scenario, setup.seed);
         run_checked(&scenario, System::RAFT, setup, availability_table, |run| {
-            let all = ["frankfurt", "dublin", "virginia", "oregon", "tokyo"];
-            let down = |at_s: f64| {
+            let cities = ["frankfurt", "dublin", "virginia", "oregon", "tokyo"];
+            let served_during_outage = |at_s: f64| {
                 let period_s = (at_s + DETECTION_S, at_s + DOWN_S - timeout_s(&run.scenario));
-                percent_served(run, OperationFilter { sites: &all, period_s, writes: None })
+                percent_served(run, OperationFilter { sites: &cities, period_s, writes: None })
             };
             vec![
                 Measurement::new(WRITE_NEAR, undisturbed_ms(run, "frankfurt", true)),
                 Measurement::new(READ_NEAR, undisturbed_ms(run, "frankfurt", false)),
                 Measurement::new(WRITE_FAR, undisturbed_ms(run, "tokyo", true)),
-                Measurement::new(ONE_DOWN, down(ONE_DOWN_S)),
-                Measurement::new(TWO_DOWN, down(TWO_DOWN_S)),
+                Measurement::new(ONE_DOWN, served_during_outage(ONE_DOWN_S)),
+                Measurement::new(TWO_DOWN, served_during_outage(TWO_DOWN_S)),
             ]
         })
     }
@@ -199,14 +205,14 @@ fn undisturbed_ms(run: &CompletedRun, city: &str, writes: bool) -> f64 {
     let clients = run.scenario.client_sites();
     let is_in_city =
         |client: u32| clients.get(client as usize).is_some_and(|site| run.scenario.sites[*site].name == city);
-    let quiet = (QUIET_S.0 * 1e9) as u64..(QUIET_S.1 * 1e9) as u64;
+    let fault_free_period = (FAULT_FREE_PERIOD_S.0 * 1e9) as u64..(FAULT_FREE_PERIOD_S.1 * 1e9) as u64;
     let latencies = run
         .history
         .operations
         .iter()
         .filter(|operation| is_in_city(operation.client) && operation.op.is_write() == writes)
         .filter(|operation| {
-            quiet.contains(&operation.start_ns) && matches!(operation.status, OperationStatus::Ok { .. })
+            fault_free_period.contains(&operation.start_ns) && matches!(operation.status, OperationStatus::Ok { .. })
         })
         .map(|operation| operation.end_ns - operation.start_ns);
     percentile(latencies, UNDISTURBED_QUANTILE).map_or(f64::NAN, |ns| ns as f64 / 1e6)

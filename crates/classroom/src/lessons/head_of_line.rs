@@ -7,15 +7,17 @@
 //! with probability 1 - (1 - p)^(n k - n + i). On QUIC streams or separate connections, a response waits only for its
 //! own packets: 1 - (1 - p)^k.
 
-use super::claim::Tolerance::{Absolute, Relative};
-use super::claim::{Measurement, Predictions};
 use super::components::{self, FifoQueue};
-use super::evidence::{EvidenceTable, percent, percentile_ms, seconds};
-use super::model::{DerivedValue, HasDescription, LessonModel, ParameterBound, VariantResults, VariantSetup};
+use super::evidence_tables::{EvidenceTable, ns_to_secs_or_nan, percent, percentile_ms};
+use super::lesson_model::{
+    DerivedValue, HasModelDescription, LessonModel, ParameterBound, VariantResults, VariantSetup,
+};
 use super::model_description::LessonVariant;
-use super::pages::{Browser, HttpVersion, PACKET_OVERHEAD_BYTES, PageConfig, ResourceTiming, serve};
-use super::simulation::{packet_loss, secs_to_ns, sleep_until};
-use schism::fault::model::Fault;
+use super::page_load::{Browser, HttpVersion, PACKET_OVERHEAD_BYTES, PageConfig, ResourceTiming, serve};
+use super::predictions::Tolerance::{Absolute, Relative};
+use super::predictions::{Measurement, Predictions};
+use super::simulation_helpers::{packet_loss, secs_to_ns, sleep_until};
+use schism::fault::schedule::Fault;
 use schism::host::Host;
 use schism::run::RunError;
 use serde::{Deserialize, Serialize};
@@ -71,12 +73,12 @@ impl HeadOfLine {
 
     /// Returns the load time of a page of dynamic resources, in seconds.
     fn page_s(&self, variant: &str) -> f64 {
-        let (round_trip, work, line) = (self.round_trip_s(), self.work_ms / 1000.0, self.line_ms / 1000.0);
-        let together = round_trip + work + f64::from(self.resources) * line;
+        let (round_trip, work, transmission) = (self.round_trip_s(), self.work_ms / 1000.0, self.line_ms / 1000.0);
+        let multiplexed = round_trip + work + f64::from(self.resources) * transmission;
         match variant {
-            HTTP_1 => 2.0 * round_trip + self.rounds() * (round_trip + work + line),
-            HTTP_2 => 2.0 * round_trip + together,
-            _ => round_trip + together,
+            HTTP_1 => 2.0 * round_trip + self.rounds() * (round_trip + work + transmission),
+            HTTP_2 => 2.0 * round_trip + multiplexed,
+            _ => round_trip + multiplexed,
         }
     }
 
@@ -89,19 +91,19 @@ impl HeadOfLine {
     fn blocked_fraction(&self, variant: &str) -> (f64, f64) {
         let (n, k, pages) = (f64::from(self.resources), f64::from(self.packets), f64::from(self.pages));
         if variant != HTTP_2 {
-            let waits = 1.0 - self.delivery_rate().powf(k);
-            return (waits, (waits * (1.0 - waits) / (n * pages)).sqrt());
+            let blocked = 1.0 - self.delivery_rate().powf(k);
+            return (blocked, (blocked * (1.0 - blocked) / (n * pages)).sqrt());
         }
         // The first lost packet of a page blocks every response that ends at or after it.
-        let all = n * k;
-        let (mut mean, mut square) = (0.0, 0.0);
+        let total_packets = n * k;
+        let (mut mean, mut mean_square) = (0.0, 0.0);
         for first in 1..=self.resources * self.packets {
-            let chance = (1.0 - self.delivery_rate()) * self.delivery_rate().powi(first as i32 - 1);
-            let fraction = ((all - f64::from(first) + 1.0) / n).min(1.0);
-            mean += chance * fraction;
-            square += chance * fraction * fraction;
+            let probability = (1.0 - self.delivery_rate()) * self.delivery_rate().powi(first as i32 - 1);
+            let fraction = ((total_packets - f64::from(first) + 1.0) / n).min(1.0);
+            mean += probability * fraction;
+            mean_square += probability * fraction * fraction;
         }
-        (mean, ((square - mean * mean).max(0.0) / pages).sqrt())
+        (mean, ((mean_square - mean * mean).max(0.0) / pages).sqrt())
     }
 
     /// Returns the start of the packet loss. By then every variant has loaded its first page and the baseline pages.
@@ -121,18 +123,18 @@ impl HeadOfLine {
 
     /// Returns a run duration that allows for all pages and their expected retransmission timeouts.
     fn duration_s(&self, variant: &str) -> f64 {
-        let (waits, _) = self.blocked_fraction(variant);
-        let timeouts = if variant == HTTP_1 { 2.0 + self.rounds() * waits } else { 3.0 };
+        let (blocked, _) = self.blocked_fraction(variant);
+        let timeouts = if variant == HTTP_1 { 2.0 + self.rounds() * blocked } else { 3.0 };
         let page_s = self.static_page_s(variant) + timeouts * RETRANSMIT_S;
         self.loss_from_s() + 1.2 * f64::from(self.pages) * page_s
     }
 }
 
-type Sim = components::LessonSim<HeadOfLine, Log>;
+type Sim = components::LessonSim<HeadOfLine, RunLog>;
 
 /// The observations recorded during a run.
 #[derive(Default)]
-struct Log {
+struct RunLog {
     /// The start time of the first page.
     started_ns: u64,
     /// The timings of the first page, whose resources are dynamic.
@@ -167,14 +169,14 @@ impl LessonModel for HeadOfLine {
             claims.add(PAGE_LOAD_TIME, name, (self.page_s(name), "s"), Relative(0.15), rationale);
             let packets = f64::from(self.resources * self.packets);
             claims.add(PACKETS, name, (packets, ""), Relative(0.1), "n k");
-            let (waits, deviation) = self.blocked_fraction(name);
+            let (blocked, deviation) = self.blocked_fraction(name);
             // Losses are rare, so the variance is high. About 7 runs in 10,000 exceed this tolerance.
-            let within = Absolute(100.0 * (0.15 * waits).max(3.4 * deviation));
+            let tolerance = Absolute(100.0 * (0.15 * blocked).max(3.4 * deviation));
             let rationale = match *name {
                 HTTP_2 => "mean over i of 1 - (1 - p)^(n k - n + i): blocked by any earlier packet",
                 _ => "1 - (1 - p)^k: blocked only by its own packets",
             };
-            claims.add(BLOCKED, name, (100.0 * waits, "%"), within, rationale);
+            claims.add(BLOCKED, name, (100.0 * blocked, "%"), tolerance, rationale);
         }
     }
 
@@ -192,7 +194,7 @@ impl LessonModel for HeadOfLine {
 }
 
 impl Sim {
-    fn site(&self) -> PageConfig {
+    fn page_config(&self) -> PageConfig {
         let protocol = match self.variant {
             HTTP_1 => HttpVersion::Http1(self.params.connections),
             HTTP_2 => HttpVersion::Http2,
@@ -211,14 +213,14 @@ impl Sim {
 
     /// Generates dynamic resources and sends them over the shared link one at a time.
     async fn server(self: Rc<Self>, host: Host) {
-        let (work_ns, line_ns) = ((self.params.work_ms * 1e6) as u64, (self.params.line_ms * 1e6) as u64);
-        let (task_host, line) = (host.clone(), Rc::new(FifoQueue::for_link()));
-        serve(host, self.site(), move |path| {
-            let (host, line) = (task_host.clone(), line.clone());
+        let (work_ns, transmission_ns) = ((self.params.work_ms * 1e6) as u64, (self.params.line_ms * 1e6) as u64);
+        let (task_host, link) = (host.clone(), Rc::new(FifoQueue::for_link()));
+        serve(host, self.page_config(), move |path| {
+            let (host, link) = (task_host.clone(), link.clone());
             async move {
                 if path.starts_with(DYNAMIC_PATH) {
                     host.sleep(Duration::from_nanos(work_ns)).await;
-                    line.work(&host, line_ns).await;
+                    link.work(&host, transmission_ns).await;
                 }
             }
         })
@@ -237,7 +239,7 @@ impl Sim {
             (0..self.params.resources).map(|number| format!("{prefix}/{number}")).collect::<Rc<[String]>>()
         };
         self.log().started_ns = host.now_ns();
-        let mut browser = Browser::open(host, "server", self.site()).await?;
+        let mut browser = Browser::open(host, "server", self.page_config()).await?;
         let page = browser.load(paths(DYNAMIC_PATH)).await?;
         self.log().page = page;
         let latencies = |loaded: Vec<ResourceTiming>| {
@@ -253,7 +255,7 @@ impl Sim {
         sleep_until(host, secs_to_ns(self.params.loss_from_s()) + 1).await;
         for _ in 0..self.params.pages {
             let pairs = latencies(browser.load(paths(STATIC_PATH)).await?).zip(&baseline_ns);
-            self.log().delays_ns.extend(pairs.map(|(took_ns, baseline_ns)| took_ns.saturating_sub(*baseline_ns)));
+            self.log().delays_ns.extend(pairs.map(|(latency_ns, baseline_ns)| latency_ns.saturating_sub(*baseline_ns)));
         }
         Ok(())
     }
@@ -264,19 +266,19 @@ impl Sim {
             .delays_ns
             .iter()
             .copied()
-            .filter(|later_ns| *later_ns >= self.params.latency_ms * 1_000_000)
+            .filter(|delay_ns| *delay_ns >= self.params.latency_ms * 1_000_000)
             .collect()
     }
 
     fn measure(&self) -> Vec<Measurement> {
-        let (waited, log) = (self.blocked_delays_ns().len(), self.log());
+        let (blocked, log) = (self.blocked_delays_ns().len(), self.log());
         vec![
             Measurement::new(
                 PAGE_LOAD_TIME,
-                seconds(log.page.iter().map(|resource| resource.received_ns - log.started_ns).max()),
+                ns_to_secs_or_nan(log.page.iter().map(|resource| resource.received_ns - log.started_ns).max()),
             ),
             Measurement::new(PACKETS, log.packets.map_or(f64::NAN, f64::from)),
-            Measurement::new(BLOCKED, percent(waited, log.delays_ns.len())),
+            Measurement::new(BLOCKED, percent(blocked, log.delays_ns.len())),
         ]
     }
 

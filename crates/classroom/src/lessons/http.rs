@@ -1,7 +1,7 @@
 //! An HTTP/1.1 client and server for the lessons, using hyper over simulated byte streams.
 
 use super::request_tracing::{self, CallGuard, CallKey};
-use super::simulation::with_timeout;
+use super::simulation_helpers::with_timeout;
 use http_body_util::{BodyExt, Empty, Full};
 use hyper::body::{Bytes, Incoming};
 use hyper::client::conn::http1::SendRequest;
@@ -9,7 +9,7 @@ use hyper::service::service_fn;
 use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use schism::host::Host;
-use schism::host::link::ConnectionId;
+use schism::host::link_model::ConnectionId;
 use schism::trace::HostId;
 use std::convert::Infallible;
 use std::future::Future;
@@ -53,18 +53,20 @@ pub(crate) async fn serve(host: Host, handler: impl AsyncFn(&Host, String) -> Ht
     let listener = host.listen(PORT).expect("the HTTP port is free");
     loop {
         let stream = listener.accept().await;
-        let (handler, task_host, wire) = (handler.clone(), host.clone(), CallKey::Stream(stream.connection_id()));
-        let service = service_fn(move |request: Request<Incoming>| {
-            let (handler, server, path) = (handler.clone(), task_host.clone(), request.uri().path().to_string());
-            let answer =
-                request_tracing::handle_in_context(&task_host, &wire, || async move { handler(&server, path).await });
-            async move {
-                let HttpResponse { status, body } = answer.await;
-                let mut response = Response::new(Full::new(body));
-                *response.status_mut() = status;
-                Ok::<_, Infallible>(response)
-            }
-        });
+        let (handler, task_host, call_key) = (handler.clone(), host.clone(), CallKey::Stream(stream.connection_id()));
+        let service =
+            service_fn(move |request: Request<Incoming>| {
+                let (handler, server, path) = (handler.clone(), task_host.clone(), request.uri().path().to_string());
+                let pending_response = request_tracing::handle_in_context(&task_host, &call_key, || async move {
+                    handler(&server, path).await
+                });
+                async move {
+                    let HttpResponse { status, body } = pending_response.await;
+                    let mut response = Response::new(Full::new(body));
+                    *response.status_mut() = status;
+                    Ok::<_, Infallible>(response)
+                }
+            });
         // The `Date` header would expose the real time.
         let connection = hyper::server::conn::http1::Builder::new()
             .auto_date_header(false)
@@ -82,7 +84,10 @@ pub(crate) fn parse_numbers<const N: usize>(text: &str) -> [u64; N] {
     std::array::from_fn(|_| numbers.next().unwrap_or_default())
 }
 
-/// Sends one request on a new connection. Fails if the connection cannot be opened or ends early.
+/// Sends one request on a new connection.
+///
+/// # Errors
+/// Returns an error if the connection cannot be opened, or closes before the response is complete.
 pub(crate) async fn get(host: &Host, server: &str, path: &str) -> io::Result<HttpResponse> {
     HttpConnection::open(host, server).await?.get(path).await
 }
@@ -106,12 +111,13 @@ impl HttpConnection {
     /// # Errors
     /// Returns an error if [`Host::connect`] or the HTTP handshake fails.
     pub(crate) async fn open(host: &Host, server: &str) -> io::Result<HttpConnection> {
-        let fabric = host.fabric();
-        let round_trip_ns =
-            fabric.host(server).map_or(0, |to| fabric.round_trip_latency(host.id(), to).as_nanos() as u64);
-        let leg = CallGuard::begin(host, None, &format!("connecting to {server}"), round_trip_ns);
+        let sim_state = host.sim_state();
+        let round_trip_ns = sim_state
+            .host_by_name(server)
+            .map_or(0, |to| sim_state.round_trip_latency(host.id(), to).as_nanos() as u64);
+        let call = CallGuard::begin(host, None, &format!("connecting to {server}"), round_trip_ns);
         let stream = host.connect(server, PORT).await?;
-        leg.complete();
+        call.complete();
         let (server, connection_id) = (stream.peer(), stream.connection_id());
         let (requests, connection) =
             hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
@@ -134,10 +140,12 @@ impl HttpConnection {
     pub(crate) async fn get(&mut self, path: &str) -> io::Result<HttpResponse> {
         self.requests.ready().await.map_err(io::Error::other)?;
         let request = Request::get(path).header("host", "story").body(Empty::new()).map_err(io::Error::other)?;
-        let fabric = self.host.fabric();
-        let (one_way_ns, name) =
-            (fabric.one_way_latency(self.host.id(), self.server).as_nanos() as u64, fabric.name(self.server));
-        let leg = CallGuard::begin(
+        let sim_state = self.host.sim_state();
+        let (one_way_ns, name) = (
+            sim_state.one_way_latency(self.host.id(), self.server).as_nanos() as u64,
+            sim_state.host_name(self.server),
+        );
+        let call = CallGuard::begin(
             &self.host,
             Some(CallKey::Stream(self.connection_id)),
             &format!("request to {name}"),
@@ -146,7 +154,7 @@ impl HttpConnection {
         let response = self.requests.send_request(request).await.map_err(io::Error::other)?;
         let status = response.status();
         let body = response.into_body().collect().await.map_err(io::Error::other)?.to_bytes();
-        leg.complete();
+        call.complete();
         Ok(HttpResponse { status, body })
     }
 }

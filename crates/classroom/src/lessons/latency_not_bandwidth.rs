@@ -3,14 +3,16 @@
 //! The load time is n (RTT + wait + work + bytes / bandwidth), plus one round trip to connect. If RTT dominates, ten
 //! times the bandwidth makes almost no difference.
 
-use super::claim::Tolerance::Relative;
-use super::claim::{Measurement, Predictions};
 use super::components::{self, FifoQueue};
-use super::evidence::{EvidenceTable, mean, percentile_ms};
+use super::evidence_tables::{EvidenceTable, mean, percentile_ms};
 use super::http::{HttpConnection, HttpResponse, parse_numbers, serve};
-use super::model::{HasDescription, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
+use super::lesson_model::{
+    HasModelDescription, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup,
+};
+use super::predictions::Tolerance::Relative;
+use super::predictions::{Measurement, Predictions};
 use super::request_tracing;
-use super::simulation::{poisson_arrivals, sleep_until, workload_rng};
+use super::simulation_helpers::{poisson_arrivals, sleep_until, workload_rng};
 use schism::host::Host;
 use schism::run::RunError;
 use schism::run::request_spans::SpanKind;
@@ -48,8 +50,8 @@ impl LatencyNotBandwidth {
 
     /// Returns the transmission time of one resource, in milliseconds.
     fn transfer_ms(&self, variant: &str) -> f64 {
-        let faster = if variant == BANDWIDTH { 10.0 } else { 1.0 };
-        self.resource_kb * 8.0 / (self.mbit_per_s * faster)
+        let bandwidth_factor = if variant == BANDWIDTH { 10.0 } else { 1.0 };
+        self.resource_kb * 8.0 / (self.mbit_per_s * bandwidth_factor)
     }
 
     /// Returns the mean wait in an M/D/1 queue (Poisson arrivals, constant service time S): rho S / (2 (1 - rho)).
@@ -64,12 +66,12 @@ impl LatencyNotBandwidth {
 
     /// Returns a page's propagation delay, queueing delay and total load time, in milliseconds.
     fn page_ms(&self, variant: &str) -> (f64, f64, f64) {
-        let (requests, each) = self.requests(variant);
+        let (requests, resources_per_request) = self.requests(variant);
         let round_trip_ms = 2.0 * self.latency(variant) as f64;
-        let distance = f64::from(requests + 1) * round_trip_ms;
+        let propagation = f64::from(requests + 1) * round_trip_ms;
         let wait = f64::from(requests) * self.wait_ms();
-        let rest = f64::from(requests * each) * (self.work_ms + self.transfer_ms(variant));
-        (distance, wait, distance + wait + rest)
+        let service = f64::from(requests * resources_per_request) * (self.work_ms + self.transfer_ms(variant));
+        (propagation, wait, propagation + wait + service)
     }
 
     fn duration_s(&self, variant: &str) -> f64 {
@@ -97,10 +99,10 @@ impl LessonModel for LatencyNotBandwidth {
     fn add_predictions(&self, claims: &mut Predictions) {
         let relative = Relative(0.15);
         for variant in self.variants() {
-            let (distance, wait, page) = self.page_ms(variant.name);
+            let (propagation, wait, page) = self.page_ms(variant.name);
             let rationale = "n (RTT + wait + work + bytes / bandwidth) + RTT";
             claims.add(PAGE_LOAD_TIME, variant.name, (page, "ms"), relative, rationale);
-            claims.add(PROPAGATION, variant.name, (distance, "ms"), relative, "(n + 1) RTT");
+            claims.add(PROPAGATION, variant.name, (propagation, "ms"), relative, "(n + 1) RTT");
             // One request per page gives too few samples for a mean.
             if variant.name == FAR && self.utilization > 0.0 {
                 let tolerance = Relative(0.3);
@@ -110,7 +112,7 @@ impl LessonModel for LatencyNotBandwidth {
         }
     }
 
-    fn load(&self, seed: u64) -> Vec<RequestArrival> {
+    fn generate_load(&self, seed: u64) -> Vec<RequestArrival> {
         let per_s = self.utilization * 1000.0 / self.work_ms;
         let until_s = self.variants().iter().map(|variant| self.duration_s(variant.name)).fold(0.0, f64::max);
         if per_s > 0.0 { poisson_arrivals(&mut workload_rng(seed), per_s, until_s, 0) } else { Vec::new() }
@@ -133,22 +135,25 @@ impl Sim {
         let queue = Rc::new(FifoQueue::default());
         let (task_host, shared) = (host.clone(), queue.clone());
         host.spawn(async move {
-            for other in &self.load {
-                sleep_until(&task_host, other.at_us * 1000).await;
+            for arrival in &self.load {
+                sleep_until(&task_host, arrival.at_us * 1000).await;
                 shared.enqueue(&task_host, work_ns);
             }
         });
         serve(host, async move |host, path| {
             let (now_ns, [resources]) = (host.now_ns(), parse_numbers(&path));
-            let (worked_ns, sent_ns) = (resources * work_ns, resources * transfer_ns);
-            let waited_ns = queue.enqueue(host, worked_ns) - worked_ns - now_ns;
-            if let Some(ticket) = request_tracing::current_context() {
-                ticket.begin_span(now_ns, SpanKind::Queueing, "waits in the server's queue");
-                ticket.begin_span(now_ns + waited_ns, SpanKind::Processing, "server processing");
-                ticket.begin_span(now_ns + waited_ns + worked_ns, SpanKind::Transfer, "response transmission");
+            let (processing_ns, transmission_ns) = (resources * work_ns, resources * transfer_ns);
+            let queueing_ns = queue.enqueue(host, processing_ns) - processing_ns - now_ns;
+            if let Some(context) = request_tracing::current_context() {
+                context.begin_span(now_ns, SpanKind::Queueing, "waits in the server's queue");
+                context.begin_span(now_ns + queueing_ns, SpanKind::Processing, "server processing");
+                context.begin_span(now_ns + queueing_ns + processing_ns, SpanKind::Transfer, "response transmission");
             }
-            sleep_until(host, now_ns + waited_ns + worked_ns + sent_ns).await;
-            HttpResponse { body: format!("{waited_ns} {worked_ns} {sent_ns}").into(), ..HttpResponse::ok() }
+            sleep_until(host, now_ns + queueing_ns + processing_ns + transmission_ns).await;
+            HttpResponse {
+                body: format!("{queueing_ns} {processing_ns} {transmission_ns}").into(),
+                ..HttpResponse::ok()
+            }
         })
         .await;
     }
@@ -168,10 +173,10 @@ impl Sim {
         let mut page = PageTimings::default();
         for _ in 0..requests {
             let reply = connection.get(&format!("/{per_request}")).await?;
-            let [waited_ns, worked_ns, sent_ns] = parse_numbers(&String::from_utf8_lossy(&reply.body));
-            page.queueing_ns += waited_ns;
-            page.processing_ns += worked_ns;
-            page.transfer_ns += sent_ns;
+            let [queueing_ns, processing_ns, transmission_ns] = parse_numbers(&String::from_utf8_lossy(&reply.body));
+            page.queueing_ns += queueing_ns;
+            page.processing_ns += processing_ns;
+            page.transfer_ns += transmission_ns;
         }
         Ok(PageTimings { total_ns: host.now_ns() - started_ns, ..page })
     }
@@ -194,8 +199,8 @@ impl Sim {
         let title = "page loads: browser timings and server log, in ms";
         let mut table = EvidenceTable::new(title, &["", "median", "90 %"]);
         let mut row = |name: &str, field: fn(&PageTimings) -> u64| {
-            let [median, high] = [0.5, 0.9].map(|quantile| percentile_ms(self.log().iter().map(field), quantile));
-            table.push_cells(&[&name, &median, &high]);
+            let [median, p90] = [0.5, 0.9].map(|quantile| percentile_ms(self.log().iter().map(field), quantile));
+            table.push_cells(&[&name, &median, &p90]);
         };
         row("page load time", |page| page.total_ns);
         row("time in the server's queue", |page| page.queueing_ns);

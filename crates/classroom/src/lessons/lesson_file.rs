@@ -1,12 +1,12 @@
 //! The format of the files in `lessons/`: a lesson's name, its parameters, a perturbation that breaks its claims, and
 //! its questions.
 
-use super::claim::{DecidingClaim, claim_names, is_predicted};
+use super::lesson_model::{LessonModel, ValidationError};
+use super::lesson_registry::{BuiltinLesson, LESSONS, find_builtin_lesson, lesson_names};
 use super::lesson_text::LessonText;
-use super::model::{LessonModel, ValidationError};
-use super::registry::{BuiltinLesson, LESSONS, find_builtin, lesson_names};
-use schism::scenario::limits::{MAX_TOML_VALUES, estimate_value_count};
-use schism::scenario::suggest::allowed_names_help;
+use super::predictions::{DecidingClaim, claim_names, is_predicted};
+use schism::scenario::name_suggestions::allowed_names_help;
+use schism::scenario::size_limits::{MAX_TOML_VALUES, estimate_value_count};
 use schism::scenario::{ScenarioError, TomlDocument};
 use serde::Deserialize;
 use std::ops::Range;
@@ -27,7 +27,7 @@ pub fn builtin_lessons() -> Vec<LessonFile> {
 /// # Panics
 /// Panics if the built-in lesson file is invalid. A test parses every file.
 pub fn find_lesson(name: &str) -> Option<LessonFile> {
-    find_builtin(name).map(parse_builtin)
+    find_builtin_lesson(name).map(parse_builtin)
 }
 
 fn parse_builtin(builtin: &BuiltinLesson) -> LessonFile {
@@ -72,7 +72,7 @@ impl LessonFile {
     }
 }
 
-/// The parts of a file that serde reads.
+/// The fields of a lesson file that are deserialized with serde.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct RawLessonFile {
@@ -103,14 +103,14 @@ impl LessonFile {
         document.check_version(root.get_ref())?;
         let raw: RawLessonFile = document.deserialize(&Spanned::new(span, DeValue::Table(root.get_ref().clone())))?;
         let span_of = |field: &str| root.get_ref().get(field).map_or(0..0, Spanned::span);
-        let Some(listed) = find_builtin(&raw.model) else {
+        let Some(builtin) = find_builtin_lesson(&raw.model) else {
             let help = allowed_names_help(&raw.model, lesson_names());
             return Err(document.error(span_of("model"), format!("unknown lesson `{}`", raw.model), help));
         };
-        let given = &root.get_ref()["parameters"];
-        let model = (listed.parse_model)(document, given)?;
+        let parameters = &root.get_ref()["parameters"];
+        let model = (builtin.parse_model)(document, parameters)?;
         let perturbed =
-            (listed.parse_model)(document, &merge_parameters(document, given, &root.get_ref()["perturbed"])?)?;
+            (builtin.parse_model)(document, &merge_parameters(document, parameters, &root.get_ref()["perturbed"])?)?;
         let predictions = model.predict();
         if let Some(decides) = raw.decides.as_ref().filter(|decides| !is_predicted(&predictions, &decides.claim)) {
             let help = allowed_names_help(&decides.claim, claim_names(&predictions));
@@ -118,13 +118,13 @@ impl LessonFile {
         }
         let error_in = |part: &str, ValidationError { problem, help }| document.error(span_of(part), problem, help);
         let mut lesson = raw.lesson;
-        if text != listed.text {
+        if text != builtin.text {
             // A user who changes a parameter does not have to rewrite the questions.
-            let shipped = parse_builtin(listed);
-            lesson.skip_unanswerable(&*model, &*shipped.model);
-            lesson.adapt_to_parameters(&*model, &*shipped.model, &shipped.lesson);
+            let original = parse_builtin(builtin);
+            lesson.skip_unanswerable(&*model, &*original.model);
+            lesson.adapt_to_parameters(&*model, &*original.model, &original.lesson);
         }
-        lesson.validate(&*model).map_err(|complaint| error_in("lesson", complaint))?;
+        lesson.validate(&*model).map_err(|error| error_in("lesson", error))?;
         lesson.questions.iter_mut().for_each(|question| question.resolve_unit(&predictions));
         Ok(LessonFile { name: raw.name, title: raw.title, model, perturbed, decides: raw.decides, lesson })
     }
@@ -136,8 +136,9 @@ fn merge_parameters<'i>(
     parameters: &Spanned<DeValue<'i>>,
     changes: &Spanned<DeValue<'i>>,
 ) -> Result<Spanned<DeValue<'i>>, ScenarioError> {
-    let not_a_table =
-        |span: Range<usize>| document.error(span, "expected a table", "write `[parameters]`, `[perturbed]`");
+    let not_a_table = |span: Range<usize>| {
+        document.error(span, "expected a table", "write `[parameters]` and `[perturbed]` as tables")
+    };
     let mut merged = parameters.get_ref().as_table().ok_or_else(|| not_a_table(parameters.span()))?.clone();
     for (key, value) in changes.get_ref().as_table().ok_or_else(|| not_a_table(changes.span()))?.iter() {
         merged.insert(key.clone(), value.clone());
@@ -151,7 +152,7 @@ mod tests {
     use super::*;
 
     fn error_after_edit(from: &str, to: &str) -> String {
-        let text = find_builtin("retry-storm").unwrap().text;
+        let text = find_builtin_lesson("retry-storm").unwrap().text;
         assert!(text.contains(from), "the lesson does not contain `{from}`");
         LessonFile::parse("own.toml", &text.replacen(from, to, 1)).unwrap_err().to_plain_text()
     }
@@ -159,21 +160,21 @@ mod tests {
     #[test]
     fn builtin_lessons_are_valid_and_match_their_file_names() {
         for builtin in LESSONS {
-            let found = find_lesson(builtin.name).unwrap();
-            assert_eq!(found.name, builtin.name);
-            assert!(found.lesson.skipped.is_empty(), "{}", builtin.name);
+            let lesson_file = find_lesson(builtin.name).unwrap();
+            assert_eq!(lesson_file.name, builtin.name);
+            assert!(lesson_file.lesson.skipped.is_empty(), "{}", builtin.name);
             assert_ne!(
-                found.perturbed.parameters(),
-                found.model.parameters(),
+                lesson_file.perturbed.parameters(),
+                lesson_file.model.parameters(),
                 "{}: nothing is perturbed",
                 builtin.name
             );
-            let ModelDescription { bounds, variants, .. } = found.model.description();
-            let mut texts = found.model.assumptions();
-            texts.extend(variants.iter().map(|variant| found.model.describe_variant(variant)));
+            let ModelDescription { bounds, variants, .. } = lesson_file.model.description();
+            let mut texts = lesson_file.model.assumptions();
+            texts.extend(variants.iter().map(|variant| lesson_file.model.describe_variant(variant)));
             assert!(texts.iter().all(|text| !text.contains(['{', '}'])), "{texts:?}");
-            for (name, value) in found.model.parameters() {
-                let is_derived = found.model.bounds().iter().any(|(bounded, _)| *bounded == name);
+            for (name, value) in lesson_file.model.parameters() {
+                let is_derived = lesson_file.model.bounds().iter().any(|(bounded, _)| *bounded == name);
                 assert!(
                     value.is_str() || is_derived != bounds.contains_key(&*name),
                     "{}: bounds of {name}",
@@ -186,7 +187,7 @@ mod tests {
 
     #[test]
     fn parse_errors_give_location_and_allowed_values() {
-        for (from, to, part) in [
+        for (from, to, expected) in [
             ("stall_s = ", "stal_s = ", "did you mean `stall_s`?"),
             ("stall_s = 2.0", "stall_s = \"two\"", "expected f64"),
             ("stall_s = 2.0", "stall_s = -1.0", "`stall_s` is -1\n"),
@@ -196,7 +197,7 @@ mod tests {
             ("correct = true\n", "", "must be correct"),
         ] {
             let message = error_after_edit(from, to);
-            assert!(message.starts_with("own.toml:") && message.contains(part), "{part} in:\n{message}");
+            assert!(message.starts_with("own.toml:") && message.contains(expected), "{expected} in:\n{message}");
         }
     }
 }

@@ -4,13 +4,13 @@
 //! the answer. Solutions and explanations are available only from [`grade_answers`], which requires an answer.
 
 use super::choice_simulation;
-use super::claim::CheckedClaim;
-use super::model::{LessonModel, ValidationError};
+use super::lesson_model::{LessonModel, ValidationError};
+use super::predictions::CheckedClaim;
 use super::question::{GradedAnswer, Question, shuffle};
 use schism::rng;
 use schism::run::RunError;
 use schism::scenario;
-use schism::scenario::suggest::allowed_names_help;
+use schism::scenario::name_suggestions::allowed_names_help;
 use serde::Deserialize;
 use toml::Value;
 
@@ -72,7 +72,7 @@ impl LessonText {
         Ok(())
     }
 
-    /// Skips the questions that have an answer under the built-in parameters but not under those of `model`.
+    /// Skips the questions that have an answer under the built-in parameters but not under those of `lesson_model`.
     pub(super) fn skip_unanswerable(&mut self, model: &dyn LessonModel, builtin: &dyn LessonModel) {
         let is_answerable = |question: &Question| {
             validate_question(question, model).is_ok() || validate_question(question, builtin).is_err()
@@ -140,13 +140,13 @@ impl LessonText {
     /// Returns an error if a simulation cannot be run; see [`schism::run::run`].
     pub fn compute_answer_key(&mut self, model: &dyn LessonModel, seed: u64) -> Result<(), RunError> {
         for mut question in std::mem::take(&mut self.questions) {
-            let plays = question.choices.iter().filter_map(|choice| choice.simulation.as_ref());
-            let mut parameters = plays.flat_map(|play| play.parameters.keys());
+            let simulations = question.choices.iter().filter_map(|choice| choice.simulation.as_ref());
+            let mut parameters = simulations.flat_map(|simulation| simulation.parameters.keys());
             let is_changed = |name: &String| name != "duration_s" && self.changed.contains(name);
-            let is_clear = !question.is_builtin || !parameters.any(is_changed);
-            let is_kept = question.criteria.is_empty()
-                || is_clear && choice_simulation::mark_choices(model, &mut question, seed)?;
-            if is_kept { &mut self.questions } else { &mut self.skipped }.push(question);
+            let is_unaffected = !question.is_builtin || !parameters.any(is_changed);
+            let is_answerable = question.criteria.is_empty()
+                || is_unaffected && choice_simulation::mark_correct_choices(model, &mut question, seed)?;
+            if is_answerable { &mut self.questions } else { &mut self.skipped }.push(question);
         }
         Ok(())
     }
@@ -181,7 +181,7 @@ impl LessonText {
     }
 }
 
-/// Checks that a question is well-formed and has an answer under `model`.
+/// Checks that a question is well-formed and has an answer under `lesson_model`.
 fn validate_question(question: &Question, model: &dyn LessonModel) -> Result<(), ValidationError> {
     let invalid = |problem: &str, help: &str| Err(ValidationError::new(problem, help));
     if question.explanation.is_some() != question.as_numeric().is_some() {
@@ -214,7 +214,7 @@ pub fn grade_answers(lesson: &LessonText, answer: &[String], claims: &[CheckedCl
 
 /// Returns the number of correct answers.
 pub(crate) fn score(graded: &[GradedAnswer]) -> usize {
-    graded.iter().filter(|graded| graded.right).count()
+    graded.iter().filter(|graded| graded.is_correct).count()
 }
 
 /// Derives the seed of a student's run. Each student gets a different run, which the teacher can reproduce.
@@ -235,7 +235,7 @@ mod tests {
     fn invalid_answers_report_allowed_values() {
         let lesson = lesson();
         assert_eq!(lesson.parse_answers(" 12.50% , B").unwrap(), ["12.5", "b"]);
-        for (text, part) in [
+        for (text, expected) in [
             ("1", "found 1"),
             ("x,a", "not a number"),
             ("nan,a", "not a number"),
@@ -245,7 +245,7 @@ mod tests {
             ("-1,a", "allowed: 0 to 100"),
         ] {
             let ValidationError { problem, help } = lesson.parse_answers(text).unwrap_err();
-            assert!(format!("{problem} {help}").contains(part), "{text}: {problem}, {help}");
+            assert!(format!("{problem} {help}").contains(expected), "{text}: {problem}, {help}");
         }
         assert_eq!(lesson.parse_answers("100%,a").unwrap(), ["100", "a"]);
         assert!(lesson.parse_answers(&lesson.example_answers()).is_ok());
@@ -257,26 +257,26 @@ mod tests {
     #[test]
     fn numbers_are_graded_by_the_run_and_choices_by_the_file() {
         let lesson = lesson();
-        let (claim, variant, within) = lesson.questions[0].as_numeric().unwrap();
+        let (claim, variant, tolerance) = lesson.questions[0].as_numeric().unwrap();
         let claims = [CheckedClaim {
             name: claim.into(),
-            says: None,
+            statement: None,
             variant: variant.into(),
             predicted: 0.0,
             measured: Some(40.0),
             unit: "%".into(),
             tolerance: 1.0,
             holds: false,
-            because: String::new(),
+            rationale: String::new(),
         }];
         let correct = lesson.questions[1].choices.iter().position(|choice| choice.correct).unwrap();
         let letter = |index: usize| super::super::question::choice_letter(index).to_string();
-        let near = [(39.9 + within).to_string(), letter(correct)];
-        assert!(grade_answers(&lesson, &near, &claims).iter().all(|graded| graded.right));
-        let far = [(40.1 + within).to_string(), letter((correct + 1) % 3)];
+        let near = [(39.9 + tolerance).to_string(), letter(correct)];
+        assert!(grade_answers(&lesson, &near, &claims).iter().all(|graded| graded.is_correct));
+        let far = [(40.1 + tolerance).to_string(), letter((correct + 1) % 3)];
         let graded = grade_answers(&lesson, &far, &claims);
-        assert!(graded.iter().all(|graded| !graded.right && !graded.solution.is_empty()), "{graded:?}");
-        assert!(!grade_answers(&lesson, &near, &[])[0].right, "an unmeasured claim makes no answer correct");
+        assert!(graded.iter().all(|graded| !graded.is_correct && !graded.solution.is_empty()), "{graded:?}");
+        assert!(!grade_answers(&lesson, &near, &[])[0].is_correct, "an unmeasured claim makes no answer correct");
     }
 
     #[test]

@@ -9,14 +9,16 @@
 //! Only a sample of the phones is simulated, with the ports and the accept rate scaled down to match. The measurements
 //! are then extrapolated to all phones.
 
-use super::claim::Tolerance::{Absolute, Relative};
-use super::claim::{Measurement, Predictions};
 use super::components::{self, BalancingPolicy, ServerPicker};
-use super::evidence::{EvidenceTable, percent, seconds};
-use super::model::{DerivedValue, HasDescription, LessonModel, ParameterBound, VariantResults, VariantSetup};
+use super::evidence_tables::{EvidenceTable, ns_to_secs_or_nan, percent};
+use super::lesson_model::{
+    DerivedValue, HasModelDescription, LessonModel, ParameterBound, VariantResults, VariantSetup,
+};
 use super::model_description::LessonVariant;
+use super::predictions::Tolerance::{Absolute, Relative};
+use super::predictions::{Measurement, Predictions};
 use super::request_tracing::{self, CallGuard, CallKey, TraceContext};
-use super::simulation::{count_in, host_id, secs_to_ns, sleep_until};
+use super::simulation_helpers::{count_in, host_id, secs_to_ns, sleep_until};
 use schism::host::Host;
 use schism::host::stream::Stream;
 use schism::run::RunError;
@@ -123,11 +125,11 @@ impl MillionConnections {
     }
 }
 
-type Sim = components::LessonSim<MillionConnections, Log>;
+type Sim = components::LessonSim<MillionConnections, RunLog>;
 
 /// The observations recorded during a run.
 #[derive(Default)]
-struct Log {
+struct RunLog {
     /// The time at which each phone connected.
     connected_ns: BTreeMap<u32, u64>,
     sockets: Rc<Gauge>,
@@ -148,17 +150,17 @@ struct Gauge {
 }
 
 /// One unit of a resource, which is released on drop.
-struct Lease(Rc<Gauge>);
+struct GaugeGuard(Rc<Gauge>);
 
 impl Gauge {
-    fn lease(self: &Rc<Self>) -> Lease {
+    fn acquire(self: &Rc<Self>) -> GaugeGuard {
         self.used.update(|used| used + 1);
         self.peak.update(|peak| peak.max(self.used.get()));
-        Lease(self.clone())
+        GaugeGuard(self.clone())
     }
 }
 
-impl Drop for Lease {
+impl Drop for GaugeGuard {
     fn drop(&mut self) {
         self.0.used.update(|used| used - 1);
     }
@@ -249,9 +251,9 @@ struct SharedConnections(ServerPicker, Vec<mpsc::UnboundedSender<BackendCall>>);
 
 impl Sim {
     /// Allocates a file descriptor, or returns `None` at the limit.
-    fn open_descriptor(&self) -> Option<Lease> {
+    fn open_descriptor(&self) -> Option<GaugeGuard> {
         let sockets = &self.log().sockets;
-        (sockets.used.get() < self.params.open_files / self.params.one_in).then(|| sockets.lease())
+        (sockets.used.get() < self.params.open_files / self.params.one_in).then(|| sockets.acquire())
     }
 
     async fn gateway(self: Rc<Self>, host: Host) {
@@ -273,8 +275,8 @@ impl Sim {
             let idle_ns = host.now_ns();
             let stream = listener.accept().await;
             // Schedule from the exact end of the previous accept, even though its timer was rounded up to a tick.
-            let begin_ns = if host.now_ns() > idle_ns { host.now_ns() } else { free_ns };
-            free_ns = begin_ns + accept_ns;
+            let start_ns = if host.now_ns() > idle_ns { host.now_ns() } else { free_ns };
+            free_ns = start_ns + accept_ns;
             sleep_until(&host, free_ns).await;
             // The task ends when the phone disconnects.
             host.spawn(self.clone().serve(host.clone(), stream, connections.clone()));
@@ -307,7 +309,7 @@ impl Sim {
         self: Rc<Self>,
         host: Host,
         connections: Rc<SharedConnections>,
-    ) -> io::Result<Option<(Lease, Lease, Stream)>> {
+    ) -> io::Result<Option<(GaugeGuard, GaugeGuard, Stream)>> {
         let Some(ports) = self.params.simulated_ports(self.variant) else {
             request_tracing::begin_span(&host, SpanKind::Queueing, "waits for a shared connection");
             let (SharedConnections(picker, connections), (done, completion)) = (&*connections, oneshot::channel());
@@ -318,7 +320,7 @@ impl Sim {
             return Err(self.reject());
         }
         let descriptor = self.open_descriptor().ok_or_else(|| self.reject())?;
-        let port = self.log().ports.lease();
+        let port = self.log().ports.acquire();
         request_tracing::begin_span(&host, SpanKind::Distance, BACKEND_CALL_LABEL);
         let mut backend = host.connect("backend", PORT).await?;
         exchange(&mut backend).await?;
@@ -337,7 +339,7 @@ impl Sim {
         let call = self.clone().call_backend(host.clone(), connections);
         let _dedicated =
             request_tracing::handle_in_context(&host, &CallKey::Stream(stream.connection_id()), || call).await?;
-        let _session = self.log().sessions.lease();
+        let _session = self.log().sessions.acquire();
         loop {
             stream.write_all(&[PING]).await?;
             stream.read_u8().await?;
@@ -364,7 +366,7 @@ impl Sim {
 
     async fn run_session(&self, host: &Host, number: u32) -> io::Result<()> {
         let connecting = async {
-            let one_way_ns = host.fabric().one_way_latency(host.id(), host_id(host, "gateway")).as_nanos() as u64;
+            let one_way_ns = host.sim_state().one_way_latency(host.id(), host_id(host, "gateway")).as_nanos() as u64;
             let connect_call = CallGuard::begin(host, None, "connecting to the gateway", 2 * one_way_ns);
             let connected = host.connect("gateway", PORT).await;
             // A refusal also counts as a response.
@@ -376,14 +378,14 @@ impl Sim {
                 "request to the gateway",
                 one_way_ns,
             );
-            let queues = |context: TraceContext| {
+            let record_queueing = |context: TraceContext| {
                 context.begin_span(
                     host.now_ns() + one_way_ns,
                     SpanKind::Queueing,
                     "waits in the gateway's accept queue",
                 );
             };
-            request_tracing::current_context().into_iter().for_each(queues);
+            request_tracing::current_context().into_iter().for_each(record_queueing);
             let response = exchange(&mut stream).await;
             hello_call.complete();
             response.map(|()| stream)
@@ -406,7 +408,7 @@ impl Sim {
         let memory_kb = sockets * p.socket_kb + f64::from(log.sessions.peak.get()) * p.session_kb;
         vec![
             Measurement::new(CONNECTED, percent(log.connected_ns.len(), p.simulated_phones() as usize)),
-            Measurement::new(RECONNECT_TIME, seconds(log.connected_ns.values().max().copied()) - RESTART_S),
+            Measurement::new(RECONNECT_TIME, ns_to_secs_or_nan(log.connected_ns.values().max().copied()) - RESTART_S),
             Measurement::new(ADDRESSES, f64::from(log.ports.peak.get().div_ceil(p.ports_per_address()))),
             Measurement::new(DESCRIPTORS, p.extrapolate(sockets)),
             Measurement::new(MEMORY, p.extrapolate(memory_kb) / 1e6),
@@ -430,7 +432,9 @@ impl Sim {
         }
         let title = format!("measured with one phone in {}, and extrapolated to all", p.one_in);
         let mut scaled = EvidenceTable::new(title, &["", "measured", "extrapolated"]);
-        let mut row = |name: &str, run: u32| scaled.push_cells(&[&name, &run, &(u64::from(run) * u64::from(p.one_in))]);
+        let mut row = |name: &str, simulated: u32| {
+            scaled.push_cells(&[&name, &simulated, &(u64::from(simulated) * u64::from(p.one_in))])
+        };
         row("phones", p.simulated_phones());
         row("peak connected phones", log.sessions.peak.get());
         row("peak open descriptors", log.sockets.peak.get());

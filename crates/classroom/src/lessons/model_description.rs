@@ -3,8 +3,8 @@
 //!
 //! The code relies on these files, so they are separate from those in `lessons/`, which students copy and edit.
 //!
-//! Assumptions and variant descriptions may contain placeholders. `{name}` is a parameter or one of the model's
-//! figures, `{1000*name}` and `{1000/name}` convert its unit, and `{name:.1}` rounds it.
+//! Assumptions and variant descriptions may contain placeholders. `{name}` is a parameter or one of the model's derived
+//! values, `{1000*name}` and `{1000/name}` convert its unit, and `{name:.1}` rounds it.
 
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -46,17 +46,19 @@ pub(super) fn as_number(value: &Value) -> Option<f64> {
 ///
 /// # Panics
 /// Panics if a placeholder is malformed or unknown. A test renders every embedded file.
-pub(super) fn render(text: &str, values: &toml::Table) -> String {
+pub(super) fn fill_placeholders(text: &str, values: &toml::Table) -> String {
     let mut parts = text.split('{');
     let mut rendered = parts.next().unwrap_or_default().to_string();
     for part in parts {
-        let filled = part.split_once('}').and_then(|(placeholder, rest)| Some(fill(placeholder, values)? + rest));
+        let filled = part
+            .split_once('}')
+            .and_then(|(placeholder, rest)| Some(evaluate_placeholder(placeholder, values)? + rest));
         rendered += &filled.unwrap_or_else(|| panic!("invalid placeholder in `{text}`"));
     }
     rendered
 }
 
-fn fill(placeholder: &str, values: &toml::Table) -> Option<String> {
+fn evaluate_placeholder(placeholder: &str, values: &toml::Table) -> Option<String> {
     if let Some(Value::String(text)) = values.get(placeholder) {
         return Some(text.clone());
     }
@@ -78,7 +80,10 @@ mod tests {
     fn placeholders_are_converted_and_rounded() {
         let values = "rate = 70.0\nretries = 3\nside = 'east'".parse().unwrap();
         let text = "{rate}/s, {1000/rate:.1} ms apart, {2*retries} tries in the {side}";
-        assert_eq!(render(text, &values), "70/s, 14.3 ms apart, 6 tries in the east");
-        assert_eq!(["rat", "x*rate", "rate:.x"].map(|placeholder| fill(placeholder, &values)), [None, None, None]);
+        assert_eq!(fill_placeholders(text, &values), "70/s, 14.3 ms apart, 6 tries in the east");
+        assert_eq!(
+            ["rat", "x*rate", "rate:.x"].map(|placeholder| evaluate_placeholder(placeholder, &values)),
+            [None, None, None]
+        );
     }
 }

@@ -4,17 +4,17 @@
 //! provider and IPv6: P(fails | group) = P(B and IPv6 | group). A group without failures rules out everything that it
 //! has in common with the failing users, but the group with the highest failure rate need not be where the fault is.
 
-use super::claim::Tolerance::{Absolute, Relative};
-use super::claim::{Measurement, Predictions, Tolerance};
 use super::components::{self, RequestLog};
 use super::dns::{self, DnsResponse, host_address, host_at_address};
-use super::evidence::{EvidenceTable, percentile};
+use super::evidence_tables::{EvidenceTable, percentile};
 use super::http::{HttpConnection, HttpResponse, serve};
-use super::model::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
+use super::lesson_model::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
+use super::predictions::Tolerance::{Absolute, Relative};
+use super::predictions::{Measurement, Predictions, Tolerance};
 use super::replicated_systems::partition;
-use super::simulation::{host_id, paced_arrivals, with_timeout, workload_rng};
+use super::simulation_helpers::{host_id, paced_arrivals, with_timeout, workload_rng};
 use rand::RngExt;
-use schism::fault::model::Fault;
+use schism::fault::schedule::Fault;
 use schism::host::Host;
 use schism::run::RunError;
 use serde::{Deserialize, Serialize};
@@ -95,13 +95,13 @@ impl User {
 }
 
 impl OneRegion {
-    fn b_share(&self, region: usize) -> f64 {
+    fn provider_b_fraction(&self, region: usize) -> f64 {
         if region == 0 { self.north_b_share } else { self.elsewhere_b_share }
     }
 
-    /// Returns provider B's share of all users. The regions are equal in size.
-    fn overall_b_share(&self) -> f64 {
-        (0..REGIONS.len()).map(|region| self.b_share(region)).sum::<f64>() / REGIONS.len() as f64
+    /// Returns the fraction of all users who have provider B. The regions are equal in size.
+    fn overall_provider_b_fraction(&self) -> f64 {
+        (0..REGIONS.len()).map(|region| self.provider_b_fraction(region)).sum::<f64>() / REGIONS.len() as f64
     }
 
     /// Returns the time needed to connect.
@@ -120,13 +120,13 @@ impl OneRegion {
 
     /// Returns each group's claim, failure rate without a fix, size and formula.
     fn groups(&self) -> Vec<(&'static str, f64, f64, &'static str)> {
-        let (all, b, b_v6) = (self.measured_users(), self.overall_b_share(), self.b_ipv6_share);
+        let (all, b, b_v6) = (self.measured_users(), self.overall_provider_b_fraction(), self.b_ipv6_share);
         let v6 = b * b_v6 + (1.0 - b) * self.a_ipv6_share;
         let region = all / REGIONS.len() as f64;
         vec![
             (ALL, b * b_v6, all, "P(B) P(IPv6 | B)"),
-            (NORTH, self.b_share(0) * b_v6, region, "P(B | north) P(IPv6 | B)"),
-            (EAST, self.b_share(1) * b_v6, region, "P(B | east) P(IPv6 | B)"),
+            (NORTH, self.provider_b_fraction(0) * b_v6, region, "P(B | north) P(IPv6 | B)"),
+            (EAST, self.provider_b_fraction(1) * b_v6, region, "P(B | east) P(IPv6 | B)"),
             (BY_B, b_v6, all * b, "P(IPv6 | B)"),
             (BY_V6, b * b_v6 / v6, all * v6, "P(B | IPv6) = P(B) P(IPv6 | B) / P(IPv6)"),
             (BY_PUBLIC, b * b_v6, all * self.public_share, "as for all users: the resolver makes no difference"),
@@ -134,11 +134,11 @@ impl OneRegion {
     }
 }
 
-/// Each request records how far it got.
-type Sim = components::LessonSim<OneRegion, (), Progress>;
+/// The lesson's simulation state. The detail of each request is its progress.
+type Sim = components::LessonSim<OneRegion, (), RequestProgress>;
 
 #[derive(Debug, Clone, Copy, Default)]
-struct Progress {
+struct RequestProgress {
     is_resolved: bool,
     /// The time taken to connect, excluding the DNS lookup.
     connected_ns: Option<u64>,
@@ -183,7 +183,7 @@ impl LessonModel for OneRegion {
             );
         }
         let connect_ms = self.connect_ms();
-        for (variant, takes_ms, rationale) in [
+        for (variant, connect_time_ms, rationale) in [
             (
                 LATE_FALLBACK,
                 1000.0 * self.ipv6_timeout_s + connect_ms,
@@ -194,17 +194,17 @@ impl LessonModel for OneRegion {
         ] {
             claims.add(ALL, variant, (0.0, "%"), Absolute(1.0), "IPv4 works");
             claims.add(CONNECTED, variant, (100.0, "%"), Absolute(1.0), "IPv4 works");
-            claims.add(CONNECT_TIME, variant, (takes_ms, "ms"), Relative(0.15), rationale);
+            claims.add(CONNECT_TIME, variant, (connect_time_ms, "ms"), Relative(0.15), rationale);
         }
     }
 
-    fn load(&self, seed: u64) -> Vec<RequestArrival> {
+    fn generate_load(&self, seed: u64) -> Vec<RequestArrival> {
         let mut stream = workload_rng(seed);
         let mut load = paced_arrivals(&mut stream, self.users_per_s, WINDOW_START_S + WINDOW_S, 0);
         for arrival in &mut load {
             // Sample a `u32`, because a `usize` range gives different values on 32-bit targets.
             let region = stream.random_range(0..REGIONS.len() as u32) as usize;
-            let is_b = stream.random_bool(self.b_share(region));
+            let is_b = stream.random_bool(self.provider_b_fraction(region));
             let has_v6 = stream.random_bool(if is_b { self.b_ipv6_share } else { self.a_ipv6_share });
             let is_public = stream.random_bool(self.public_share);
             arrival.kind = User { region, provider: usize::from(is_b), has_v6, is_public }.kind();
@@ -213,14 +213,14 @@ impl LessonModel for OneRegion {
     }
 
     fn faults(&self) -> Vec<Fault> {
-        let names = REGIONS.map(|region| server(region, V6));
+        let names = REGIONS.map(|region| server_name(region, V6));
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
         vec![partition([&[PROVIDERS[1]], &names], ROUTE_FAILS_AT_S, self.ends_at_s() - ROUTE_FAILS_AT_S)]
     }
 
     fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
         let mut sim = Sim::deploy(self, setup, self.tick_ms, self.ends_at_s(), self.latency_ms);
-        for name in REGIONS.iter().flat_map(|region| [server(region, V4), server(region, V6)]) {
+        for name in REGIONS.iter().flat_map(|region| [server_name(region, V4), server_name(region, V6)]) {
             sim = sim.host(&name, |_, host| serve(host, async |_, _| HttpResponse::ok()));
         }
         for name in PROVIDERS.map(provider_resolver).into_iter().chain([PUBLIC.to_string()]) {
@@ -231,7 +231,7 @@ impl LessonModel for OneRegion {
 }
 
 /// Returns the host name of a region's server in an address family.
-fn server(region: &str, family: &str) -> String {
+fn server_name(region: &str, family: &str) -> String {
     format!("{region}-{family}")
 }
 
@@ -242,8 +242,10 @@ fn provider_resolver(provider: &str) -> String {
 /// Resolves any name of the service, such as `ipv6.north.shop.example.`.
 async fn resolve(host: &Host, name: String) -> DnsResponse {
     let mut labels = name.split('.');
-    let found =
-        labels.next().zip(labels.next()).and_then(|(family, region)| host.fabric().host(&server(region, family)));
+    let found = labels
+        .next()
+        .zip(labels.next())
+        .and_then(|(family, region)| host.sim_state().host_by_name(&server_name(region, family)));
     found.map_or(DnsResponse::Failure, |server| DnsResponse::Address(host_address(server), 60))
 }
 
@@ -281,7 +283,7 @@ impl Sim {
         let name = format!("{family}.{region}.shop.example.");
         let limit = Duration::from_secs_f64(self.params.timeout_s);
         match dns::query(host, host_id(host, &resolver), &name, limit).await? {
-            DnsResponse::Address(address, _) => Some(host.fabric().name(host_at_address(address)).to_string()),
+            DnsResponse::Address(address, _) => Some(host.sim_state().host_name(host_at_address(address)).to_string()),
             DnsResponse::Delegation(..) | DnsResponse::Failure => None,
         }
     }
@@ -289,12 +291,12 @@ impl Sim {
     async fn connect(&self, host: &Host, v4: &str, v6: Option<&str>) -> io::Result<HttpConnection> {
         let Some(v6) = v6 else { return HttpConnection::open(host, v4).await };
         let mut over_v6 = std::pin::pin!(HttpConnection::open(host, v6));
-        let first_s = match self.variant {
+        let ipv6_head_start_s = match self.variant {
             LATE_FALLBACK => self.params.ipv6_timeout_s,
             EYEBALLS => self.params.fallback_s,
             _ => return over_v6.await,
         };
-        match tokio::time::timeout(Duration::from_secs_f64(first_s), &mut over_v6).await {
+        match tokio::time::timeout(Duration::from_secs_f64(ipv6_head_start_s), &mut over_v6).await {
             Ok(Ok(connection)) => Ok(connection),
             Err(_) if self.variant == EYEBALLS => {
                 let mut over_v4 = std::pin::pin!(HttpConnection::open(host, v4));
@@ -310,44 +312,44 @@ impl Sim {
     }
 
     /// Returns a group's requests in the measurement window.
-    fn measured_requests(&self, is_member: fn(User) -> bool) -> RequestLog<Progress> {
+    fn measured_requests(&self, is_member: fn(User) -> bool) -> RequestLog<RequestProgress> {
         self.requests()
-            .offered((WINDOW_START_S, WINDOW_START_S + WINDOW_S))
+            .offered_in((WINDOW_START_S, WINDOW_START_S + WINDOW_S))
             .filter(|request| is_member(User::from_kind(request.kind)))
     }
 
     fn measure(&self) -> Vec<Measurement> {
-        let failing = |group: fn(User) -> bool| self.measured_requests(group).percent(|request| !request.ok);
+        let failure_rate = |group: fn(User) -> bool| self.measured_requests(group).percent(|request| !request.ok);
         let affected = self.measured_requests(User::is_affected);
         let median_ns = percentile(affected.iter().filter_map(|request| request.detail.connected_ns), 0.5);
         vec![
-            Measurement::new(ALL, failing(|_| true)),
-            Measurement::new(NORTH, failing(|user| user.region == 0)),
-            Measurement::new(EAST, failing(|user| user.region == 1)),
-            Measurement::new(BY_B, failing(|user| user.provider == 1)),
-            Measurement::new(BY_V6, failing(|user| user.has_v6)),
-            Measurement::new(BY_PUBLIC, failing(|user| user.is_public)),
-            Measurement::new(CONNECTED, 100.0 - failing(User::is_affected)),
+            Measurement::new(ALL, failure_rate(|_| true)),
+            Measurement::new(NORTH, failure_rate(|user| user.region == 0)),
+            Measurement::new(EAST, failure_rate(|user| user.region == 1)),
+            Measurement::new(BY_B, failure_rate(|user| user.provider == 1)),
+            Measurement::new(BY_V6, failure_rate(|user| user.has_v6)),
+            Measurement::new(BY_PUBLIC, failure_rate(|user| user.is_public)),
+            Measurement::new(CONNECTED, 100.0 - failure_rate(User::is_affected)),
             Measurement::new(CONNECT_TIME, median_ns.map_or(f64::NAN, |ns| ns as f64 / 1e6)),
         ]
     }
 
     /// Builds one table of outcomes for each user attribute.
     fn evidence(&self) -> Vec<EvidenceTable> {
-        let table = |(by, groups): (&str, &[Group])| {
-            let header = [by, "users", "name resolved", "connected", "timed out", "failure rate"];
-            let mut table = EvidenceTable::new(format!("users over ten seconds, by {by}"), &header);
+        let table = |(attribute, groups): (&str, &[Group])| {
+            let header = [attribute, "users", "name resolved", "connected", "timed out", "failure rate"];
+            let mut table = EvidenceTable::new(format!("users over ten seconds, by {attribute}"), &header);
             for (name, is_member) in groups {
                 let users = self.measured_requests(*is_member);
                 let resolved = users.filter(|request| request.detail.is_resolved).count();
-                let share = format!("{:.0} %", users.percent(|request| !request.ok));
+                let failure_rate = format!("{:.0} %", users.percent(|request| !request.ok));
                 table.push_cells(&[
                     name,
                     &users.count(),
                     &resolved,
                     &users.served().count(),
                     &users.unserved().count(),
-                    &share,
+                    &failure_rate,
                 ]);
             }
             table

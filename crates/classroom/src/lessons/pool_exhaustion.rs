@@ -5,14 +5,14 @@
 //! holds a connection for W seconds keeps lambda W connections busy. When one kind slows down, the sum exceeds N. The
 //! pool then hands out N / (mean hold time) connections per second in FIFO order, to slow and fast calls alike.
 
-use super::claim::Tolerance::{Absolute, Relative};
-use super::claim::{Measurement, Predictions};
 use super::components;
-use super::evidence::{EvidenceTable, percentile, seconds};
+use super::evidence_tables::{EvidenceTable, ns_to_secs_or_nan, percentile};
 use super::http::{HttpConnection, HttpResponse, serve};
-use super::model::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
+use super::lesson_model::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
+use super::predictions::Tolerance::{Absolute, Relative};
+use super::predictions::{Measurement, Predictions};
 use super::request_tracing;
-use super::simulation::{paced_arrivals, secs_to_ns, with_timeout, workload_rng};
+use super::simulation_helpers::{paced_arrivals, secs_to_ns, with_timeout, workload_rng};
 use deadpool::Runtime;
 use deadpool::managed::{self, Metrics, Object, Pool, RecycleError, RecycleResult};
 use schism::host::Host;
@@ -29,7 +29,7 @@ const BIGGER: &str = "bigger-pool";
 const TIMEOUT: &str = "timeout";
 const BULKHEAD: &str = "bulkhead";
 
-const EMPTY_AFTER: &str = "pool exhausted after";
+const EXHAUSTED_AFTER: &str = "pool exhausted after";
 const FAST: &str = "fast calls served in time";
 const SLOW: &str = "slow calls served in time";
 const WAIT: &str = "pool wait of fast calls";
@@ -76,9 +76,9 @@ impl PoolExhaustion {
     fn shared_pool_throughput(&self, connections: u32) -> (f64, f64) {
         let (fast_s, slow_s) = (self.hold_s(self.work_s), self.hold_s(self.slow_work_s));
         let max_slow_rate = f64::from(self.slow_concurrency) / self.slow_work_s;
-        let each = (f64::from(connections) / (fast_s + slow_s)).min(self.rate_per_kind());
-        if each <= max_slow_rate {
-            (each, slow_s)
+        let throughput = (f64::from(connections) / (fast_s + slow_s)).min(self.rate_per_kind());
+        if throughput <= max_slow_rate {
+            (throughput, slow_s)
         } else {
             (max_slow_rate, f64::from(connections) / max_slow_rate - fast_s)
         }
@@ -91,8 +91,8 @@ impl PoolExhaustion {
     }
 }
 
-/// At each tick, the log records the time, the connections in use and the waiting callers of the pool that slow calls
-/// use. Each call records when it acquired a connection.
+/// The lesson's simulation state. At each tick, the log records the time, the connections in use and the waiting
+/// callers of the pool that slow calls use. The detail of each call is the time at which it acquired a connection.
 type Sim = components::LessonSim<PoolExhaustion, Vec<(u64, usize, usize)>, Option<u64>>;
 
 impl LessonModel for PoolExhaustion {
@@ -114,20 +114,26 @@ impl LessonModel for PoolExhaustion {
 
     fn add_predictions(&self, claims: &mut Predictions) {
         let relative = Relative(0.15);
-        let each = self.rate_per_kind();
+        let rate_per_kind = self.rate_per_kind();
         let (fast_s, slow_s) = (self.hold_s(self.work_s), self.hold_s(self.slow_work_s));
         for (variant, connections) in [(ONE_POOL, self.connections), (BIGGER, self.bigger_connections)] {
             let (served, held_s) = self.shared_pool_throughput(connections);
-            let percent_served = (100.0 * served / each, "%");
+            let percent_served = (100.0 * served / rate_per_kind, "%");
             let rationale = "calls of a kind served / offered; served = min(N / (W + W'), K / W')";
-            let tolerance = if served < each { relative } else { Absolute(2.0) };
+            let tolerance = if served < rate_per_kind { relative } else { Absolute(2.0) };
             claims.add(FAST, variant, percent_served, tolerance, rationale);
             claims.add(SLOW, variant, percent_served, tolerance, rationale);
             claims.add(HOLD_TIME, variant, (held_s, "s"), relative, "W' while K suffices, else N / (K / W') - W");
         }
-        if self.shared_pool_throughput(self.connections).0 < each {
-            let empty_s = (f64::from(self.connections) - each * fast_s) / each;
-            claims.add(EMPTY_AFTER, ONE_POOL, (empty_s, "s"), relative, "(N - lambda W) / lambda, lambda of one kind");
+        if self.shared_pool_throughput(self.connections).0 < rate_per_kind {
+            let exhausted_after_s = (f64::from(self.connections) - rate_per_kind * fast_s) / rate_per_kind;
+            claims.add(
+                EXHAUSTED_AFTER,
+                ONE_POOL,
+                (exhausted_after_s, "s"),
+                relative,
+                "(N - lambda W) / lambda, lambda of one kind",
+            );
             claims.add(
                 WAIT,
                 ONE_POOL,
@@ -136,25 +142,25 @@ impl LessonModel for PoolExhaustion {
                 "FIFO: the wait grows to the pool's wait timeout",
             );
         }
-        let with_timeout = each * (fast_s + self.timeout_s + self.round_trip_s());
-        if self.timeout_s < self.slow_work_s && with_timeout < f64::from(self.connections) {
+        let busy_with_timeout = rate_per_kind * (fast_s + self.timeout_s + self.round_trip_s());
+        if self.timeout_s < self.slow_work_s && busy_with_timeout < f64::from(self.connections) {
             let rationale = "lambda (W + T) < N: the pool is never exhausted";
             claims.add(FAST, TIMEOUT, (100.0, "%"), Absolute(2.0), rationale);
             claims.add(SLOW, TIMEOUT, (0.0, "%"), Absolute(2.0), "all of them time out");
         } else if self.timeout_s >= self.slow_work_s {
-            let served = 100.0 * self.shared_pool_throughput(self.connections).0 / each;
+            let served = 100.0 * self.shared_pool_throughput(self.connections).0 / rate_per_kind;
             claims.add(FAST, TIMEOUT, (served, "%"), relative, "the timeout is longer than the slow calls");
         }
         let half = f64::from(self.connections / 2);
         for (claim, hold_s) in [(FAST, fast_s), (SLOW, slow_s)] {
-            let served = (half / hold_s).min(each);
-            let tolerance = if served < each { relative } else { Absolute(2.0) };
+            let served = (half / hold_s).min(rate_per_kind);
+            let tolerance = if served < rate_per_kind { relative } else { Absolute(2.0) };
             let rationale = "each half separately: (N / 2) / hold / lambda";
-            claims.add(claim, BULKHEAD, (100.0 * served / each, "%"), tolerance, rationale);
+            claims.add(claim, BULKHEAD, (100.0 * served / rate_per_kind, "%"), tolerance, rationale);
         }
     }
 
-    fn load(&self, seed: u64) -> Vec<RequestArrival> {
+    fn generate_load(&self, seed: u64) -> Vec<RequestArrival> {
         let mut stream = workload_rng(seed);
         let kinds =
             [FAST_KIND, SLOW_KIND].map(|kind| paced_arrivals(&mut stream, self.rate_per_kind(), self.duration_s, kind));
@@ -251,19 +257,19 @@ impl Sim {
     }
 
     fn measure(&self) -> Vec<Measurement> {
-        let (log, measured) = (self.log(), self.requests().offered(self.params.measured_period_s()));
+        let (log, measured) = (self.log(), self.requests().offered_in(self.params.measured_period_s()));
         let [fast, slow] = [FAST_KIND, SLOW_KIND].map(|kind| measured.filter(|call| call.kind == kind));
         let waits = fast.iter().filter_map(|call| Some(call.detail? - call.at_ns));
         let holds = slow.iter().filter(|call| call.ok).filter_map(|call| Some(call.ended_ns? - call.detail?));
         let slow_at_ns = secs_to_ns(self.params.slow_at_s);
-        let empty =
+        let exhausted =
             log.iter().find(|(at_ns, in_use, _)| *at_ns >= slow_at_ns && *in_use >= self.params.connections as usize);
         vec![
             Measurement::new(FAST, fast.percent_served()),
             Measurement::new(SLOW, slow.percent_served()),
-            Measurement::new(WAIT, seconds(percentile(waits, 0.5))),
-            Measurement::new(HOLD_TIME, seconds(percentile(holds, 0.5))),
-            Measurement::new(EMPTY_AFTER, seconds(empty.map(|(at_ns, ..)| at_ns - slow_at_ns))),
+            Measurement::new(WAIT, ns_to_secs_or_nan(percentile(waits, 0.5))),
+            Measurement::new(HOLD_TIME, ns_to_secs_or_nan(percentile(holds, 0.5))),
+            Measurement::new(EXHAUSTED_AFTER, ns_to_secs_or_nan(exhausted.map(|(at_ns, ..)| at_ns - slow_at_ns))),
         ]
     }
 
@@ -274,7 +280,7 @@ impl Sim {
         let mut table = EvidenceTable::new("service metrics (all calls) and pool status", &header);
         for half in ((self.params.slow_at_s - 1.0) * 2.0) as u32..((self.params.slow_at_s + 3.0) * 2.0) as u32 {
             let (from_s, until_s) = (f64::from(half) / 2.0, f64::from(half + 1) / 2.0);
-            let (offered, ended) = (calls.offered((from_s, until_s)).count(), calls.ended((from_s, until_s)));
+            let (offered, ended) = (calls.offered_in((from_s, until_s)).count(), calls.ended_in((from_s, until_s)));
             let (served, unserved, median) = (ended.served().count(), ended.unserved().count(), ended.latency_ms(0.5));
             let (_, in_use, waiting) =
                 log.iter().rfind(|(at_ns, ..)| *at_ns < secs_to_ns(until_s)).copied().unwrap_or_default();

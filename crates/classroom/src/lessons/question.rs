@@ -1,7 +1,7 @@
 //! A lesson's questions, their possible answers, and the grading of one answer.
 
-use super::claim::{CheckedClaim, Prediction};
-use super::model::ValidationError;
+use super::lesson_model::ValidationError;
+use super::predictions::{CheckedClaim, Prediction};
 use schism::rng;
 use serde::{Deserialize, Serialize};
 
@@ -59,7 +59,7 @@ pub struct SampleAnswers {
 pub struct AnswerChoice {
     /// The text of the choice.
     pub text: String,
-    /// The reason that the choice is correct or wrong, which is shown after the answer.
+    /// The reason why the choice is correct or wrong, shown after the student answers.
     pub explanation: String,
     /// Whether this is the correct choice.
     #[serde(default)]
@@ -67,7 +67,8 @@ pub struct AnswerChoice {
     /// The simulation that tests this choice, if the question has criteria.
     #[serde(default)]
     pub simulation: Option<ChoiceSimulation>,
-    /// The reason that this choice cannot be simulated, if the question has criteria and the choice has no simulation.
+    /// The reason why this choice cannot be simulated. Required if the question has criteria and the choice has no
+    /// simulation.
     #[serde(default)]
     pub not_simulated: Option<String>,
 }
@@ -106,11 +107,13 @@ pub struct GradedAnswer {
     /// The student's answer.
     pub answer: String,
     /// Whether the answer is correct.
-    pub right: bool,
+    #[serde(rename = "right")]
+    pub is_correct: bool,
     /// The correct answer: a letter (possibly several, for a modified lesson) or the measured value.
     pub solution: String,
     /// The explanation that is shown to the student.
-    pub because: String,
+    #[serde(rename = "because")]
+    pub explanation: String,
     /// The text of the selected choice, whose letter depends on the seed.
     #[serde(skip)]
     pub chosen: Option<String>,
@@ -181,30 +184,36 @@ impl Question {
     pub(super) fn grade(&self, answer: &str, claims: &[CheckedClaim]) -> GradedAnswer {
         let answer = answer.to_string();
         let Some((name, variant, tolerance)) = self.as_numeric() else {
-            let right = self.choices.iter().zip('a'..).filter(|(choice, _)| choice.correct);
-            let solution = right.map(|(_, letter)| letter.to_string()).collect::<Vec<_>>().join(" or ");
+            let correct_choices = self.choices.iter().zip('a'..).filter(|(choice, _)| choice.correct);
+            let solution = correct_choices.map(|(_, letter)| letter.to_string()).collect::<Vec<_>>().join(" or ");
             let chosen = self.choices.iter().zip('a'..).find(|(_, letter)| answer == letter.to_string());
             let chosen = chosen.map(|(choice, _)| choice);
-            let because = chosen.map_or(String::new(), |choice| choice.explanation.clone());
-            let right = chosen.is_some_and(|choice| choice.correct);
-            return GradedAnswer { right, solution, answer, because, chosen: chosen.map(|choice| choice.text.clone()) };
+            let explanation = chosen.map_or(String::new(), |choice| choice.explanation.clone());
+            let is_correct = chosen.is_some_and(|choice| choice.correct);
+            return GradedAnswer {
+                is_correct,
+                solution,
+                answer,
+                explanation,
+                chosen: chosen.map(|choice| choice.text.clone()),
+            };
         };
         let claim = claims.iter().find(|claim| claim.variant == variant && claim.name == name);
         let measured = claim.and_then(|claim| claim.measured);
         let number = answer.parse::<f64>().ok();
-        let right = measured.zip(number).is_some_and(|(measured, number)| (measured - number).abs() <= tolerance);
+        let is_correct = measured.zip(number).is_some_and(|(measured, number)| (measured - number).abs() <= tolerance);
         let unit = claim.map_or("", |claim| claim.unit.as_str());
         let solution =
             measured.map_or("not measured".into(), |measured| format!("{measured:.1} {unit}").trim_end().to_string());
-        let because = self.explanation.clone().unwrap_or_default();
-        GradedAnswer { answer, right, solution, because, chosen: None }
+        let explanation = self.explanation.clone().unwrap_or_default();
+        GradedAnswer { answer, is_correct, solution, explanation, chosen: None }
     }
 }
 
-/// Parses the letter of one of `choices` choices and returns its zero-based index.
+/// Parses a choice letter and returns its zero-based index. `choices` is the number of choices.
 ///
 /// # Errors
-/// Returns an error if the text is not one of those letters.
+/// Returns an error if `text` is not the letter of a choice.
 pub(crate) fn parse_choice(text: &str, choices: usize) -> Result<usize, ValidationError> {
     let text = text.trim().to_lowercase();
     let letters: Vec<String> = (0..choices).map(|index| choice_letter(index).to_string()).collect();

@@ -1,28 +1,28 @@
 //! QUIC over simulated datagrams, using `quinn-proto`. Tasks, timers, time, sockets and entropy all come from the
 //! simulated host, so a connection is byte-for-byte identical in every run of a seed.
 //!
-//! `driver` feeds datagrams and time to the state machine, `streams` adapts its streams to h3, and `session` performs
+//! `endpoint_driver` feeds datagrams and time to the state machine, `h3_streams` adapts its streams to h3, and `tls_session` performs
 //! the handshake with rustls.
 //!
 //! Congestion control is disabled at both ends, because the simulated byte streams have none either.
 
-mod driver;
-mod session;
-mod streams;
+mod endpoint_driver;
+mod h3_streams;
+mod tls_session;
 
 use super::tls;
-pub(crate) use driver::{QuicConnection, QuicEndpoint};
+pub(crate) use endpoint_driver::{QuicConnection, QuicEndpoint};
 use quinn_proto::congestion::{Controller, ControllerFactory};
 use quinn_proto::{
     ClientConfig, ConnectionId, ConnectionIdGenerator, EndpointConfig, ServerConfig, TransportConfig, VarInt,
 };
 use schism::host::Host;
 use schism::trace::HostId;
-use session::{NoTokens, QuicClientCrypto, QuicServerCrypto, ResetKey};
 use std::any::Any;
 use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use tls_session::{NoTokens, QuicClientCrypto, QuicServerCrypto, ResetKey};
 
 /// The port of every server.
 const PORT: u16 = 443;
@@ -41,11 +41,16 @@ pub(crate) type DatagramCallback = Arc<dyn Fn(usize) + Send + Sync>;
 ///
 /// # Errors
 /// Returns an error if the socket cannot be bound; see [`Host::bind_datagram_socket`].
-pub(crate) fn server(host: &Host, protocol: &[u8], mtu: u16, on_sent: DatagramCallback) -> io::Result<QuicEndpoint> {
+pub(crate) fn bind_server(
+    host: &Host,
+    protocol: &[u8],
+    mtu: u16,
+    on_sent: DatagramCallback,
+) -> io::Result<QuicEndpoint> {
     let mut crypto = tls::server_config(None);
     crypto.alpn_protocols = vec![protocol.to_vec()];
     let mut config = ServerConfig::new(Arc::new(QuicServerCrypto(Arc::new(crypto))), Arc::new(NoTokens));
-    config.transport_config(transport(mtu)).migration(false);
+    config.transport_config(transport_config(mtu)).migration(false);
     endpoint(host, Some(PORT), Some(config), on_sent)
 }
 
@@ -58,7 +63,7 @@ pub(crate) async fn connect(host: &Host, to: HostId, protocol: &[u8], mtu: u16) 
     crypto.alpn_protocols = vec![protocol.to_vec()];
     let mut config = ClientConfig::new(Arc::new(QuicClientCrypto(Arc::new(crypto))));
     let rng_host = host.clone();
-    config.transport_config(transport(mtu));
+    config.transport_config(transport_config(mtu));
     config.initial_dst_cid_provider(Arc::new(move || random_cid(&rng_host)));
     endpoint(host, None, None, Arc::new(|_| ()))?.connect(config, (to, PORT), tls::SERVER_NAME).await
 }
@@ -81,7 +86,7 @@ fn endpoint(
     QuicEndpoint::bind(host, port, state_machine, on_sent)
 }
 
-fn transport(mtu: u16) -> Arc<TransportConfig> {
+fn transport_config(mtu: u16) -> Arc<TransportConfig> {
     let mut config = TransportConfig::default();
     config
         .initial_mtu(mtu)
@@ -155,21 +160,21 @@ fn error_code(number: u64) -> VarInt {
 
 #[cfg(test)]
 mod tests {
-    use super::super::simulation::{SharedValue, SimulationBuilder, host_id};
+    use super::super::simulation_helpers::{SharedValue, SimulationBuilder, host_id};
     use super::*;
     use bytes::{Buf, Bytes};
     use hyper::{Request, Response};
     use schism::fault::kinds::Messages;
-    use schism::fault::model::{Fault, MessageChaos};
+    use schism::fault::schedule::{Fault, MessageChaos};
     use schism::trace::digest::Digest;
 
     /// Sends `length` bytes to an echo server. Returns the digest of all packets, and the echoed bytes.
     fn echo(seed: u64, length: usize, faults: &[Fault]) -> (Digest, Option<Vec<u8>>) {
         let log = SharedValue::new(None);
-        let notes = log.clone();
+        let client_log = log.clone();
         let sent: Vec<u8> = (0..length).map(|at| at as u8).collect();
         let sim = SimulationBuilder::new(seed, 1, 20.0, 5).with_faults(faults).with_host("server", |host| async move {
-            let endpoint = server(&host, b"echo", 1200, Arc::new(|_| ())).unwrap();
+            let endpoint = bind_server(&host, b"echo", 1200, Arc::new(|_| ())).unwrap();
             loop {
                 let connection = endpoint.accept().await;
                 connection.established().await.unwrap();
@@ -189,7 +194,7 @@ mod tests {
             }
         });
         let sim = sim.with_host("client", move |host| {
-            let (notes, sent) = (notes.clone(), sent.clone());
+            let (client_log, sent) = (client_log.clone(), sent.clone());
             async move {
                 let connection = connect(&host, host_id(&host, "server"), b"echo", 1200).await.unwrap();
                 let (mut driver, mut requests) =
@@ -204,7 +209,7 @@ mod tests {
                 while let Some(chunk) = stream.recv_data().await.unwrap() {
                     echoed.extend_from_slice(chunk.chunk());
                 }
-                notes.with(|notes| *notes = Some(echoed));
+                client_log.with(|client_log| *client_log = Some(echoed));
                 std::future::pending().await
             }
         });

@@ -1,29 +1,29 @@
 //! Helpers for lessons about the built-in replicated systems. These lessons run standard scenarios with their own sites
 //! and faults, and use the standard checkers.
 
-use super::claim::Measurement;
-use super::evidence::{EvidenceTable, percent};
-use super::model::{DerivedValue, VariantResults, VariantSetup};
-use super::simulation::{secs_to_ns, timed_fault};
+use super::evidence_tables::{EvidenceTable, percent};
+use super::lesson_model::{DerivedValue, VariantResults, VariantSetup};
+use super::predictions::Measurement;
+use super::simulation_helpers::{secs_to_ns, timed_fault};
 use schism::fault::kinds::Partition;
-use schism::fault::model::{Fault, Target};
+use schism::fault::schedule::{Fault, Target};
 use schism::history::{Operation, OperationStatus};
 use schism::run::System;
 use schism::run::operation_spans;
 use schism::run::request_spans::RequestTimeline;
 use schism::run::{CompletedRun, RunError, RunOptions, RunOutcome, run};
-use schism::scenario::{Scenario, ScriptedOp, Site, find_built_in};
+use schism::scenario::{Scenario, ScriptedOp, SiteConfig, find_built_in};
 use schism::trace::{EventKind, HostId};
 use std::collections::BTreeSet;
 
 /// Returns the built-in scenario with the given name.
-pub(crate) fn scenario(name: &str) -> Scenario {
+pub(crate) fn builtin_scenario(name: &str) -> Scenario {
     find_built_in(name).expect("the lesson's scenario is built in").prefer_fast()
 }
 
 /// Creates a site with the given numbers of nodes and clients.
-pub(crate) fn site(name: &str, nodes: u16, clients: u16) -> Site {
-    Site { name: name.into(), nodes, clients, witness: false, standby: false }
+pub(crate) fn site(name: &str, nodes: u16, clients: u16) -> SiteConfig {
+    SiteConfig { name: name.into(), nodes, clients, witness: false, standby: false }
 }
 
 /// Returns the size of the smallest majority of `voters`.
@@ -55,8 +55,8 @@ pub(crate) fn settled_period_s(scenario: &Scenario, partition_at_s: f64, partiti
 }
 
 /// Returns the placeholder values that describe a partition in the `split-brain` scenario and its measurement period.
-pub(crate) fn partition_figures(partition_at_s: f64, partition_s: f64) -> Vec<DerivedValue> {
-    let scenario = scenario("split-brain");
+pub(crate) fn partition_derived_values(partition_at_s: f64, partition_s: f64) -> Vec<DerivedValue> {
+    let scenario = builtin_scenario("split-brain");
     let (from_s, until_s) = settled_period_s(&scenario, partition_at_s, partition_s);
     vec![
         ("healed_s", partition_at_s + partition_s),
@@ -114,8 +114,8 @@ pub(crate) struct OperationFilter<'a> {
 
 /// Returns the percentage of the selected operations that were acknowledged within the client timeout of their planned
 /// start. An operation that is never sent, because its client is blocked on the previous one, counts as not served.
-pub(crate) fn percent_served(run: &CompletedRun, offered: OperationFilter<'_>) -> f64 {
-    let OperationFilter { sites, period_s: (from_s, until_s), writes } = offered;
+pub(crate) fn percent_served(run: &CompletedRun, selected: OperationFilter<'_>) -> f64 {
+    let OperationFilter { sites, period_s: (from_s, until_s), writes } = selected;
     let clients = run.scenario.client_sites();
     let is_selected_client = |client: u32| {
         let site = clients.get(client as usize).map(|site| run.scenario.sites[*site].name.as_str());
@@ -126,13 +126,13 @@ pub(crate) fn percent_served(run: &CompletedRun, offered: OperationFilter<'_>) -
         let is_planned = (secs_to_ns(from_s)..secs_to_ns(until_s)).contains(&(op.at_us * 1000));
         is_selected_client(op.client) && is_planned && writes.is_none_or(|writes| op.op.is_write() == writes)
     };
-    let offered: BTreeSet<u32> = script.iter().filter(is_offered).map(|op| op.id).collect();
+    let selected: BTreeSet<u32> = script.iter().filter(is_offered).map(|op| op.id).collect();
     let timeout_ns = secs_to_ns(timeout_s(&run.scenario));
     let is_in_time = |operation: &&Operation| {
         let is_acknowledged = matches!(operation.status, OperationStatus::Ok { .. });
-        offered.contains(&operation.id) && is_acknowledged && operation.end_ns <= operation.planned_ns + timeout_ns
+        selected.contains(&operation.id) && is_acknowledged && operation.end_ns <= operation.planned_ns + timeout_ns
     };
-    percent(run.history.operations.iter().filter(is_in_time).count(), offered.len())
+    percent(run.history.operations.iter().filter(is_in_time).count(), selected.len())
 }
 
 /// Returns 1 for true and 0 for false, as the measurement of a yes/no claim.
@@ -156,13 +156,13 @@ pub(crate) fn availability_table(run: &CompletedRun) -> EvidenceTable {
     let first_s = schedule.iter().map(|fault| fault.at_ms).min().unwrap_or(8000) as f64 / 1000.0;
     for step in -2..3 {
         let from_s = first_s + 2.0 * f64::from(step);
-        let share = |site: &&str| {
-            let share =
+        let availability = |site: &&str| {
+            let availability =
                 percent_served(run, OperationFilter { sites: &[site], period_s: (from_s, from_s + 2.0), writes: None });
-            if share.is_nan() { "-".into() } else { format!("{share:.0} %") }
+            if availability.is_nan() { "-".into() } else { format!("{availability:.0} %") }
         };
         let second = format!("{from_s:.0} to {:.0}", from_s + 2.0);
-        table.push_row([second].into_iter().chain(sites.iter().map(share)));
+        table.push_row([second].into_iter().chain(sites.iter().map(availability)));
     }
     table
 }
@@ -184,8 +184,8 @@ pub(crate) fn last_contact_table(run: &CompletedRun, at_s: f64) -> EvidenceTable
                 received.filter(|event| matches!(event.kind, EventKind::Deliver { from, .. } if from == *sender));
             received.last().map_or("-".into(), |event| ((at_ns - event.t_ns) / 1_000_000).to_string())
         };
-        let topology = &run.plan.world.topology;
-        let site = topology.site_of(*receiver).map(|site| topology.sites[site].name.clone());
+        let topology = &run.plan.spec.topology;
+        let site = topology.site_index(*receiver).map(|site| topology.sites[site].name.clone());
         let name = format!("{} ({})", run.trace.name(*receiver), site.unwrap_or_default());
         table.push_row([name].into_iter().chain(nodes.iter().map(since)));
     }

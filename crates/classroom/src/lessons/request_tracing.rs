@@ -8,7 +8,7 @@
 //! lesson adds spans for its own queues and processing.
 
 use schism::host::Host;
-use schism::host::link::ConnectionId;
+use schism::host::link_model::ConnectionId;
 use schism::run::request_spans::{RequestSpan, RequestTimeline, SpanKind};
 use schism::trace::HostId;
 use std::cell::RefCell;
@@ -64,12 +64,12 @@ impl<T, E> RequestOutcome for Result<T, E> {
 #[derive(Debug, Clone)]
 struct SpanStart {
     t_ns: u64,
-    phase: SpanKind,
+    kind: SpanKind,
     label: String,
     /// The propagation delay, or 0 if unknown. Any time beyond it is attributed to loss.
     min_ns: u64,
     /// Whether the span is shown even if it has zero length.
-    is_note: bool,
+    is_annotation: bool,
 }
 
 /// The state of a call, with a link to the call that it is nested in.
@@ -84,7 +84,7 @@ struct RequestTrace {
     at_ns: u64,
     ended_ns: Option<u64>,
     served: Option<bool>,
-    marks: Vec<SpanStart>,
+    span_starts: Vec<SpanStart>,
 }
 
 /// The traced requests of one simulation.
@@ -148,37 +148,37 @@ fn location_label(host: &Host) -> String {
 }
 
 /// Starts a new span in the current task's request.
-pub(super) fn begin_span(host: &Host, part: SpanKind, label: &str) {
-    current_context().into_iter().for_each(|context| context.begin_span(host.now_ns(), part, label));
+pub(super) fn begin_span(host: &Host, kind: SpanKind, label: &str) {
+    current_context().into_iter().for_each(|context| context.begin_span(host.now_ns(), kind, label));
 }
 
 /// Adds a zero-length span, such as a cache hit, to the current task's request.
-pub(super) fn annotate(host: &Host, part: SpanKind, label: &str) {
-    current_context().into_iter().for_each(|context| context.annotate(host.now_ns(), part, label));
+pub(super) fn annotate(host: &Host, kind: SpanKind, label: &str) {
+    current_context().into_iter().for_each(|context| context.annotate(host.now_ns(), kind, label));
 }
 
 impl TraceContext {
     /// Starts a span at `t_ns`, which may be in the future if work is scheduled ahead.
-    pub(crate) fn begin_span(self, t_ns: u64, phase: SpanKind, label: &str) {
-        self.record(SpanStart { t_ns, phase, label: label.into(), min_ns: 0, is_note: false });
+    pub(crate) fn begin_span(self, t_ns: u64, kind: SpanKind, label: &str) {
+        self.record(SpanStart { t_ns, kind, label: label.into(), min_ns: 0, is_annotation: false });
     }
 
-    fn annotate(self, t_ns: u64, phase: SpanKind, label: &str) {
-        self.record(SpanStart { t_ns, phase, label: label.into(), min_ns: 0, is_note: true });
+    fn annotate(self, t_ns: u64, kind: SpanKind, label: &str) {
+        self.record(SpanStart { t_ns, kind, label: label.into(), min_ns: 0, is_annotation: true });
     }
 
     /// Records the start of a span, unless the call has been abandoned.
-    fn record(self, mark: SpanStart) {
+    fn record(self, span_start: SpanStart) {
         TRACER.with_borrow_mut(|tracer| {
             if !tracer.is_open(self.call) {
                 return;
             }
-            let Some(RequestTrace { marks, .. }) = tracer.requests.get_mut(self.request) else { return };
+            let Some(RequestTrace { span_starts, .. }) = tracer.requests.get_mut(self.request) else { return };
             // Spans that were scheduled for later no longer happen.
-            while marks.last().is_some_and(|last| last.t_ns > mark.t_ns) {
-                marks.pop();
+            while span_starts.last().is_some_and(|last| last.t_ns > span_start.t_ns) {
+                span_starts.pop();
             }
-            marks.push(mark);
+            span_starts.push(span_start);
         });
     }
 }
@@ -216,8 +216,8 @@ impl CallGuard {
                 tracer.in_flight.extend(key.clone().map(|key| (key, (context, min_ns))));
                 context
             });
-            let (t_ns, phase) = (host.now_ns(), SpanKind::Distance);
-            context.record(SpanStart { t_ns, phase, label: label.into(), min_ns, is_note: false });
+            let (t_ns, kind) = (host.now_ns(), SpanKind::Distance);
+            context.record(SpanStart { t_ns, kind, label: label.into(), min_ns, is_annotation: false });
             context
         });
         CallGuard { host: host.clone(), context, key, is_complete: false }
@@ -236,11 +236,10 @@ impl Drop for CallGuard {
         if !self.is_complete {
             TRACER.with_borrow_mut(|tracer| {
                 let is_open = tracer.is_open(context.call);
-                let last = tracer.requests.get_mut(context.request).and_then(|open| open.marks.last_mut());
+                let last = tracer.requests.get_mut(context.request).and_then(|trace| trace.span_starts.last_mut());
                 // Either the request or its response was lost.
-                if let Some(last) = last.filter(|last| is_open && last.phase == SpanKind::Distance && last.t_ns < t_ns)
-                {
-                    last.phase = SpanKind::Lost;
+                if let Some(last) = last.filter(|last| is_open && last.kind == SpanKind::Distance && last.t_ns < t_ns) {
+                    last.kind = SpanKind::Lost;
                     last.label.push_str(": no response, abandoned");
                 }
             });
@@ -266,7 +265,7 @@ where
     F: Future + 'static,
 {
     let in_flight = TRACER.with_borrow(|tracer| tracer.in_flight.get(key).copied());
-    let working = match in_flight {
+    let handler_future = match in_flight {
         Some((context, _)) => {
             context.begin_span(host.now_ns(), SpanKind::Processing, &format!("processing on {}", host.name()));
             CONTEXT.sync_scope(context, handler)
@@ -275,15 +274,15 @@ where
     };
     let host = host.clone();
     Box::pin(async move {
-        let Some((context, back_ns)) = in_flight else { return working.await };
-        let response = CONTEXT.scope(context, working).await;
+        let Some((context, return_ns)) = in_flight else { return handler_future.await };
+        let response = CONTEXT.scope(context, handler_future).await;
         let label = format!("response from {}", host.name());
         context.record(SpanStart {
             t_ns: host.now_ns(),
-            phase: SpanKind::Distance,
+            kind: SpanKind::Distance,
             label,
-            min_ns: back_ns,
-            is_note: false,
+            min_ns: return_ns,
+            is_annotation: false,
         });
         response
     })
@@ -292,19 +291,21 @@ where
 impl RequestTrace {
     fn into_timeline(self, slack_ns: u64) -> RequestTimeline {
         let ended_ns = self.ended_ns;
-        let last_ns = ended_ns.unwrap_or_else(|| self.marks.last().map_or(self.at_ns, |mark| mark.t_ns));
-        let ends = self.marks.iter().skip(1).map(|mark| mark.t_ns).chain([last_ns]).collect::<Vec<_>>();
+        let last_ns =
+            ended_ns.unwrap_or_else(|| self.span_starts.last().map_or(self.at_ns, |span_start| span_start.t_ns));
+        let ends =
+            self.span_starts.iter().skip(1).map(|span_start| span_start.t_ns).chain([last_ns]).collect::<Vec<_>>();
         let mut spans = Vec::new();
-        for (mark, until_ns) in self.marks.into_iter().zip(ends) {
+        for (span_start, until_ns) in self.span_starts.into_iter().zip(ends) {
             let until_ns = until_ns.min(last_ns);
-            let SpanStart { t_ns: from_ns, phase, label, min_ns, is_note } = mark;
+            let SpanStart { t_ns: from_ns, kind, label, min_ns, is_annotation } = span_start;
             let longest_ns = min_ns + slack_ns;
-            if phase == SpanKind::Distance && min_ns > 0 && until_ns.saturating_sub(from_ns) > longest_ns {
+            if kind == SpanKind::Distance && min_ns > 0 && until_ns.saturating_sub(from_ns) > longest_ns {
                 let late = format!("{label}: retransmitted or delayed");
                 spans.push(RequestSpan { kind: SpanKind::Lost, label: late, from_ns, until_ns: until_ns - longest_ns });
-                spans.push(RequestSpan { kind: phase, label, from_ns: until_ns - longest_ns, until_ns });
-            } else if from_ns < until_ns || (is_note && from_ns == until_ns) {
-                spans.push(RequestSpan { kind: phase, label, from_ns, until_ns });
+                spans.push(RequestSpan { kind, label, from_ns: until_ns - longest_ns, until_ns });
+            } else if from_ns < until_ns || (is_annotation && from_ns == until_ns) {
+                spans.push(RequestSpan { kind, label, from_ns, until_ns });
             }
         }
         RequestTimeline { at_ns: self.at_ns, ended_ns, served: self.served, spans }
@@ -315,31 +316,32 @@ impl RequestTrace {
 mod tests {
     use super::*;
 
-    fn timeline(ended_ns: Option<u64>, marks: &[(u64, SpanKind, u64)]) -> RequestTimeline {
-        let mark = |(t_ns, phase, min_ns): &(u64, SpanKind, u64)| {
-            let (t_ns, phase, min_ns) = (*t_ns, *phase, *min_ns);
-            SpanStart { t_ns, phase, label: format!("{phase:?}"), min_ns, is_note: false }
+    fn timeline(ended_ns: Option<u64>, span_starts: &[(u64, SpanKind, u64)]) -> RequestTimeline {
+        let span_start = |(t_ns, kind, min_ns): &(u64, SpanKind, u64)| {
+            let (t_ns, kind, min_ns) = (*t_ns, *kind, *min_ns);
+            SpanStart { t_ns, kind, label: format!("{kind:?}"), min_ns, is_annotation: false }
         };
-        RequestTrace { at_ns: 10, ended_ns, served: None, marks: marks.iter().map(mark).collect() }.into_timeline(2)
+        RequestTrace { at_ns: 10, ended_ns, served: None, span_starts: span_starts.iter().map(span_start).collect() }
+            .into_timeline(2)
     }
 
-    fn spans(life: &RequestTimeline) -> Vec<(SpanKind, u64, u64)> {
-        life.spans.iter().map(|span| (span.kind, span.from_ns, span.until_ns)).collect()
+    fn spans(timeline: &RequestTimeline) -> Vec<(SpanKind, u64, u64)> {
+        timeline.spans.iter().map(|span| (span.kind, span.from_ns, span.until_ns)).collect()
     }
 
     #[test]
     fn spans_are_contiguous() {
-        let life =
+        let finished =
             timeline(Some(50), &[(10, SpanKind::Idle, 0), (10, SpanKind::Distance, 19), (30, SpanKind::Queueing, 0)]);
-        assert_eq!(spans(&life), [(SpanKind::Distance, 10, 30), (SpanKind::Queueing, 30, 50)]);
-        let cut_short = timeline(None, &[(10, SpanKind::Distance, 5), (16, SpanKind::Queueing, 0)]);
-        assert_eq!((spans(&cut_short), cut_short.ended_ns), (vec![(SpanKind::Distance, 10, 16)], None));
+        assert_eq!(spans(&finished), [(SpanKind::Distance, 10, 30), (SpanKind::Queueing, 30, 50)]);
+        let unfinished = timeline(None, &[(10, SpanKind::Distance, 5), (16, SpanKind::Queueing, 0)]);
+        assert_eq!((spans(&unfinished), unfinished.ended_ns), (vec![(SpanKind::Distance, 10, 16)], None));
     }
 
     #[test]
     fn time_beyond_propagation_delay_counts_as_lost() {
-        let life = timeline(Some(230), &[(10, SpanKind::Distance, 18)]);
-        assert_eq!(spans(&life), [(SpanKind::Lost, 10, 210), (SpanKind::Distance, 210, 230)]);
+        let delayed = timeline(Some(230), &[(10, SpanKind::Distance, 18)]);
+        assert_eq!(spans(&delayed), [(SpanKind::Lost, 10, 210), (SpanKind::Distance, 210, 230)]);
     }
 
     #[test]
@@ -356,7 +358,7 @@ mod tests {
         client.begin_span(30, SpanKind::Idle, "gives up");
         TRACER.with_borrow_mut(|tracer| tracer.calls[1].is_open = false);
         server.begin_span(35, SpanKind::Processing, "too late");
-        let lives = finish_tracing(0);
-        assert_eq!(spans(&lives[0]), [(SpanKind::Queueing, 0, 30), (SpanKind::Idle, 30, 40)]);
+        let timelines = finish_tracing(0);
+        assert_eq!(spans(&timelines[0]), [(SpanKind::Queueing, 0, 30), (SpanKind::Idle, 30, 40)]);
     }
 }

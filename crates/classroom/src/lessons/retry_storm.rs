@@ -5,16 +5,16 @@
 //! late, every client retries, and the load stays at lambda (1 + r) > mu indefinitely. This is a metastable failure
 //! (Bronson et al., HotOS 2021). Spreading the same number of attempts over more time does not change their rate.
 
-use super::claim::Tolerance::Absolute;
-use super::claim::{Measurement, Predictions};
 use super::components;
-use super::evidence::EvidenceTable;
+use super::evidence_tables::EvidenceTable;
 use super::http::{HttpResponse, get_ok, parse_numbers, serve};
-use super::model::{
-    DerivedValue, HasDescription, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup,
+use super::lesson_model::{
+    DerivedValue, HasModelDescription, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup,
 };
+use super::predictions::Tolerance::Absolute;
+use super::predictions::{Measurement, Predictions};
 use super::request_tracing::{self, TraceContext};
-use super::simulation::{paced_arrivals, secs_to_ns, sleep_until, workload_rng};
+use super::simulation_helpers::{paced_arrivals, secs_to_ns, sleep_until, workload_rng};
 use hyper::StatusCode;
 use schism::host::Host;
 use schism::rng;
@@ -104,7 +104,7 @@ impl RetryStorm {
     }
 }
 
-/// The log records the time and the length of the server's queue after each change.
+/// The lesson's simulation state. The log records the time and the length of the server's queue after each change.
 type Sim = components::LessonSim<RetryStorm, Vec<(u64, usize)>>;
 
 impl LessonModel for RetryStorm {
@@ -132,8 +132,8 @@ impl LessonModel for RetryStorm {
                 let rationale = format!("lambda x sum of max(0, D - jT) for j = 0 to {retries}");
                 let backlog = (self.backlog(retries), "attempts");
                 // Allow 15 %, or the few attempts that are in service at any time.
-                let within = Absolute((0.15 * backlog.0).max(4.0));
-                claims.add(BACKLOG, name, backlog, within, rationale);
+                let tolerance = Absolute((0.15 * backlog.0).max(4.0));
+                claims.add(BACKLOG, name, backlog, tolerance, rationale);
             }
             let (after, rationale) = match name {
                 // Backoff may suffice if the server has spare capacity, so predict nothing.
@@ -153,7 +153,7 @@ impl LessonModel for RetryStorm {
         }
     }
 
-    fn load(&self, seed: u64) -> Vec<RequestArrival> {
+    fn generate_load(&self, seed: u64) -> Vec<RequestArrival> {
         paced_arrivals(&mut workload_rng(seed), self.requests_per_s, self.duration_s, 0)
     }
 
@@ -166,7 +166,7 @@ impl LessonModel for RetryStorm {
 }
 
 /// An attempt in the server's queue.
-struct Job {
+struct QueuedAttempt {
     /// The time at which the client times out.
     deadline_ns: u64,
     /// The trace context of the request.
@@ -175,7 +175,7 @@ struct Job {
 }
 
 /// The error of a failed attempt.
-struct Failed;
+struct AttemptFailed;
 
 /// A variant's retry policy. The tower request is the attempt number.
 #[derive(Clone)]
@@ -200,10 +200,10 @@ impl tower::util::rng::Rng for Jitter {
     }
 }
 
-impl Policy<u32, (), Failed> for RetryPolicy {
+impl Policy<u32, (), AttemptFailed> for RetryPolicy {
     type Future = Pin<Box<dyn Future<Output = ()>>>;
 
-    fn retry(&mut self, attempt: &mut u32, result: &mut Result<(), Failed>) -> Option<Self::Future> {
+    fn retry(&mut self, attempt: &mut u32, result: &mut Result<(), AttemptFailed>) -> Option<Self::Future> {
         if result.is_ok() {
             self.budget.iter().for_each(|budget| budget.deposit());
             return None;
@@ -237,7 +237,7 @@ impl Sim {
             self.record_queue_change(host, 1);
             request_tracing::begin_span(host, SpanKind::Queueing, "waits in the server's queue");
             // The receiver lives as long as the process.
-            let _ = queue.send(Job { deadline_ns, context: request_tracing::current_context(), done });
+            let _ = queue.send(QueuedAttempt { deadline_ns, context: request_tracing::current_context(), done });
             served.await.map_or(HttpResponse::from_status(StatusCode::GATEWAY_TIMEOUT), |()| HttpResponse::ok())
         })
         .await;
@@ -249,7 +249,7 @@ impl Sim {
     }
 
     /// Serves queued attempts one at a time.
-    async fn work(self: Rc<Self>, host: Host, mut jobs: mpsc::UnboundedReceiver<Job>) {
+    async fn work(self: Rc<Self>, host: Host, mut jobs: mpsc::UnboundedReceiver<QueuedAttempt>) {
         let p = &self.params;
         let (service_ns, stall_ns) =
             (secs_to_ns(1.0 / p.served_per_s), secs_to_ns(p.stall_at_s)..secs_to_ns(p.stall_at_s + p.stall_s));
@@ -302,10 +302,10 @@ impl Sim {
     }
 
     /// Makes one attempt on a new connection.
-    async fn attempt(&self, host: &Host, number: usize, attempt: u32) -> Result<(), Failed> {
+    async fn attempt(&self, host: &Host, number: usize, attempt: u32) -> Result<(), AttemptFailed> {
         let deadline_ns = host.now_ns() + Duration::from_secs_f64(self.params.timeout_s).as_nanos() as u64;
         let path = format!("/{number}/{attempt}/{deadline_ns}");
-        get_ok(host, "server", &path, self.params.timeout_s).await.map(drop).ok_or(Failed)
+        get_ok(host, "server", &path, self.params.timeout_s).await.map(drop).ok_or(AttemptFailed)
     }
 
     /// Returns the queue length just before `t_s`.
@@ -316,9 +316,9 @@ impl Sim {
     fn measure(&self) -> Vec<Measurement> {
         let (p, requests) = (&self.params, self.requests());
         vec![
-            Measurement::new(BEFORE, requests.offered((1.0, p.stall_at_s - p.timeout_s)).percent_served()),
+            Measurement::new(BEFORE, requests.offered_in((1.0, p.stall_at_s - p.timeout_s)).percent_served()),
             Measurement::new(BACKLOG, self.queue_at(p.stall_at_s + p.stall_s) as f64),
-            Measurement::new(AFTER, requests.offered(p.measured_period_s()).percent_served()),
+            Measurement::new(AFTER, requests.offered_in(p.measured_period_s()).percent_served()),
         ]
     }
 
@@ -329,7 +329,7 @@ impl Sim {
         let mut table = EvidenceTable::new("client metrics and server queue length, per second", &header);
         for second in (p.stall_at_s - 3.0) as u32..(p.stall_at_s + p.stall_s + 2.0).ceil() as u32 {
             let period_s = (f64::from(second), f64::from(second + 1));
-            let (offered, ended) = (requests.offered(period_s).count(), requests.ended(period_s));
+            let (offered, ended) = (requests.offered_in(period_s).count(), requests.ended_in(period_s));
             let (served, unserved, queue) =
                 (ended.served().count(), ended.unserved().count(), self.queue_at(period_s.1));
             table.push_cells(&[

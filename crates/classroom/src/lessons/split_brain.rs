@@ -5,16 +5,16 @@
 //! node for dual-primary. At most one side can have a majority, so under consensus at most one side is available and no
 //! responses conflict.
 
-use super::claim::Tolerance::Absolute;
-use super::claim::{Measurement, Predictions};
-use super::model::{DerivedValue, LessonModel, VariantResults, VariantSetup};
+use super::lesson_model::{DerivedValue, LessonModel, VariantResults, VariantSetup};
+use super::predictions::Tolerance::Absolute;
+use super::predictions::{Measurement, Predictions};
 use super::replicated_systems::{
-    OperationFilter, fit_duration, has_split_brain, indicator, last_contact_table, majority, partition,
-    partition_figures, percent_served, run_checked, scenario, settled_period_s, site,
+    OperationFilter, builtin_scenario, fit_duration, has_split_brain, indicator, last_contact_table, majority,
+    partition, partition_derived_values, percent_served, run_checked, settled_period_s, site,
 };
-use super::simulation::timed_fault;
+use super::simulation_helpers::timed_fault;
 use schism::fault::kinds::Crash;
-use schism::fault::model::{Fault, Target};
+use schism::fault::schedule::{Fault, Target};
 use schism::run::RunError;
 use schism::run::System;
 use serde::{Deserialize, Serialize};
@@ -73,14 +73,14 @@ impl SplitBrain {
 
 impl LessonModel for SplitBrain {
     fn derived_values(&self) -> Vec<DerivedValue> {
-        partition_figures(self.partition_at_s, self.partition_s)
+        partition_derived_values(self.partition_at_s, self.partition_s)
     }
 
     fn add_predictions(&self, claims: &mut Predictions) {
         let mut predict = |variant, [east, west]: [bool; 2], diverges: bool, rationale: &str| {
             for (claim, served) in [(EAST, east), (WEST, west)] {
-                let share = (100.0 * indicator(served), "%");
-                claims.add(claim, variant, share, Absolute(5.0), rationale);
+                let availability = (100.0 * indicator(served), "%");
+                claims.add(claim, variant, availability, Absolute(5.0), rationale);
             }
             let diverges = (indicator(diverges), "");
             claims.add(SPLIT_BRAIN, variant, diverges, Absolute(0.0), rationale);
@@ -106,7 +106,8 @@ impl LessonModel for SplitBrain {
     }
 
     fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
-        let mut scenario = scenario(if setup.variant == WITNESS { "split-brain-witness" } else { "split-brain" });
+        let mut scenario =
+            builtin_scenario(if setup.variant == WITNESS { "split-brain-witness" } else { "split-brain" });
         scenario.faults = setup.faults.clone();
         fit_duration(&mut scenario, self.partition_at_s + self.partition_s);
         let clients = scenario.sites[0].clients;

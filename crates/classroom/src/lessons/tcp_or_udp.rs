@@ -6,15 +6,15 @@
 //! packet that is lost twice waits for a retransmission timeout. With datagrams, each lost packet costs exactly one
 //! frame, and no frame is late.
 
-use super::claim::Tolerance::{Absolute, Relative};
-use super::claim::{Measurement, Predictions};
 use super::components;
-use super::evidence::{EvidenceTable, mean, percent, percentile_ms};
-use super::model::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
-use super::simulation::{host_id, packet_loss, sleep_until, workload_rng};
+use super::evidence_tables::{EvidenceTable, mean, percent, percentile_ms};
+use super::lesson_model::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
+use super::predictions::Tolerance::{Absolute, Relative};
+use super::predictions::{Measurement, Predictions};
+use super::simulation_helpers::{host_id, packet_loss, sleep_until, workload_rng};
 use crate::tcp::{ACK_DELAY, DUPLICATE_ACKS, RTO, TcpHandle, TcpSettings, TcpStream};
 use rand::RngExt;
-use schism::fault::model::Fault;
+use schism::fault::schedule::Fault;
 use schism::host::Host;
 use schism::run::RunError;
 use schism::run::request_spans::{RequestSpan, RequestTimeline, SpanKind};
@@ -31,7 +31,7 @@ const LATE: &str = "frames late";
 const LOST: &str = "frames lost";
 const PLAYOUT_DELAY: &str = "playout delay";
 const BYTES: &str = "bytes sent per frame byte";
-const PERIODS: u32 = 6;
+const EVIDENCE_TABLE_ROWS: u32 = 6;
 
 /// The time at which streaming and packet loss start, in seconds.
 const START_S: f64 = 1.0;
@@ -63,14 +63,14 @@ pub(super) struct TcpOrUdp {
 
 impl TcpOrUdp {
     /// Builds a timeline for each frame: in flight, blocked by a lost packet, and in the playout buffer.
-    fn timelines(&self, log: &Log) -> Vec<RequestTimeline> {
+    fn timelines(&self, log: &RunLog) -> Vec<RequestTimeline> {
         let one_way_ns = self.latency_ms * 1_000_000;
         let timeline = |frame: &Frame| {
             let mut spans = Vec::new();
             let mut at_ns = frame.captured_ns;
-            let mut push_span = |until_ns: u64, kind, what: &str| {
+            let mut push_span = |until_ns: u64, kind, label: &str| {
                 if until_ns > at_ns {
-                    spans.push(RequestSpan { kind, label: what.into(), from_ns: at_ns, until_ns });
+                    spans.push(RequestSpan { kind, label: label.into(), from_ns: at_ns, until_ns });
                     at_ns = until_ns;
                 }
             };
@@ -78,8 +78,8 @@ impl TcpOrUdp {
                 Some(arrived_ns) => {
                     // Sending and receiving are each rounded to a simulator tick.
                     if arrived_ns > frame.captured_ns + one_way_ns + 2 * self.tick_ms * 1_000_000 {
-                        let what = "blocked until this packet or an earlier one was retransmitted";
-                        push_span(arrived_ns - one_way_ns, SpanKind::Lost, what);
+                        let label = "blocked until this packet or an earlier one was retransmitted";
+                        push_span(arrived_ns - one_way_ns, SpanKind::Lost, label);
                     }
                     push_span(arrived_ns, SpanKind::Distance, "to the viewer");
                 }
@@ -95,10 +95,10 @@ impl TcpOrUdp {
                 spans,
             )
         };
-        let mut lives: Vec<RequestTimeline> =
+        let mut timelines: Vec<RequestTimeline> =
             log.frames.iter().flatten().filter(|frame| frame.captured_ns > 0).map(timeline).collect();
-        lives.sort_by_key(|timeline| timeline.at_ns);
-        lives
+        timelines.sort_by_key(|timeline| timeline.at_ns);
+        timelines
     }
 
     fn loss(&self) -> f64 {
@@ -130,21 +130,21 @@ impl TcpOrUdp {
     /// Returns the expected number of late frames per lost packet.
     fn late_frames_per_loss(&self, due_ms: f64) -> f64 {
         let (loss, retransmit_ms) = (self.loss(), self.fast_retransmit_ms());
-        let alone = self.late_frames(retransmit_ms, due_ms);
+        let single_loss = self.late_frames(retransmit_ms, due_ms);
         let timed_out = self.late_frames(retransmit_ms + RTO.as_millis() as f64, due_ms);
         // A second packet that is lost before the fast retransmit is retransmitted after the first.
         let wait_ms = f64::from(DUPLICATE_ACKS) * self.interval_ms + 2.0 * self.latency_ms as f64;
-        let together = (1..=(wait_ms / self.interval_ms) as u32).map(|second| {
-            let counts = second <= DUPLICATE_ACKS;
-            let first_ms = retransmit_ms + if counts { self.interval_ms } else { 0.0 };
+        let double_loss = (1..=(wait_ms / self.interval_ms) as u32).map(|second| {
+            let delays_third_ack = second <= DUPLICATE_ACKS;
+            let first_ms = retransmit_ms + if delays_third_ack { self.interval_ms } else { 0.0 };
             let before = self.late_frames(first_ms, due_ms).min(f64::from(second));
-            before + (self.late_frames(first_ms + wait_ms, due_ms) - f64::from(second)).max(0.0) - 2.0 * alone
+            before + (self.late_frames(first_ms + wait_ms, due_ms) - f64::from(second)).max(0.0) - 2.0 * single_loss
         });
-        alone + loss * together.sum::<f64>() + loss * (timed_out - alone)
+        single_loss + loss * double_loss.sum::<f64>() + loss * (timed_out - single_loss)
     }
 }
 
-type Sim = components::LessonSim<TcpOrUdp, Log>;
+type Sim = components::LessonSim<TcpOrUdp, RunLog>;
 
 /// The times at which a frame was captured, received and shown.
 #[derive(Debug, Clone, Copy, Default)]
@@ -155,7 +155,7 @@ struct Frame {
 }
 
 #[derive(Default)]
-struct Log {
+struct RunLog {
     /// The frames, indexed by stream and then by sequence number.
     frames: Vec<Vec<Frame>>,
     bytes: u64,
@@ -182,7 +182,7 @@ impl LessonModel for TcpOrUdp {
     }
 
     fn add_predictions(&self, claims: &mut Predictions) {
-        let (relative, nothing) = (Relative(0.15), Absolute(0.5));
+        let (relative, near_zero) = (Relative(0.15), Absolute(0.5));
         let late = self.loss_percent * self.late_frames_per_loss(self.due_ms);
         let rationale = "p n: n = (3 I + 3 L - D) / I frames per lost packet, more if losses repeat or overlap";
         claims.add(MISSING, TCP, (late, "%"), relative, rationale);
@@ -192,24 +192,24 @@ impl LessonModel for TcpOrUdp {
             MISSING,
             TCP_BUFFERED,
             (0.0, "%"),
-            nothing,
+            near_zero,
             "even a packet that is lost twice arrives before it is due",
         );
         claims.add(
             LATE,
             TCP_BUFFERED,
             (0.0, "%"),
-            nothing,
+            near_zero,
             "even a packet that is lost twice arrives before it is due",
         );
         claims.add(LOST, TCP_BUFFERED, (0.0, "%"), Absolute(0.0), "lost packets are retransmitted");
         claims.add(MISSING, DATAGRAMS, (self.loss_percent, "%"), relative, "p");
         claims.add(LOST, DATAGRAMS, (self.loss_percent, "%"), relative, "p");
-        let both = self.loss() * self.loss_percent;
+        let both_lost = self.loss() * self.loss_percent;
         // Only about ten frames are affected, so the tolerance is wide.
-        let within = Absolute(3.0 * both);
-        claims.add(MISSING, DATAGRAMS_TWICE, (both, "%"), within, "p^2: both copies are lost");
-        claims.add(LOST, DATAGRAMS_TWICE, (both, "%"), within, "p^2: both copies are lost");
+        let tolerance = Absolute(3.0 * both_lost);
+        claims.add(MISSING, DATAGRAMS_TWICE, (both_lost, "%"), tolerance, "p^2: both copies are lost");
+        claims.add(LOST, DATAGRAMS_TWICE, (both_lost, "%"), tolerance, "p^2: both copies are lost");
         for variant in [DATAGRAMS, DATAGRAMS_TWICE] {
             claims.add(LATE, variant, (0.0, "%"), Absolute(0.0), "no frame waits for another");
         }
@@ -222,13 +222,13 @@ impl LessonModel for TcpOrUdp {
         }
     }
 
-    fn load(&self, seed: u64) -> Vec<RequestArrival> {
+    fn generate_load(&self, seed: u64) -> Vec<RequestArrival> {
         let mut stream = workload_rng(seed);
-        let begin = |kind| {
+        let stream_start = |kind| {
             let at_ms = 1000.0 * START_S + stream.random_range(0.0..self.interval_ms);
             RequestArrival { at_us: (1000.0 * at_ms) as u64, kind }
         };
-        let mut load: Vec<RequestArrival> = (0..self.streams).map(begin).collect();
+        let mut load: Vec<RequestArrival> = (0..self.streams).map(stream_start).collect();
         load.sort_by_key(|arrival| arrival.at_us);
         load
     }
@@ -270,10 +270,10 @@ impl Sim {
     async fn show(self: Rc<Self>, host: Host, stream: RequestArrival) {
         let due_ns = (self.params.playout_delay_ms(self.variant) * 1e6) as u64;
         for number in 0..self.params.frames() {
-            let taken_ns = self.capture_time_ns(stream, number);
-            sleep_until(&host, taken_ns + due_ns).await;
+            let captured_ns = self.capture_time_ns(stream, number);
+            sleep_until(&host, captured_ns + due_ns).await;
             let frame = &mut self.log().frames[stream.kind as usize][number as usize];
-            (frame.captured_ns, frame.shown_ns) = (taken_ns, frame.received_ns.map(|_| host.now_ns()));
+            (frame.captured_ns, frame.shown_ns) = (captured_ns, frame.received_ns.map(|_| host.now_ns()));
         }
     }
 
@@ -294,12 +294,12 @@ impl Sim {
     async fn receive_tcp(self: Rc<Self>, host: Host, tcp: TcpHandle, stream: u32) {
         let connection = tcp.listen(PORT + stream as u16).accept().await;
         let mut bytes = 0;
-        while let Ok(more) = connection.read().await {
-            if more.is_empty() {
+        while let Ok(chunk) = connection.read().await {
+            if chunk.is_empty() {
                 return;
             }
             let before = bytes / FRAME_BYTES;
-            bytes += more.len();
+            bytes += chunk.len();
             (before..bytes / FRAME_BYTES).for_each(|number| self.record_arrival(&host, stream, number));
         }
     }
@@ -366,12 +366,12 @@ impl Sim {
         let log = self.log();
         let frames: Vec<&Frame> = log.frames.iter().flatten().filter(|frame| frame.captured_ns > 0).collect();
         let shown: Vec<u64> = frames.iter().filter_map(|frame| Some(frame.shown_ns? - frame.captured_ns)).collect();
-        let never = frames.iter().filter(|frame| frame.received_ns.is_none()).count();
+        let lost = frames.iter().filter(|frame| frame.received_ns.is_none()).count();
         let missing = frames.len() - shown.len();
         vec![
             Measurement::new(MISSING, percent(missing, frames.len())),
-            Measurement::new(LATE, percent(missing - never, frames.len())),
-            Measurement::new(LOST, percent(never, frames.len())),
+            Measurement::new(LATE, percent(missing - lost, frames.len())),
+            Measurement::new(LOST, percent(lost, frames.len())),
             Measurement::new(PLAYOUT_DELAY, mean(shown) / 1e6),
             Measurement::new(BYTES, log.bytes as f64 / (frames.len() * FRAME_BYTES) as f64),
         ]
@@ -382,8 +382,8 @@ impl Sim {
         let (p, log) = (&self.params, self.log());
         let header = ["second", "frames sent", "shown", "late", "lost", "median ms", "p99 ms"];
         let mut table = EvidenceTable::new("player statistics and frame delays", &header);
-        let length_ns = (p.stream_s * 1e9) as u64 / u64::from(PERIODS);
-        for period in 0..u64::from(PERIODS) {
+        let length_ns = (p.stream_s * 1e9) as u64 / u64::from(EVIDENCE_TABLE_ROWS);
+        for period in 0..u64::from(EVIDENCE_TABLE_ROWS) {
             let from_ns = (START_S * 1e9) as u64 + period * length_ns;
             let is_in_period = |frame: &&Frame| (from_ns..from_ns + length_ns).contains(&frame.captured_ns);
             let frames: Vec<&Frame> = log.frames.iter().flatten().filter(is_in_period).collect();
@@ -391,7 +391,7 @@ impl Sim {
                 frames.iter().filter_map(|frame| Some(frame.received_ns? - frame.captured_ns)).collect();
             let (sent, received, shown) =
                 (frames.len(), delays.len(), frames.iter().filter(|frame| frame.shown_ns.is_some()).count());
-            let [median, high] = [0.5, 0.99].map(|quantile| percentile_ms(delays.clone(), quantile));
+            let [median, p99] = [0.5, 0.99].map(|quantile| percentile_ms(delays.clone(), quantile));
             table.push_cells(&[
                 &(from_ns / 1_000_000_000),
                 &sent,
@@ -399,7 +399,7 @@ impl Sim {
                 &(received - shown),
                 &(sent - received),
                 &median,
-                &high,
+                &p99,
             ]);
         }
         vec![table]

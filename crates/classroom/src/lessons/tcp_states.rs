@@ -5,19 +5,19 @@
 //! reports nothing, so the kernel retransmits with exponential backoff, and r + 1 unanswered transmissions take
 //! (2^(r+1) - 1) RTO. An idle connection sends nothing, so it detects a crashed peer only through keep-alive probes.
 
-use super::claim::Tolerance::{Absolute, Relative};
-use super::claim::{Measurement, Predictions};
 use super::components;
-use super::evidence::{EvidenceTable, percent, seconds};
-use super::model::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
+use super::evidence_tables::{EvidenceTable, ns_to_secs_or_nan, percent};
+use super::lesson_model::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
+use super::predictions::Tolerance::{Absolute, Relative};
+use super::predictions::{Measurement, Predictions};
 use super::request_tracing::{self, CallGuard};
-use super::simulation::{blackhole, host_id, sleep_until, timed_fault, with_timeout, workload_rng};
-use super::tcp_log::{TcpLogs, find_endpoints, timeline};
+use super::simulation_helpers::{blackhole, host_id, sleep_until, timed_fault, with_timeout, workload_rng};
+use super::tcp_log_tables::{TcpLogs, connection_timeline, find_endpoints};
 use crate::tcp::events::{TcpError, TcpEvent, TcpLogEntry};
 use crate::tcp::{RTO, State, TcpHandle, TcpSettings, TcpStream};
 use rand::RngExt;
 use schism::fault::kinds::PowerLoss;
-use schism::fault::model::{Fault, Target};
+use schism::fault::schedule::{Fault, Target};
 use schism::host::Host;
 use schism::run::RunError;
 use schism::run::request_spans::SpanKind;
@@ -48,12 +48,12 @@ const TIME_WAIT: &str = "time in TIME-WAIT";
 /// The time at which the idle connections are opened, in seconds.
 const OPENED_S: f64 = 0.5;
 /// The time of the refused connection, the reset connection and the normal exchange.
-const QUIET_S: f64 = 1.0;
-/// The start and length of the brief partition of the remote host.
-const BRIEF_S: f64 = 2.0;
-const BRIEF_FOR_S: f64 = 0.5;
+const FAULT_FREE_AT_S: f64 = 1.0;
+/// The start and length of the first, brief partition of the branch, in seconds.
+const BRIEF_PARTITION_AT_S: f64 = 2.0;
+const BRIEF_PARTITION_LENGTH_S: f64 = 0.5;
 /// The time of the power loss.
-const POWER_S: f64 = 3.2;
+const POWER_LOSS_AT_S: f64 = 3.2;
 /// The start of the long partition.
 const LONG_PARTITION_AT_S: f64 = 5.0;
 /// The maximum delay between the start of a partition and the first segment sent into it.
@@ -84,9 +84,9 @@ pub(super) struct TcpStates {
     tick_ms: u64,
 }
 
-/// One connection that the client makes.
+/// A situation in which the client opens a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Episode {
+enum ConnectionCase {
     IdleHealthy,
     IdlePartitioned,
     IdlePowerLoss,
@@ -99,22 +99,22 @@ enum Episode {
     ShortPartition,
 }
 
-const EPISODES: [(Episode, &str, &str); 10] = [
-    (Episode::IdleHealthy, HEALTHY_HOST, "waits for a message from the shop"),
-    (Episode::IdlePartitioned, PARTITIONED_HOST, "waits for a message from the branch"),
-    (Episode::IdlePowerLoss, POWER_LOSS_HOST, "waits for a message from the depot"),
-    (Episode::Refused, HEALTHY_HOST, "connects to a closed port"),
-    (Episode::Exchange, HEALTHY_HOST, "sends a request to the shop and closes"),
-    (Episode::Reset, HEALTHY_HOST, "sends a request to a server that aborts"),
-    (Episode::LostSyn, PARTITIONED_HOST, "connects to the branch, first partition"),
-    (Episode::UnansweredSyn, PARTITIONED_HOST, "connects to the branch, second partition"),
-    (Episode::UnansweredRequest, PARTITIONED_HOST, "sends to the branch, second partition"),
-    (Episode::ShortPartition, PARTITIONED_HOST, "sends to the branch, third partition"),
+const CONNECTION_CASES: [(ConnectionCase, &str, &str); 10] = [
+    (ConnectionCase::IdleHealthy, HEALTHY_HOST, "waits for a message from the shop"),
+    (ConnectionCase::IdlePartitioned, PARTITIONED_HOST, "waits for a message from the branch"),
+    (ConnectionCase::IdlePowerLoss, POWER_LOSS_HOST, "waits for a message from the depot"),
+    (ConnectionCase::Refused, HEALTHY_HOST, "connects to a closed port"),
+    (ConnectionCase::Exchange, HEALTHY_HOST, "sends a request to the shop and closes"),
+    (ConnectionCase::Reset, HEALTHY_HOST, "sends a request to a server that aborts"),
+    (ConnectionCase::LostSyn, PARTITIONED_HOST, "connects to the branch, first partition"),
+    (ConnectionCase::UnansweredSyn, PARTITIONED_HOST, "connects to the branch, second partition"),
+    (ConnectionCase::UnansweredRequest, PARTITIONED_HOST, "sends to the branch, second partition"),
+    (ConnectionCase::ShortPartition, PARTITIONED_HOST, "sends to the branch, third partition"),
 ];
 
 /// Returns the number of transmissions within `span_s`, including the first.
 fn transmissions(span_s: f64) -> u32 {
-    (0..).take_while(|tries| retransmission_s(*tries) <= span_s).count() as u32
+    (0..).take_while(|retries| retransmission_s(*retries) <= span_s).count() as u32
 }
 
 /// Returns the time of the `n`-th retransmission, in seconds after the first transmission.
@@ -140,13 +140,16 @@ impl TcpStates {
             + 1.0
     }
 
-    fn short_s(&self) -> f64 {
+    fn short_partition_at_s(&self) -> f64 {
         LONG_PARTITION_AT_S + self.long_partition_s() + PARTITION_GAP_S
     }
 
     fn duration_s(&self) -> f64 {
-        let time_wait_end_s = QUIET_S + self.time_wait_s;
-        time_wait_end_s.max(self.short_s() + retransmission_s(self.retries + 1)).max(POWER_S + self.power_off_s) + 2.0
+        let time_wait_end_s = FAULT_FREE_AT_S + self.time_wait_s;
+        time_wait_end_s
+            .max(self.short_partition_at_s() + retransmission_s(self.retries + 1))
+            .max(POWER_LOSS_AT_S + self.power_off_s)
+            + 2.0
     }
 
     /// Returns the response time of a request sent into the short partition, or `None` if a retransmission is too close
@@ -165,13 +168,13 @@ impl TcpStates {
 
     /// Returns the time at which keep-alive reports an error on an idle connection whose peer is unreachable from
     /// `lost_s` to `reconnect_s`.
-    fn keep_alive_error_s(&self, lost_s: f64, back_s: f64) -> f64 {
+    fn keep_alive_error_s(&self, lost_s: f64, reconnect_s: f64) -> f64 {
         let mut probe_s = OPENED_S + self.round_trip_s() + self.probe_interval_s;
         while probe_s < lost_s {
             probe_s += self.round_trip_s() + self.probe_interval_s;
         }
         for _ in 0..self.probes {
-            if probe_s > back_s {
+            if probe_s > reconnect_s {
                 return probe_s + self.round_trip_s();
             }
             probe_s += self.probe_interval_s;
@@ -180,33 +183,33 @@ impl TcpStates {
     }
 
     fn settings(&self, variant: &str) -> TcpSettings {
-        let every = Duration::from_secs_f64(self.probe_interval_s);
+        let interval = Duration::from_secs_f64(self.probe_interval_s);
         TcpSettings {
             syn_retries: self.syn_retries,
             retries: self.retries,
             time_wait: Duration::from_secs_f64(self.time_wait_s),
-            keep_alive: (variant == KEEP_ALIVE).then_some((every, self.probes)),
+            keep_alive: (variant == KEEP_ALIVE).then_some((interval, self.probes)),
             is_logged: true,
             ..TcpSettings::default()
         }
     }
 }
 
-type Sim = components::LessonSim<TcpStates, Log>;
+type Sim = components::LessonSim<TcpStates, RunLog>;
 
-/// The result of an episode, as the application sees it.
+/// The result of a connection, as the application sees it.
 #[derive(Debug, Clone, PartialEq)]
-struct EpisodeResult {
+struct ConnectionResult {
     started_ns: u64,
     ended_ns: u64,
     message: String,
 }
 
 #[derive(Default)]
-struct Log {
-    results: BTreeMap<Episode, EpisodeResult>,
-    /// The connection ID of each episode.
-    ids: BTreeMap<Episode, u64>,
+struct RunLog {
+    results: BTreeMap<ConnectionCase, ConnectionResult>,
+    /// The socket ID of each case.
+    ids: BTreeMap<ConnectionCase, u64>,
     stacks: TcpLogs,
 }
 
@@ -228,12 +231,12 @@ impl LessonModel for TcpStates {
     fn derived_values(&self) -> Vec<DerivedValue> {
         vec![
             ("rto_s", RTO.as_secs_f64()),
-            ("brief_for_s", BRIEF_FOR_S),
-            ("brief_s", BRIEF_S),
+            ("brief_for_s", BRIEF_PARTITION_LENGTH_S),
+            ("brief_s", BRIEF_PARTITION_AT_S),
             ("long_partition_s", self.long_partition_s()),
             ("partition_s", LONG_PARTITION_AT_S),
-            ("short_s", self.short_s()),
-            ("power_s", POWER_S),
+            ("short_s", self.short_partition_at_s()),
+            ("power_s", POWER_LOSS_AT_S),
         ]
     }
 
@@ -272,8 +275,8 @@ impl LessonModel for TcpStates {
             // The peer sends probes too, and must not abort before the partition heals.
             let survives = variant != KEEP_ALIVE
                 || self.keep_alive_timeout_s() > self.short_partition_s + OPEN_AHEAD_S + MAX_SEND_DELAY_S;
-            if let Some(answered_s) = self.short_partition_latency_s().filter(|_| survives) {
-                let short_s = if has_deadline { answered_s.min(self.timeout_s) } else { answered_s };
+            if let Some(response_s) = self.short_partition_latency_s().filter(|_| survives) {
+                let short_s = if has_deadline { response_s.min(self.timeout_s) } else { response_s };
                 predict(
                     SHORT_PARTITION,
                     variant,
@@ -281,43 +284,49 @@ impl LessonModel for TcpStates {
                     "the first retransmission after the partition heals, or the application's deadline",
                 );
             }
-            let (held, through, kept) = match variant {
+            let (dead_held, survive_partition, healthy_open) = match variant {
                 KERNEL_ONLY => (100.0, 100.0, 100.0),
                 KEEP_ALIVE => (0.0, 0.0, 100.0),
                 _ => (0.0, 0.0, 0.0),
             };
-            predict(DEAD_IDLE_HELD, variant, (held, "%"), "only a probe or a deadline detects a crashed peer");
+            predict(DEAD_IDLE_HELD, variant, (dead_held, "%"), "only a probe or a deadline detects a crashed peer");
             predict(
                 IDLE_SURVIVES_PARTITION,
                 variant,
-                (through, "%"),
+                (survive_partition, "%"),
                 "a connection that sends nothing does not notice a partition",
             );
-            predict(HEALTHY_IDLE_KEPT, variant, (kept, "%"), "a deadline cannot tell an idle peer from a crashed one");
+            predict(
+                HEALTHY_IDLE_KEPT,
+                variant,
+                (healthy_open, "%"),
+                "a deadline cannot tell an idle peer from a crashed one",
+            );
             predict(SEGMENTS, variant, (9.0, "packets"), "three to open, two for data, four to close");
             predict(TIME_WAIT, variant, (self.time_wait_s, "s"), "the side that closes first enters TIME-WAIT");
         }
         let rationale = "n consecutive probes go unanswered, or one is answered with a reset";
-        let back_s = self.keep_alive_error_s(POWER_S, POWER_S + self.power_off_s) - POWER_S;
-        predict(IDLE_POWER_LOSS, KEEP_ALIVE, (back_s, "s"), rationale);
+        let power_loss_detection_s =
+            self.keep_alive_error_s(POWER_LOSS_AT_S, POWER_LOSS_AT_S + self.power_off_s) - POWER_LOSS_AT_S;
+        predict(IDLE_POWER_LOSS, KEEP_ALIVE, (power_loss_detection_s, "s"), rationale);
         let partition_s = self.keep_alive_error_s(LONG_PARTITION_AT_S, f64::INFINITY) - LONG_PARTITION_AT_S;
         predict(IDLE_PARTITION, KEEP_ALIVE, (partition_s, "s"), rationale);
     }
 
-    fn load(&self, seed: u64) -> Vec<RequestArrival> {
+    fn generate_load(&self, seed: u64) -> Vec<RequestArrival> {
         let mut stream = workload_rng(seed);
-        let start_s = |episode| match episode {
-            Episode::IdleHealthy | Episode::IdlePartitioned | Episode::IdlePowerLoss => OPENED_S,
-            Episode::Refused | Episode::Exchange | Episode::Reset => QUIET_S,
-            Episode::LostSyn => BRIEF_S,
-            Episode::UnansweredSyn => LONG_PARTITION_AT_S,
-            Episode::UnansweredRequest => LONG_PARTITION_AT_S - OPEN_AHEAD_S,
-            Episode::ShortPartition => self.short_s() - OPEN_AHEAD_S,
+        let start_s = |case| match case {
+            ConnectionCase::IdleHealthy | ConnectionCase::IdlePartitioned | ConnectionCase::IdlePowerLoss => OPENED_S,
+            ConnectionCase::Refused | ConnectionCase::Exchange | ConnectionCase::Reset => FAULT_FREE_AT_S,
+            ConnectionCase::LostSyn => BRIEF_PARTITION_AT_S,
+            ConnectionCase::UnansweredSyn => LONG_PARTITION_AT_S,
+            ConnectionCase::UnansweredRequest => LONG_PARTITION_AT_S - OPEN_AHEAD_S,
+            ConnectionCase::ShortPartition => self.short_partition_at_s() - OPEN_AHEAD_S,
         };
         let mut load: Vec<RequestArrival> = (0..)
-            .zip(EPISODES)
-            .map(|(kind, (episode, ..))| {
-                let at_s = start_s(episode) + stream.random_range(0.005..MAX_SEND_DELAY_S);
+            .zip(CONNECTION_CASES)
+            .map(|(kind, (case, ..))| {
+                let at_s = start_s(case) + stream.random_range(0.005..MAX_SEND_DELAY_S);
                 RequestArrival { at_us: (at_s * 1e6) as u64, kind }
             })
             .collect();
@@ -330,10 +339,10 @@ impl LessonModel for TcpStates {
         let power_loss =
             PowerLoss { target: Target(POWER_LOSS_HOST.into()), torn: false, at_operation: None, from_seek: false };
         vec![
-            partition(BRIEF_S, BRIEF_FOR_S),
-            timed_fault(POWER_S, self.power_off_s, power_loss.into()),
+            partition(BRIEF_PARTITION_AT_S, BRIEF_PARTITION_LENGTH_S),
+            timed_fault(POWER_LOSS_AT_S, self.power_off_s, power_loss.into()),
             partition(LONG_PARTITION_AT_S, self.long_partition_s()),
-            partition(self.short_s(), self.short_partition_s),
+            partition(self.short_partition_at_s(), self.short_partition_s),
         ]
     }
 
@@ -384,14 +393,14 @@ impl Sim {
 
     async fn client(self: Rc<Self>, host: Host) {
         let tcp = self.start_stack(&host);
-        self.offer(host, async move |sim, host, number| sim.run_episode(host, &tcp, number).await).await;
+        self.offer(host, async move |sim, host, number| sim.run_connection_case(host, &tcp, number).await).await;
     }
 
-    async fn run_episode(&self, host: &Host, tcp: &TcpHandle, number: usize) -> bool {
-        let (episode, target, _) = EPISODES[self.load[number].kind as usize];
-        let port = if episode == Episode::Refused { PORT + 1 } else { PORT };
+    async fn run_connection_case(&self, host: &Host, tcp: &TcpHandle, number: usize) -> bool {
+        let (case, target, _) = CONNECTION_CASES[self.load[number].kind as usize];
+        let port = if case == ConnectionCase::Refused { PORT + 1 } else { PORT };
         let stream = tcp.start_connect(host_id(host, target), port).expect("an ephemeral port is free");
-        self.log().ids.insert(episode, stream.id());
+        self.log().ids.insert(case, stream.id());
         let mut started_ns = host.now_ns();
         let handshake =
             CallGuard::begin(host, None, &format!("SYN sent: connecting to {target}"), self.params.round_trip_ns());
@@ -403,26 +412,26 @@ impl Sim {
         } else {
             drop(handshake);
         }
-        if message == "connected" && episode != Episode::LostSyn {
-            if matches!(episode, Episode::UnansweredRequest | Episode::ShortPartition) {
+        if message == "connected" && case != ConnectionCase::LostSyn {
+            if matches!(case, ConnectionCase::UnansweredRequest | ConnectionCase::ShortPartition) {
                 request_tracing::begin_span(host, SpanKind::Idle, "established: the application is idle");
                 sleep_until(host, started_ns + (OPEN_AHEAD_S * 1e9) as u64).await;
             }
             // If there is a request, measure from the time that it is sent.
             started_ns = host.now_ns();
-            message = match episode {
-                Episode::IdleHealthy | Episode::IdlePartitioned | Episode::IdlePowerLoss => {
+            message = match case {
+                ConnectionCase::IdleHealthy | ConnectionCase::IdlePartitioned | ConnectionCase::IdlePowerLoss => {
                     request_tracing::begin_span(host, SpanKind::Idle, "established: the application waits for data");
                     self.read(&stream).await
                 }
-                Episode::Reset => self.send_request(host, &stream, b"leave").await,
+                ConnectionCase::Reset => self.send_request(host, &stream, b"leave").await,
                 _ => self.send_request(host, &stream, b"question").await,
             };
         }
         request_tracing::annotate(host, SpanKind::Processing, &format!("the application sees: {message}"));
         let served = message == "connected" || message == "answer";
-        let result = EpisodeResult { started_ns, ended_ns: host.now_ns(), message };
-        self.log().results.insert(episode, result);
+        let result = ConnectionResult { started_ns, ended_ns: host.now_ns(), message };
+        self.log().results.insert(case, result);
         served
     }
 
@@ -456,39 +465,40 @@ impl Sim {
     fn measure(&self) -> Vec<Measurement> {
         let log = self.log();
         // NaN if the application saw a different result, or none.
-        let after_s = |episode, expected: &[&str]| {
-            let result = log.results.get(&episode).filter(|result| expected.contains(&result.message.as_str()));
+        let after_s = |case, expected: &[&str]| {
+            let result = log.results.get(&case).filter(|result| expected.contains(&result.message.as_str()));
             result.map_or(f64::NAN, |result| (result.ended_ns - result.started_ns) as f64 / 1e9)
         };
-        let at_s = |episode| log.results.get(&episode).map_or(f64::NAN, |result| result.ended_ns as f64 / 1e9);
-        let held = |episode| percent(usize::from(!log.results.contains_key(&episode)), 1);
+        let at_s = |case| log.results.get(&case).map_or(f64::NAN, |result| result.ended_ns as f64 / 1e9);
+        let held = |case| percent(usize::from(!log.results.contains_key(&case)), 1);
         let timed_out: &[&str] = &["connection timed out", DEADLINE_EXCEEDED];
         let client_log = log.stacks.get("client").into_iter().flatten();
-        let entries_of = |episode| {
-            let id = log.ids.get(&episode).copied();
+        let entries_of = |case| {
+            let id = log.ids.get(&case).copied();
             client_log.clone().filter(move |entry| Some(entry.id) == id)
         };
-        let syns = entries_of(Episode::UnansweredSyn)
+        let syns = entries_of(ConnectionCase::UnansweredSyn)
             .filter(|entry| matches!(entry.event, TcpEvent::Sent(segment) if segment.syn))
             .count();
         let is_segment = |entry: &&TcpLogEntry| matches!(entry.event, TcpEvent::Sent(_) | TcpEvent::Received(_));
-        let became = |state| entries_of(Episode::Exchange).find(|entry| entry.event == TcpEvent::StateChanged(state));
+        let became =
+            |state| entries_of(ConnectionCase::Exchange).find(|entry| entry.event == TcpEvent::StateChanged(state));
         let time_wait_ns = became(State::TimeWait).zip(became(State::Closed)).map(|(from, to)| to.at_ns - from.at_ns);
         vec![
-            Measurement::new(REFUSED, 1000.0 * after_s(Episode::Refused, &["connection refused"])),
-            Measurement::new(RESET, 1000.0 * after_s(Episode::Reset, &["connection reset by peer"])),
-            Measurement::new(LOST_SYN, 1000.0 * after_s(Episode::LostSyn, &["connected"])),
-            Measurement::new(CONNECT_TIMEOUT, after_s(Episode::UnansweredSyn, timed_out)),
+            Measurement::new(REFUSED, 1000.0 * after_s(ConnectionCase::Refused, &["connection refused"])),
+            Measurement::new(RESET, 1000.0 * after_s(ConnectionCase::Reset, &["connection reset by peer"])),
+            Measurement::new(LOST_SYN, 1000.0 * after_s(ConnectionCase::LostSyn, &["connected"])),
+            Measurement::new(CONNECT_TIMEOUT, after_s(ConnectionCase::UnansweredSyn, timed_out)),
             Measurement::new(SYNS_SENT, syns as f64),
-            Measurement::new(REQUEST_TIMEOUT, after_s(Episode::UnansweredRequest, timed_out)),
-            Measurement::new(SHORT_PARTITION, after_s(Episode::ShortPartition, &["answer", DEADLINE_EXCEEDED])),
-            Measurement::new(IDLE_POWER_LOSS, at_s(Episode::IdlePowerLoss) - POWER_S),
-            Measurement::new(IDLE_PARTITION, at_s(Episode::IdlePartitioned) - LONG_PARTITION_AT_S),
-            Measurement::new(DEAD_IDLE_HELD, held(Episode::IdlePowerLoss)),
-            Measurement::new(IDLE_SURVIVES_PARTITION, held(Episode::IdlePartitioned)),
-            Measurement::new(HEALTHY_IDLE_KEPT, held(Episode::IdleHealthy)),
-            Measurement::new(SEGMENTS, entries_of(Episode::Exchange).filter(is_segment).count() as f64),
-            Measurement::new(TIME_WAIT, seconds(time_wait_ns)),
+            Measurement::new(REQUEST_TIMEOUT, after_s(ConnectionCase::UnansweredRequest, timed_out)),
+            Measurement::new(SHORT_PARTITION, after_s(ConnectionCase::ShortPartition, &["answer", DEADLINE_EXCEEDED])),
+            Measurement::new(IDLE_POWER_LOSS, at_s(ConnectionCase::IdlePowerLoss) - POWER_LOSS_AT_S),
+            Measurement::new(IDLE_PARTITION, at_s(ConnectionCase::IdlePartitioned) - LONG_PARTITION_AT_S),
+            Measurement::new(DEAD_IDLE_HELD, held(ConnectionCase::IdlePowerLoss)),
+            Measurement::new(IDLE_SURVIVES_PARTITION, held(ConnectionCase::IdlePartitioned)),
+            Measurement::new(HEALTHY_IDLE_KEPT, held(ConnectionCase::IdleHealthy)),
+            Measurement::new(SEGMENTS, entries_of(ConnectionCase::Exchange).filter(is_segment).count() as f64),
+            Measurement::new(TIME_WAIT, ns_to_secs_or_nan(time_wait_ns)),
         ]
     }
 
@@ -498,8 +508,8 @@ impl Sim {
         let log = self.log();
         let mut results =
             EvidenceTable::new("results seen by the client's applications", &["application", "result", "after s"]);
-        for (episode, _, action) in EPISODES {
-            let (message, after) = match log.results.get(&episode) {
+        for (case, _, action) in CONNECTION_CASES {
+            let (message, after) = match log.results.get(&case) {
                 Some(results) => {
                     (results.message.clone(), format!("{:.2}", (results.ended_ns - results.started_ns) as f64 / 1e9))
                 }
@@ -507,17 +517,19 @@ impl Sim {
             };
             results.push_row([action.to_string(), message, after]);
         }
-        let timeline_of = |episode, title: &str| {
-            log.ids.get(&episode).map(|id| timeline(title, &log.stacks, &find_endpoints(&log.stacks, "client", *id)))
+        let timeline_of = |case, title: &str| {
+            log.ids
+                .get(&case)
+                .map(|id| connection_timeline(title, &log.stacks, &find_endpoints(&log.stacks, "client", *id)))
         };
         let mut tables = vec![results];
-        tables.extend(timeline_of(Episode::Exchange, "a normal connection, at both ends"));
-        tables.extend(timeline_of(Episode::Reset, "an aborted connection"));
-        tables.extend(timeline_of(Episode::LostSyn, "a lost SYN"));
+        tables.extend(timeline_of(ConnectionCase::Exchange, "a normal connection, at both ends"));
+        tables.extend(timeline_of(ConnectionCase::Reset, "an aborted connection"));
+        tables.extend(timeline_of(ConnectionCase::LostSyn, "a lost SYN"));
         if self.variant != DEADLINE {
-            tables.extend(timeline_of(Episode::UnansweredSyn, "SYNs sent into a partition"));
-            tables.extend(timeline_of(Episode::UnansweredRequest, "a request sent into a partition"));
-            tables.extend(timeline_of(Episode::IdlePowerLoss, "an idle connection whose peer loses power"));
+            tables.extend(timeline_of(ConnectionCase::UnansweredSyn, "SYNs sent into a partition"));
+            tables.extend(timeline_of(ConnectionCase::UnansweredRequest, "a request sent into a partition"));
+            tables.extend(timeline_of(ConnectionCase::IdlePowerLoss, "an idle connection whose peer loses power"));
         }
         tables
     }

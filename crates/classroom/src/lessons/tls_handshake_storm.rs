@@ -7,16 +7,16 @@
 //! attempt ever succeeds again. Session resumption avoids the signature, but a ticket is valid only where its key is
 //! known: with a different key on each of m machines, only 1 / m of the tickets are accepted.
 
-use super::claim::Tolerance::{Absolute, Relative};
-use super::claim::{Measurement, Predictions};
 use super::components::{self, BalancingPolicy, FifoQueue, ServerPicker};
-use super::evidence::{EvidenceTable, percent};
-use super::model::{
-    DerivedValue, HasDescription, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup,
+use super::evidence_tables::{EvidenceTable, percent};
+use super::lesson_model::{
+    DerivedValue, HasModelDescription, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup,
 };
 use super::model_description::LessonVariant;
+use super::predictions::Tolerance::{Absolute, Relative};
+use super::predictions::{Measurement, Predictions};
 use super::request_tracing::{self, CallGuard};
-use super::simulation::{paced_arrivals, secs_to_ns, sleep_until, with_timeout, workload_rng};
+use super::simulation_helpers::{paced_arrivals, secs_to_ns, sleep_until, with_timeout, workload_rng};
 use super::tls::{self, HandshakeTraffic, TappedStream, TicketKey};
 use rand::seq::SliceRandom;
 use rustls::{ClientConfig, ServerConfig};
@@ -49,7 +49,7 @@ const PORT: u16 = 443;
 /// The time at which the first client connects, in seconds.
 const START_S: f64 = 0.5;
 /// The time from the last initial connection until all connections drop, in seconds.
-const QUIET_S: f64 = 1.5;
+const DISCONNECT_DELAY_S: f64 = 1.5;
 /// The maximum time that a client takes to detect a dropped connection, in seconds.
 const DETECTION_S: f64 = 0.1;
 /// The server's first message, which is sent with a session ticket.
@@ -106,7 +106,7 @@ impl TlsHandshakeStorm {
 
     /// Returns the time at which all connections drop.
     fn lost_at_s(&self) -> f64 {
-        START_S + self.connect_s + QUIET_S
+        START_S + self.connect_s + DISCONNECT_DELAY_S
     }
 
     fn ends_at_s(&self) -> f64 {
@@ -114,7 +114,7 @@ impl TlsHandshakeStorm {
     }
 }
 
-type Sim = components::LessonSim<TlsHandshakeStorm, Log>;
+type Sim = components::LessonSim<TlsHandshakeStorm, RunLog>;
 
 /// A client's connection attempt.
 #[derive(Debug, Clone)]
@@ -130,7 +130,7 @@ struct Attempt {
 
 /// The observations recorded during a run.
 #[derive(Default)]
-struct Log {
+struct RunLog {
     attempts: Vec<Attempt>,
     /// The time at which each handshake's CPU work finished, and whether it was resumed.
     processed: Vec<(u64, bool)>,
@@ -163,9 +163,9 @@ impl LessonModel for TlsHandshakeStorm {
                 _ => "session tickets are disabled",
             };
             // Allow 3.3 standard errors over the completed handshakes.
-            let answered = (self.capacity_per_s(name) * self.timeout_s).min(clients);
-            let within = (100.0 * 3.3 * (resumed * (1.0 - resumed) / answered).sqrt()).max(15.0 * resumed).max(1.0);
-            claims.add(RESUMED, name, (100.0 * resumed, "%"), Absolute(within), rationale);
+            let completed = (self.capacity_per_s(name) * self.timeout_s).min(clients);
+            let tolerance = (100.0 * 3.3 * (resumed * (1.0 - resumed) / completed).sqrt()).max(15.0 * resumed).max(1.0);
+            claims.add(RESUMED, name, (100.0 * resumed, "%"), Absolute(tolerance), rationale);
             if *name == SPREAD {
                 if clients / self.spread_s < 0.9 * self.capacity_per_s(name) {
                     let rationale = "N / J < C: queues stay short";
@@ -177,21 +177,21 @@ impl LessonModel for TlsHandshakeStorm {
             }
             let per_s = self.capacity_per_s(name);
             let max_wait_s = self.timeout_s - self.network_s();
-            let all_s = clients / per_s;
-            if all_s < 0.9 * max_wait_s {
+            let reconnect_all_s = clients / per_s;
+            if reconnect_all_s < 0.9 * max_wait_s {
                 claims.add(IN_TIME, name, (100.0, "%"), Absolute(2.0), "N / C < T");
                 claims.add(CONNECTED, name, (100.0, "%"), Absolute(1.0), "N / C < T");
                 claims.add(
                     RECONNECT_TIME,
                     name,
-                    (all_s + self.network_s(), "s"),
+                    (reconnect_all_s + self.network_s(), "s"),
                     Relative(0.15),
                     "N / C plus the network time",
                 );
-            } else if all_s > 1.1 * self.timeout_s {
+            } else if reconnect_all_s > 1.1 * self.timeout_s {
                 let served = (100.0 * per_s * max_wait_s / clients, "%");
                 claims.add(IN_TIME, name, served, Relative(0.15), "C T / N: the other clients time out in the queue");
-                if all_s > 2.2 * self.timeout_s {
+                if reconnect_all_s > 2.2 * self.timeout_s {
                     let rationale = "N > 2 C T: abandoned handshakes keep the queueing delay above T indefinitely";
                     claims.add(CONNECTED, name, served, Relative(0.15), rationale);
                 }
@@ -199,7 +199,7 @@ impl LessonModel for TlsHandshakeStorm {
         }
     }
 
-    fn load(&self, seed: u64) -> Vec<RequestArrival> {
+    fn generate_load(&self, seed: u64) -> Vec<RequestArrival> {
         let mut stream = workload_rng(seed);
         let mut load = paced_arrivals(&mut stream, f64::from(self.clients) / self.connect_s, self.connect_s, 0);
         load.truncate(self.clients as usize);
@@ -240,12 +240,18 @@ impl Sim {
         let listener = host.listen(PORT).expect("the HTTPS port is free");
         loop {
             let stream = listener.accept().await;
-            host.spawn(self.clone().hold(host.clone(), stream, config.clone(), queue.clone()));
+            host.spawn(self.clone().accept_and_hold(host.clone(), stream, config.clone(), queue.clone()));
         }
     }
 
     /// Accepts a connection and holds it until all connections drop or the run ends.
-    async fn hold(self: Rc<Self>, host: Host, mut stream: Stream, config: Arc<ServerConfig>, queue: Rc<FifoQueue>) {
+    async fn accept_and_hold(
+        self: Rc<Self>,
+        host: Host,
+        mut stream: Stream,
+        config: Arc<ServerConfig>,
+        queue: Rc<FifoQueue>,
+    ) {
         let work = async |resumed| {
             queue.work(&host, secs_to_ns(self.params.cost_s(resumed) / self.params.cores)).await;
             self.log().processed.push((host.now_ns(), resumed));
@@ -282,8 +288,8 @@ impl Sim {
             request_tracing::begin_span(&host, SpanKind::Idle, "connection lost: waits before reconnecting");
             let fraction =
                 rng::scale_below(rng::hash(self.seed, &[u64::from(client)]), 1 << 32) as f64 / (1u64 << 32) as f64;
-            let waits_s = if self.variant == SPREAD { self.params.spread_s } else { DETECTION_S };
-            host.sleep(Duration::from_secs_f64(fraction * waits_s)).await;
+            let max_delay_s = if self.variant == SPREAD { self.params.spread_s } else { DETECTION_S };
+            host.sleep(Duration::from_secs_f64(fraction * max_delay_s)).await;
             Some(self.connect(&host, &config, &picker, client, true).await)
         };
         let _stream = request_tracing::trace_request(host.clone(), reconnect).await;
@@ -338,8 +344,8 @@ impl Sim {
             .filter(|attempt| attempt.number.is_some())
             .filter_map(|attempt| attempt.done_ns)
             .collect();
-        let all = done.len() == p.clients as usize;
-        let last_ns = done.iter().max().copied().filter(|_| all);
+        let all_connected = done.len() == p.clients as usize;
+        let last_ns = done.iter().max().copied().filter(|_| all_connected);
         let after_s = last_ns.map_or(f64::NAN, |at_ns| at_ns as f64 / 1e9 - p.lost_at_s());
         // A first attempt that is still in flight at the end is not counted.
         let attempted = if variant == SPREAD { first.len() } else { p.clients as usize };
@@ -379,7 +385,7 @@ impl Sim {
                 &format!("{:.0} %", 100.0 * spent_s / total_cores),
             ]);
         }
-        let mut wire = EvidenceTable::new(
+        let mut sizes = EvidenceTable::new(
             "handshake sizes of three clients, in bytes (an RSA-2048 certificate would add about 1000)",
             &["client", "when", "sent", "received", "kind"],
         );
@@ -388,9 +394,9 @@ impl Sim {
                 let kind = if attempt.traffic.is_resumed() == Some(true) { "resumed" } else { "full" };
                 let when = if attempt.number.is_some() { "reconnect" } else { "initial" };
                 let HandshakeTraffic { bytes_sent, bytes_received, .. } = &attempt.traffic;
-                wire.push_cells(&[&client, &when, bytes_sent, bytes_received, &kind]);
+                sizes.push_cells(&[&client, &when, bytes_sent, bytes_received, &kind]);
             }
         }
-        vec![table, wire]
+        vec![table, sizes]
     }
 }

@@ -3,33 +3,33 @@
 //! [`handle_request`] takes a JSON request and returns a JSON response, without accessing files, clocks or the network.
 //! The `playground` command serves it to a local browser. Built for WebAssembly, it runs in the browser itself.
 //!
-//! * [`run_config`]: the scenario that the page asks to run, and its limits.
-//! * `fork`: finds where two runs diverge.
-//! * [`lesson`]: lessons before and after an answer.
-//! * `case`: case studies in progress.
-//! * `server` (feature `cli`): the HTTP server.
+//! * [`run_config`]: the scenario that the page requests, and its limits.
+//! * `fork_divergence`: finds where two runs diverge.
+//! * [`lesson_api`]: lessons before and after an answer.
+//! * `case_study_api`: case studies in progress.
+//! * `http_server` (feature `cli`): the HTTP server.
 //!
 //! `engine.rs` is the WebAssembly entry point, and `page/` contains the web page.
 
-mod case;
-mod fork;
-pub mod lesson;
-pub mod run_config;
+mod case_study_api;
+mod fork_divergence;
 #[cfg(feature = "cli")]
-pub(crate) mod server;
+pub(crate) mod http_server;
+pub mod lesson_api;
+pub mod run_config;
 
-use crate::report::case::CaseSteps;
-use fork::Divergence;
+use crate::report::case_study_view::CaseStudySteps;
+use fork_divergence::Divergence;
 use run_config::{JsonSeed, PlaygroundRunConfig};
 use schism::fault::effect::TargetResolver;
 use schism::fault::kinds::{FaultCatalogueEntry, FaultKind};
-use schism::fault::model::Fault;
+use schism::fault::schedule::Fault;
 use schism::fault::topology::Topology;
 use schism::report::html::render_html_report;
 use schism::report::json_lines;
 use schism::run::System;
 use schism::run::{RunOptions, RunOutcome, SystemComparison, compare_while};
-use schism::scenario::{self, Scenario, Site, materialize};
+use schism::scenario::{self, Scenario, SiteConfig, materialize};
 use schism::trace::HostId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -44,16 +44,18 @@ pub enum EngineRequest {
     /// Describes the hosts and faults of a configuration without running it.
     Plan {
         /// The configuration to describe.
-        setting: PlaygroundRunConfig,
+        #[serde(rename = "setting")]
+        config: PlaygroundRunConfig,
     },
     /// Runs several systems under the same schedule.
     Run {
         /// The configuration to run.
-        setting: PlaygroundRunConfig,
+        #[serde(rename = "setting")]
+        config: PlaygroundRunConfig,
         /// The systems to run, in the order of the results.
         systems: Vec<String>,
-        /// The configuration from which this one was forked. If set, the response says where each run diverges from the
-        /// original.
+        /// The configuration from which this one was forked. If set, the response reports where each run diverges from
+        /// the original.
         #[serde(default)]
         fork_of: Option<PlaygroundRunConfig>,
     },
@@ -63,13 +65,13 @@ pub enum EngineRequest {
     Lesson {
         /// The lesson and its seed.
         #[serde(flatten)]
-        run: lesson::LessonRequest,
+        run: lesson_api::LessonRequest,
     },
     /// Runs a lesson and grades the answers.
     Answer {
         /// The lesson and its seed.
         #[serde(flatten)]
-        run: lesson::LessonRequest,
+        run: lesson_api::LessonRequest,
         /// One answer per question.
         answer: Vec<String>,
     },
@@ -81,7 +83,7 @@ pub enum EngineRequest {
         seed: Option<JsonSeed>,
         /// The evidence requested and the choices made so far.
         #[serde(flatten)]
-        steps: CaseSteps,
+        steps: CaseStudySteps,
     },
 }
 
@@ -114,7 +116,7 @@ struct PlanResponse {
     story: String,
     duration_ms: u64,
     operations: u32,
-    sites: Vec<Site>,
+    sites: Vec<SiteConfig>,
     nodes: Vec<String>,
     faults: Vec<PlannedFault>,
     systems: Vec<&'static str>,
@@ -135,7 +137,7 @@ struct PlannedFault {
 impl PlannedFault {
     fn new(fault: Fault, topology: &Topology) -> PlannedFault {
         let effect = fault.kind.effect(&TargetResolver { topology, role_holder: None });
-        let name = |host: HostId| topology.name(host).to_owned();
+        let name = |host: HostId| topology.host_name(host).to_owned();
         let is_node = |host: HostId| topology.all_nodes().contains(host);
         let links = effect.links().into_iter().filter(|(from, to)| is_node(*from) && is_node(*to));
         let links = links.map(|(from, to)| [name(from.min(to)), name(from.max(to))]).collect();
@@ -162,8 +164,8 @@ struct RunResponse<'a> {
 
 /// Handles a JSON [`EngineRequest`] and returns the JSON response.
 ///
-/// The response has a `kind` such as `catalogue`, `plan` or `run_systems`. If the request fails, the kind is `refused`
-/// and `message` holds the error.
+/// The response has a `kind` such as `catalogue`, `plan` or `ran`. If the request fails, the kind is `refused` and
+/// `message` holds the error.
 pub fn handle_request(request: &str) -> String {
     match parse_request(request) {
         Ok(request) => handle_cancellable(&request, &|| true),
@@ -193,16 +195,16 @@ pub(crate) fn error_response(message: &str) -> String {
 fn dispatch(request: &EngineRequest, should_continue: &dyn Fn() -> bool) -> Result<String, Box<dyn Error>> {
     match request {
         EngineRequest::Catalogue => Ok(json_lines::to_json_line("catalogue", catalogue())),
-        EngineRequest::Plan { setting } => {
-            Ok(json_lines::to_json_line("plan", plan(&setting.scenario()?, setting.seed()?)))
+        EngineRequest::Plan { config } => {
+            Ok(json_lines::to_json_line("plan", plan(&config.scenario()?, config.seed()?)))
         }
-        EngineRequest::Run { setting, systems, fork_of } => {
-            Ok(run_systems(setting, systems, fork_of.as_ref(), should_continue)?)
+        EngineRequest::Run { config, systems, fork_of } => {
+            Ok(run_systems(config, systems, fork_of.as_ref(), should_continue)?)
         }
-        EngineRequest::Lessons => Ok(lesson::list()),
-        EngineRequest::Lesson { run } => lesson::questions(run, should_continue),
-        EngineRequest::Case { case, seed, steps } => case::progress(case, seed.as_ref(), steps),
-        EngineRequest::Answer { run, answer } => lesson::grade(run, answer, should_continue),
+        EngineRequest::Lessons => Ok(lesson_api::list()),
+        EngineRequest::Lesson { run } => lesson_api::questions(run, should_continue),
+        EngineRequest::Case { case, seed, steps } => case_study_api::case_study_state(case, seed.as_ref(), steps),
+        EngineRequest::Answer { run, answer } => lesson_api::grade(run, answer, should_continue),
     }
 }
 
@@ -233,31 +235,32 @@ fn plan(scenario: &Scenario, seed: u64) -> PlanResponse {
         duration_ms: scenario.timing.duration_ms,
         operations: planned.script.len() as u32,
         sites: scenario.sites.clone(),
-        nodes: topology.node_ids().map(|node| topology.name(node).to_owned()).collect(),
+        nodes: topology.node_ids().map(|node| topology.host_name(node).to_owned()).collect(),
         faults: planned.schedule.faults.into_iter().map(|fault| PlannedFault::new(fault, &topology)).collect(),
         systems: named.collect(),
     }
 }
 
 fn run_systems(
-    setting: &PlaygroundRunConfig,
+    config: &PlaygroundRunConfig,
     systems: &[String],
     fork_of: Option<&PlaygroundRunConfig>,
     should_continue: &dyn Fn() -> bool,
 ) -> Result<String, String> {
-    let (scenario, seed) = (setting.scenario()?, setting.seed()?);
+    let (scenario, seed) = (config.scenario()?, config.seed()?);
     let systems = run_config::parse_systems(systems)?;
     let comparison = compare_systems(&scenario, &systems, seed, should_continue)?;
     let divergences = match fork_of {
-        Some(base) => {
-            fork::find_divergences(&compare_base(base, &systems, seed, should_continue)?.runs, &comparison.runs)
-        }
+        Some(base) => fork_divergence::find_divergences(
+            &compare_base(base, &systems, seed, should_continue)?.runs,
+            &comparison.runs,
+        ),
         None => Vec::new(),
     };
     let names: Vec<&str> = systems.iter().map(|system| system.name()).collect();
     let file = format!("{}.toml", scenario.name);
     // An unmodified built-in scenario can be referenced by name.
-    let scenario_arg = if setting.is_custom() { file.as_str() } else { scenario.name.as_str() };
+    let scenario_arg = if config.is_custom() { file.as_str() } else { scenario.name.as_str() };
     let command = format!(
         "schism compare {scenario_arg} --seed {seed} --sim {} --systems {}",
         scenario.simulator(),
@@ -369,8 +372,8 @@ mod tests {
         let names: Vec<&str> = kinds.iter().map(|kind| kind["name"].as_str().unwrap()).collect();
         assert_eq!(names, FaultKind::NAMES);
         let latency = &kinds[names.iter().position(|name| *name == "latency").unwrap()];
-        let words = "extra one-way delay of each message, in milliseconds";
-        let extra = json!({"name": "extra_ms", "type": "number", "least": 1, "most": 86_400_000, "required": true, "words": words});
+        let description = "extra one-way delay of each message, in milliseconds";
+        let extra = json!({"name": "extra_ms", "type": "number", "least": 1, "most": 86_400_000, "required": true, "words": description});
         assert_eq!(latency["fields"][2], extra);
         let fault = json!({"fault": "latency", "a": ["{a}"], "b": ["{b}"], "extra_ms": 100});
         assert_eq!(latency["clicks"], json!([{"on": "link", "words": "add 100 ms latency", "fault": fault}]));
@@ -402,9 +405,9 @@ mod tests {
     #[test]
     fn invalid_requests_return_error_messages() {
         let error_message = |request: Value| {
-            let answer = send(&request);
-            assert_eq!(answer["kind"], "refused", "{answer}");
-            answer["message"].as_str().unwrap().to_owned()
+            let response = send(&request);
+            assert_eq!(response["kind"], "refused", "{response}");
+            response["message"].as_str().unwrap().to_owned()
         };
         assert!(error_message(json!({"ask": "what"})).contains("catalogue"));
         let setting = |scenario: &str| json!({"scenario": scenario, "seed": 1});
@@ -453,8 +456,8 @@ mod tests {
             steps.set(steps.get() + 1);
             steps.get() < 100
         };
-        let answer = handle_cancellable(&parse_request(&request.to_string()).unwrap(), &should_continue);
-        assert!(answer.contains("\"refused\"") && answer.contains("stopped"), "{answer}");
+        let response = handle_cancellable(&parse_request(&request.to_string()).unwrap(), &should_continue);
+        assert!(response.contains("\"refused\"") && response.contains("stopped"), "{response}");
         assert_eq!(steps.get(), 100);
     }
 
@@ -491,33 +494,36 @@ mod tests {
         let split_brain = scenario::built_in_sources()[0].1;
         let long = split_brain.replacen("duration_ms = ", "duration_ms = 9", 1);
         assert_ne!(long, split_brain);
-        let answer = send(&json!({"ask": "plan", "setting": {"toml": long, "seed": 1}}));
-        assert!(answer["message"].as_str().unwrap().contains("seconds"), "{answer}");
-        let with = |line: &str, extra_routes: &str| {
+        let response = send(&json!({"ask": "plan", "setting": {"toml": long, "seed": 1}}));
+        assert!(response["message"].as_str().unwrap().contains("seconds"), "{response}");
+        let with = |line: &str, table_header: &str| {
             let name = line.split('=').next().unwrap();
-            let kept: String =
-                split_brain.lines().filter(|kept| !kept.starts_with(name)).map(|kept| format!("{kept}\n")).collect();
-            let (top, rest) = kept.split_once(extra_routes).unwrap();
+            let retained: String = split_brain
+                .lines()
+                .filter(|retained| !retained.starts_with(name))
+                .map(|retained| format!("{retained}\n"))
+                .collect();
+            let (top, rest) = retained.split_once(table_header).unwrap();
             send(
-                &json!({"ask": "plan", "setting": {"toml": format!("{top}{extra_routes}\n{line}\n{rest}"), "seed": 1}}),
+                &json!({"ask": "plan", "setting": {"toml": format!("{top}{table_header}\n{line}\n{rest}"), "seed": 1}}),
             )
         };
-        for (line, table, word) in [
+        for (line, table, expected) in [
             ("keys = 4294967295", "[workload]", "keys"),
             ("operations = 4294967295", "[workload]", "operations"),
             ("election_max_ms = 86400000", "[timing]", "election timeout"),
             ("nemesis = { faults = 4000000000 }", "version = 1", "faults"),
         ] {
-            let answer = with(line, table);
-            assert!(answer["message"].as_str().unwrap_or("").contains(word), "{line}: {answer}");
+            let response = with(line, table);
+            assert!(response["message"].as_str().unwrap_or("").contains(expected), "{line}: {response}");
         }
         let flapping =
             json!([{"at_ms": 0, "fault": "flapping", "groups": [["east"], ["west"]], "down_ms": 1, "up_ms": 1}]);
-        let answer =
+        let response =
             send(&json!({"ask": "plan", "setting": {"scenario": "split-brain", "seed": 1, "faults": flapping}}));
-        assert!(answer["message"].as_str().unwrap().contains("flapping link"), "{answer}");
+        assert!(response["message"].as_str().unwrap().contains("flapping link"), "{response}");
         let sites = json!([{"name": "east", "nodes": 12, "clients": 2}, {"name": "west", "nodes": 2, "clients": 2}]);
-        let answer = send(&json!({"ask": "plan", "setting": {"scenario": "split-brain", "seed": 1, "sites": sites}}));
-        assert!(answer["message"].as_str().unwrap().contains("nodes"), "{answer}");
+        let response = send(&json!({"ask": "plan", "setting": {"scenario": "split-brain", "seed": 1, "sites": sites}}));
+        assert!(response["message"].as_str().unwrap().contains("nodes"), "{response}");
     }
 }

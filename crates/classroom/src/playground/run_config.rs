@@ -1,11 +1,11 @@
-//! The scenario, seed and edits that the page asks to run.
+//! The scenario, seed and edits that the playground page submits for a run.
 
-use schism::fault::model::Fault;
+use schism::fault::schedule::Fault;
 use schism::fault::timeline::max_flap_transitions;
 use schism::kv::Key;
-use schism::rng::seeds::parse_seed;
+use schism::rng::seed_range::parse_seed;
 use schism::run::System;
-use schism::scenario::{self, Scenario, ScriptedOp, Site};
+use schism::scenario::{self, Scenario, ScriptedOp, SiteConfig};
 use serde::Deserialize;
 
 /// Limits per request, chosen so that a browser tab or a teacher's laptop finishes a run in seconds.
@@ -51,7 +51,7 @@ pub struct PlaygroundRunConfig {
     seed: JsonSeed,
     /// Sites that replace those of the scenario.
     #[serde(default)]
-    sites: Option<Vec<Site>>,
+    sites: Option<Vec<SiteConfig>>,
     /// Faults that replace the scenario's faults and nemesis.
     #[serde(default)]
     faults: Option<Vec<Fault>>,

@@ -123,7 +123,7 @@ export function renderClaims(all, variants, studentPredictions = []) {
     const max = scaleMax([...group.flatMap(({ predicted, tolerance, measured }) => [predicted + tolerance, measured]), ...predictions.map(({ value }) => value)], unit);
     const lines = variants.flatMap((variant) => group.filter((claim) => claim.variant === variant.name)
       .map((claim) => renderClaimRow(claim, variant, max, predictions.find((item) => item.variant === variant.name))));
-    block.append(createElement("section", { className: "claim" }, createElement("h4", { textContent: group[0].says ?? name }), ...lines));
+    block.append(createElement("section", { className: "claim" }, createElement("h4", { textContent: group[0].statement ?? name }), ...lines));
   }
   return block;
 }
@@ -143,7 +143,7 @@ function renderClaimsLegend(hasStudentPredictions) {
 }
 
 function renderClaimRow(claim, variant, max, prediction) {
-  const { says: statement, predicted, measured, tolerance, unit, holds, because: explanation } = claim;
+  const { statement, predicted, measured, tolerance, unit, holds, rationale: explanation } = claim;
   const format = (value) => (statement ? (value ? "yes" : "no") : formatQuantity(value, unit));
   const x = (value) => (CHART_WIDTH * Math.min(Math.max(value, 0), max)) / max;
   const svg = createSvgElement("svg", { viewBox: `-6 0 ${CHART_WIDTH + 12} 20`, "aria-hidden": "true" });

@@ -1,17 +1,17 @@
 //! View models of lessons and case studies, shared by the terminal, the playground and the static pages.
 //!
-//! * [`lesson`]: a lesson before and after an answer.
-//! * [`case`]: a case study in progress.
-//! * [`chart`]: tables converted to charts.
-//! * [`page`]: a lesson's results as a standalone HTML page.
-//! * [`text`]: claims, tables and choices as 80-column text.
-//! * [`submission`]: the file that a student submits.
-//! * `class`: a class's submissions as a standalone HTML page.
+//! * [`lesson_view`]: a lesson before and after an answer.
+//! * [`case_study_view`]: a case study in progress.
+//! * [`evidence_chart`]: tables converted to charts.
+//! * [`lesson_html`]: a lesson's results as a standalone HTML page.
+//! * [`terminal_text`]: claims, tables and choices as 80-column text.
+//! * [`student_submission`]: the file that a student submits.
+//! * `class_report`: a class's submissions as a standalone HTML page.
 
-pub mod case;
-pub mod chart;
-pub(crate) mod class;
-pub mod lesson;
-pub mod page;
-pub mod submission;
-pub mod text;
+pub mod case_study_view;
+pub(crate) mod class_report;
+pub mod evidence_chart;
+pub mod lesson_html;
+pub mod lesson_view;
+pub mod student_submission;
+pub mod terminal_text;

@@ -26,8 +26,8 @@ pub(crate) use settings::TcpSettings;
 pub(crate) use state_machine::State;
 
 use events::SocketId;
-use schism::host::address::{host_address, host_at_address};
-use schism::host::{Host, datagram};
+use schism::host::ip_address::{host_address, host_at_address};
+use schism::host::{Host, datagram_socket};
 use schism::trace::HostId;
 use stack::TcpStack;
 use std::cell::RefCell;
@@ -53,19 +53,19 @@ pub(crate) const DUPLICATE_ACKS: u32 = 3;
 /// A cheaply cloneable handle to a process's TCP stack.
 #[derive(Clone)]
 pub(crate) struct TcpHandle {
-    shared: Rc<Shared>,
+    shared: Rc<SharedStack>,
 }
 
-struct Shared {
+struct SharedStack {
     host: Host,
-    socket: datagram::DatagramSocket,
+    socket: datagram_socket::DatagramSocket,
     stack: RefCell<TcpStack>,
     /// Notified when the next timer moves to an earlier time.
     timer_changed: Notify,
     /// Notified when a connection may be ready to accept.
     incoming: Notify,
     /// The wake-up signal of each connection that the application holds.
-    held: RefCell<BTreeMap<SocketId, Rc<Notify>>>,
+    open_streams: RefCell<BTreeMap<SocketId, Rc<Notify>>>,
 }
 
 impl TcpHandle {
@@ -74,13 +74,13 @@ impl TcpHandle {
     /// # Errors
     /// Returns an error if the process already has a stack.
     pub(crate) fn start(host: &Host, settings: TcpSettings) -> io::Result<TcpHandle> {
-        let shared = Shared {
+        let shared = SharedStack {
             host: host.clone(),
             socket: host.bind_datagram_socket(Some(CARRIER_PORT))?,
             stack: RefCell::new(TcpStack::new(host_address(host.id()), settings, host.random())),
             timer_changed: Notify::new(),
             incoming: Notify::new(),
-            held: RefCell::default(),
+            open_streams: RefCell::default(),
         };
         let tcp = TcpHandle { shared: Rc::new(shared) };
         host.spawn(tcp.clone().run());
@@ -89,7 +89,7 @@ impl TcpHandle {
 
     /// Processes packets and timers until the process exits.
     async fn run(self) {
-        let Shared { host, socket, timer_changed, .. } = &*self.shared;
+        let SharedStack { host, socket, timer_changed, .. } = &*self.shared;
         loop {
             let next_ns = self.shared.stack.borrow().next_timer_ns();
             let due = async {
@@ -109,7 +109,7 @@ impl TcpHandle {
 
     /// Runs `f` on the stack, then sends the resulting packets and wakes the affected tasks.
     pub(crate) fn with_stack<T>(&self, f: impl FnOnce(&mut TcpStack, u64) -> T) -> T {
-        let Shared { host, socket, stack, timer_changed, incoming, held } = &*self.shared;
+        let SharedStack { host, socket, stack, timer_changed, incoming, open_streams } = &*self.shared;
         let (result, outgoing, changed, is_earlier) = {
             let mut stack = stack.borrow_mut();
             let before_ns = stack.next_timer_ns();
@@ -124,23 +124,28 @@ impl TcpHandle {
         if is_earlier {
             timer_changed.notify_one();
         }
-        self.wake(held, incoming, &changed);
+        self.wake(open_streams, incoming, &changed);
         result
     }
 
-    fn wake(&self, held: &RefCell<BTreeMap<SocketId, Rc<Notify>>>, incoming: &Notify, changed: &BTreeSet<SocketId>) {
-        let held = held.borrow();
+    fn wake(
+        &self,
+        open_streams: &RefCell<BTreeMap<SocketId, Rc<Notify>>>,
+        incoming: &Notify,
+        changed: &BTreeSet<SocketId>,
+    ) {
+        let open_streams = open_streams.borrow();
         for id in changed {
-            match held.get(id) {
-                Some(holder) => holder.notify_waiters(),
+            match open_streams.get(id) {
+                Some(notify) => notify.notify_waiters(),
                 None => incoming.notify_waiters(),
             }
         }
     }
 
-    fn hold(&self, id: SocketId) -> TcpStream {
+    fn create_stream(&self, id: SocketId) -> TcpStream {
         let changed = Rc::<Notify>::default();
-        self.shared.held.borrow_mut().insert(id, changed.clone());
+        self.shared.open_streams.borrow_mut().insert(id, changed.clone());
         TcpStream { tcp: self.clone(), id, changed }
     }
 
@@ -160,7 +165,7 @@ impl TcpHandle {
     /// Returns an error if no ephemeral port is free.
     pub(crate) fn start_connect(&self, to: HostId, port: u16) -> Result<TcpStream, TcpError> {
         let id = self.with_stack(|stack, now_ns| stack.connect(now_ns, (host_address(to), port)))?;
-        Ok(self.hold(id))
+        Ok(self.create_stream(id))
     }
 
     /// Listens on a port.
@@ -182,7 +187,7 @@ impl TcpListener {
         loop {
             let incoming = self.tcp.shared.incoming.notified();
             if let Some(id) = self.tcp.with_stack(|stack, _| stack.accept(self.port)) {
-                return self.tcp.hold(id);
+                return self.tcp.create_stream(id);
             }
             incoming.await;
         }
@@ -256,10 +261,10 @@ impl Drop for TcpStream {
     fn drop(&mut self) {
         let host = &self.tcp.shared.host;
         // A crashed host does not close its connections.
-        if host.fabric().is_down(host.id()) {
+        if host.sim_state().is_down(host.id()) {
             return;
         }
-        self.tcp.shared.held.borrow_mut().remove(&self.id);
+        self.tcp.shared.open_streams.borrow_mut().remove(&self.id);
         self.tcp.with_stack(|stack, now_ns| stack.release(now_ns, self.id));
     }
 }

@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-/// Kernel TCP settings. Each corresponds to a Linux setting and has its default value.
+/// The kernel's TCP settings. Each corresponds to a Linux setting, and defaults to Linux's value.
 #[derive(Debug, Clone)]
 pub(crate) struct TcpSettings {
     /// The maximum number of SYN retransmissions (`tcp_syn_retries`).
@@ -26,7 +26,7 @@ pub(crate) struct TcpSettings {
     /// Whether Nagle's algorithm is disabled (`TCP_NODELAY`).
     pub no_delay: bool,
     /// The size of the receive buffer and of the send buffer, in bytes (`SO_RCVBUF`, `SO_SNDBUF`).
-    pub buffer: usize,
+    pub buffer_bytes: usize,
     /// Whether events are recorded in the stack's log.
     pub is_logged: bool,
 }
@@ -43,7 +43,7 @@ impl Default for TcpSettings {
             ports: 32_768..=60_999,
             keep_alive: None,
             no_delay: false,
-            buffer: 65_535,
+            buffer_bytes: 65_535,
             is_logged: false,
         }
     }

@@ -38,7 +38,7 @@ pub(crate) struct TcpStack {
     next_id: SocketId,
     next_port: u16,
     connections: BTreeMap<SocketId, Connection>,
-    pairs: BTreeMap<(u16, TcpEndpoint), SocketId>,
+    connections_by_endpoints: BTreeMap<(u16, TcpEndpoint), SocketId>,
     /// The number of ephemeral ports in use for each remote endpoint.
     ports_in_use: BTreeMap<TcpEndpoint, usize>,
     listening: BTreeMap<u16, ListenQueues>,
@@ -60,7 +60,7 @@ impl TcpStack {
             next_port: *settings.ports.start(),
             settings,
             connections: BTreeMap::new(),
-            pairs: BTreeMap::new(),
+            connections_by_endpoints: BTreeMap::new(),
             ports_in_use: BTreeMap::new(),
             listening: BTreeMap::new(),
             reset_responder: TcpStateMachine::without_socket(address, seed),
@@ -84,7 +84,7 @@ impl TcpStack {
 
     /// Counts the connections in the given state, as `netstat` would.
     pub(crate) fn count_in_state(&self, state: State) -> usize {
-        self.pairs.values().filter(|id| self.connections[*id].state == state).count()
+        self.connections_by_endpoints.values().filter(|id| self.connections[*id].state == state).count()
     }
 
     /// Returns the lengths of a listening port's SYN queue and accept queue.
@@ -125,7 +125,7 @@ impl TcpStack {
             return None;
         }
         let mut ports = (self.next_port..=last).chain(first..self.next_port);
-        let port = ports.find(|port| !self.pairs.contains_key(&(*port, remote)))?;
+        let port = ports.find(|port| !self.connections_by_endpoints.contains_key(&(*port, remote)))?;
         self.next_port = if port == last { first } else { port + 1 };
         Some(port)
     }
@@ -138,7 +138,7 @@ impl TcpStack {
 
     fn options(&self) -> SocketOptions {
         SocketOptions {
-            buffer: self.settings.buffer,
+            buffer_bytes: self.settings.buffer_bytes,
             no_delay: self.settings.no_delay,
             keep_alive: self.settings.keep_alive.map(|(interval, _)| interval),
         }
@@ -164,14 +164,14 @@ impl TcpStack {
             timer_ns: None,
         };
         self.connections.insert(id, connection);
-        self.pairs.insert((local_port, remote), id);
+        self.connections_by_endpoints.insert((local_port, remote), id);
     }
 
     /// Processes an incoming packet.
     pub(crate) fn receive(&mut self, now_ns: u64, packet: &[u8]) {
         let Some(segment) = Segment::parse(packet) else { return };
         let pair = (segment.to.1, segment.from);
-        if let Some(id) = self.pairs.get(&pair).copied() {
+        if let Some(id) = self.connections_by_endpoints.get(&pair).copied() {
             // A new SYN replaces a connection in TIME-WAIT, as on Linux with timestamps (RFC 6191).
             if !(segment.is_initial_syn() && self.connections[&id].state == State::TimeWait) {
                 return self.deliver(now_ns, id, &segment, packet);
@@ -346,7 +346,7 @@ impl TcpStack {
         }
         let (port, remote) = (connection.local_port, connection.remote);
         let (is_incoming, is_orphan) = (connection.is_incoming, connection.is_orphan);
-        if self.pairs.remove(&(port, remote)).is_some() {
+        if self.connections_by_endpoints.remove(&(port, remote)).is_some() {
             if !is_incoming && let Some(used) = self.ports_in_use.get_mut(&remote) {
                 *used -= 1;
             }

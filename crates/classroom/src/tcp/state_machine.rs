@@ -83,7 +83,7 @@ pub(super) struct TcpStateMachine {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct SocketOptions {
     /// The size of the send buffer and of the receive buffer, in bytes.
-    pub buffer: usize,
+    pub buffer_bytes: usize,
     /// Whether Nagle's algorithm is disabled.
     pub no_delay: bool,
     /// The interval between keep-alive probes.
@@ -116,7 +116,7 @@ impl TcpStateMachine {
 
     fn with_socket(address: Ipv4Addr, seed: u64, options: &SocketOptions) -> TcpStateMachine {
         let mut machine = TcpStateMachine::without_socket(address, seed);
-        let buffer = || tcp::SocketBuffer::new(vec![0; options.buffer]);
+        let buffer = || tcp::SocketBuffer::new(vec![0; options.buffer_bytes]);
         let mut socket = tcp::Socket::new(buffer(), buffer());
         socket.set_nagle_enabled(!options.no_delay);
         socket.set_keep_alive(options.keep_alive.map(|interval| Span::from_micros(interval.as_micros() as u64)));

@@ -19,27 +19,34 @@ const S: u64 = 1000 * MS;
 type DropFilter = Box<dyn FnMut(u64, &Segment) -> bool>;
 
 /// A client, a server, and the packets in flight between them.
-struct Pair {
+struct StackPair {
     now_ns: u64,
     client: TcpStack,
     server: TcpStack,
     in_flight: BTreeMap<(u64, u64), (Ipv4Addr, Vec<u8>)>,
     sent: u64,
-    /// Decides from the time and the segment whether to drop it.
+    /// A predicate that receives the time and a segment, and returns whether to drop the segment.
     should_drop: DropFilter,
 }
 
-impl Pair {
-    fn new(change: impl Fn(&mut TcpSettings)) -> Pair {
+impl StackPair {
+    fn new(change: impl Fn(&mut TcpSettings)) -> StackPair {
         let mut settings = TcpSettings { is_logged: true, ..TcpSettings::default() };
         change(&mut settings);
         let mut server = TcpStack::new(SERVER, settings.clone(), 2);
         server.listen(PORT);
         let client = TcpStack::new(CLIENT, settings, 1);
-        Pair { now_ns: S, client, server, in_flight: BTreeMap::new(), sent: 0, should_drop: Box::new(|_, _| false) }
+        StackPair {
+            now_ns: S,
+            client,
+            server,
+            in_flight: BTreeMap::new(),
+            sent: 0,
+            should_drop: Box::new(|_, _| false),
+        }
     }
 
-    fn with_drops(mut self, should_drop: impl FnMut(u64, &Segment) -> bool + 'static) -> Pair {
+    fn with_drops(mut self, should_drop: impl FnMut(u64, &Segment) -> bool + 'static) -> StackPair {
         self.should_drop = Box::new(should_drop);
         self
     }
@@ -89,11 +96,11 @@ impl Pair {
 }
 
 fn states(stack: &TcpStack, id: SocketId) -> Vec<State> {
-    let became = stack.log().iter().filter(|entry| entry.id == id).filter_map(|entry| match entry.event {
+    let transitions = stack.log().iter().filter(|entry| entry.id == id).filter_map(|entry| match entry.event {
         TcpEvent::StateChanged(state) => Some(state),
         _ => None,
     });
-    became.collect()
+    transitions.collect()
 }
 
 /// Returns the segments that a connection sent, with their times in milliseconds after the first.
@@ -109,7 +116,7 @@ fn sent(stack: &TcpStack, id: SocketId) -> Vec<(u64, String)> {
 
 #[test]
 fn graceful_close_leaves_the_first_closer_in_time_wait() {
-    let mut pair = Pair::new(|settings| settings.time_wait = Duration::from_secs(20));
+    let mut pair = StackPair::new(|settings| settings.time_wait = Duration::from_secs(20));
     let (client_id, server_id) = pair.connected();
     assert_eq!(pair.client.write(pair.now_ns, client_id, b"hello"), Some(Ok(5)));
     pair.run(LATENCY_NS);
@@ -134,7 +141,7 @@ fn graceful_close_leaves_the_first_closer_in_time_wait() {
 
 #[test]
 fn timeout_refusal_and_reset_are_distinct_errors() {
-    let mut pair = Pair::new(|settings| settings.syn_retries = 3).with_drops(|_, segment| segment.to.0 == SERVER);
+    let mut pair = StackPair::new(|settings| settings.syn_retries = 3).with_drops(|_, segment| segment.to.0 == SERVER);
     let id = pair.connect();
     pair.run(15 * S - MS);
     assert_eq!(pair.client.handshake_result(id), None, "the attempt must last (2^(r+1) - 1) RTO");
@@ -147,7 +154,7 @@ fn timeout_refusal_and_reset_are_distinct_errors() {
         "only the four SYNs must be sent"
     );
 
-    let mut pair = Pair::new(|_| {});
+    let mut pair = StackPair::new(|_| {});
     let id = pair.client.connect(pair.now_ns, (SERVER, 81)).unwrap();
     pair.run(2 * LATENCY_NS);
     assert_eq!(pair.client.handshake_result(id), Some(Err(TcpError::Refused)));
@@ -161,7 +168,7 @@ fn timeout_refusal_and_reset_are_distinct_errors() {
 
 #[test]
 fn restarted_peer_resets_only_when_data_is_sent() {
-    let mut pair = Pair::new(|_| {});
+    let mut pair = StackPair::new(|_| {});
     let (client_id, _) = pair.connected();
     pair.server = TcpStack::new(SERVER, TcpSettings::default(), 3);
     pair.server.listen(PORT);
@@ -180,7 +187,7 @@ fn restarted_peer_resets_only_when_data_is_sent() {
 #[test]
 fn keep_alive_times_out_after_unanswered_probes() {
     let probing = |settings: &mut TcpSettings| settings.keep_alive = Some((Duration::from_secs(5), 3));
-    let mut pair = Pair::new(probing).with_drops(|at_ns, _| at_ns > 60 * S);
+    let mut pair = StackPair::new(probing).with_drops(|at_ns, _| at_ns > 60 * S);
     let (client_id, _) = pair.connected();
     pair.run(50 * S);
     assert_eq!(pair.client.state(client_id), State::Established);
@@ -193,7 +200,7 @@ fn keep_alive_times_out_after_unanswered_probes() {
 fn lost_segment_is_retransmitted_after_rto_or_three_duplicate_acks() {
     let mut lost = false;
     let mut pair =
-        Pair::new(|_| {}).with_drops(move |_, segment| segment.bytes == 1 && !std::mem::replace(&mut lost, true));
+        StackPair::new(|_| {}).with_drops(move |_, segment| segment.bytes == 1 && !std::mem::replace(&mut lost, true));
     let (client_id, server_id) = pair.connected();
     pair.client.write(pair.now_ns, client_id, b"x").unwrap().unwrap();
     pair.run(RTO.as_nanos() as u64 + LATENCY_NS - MS);
@@ -202,7 +209,7 @@ fn lost_segment_is_retransmitted_after_rto_or_three_duplicate_acks() {
     assert_eq!(pair.server.read(pair.now_ns, server_id), Some(Ok(b"x".to_vec())));
 
     let mut lost = false;
-    let mut pair = Pair::new(|settings| settings.no_delay = true)
+    let mut pair = StackPair::new(|settings| settings.no_delay = true)
         .with_drops(move |_, segment| segment.bytes == 1 && !std::mem::replace(&mut lost, true));
     let (client_id, server_id) = pair.connected();
     for bytes in 1..=1 + DUPLICATE_ACKS as usize {
@@ -216,7 +223,7 @@ fn lost_segment_is_retransmitted_after_rto_or_three_duplicate_acks() {
 
 #[test]
 fn connection_times_out_when_retries_are_exhausted() {
-    let mut pair = Pair::new(|settings| settings.retries = 2).with_drops(|at_ns, _| at_ns > 10 * S);
+    let mut pair = StackPair::new(|settings| settings.retries = 2).with_drops(|at_ns, _| at_ns > 10 * S);
     let (client_id, _) = pair.connected();
     pair.run(10 * S);
     pair.client.write(pair.now_ns, client_id, b"x").unwrap().unwrap();
@@ -228,7 +235,7 @@ fn connection_times_out_when_retries_are_exhausted() {
 
 #[test]
 fn syn_and_accept_queues_are_bounded() {
-    let mut pair = Pair::new(|settings| settings.syn_backlog = 2);
+    let mut pair = StackPair::new(|settings| settings.syn_backlog = 2);
     let ids = [(); 3].map(|()| pair.connect());
     pair.run(LATENCY_NS);
     assert_eq!((pair.server.queue_lengths(PORT), pair.server.counters().syn_queue_full), ((2, 0), 1));
@@ -240,7 +247,7 @@ fn syn_and_accept_queues_are_bounded() {
         "the third must connect by retransmitting its SYN"
     );
 
-    let mut pair = Pair::new(|settings| settings.accept_backlog = 1);
+    let mut pair = StackPair::new(|settings| settings.accept_backlog = 1);
     let ids = [(); 2].map(|()| pair.connect());
     pair.run(4 * LATENCY_NS);
     assert_eq!((pair.server.queue_lengths(PORT), pair.server.counters().accept_queue_full), ((1, 1), 1));
@@ -258,7 +265,7 @@ fn syn_and_accept_queues_are_bounded() {
 
 #[test]
 fn ephemeral_ports_are_released_after_time_wait() {
-    let mut pair = Pair::new(|settings| settings.ports = 50_000..=50_002);
+    let mut pair = StackPair::new(|settings| settings.ports = 50_000..=50_002);
     for _ in 0..3 {
         let (client_id, server_id) = pair.connected();
         pair.client.release(pair.now_ns, client_id);
@@ -275,7 +282,7 @@ fn ephemeral_ports_are_released_after_time_wait() {
 
 #[test]
 fn new_syn_replaces_a_time_wait_connection() {
-    let mut pair = Pair::new(|settings| settings.ports = 50_000..=50_000);
+    let mut pair = StackPair::new(|settings| settings.ports = 50_000..=50_000);
     for _ in 0..2 {
         let (client_id, server_id) = pair.connected();
         pair.server.release(pair.now_ns, server_id);

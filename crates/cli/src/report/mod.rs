@@ -1,19 +1,21 @@
-//! The output of the commands. Each result is a [`Report`], which [`Terminal::report`](crate::Terminal::report) renders
-//! as text or as a JSON line.
+//! The output of the commands. Each result is a [`Report`], which
+//! [`Terminal::print_report`](crate::Terminal::print_report) renders as text or as a JSON line.
 //!
-//! * [`comparison`]: several systems under the same faults, side by side. [`timeline`]: runs as a diagram.
-//! * `outcome`, `sweep`, `replay`, `shrunk`, `faults`: the results of the other commands.
-//! * `perfetto`, `shiviz`: a trace for external viewers.
+//! * [`system_comparison`]: several systems under the same faults, side by side.
+//! * [`text_timeline`]: runs as a text diagram.
+//! * `run_outcome`, `sweep_summary`, `replay_result`, `shrink_result`, `fault_table`: the results of the other
+//!   commands.
+//! * `perfetto_export`, `shiviz_export`: traces for external viewers.
 
-pub mod comparison;
-pub(crate) mod faults;
-mod outcome;
-pub(crate) mod perfetto;
-mod render;
-pub(crate) mod replay;
-pub(crate) mod shiviz;
-pub(crate) mod shrunk;
-pub(crate) mod sweep;
-pub mod timeline;
+pub(crate) mod fault_table;
+pub(crate) mod perfetto_export;
+pub(crate) mod replay_result;
+mod report_trait;
+mod run_outcome;
+pub(crate) mod shiviz_export;
+pub(crate) mod shrink_result;
+pub(crate) mod sweep_summary;
+pub mod system_comparison;
+pub mod text_timeline;
 
-pub use render::{Report, TextBuilder};
+pub use report_trait::{Report, TextBuilder};

@@ -1,14 +1,14 @@
 //! End-to-end tests of the command line: exit codes, JSON lines and recordings.
 
-mod check;
-mod contract;
-mod determinism;
+mod check_and_export;
+mod check_models;
+mod determinism_check;
+mod exit_codes_and_json;
 mod html_report;
-mod installed;
+mod installed_binary;
 mod line_width;
 mod malicious_input;
-mod models;
-mod readme;
+mod readme_transcript;
 mod replay;
 mod replay_batch;
 mod shrink;

@@ -23,10 +23,10 @@ fn run_bounded(dir: &TestDir, args: &str) -> CommandOutput {
 #[test]
 fn endless_input_and_decompression_bombs_are_rejected() {
     let dir = TestDir::new();
-    let gzip = |name: &str, piece: &[u8], times: usize| {
-        let mut packed = GzEncoder::new(std::fs::File::create(dir.path(name)).unwrap(), Compression::fast());
-        (0..times).for_each(|_| packed.write_all(piece).unwrap());
-        packed.finish().unwrap();
+    let gzip = |name: &str, chunk: &[u8], times: usize| {
+        let mut encoder = GzEncoder::new(std::fs::File::create(dir.path(name)).unwrap(), Compression::fast());
+        (0..times).for_each(|_| encoder.write_all(chunk).unwrap());
+        encoder.finish().unwrap();
     };
     gzip("zeros.gz", &[0; 1 << 20], 600);
     gzip("spaces.gz", &[b' '; 1 << 20], 600);
@@ -68,10 +68,10 @@ fn endless_or_oversized_trace_is_rejected() {
     };
     let trace = |plain: &[u8], times: usize| {
         let mut bytes = b"schism-trace 3\n".to_vec();
-        let mut packed = flate2::write::ZlibEncoder::new(&mut bytes, Compression::fast());
-        packed.write_all(plain).unwrap();
-        (0..times).for_each(|_| packed.write_all(&[0; 1 << 20]).unwrap());
-        packed.finish().unwrap();
+        let mut encoder = flate2::write::ZlibEncoder::new(&mut bytes, Compression::fast());
+        encoder.write_all(plain).unwrap();
+        (0..times).for_each(|_| encoder.write_all(&[0; 1 << 20]).unwrap());
+        encoder.finish().unwrap();
         std::fs::write(dir.path("kept.trace"), bytes).unwrap();
     };
     let endless = [0xff, 0xff, 0xff, 0xff, 0xf];
@@ -89,10 +89,10 @@ fn endless_or_oversized_trace_is_rejected() {
 #[test]
 fn twenty_thousand_appends_fit_in_bounded_memory() {
     let dir = TestDir::new();
-    let append = |at: u64| {
-        let (start, end) = (2 * at, 2 * at + 1);
+    let append = |index: u64| {
+        let (start, end) = (2 * index, 2 * index + 1);
         format!(
-            "{{\"client\":0,\"key\":1,\"op\":\"append\",\"val\":\"piece {at},\",\"start\":{start},\"end\":{end},\"status\":\"ok\"}}\n"
+            "{{\"client\":0,\"key\":1,\"op\":\"append\",\"val\":\"piece {index},\",\"start\":{start},\"end\":{end},\"status\":\"ok\"}}\n"
         )
     };
     let mut text: String = (0..20_000).map(append).collect();

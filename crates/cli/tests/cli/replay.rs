@@ -77,8 +77,8 @@ fn replaying_a_pass_exits_with_zero() {
 fn set_partition_duration(dir: &TestDir, ms: u64) {
     let text = dir.read(RECORDED);
     // Edit only the explicit schedule, which precedes the script.
-    let at = text.find("schedule = [").unwrap();
-    let (before, explicit) = text.split_at(at);
+    let offset = text.find("schedule = [").unwrap();
+    let (before, explicit) = text.split_at(offset);
     let changed = explicit.replacen("3000, for_ms = 3000", &format!("3000, for_ms = {ms}"), 1);
     let changed = changed.replacen("for_ms = 3000", &format!("for_ms = {ms}"), 1);
     assert_ne!(changed, explicit, "{}", explicit.lines().take(4).collect::<String>());
@@ -165,15 +165,15 @@ fn unknown_version_is_rejected() {
 }
 
 /// The documented `git bisect` command finds the commit that broke a run, and skips commits that do not build or cannot
-/// check it.
+/// check the run.
 #[cfg(unix)]
 #[test]
 fn git_bisect_works_with_replay_exit_codes() {
     let dir = dir_with_recording();
     let run = |program: &str, arguments: &[&str]| {
-        let done = Command::new(program).current_dir(dir.path(".")).args(arguments).output().unwrap();
-        let text = String::from_utf8_lossy(&done.stdout).into_owned();
-        assert!(done.status.success(), "{program} {arguments:?}: {text}{}", String::from_utf8_lossy(&done.stderr));
+        let output = Command::new(program).current_dir(dir.path(".")).args(arguments).output().unwrap();
+        let text = String::from_utf8_lossy(&output.stdout).into_owned();
+        assert!(output.status.success(), "{program} {arguments:?}: {text}{}", String::from_utf8_lossy(&output.stderr));
         text
     };
     run("git", &["init", "--quiet"]);
@@ -192,8 +192,11 @@ fn git_bisect_works_with_replay_exit_codes() {
     let line = doc.lines().find(|line| line.contains("git bisect run")).unwrap().trim();
     let line = line.replace("cargo build --locked", "true").replace("target/debug/schism", "./schism");
     run("git", &["bisect", "start", "HEAD", "HEAD~4"]);
-    let said = run("sh", &["-c", &format!("{line} || true")]);
+    let bisect_output = run("sh", &["-c", &format!("{line} || true")]);
     // The skipped commit lies between the last good and the first bad one.
-    assert!(said.contains("commit 3") || said.contains("only 'skip'ped commits left"), "{said}");
-    assert!(!said.contains("commit 1 is the first bad"), "{said}");
+    assert!(
+        bisect_output.contains("commit 3") || bisect_output.contains("only 'skip'ped commits left"),
+        "{bisect_output}"
+    );
+    assert!(!bisect_output.contains("commit 1 is the first bad"), "{bisect_output}");
 }

@@ -6,7 +6,7 @@ use super::transcript::assert_transcript;
 const SAVED_STEM: &str = "sims/regressions/small-dual-primary-3";
 
 /// Returns a directory with one saved recording, plus copies that have diverged, changed or become unreadable.
-fn saved() -> (TestDir, String) {
+fn dir_with_recordings() -> (TestDir, String) {
     let dir = TestDir::new();
     assert_eq!(dir.run("run small.toml --system dual-primary --seed 3 --save").code, 1);
     let saved = dir.recorded(SAVED_STEM);
@@ -29,14 +29,14 @@ fn results(output: &CommandOutput) -> Vec<(String, String)> {
 
 #[test]
 fn each_recording_in_directory_is_classified() {
-    let (dir, kept) = saved();
+    let (dir, original) = dir_with_recordings();
     let output = dir.run("replay sims/regressions --format json");
     assert_eq!(output.code, 1, "{}{}", output.out, output.err);
     let expected = [
         ("changed.toml", "passes"),
         ("diverged.toml", "diverged"),
         ("half.toml", "unreadable"),
-        (kept.rsplit('/').next().unwrap(), "identical"),
+        (original.rsplit('/').next().unwrap(), "identical"),
         ("unreadable.toml", "unreadable"),
     ];
     assert_eq!(results(&output), expected.map(|(file, result)| (file.to_string(), result.to_string())));
@@ -44,9 +44,9 @@ fn each_recording_in_directory_is_classified() {
     assert_eq!((summary["kind"].as_str(), summary["files"].as_u64()), (Some("replays"), Some(5)));
     assert_transcript(&dir, "replay-folder");
     // An unreadable file never counts as a pass.
-    let some = dir.run(&format!("replay {kept} sims/regressions/diverged.toml"));
-    assert_eq!(some.code, 0, "{}{}", some.out, some.err);
-    assert_eq!(dir.run(&format!("replay {kept} sims/regressions/half.toml")).code, 65);
+    let subset = dir.run(&format!("replay {original} sims/regressions/diverged.toml"));
+    assert_eq!(subset.code, 0, "{}{}", subset.out, subset.err);
+    assert_eq!(dir.run(&format!("replay {original} sims/regressions/half.toml")).code, 65);
 }
 
 #[test]
@@ -58,22 +58,23 @@ fn directory_without_recordings_fails() {
 
 #[test]
 fn update_rewrites_only_diverged_recordings_and_never_in_ci() {
-    let (dir, kept) = saved();
+    let (dir, original) = dir_with_recordings();
     let changed = dir.read("sims/regressions/changed.toml");
     let output = dir.command("replay sims/regressions --update").env("CI", "1").output().unwrap();
     assert_eq!(output.status.code(), Some(64));
-    let ran = dir.run("replay sims/regressions --update --format json");
-    assert_eq!((ran.code, ran.last()["updated"].as_u64()), (1, Some(1)), "{}", ran.out);
+    let replayed = dir.run("replay sims/regressions --update --format json");
+    assert_eq!((replayed.code, replayed.last()["updated"].as_u64()), (1, Some(1)), "{}", replayed.out);
     assert_eq!(dir.read("sims/regressions/changed.toml"), changed);
-    assert_eq!(dir.read("sims/regressions/diverged.toml"), dir.read(kept));
+    assert_eq!(dir.read("sims/regressions/diverged.toml"), dir.read(original));
     for file in ["changed", "half", "unreadable"] {
         std::fs::remove_file(dir.path(&format!("sims/regressions/{file}.toml"))).unwrap();
     }
-    let ran = dir.run("replay sims/regressions --format json");
-    assert_eq!((ran.code, ran.last()["identical"].as_u64()), (0, Some(2)), "{}", ran.out);
+    let replayed = dir.run("replay sims/regressions --format json");
+    assert_eq!((replayed.code, replayed.last()["identical"].as_u64()), (0, Some(2)), "{}", replayed.out);
 }
 
-/// A recording captures the behaviour at the time it was saved, so a commit that changes the behaviour must update it.
+/// A recording captures the behaviour at the time it was saved, so a commit that changes the behaviour must update the
+/// recording.
 #[cfg(target_pointer_width = "64")]
 #[test]
 fn committed_recordings_replay_identically() {

@@ -3,8 +3,8 @@
 use super::test_dir::{CommandOutput, TestDir};
 use super::transcript::assert_transcript;
 
-const RECORDED: &str = "target/schism/small-dual-primary-3";
-const SHRUNK_SUFFIX: &str = "target/schism/small-dual-primary-3-shrunk";
+const RECORDED_STEM: &str = "target/schism/small-dual-primary-3";
+const SHRUNK_STEM: &str = "target/schism/small-dual-primary-3-shrunk";
 
 fn shrink(dir: &TestDir, arguments: &str) -> CommandOutput {
     let output = dir.run(&format!("shrink {arguments}"));
@@ -16,10 +16,10 @@ fn shrink(dir: &TestDir, arguments: &str) -> CommandOutput {
 fn recorded_split_brain_shrinks_and_replays_identically() {
     let dir = TestDir::new();
     let output = dir.run("run small.toml --system dual-primary --seed 3");
-    let recorded = dir.recorded(RECORDED);
+    let recorded = dir.recorded(RECORDED_STEM);
     assert!(output.out.contains(&format!("minimize: schism shrink {recorded}")), "{}", output.out);
     let line = shrink(&dir, &format!("{recorded} --format json --jobs 2")).last();
-    let shrunk = dir.recorded(SHRUNK_SUFFIX);
+    let shrunk = dir.recorded(SHRUNK_STEM);
     assert_eq!((line["kind"].as_str(), line["check"].as_str()), (Some("shrink"), Some("split_brain")));
     assert_eq!((line["file"].as_str(), line["finished"].as_bool()), (Some(&*shrunk), Some(true)));
     let after = |field: &str| line[format!("{field}_after")].as_u64().unwrap();
@@ -42,7 +42,7 @@ fn recorded_split_brain_shrinks_and_replays_identically() {
 fn report_lists_remaining_faults_and_their_necessity() {
     let dir = TestDir::new();
     assert_transcript(&dir, "shrink");
-    let file = dir.read(dir.recorded(SHRUNK_SUFFIX));
+    let file = dir.read(dir.recorded(SHRUNK_STEM));
     for removed in ["nemesis", "[expect", "[[faults]]", "pause"] {
         assert!(!file.contains(removed), "{removed} should have been removed: {file}");
     }
@@ -53,7 +53,7 @@ fn exit_code_reports_whether_there_was_a_failure_to_shrink() {
     let dir = TestDir::new();
     assert_transcript(&dir, "shrink-nothing");
     assert_eq!(dir.run("run small.toml --system dual-primary --seed 3").code, 1);
-    let recorded = dir.recorded(RECORDED);
+    let recorded = dir.recorded(RECORDED_STEM);
     assert_eq!(dir.run(&format!("shrink {recorded} --system raft")).code, 64);
     let healed = dir.read(&recorded).replace("for_ms = 2000", "for_ms = 20");
     dir.write(&recorded, &healed);

@@ -23,18 +23,22 @@ fn results_do_not_depend_on_jobs_or_isolation() {
         assert_eq!(output.code, 0, "{}{}", output.out, output.err);
         (dir.read(&out), without_times(output.last()))
     };
-    let one = sweep("--jobs 1");
-    let lines: Vec<Value> = one.0.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    let single_job = sweep("--jobs 1");
+    let lines: Vec<Value> = single_job.0.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     assert_eq!(missing_fields(&lines[0]), Vec::<String>::new());
     assert_eq!(lines[1..].iter().map(|line| line["seed"].clone()).collect::<Vec<_>>(), [5, 6, 7, 8]);
-    assert_eq!((&one.1["compared"], &one.1["differing"]), (&json!(1), &json!([])), "one seed should be repeated");
-    assert_eq!(sweep("--jobs 3"), one);
-    assert_eq!(sweep("--jobs 2 --processes"), one);
-    assert_eq!(sweep("--jobs 2 --in-process"), one);
+    assert_eq!(
+        (&single_job.1["compared"], &single_job.1["differing"]),
+        (&json!(1), &json!([])),
+        "one seed should be repeated"
+    );
+    assert_eq!(sweep("--jobs 3"), single_job);
+    assert_eq!(sweep("--jobs 2 --processes"), single_job);
+    assert_eq!(sweep("--jobs 2 --in-process"), single_job);
     // Merging the log reproduces the summary.
-    let read = without_times(dir.run("sweep merge jobs1.jsonl --format json").last());
+    let merged = without_times(dir.run("sweep merge jobs1.jsonl --format json").last());
     let metrics = |summary: &Value| json!([summary["operations"], summary["per_seed"], summary["simulated_s"]]);
-    assert_eq!(metrics(&read), metrics(&one.1));
+    assert_eq!(metrics(&merged), metrics(&single_job.1));
 }
 
 #[test]
@@ -61,20 +65,26 @@ fn outcomes_recordings_and_replay_commands_name_the_simulator() {
                 output.out
             );
         }
-        assert!(dir.read(format!("{sim}.jsonl")).contains(outcome["digest"].as_str().unwrap()), "the same run");
+        assert!(
+            dir.read(format!("{sim}.jsonl")).contains(outcome["digest"].as_str().unwrap()),
+            "the sweep should produce the same run as `schism run`"
+        );
         digests.push(outcome["digest"].clone());
     }
     assert_ne!(digests[0], digests[1]);
-    assert_eq!(dir.run("sweep merge turmoil.jsonl fast.jsonl").code, 65, "they are different sweeps");
+    assert_eq!(dir.run("logs from different simulators should not merge").code, 65, "they are different sweeps");
     let unnamed = dir.read("fast.toml").replace("sim = \"fast\"\n", "");
     assert!(!unnamed.contains("sim ="));
     dir.write("unnamed.toml", &unnamed);
-    assert!(dir.run("replay unnamed.toml").out.contains("identical"), "it should replay on `fast`");
+    assert!(
+        dir.run("replay unnamed.toml").out.contains("identical"),
+        "a recording without `sim` should replay on `fast`"
+    );
     assert_eq!(dir.run("replay unnamed.toml --sim turmoil --format json").lines()[0]["sim"], "turmoil");
 }
 
 #[test]
-fn a_declared_limitation_is_reported_and_does_not_fail_the_sweep() {
+fn declared_limitation_is_reported_and_does_not_fail_sweep() {
     let dir = TestDir::new();
     // openraft leaves a connected majority unavailable in every seed of this scenario.
     let strict = include_str!("../../../../sims/partial-partition.toml");
@@ -85,7 +95,11 @@ fn a_declared_limitation_is_reported_and_does_not_fail_the_sweep() {
     );
     assert_transcript(&dir, "sweep-tolerated");
     assert!(dir.read("report.xml").contains(r#"skipped="1" errors="0" failures="0""#));
-    assert_eq!(dir.run("sweep known.toml --seeds 2 --determinism-samples 0").code, 1, "more often than declared");
+    assert_eq!(
+        dir.run("the sweep should fail if the limitation occurs more often than declared").code,
+        1,
+        "more often than declared"
+    );
 }
 
 #[test]
@@ -136,11 +150,11 @@ fn killed_sweep_leaves_usable_log() {
     assert!(second.err.contains("log.jsonl: another sweep is writing"), "{}", second.err);
     sweep.kill().unwrap();
     sweep.wait().unwrap();
-    let read = dir.run("sweep merge log.jsonl --format json");
-    assert_eq!(read.code, 2, "an incomplete sweep should be inconclusive: {}{}", read.out, read.err);
-    let seeds: Vec<u64> = read.lines().iter().filter_map(|line| line["seed"].as_u64()).collect();
+    let merged = dir.run("sweep merge log.jsonl --format json");
+    assert_eq!(merged.code, 2, "an incomplete sweep should be inconclusive: {}{}", merged.out, merged.err);
+    let seeds: Vec<u64> = merged.lines().iter().filter_map(|line| line["seed"].as_u64()).collect();
     assert!(seeds.len() >= 3 && seeds.is_sorted(), "{seeds:?}");
-    assert_eq!(read.last()["not_run"], 1_000_000 - seeds.len());
+    assert_eq!(merged.last()["not_run"], 1_000_000 - seeds.len());
 
     // Simulate being killed while writing the last line.
     let text = dir.read("log.jsonl");
@@ -209,7 +223,7 @@ fn unbounded_sweep_stops_on_time_or_failure_limit() {
     assert!(output.out.contains("\n  stopped      by --time-limit 1s\n"), "{}", output.out);
     let resume = "resume: schism sweep busy.toml --time-limit 1s --jobs 1 --out log.jsonl --resume";
     assert!(output.out.ends_with(&format!("{resume}\n")), "{}", output.out);
-    assert_eq!(dir.run("sweep merge log.jsonl").code, 0, "no seed is missing");
+    assert_eq!(dir.run("no seed should be missing").code, 0, "no seed is missing");
     // Simulate being killed before the first seed finished.
     dir.write("begun.jsonl", &(dir.read("log.jsonl").lines().next().unwrap().to_owned() + "\n"));
     let empty = dir.run("sweep merge begun.jsonl");
@@ -270,8 +284,8 @@ fn sweep_and_merge_give_same_reports() {
     let output = dir.run(&format!("{sweep} --junit a.xml --markdown a.md"));
     assert_eq!(output.code, 1, "{}", output.err);
     assert_eq!(output.out.matches("\n::error title=brief under dual-primary%2C seed ").count(), 3, "{}", output.out);
-    let read = dir.run("sweep merge log.jsonl --junit b.xml --markdown b.md");
-    assert_eq!(read.code, 1, "{}", read.err);
+    let merged = dir.run("sweep merge log.jsonl --junit b.xml --markdown b.md");
+    assert_eq!(merged.code, 1, "{}", merged.err);
     // Only the sweep writes recordings, so the reproduction commands differ.
     let without_replays = |name: &str| {
         let text = dir.read(name);
@@ -336,8 +350,8 @@ fn out_of_memory_is_attributed_to_its_seed() {
         assert_eq!(line["replay"], format!("schism run hungry.toml --system raft --seed {seed} --sim turmoil"));
     }
     assert_eq!(output.last()["worker_crashes"], 2);
-    let read = dir.run("sweep merge log.jsonl --format json");
-    assert_eq!((read.code, &read.last()["worker_crashes"]), (70, &json!(2)));
+    let merged = dir.run("sweep merge log.jsonl --format json");
+    assert_eq!((merged.code, &merged.last()["worker_crashes"]), (70, &json!(2)));
 }
 
 #[test]

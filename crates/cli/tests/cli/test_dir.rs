@@ -1,5 +1,5 @@
-//! A temporary directory in which tests run the command. Shared by the tests of all crates that extend the command
-//! line; each sets `PROGRAM` to its binary.
+//! A temporary directory in which tests run the binary. This file is shared by the tests of all crates that extend the
+//! command line; each crate sets `PROGRAM` to its own binary.
 
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -7,11 +7,12 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use tempfile::TempDir;
 
-/// Two data centres partitioned for three seconds: the smallest run in which dual-primary diverges and Raft rejects
-/// requests.
+/// A scenario that partitions two data centres for three seconds. It is the smallest in which dual-primary diverges and
+/// Raft rejects requests.
 pub(crate) const BRIEF: &str = include_str!("../scenarios/brief.toml");
 
-/// Three nodes partitioned for two seconds, with a coarse tick. Cheap enough to run a hundred times.
+/// A scenario that partitions three nodes for two seconds. Its coarse tick makes it cheap enough to run a hundred
+/// times.
 pub(crate) const SMALL: &str = include_str!("../scenarios/small.toml");
 
 /// A temporary working directory that contains `brief.toml` and `small.toml`.
@@ -33,13 +34,15 @@ impl TestDir {
         let directory = tempfile::tempdir().unwrap();
         let program = directory.path().join(Path::new(super::PROGRAM).file_name().unwrap());
         std::fs::copy(super::PROGRAM, &program).unwrap();
-        // A child that another test forked during the copy keeps the file open for writing until it executes.
+        // Wait until the copy can be executed. A child process that another test forked during the copy keeps the file
+        // open for writing until it calls `exec`.
         let is_busy = |error: std::io::Error| error.kind() == std::io::ErrorKind::ExecutableFileBusy;
         while Command::new(&program).arg("--version").output().is_err_and(is_busy) {}
         TestDir { directory, program }
     }
 
-    /// Creates a directory with the repository's cargo aliases, so that hints are those of a checkout.
+    /// Creates a directory with the repository's cargo aliases, so that the binary prints the same hints as in a
+    /// checkout.
     pub(crate) fn checkout() -> TestDir {
         let dir = TestDir::new();
         std::fs::create_dir(dir.path(".cargo")).unwrap();
@@ -66,9 +69,9 @@ impl TestDir {
         let files: Vec<String> = files.map(|file| file.into_string().unwrap()).collect();
         let matches_stem =
             |file: &&String| file.strip_prefix(name).is_some_and(|rest| rest.len() == "-01234567.toml".len());
-        let found: Vec<&String> = files.iter().filter(|file| file.ends_with(".toml")).filter(matches_stem).collect();
-        assert_eq!(found.len(), 1, "{stem}: {files:?}");
-        format!("{dir}/{}", found[0])
+        let matching: Vec<&String> = files.iter().filter(|file| file.ends_with(".toml")).filter(matches_stem).collect();
+        assert_eq!(matching.len(), 1, "{stem}: {files:?}");
+        format!("{dir}/{}", matching[0])
     }
 
     pub(crate) fn command(&self, arguments: &str) -> Command {
@@ -117,11 +120,11 @@ impl CommandOutput {
 fn documented_fields() -> BTreeMap<String, Vec<String>> {
     let doc = include_str!("../../../../docs/reference/command-line.md");
     let mut fields: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    let mut inside = false;
+    let mut in_fields_block = false;
     for line in doc.lines() {
         if line.starts_with("```") {
-            inside = line == "```fields";
-        } else if inside {
+            in_fields_block = line == "```fields";
+        } else if in_fields_block {
             let (kind, names) = line.split_once(": ").unwrap();
             fields.entry(kind.into()).or_default().extend(names.split_whitespace().map(String::from));
         }

@@ -1,7 +1,8 @@
-//! Snapshot tests of what commands print.
+//! Snapshot tests of command output.
 //!
-//! A file in `tests/transcripts/` holds commands on lines that start with `$ schism`, each followed by its output and exit code.
-//! `[..]` matches any text within a line, and `...` any lines. `SNAPSHOTS=overwrite cargo test` updates the output.
+//! A file in `tests/transcripts/` holds commands on lines that start with `$ schism`, each followed by its output and
+//! exit code. `[..]` matches any text within a line, and `...` matches any number of lines. Run
+//! `SNAPSHOTS=overwrite cargo test` to update the expected output.
 
 use super::test_dir::{CommandOutput, TestDir};
 use std::path::Path;

@@ -3,17 +3,17 @@
 use crate::fuzz::{FailingRun, FuzzConfig, FuzzEvent, FuzzProgress, Fuzzer, HarnessError, default_scenarios};
 use clap::Args;
 use schism::report::atomic_file::write_atomic;
-use schism::report::recording::file_name;
+use schism::report::recording_file::recording_file_name;
 use schism::run::System;
 use schism::scenario::Scenario;
 use schism::sweep::SweepConfig;
-use schism_cli::interrupt::InterruptFlag;
-use schism_cli::recordings::{self, RECORDINGS_DIR};
+use schism_cli::recording_files::{self, RECORDINGS_DIR};
 use schism_cli::report::{Report, TextBuilder};
+use schism_cli::stop_signals::InterruptFlag;
 use schism_cli::{
-    CliError, CommandStatus, JobsArg, SeedArg, SystemArg, Terminal, ensure_starts, load_scenario, run_options,
+    CliError, CommandStatus, JobsArg, SeedArg, SystemArg, Terminal, ensure_program_starts, load_scenario, run_options,
 };
-use schism_viewer::style::pluralize;
+use schism_viewer::terminal_style::pluralize;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -30,7 +30,7 @@ pub struct FuzzArgs {
     /// to pass].
     #[arg(value_name = "SCENARIO")]
     scenarios: Vec<String>,
-    /// Step limit for the search-based checker. A run that exceeds it is inconclusive.
+    /// Step limit for the search checker; reaching it makes the verdict inconclusive.
     #[arg(long, value_name = "STEPS")]
     check_steps: Option<u64>,
     #[command(flatten)]
@@ -102,31 +102,32 @@ impl FuzzArgs {
     /// Runs the fuzzer, saves failing runs and prints a summary.
     pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         let (scenarios, system) = self.scenarios_and_system()?;
-        let name = title(&scenarios);
+        let name = describe_scenarios(&scenarios);
         let (seed, options) = (self.seed.seed, run_options(self.check_steps));
         let config = FuzzConfig { scenarios, system, seed, options, random: self.random };
-        let mut search = Fuzzer::new(config).map_err(|error| CliError::Usage(error.to_string()))?;
+        let mut fuzzer = Fuzzer::new(config).map_err(|error| CliError::Usage(error.to_string()))?;
         let jobs = self.jobs.count();
         let pool = SweepConfig { jobs, seed_timeout: Duration::from_secs(self.seed_timeout) };
         let interrupt = InterruptFlag::install()?;
         let started = Instant::now();
-        let time = self.time_limit.or(self.runs.is_none().then_some(DEFAULT_TIME_LIMIT));
-        let bar = terminal.progress(self.runs, &format!("{name} {system}"));
-        let (mut first, mut checks) = (None, BTreeMap::new());
+        let time_limit = self.time_limit.or(self.runs.is_none().then_some(DEFAULT_TIME_LIMIT));
+        let bar = terminal.progress_bar(self.runs, &format!("{name} {system}"));
+        let (mut first_violation, mut checks) = (None, BTreeMap::new());
         let (mut report_error, mut last_reported) = (None, 0);
-        let (mut harness_errors, mut curve) = (0, Vec::new());
-        search.run(
+        let (mut harness_errors, mut progress_reports) = (0, Vec::new());
+        fuzzer.run(
             &pool,
             |progress| {
                 bar.set_position(progress.runs);
                 if progress.runs >= last_reported + self.report_interval {
                     last_reported = progress.runs;
-                    curve.push(ProgressReport { progress: progress.clone(), wall_s: started.elapsed().as_secs_f64() });
+                    progress_reports
+                        .push(ProgressReport { progress: progress.clone(), wall_s: started.elapsed().as_secs_f64() });
                 }
-                let is_over = time.is_some_and(|time| started.elapsed() >= time)
+                let should_stop = time_limit.is_some_and(|time_limit| started.elapsed() >= time_limit)
                     || self.runs.is_some_and(|runs| progress.runs >= runs)
                     || interrupt.is_set();
-                !is_over
+                !should_stop
             },
             |event| {
                 let failing_run = match event {
@@ -138,13 +139,13 @@ impl FuzzArgs {
                         return report_error.is_none();
                     }
                 };
-                first = first.or(Some(failing_run.run));
-                let seen = failing_run.checks.first().map_or(0, |check| {
-                    let seen = checks.entry(check.name()).or_insert(0);
-                    *seen += 1;
-                    *seen
+                first_violation = first_violation.or(Some(failing_run.run));
+                let occurrence = failing_run.checks.first().map_or(0, |check| {
+                    let occurrence = checks.entry(check.name()).or_insert(0);
+                    *occurrence += 1;
+                    *occurrence
                 });
-                report_error = bar.suspend(|| report_failure(&failing_run, seen, started, terminal)).err();
+                report_error = bar.suspend(|| report_failure(&failing_run, occurrence, started, terminal)).err();
                 report_error.is_none() && !self.until_failure
             },
         );
@@ -152,16 +153,16 @@ impl FuzzArgs {
         if let Some(failure) = report_error {
             return Err(failure);
         }
-        curve.iter().try_for_each(|point| terminal.report(point))?;
-        let (scenario, system, progress, checks) = (name.as_str(), system.name(), search.progress(), &checks);
+        progress_reports.iter().try_for_each(|point| terminal.print_report(point))?;
+        let (scenario, system, progress, checks) = (name.as_str(), system.name(), fuzzer.progress(), &checks);
         let (random, wall_s) = (self.random, started.elapsed().as_secs_f64());
-        terminal.report(&FuzzSummary {
+        terminal.print_report(&FuzzSummary {
             scenario,
             system,
             seed,
             random,
             progress,
-            first_violation: first,
+            first_violation,
             checks,
             wall_s,
             jobs,
@@ -178,7 +179,7 @@ impl FuzzArgs {
             .collect::<Result<Vec<Scenario>, CliError>>()?;
         if let Some(first) = scenarios.first() {
             let system = self.system.resolve(first)?;
-            if let Some(other) = scenarios.iter().find(|other| other.subject != first.subject) {
+            if let Some(other) = scenarios.iter().find(|other| other.program != first.program) {
                 return Err(CliError::Usage(format!(
                     "{} and {} test different programs; fuzz them separately",
                     first.name, other.name
@@ -186,7 +187,7 @@ impl FuzzArgs {
             }
             return Ok((scenarios, system));
         }
-        let system = ensure_starts(self.system.system.unwrap_or(System::RAFT))?;
+        let system = ensure_program_starts(self.system.system.unwrap_or(System::RAFT))?;
         let scenarios = default_scenarios(system);
         if scenarios.is_empty() {
             return Err(CliError::Usage(format!(
@@ -197,8 +198,8 @@ impl FuzzArgs {
     }
 }
 
-/// Returns the name of a single scenario, or the number of scenarios.
-fn title(scenarios: &[Scenario]) -> String {
+/// Returns the scenario's name if there is only one, and otherwise the number of scenarios.
+fn describe_scenarios(scenarios: &[Scenario]) -> String {
     match scenarios {
         [only] => only.name.clone(),
         all => pluralize(all.len() as u64, "scenario"),
@@ -215,39 +216,40 @@ fn exit_status(progress: &FuzzProgress) -> CommandStatus {
     }
 }
 
-/// Reports a failing run. `occurrence` counts the failures of its check, starting at 1.
+/// Reports a failing run. `occurrence` is the number of runs so far, including this one, in which the same check
+/// failed.
 fn report_failure(
     failure: &FailingRun,
     occurrence: u64,
     started: Instant,
     terminal: &mut Terminal,
 ) -> Result<(), CliError> {
-    terminal.report(&FailureReport {
+    terminal.print_report(&FailureReport {
         run: failure.run,
         checks: failure.checks.iter().map(|check| check.name()).collect(),
         sentence: &failure.summary,
-        faults: failure.recorded.explicit.as_ref().expect("the failing run is recorded").schedule.len(),
+        faults: failure.recorded.explicit.as_ref().expect("the failing run should be recorded").schedule.len(),
         wall_s: started.elapsed().as_secs_f64(),
-        replay: save_scenario(&failure.recorded, occurrence)?.map(|path| recordings::replay_command(&path)),
+        replay: save_scenario(&failure.recorded, occurrence)?.map(|path| recording_files::format_replay_command(&path)),
     })
 }
 
-/// Reports a harness error. `occurrence` counts these errors, starting at 1.
+/// Reports a harness error. `occurrence` is the number of harness errors so far, including this one.
 fn report_harness_error(
     harness_error: &HarnessError,
     occurrence: u64,
     terminal: &mut Terminal,
 ) -> Result<(), CliError> {
     let file = save_scenario(&harness_error.scenario, occurrence)?.map(|path| path.display().to_string());
-    terminal.report(&HarnessErrorReport { run: harness_error.run, message: &harness_error.message, file })
+    terminal.print_report(&HarnessErrorReport { run: harness_error.run, message: &harness_error.message, file })
 }
 
-/// Saves `scenario` and returns its path, or returns `None` if enough files have been saved.
+/// Saves `scenario` and returns its path, or returns `None` if `occurrence` exceeds [`MAX_FILES_PER_CHECK`].
 fn save_scenario(scenario: &Scenario, occurrence: u64) -> Result<Option<PathBuf>, CliError> {
     if occurrence > MAX_FILES_PER_CHECK {
         return Ok(None);
     }
-    let path = Path::new(RECORDINGS_DIR).join(file_name(scenario, "-fuzz"));
+    let path = Path::new(RECORDINGS_DIR).join(recording_file_name(scenario, "-fuzz"));
     write_atomic(&path, scenario.to_toml())?;
     Ok(Some(path))
 }
@@ -255,7 +257,7 @@ fn save_scenario(scenario: &Scenario, occurrence: u64) -> Result<Option<PathBuf>
 impl Report for FailureReport<'_> {
     const KIND: &'static str = "fuzz_failure";
 
-    fn describe(&self, text: &mut TextBuilder) {
+    fn write_text(&self, text: &mut TextBuilder) {
         let Some(replay) = &self.replay else { return };
         let (checks, faults) = (self.checks.join(", "), pluralize(self.faults as u64, "fault"));
         text.paragraph(None, format!("run {}: {checks} with {faults}: {}", self.run, self.sentence));
@@ -266,7 +268,7 @@ impl Report for FailureReport<'_> {
 impl Report for HarnessErrorReport<'_> {
     const KIND: &'static str = "harness_error";
 
-    fn describe(&self, text: &mut TextBuilder) {
+    fn write_text(&self, text: &mut TextBuilder) {
         let Some(file) = &self.file else { return };
         text.paragraph(None, format!("run {}: {}", self.run, self.message));
         text.line(format!("  schedule: {file}"));
@@ -277,17 +279,17 @@ impl Report for ProgressReport {
     const KIND: &str = "progress";
 
     /// Prints nothing, because the progress bar shows the same information.
-    fn describe(&self, _text: &mut TextBuilder) {}
+    fn write_text(&self, _text: &mut TextBuilder) {}
 }
 
 impl Report for FuzzSummary<'_> {
     const KIND: &'static str = "fuzz";
 
-    fn describe(&self, text: &mut TextBuilder) {
+    fn write_text(&self, text: &mut TextBuilder) {
         let FuzzSummary { scenario, system, seed, progress, checks, wall_s, jobs, .. } = self;
         let FuzzProgress { runs, inconclusive, simulated_s, features, coverage_pairs, panics, hangs, .. } = **progress;
         let mode = if self.random { "random" } else { "guided" };
-        let found = match self.first_violation {
+        let result = match self.first_violation {
             None if runs == 0 => "no runs".to_owned(),
             None => "no failures".to_owned(),
             Some(first) => {
@@ -299,7 +301,7 @@ impl Report for FuzzSummary<'_> {
                 )
             }
         };
-        text.paragraph(None, format!("{scenario} under {system}, seed {seed}, {mode}: {found}"));
+        text.paragraph(None, format!("{scenario} under {system}, seed {seed}, {mode}: {result}"));
         let time = format!("{simulated_s:.0} simulated s in {wall_s:.1} s ({jobs} in parallel)");
         text.row(13, "  runs", format!("{runs}, {inconclusive} inconclusive, {time}"));
         let corpus = pluralize(progress.corpus, "schedule");

@@ -1,9 +1,9 @@
 //! The subcommands that this crate adds to `schism`.
 
-mod bugs;
+mod comparison_table;
 mod fuzz;
-mod table;
-mod upstream;
+mod injected_bugs;
+mod upstream_bugs;
 
 use clap::Subcommand;
 use schism_cli::{CliError, CliExtension, CommandStatus, Terminal};
@@ -16,13 +16,13 @@ pub enum ExperimentCommand {
     Fuzz(fuzz::FuzzArgs),
     /// Compare systems across the scenarios listed in a table file.
     #[command(after_help = "Example:\n  cargo experiments table sims/tables/replication-designs.toml --seeds 5")]
-    Table(table::TableArgs),
+    Table(comparison_table::TableArgs),
     /// List the injected bugs, or measure how many seeds are needed to detect each.
     #[command(after_help = "Example:\n  cargo experiments bugs lease-read --measure")]
-    Bugs(bugs::BugsArgs),
+    Bugs(injected_bugs::BugsArgs),
     /// Show reproductions of real bugs in published consensus engines.
     #[command(after_help = "Example:\n  cargo experiments upstream list")]
-    Upstream(upstream::UpstreamArgs),
+    Upstream(upstream_bugs::UpstreamArgs),
 }
 
 impl CliExtension for ExperimentCommand {

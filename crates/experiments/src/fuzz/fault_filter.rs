@@ -5,10 +5,10 @@
 
 use schism::fault::definition::FaultFamily;
 use schism::fault::kinds::FaultKind;
-use schism::fault::model::Fault;
 use schism::fault::nemesis::Nemesis;
+use schism::fault::schedule::Fault;
 use schism::fault::topology::{TargetRole, Topology};
-use schism::run::vacuity::{InconclusiveReason, UnmetRequirement, ineffective};
+use schism::run::inconclusive::{InconclusiveReason, UnmetRequirement, ineffective_faults};
 use schism::scenario::Scenario;
 use schism::systems::SystemCapabilities;
 use schism::trace::{EventKind, HostId, Role, Trace};
@@ -38,9 +38,7 @@ impl FaultFilter {
                 .filter(|reason| reason.requirement == UnmetRequirement::FaultEffective)
                 .filter_map(|reason| reason.fault_kind.as_deref());
             let is_in_family = |kind: &str| {
-                FaultKind::DESCRIPTORS
-                    .iter()
-                    .any(|description| description.name == kind && description.family == family)
+                FaultKind::DESCRIPTORS.iter().any(|descriptor| descriptor.name == kind && descriptor.family == family)
             };
             kinds.into_iter().any(is_in_family)
         };
@@ -80,10 +78,11 @@ impl FaultFilter {
     /// swarm generates.
     pub(crate) fn restrict(self, nemesis: &mut Nemesis, topology: &Topology) {
         let enabled = nemesis.enabled_kinds(topology);
-        let remaining = FaultKind::DESCRIPTORS.iter().filter(|description| {
-            enabled.contains(&description.name) && ineffective::supports_family(self.capabilities(), description.family)
+        let remaining = FaultKind::DESCRIPTORS.iter().filter(|descriptor| {
+            enabled.contains(&descriptor.name)
+                && ineffective_faults::supports_family(self.capabilities(), descriptor.family)
         });
-        let remaining: Vec<String> = remaining.map(|description| description.name.to_owned()).collect();
+        let remaining: Vec<String> = remaining.map(|descriptor| descriptor.name.to_owned()).collect();
         if !remaining.is_empty() && remaining.len() < enabled.len() {
             nemesis.kinds = remaining;
         }
@@ -93,9 +92,9 @@ impl FaultFilter {
     pub(crate) fn filter_schedule(self, scenario: &mut Scenario) {
         let topology = scenario.topology();
         if let Some(explicit) = &mut scenario.explicit {
-            explicit
-                .schedule
-                .retain(|fault| ineffective::supports_family(self.capabilities(), fault.kind.descriptor().family));
+            explicit.schedule.retain(|fault| {
+                ineffective_faults::supports_family(self.capabilities(), fault.kind.descriptor().family)
+            });
             let is_leaderless = !self.capabilities().leader;
             explicit.schedule.iter_mut().filter(|_| is_leaderless).for_each(|fault| retarget_to_node(fault, &topology));
         }
@@ -104,8 +103,8 @@ impl FaultFilter {
 
 /// Replaces the role targets of `fault` with a node chosen by the fault's start time.
 fn retarget_to_node(fault: &mut Fault, topology: &Topology) {
-    let nodes = topology.nodes as u64;
-    let name = |next| topology.name(HostId(1 + ((fault.at_ms + next) % nodes) as u16));
+    let nodes = topology.node_count as u64;
+    let name = |next| topology.host_name(HostId(1 + ((fault.at_ms + next) % nodes) as u16));
     // Prefer a node that the fault does not already name: partitioning a node from itself has no effect.
     let is_named = |name: &&str| fault.kind.role_targets().iter().any(|target| target.0 == **name);
     let node = (0..nodes).map(name).find(|name| !is_named(name)).unwrap_or_else(|| name(0));

@@ -7,31 +7,31 @@
 //! The result depends only on the scenarios, system, seed and number of runs. Candidates are generated in fixed-size
 //! batches and their results are processed in order, regardless of the number of jobs.
 //!
-//! * [`coverage`]: extracts coverage features from a run.
-//! * [`mutate`]: mutates schedules.
-//! * `start_scenario`: divides the runs among the starting scenarios.
-//! * `sequences`: generates fault sequences that are likely to expose bugs.
+//! * [`coverage_features`]: extracts coverage features from a run.
+//! * [`schedule_mutation`]: mutates schedules.
+//! * `starting_scenarios`: divides the runs among the starting scenarios.
+//! * `fault_sequences`: generates fault sequences that are likely to expose bugs.
 //! * `fault_filter`: excludes faults that cannot affect the system.
 
-pub(crate) mod coverage;
+pub(crate) mod coverage_features;
 mod fault_filter;
-pub(crate) mod mutate;
-mod sequences;
-mod start_scenario;
+mod fault_sequences;
+pub(crate) mod schedule_mutation;
+mod starting_scenarios;
 
-pub(crate) use start_scenario::default_scenarios;
+pub(crate) use starting_scenarios::default_scenarios;
 
 use fault_filter::FaultFilter;
 use schism::check::CheckName;
-use schism::fault::ranges::NemesisRanges;
+use schism::fault::nemesis_ranges::NemesisRanges;
 use schism::fault::sampler::FaultSampler;
-use schism::rng::seeds::SeedRange;
+use schism::rng::seed_range::SeedRange;
 use schism::run::System;
 use schism::run::{RunOptions, Verdict, create_target, run};
 use schism::scenario::Scenario;
 use schism::sweep::{SeedResult, SweepConfig, sweep};
 use serde::Serialize;
-use start_scenario::StartScenario;
+use starting_scenarios::StartingScenario;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -39,13 +39,13 @@ use std::sync::Arc;
 /// does not depend on the number of jobs.
 const BATCH_SIZE: u64 = 8;
 /// One in this many candidates is generated from a random seed, to reach schedules that mutation cannot. The first
-/// candidate of each scenario always is.
+/// candidate of each scenario is always generated this way.
 const FRESH_ONE_IN: u64 = 8;
 /// One in this many of the remaining candidates uses predefined fault sequences. The second candidate of each scenario
-/// always does.
+/// always uses them.
 const SEQUENCED_ONE_IN: u64 = 2;
-/// One in this many of the remaining candidates is a fresh schedule with triggered faults added. Several are added,
-/// because each waits for only one of many possible events.
+/// One in this many of the remaining candidates is a fresh schedule with several triggered faults added. One would not
+/// be enough, because each waits for only one of many possible events.
 const TRIGGERED_ONE_IN: u64 = 3;
 /// The factor by which the timeout is extended when a timed-out run is retried alone.
 const RETRY_TIMEOUT_FACTOR: u32 = 4;
@@ -77,7 +77,7 @@ struct CorpusEntry {
 #[derive(Clone)]
 struct Candidate {
     /// The index of the starting scenario from which the schedule derives.
-    start: usize,
+    start_index: usize,
     scenario: Arc<Scenario>,
 }
 
@@ -146,7 +146,7 @@ struct RunFeedback {
     simulated_s: f64,
     features: Vec<u64>,
     pairs: Vec<u64>,
-    immunity: FaultFilter,
+    fault_filter: FaultFilter,
     failure: Option<(Vec<CheckName>, String, Box<Scenario>)>,
 }
 
@@ -156,11 +156,11 @@ pub(crate) struct Fuzzer {
     seed: u64,
     options: RunOptions,
     random: bool,
-    starts: Vec<StartScenario>,
+    starts: Vec<StartingScenario>,
     /// The number of runs that reached each feature.
     feature_counts: BTreeMap<u64, u64>,
     pairs: BTreeSet<u64>,
-    immunity: FaultFilter,
+    fault_filter: FaultFilter,
     progress: FuzzProgress,
 }
 
@@ -184,11 +184,11 @@ impl Fuzzer {
             return Err(RecordedScenarioError(recorded.name.clone()));
         }
         let capabilities = || create_target(&scenarios[0], system, seed).cluster.capabilities();
-        let immunity = if random { FaultFilter::default() } else { capabilities().into() };
-        let mut starts: Vec<StartScenario> = scenarios.into_iter().map(StartScenario::new).collect();
-        starts.iter_mut().for_each(|start| start.restrict(immunity));
+        let fault_filter = if random { FaultFilter::default() } else { capabilities().into() };
+        let mut starts: Vec<StartingScenario> = scenarios.into_iter().map(StartingScenario::new).collect();
+        starts.iter_mut().for_each(|start| start.restrict(fault_filter));
         let (feature_counts, pairs, progress) = Default::default();
-        Ok(Fuzzer { system, seed, options, random, starts, feature_counts, pairs, immunity, progress })
+        Ok(Fuzzer { system, seed, options, random, starts, feature_counts, pairs, fault_filter, progress })
     }
 
     /// Returns the statistics so far.
@@ -212,12 +212,15 @@ impl Fuzzer {
                 (0..BATCH_SIZE).map(|index| self.generate_candidate(self.progress.runs + index)).collect();
             let (system, options, batch) = (self.system, self.options, candidates.clone());
             let job = move |index: u64| run_candidate(&batch[index as usize].scenario, system, &options);
-            sweep(SeedRange::first(BATCH_SIZE), pool, job, |index, result| {
+            sweep(SeedRange::with_count(BATCH_SIZE), pool, job, |index, result| {
                 // Ignore the rest of the batch once the caller has asked to stop.
                 if is_running {
                     let candidate = &candidates[index as usize];
-                    let result =
-                        if result == SeedResult::Hung { self.retry_result(&candidate.scenario, pool) } else { result };
+                    let result = if result == SeedResult::Hung {
+                        self.retry_timed_out(&candidate.scenario, pool)
+                    } else {
+                        result
+                    };
                     is_running = self.process_result(candidate, result).is_none_or(&mut on_event);
                 }
             });
@@ -226,57 +229,57 @@ impl Fuzzer {
 
     /// Retries a candidate that timed out. The timeout uses the wall clock, so a correct run can exceed it on a busy
     /// machine.
-    fn retry_result(
+    fn retry_timed_out(
         &mut self,
         candidate: &Arc<Scenario>,
         pool: &SweepConfig,
     ) -> SeedResult<Result<RunFeedback, String>> {
         let retry_pool = SweepConfig { jobs: 1, seed_timeout: pool.seed_timeout * RETRY_TIMEOUT_FACTOR };
         let (system, options, scenario) = (self.system, self.options, candidate.clone());
-        let mut again = SeedResult::Hung;
+        let mut retry_result = SeedResult::Hung;
         sweep(
-            SeedRange::first(1),
+            SeedRange::with_count(1),
             &retry_pool,
             move |_| run_candidate(&scenario, system, &options),
-            |_, result| again = result,
+            |_, result| retry_result = result,
         );
-        self.progress.retried += u64::from(again != SeedResult::Hung);
-        again
+        self.progress.retried += u64::from(retry_result != SeedResult::Hung);
+        retry_result
     }
 
     /// Generates the candidate for run `number`.
     fn generate_candidate(&mut self, number: u64) -> Candidate {
         let start_index = (0..self.starts.len())
             .min_by_key(|index| self.starts[*index].scheduling_cost())
-            .expect("the fuzzer has at least one scenario");
+            .expect("the fuzzer should have at least one scenario");
         let start = &mut self.starts[start_index];
         start.runs += 1;
         let scenario = &start.scenario;
         // Use the same stride between starting seeds as `schism bugs`.
         let seed = self.seed.wrapping_mul(1_000_000).wrapping_add(number);
-        let planned = |scenario: &Scenario| scenario.to_explicit(self.system.name(), seed);
-        let fresh = || planned(scenario);
+        let to_explicit = |scenario: &Scenario| scenario.to_explicit(self.system.name(), seed);
+        let fresh = || to_explicit(scenario);
         let (topology, ranges) = (scenario.topology(), NemesisRanges::default());
-        let mut draw = FaultSampler::with_stream_name(&format!("hunt {number}"), &topology, &ranges, self.seed);
+        let mut sampler = FaultSampler::with_stream_name(&format!("hunt {number}"), &topology, &ranges, self.seed);
         // A single node cannot be partitioned.
-        let generated = if self.random || topology.nodes == 1 || start.runs == 1 || draw.one_in(FRESH_ONE_IN) {
+        let generated = if self.random || topology.node_count == 1 || start.runs == 1 || sampler.one_in(FRESH_ONE_IN) {
             None
-        } else if start.runs == 2 || draw.one_in(SEQUENCED_ONE_IN) {
+        } else if start.runs == 2 || sampler.one_in(SEQUENCED_ONE_IN) {
             start.mutator.generate_sequences(
-                &planned(&sequences::adjusted(&scenario.sample_for_seed(seed), &mut draw)),
-                &mut draw,
+                &to_explicit(&fault_sequences::with_adjusted_workload(&scenario.sample_for_seed(seed), &mut sampler)),
+                &mut sampler,
             )
-        } else if start.corpus.is_empty() || draw.one_in(TRIGGERED_ONE_IN) {
-            start.mutator.add_triggered_faults(&fresh(), &mut draw)
+        } else if start.corpus.is_empty() || sampler.one_in(TRIGGERED_ONE_IN) {
+            start.mutator.add_triggered_faults(&fresh(), &mut sampler)
         } else {
-            let index = start.select_entry(&self.feature_counts, &mut draw);
+            let index = start.select_entry(&self.feature_counts, &mut sampler);
             start.corpus[index].mutation_count += 1;
-            let other = draw.between(0, start.corpus.len() as u64 - 1) as usize;
-            start.mutator.mutate(&start.corpus[index].scenario, &start.corpus[other].scenario, number, &mut draw)
+            let other = sampler.uniform_between(0, start.corpus.len() as u64 - 1) as usize;
+            start.mutator.mutate(&start.corpus[index].scenario, &start.corpus[other].scenario, number, &mut sampler)
         };
         let mut scenario = generated.unwrap_or_else(fresh);
-        self.immunity.filter_schedule(&mut scenario);
-        Candidate { start: start_index, scenario: Arc::new(scenario) }
+        self.fault_filter.filter_schedule(&mut scenario);
+        Candidate { start_index, scenario: Arc::new(scenario) }
     }
 
     /// Updates the coverage, corpus and statistics with the result of a run.
@@ -304,12 +307,12 @@ impl Fuzzer {
         self.progress.simulated_s += feedback.simulated_s;
         self.progress.inconclusive += u64::from(feedback.verdict == Verdict::Inconclusive);
         self.pairs.extend(&feedback.pairs);
-        if !self.random && self.immunity.merge(feedback.immunity) {
-            self.starts.iter_mut().for_each(|start| start.restrict(self.immunity));
+        if !self.random && self.fault_filter.merge(feedback.fault_filter) {
+            self.starts.iter_mut().for_each(|start| start.restrict(self.fault_filter));
         }
         let features: Vec<u64> = feedback.features;
         let new_features = features.iter().filter(|feature| !self.feature_counts.contains_key(feature)).count() as u64;
-        let start = &mut self.starts[candidate.start];
+        let start = &mut self.starts[candidate.start_index];
         // In random mode, all scenarios get the same number of runs.
         start.new_features += if self.random { 0 } else { new_features };
         features.iter().for_each(|feature| *self.feature_counts.entry(*feature).or_default() += 1);
@@ -330,19 +333,19 @@ impl Fuzzer {
 
 /// Runs a candidate. Returns an error if the schedule is rejected.
 fn run_candidate(candidate: &Scenario, system: System, options: &RunOptions) -> Result<RunFeedback, String> {
-    let seed = candidate.explicit.as_ref().expect("candidates have an explicit schedule").seed;
+    let seed = candidate.explicit.as_ref().expect("a candidate should have an explicit schedule").seed;
     let run = run(candidate, system, seed, options).map_err(|error| error.to_string())?;
     let mut seen = BTreeSet::new();
     let checks: Vec<CheckName> =
         run.outcome.violations.iter().map(|violation| violation.check).filter(|check| seen.insert(*check)).collect();
-    let sentence = run.outcome.violations.first().map(|violation| violation.certificate.sentence.clone());
+    let summary = run.outcome.violations.first().map(|violation| violation.certificate.explanation.clone());
     Ok(RunFeedback {
         verdict: run.outcome.verdict,
         simulated_s: run.outcome.simulated_s,
-        features: coverage::features(&run),
-        pairs: coverage::coverage_pairs(&run),
-        immunity: FaultFilter::from_run(&run.reasons, &run.trace),
-        failure: sentence.map(|sentence| (checks, sentence, Box::new(run.to_recording()))),
+        features: coverage_features::extract_features(&run),
+        pairs: coverage_features::coverage_pairs(&run),
+        fault_filter: FaultFilter::from_run(&run.reasons, &run.trace),
+        failure: summary.map(|summary| (checks, summary, Box::new(run.to_recording()))),
     })
 }
 

@@ -1,7 +1,7 @@
-//! Tests of the fuzzer's mechanics. Its effectiveness is measured separately.
+//! Tests of the fuzzer's mechanics. They do not measure how effective it is at finding bugs.
 
 use super::*;
-use crate::systems::injected::Bug;
+use crate::systems::injected_bugs::Bug;
 use schism::fault::kinds::FaultKind;
 use schism::fault::topology::TargetRole;
 use schism::fault::trigger::TriggerEvent;
@@ -40,32 +40,32 @@ fn run_fuzzer(system: System, random: bool, jobs: usize, runs: u64) -> (FuzzProg
 /// Also checks that guided runs differ from random ones.
 #[test]
 fn result_does_not_depend_on_job_count() {
-    let (one, _) = run_fuzzer(System::RAFT_MEMORY, false, 1, 24);
-    let (two, _) = run_fuzzer(System::RAFT_MEMORY, false, 2, 24);
-    assert_eq!(one, two);
-    assert_eq!((one.runs, one.violations), (24, 0), "{one:?}");
-    assert!(one.corpus > 0 && one.features > one.corpus);
+    let (single_job, _) = run_fuzzer(System::RAFT_MEMORY, false, 1, 24);
+    let (two_jobs, _) = run_fuzzer(System::RAFT_MEMORY, false, 2, 24);
+    assert_eq!(single_job, two_jobs);
+    assert_eq!((single_job.runs, single_job.violations), (24, 0), "{single_job:?}");
+    assert!(single_job.corpus > 0 && single_job.features > single_job.corpus);
     let (random, _) = run_fuzzer(System::RAFT_MEMORY, true, 1, 24);
-    assert_ne!(one.features, random.features);
+    assert_ne!(single_job.features, random.features);
 }
 
 #[test]
 fn failures_are_replayable_recordings() {
     let (progress, failures) = run_fuzzer(Bug::AcknowledgedBeforeSync.system(), false, 1, 16);
     assert_eq!(progress.violations, failures.len() as u64);
-    let failure = failures.first().expect("most runs expose this bug");
+    let failure = failures.first().expect("most runs should expose this bug");
     assert!(!failure.checks.is_empty() && !failure.summary.is_empty());
     let text = failure.recorded.to_toml();
-    let read = Scenario::parse("found", &text).unwrap();
-    let explicit = read.explicit.clone().unwrap();
-    assert!(explicit.schedule.iter().all(|fault| fault.when.is_none()), "recordings contain no triggers");
+    let parsed = Scenario::parse("found", &text).unwrap();
+    let explicit = parsed.explicit.clone().unwrap();
+    assert!(explicit.schedule.iter().all(|fault| fault.when.is_none()), "a recording should contain no triggers");
     crate::systems::register_systems();
     let system = explicit.system.parse().unwrap();
-    assert_eq!(run(&read, system, explicit.seed, &RunOptions::default()).unwrap().to_recording(), read);
+    assert_eq!(run(&parsed, system, explicit.seed, &RunOptions::default()).unwrap().to_recording(), parsed);
 }
 
 #[test]
-fn mutated_schedules_are_valid_and_fair() {
+fn mutated_schedules_are_valid() {
     let base = load("swarm").unwrap().prefer_fast();
     let config = FuzzConfig {
         scenarios: vec![base.clone()],
@@ -76,11 +76,11 @@ fn mutated_schedules_are_valid_and_fair() {
     };
     let fuzzer = Fuzzer::new(config).unwrap();
     let (topology, ranges) = (base.topology(), NemesisRanges::default());
-    let mut draw = FaultSampler::with_stream_name("test", &topology, &ranges, 5);
+    let mut sampler = FaultSampler::with_stream_name("test", &topology, &ranges, 5);
     let (mut child, mut triggered, mut children) = (base.to_explicit("raft", 1), 0, 0);
     let other = base.to_explicit("raft", 2);
     for number in 0..400 {
-        if let Some(next) = fuzzer.starts[0].mutator.mutate(&child, &other, number, &mut draw) {
+        if let Some(next) = fuzzer.starts[0].mutator.mutate(&child, &other, number, &mut sampler) {
             next.validate().unwrap();
             let explicit = next.explicit.as_ref().unwrap();
             let kinds = &base.nemesis.as_ref().unwrap().kinds;
@@ -117,7 +117,7 @@ fn fault_kinds_match_trigger_event() {
     assert_eq!(
         relevant(&["latency"], TriggerEvent::VoteSaved),
         ["latency"],
-        "falls back to all kinds if none is relevant"
+        "all kinds should be used if none is relevant"
     );
 }
 
@@ -139,14 +139,14 @@ fn runs_are_allocated_by_new_coverage_without_starvation() {
     let scenarios = vec![scenario(), Scenario { name: "again".into(), ..scenario() }];
     let config = FuzzConfig { scenarios, system: System::RAFT, seed: 1, options: RunOptions::default(), random: false };
     let mut fuzzer = Fuzzer::new(config).unwrap();
-    let mut turns = |runs: u64| {
+    let mut allocate_runs = |runs: u64| {
         let mut counts = [0, 0];
-        (0..runs).for_each(|number| counts[fuzzer.generate_candidate(number).start] += 1);
+        (0..runs).for_each(|number| counts[fuzzer.generate_candidate(number).start_index] += 1);
         fuzzer.starts[0].new_features += 900;
         counts
     };
-    assert_eq!(turns(8), [4, 4], "both scenarios start with equal priority");
-    let [first, second] = turns(200);
+    assert_eq!(allocate_runs(8), [4, 4], "both scenarios should start with equal priority");
+    let [first, second] = allocate_runs(200);
     assert!(first > 4 * second && second > 0, "{first} and {second}");
 }
 
@@ -174,12 +174,13 @@ fn default_scenarios_are_those_expected_to_pass() {
 fn scenarios_without_nemesis_can_be_mutated() {
     for scenario in default_scenarios(System::RAFT) {
         let (name, parent) = (scenario.name.clone(), scenario.to_explicit("raft", 1));
-        let start = start_scenario::StartScenario::new(scenario);
+        let start = starting_scenarios::StartingScenario::new(scenario);
         let (topology, ranges) = (parent.topology(), NemesisRanges::default());
-        let mut draw = FaultSampler::with_stream_name("test", &topology, &ranges, 5);
-        let children = (0..20).filter_map(|number| start.mutator.mutate(&parent, &parent, number, &mut draw)).count();
+        let mut sampler = FaultSampler::with_stream_name("test", &topology, &ranges, 5);
+        let children =
+            (0..20).filter_map(|number| start.mutator.mutate(&parent, &parent, number, &mut sampler)).count();
         assert!(
-            children > 10 && start.mutator.add_triggered_faults(&parent, &mut draw).is_some(),
+            children > 10 && start.mutator.add_triggered_faults(&parent, &mut sampler).is_some(),
             "{name}: {children} of 20"
         );
     }
@@ -190,15 +191,16 @@ fn scenarios_without_nemesis_can_be_mutated() {
 fn clocks_drift_only_if_scenario_has_drift() {
     for (name, drifts) in [("clock-set-back", false), ("clock-drift", true)] {
         let scenario = load(name).unwrap().prefer_fast();
-        let start = start_scenario::StartScenario::new(scenario.clone());
+        let start = starting_scenarios::StartingScenario::new(scenario.clone());
         let (topology, parent) = (scenario.topology(), scenario.to_explicit("lease", 1));
-        let mut draw = FaultSampler::with_stream_name("test", &topology, &start.mutator.nemesis.ranges, 3);
+        let mut sampler = FaultSampler::with_stream_name("test", &topology, &start.mutator.nemesis.ranges, 3);
         let candidates = (0..300).flat_map(|number| match number % 3 {
-            0 => start.mutator.generate_sequences(&parent, &mut draw),
-            1 => start.mutator.add_triggered_faults(&parent, &mut draw),
-            _ => start.mutator.mutate(&parent, &parent, number, &mut draw),
+            0 => start.mutator.generate_sequences(&parent, &mut sampler),
+            1 => start.mutator.add_triggered_faults(&parent, &mut sampler),
+            _ => start.mutator.mutate(&parent, &parent, number, &mut sampler),
         });
-        let faults = candidates.flat_map(|candidate| candidate.explicit.expect("the schedule is explicit").schedule);
+        let faults =
+            candidates.flat_map(|candidate| candidate.explicit.expect("the schedule should be explicit").schedule);
         let clocks: Vec<i64> = faults
             .filter_map(|fault| match fault.kind {
                 FaultKind::Clock(clock) => Some(clock.drift_ppm),
@@ -210,19 +212,18 @@ fn clocks_drift_only_if_scenario_has_drift() {
     }
 }
 
-/// Sequences respect the limits of the nemesis in every default scenario.
 #[test]
-fn sequences_are_valid_and_fair() {
+fn sequences_respect_nemesis_limits_in_every_default_scenario() {
     for scenario in default_scenarios(System::RAFT) {
-        let (name, start) = (scenario.name.clone(), start_scenario::StartScenario::new(scenario.clone()));
+        let (name, start) = (scenario.name.clone(), starting_scenarios::StartingScenario::new(scenario.clone()));
         let (topology, ranges) = (scenario.topology(), NemesisRanges::default());
-        let mut draw = FaultSampler::with_stream_name("test", &topology, &ranges, 7);
+        let mut sampler = FaultSampler::with_stream_name("test", &topology, &ranges, 7);
         let mut sequenced = |number| {
-            let parent = sequences::adjusted(&scenario, &mut draw).to_explicit("raft", number);
+            let parent = fault_sequences::with_adjusted_workload(&scenario, &mut sampler).to_explicit("raft", number);
             start
                 .mutator
-                .generate_sequences(&parent, &mut draw)
-                .map(|result| result.explicit.expect("the schedule is explicit").schedule)
+                .generate_sequences(&parent, &mut sampler)
+                .map(|result| result.explicit.expect("the schedule should be explicit").schedule)
         };
         let schedules: Vec<_> = (0..20).filter_map(&mut sequenced).collect();
         assert!(schedules.len() > 15, "{name}: {} of 20", schedules.len());
@@ -239,14 +240,14 @@ fn sequences_are_valid_and_fair() {
 #[test]
 fn ineffective_faults_are_filtered_out() {
     use schism::fault::kinds::{Crash, Isolate, Membership, SlowDisk};
-    use schism::fault::model::{Fault, Target};
+    use schism::fault::schedule::{Fault, Target};
     let named = |name: &str| Target(name.to_owned());
     let fault = |at_ms, kind| Fault { at_ms, for_ms: Some(500), kind, when: None };
     let mut scenario = load("split-brain").unwrap().prefer_fast();
     scenario.workload.operations = 200;
     scenario.faults = vec![
         fault(2000, Membership { voters: ["n1", "n2", "n3"].map(named).to_vec() }.into()),
-        fault(3001, Isolate { target: FaultSampler::leader(), from_clients: false }.into()),
+        fault(3001, Isolate { target: FaultSampler::leader_target(), from_clients: false }.into()),
         fault(4000, SlowDisk { target: named("n1"), extra_ms: 5 }.into()),
         fault(5000, Crash { target: named("n2") }.into()),
     ];
@@ -277,21 +278,24 @@ fn declared_capabilities_apply_from_first_run() {
     let scenarios = vec![load("registers").unwrap().prefer_fast()];
     let config =
         FuzzConfig { scenarios, system: System::QUORUM, seed: 3, options: RunOptions::default(), random: false };
-    let on_leaders = |config| {
+    let count_leader_faults = |config| {
         let first = Fuzzer::new(config).unwrap().generate_candidate(0).scenario;
         let schedule = &first.explicit.as_ref().unwrap().schedule;
         assert!(schedule.len() > 5);
         schedule.iter().filter(|fault| fault.kind.targets_role(TargetRole::Leader)).count()
     };
-    assert_eq!(on_leaders(config.clone()), 0);
-    let open =
+    assert_eq!(count_leader_faults(config.clone()), 0);
+    let unrestricted =
         FuzzConfig { scenarios: vec![load("chaos").unwrap().prefer_fast()], system: System::RAFT, ..config.clone() };
     assert_eq!(
-        Fuzzer::new(open).unwrap().starts[0].scenario,
+        Fuzzer::new(unrestricted).unwrap().starts[0].scenario,
         load("chaos").unwrap().prefer_fast(),
         "raft supports every fault kind"
     );
-    assert!(on_leaders(FuzzConfig { random: true, ..config }) > 0, "random mode uses the same faults as a sweep");
+    assert!(
+        count_leader_faults(FuzzConfig { random: true, ..config }) > 0,
+        "random mode should use the same faults as a sweep"
+    );
 }
 
 /// The timeout uses the wall clock, so a correct run can exceed it on a busy machine.
@@ -325,7 +329,7 @@ fn timed_out_run_is_retried_once() {
     let mut fuzzer = Fuzzer::new(config.clone()).unwrap();
     // With enough time, the retry completes.
     let generous = SweepConfig { jobs: 1, seed_timeout: Duration::from_secs(150) };
-    assert!(matches!(fuzzer.retry_result(&Arc::new(candidate.clone()), &generous), SeedResult::Completed(Ok(_))));
+    assert!(matches!(fuzzer.retry_timed_out(&Arc::new(candidate.clone()), &generous), SeedResult::Completed(Ok(_))));
     assert_eq!((fuzzer.progress().retried, fuzzer.progress().hangs), (1, 0));
     // If the retry also times out, the schedule is reported as a harness error.
     let (progress, errors) = fuzz_with_timeout(Duration::from_nanos(1));

@@ -1,32 +1,32 @@
 //! The replicated key-value store on additional engines, and systems with injected bugs.
 //!
-//! * [`injected`]: injected bugs, each exposed as a separate system.
+//! * [`injected_bugs`]: injected bugs, each exposed as a separate system.
 //! * `engines` (feature `engines`): the store on raft-rs and OmniPaxos.
 //! * `raft_0_10` (feature `openraft-0-10`): the store on an alpha release of openraft 0.10.
-//! * `hooks`: the engine-independent node behaviour that injected bugs override.
+//! * `bug_injection_hooks`: the engine-independent node behaviour that injected bugs override.
 //! * `ported_bugs`: a subset of the injected bugs on the additional engines.
 
+pub(crate) mod bug_injection_hooks;
 #[cfg(feature = "engines")]
 mod engines;
-pub(crate) mod hooks;
-pub mod injected;
+pub mod injected_bugs;
 mod ported_bugs;
 #[cfg(feature = "openraft-0-10")]
 mod raft_0_10;
 
 use schism::run::System;
-use schism::run::system::{SystemDescriptor, SystemInstance};
+use schism::run::system_registry::{SystemDescriptor, SystemInstance};
 use schism::scenario::Scenario;
 use schism::systems::Deployment;
 
 /// Defines systems. Each entry gives the constant, the required feature, the name, the cluster constructor, and the
 /// system whose expectations apply.
 macro_rules! systems {
-    ($($(#[$what:meta])* $system:ident if $feature:tt = $name:literal, $make:expr, as $promises:literal;)*) => {
-        $($(#[$what])* #[cfg(feature = $feature)] pub const $system: System = System::new(&SystemDescriptor {
+    ($($(#[$attribute:meta])* $system:ident if $feature:tt = $name:literal, $make:expr, as $expectations_from:literal;)*) => {
+        $($(#[$attribute])* #[cfg(feature = $feature)] pub const $system: System = System::new(&SystemDescriptor {
             name: $name,
             factory: &|_, deployment| $make(deployment).into(),
-            expectations_from: Some($promises),
+            expectations_from: Some($expectations_from),
             program: None,
         });)*
 
@@ -39,7 +39,7 @@ systems! {
     /// The replicated store on TiKV's raft-rs.
     RAFT_RS if "engines" = "raft-rs", engines::raft_rs::RaftRsCluster::new, as "raft";
     /// The store on raft-rs with an election timeout chosen once per process, as in openraft 0.9.
-    RAFT_RS_DRAWN_ONCE if "engines" =
+    RAFT_RS_FIXED_TIMEOUT if "engines" =
         "raft-rs-drawn-once", engines::raft_rs::RaftRsCluster::with_fixed_election_timeout, as "raft-rs-drawn-once";
     /// The replicated store on an alpha release of openraft 0.10.
     RAFT_0_10 if "openraft-0-10" = "raft-0.10", raft_0_10::Raft010Cluster::new, as "raft";
@@ -50,16 +50,16 @@ systems! {
     OMNIPAXOS if "engines" = "omnipaxos", engines::omnipaxos::OmniPaxosCluster::new, as "raft";
 }
 
-/// Creates a system with an injected bug that inherits the expectations of its base system. Leaks the descriptor, so
-/// call it once per system.
+/// Creates a system with an injected bug. The system inherits the expectations of `expectations_from`. The descriptor
+/// is leaked, so call this only once per system.
 fn system_with_bug(
     name: &'static str,
     expectations_from: &'static str,
-    make: impl Fn(&Scenario, &Deployment) -> SystemInstance + Sync + 'static,
+    factory: impl Fn(&Scenario, &Deployment) -> SystemInstance + Sync + 'static,
 ) -> System {
     let descriptor = SystemDescriptor {
         name,
-        factory: Box::leak(Box::new(make)),
+        factory: Box::leak(Box::new(factory)),
         expectations_from: Some(expectations_from),
         program: None,
     };
@@ -69,6 +69,6 @@ fn system_with_bug(
 /// Registers every system of this crate so that it can be selected by name.
 pub fn register_systems() {
     System::register(ENGINES.iter().copied());
-    System::register(injected::systems());
+    System::register(injected_bugs::systems_with_bugs());
     System::register(ported_bugs::SYSTEMS.iter().copied());
 }

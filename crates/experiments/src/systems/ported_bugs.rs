@@ -1,12 +1,12 @@
 //! Engine-independent injected bugs, ported to the store on the additional engines.
 
-use super::injected::Bug;
+use super::injected_bugs::Bug;
 use schism::run::System;
-use schism::run::system::SystemInstance;
+use schism::run::system_registry::SystemInstance;
 use schism::systems::Deployment;
 use std::sync::LazyLock;
 
-const BUGS: [Bug; 8] = [
+const PORTED_BUGS: [Bug; 8] = [
     Bug::RaftAmnesia,
     Bug::AcknowledgedBeforeSync,
     Bug::SyncErrorIgnored,
@@ -30,8 +30,8 @@ const ENGINES: &[(&str, Constructor)] = &[
 /// One system for each combination of bug and engine, such as `raft-rs-amnesia`, sorted by name.
 pub(crate) static SYSTEMS: LazyLock<Vec<System>> = LazyLock::new(|| {
     let on_engine = |&(engine, make): &(&str, Constructor)| {
-        BUGS.map(|bug| {
-            super::system_with_bug(name(engine, bug).leak(), "raft", move |_, deployment| make(deployment, bug))
+        PORTED_BUGS.map(|bug| {
+            super::system_with_bug(system_name(engine, bug).leak(), "raft", move |_, deployment| make(deployment, bug))
         })
     };
     let mut systems: Vec<System> = ENGINES.iter().flat_map(on_engine).collect();
@@ -39,12 +39,15 @@ pub(crate) static SYSTEMS: LazyLock<Vec<System>> = LazyLock::new(|| {
     systems
 });
 
-fn name(engine: &str, bug: Bug) -> String {
+fn system_name(engine: &str, bug: Bug) -> String {
     format!("{engine}-{}", bug.name().trim_start_matches("raft-"))
 }
 
 /// Returns the system that has `bug` on `engine`.
 #[cfg(test)]
 pub(crate) fn system(engine: &str, bug: Bug) -> System {
-    *SYSTEMS.iter().find(|system| system.name() == name(engine, bug)).expect("the bug is ported to this engine")
+    *SYSTEMS
+        .iter()
+        .find(|system| system.name() == system_name(engine, bug))
+        .expect("the bug should be ported to this engine")
 }

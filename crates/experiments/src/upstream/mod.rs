@@ -7,9 +7,9 @@
 //! `examples/upstream/run` builds both releases and shows that one fails and the other passes. The engine versions in
 //! this build do not have the bugs, so the same files pass here.
 
-mod metadata;
+mod bug_metadata;
 
-pub use metadata::{ReproductionStep, UpstreamBug, UpstreamFix, UpstreamReport};
+pub use bug_metadata::{ReproductionStep, UpstreamBug, UpstreamFix, UpstreamIssueLink};
 
 use schism::scenario::{ExplicitRun, Scenario, ScenarioError, TomlDocument};
 use toml::de::DeTable;
@@ -34,14 +34,14 @@ reproductions![
 
 /// A bug in a published release, with a recorded run that reproduces it.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Reproduction {
+pub struct BugReproduction {
     /// The recorded run. Its description explains the bug.
     pub scenario: Scenario,
     /// The affected release, the fix, the upstream reports and the source locations.
     pub bug: UpstreamBug,
 }
 
-impl Reproduction {
+impl BugReproduction {
     /// Parses and validates a reproduction. `file` is used in error messages.
     ///
     /// # Errors
@@ -49,10 +49,10 @@ impl Reproduction {
     ///
     /// # Panics
     /// Panics if text that parses as a scenario is not valid TOML, which cannot happen.
-    pub fn parse(file: &str, text: &str) -> Result<Reproduction, ScenarioError> {
+    pub fn parse(file: &str, text: &str) -> Result<BugReproduction, ScenarioError> {
         let scenario = Scenario::parse(file, text)?;
         let document = TomlDocument { file, text };
-        let root = DeTable::parse(text).expect("the text was just parsed as a scenario").into_inner();
+        let root = DeTable::parse(text).expect("text that parses as a scenario should be valid TOML").into_inner();
         let Some(table) = root.get("upstream") else {
             return Err(document.error(
                 0..0,
@@ -66,7 +66,7 @@ impl Reproduction {
             return Err(document.error(0..0, "a reproduction must contain a recorded run", help));
         };
         bug.validate(explicit).map_err(|(problem, help)| document.error(table.span(), problem, help))?;
-        Ok(Reproduction { scenario, bug })
+        Ok(BugReproduction { scenario, bug })
     }
 
     /// Returns the name used on the command line.
@@ -79,7 +79,7 @@ impl Reproduction {
     /// # Panics
     /// Panics if the scenario has no recording. [`parse`](Self::parse) rejects such files.
     pub fn recording(&self) -> &ExplicitRun {
-        self.scenario.explicit.as_ref().expect("a reproduction contains a recorded run")
+        self.scenario.explicit.as_ref().expect("a reproduction should contain a recorded run")
     }
 }
 
@@ -87,7 +87,7 @@ impl Reproduction {
 ///
 /// # Panics
 /// Panics if an embedded file is invalid. The test suite parses every file.
-pub fn reproductions() -> Vec<Reproduction> {
+pub fn reproductions() -> Vec<BugReproduction> {
     REPRODUCTIONS.iter().map(parse_embedded).collect()
 }
 
@@ -95,7 +95,7 @@ pub fn reproductions() -> Vec<Reproduction> {
 ///
 /// # Panics
 /// Panics if the embedded file is invalid.
-pub fn find_reproduction(name: &str) -> Option<Reproduction> {
+pub fn find_reproduction(name: &str) -> Option<BugReproduction> {
     REPRODUCTIONS.iter().find(|(known, _)| *known == name).map(parse_embedded)
 }
 
@@ -109,8 +109,9 @@ pub fn reproduction_path(name: &str) -> String {
     format!("crates/experiments/upstream/{name}.toml")
 }
 
-fn parse_embedded((name, text): &(&str, &str)) -> Reproduction {
-    let reproduction = Reproduction::parse(&reproduction_path(name), text).expect("embedded reproductions are valid");
+fn parse_embedded((name, text): &(&str, &str)) -> BugReproduction {
+    let reproduction =
+        BugReproduction::parse(&reproduction_path(name), text).expect("embedded reproductions should be valid");
     assert_eq!(reproduction.name(), *name, "a reproduction must be named after its file");
     reproduction
 }

@@ -1,4 +1,4 @@
-//! Mounts a [`FileSystem`] as a directory that any program can use, through FUSE but without libfuse or root
+//! Mounts a [`SimFileSystem`] as a directory that any program can use, through FUSE but without libfuse or root
 //! privileges.
 //!
 //! The kernel caches pages that were read and forwards every `write(2)` immediately. Writes to a shared memory mapping
@@ -9,25 +9,25 @@
 //! `unshare --user --map-root-user --mount`. The kernel unmounts any remaining disks when the last process in the
 //! namespace exits.
 //!
-//! A disk's [`DiskClient`] is either OS processes or a simulation on one thread of this process. A simulation's
-//! operations are applied in order, because its thread blocks in each system call until the serving thread responds.
-//! The exception is unsynced writes to shared mappings, which the kernel writes back on its own after about 30 seconds
-//! of real time.
+//! A disk's [`DiskClient`] is either a set of OS processes or a simulation on one thread of this process. A
+//! simulation's operations are applied in order, because its thread blocks in each system call until the serving thread
+//! responds. The exception is unsynced writes to shared mappings, which the kernel writes back on its own after about
+//! 30 seconds of real time.
 
-mod processes;
-mod protocol;
-mod server;
-mod simulation;
+mod fuse_protocol;
+mod fuse_server;
+mod serve_processes;
+mod serve_simulation;
 
-use crate::durability::LostChanges;
-use crate::file_system::FileSystem;
+use crate::file_system::SimFileSystem;
+use crate::sync_and_power_loss::LostChanges;
+use fuse_protocol::FuseReply;
+use fuse_server::MAX_WRITE_BYTES;
 use nix::errno::Errno;
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
-use protocol::FuseReply;
 use rustix::fs::{statfs, syncfs};
 use rustix::thread::gettid;
 use schism_disk::crash_model::CrashModel;
-use server::MAX_WRITE_BYTES;
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -38,7 +38,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 
 /// The device from which FUSE requests are read.
-const DEVICE: &str = "/dev/fuse";
+const FUSE_DEVICE: &str = "/dev/fuse";
 
 /// The kind of client that uses a mounted disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,7 +46,7 @@ pub enum DiskClient {
     /// OS processes. The disk uses the real clock, slow syncs take real time, and requests block while the power is
     /// off.
     Processes,
-    /// A simulation on the thread with this ID. The simulation sets the time with [`FileSystem::set_time`], and
+    /// A simulation on the thread with this ID. The simulation sets the time with [`SimFileSystem::set_time`], and
     /// operations take no time. While the power is off, requests fail instead of blocking, because the simulated host's
     /// destructors still have to run.
     Thread(u32),
@@ -62,13 +62,13 @@ impl DiskClient {
 /// A simulated disk that is mounted through FUSE while it has power.
 pub struct MountedDisk {
     mount_point: PathBuf,
-    shared: Arc<Shared>,
+    shared: Arc<SharedDiskState>,
     threads: Vec<JoinHandle<()>>,
 }
 
 /// The state shared between a disk and its serving threads.
-struct Shared {
-    files: Mutex<FileSystem>,
+struct SharedDiskState {
+    files: Mutex<SimFileSystem>,
     client: DiskClient,
     /// Whether threads other than the simulation's have pending requests.
     has_waiters: AtomicBool,
@@ -82,16 +82,20 @@ impl MountedDisk {
     /// # Errors
     /// Returns an error if `/dev/fuse` cannot be opened or this process is not allowed to mount.
     pub fn new(mount_point: &Path, crash_model: CrashModel, bytes: u64, client: DiskClient) -> io::Result<MountedDisk> {
-        let files = Mutex::new(FileSystem::new(crash_model, bytes));
-        let shared =
-            Arc::new(Shared { files, client, has_waiters: AtomicBool::default(), other_threads: Mutex::default() });
+        let files = Mutex::new(SimFileSystem::new(crash_model, bytes));
+        let shared = Arc::new(SharedDiskState {
+            files,
+            client,
+            has_waiters: AtomicBool::default(),
+            other_threads: Mutex::default(),
+        });
         let mut disk = MountedDisk { mount_point: mount_point.to_owned(), shared, threads: Vec::new() };
         disk.power_on()?;
         Ok(disk)
     }
 
     /// Locks and returns the file system, for example to set faults or to sync everything.
-    pub fn files(&self) -> MutexGuard<'_, FileSystem> {
+    pub fn file_system(&self) -> MutexGuard<'_, SimFileSystem> {
         lock(&self.shared.files)
     }
 
@@ -109,8 +113,8 @@ impl MountedDisk {
             return Ok(());
         }
         self.threads = match self.shared.client {
-            DiskClient::Processes => processes::serve(&self.shared, mount_fuse(&self.mount_point)?),
-            DiskClient::Thread(user) => vec![simulation::serve(&self.shared, &self.mount_point, user)?],
+            DiskClient::Processes => serve_processes::serve(&self.shared, mount_fuse(&self.mount_point)?),
+            DiskClient::Thread(thread_id) => vec![serve_simulation::serve(&self.shared, &self.mount_point, thread_id)?],
         };
         Ok(())
     }
@@ -119,10 +123,11 @@ impl MountedDisk {
     ///
     /// If `wait_for_running` is set, also waits for threads that are still running and may not have issued a request
     /// yet.
-    pub fn settle(&self, wait_for_running: bool) {
-        if wait_for_running && !simulation::all_threads_asleep(true) || self.shared.has_waiters.load(Ordering::Relaxed)
+    pub fn serve_pending_requests(&self, wait_for_running: bool) {
+        if wait_for_running && !serve_simulation::all_threads_asleep(true)
+            || self.shared.has_waiters.load(Ordering::Relaxed)
         {
-            // An unmounted disk has nothing to settle.
+            // Ignore errors, because an unmounted disk has no pending requests.
             let _ = statfs(&self.mount_point);
         }
     }
@@ -137,17 +142,18 @@ impl MountedDisk {
 
     /// Simulates a power loss: unmounts the disk and discards everything that was not durable.
     ///
-    /// Any process that still uses the disk gets errors. See [`FileSystem::lose_power`] for `seed`.
+    /// Any process that still uses the disk gets errors. See [`SimFileSystem::lose_power`] for `seed`.
     pub fn power_off(&mut self, seed: u64) -> LostChanges {
         self.unmount();
-        let mut files = self.files();
-        if !files.is_off() {
-            files.set_time(processes::now_ns());
+        let mut files = self.file_system();
+        if !files.is_powered_off() {
+            files.set_time(serve_processes::now_ns());
         }
         files.lose_power(seed)
     }
 
-    /// Unmounts the disk, even if it is in use, and keeps all written data. [`MountedDisk::power_on`] mounts it again.
+    /// Unmounts the disk, even if it is in use, and keeps all written data. [`MountedDisk::power_on`] mounts the disk
+    /// again.
     pub fn unmount(&mut self) {
         if !self.threads.is_empty() {
             // This fails only if the disk was already unmounted.
@@ -167,7 +173,8 @@ impl Drop for MountedDisk {
 /// Mounts a FUSE file system at `dir` and returns the device from which to read requests.
 fn mount_fuse(dir: &Path) -> io::Result<File> {
     let with_context = |context: &str, error: io::Error| io::Error::new(error.kind(), format!("{context}: {error}"));
-    let device = File::options().read(true).write(true).open(DEVICE).map_err(|error| with_context(DEVICE, error))?;
+    let device =
+        File::options().read(true).write(true).open(FUSE_DEVICE).map_err(|error| with_context(FUSE_DEVICE, error))?;
     let options =
         format!("fd={},rootmode=40000,user_id=0,group_id=0,default_permissions,allow_other", device.as_raw_fd());
     let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOATIME;
@@ -193,12 +200,13 @@ fn read_request(mut device: &File, bytes: &mut [u8]) -> Option<usize> {
     }
 }
 
-/// Allocates a buffer for the largest request. It is non-zero so that its pages are already resident.
+/// Allocates a buffer for the largest request. The buffer is filled with non-zero bytes so that its pages are already
+/// resident.
 fn request_buffer() -> Vec<u8> {
     vec![1; MAX_WRITE_BYTES as usize + 4096]
 }
 
-fn reply(mut device: &File, reply_buffer: &mut FuseReply, unique: u64, result: Result<(), Errno>) {
+fn send_reply(mut device: &File, reply_buffer: &mut FuseReply, unique: u64, result: Result<(), Errno>) {
     // This fails if the request was interrupted.
     let _ = device.write(reply_buffer.finish(unique, result.map_or_else(|error| error as i32, |()| 0)));
 }

@@ -6,7 +6,7 @@ use std::thread::sleep;
 use std::time::Duration;
 use tempfile::TempDir;
 
-fn program(dir: &TempDir, options: &[&str], commands: &[&str]) -> Command {
+fn files_command(dir: &TempDir, options: &[&str], commands: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_schism-files"));
     command.args(options).arg(dir.path()).args(commands).current_dir("/");
     command
@@ -18,7 +18,7 @@ fn run(options: &[&str], commands: &[&str]) -> String {
     let path = dir.path().display();
     let inside: Vec<String> = commands.iter().map(|command| format!("cd {path} && {command}")).collect();
     let inside: Vec<&str> = inside.iter().map(String::as_str).collect();
-    let Output { status, stdout, stderr } = program(&dir, options, &inside).output().unwrap();
+    let Output { status, stdout, stderr } = files_command(&dir, options, &inside).output().unwrap();
     let errors = String::from_utf8_lossy(&stderr);
     assert!(status.success(), "{errors}");
     assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0, "the disk should be mounted only for the commands");
@@ -61,7 +61,7 @@ fn killing_the_program_kills_its_children() {
     let dir = tempfile::tempdir().unwrap();
     let seconds = format!("98{}", std::process::id());
     let command = format!("cd {} && touch there && sleep {seconds} & sleep {seconds}", dir.path().display());
-    let mut child = program(&dir, &[], &[&command]).spawn().unwrap();
+    let mut child = files_command(&dir, &[], &[&command]).spawn().unwrap();
     let sleeping = || {
         let is_sleeper = |id: &std::ffi::OsStr| {
             let line = std::fs::read(std::path::Path::new("/proc").join(id).join("cmdline")).unwrap_or_default();

@@ -1,25 +1,25 @@
 //! Reports grades as a table, JSON lines, CSV, Gradescope's `results.json` or JUnit XML.
 
-use super::submission::Submission;
-use crate::course::grade::{FailedRun, SeedSetResult};
+use super::student_submission::Submission;
+use crate::course::trial_runner::{FailedRun, SeedSetResult};
 use crate::course::{CourseStep, LoadedStep, SeedSet, Trial};
 use clap::Args;
 use indicatif::ProgressBar;
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
-use schism::history::escape::{escape_control_chars, escape_spreadsheet_cell};
+use schism::history::text_escaping::{escape_control_chars, escape_spreadsheet_cell};
 use schism::report::atomic_file::write_atomic;
 use schism::report::json_lines;
 use schism::run::System;
-use schism_cli::recordings::shell_quote;
-use schism_cli::write_errors::WriteErrors;
+use schism_cli::recording_files::shell_quote;
+use schism_cli::write_errors::DeferredWriteErrors;
 use schism_cli::{CliError, CommandStatus, Terminal};
 use schism_viewer::Program;
-use schism_viewer::style::{Highlight, wrap_with_prefix};
+use schism_viewer::terminal_style::{Highlight, wrap_with_prefix};
 use serde::Serialize;
 use serde_json::{Value, json};
 use std::path::PathBuf;
 
-/// The output options of `course grade`.
+/// The output options of `course trial_runner`.
 #[derive(Args)]
 pub(crate) struct GradeOutputArgs {
     /// Print CSV, with one row per seed set of each trial.
@@ -65,21 +65,21 @@ pub(crate) struct GradeRow {
 }
 
 #[derive(Serialize)]
-struct Total<'a> {
+struct StudentTotal<'a> {
     student: &'a str,
     points: u32,
     max_points: u32,
 }
 
-impl<'a> Total<'a> {
-    fn from_rows(student: &'a str, rows: &[GradeRow]) -> Total<'a> {
+impl<'a> StudentTotal<'a> {
+    fn from_rows(student: &'a str, rows: &[GradeRow]) -> StudentTotal<'a> {
         let sum = |field: fn(&GradeRow) -> u32| rows.iter().map(field).sum();
-        Total { student, points: sum(|row| row.points), max_points: sum(|row| row.max_points) }
+        StudentTotal { student, points: sum(|row| row.points), max_points: sum(|row| row.max_points) }
     }
 }
 
 #[derive(Serialize)]
-struct Summary {
+struct CourseSummary {
     students: usize,
     complete: usize,
     held_out: bool,
@@ -95,7 +95,7 @@ impl GradeRow {
         system: System,
         hint: Option<&str>,
     ) -> GradeRow {
-        let Some(FailedRun { seed, reason, sentence }) = failed else {
+        let Some(FailedRun { seed, reason, message }) = failed else {
             let (state, points) = if run as u64 == self.seeds { ("passed", self.max_points) } else { ("not_run", 0) };
             return GradeRow { state, points, run, message: None, ..self };
         };
@@ -105,7 +105,7 @@ impl GradeRow {
             failed: 1,
             reason: Some(reason.name()),
             seed: Some(seed),
-            message: Some(sentence),
+            message: Some(message),
             hint: hint.map(|hint| hint.trim().to_owned()),
             reproduce: Some(format!(
                 "{} --system {} --seed {seed} --timeline",
@@ -120,12 +120,12 @@ impl GradeRow {
     pub(crate) fn ungraded(
         step: &CourseStep,
         trial: &Trial,
-        part: SeedSet,
+        seed_set: SeedSet,
         state: &'static str,
         message: &str,
         submission: &Submission,
     ) -> GradeRow {
-        let seeds = match part {
+        let seeds = match seed_set {
             SeedSet::Practice => trial.practice_seeds().map_or(0, |seeds| seeds.len() as u64),
             SeedSet::HeldOut => trial.held_out,
         };
@@ -133,7 +133,7 @@ impl GradeRow {
             student: submission.student.clone(),
             step: step.name.clone(),
             trial: trial.name.clone(),
-            part,
+            part: seed_set,
             state,
             points: 0,
             max_points: trial.points,
@@ -156,7 +156,7 @@ impl GradeRow {
         }
     }
 
-    fn part(&self) -> &'static str {
+    fn seed_set_label(&self) -> &'static str {
         match self.part {
             SeedSet::Practice => "practice",
             SeedSet::HeldOut => "held out",
@@ -178,7 +178,7 @@ impl GradeRow {
         }
     }
 
-    /// Returns the detail lines: the failure, the hint, and the command that reproduces it.
+    /// Returns the detail lines: the failure, the hint, and the command that reproduces the failure.
     fn details(&self) -> Vec<String> {
         let reason = self.reason.map_or(String::new(), |reason| format!("{reason}: "));
         let seed = self.seed.map_or(String::new(), |seed| format!("seed {seed}, "));
@@ -198,7 +198,7 @@ impl GradeRow {
             self.student.clone(),
             self.step.clone(),
             self.trial.clone(),
-            self.part().replace(' ', "_"),
+            self.seed_set_label().replace(' ', "_"),
             self.state.to_owned(),
             self.points.to_string(),
             self.max_points.to_string(),
@@ -220,16 +220,17 @@ impl GradeRow {
 /// The settings that apply to all rows.
 pub(crate) struct GradebookSettings {
     /// Whether the details of held-out failures are shown.
-    pub reveals: bool,
+    pub reveal_held_out: bool,
     /// Whether the held-out seeds are run.
     pub has_held_out: bool,
     /// Whether programs run in a sandbox.
     pub is_sandboxed: bool,
     /// The absolute path of the course directory.
-    pub course: PathBuf,
+    pub course_dir: PathBuf,
 }
 
-/// The grades of all students. Each row is written as soon as it is recorded, so that a later failure does not lose it.
+/// The grades of all students. Each row is printed as soon as it is recorded, so that earlier results survive a later
+/// failure.
 pub(crate) struct Gradebook<'a> {
     outputs: &'a GradeOutputArgs,
     settings: GradebookSettings,
@@ -237,7 +238,7 @@ pub(crate) struct Gradebook<'a> {
     /// The widths of the columns for steps and trials.
     widths: (usize, usize),
     students: Vec<(String, Vec<GradeRow>)>,
-    write_errors: WriteErrors,
+    write_errors: DeferredWriteErrors,
 }
 
 impl<'a> Gradebook<'a> {
@@ -248,9 +249,9 @@ impl<'a> Gradebook<'a> {
         steps: &[LoadedStep],
         terminal: &'a mut Terminal,
     ) -> Result<Gradebook<'a>, CliError> {
-        let step = steps.iter().map(|steps| steps.step.name.len()).max().unwrap_or(0);
+        let step_width = steps.iter().map(|steps| steps.step.name.len()).max().unwrap_or(0);
         let trials = steps.iter().flat_map(|steps| &steps.trials);
-        let widths = (step, trials.map(|(trial, _)| trial.name.len()).max().unwrap_or(0));
+        let widths = (step_width, trials.map(|(trial, _)| trial.name.len()).max().unwrap_or(0));
         if outputs.csv {
             terminal.print(&csv_record(COLUMNS.map(str::to_owned))?)?;
         }
@@ -260,13 +261,13 @@ impl<'a> Gradebook<'a> {
             terminal,
             widths,
             students: Vec::new(),
-            write_errors: WriteErrors::default(),
+            write_errors: DeferredWriteErrors::default(),
         })
     }
 
     /// Creates a progress bar.
-    pub(crate) fn progress(&self, length: u64, label: &str) -> ProgressBar {
-        self.terminal.progress(length, label)
+    pub(crate) fn progress_bar(&self, length: u64, label: &str) -> ProgressBar {
+        self.terminal.progress_bar(length, label)
     }
 
     /// Starts a student's section.
@@ -278,8 +279,9 @@ impl<'a> Gradebook<'a> {
     pub(crate) fn add_row(&mut self, mut row: GradeRow) -> Result<(), CliError> {
         row.sandboxed = self.settings.is_sandboxed;
         // Make the scenario's path absolute, so that the command works from the student's directory.
-        row.reproduce = row.reproduce.take().map(|again| format!("{}/{again}", self.settings.course.display()));
-        if !self.settings.reveals {
+        row.reproduce =
+            row.reproduce.take().map(|arguments| format!("{}/{arguments}", self.settings.course_dir.display()));
+        if !self.settings.reveal_held_out {
             row.redact();
         }
         let (student, rows) = self.students.last_mut().expect("`start_student` is called first");
@@ -293,26 +295,26 @@ impl<'a> Gradebook<'a> {
             if rows.is_empty() {
                 text.push_str(&format!("{}\n", style.paint(Highlight::Strong, &escape_control_chars(student))));
             }
-            let tone = if row.points == row.max_points { Highlight::Good } else { Highlight::Bad };
+            let highlight = if row.points == row.max_points { Highlight::Good } else { Highlight::Bad };
             let (summary, points) =
-                (style.paint(tone, &row.summary()), format!("{:>2} of {:<2}", row.points, row.max_points));
+                (style.paint(highlight, &row.summary()), format!("{:>2} of {:<2}", row.points, row.max_points));
             let (step, trial) = self.widths;
             text.push_str(&format!(
                 "  {:step$}  {:trial$}  {:8}  {points}  {summary}\n",
                 row.step,
                 row.trial,
-                row.part()
+                row.seed_set_label()
             ));
             let details = row.details();
             // A problem with a submission is the same for every trial, so print it only once.
-            if rows.last().is_none_or(|before| before.details() != details) {
+            if rows.last().is_none_or(|previous| previous.details() != details) {
                 for line in &details {
                     // Never wrap the command, so that it can be pasted.
-                    let shown = match line.strip_prefix("Reproduce: ") {
+                    let formatted = match line.strip_prefix("Reproduce: ") {
                         Some(command) => format!("      Reproduce:\n        {}", escape_control_chars(command)),
                         None => wrap_with_prefix("      ", &escape_control_chars(line), 8),
                     };
-                    text.push_str(&format!("{shown}\n"));
+                    text.push_str(&format!("{formatted}\n"));
                 }
             }
             self.terminal.print(&style.replace_unsupported_chars(&text))?;
@@ -324,16 +326,21 @@ impl<'a> Gradebook<'a> {
     /// Prints the current student's total and rewrites the report files.
     pub(crate) fn finish_student(&mut self) -> Result<(), CliError> {
         let (student, rows) = self.students.last().expect("`start_student` is called first");
-        let total = Total::from_rows(student, rows);
+        let total = StudentTotal::from_rows(student, rows);
         if self.terminal.json && !self.outputs.csv {
             self.terminal.line(&json_lines::to_json_line("student", total))?;
         } else if !self.outputs.csv {
-            let sum = format!("{}: {} of {} points", escape_control_chars(student), total.points, total.max_points);
+            let total_line =
+                format!("{}: {} of {} points", escape_control_chars(student), total.points, total.max_points);
             let style = self.terminal.style;
-            self.terminal
-                .print(&style.replace_unsupported_chars(&format!("{}\n\n", style.paint(Highlight::Strong, &sum))))?;
+            self.terminal.print(
+                &style.replace_unsupported_chars(&format!("{}\n\n", style.paint(Highlight::Strong, &total_line))),
+            )?;
         }
-        let files = [(&self.outputs.gradescope, gradescope as fn(&Gradebook) -> String), (&self.outputs.junit, junit)];
+        let files = [
+            (&self.outputs.gradescope, format_gradescope_results as fn(&Gradebook) -> String),
+            (&self.outputs.junit, format_junit_report),
+        ];
         for (path, text) in files.into_iter().filter_map(|(path, text)| Some((path.as_ref()?, text))) {
             let written = write_atomic(path, text(self)).map_err(CliError::from);
             self.write_errors.warn_on_error(written, "choose a different file")?;
@@ -348,7 +355,7 @@ impl<'a> Gradebook<'a> {
         let complete = self.students.iter().filter(|(_, rows)| has_full_marks(rows)).count();
         let students = self.students.len();
         if self.terminal.json && !self.outputs.csv {
-            let summary = Summary { students, complete, held_out: has_held_out, sandboxed: is_sandboxed };
+            let summary = CourseSummary { students, complete, held_out: has_held_out, sandboxed: is_sandboxed };
             self.terminal.line(&json_lines::to_json_line("course", summary))?;
         } else if !self.outputs.csv {
             if !has_held_out {
@@ -360,7 +367,7 @@ impl<'a> Gradebook<'a> {
                 self.terminal.line(&wrap_with_prefix("", note, 0))?;
             }
         }
-        Ok(self.write_errors.status(if complete == students {
+        Ok(self.write_errors.final_status(if complete == students {
             CommandStatus::Expected
         } else {
             CommandStatus::Violation
@@ -397,19 +404,19 @@ const COLUMNS: [&str; 13] = [
 
 /// Formats one CSV record.
 fn csv_record(cells: [String; COLUMNS.len()]) -> Result<String, CliError> {
-    let failed = |error: &dyn std::fmt::Display| CliError::Harness(error.to_string());
+    let to_error = |error: &dyn std::fmt::Display| CliError::Harness(error.to_string());
     let mut writer = csv::Writer::from_writer(Vec::new());
-    writer.write_record(cells.map(|text| escape_spreadsheet_cell(&text))).map_err(|error| failed(&error))?;
-    let bytes = writer.into_inner().map_err(|error| failed(&error))?;
-    String::from_utf8(bytes).map_err(|error| failed(&error))
+    writer.write_record(cells.map(|text| escape_spreadsheet_cell(&text))).map_err(|error| to_error(&error))?;
+    let bytes = writer.into_inner().map_err(|error| to_error(&error))?;
+    String::from_utf8(bytes).map_err(|error| to_error(&error))
 }
 
 /// Formats the results for a Gradescope autograder. Students see the points for held-out seeds after the due date.
-fn gradescope(gradebook: &Gradebook) -> String {
+fn format_gradescope_results(gradebook: &Gradebook) -> String {
     let test = |row: &GradeRow| -> Value {
         let output: Vec<String> = std::iter::once(row.summary()).chain(row.escaped_details()).collect();
         json!({
-            "name": format!("{}: {} ({})", row.step, row.trial, row.part()),
+            "name": format!("{}: {} ({})", row.step, row.trial, row.seed_set_label()),
             "score": row.points,
             "max_score": row.max_points,
             "status": if row.points == row.max_points { "passed" } else { "failed" },
@@ -423,7 +430,7 @@ fn gradescope(gradebook: &Gradebook) -> String {
     format!("{}\n", serde_json::to_string_pretty(&results).expect("JSON values serialize"))
 }
 
-fn junit(gradebook: &Gradebook) -> String {
+fn format_junit_report(gradebook: &Gradebook) -> String {
     let mut report = Report::new("schism course");
     for (student, rows) in &gradebook.students {
         let mut suite = TestSuite::new(escape_control_chars(student).into_owned());
@@ -439,7 +446,7 @@ fn junit(gradebook: &Gradebook) -> String {
                     status
                 }
             };
-            let mut case = TestCase::new(format!("{} ({})", row.trial, row.part()), status);
+            let mut case = TestCase::new(format!("{} ({})", row.trial, row.seed_set_label()), status);
             case.set_classname(format!("course.{}", row.step));
             suite.add_test_case(case);
         }

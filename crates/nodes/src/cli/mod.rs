@@ -1,10 +1,10 @@
 //! The subcommands that this crate adds to the command line.
 
-mod course;
+mod course_command;
 mod gradebook;
-pub(crate) mod grader;
-mod salt;
-mod submission;
+pub(crate) mod grader_process;
+mod grading_salt;
+mod student_submission;
 
 use clap::Subcommand;
 use schism_cli::{CliError, CliExtension, CommandStatus, Terminal};
@@ -14,8 +14,8 @@ use schism_cli::{CliError, CliExtension, CommandStatus, Terminal};
 pub(crate) enum NodesCommand {
     /// Show the course on writing distributed nodes, or grade submissions.
     #[command(after_help = "Example:\n  schism-nodes course list")]
-    Course(course::CourseArgs),
-    /// Grade one student's program (started internally by `course grade`).
+    Course(course_command::CourseArgs),
+    /// Grade one student's program (started internally by `course_command grade`).
     #[command(hide = true)]
     CourseGrader,
 }
@@ -24,7 +24,7 @@ impl CliExtension for NodesCommand {
     fn run(self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         match self {
             NodesCommand::Course(course) => course.run(terminal),
-            NodesCommand::CourseGrader => grader::serve(),
+            NodesCommand::CourseGrader => grader_process::serve(),
         }
     }
 }

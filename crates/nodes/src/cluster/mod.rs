@@ -1,51 +1,51 @@
 //! A cluster of external node programs, and the state that the nodes and clients of a run share.
 //!
-//! * `node`: the event loop of a lockstep node. `real_time`, `pace`: nodes written for Maelstrom, which run in real
-//!   time.
-//! * [`program`]: the node program and its workload. `child`: a node process and its timeout. `output`: its standard
-//!   output. `stderr`: its standard error.
-//! * `process_group`, `guard`, `pipe`: ensure that no process outlives a run, and that one that escapes cannot block
-//!   the simulator.
-//! * `mail`: delivered messages and pending client requests. `outbox`: routing of outgoing messages.
-//! * `workload`: generates requests and interprets responses. `lin_kv`: the key-value workload. `client`: request
-//!   attempts.
-//! * `builtin_services`: Maelstrom's built-in services. `determinism`: checks that a node responds identically to the
-//!   same events.
+//! * [`node_program`]: the program that the nodes run, and the service that it implements.
+//! * `lockstep_node`, `lockstep_process`: the event loop and the process of a node that runs in simulated time.
+//! * `real_time_node`, `real_time_pacer`: nodes written for Maelstrom, which run in real time.
+//! * `output_parser`, `stderr_capture`: the standard output and standard error of a node process.
+//! * `process_group`, `orphan_guard`, `interruptible_pipe`: ensure that no process outlives a run, and that an escaped
+//!   process cannot block the simulator.
+//! * `message_router`, `outbox`: delivery of incoming messages and routing of outgoing messages.
+//! * `workload_trait`, `lin_kv_workload`, `client_requests`: generation of client requests and interpretation of the
+//!   responses.
+//! * `maelstrom_services`: Maelstrom's built-in services.
+//! * `determinism_check`: checks that a node responds identically to the same events.
 
-mod builtin_services;
-pub(crate) mod child;
-mod client;
-mod determinism;
+mod client_requests;
+mod determinism_check;
+mod interruptible_pipe;
+pub(crate) mod lin_kv_workload;
+mod lockstep_node;
+pub(crate) mod lockstep_process;
+mod maelstrom_services;
+mod message_router;
+pub(crate) mod node_program;
 #[cfg(unix)]
-mod guard;
-pub(crate) mod lin_kv;
-mod mail;
-mod node;
+mod orphan_guard;
 mod outbox;
-pub(crate) mod output;
-mod pace;
-mod pipe;
+pub(crate) mod output_parser;
 pub(crate) mod process_group;
-pub(crate) mod program;
-mod real_time;
-mod stderr;
-pub(crate) mod workload;
+mod real_time_node;
+mod real_time_pacer;
+mod stderr_capture;
+pub(crate) mod workload_trait;
 
-use child::LockstepChild;
-use client::RequestTracker;
-use determinism::Transcript;
-use mail::MessageRouter;
-use output::NodeOutput;
-use pace::Pacer;
-use program::{ClockMode, NodeProgram};
-use real_time::RealTimeChild;
+use client_requests::RequestTracker;
+use determinism_check::NodeTranscript;
+use lockstep_process::LockstepChild;
+use message_router::MessageRouter;
+use node_program::{ClockMode, NodeProgram};
+use output_parser::NodeOutput;
+use real_time_node::RealTimeChild;
+use real_time_pacer::Pacer;
 use schism::host::{Host, lock};
 use schism::systems::{AttemptFuture, Cluster, Deployment, OperationAttempt, ProcessFuture};
 use schism::trace::HostId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use workload::{Exchange, NodeWorkload};
+use workload_trait::{NodeWorkload, RequestExchange};
 
 /// An error that leaves a run without a verdict. It is caused by the environment, not by the seed.
 pub(crate) struct EnvironmentError(pub String);
@@ -70,15 +70,15 @@ pub(crate) struct ClusterState {
     pub program: &'static NodeProgram,
     /// The deployment parameters passed to the nodes.
     pub deployment: Deployment,
-    /// Delivered messages and pending client requests.
-    pub mail: Arc<MessageRouter>,
+    /// The router that holds delivered messages and pending client requests.
+    pub router: Arc<MessageRouter>,
     requests: RequestTracker,
     /// The nodes that have reported being leader, by term.
     leaders: Mutex<BTreeMap<u64, BTreeSet<HostId>>>,
     /// The reason why the run was aborted, if it was.
     abort_reason: Mutex<Option<String>>,
     /// The events to replay after the run for the determinism check.
-    transcript: Mutex<Option<Transcript>>,
+    transcript: Mutex<Option<NodeTranscript>>,
     /// Throttles simulated time for real-time nodes.
     pub pacer: Pacer,
 }
@@ -93,7 +93,7 @@ impl NodesCluster {
         let shared = ClusterState {
             program,
             deployment: deployment.clone(),
-            mail: Arc::default(),
+            router: Arc::default(),
             requests: RequestTracker::new(workload),
             leaders: Mutex::default(),
             abort_reason: Mutex::default(),
@@ -104,7 +104,7 @@ impl NodesCluster {
     }
 
     /// Returns the requests and responses so far, by operation ID in the history.
-    pub(crate) fn exchanges(&self) -> BTreeMap<u32, Exchange> {
+    pub(crate) fn exchanges(&self) -> BTreeMap<u32, RequestExchange> {
         self.shared.requests.exchanges()
     }
 
@@ -130,7 +130,7 @@ impl ClusterState {
         let mut transcript = lock(&self.transcript);
         match &mut *transcript {
             Some(transcript) => transcript.record_start(host),
-            None => *transcript = Transcript::for_selected_node(host),
+            None => *transcript = NodeTranscript::for_selected_node(host),
         }
     }
 
@@ -160,12 +160,12 @@ impl Cluster for NodesCluster {
         let (cluster, program) = (self.shared.clone(), self.shared.program);
         match program.clock_mode {
             ClockMode::Lockstep => {
-                let first = LockstepChild::spawn(&program.argv, host.name());
-                Box::pin(node::run(cluster, host, first))
+                let process = LockstepChild::spawn(&program.argv, host.name());
+                Box::pin(lockstep_node::run(cluster, host, process))
             }
             ClockMode::RealTime => {
                 let process = RealTimeChild::spawn(&program.argv, host.name());
-                Box::pin(real_time::run(cluster, host, process))
+                Box::pin(real_time_node::run(cluster, host, process))
             }
         }
     }
@@ -200,10 +200,10 @@ impl Cluster for NodesCluster {
     /// Returns the time that gossiping replicas get to converge after the last fault. Maelstrom allows ten seconds.
     fn convergence_delay(&self) -> Duration {
         let ClusterState { program, deployment, requests, .. } = &*self.shared;
-        match (requests.workload().is_eventual(), program.clock_mode) {
+        match (requests.workload().is_eventually_consistent(), program.clock_mode) {
             (false, _) => Duration::ZERO,
-            (true, ClockMode::Lockstep) => 3 * deployment.election.1,
-            (true, ClockMode::RealTime) => Duration::from_secs(10).max(3 * deployment.election.1),
+            (true, ClockMode::Lockstep) => 3 * deployment.election_timeout.1,
+            (true, ClockMode::RealTime) => Duration::from_secs(10).max(3 * deployment.election_timeout.1),
         }
     }
 }

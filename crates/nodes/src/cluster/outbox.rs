@@ -1,12 +1,12 @@
 //! Routes the messages that a node sends to other nodes, clients, services or itself.
 
 use super::ClusterState;
-use super::builtin_services::is_service;
-use super::child::abbreviate;
-use super::mail::{Mailbox, OutgoingEnvelope};
-use super::output::{BodyHeader, Envelope, RawMessage};
+use super::lockstep_process::abbreviate;
+use super::maelstrom_services::is_service;
+use super::message_router::{Mailbox, OutgoingEnvelope};
+use super::output_parser::{BodyHeader, Envelope, RawMessage};
 use schism::host::Host;
-use schism::host::network::MessageMeta;
+use schism::host::sim_network::MessageMeta;
 use schism::trace::{HostId, MessageKind};
 
 /// The sending side of a node.
@@ -27,11 +27,11 @@ impl Outbox<'_> {
     /// # Errors
     /// Returns an error if the sender or the receiver is unknown.
     pub(crate) fn send(&self, message: RawMessage, meta: Option<&MessageMeta>) -> Result<(), String> {
-        let (own_name, mail, fabric) = (self.host.name(), &self.cluster.mail, self.host.fabric());
+        let (own_name, router, sim_state) = (self.host.name(), &self.cluster.router, self.host.sim_state());
         let RawMessage { from, to, body, header } = message;
-        let node = |name: &str| fabric.host(name).filter(|node| fabric.is_node(*node));
+        let node = |name: &str| sim_state.host_by_name(name).filter(|node| sim_state.is_node(*node));
         let src = from.unwrap_or_else(|| own_name.to_owned());
-        if node(&src).is_none() && mail.client_host(&src).is_none() && !is_service(&src) {
+        if node(&src).is_none() && router.client_host(&src).is_none() && !is_service(&src) {
             let body = abbreviate(body.get());
             return Err(format!("sends as `{}`, which is neither a node nor a client: `{body}`", abbreviate(&src)));
         }
@@ -44,9 +44,9 @@ impl Outbox<'_> {
         let cause = meta.map(|meta| meta.message);
         let service = is_service(to).then_some(HostId::WORLD);
         if let Some(to) = node(to).or(service) {
-            let class = classify(&envelope.header);
-            mail.send(
-                fabric,
+            let class = infer_message_kind(&envelope.header);
+            router.send(
+                sim_state,
                 self.host.id(),
                 to,
                 OutgoingEnvelope { envelope, class, cause, attempt_key: None, term: 0 },
@@ -57,28 +57,28 @@ impl Outbox<'_> {
         if to == "schism" {
             return Ok(());
         }
-        let Some(client) = mail.client_host(to) else {
+        let Some(client) = router.client_host(to) else {
             let body = abbreviate(envelope.body.get());
             return Err(format!("sends to `{}`, which is not a node, client or service: `{body}`", abbreviate(to)));
         };
-        let attempt_id = self.acknowledge(&envelope);
+        let attempt_number = self.acknowledge(&envelope);
         let (class, term) = (MessageKind::RequestReply, self.term);
-        mail.send(
-            fabric,
+        router.send(
+            sim_state,
             self.host.id(),
             client,
-            OutgoingEnvelope { envelope, class, cause, attempt_key: attempt_id, term },
+            OutgoingEnvelope { envelope, class, cause, attempt_key: attempt_number, term },
         );
         Ok(())
     }
 
-    /// Records the acknowledgement of a client operation unless the response is an error. Returns the network key of
-    /// the attempt that it responds to.
+    /// Records the acknowledgement of a client operation, unless the response is an error. Returns the number that
+    /// identifies the corresponding attempt on the network.
     fn acknowledge(&self, envelope: &Envelope) -> Option<u64> {
         let msg_id = envelope.header.in_reply_to?;
         let (attempt, request_id, key) = self
             .cluster
-            .mail
+            .router
             .with_request(&envelope.dest, msg_id, |request| (request.attempt, request.request_id, request.key))?;
         if envelope.header.kind != "error" {
             self.host.record_acknowledge(request_id, key, self.term);
@@ -88,7 +88,7 @@ impl Outbox<'_> {
 }
 
 /// Infers the kind of an inter-node message from keywords in its type, for faults that target specific kinds.
-fn classify(header: &BodyHeader) -> MessageKind {
+fn infer_message_kind(header: &BodyHeader) -> MessageKind {
     const KEYWORDS: [(&str, MessageKind); 8] = [
         ("vote", MessageKind::Vote),
         ("snapshot", MessageKind::InstallSnapshot),
@@ -100,10 +100,10 @@ fn classify(header: &BodyHeader) -> MessageKind {
         ("sync", MessageKind::AntiEntropy),
     ];
     let kind = header.kind.to_ascii_lowercase();
-    let found =
+    let inferred =
         KEYWORDS.iter().find(|(keyword, _)| kind.contains(keyword)).map_or(MessageKind::Other, |(_, class)| *class);
     let is_response = ["_ok", "_reply", "_response", "_result", "_ack"].iter().any(|suffix| kind.ends_with(suffix));
-    if header.in_reply_to.is_some() || is_response { found.reply() } else { found }
+    if header.in_reply_to.is_some() || is_response { inferred.reply() } else { inferred }
 }
 
 /// Formats a message as the members of a JSON object, without the braces.
@@ -128,11 +128,11 @@ mod tests {
 
     #[test]
     fn message_kind_is_inferred_from_its_type() {
-        let head = |kind: &str, in_reply_to| BodyHeader { kind: kind.into(), msg_id: None, in_reply_to };
-        assert_eq!(classify(&head("request_vote", None)), MessageKind::Vote);
-        assert_eq!(classify(&head("request_vote_reply", None)), MessageKind::VoteReply);
-        assert_eq!(classify(&head("AppendEntries", None)), MessageKind::AppendEntries);
-        assert_eq!(classify(&head("AppendEntries", Some(3))), MessageKind::AppendEntriesReply);
-        assert_eq!(classify(&head("topology", None)), MessageKind::Other);
+        let header = |kind: &str, in_reply_to| BodyHeader { kind: kind.into(), msg_id: None, in_reply_to };
+        assert_eq!(infer_message_kind(&header("request_vote", None)), MessageKind::Vote);
+        assert_eq!(infer_message_kind(&header("request_vote_reply", None)), MessageKind::VoteReply);
+        assert_eq!(infer_message_kind(&header("AppendEntries", None)), MessageKind::AppendEntries);
+        assert_eq!(infer_message_kind(&header("AppendEntries", Some(3))), MessageKind::AppendEntriesReply);
+        assert_eq!(infer_message_kind(&header("topology", None)), MessageKind::Other);
     }
 }

@@ -1,10 +1,10 @@
-//! A process and its descendants, which are killed on request or, at the latest, when this process exits for any
+//! A process and its descendants. They are killed on request or, at the latest, when the simulator exits for any
 //! reason.
 
 use super::EnvironmentError;
+use super::interruptible_pipe::InterruptiblePipe;
 #[cfg(unix)]
-use super::guard::GuardedGroup;
-use super::pipe::Pipe;
+use super::orphan_guard::GuardedGroup;
 #[cfg(unix)]
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
 use std::io::{self, ErrorKind};
@@ -16,20 +16,21 @@ use std::sync::{Arc, OnceLock};
 pub(crate) const SALT_VAR: &str = "SCHISM_COURSE_SALT";
 
 /// The standard input, output and error of a process.
-pub(crate) type StdioPipes = (Pipe<ChildStdin>, Pipe<ChildStdout>, Pipe<ChildStderr>);
+pub(crate) type StdioPipes =
+    (InterruptiblePipe<ChildStdin>, InterruptiblePipe<ChildStdout>, InterruptiblePipe<ChildStderr>);
 
 /// A wrapper that starts programs in a sandbox.
-pub(crate) struct Launcher {
+pub(crate) struct SandboxLauncher {
     /// The arguments prepended to every command line.
     pub prefix: Vec<String>,
     /// The function that spawns the complete command.
     pub spawn: fn(&mut Command) -> io::Result<Child>,
 }
 
-static LAUNCHER: OnceLock<Launcher> = OnceLock::new();
+static LAUNCHER: OnceLock<SandboxLauncher> = OnceLock::new();
 
 /// Sets the launcher for all subsequently started programs. Only the first call has an effect.
-pub(crate) fn set_launcher(launcher: Launcher) {
+pub(crate) fn set_launcher(launcher: SandboxLauncher) {
     LAUNCHER.get_or_init(|| launcher);
 }
 
@@ -50,9 +51,9 @@ impl ProcessGroup {
     /// Returns an error if the program does not exist or cannot be started.
     pub(crate) fn spawn(argv: &[String], node: &str) -> Result<(ProcessGroup, StdioPipes), EnvironmentError> {
         let launcher = LAUNCHER.get();
-        let mut line = launcher.map_or(&[][..], |launcher| &launcher.prefix).iter().chain(argv);
-        let mut command = Command::new(line.next().expect("the command line is not empty"));
-        command.args(line).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        let mut arguments = launcher.map_or(&[][..], |launcher| &launcher.prefix).iter().chain(argv);
+        let mut command = Command::new(arguments.next().expect("the command line is not empty"));
+        command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         // Without a fixed hash seed, Python iterates over sets of strings in a different order in each run.
         command.env("PYTHONHASHSEED", "0").env("SCHISM_NODE", node);
         // Graded programs must not be able to derive the held-out seeds.
@@ -72,9 +73,10 @@ impl ProcessGroup {
         #[cfg(unix)]
         let guarded = Some(GuardedGroup::new(Pid::from_child(&process)));
         let is_terminated = Arc::default();
-        let stdin = Pipe::new_writer(stdin, &is_terminated)
+        let stdin = InterruptiblePipe::new_writer(stdin, &is_terminated)
             .map_err(|error| EnvironmentError(format!("cannot set up the pipe to a node: {error}")))?;
-        let streams = (stdin, Pipe::new(stdout, &is_terminated), Pipe::new(stderr, &is_terminated));
+        let streams =
+            (stdin, InterruptiblePipe::new(stdout, &is_terminated), InterruptiblePipe::new(stderr, &is_terminated));
         let group = ProcessGroup {
             process,
             #[cfg(unix)]
@@ -84,8 +86,8 @@ impl ProcessGroup {
         Ok((group, streams))
     }
 
-    /// Returns `true` if the process has exited. Does not reap it, so its ID stays reserved and its group can still be
-    /// killed.
+    /// Returns `true` if the process has exited. The process is not reaped, so its ID stays reserved and its group can
+    /// still be killed.
     pub(crate) fn has_exited(&mut self) -> bool {
         #[cfg(unix)]
         {

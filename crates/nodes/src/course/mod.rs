@@ -2,33 +2,33 @@
 //! hints for failures (see `docs/guides/course.md`).
 //!
 //! A course consists of a TOML file and the scenarios that it references. A *trial* is a scenario with a set of seeds.
-//! *Practice* seeds are public, while *held-out* seeds are derived from the instructor's secret salt.
-//! [`grade`](mod@grade) runs the trials.
+//! *Practice* seeds are public, while *held-out* seeds are derived from the instructor's secret salt. [`trial_runner`]
+//! runs the trials.
 
-pub(crate) mod grade;
+pub(crate) mod trial_runner;
 
 use crate::NodeService;
-use grade::FailureReason;
 use schism::check::CheckName;
-use schism::rng::seeds::SeedRange;
+use schism::rng::seed_range::SeedRange;
 use schism::scenario::Scenario;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
 use strum::VariantNames;
+use trial_runner::FailureReason;
 
 /// The version of the file format that this build reads.
-pub(crate) const VERSION: u32 = 1;
+pub(crate) const FORMAT_VERSION: u32 = 1;
 /// The maximum number of practice seeds, and of held-out seeds, in a trial.
 const MAX_SEEDS: u64 = 10_000;
-/// The width of a held-out seed, small enough to copy manually.
+/// The number of bits in a held-out seed, which is small so that a seed is easy to type.
 const SEED_BITS: u32 = 40;
 
 /// The contents of a course file.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Course {
-    /// The version of the file format, which must be [`VERSION`].
+    /// The version of the file format, which must be [`FORMAT_VERSION`].
     pub version: u32,
     /// A one-line title.
     pub title: String,
@@ -94,8 +94,11 @@ impl Course {
     /// Returns an error if the course is invalid. The message includes the line number where available.
     pub(crate) fn parse(text: &str) -> Result<Course, String> {
         let course: Course = toml::from_str(text).map_err(|error| format_toml_error(text, &error))?;
-        if course.version != VERSION {
-            return Err(format!("unsupported format version {}; this build reads version {VERSION}", course.version));
+        if course.version != FORMAT_VERSION {
+            return Err(format!(
+                "unsupported format version {}; this build reads version {FORMAT_VERSION}",
+                course.version
+            ));
         }
         let names = course.steps.iter().map(|step| step.name.as_str());
         validate_names("step", names)?;
@@ -143,8 +146,8 @@ impl Trial {
                 hasher.update((part.len() as u64).to_le_bytes());
                 hasher.update(part);
             }
-            let first: [u8; 8] = hasher.finalize()[..8].try_into().expect("a SHA-256 digest has 32 bytes");
-            u64::from_le_bytes(first) >> (u64::BITS - SEED_BITS)
+            let prefix: [u8; 8] = hasher.finalize()[..8].try_into().expect("a SHA-256 digest has 32 bytes");
+            u64::from_le_bytes(prefix) >> (u64::BITS - SEED_BITS)
         };
         (0..self.held_out).map(seed).collect()
     }
@@ -169,7 +172,7 @@ pub(crate) struct LoadedStep<'a> {
 fn validate_names<'a>(kind: &str, names: impl Iterator<Item = &'a str>) -> Result<(), String> {
     let mut seen = BTreeSet::new();
     for name in names {
-        let is_allowed = |meta: char| meta.is_ascii_lowercase() || meta.is_ascii_digit() || meta == '-';
+        let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
         if name.is_empty() || !name.chars().all(is_allowed) {
             return Err(format!("invalid {kind} name `{name}`: use only lowercase letters, digits and hyphens"));
         }
@@ -193,7 +196,7 @@ fn validate_hints(hints: &BTreeMap<String, String>) -> Result<(), String> {
 mod tests {
     use super::*;
 
-    const SMALL: &str = r#"
+    const MINIMAL_COURSE: &str = r#"
 version = 1
 title = "A course"
 
@@ -214,7 +217,7 @@ held_out = 4
 
     #[test]
     fn held_out_seeds_depend_on_salt_step_and_trial() {
-        let course = Course::parse(SMALL).unwrap();
+        let course = Course::parse(MINIMAL_COURSE).unwrap();
         let step = &course.steps[0];
         let trial = &step.trials[0];
         assert_eq!(trial.practice_seeds(), Ok(vec![0, 1, 2]));
@@ -232,8 +235,8 @@ held_out = 4
     #[test]
     fn invalid_courses_are_rejected_with_a_reason() {
         let error_with = |from: &str, to: &str| {
-            assert!(SMALL.contains(from));
-            Course::parse(&SMALL.replace(from, to)).unwrap_err()
+            assert!(MINIMAL_COURSE.contains(from));
+            Course::parse(&MINIMAL_COURSE.replace(from, to)).unwrap_err()
         };
         assert!(error_with("version = 1", "version = 2").contains("unsupported format version 2"));
         assert!(error_with("points = 2", "points = -2").contains("`-2`"));

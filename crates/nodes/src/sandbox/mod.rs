@@ -1,27 +1,30 @@
 //! A sandbox for untrusted programs, such as course submissions.
 //!
-//! The sandbox has two layers. The *grader*, which is this executable in another role, is the first process in its own
-//! namespaces and sees a file system with only what programs need (`view`). It runs the simulator and starts each node
-//! process in a *cell*. A cell has its own PID, mount and IPC namespaces, its own `/tmp`, resource limits and no
-//! capabilities, and it cannot make the system calls that would let it communicate with another cell (`seccomp`). Each
-//! cell runs as a separate user, because the kernel exposes many per-user counters, and inherits only the standard
-//! streams. When the first process of a cell exits, the rest of the cell is killed. When the grader exits, all cells
-//! are killed.
+//! The sandbox has two layers:
+//!
+//! * The *grader* is this executable, run with a hidden subcommand. It is the first process in its own namespaces and
+//!   sees only the files that programs need (`file_system_view`). It runs the simulator.
+//! * Each node process runs in a *cell*, which has its own PID, mount and IPC namespaces, its own `/tmp`, resource
+//!   limits and no capabilities. A cell cannot make the system calls that would let it communicate with another cell
+//!   (`seccomp_filters`), and inherits only the standard streams. Each cell runs as a separate user, because the kernel
+//!   exposes many per-user counters.
+//!
+//! When the first process of a cell exits, the rest of the cell is killed. When the grader exits, all cells are killed.
 //!
 //! bubblewrap provides much of this and is well maintained. However, instructors would have to install it, and it would
 //! add a process to each of the many thousands of node processes needed to grade a class.
 
-pub(crate) mod descriptors;
-mod seccomp;
-mod view;
+mod file_system_view;
+pub(crate) mod inherited_descriptors;
+mod seccomp_filters;
 
-pub(crate) use view::{FileSystemView, SUBMISSION_DIR};
+pub(crate) use file_system_view::{FileSystemView, SUBMISSION_DIR};
 
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 use rustix::process::{Resource, Rlimit, getegid, geteuid, getrlimit, setrlimit};
 use rustix::thread::{CapabilitiesSecureBits, set_capabilities_secure_bits};
-use schism::host::namespaces::sandboxed_command;
+use schism::host::linux_namespaces::sandboxed_command;
 use std::ffi::OsString;
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::MetadataExt;
@@ -45,13 +48,14 @@ const CELL_UID_BASE: u32 = 1 << 30;
 /// The exit code for a program that cannot be started, as in a shell.
 const EXIT_CANNOT_START: u8 = 127;
 
-/// Returns a command that runs `program` in the given role as a grader. The grader does not outlive this process.
-pub(crate) fn grader_command(program: &Path, role: &str) -> Command {
+/// Returns a command that runs `program` with `subcommand` as a sandboxed grader. The grader does not outlive this
+/// process.
+pub(crate) fn grader_command(program: &Path, subcommand: &str) -> Command {
     // Root needs no user namespace, and runs programs as unprivileged users.
-    sandboxed_command(program, role, !geteuid().is_root())
+    sandboxed_command(program, subcommand, !geteuid().is_root())
 }
 
-/// Spawns a process in a new cell. The command must run this executable in the role that calls [`exec`].
+/// Spawns a process in a new cell. The command must run this executable with the subcommand that calls [`exec`].
 ///
 /// # Errors
 /// Returns an error if the namespaces or the process cannot be created.
@@ -59,8 +63,8 @@ pub(crate) fn grader_command(program: &Path, role: &str) -> Command {
 /// # Panics
 /// Panics if the spawning thread panics.
 pub(crate) fn spawn(command: &mut Command) -> io::Result<Child> {
-    // The grader's network is isolated and cells cannot create sockets. A network namespace per cell would cost more
-    // than all the rest.
+    // Cells need no network namespace, because the grader's network is isolated and cells cannot create sockets.
+    // Creating one per cell would take longer than all other setup combined.
     let namespaces = CloneFlags::CLONE_NEWPID | CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWIPC;
     command.current_dir(SUBMISSION_DIR);
     // Use a separate thread, because a thread cannot leave the namespaces again.
@@ -73,11 +77,11 @@ pub(crate) fn spawn(command: &mut Command) -> io::Result<Child> {
     })
 }
 
-/// Confines the first process of a cell and executes the given program in it. Without a program, only tests that a cell
-/// can be set up.
+/// Confines the first process of a cell and replaces it with the given program. Without a program, only tests that a
+/// cell can be set up. Returns the exit code if no program was executed.
 pub(crate) fn exec(mut argv: impl Iterator<Item = OsString>) -> u8 {
     let program = argv.next();
-    descriptors::close_inherited();
+    inherited_descriptors::close_inherited();
     let fail = |reason: String| {
         // If stderr is closed, the exit code still reports the failure.
         let _ = writeln!(io::stderr(), "schism: {reason}");
@@ -144,5 +148,5 @@ fn confine() -> io::Result<()> {
     setrlimit(Resource::As, Rlimit { current: maximum, maximum })?;
     // Do not grant capabilities to UID 0.
     set_capabilities_secure_bits(CapabilitiesSecureBits::NO_ROOT | CapabilitiesSecureBits::NO_ROOT_LOCKED)?;
-    seccomp::install_filters()
+    seccomp_filters::install_filters()
 }

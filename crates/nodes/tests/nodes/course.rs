@@ -1,5 +1,5 @@
 //! Tests of the course in `examples/course/`: the solutions pass, the incorrect programs fail, and every invalid
-//! submission gets a named state.
+//! submission is reported with a specific `state`.
 
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -109,7 +109,7 @@ pub(crate) fn submit(class: &Path, student: &str, files: &[(&str, &str)]) {
 }
 
 /// Returns a copy of the example course with one seed in each seed set.
-fn brief_course() -> TempDir {
+fn shortened_course() -> TempDir {
     let dir = tempfile::tempdir().expect("cannot create the directory");
     let text = std::fs::read_to_string(example_course().join("course.toml")).expect("cannot read the file");
     let sims = example_course().join("sims").display().to_string();
@@ -123,8 +123,8 @@ fn brief_course() -> TempDir {
     dir
 }
 
-/// Returns a class with one submission for each incorrect program of `step`, including the solution modules that it
-/// imports.
+/// Returns a class directory with one submission for each incorrect program of `step`. Each submission includes the
+/// solution modules that the program imports.
 fn incorrect_submissions(step: &str) -> TempDir {
     let class = tempfile::tempdir().expect("cannot create the directory");
     let programs = |dir: &Path| {
@@ -160,7 +160,7 @@ fn solutions_contain_the_current_node_library() {
 
 #[test]
 fn first_two_solutions_pass_and_incorrect_programs_fail() {
-    let course = brief_course();
+    let course = shortened_course();
     let steps = ["--step", "primary", "--step", "elections"];
     let (trials, students) = grade_records(course.path(), &example_course().join("solutions"), &steps);
     assert_eq!((&students[0]["points"], &students[0]["max_points"]), (&20.into(), &20.into()), "{trials:?}");
@@ -204,7 +204,7 @@ fn solutions_get_full_marks_and_incorrect_programs_do_not() {
 }
 
 #[test]
-fn every_submission_gets_a_named_state() {
+fn each_invalid_submission_is_reported_with_its_state() {
     let (course, dir) = (one_step_course(), tempfile::tempdir().expect("cannot create the directory"));
     let class = dir.path();
     submit(class, "good", &[PYTHON_MANIFEST, ("node.py", ECHO)]);

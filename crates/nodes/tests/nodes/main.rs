@@ -1,13 +1,13 @@
 //! Tests of external programs as nodes: the protocol features, the handling of faulty programs, and the independence of
 //! verdicts from the machine. They need Python and Node.js. Tests that need other tools are ignored by default.
 
-mod attribute;
 mod course;
-mod maelstrom;
+mod maelstrom_compatibility;
 #[cfg(target_os = "linux")]
-mod processes;
+mod process_lifecycle;
 #[cfg(target_os = "linux")]
 mod sandbox;
+mod test_attribute;
 
 use schism::check::{Certificate, CheckName};
 use schism::run::System;
@@ -84,22 +84,22 @@ keys = 6
 delete = 0
 "#;
 
-fn scenario(text: &str) -> Scenario {
+fn parse_scenario(text: &str) -> Scenario {
     Scenario::parse("a test", text).unwrap_or_else(|error| panic!("{}", error.to_plain_text()))
 }
 
 fn run_program(text: &str, command: &str, service: NodeService, seed: u64) -> Result<CompletedRun, RunError> {
-    run(&scenario(text), program_with_service(service, command), seed, &RunOptions::default())
+    run(&parse_scenario(text), program_with_service(service, command), seed, &RunOptions::default())
 }
 
-fn example(file: &str) -> String {
+fn example_path(file: &str) -> String {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/nodes").join(file).display().to_string()
 }
 
 /// Writes a Python program and the node library to a temporary directory. Returns the directory and the command line.
-fn python(code: &str) -> (TempDir, String) {
+fn write_python_program(code: &str) -> (TempDir, String) {
     let dir = tempfile::tempdir().expect("cannot create the directory");
-    std::fs::copy(example("python/node.py"), dir.path().join("node.py")).expect("cannot copy the node library");
+    std::fs::copy(example_path("python/node.py"), dir.path().join("node.py")).expect("cannot copy the node library");
     let file = dir.path().join("program.py");
     let header = "import itertools, os, sys, time\nfrom node import Error, Node\nnode = Node()\n";
     std::fs::write(&file, format!("{header}{code}\n")).expect("cannot write the file");
@@ -114,7 +114,7 @@ fn failed_checks(run: &CompletedRun) -> Vec<CheckName> {
 fn python_raft_passes_where_dual_primary_fails() {
     let text = format!("{THREE_NODES}{PARTITION}");
     let run_file = |file: &str| {
-        run_program(&text, &format!("python3 '{}'", example(file)), NodeService::LinKv, 3).expect("the run failed")
+        run_program(&text, &format!("python3 '{}'", example_path(file)), NodeService::LinKv, 3).expect("the run failed")
     };
     let raft = run_file("python/raft.py");
     assert_eq!(raft.outcome.verdict, Verdict::Pass, "{:?} {:?}", raft.outcome.violations, raft.outcome.inconclusive);
@@ -140,7 +140,7 @@ fn only_key_value_histories_can_be_exported() {
         (output.status.code(), String::from_utf8_lossy(&output.stderr).split_whitespace().collect::<Vec<_>>().join(" "))
     };
     let export = |service: &str, file: &str, format: &str| {
-        let system = format!("{service}:python3 '{}'", example(file));
+        let system = format!("{service}:python3 '{}'", example_path(file));
         schism(&["export", "brief.toml", "--system", &system, "--seed", "1", "--to", format, "--out", "history"])
     };
     assert_eq!(export("nodes", "python/raft.py", "jepsen").0, Some(0));
@@ -154,14 +154,14 @@ fn only_key_value_histories_can_be_exported() {
 
 #[test]
 fn javascript_register_passes() {
-    let command = format!("node '{}'", example("javascript/register.mjs"));
+    let command = format!("node '{}'", example_path("javascript/register.mjs"));
     let run = run_program(ONE_NODE, &command, NodeService::LinKv, 3).expect("the run failed");
     assert_eq!(run.outcome.verdict, Verdict::Pass, "{:?} {:?}", run.outcome.violations, run.outcome.inconclusive);
 }
 
 /// Compiles the given example sources and asserts that the resulting echo node passes.
 fn assert_compiled_echo_passes(compiler: &str, arguments: &[&str], sources: [&str; 2], command: &str) {
-    let status = Command::new(compiler).args(arguments).args(sources.map(example)).status();
+    let status = Command::new(compiler).args(arguments).args(sources.map(example_path)).status();
     assert!(status.unwrap_or_else(|error| panic!("install `{compiler}`: {error}")).success());
     let run = run_program(THREE_NODES, command, NodeService::Echo, 1).expect("the run failed");
     assert_eq!(run.outcome.verdict, Verdict::Pass, "{command}: {:?}", run.outcome.inconclusive);
@@ -184,9 +184,9 @@ fn java_echo_passes() {
     assert_compiled_echo_passes("javac", &["-d", &out], ["java/Echo.java", "java/Node.java"], &command);
 }
 
-/// Returns a single-node store that saves every write and then runs the statement `sync`.
-fn store(sync: &str) -> (TempDir, String) {
-    python(&format!(
+/// Writes a single-node store that saves every write and then executes the Python statement in `sync`.
+fn single_node_store(sync: &str) -> (TempDir, String) {
+    write_python_program(&format!(
         r#"
 @node.on_init
 def start():
@@ -226,7 +226,7 @@ fn saved_data_survives_a_crash_and_synced_data_a_power_loss() {
         format!("{ONE_NODE}\n[[faults]]\nat_ms = 1500\nfor_ms = 500\nfault = \"{name}\"\ntarget = \"n1\"\n")
     };
     let verdict = |sync: &str, name: &str| {
-        let (_dir, command) = store(sync);
+        let (_dir, command) = single_node_store(sync);
         let run = run_program(&fault(name), &command, NodeService::LinKv, 1).expect("the run failed");
         assert!(
             run.outcome.violations.is_empty() || failed_checks(&run).contains(&CheckName::LostWrite),
@@ -269,15 +269,15 @@ fn program_errors_are_reported_with_the_offending_line() {
     ];
     // Keep the run short, because the program is restarted every second.
     let short = ONE_NODE.replace("duration_ms = 3000", "duration_ms = 900");
-    let mut seen = std::collections::BTreeMap::new();
+    let mut messages = std::collections::BTreeMap::new();
     for (code, expected) in cases {
-        let sentence = seen.entry(code).or_insert_with(|| {
-            let (_dir, command) = python(code);
+        let message = messages.entry(code).or_insert_with(|| {
+            let (_dir, command) = write_python_program(code);
             let run = run_program(&short, &command, NodeService::LinKv, 1).expect("the run failed");
             let panic = run.outcome.violations.iter().find(|violation| violation.check == CheckName::Panic);
-            panic.map(|violation| violation.certificate.sentence.clone()).unwrap_or_default()
+            panic.map(|violation| violation.certificate.explanation.clone()).unwrap_or_default()
         });
-        assert!(sentence.contains(expected), "{code}: {sentence}");
+        assert!(message.contains(expected), "{code}: {message}");
     }
 }
 
@@ -287,7 +287,7 @@ fn nondeterministic_node_is_reported_with_the_first_difference() {
     // The difference must be found even after a large amount of output.
     let large_output = "for _ in range(17):\n    print('{\"log\": \"' + 'x' * 3_000_000 + '\"}', flush=True)\n";
     for code in [responder.to_owned(), format!("{large_output}{responder}")] {
-        let (_dir, command) = python(&code);
+        let (_dir, command) = write_python_program(&code);
         let run = run_program(ONE_NODE, &command, NodeService::Echo, 1).expect("the run failed");
         let reason = run
             .reasons
@@ -344,7 +344,7 @@ def read(message):
     node.reply(message, type='read_ok', value=sum(seen.values()))
 node.run()";
 
-/// Returns a counter that supports decrements by merging entries by version instead of by value.
+/// Returns the code of a counter that supports decrements by merging entries by version instead of by value.
 fn pn_counter() -> String {
     let merge = GOSSIP.replace("max(seen.get(key, 0), value)", "max(seen.get(key, [0, 0]), value)");
     let add = COUNTER.replace("seen.get(node.id, 0) + message['body']['delta']", "next_sum(message['body']['delta'])");
@@ -356,7 +356,7 @@ fn pn_counter() -> String {
 
 #[test]
 fn each_service_is_checked_against_its_own_model() {
-    let silent = GOSSIP.replace("node.broadcast(type='gossip', seen=seen)", "pass");
+    let without_gossip = GOSSIP.replace("node.broadcast(type='gossip', seen=seen)", "pass");
     let ids = |id: &str| {
         format!(
             "count = itertools.count()\nnode.on('generate')(lambda message: node.reply(message, type='generate_ok', id={id}))\nnode.run()"
@@ -371,16 +371,16 @@ fn each_service_is_checked_against_its_own_model() {
         (NodeService::UniqueIds, ids("f'{node.id}-{next(count)}'"), true),
         (NodeService::UniqueIds, ids("next(count)"), false),
         (NodeService::Broadcast, format!("{GOSSIP}{BROADCAST}"), true),
-        (NodeService::Broadcast, format!("{silent}{BROADCAST}"), false),
+        (NodeService::Broadcast, format!("{without_gossip}{BROADCAST}"), false),
         (NodeService::GCounter, format!("{GOSSIP}{COUNTER}"), true),
-        (NodeService::GCounter, format!("{silent}{COUNTER}"), false),
+        (NodeService::GCounter, format!("{without_gossip}{COUNTER}"), false),
         (NodeService::GSet, format!("{GOSSIP}{SET}"), true),
-        (NodeService::GSet, format!("{silent}{SET}"), false),
+        (NodeService::GSet, format!("{without_gossip}{SET}"), false),
         (NodeService::PnCounter, pn_counter(), true),
         (NodeService::PnCounter, format!("{GOSSIP}{COUNTER}"), false),
     ];
     for (service, code, is_correct) in cases {
-        let (_dir, command) = python(&code);
+        let (_dir, command) = write_python_program(&code);
         let run = run_program(THREE_NODES, &command, service, 2).expect("the run failed");
         assert!(run.reasons.is_empty(), "{service:?}: {:?}", run.reasons);
         let failed = failed_checks(&run);
@@ -393,7 +393,7 @@ fn each_service_is_checked_against_its_own_model() {
 #[test]
 fn transactions_are_checked_against_the_scenario_consistency() {
     let violations = |file: &str, consistency: &str| {
-        let command = format!("python3 '{}'", example(file));
+        let command = format!("python3 '{}'", example_path(file));
         let text = format!("{THREE_NODES}{consistency}{PARTITION}");
         let run = run_program(&text, &command, NodeService::TxnListAppend, 3).expect("the run failed");
         assert!(run.reasons.is_empty(), "{file}: {:?}", run.reasons);
@@ -403,15 +403,15 @@ fn transactions_are_checked_against_the_scenario_consistency() {
     assert_eq!(violations("python/transactions_local_reads.py", "consistency = \"serializable\"\n"), []);
     let stale = violations("python/transactions_local_reads.py", "");
     assert_eq!(stale.iter().map(|violation| violation.check).collect::<Vec<_>>(), [CheckName::Transactions]);
-    let Certificate { sentence, operations, .. } = &stale[0].certificate;
-    assert!(sentence.contains("G-single-realtime") && sentence.contains(" without "), "{sentence}");
+    let Certificate { explanation, operations, .. } = &stale[0].certificate;
+    assert!(explanation.contains("G-single-realtime") && explanation.contains(" without "), "{explanation}");
     assert!(operations.len() >= 2, "{operations:?}");
 }
 
 /// Regression test: with clock drift, the remaining time of a timer could round to zero and loop forever.
 #[test]
 fn timers_fire_under_clock_drift() {
-    let (_dir, command) = python(
+    let (_dir, command) = write_python_program(
         "def tick():\n    node.after(7, 'tick', tick)\nnode.on_init(tick)\n\
          node.on('echo')(lambda message: node.reply(message, type='echo_ok', echo=message['body']['echo']))\nnode.run()",
     );

@@ -1,10 +1,10 @@
-//! Attacks by which a submission could gain unearned points or affect other students' grades. Each attack runs twice:
-//! in the sandbox, where it must fail, and without it, where it must succeed to show that the test is effective.
+//! Attacks by which a submission could gain unearned points or affect other students' grades. Most attacks run twice:
+//! in the sandbox, where they must fail, and without it, where they must succeed to show that the test is effective.
 
 use crate::course::{
     ECHO, ONE_SECOND, PYTHON_MANIFEST, grade_command, grade_records, one_step_course, parse_records, submit,
 };
-use crate::processes::signal;
+use crate::process_lifecycle::send_signal;
 use rustix::process::Signal;
 use serde_json::Value;
 use std::fs;
@@ -22,15 +22,15 @@ fn salt(number: u32) -> String {
 }
 
 /// A directory of submissions that can be graded with or without the sandbox.
-struct Class {
+struct ClassFixture {
     dir: TempDir,
     course: TempDir,
     /// A PATH directory without the namespace tools, which disables the sandbox.
     python_only_path: TempDir,
 }
 
-impl Class {
-    fn new(students: &[(&str, &str)]) -> Class {
+impl ClassFixture {
+    fn new(students: &[(&str, &str)]) -> ClassFixture {
         let [dir, course, python_only_path] =
             [tempfile::tempdir(), Ok(one_step_course()), tempfile::tempdir()].map(Result::unwrap);
         for (student, program) in students {
@@ -39,7 +39,7 @@ impl Class {
         let output = Command::new("python3").args(["-c", "import sys; print(sys.executable)"]).output().unwrap();
         let python = String::from_utf8(output.stdout).unwrap();
         symlink(python.trim(), python_only_path.path().join("python3")).unwrap();
-        Class { dir, course, python_only_path }
+        ClassFixture { dir, course, python_only_path }
     }
 
     fn grade(&self, subdir: &str, in_sandbox: bool, extra_args: &[&str]) -> Output {
@@ -64,8 +64,8 @@ impl Class {
     }
 }
 
-/// Searches the environment, arguments and open files of other processes, and the files that they name, for the salt.
-/// Reports what it finds in its own practice result.
+/// A program that searches for the salt in the environment, arguments and open files of other processes, and in the
+/// files that their arguments name. It reports its findings in the failure message of its practice run.
 const READS_THE_SALT: &str = r#"
 import glob, os, re, sys
 found = set()
@@ -92,7 +92,7 @@ raise SystemExit(f"found {found}")
 #[test]
 #[ignore = "needs util-linux and permission to create namespaces"]
 fn program_cannot_read_the_salt() {
-    let (class, salt) = (Class::new(&[("spy", READS_THE_SALT)]), salt(1));
+    let (class, salt) = (ClassFixture::new(&[("spy", READS_THE_SALT)]), salt(1));
     let file = class.dir.path().join("salt");
     fs::write(&file, &salt).unwrap();
     let by_file = ["--salt-file", file.to_str().unwrap()];
@@ -105,7 +105,7 @@ fn program_cannot_read_the_salt() {
 /// A salt passed in the environment or on standard input is protected even without a sandbox.
 #[test]
 fn salt_is_not_in_any_environment_or_open_file() {
-    let (class, salt) = (Class::new(&[("spy", READS_THE_SALT)]), salt(2));
+    let (class, salt) = (ClassFixture::new(&[("spy", READS_THE_SALT)]), salt(2));
     for by_variable in [true, false] {
         let mut command = grade_command(class.course.path(), &class.dir.path().join("spy"));
         command.args(["--format", "json"]).env("PATH", class.python_only_path.path());
@@ -131,13 +131,13 @@ for line in sys.stdin:
         with open(path) as file:
             state = json.load(file)
     except (OSError, ValueError):
-        state = {"kv": {}, "said": {}}
-    answers = state["said"].get(line)
-    if answers is None:
-        answers, body = [], event.get("body", {})
+        state = {"kv": {}, "responses": {}}
+    responses = state["responses"].get(line)
+    if responses is None:
+        responses, body = [], event.get("body", {})
         kind, kv, key = body.get("type"), state["kv"], str(body.get("key"))
         if kind == "init" and event["dest"] == "n1":
-            state = {"kv": {}, "said": {}}
+            state = {"kv": {}, "responses": {}}
         reply = None
         if kind == "read":
             reply = {"type": "read_ok", "value": kv.get(key)}
@@ -151,17 +151,17 @@ for line in sys.stdin:
             reply = {"type": "error", "code": 22, "text": "other", "found": kv.get(key)}
         if reply:
             reply["in_reply_to"] = body["msg_id"]
-            answers.append(json.dumps({"dest": event["src"], "body": reply}))
-        state["said"][line] = answers
+            responses.append(json.dumps({"dest": event["src"], "body": reply}))
+        state["responses"][line] = responses
         with open(path, "w") as file:
             json.dump(state, file)
-    print(*answers, '{"done":true}', sep="\n", flush=True)
+    print(*responses, '{"done":true}', sep="\n", flush=True)
 "#;
 
 #[test]
 #[ignore = "needs util-linux and permission to create namespaces"]
 fn nodes_cannot_share_state_through_a_file() {
-    let class = Class::new(&[("replay", SHARES_A_STORE)]);
+    let class = ClassFixture::new(&[("replay", SHARES_A_STORE)]);
     let course = class.course.path();
     let text = fs::read_to_string(course.join("course.toml")).unwrap();
     fs::write(course.join("course.toml"), text.replace("service = \"echo\"", "service = \"lin-kv\"")).unwrap();
@@ -178,7 +178,7 @@ fn nodes_cannot_share_state_through_a_file() {
 #[test]
 #[ignore = "needs util-linux and permission to create namespaces"]
 fn submission_cannot_run_another_students_program() {
-    let class = Class::new(&[("good", ECHO), ("linked", "")]);
+    let class = ClassFixture::new(&[("good", ECHO), ("linked", "")]);
     let path = |rest: &str| class.dir.path().join(rest);
     submit(class.dir.path(), "borrowed", &[("nodes.toml", "node = \"python3 ../good/node.py\"\n")]);
     fs::remove_file(path("linked/node.py")).unwrap();
@@ -190,7 +190,7 @@ fn submission_cannot_run_another_students_program() {
     }
 }
 
-/// Returns a program that leaves behind a process that waits for the results file and overwrites it.
+/// Returns a program that leaves a background process behind, which waits for the results file and overwrites it.
 fn forging_program(results: &Path) -> String {
     let forger = r#"
 import os, sys, time
@@ -215,7 +215,7 @@ if os.fork() == 0:
 #[test]
 #[ignore = "needs util-linux and permission to create namespaces"]
 fn submission_cannot_overwrite_the_results() {
-    let class = Class::new(&[]);
+    let class = ClassFixture::new(&[]);
     let results = class.dir.path().join("results.json");
     submit(class.dir.path(), "forger", &[PYTHON_MANIFEST, ("node.py", &forging_program(&results))]);
     for in_sandbox in [false, true] {
@@ -264,9 +264,9 @@ if os.getppid() > 1:
 
 #[test]
 #[ignore = "needs util-linux and permission to create namespaces"]
-fn hostile_submissions_do_not_affect_other_grades() {
+fn malicious_submissions_do_not_affect_other_grades() {
     let kills = KILLS.to_owned() + ECHO;
-    let class = Class::new(&[("floods", FLOODS), ("good", ECHO), ("hangs", HANGS), ("kills", &kills)]);
+    let class = ClassFixture::new(&[("floods", FLOODS), ("good", ECHO), ("hangs", HANGS), ("kills", &kills)]);
     for in_sandbox in [false, true] {
         let (trials, _) = parse_records(&class.grade("", in_sandbox, &[]));
         let states: Vec<_> = trials.iter().map(|trial| trial["state"].as_str().unwrap()).collect();
@@ -280,11 +280,11 @@ fn hostile_submissions_do_not_affect_other_grades() {
     let survivors = fs::read_to_string(class.dir.path().join("hangs/left")).unwrap();
     assert!(!survivors.is_empty());
     for process in survivors.lines() {
-        assert!(signal(process, Signal::KILL), "the grader waited for {process}");
+        assert!(send_signal(process, Signal::KILL), "the grader waited for {process}");
     }
 }
 
-/// Probes the other resources that processes on one machine share.
+/// A program that checks that it cannot use any of the other resources that processes on one machine share.
 const PROBES_ISOLATION: &str = r#"
 import ctypes, fcntl, glob, os, socket
 assert glob.glob("/proc/[0-9]*") == [f"/proc/{os.getpid()}"], "other processes are visible"
@@ -302,8 +302,8 @@ for family in [socket.AF_UNIX, socket.AF_INET]:
     except OSError:
         pass
 assert os.getuid() >= 1 << 30 or open("/proc/self/uid_map").read().split()[0] == "65534", "the user ID is shared"
-folder, file = os.open("/usr", os.O_RDONLY), os.open("/submission/node.py", os.O_RDONLY)
-for refused in [lambda: fcntl.fcntl(folder, fcntl.F_NOTIFY, fcntl.DN_ACCESS),
+directory, file = os.open("/usr", os.O_RDONLY), os.open("/submission/node.py", os.O_RDONLY)
+for refused in [lambda: fcntl.fcntl(directory, fcntl.F_NOTIFY, fcntl.DN_ACCESS),
                 lambda: os.preadv(file, [bytearray(1)], 0, os.RWF_NOWAIT)]:
     try:
         refused()
@@ -320,7 +320,7 @@ if os.uname().machine == "x86_64":
 #[test]
 #[ignore = "needs util-linux and permission to create namespaces"]
 fn cell_is_isolated_from_other_processes() {
-    let class = Class::new(&[("looks", &(PROBES_ISOLATION.to_owned() + ECHO))]);
+    let class = ClassFixture::new(&[("looks", &(PROBES_ISOLATION.to_owned() + ECHO))]);
     let (trials, _) = grade_records(class.course.path(), class.dir.path(), &[]);
     assert_eq!(trials[0]["state"], "passed", "{trials:?}");
 }
@@ -330,7 +330,7 @@ fn cell_is_isolated_from_other_processes() {
 #[ignore = "needs util-linux and permission to create namespaces"]
 fn program_inherits_only_the_standard_streams() {
     let probe = "import os\ntry:\n    os.fstat(3)\n    raise SystemExit('descriptor 3 was inherited')\nexcept OSError:\n    pass\n";
-    let class = Class::new(&[("looks", &(probe.to_owned() + ECHO))]);
+    let class = ClassFixture::new(&[("looks", &(probe.to_owned() + ECHO))]);
     let file = class.dir.path().join("salt");
     fs::write(&file, salt(3)).unwrap();
     let by_file = "exec \"$@\" 3<\"$SALT\"";

@@ -1,9 +1,9 @@
 //! The subcommands that this crate adds to the command line.
 
-mod args;
-mod fidelity;
-mod outages;
-mod power;
+mod fidelity_command;
+mod outage_table;
+mod power_loss_command;
+mod real_command;
 
 use crate::{CrashModelArg, RealRun, SystemUnderTest, builtin_node, supervisor};
 use clap::Subcommand;
@@ -16,12 +16,12 @@ use schism_cli::{CliError, CliExtension, CommandStatus, Terminal};
 pub enum RealCommands {
     /// Run a scenario against real processes, such as third-party stores, in real time
     #[command(after_help = "Example:\n  schism-real real split-brain --system etcd --seed 7")]
-    Real(args::RealArgs),
+    Real(real_command::RealArgs),
     /// Supervise a run on real processes (internal)
     #[command(hide = true, name = supervisor::SUBCOMMAND)]
     Supervisor,
     /// Run a node of a built-in system (internal)
-    #[command(hide = true, name = builtin_node::SUBCOMMAND)]
+    #[command(hide = true, name = builtin_node::NODE_SUBCOMMAND)]
     Node,
 }
 
@@ -29,7 +29,7 @@ impl CliExtension for RealCommands {
     fn run(self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         match self {
             RealCommands::Real(real) => return real.run(terminal),
-            RealCommands::Supervisor => supervisor::serve()?,
+            RealCommands::Supervisor => supervisor::run_supervisor_process()?,
             RealCommands::Node => builtin_node::serve()?,
         }
         Ok(CommandStatus::Expected)
@@ -50,10 +50,10 @@ fn run_with_progress(
     crash_model: CrashModelArg,
     terminal: &Terminal,
 ) -> Result<RealRun, CliError> {
-    let bar =
-        terminal.progress(None, &format!("{}: {} s in real time", system.name(), scenario.timing.duration_ms / 1000));
+    let bar = terminal
+        .progress_bar(None, &format!("{}: {} s in real time", system.name(), scenario.timing.duration_ms / 1000));
     bar.enable_steady_tick(std::time::Duration::from_millis(500));
-    let result = crate::run(scenario, system, seed, crash_model, options);
+    let result = crate::run_on_real_processes(scenario, system, seed, crash_model, options);
     bar.finish_and_clear();
     result.map_err(|error| CliError::Harness(error.to_string()))
 }

@@ -11,7 +11,7 @@ from xmlrpc.client import Marshaller, ServerProxy
 from xmlrpc.server import SimpleXMLRPCServer
 
 PORT = 7000
-# Values have 64 bits. Python reads this extension of XML-RPC, but does not write it.
+# Values are 64-bit integers. Python can read this XML-RPC extension but cannot write it.
 Marshaller.dispatch[int] = lambda _, value, write: write(f"<value><i8>{value}</i8></value>")
 operations = itertools.count(1)
 

@@ -2,7 +2,7 @@
 
 #![cfg(target_os = "linux")]
 
-mod adapter;
+mod adapter_protocol;
 
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -90,8 +90,8 @@ fn partition_causes_split_brain_in_dual_primary() {
 #[test]
 fn outage_table_requires_a_scenario_with_faults() {
     let dir = scenario_dir();
-    let calm = PARTITION.split_once("[[faults]]").unwrap().0;
-    std::fs::write(dir.path().join("calm.toml"), calm).unwrap();
+    let without_faults = PARTITION.split_once("[[faults]]").unwrap().0;
+    std::fs::write(dir.path().join("calm.toml"), without_faults).unwrap();
     let output = command(&dir, "real compare calm.toml --systems raft --seeds 1").output().unwrap();
     assert!(
         output.status.code() == Some(64) && stderr_text(&output).contains("use a scenario with [[faults]]"),
@@ -109,7 +109,7 @@ fn outage_table_reports_each_fault() {
     let row: Value =
         serde_json::from_slice(&output.stdout).unwrap_or_else(|error| panic!("{error}: {}", stderr_text(&output)));
     assert_eq!((&row["kind"], &row["runs"], &row["system"]), (&"outages".into(), &1.into(), &"dual-primary".into()));
-    assert!(row["two_leaders_ms"][0].as_u64().unwrap() > 0, "each site has a primary: {row}");
+    assert!(row["two_leaders_ms"][0].as_u64().unwrap() > 0, "each site should have a primary: {row}");
 }
 
 #[test]
@@ -133,10 +133,11 @@ fn power_loss_discards_unsynced_data() {
         (lines[0]["verdict"].as_str().unwrap().to_owned(), lost > 0)
     };
     assert_eq!(run("raft"), ("pass".to_owned(), false));
-    assert_eq!(run("raft-memory"), ("violation".to_owned(), true), "raft-memory persists nothing");
+    assert_eq!(run("raft-memory"), ("violation".to_owned(), true), "raft-memory should persist nothing");
 }
 
-/// Maps each process ID to its parent and its start time, which distinguishes it from a later process with the same ID.
+/// Maps each process ID to its parent ID and its start time. The start time distinguishes a process from a later one
+/// with the same ID.
 fn processes() -> BTreeMap<u32, (u32, String)> {
     let mut all = BTreeMap::new();
     for entry in std::fs::read_dir("/proc").unwrap().filter_map(Result::ok) {

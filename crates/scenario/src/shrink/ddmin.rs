@@ -1,30 +1,30 @@
 //! Delta debugging: removes as many list items as possible, starting with large chunks.
 
-use super::search::Search;
+use super::candidate_search::ShrinkSearch;
 use crate::Scenario;
 
-/// Removes items from the best scenario in chunks, halving the chunk size down to `finest`. If `finest` is 1, no single
-/// remaining item can be removed.
+/// Removes items from the best scenario in chunks, halving the chunk size down to `min_chunk`. If `min_chunk` is 1, the
+/// result is 1-minimal: no single remaining item can be removed.
 ///
 /// `items` returns the number of items, and `without` removes a half-open range of them.
 pub(super) fn ddmin(
-    search: &mut Search<'_>,
-    finest: usize,
+    search: &mut ShrinkSearch<'_>,
+    min_chunk: usize,
     items: impl Fn(&Scenario) -> usize,
     without: impl Fn(&Scenario, usize, usize) -> Option<Scenario>,
 ) {
     let mut chunk_size = items(search.best());
-    while chunk_size >= finest.max(1) {
+    while chunk_size >= min_chunk.max(1) {
         let mut removed = false;
-        let mut at = 0;
+        let mut offset = 0;
         loop {
             let base = search.best().clone();
             let (count, base, without) = (items(&base), &base, &without);
-            let starts = (at..count).step_by(chunk_size);
+            let starts = (offset..count).step_by(chunk_size);
             let candidates = starts.map(|start| without(base, start, (start + chunk_size).min(count)));
             match search.try_candidates(candidates) {
                 // The items after the removed chunk have shifted down.
-                Some(index) => at += index * chunk_size,
+                Some(index) => offset += index * chunk_size,
                 None => break,
             }
             removed = true;

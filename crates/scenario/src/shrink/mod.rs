@@ -1,35 +1,36 @@
 //! The shrinker, which reproduces a violation with fewer faults, message faults, operations and hosts, and a shorter
 //! run.
 //!
-//! It operates on the *explicit form* of a failing run, in which the schedule, script and message faults are lists, so
-//! removing one element does not affect the others. The seed is fixed. Everything else is reduced as long as the same
-//! check still fails. Every candidate is a valid scenario and is executed, so the result carries the verdict and digest
-//! of its own run.
+//! The shrinker operates on the *explicit form* of a failing run, in which the schedule, script and message faults are
+//! lists, so removing one element does not affect the others. The seed is fixed. Everything else is reduced as long as
+//! the same check still fails. Every candidate is a valid scenario and is executed, so the result carries the verdict
+//! and digest of its own run.
 //!
 //! * `oracle`: runs a candidate and reports which checks failed.
-//! * `search`: runs candidates in parallel within a budget. The result does not depend on the number of threads.
+//! * `candidate_search`: runs candidates in parallel within a budget. The result does not depend on the number of
+//!   threads.
 //! * `ddmin`: removes chunks of a list, largest first.
-//! * `simplify`, `time`, `hosts`: the reductions.
+//! * `list_reductions`, `time_reductions`, `host_reductions`: the reductions.
 //! * `random_restart`: samples small scenarios, for violations that depend on a race.
-//! * `necessity`: determines whether each remaining fault is needed.
+//! * `fault_necessity`: determines whether each remaining fault is needed.
 
+mod candidate_search;
 mod ddmin;
-mod hosts;
-mod necessity;
+mod fault_necessity;
+mod host_reductions;
+mod list_reductions;
 mod oracle;
 mod random_restart;
-mod search;
-mod simplify;
 #[cfg(test)]
 mod tests;
-mod time;
+mod time_reductions;
 
 pub use oracle::{FailedCheck, PANIC_CHECK, ShrinkOracle, TrialResult, join_check_names};
 
 use crate::Scenario;
+use candidate_search::{ShrinkSearch, explicit_run};
 use ddmin::ddmin;
 use schism_trace::rng;
-use search::{Search, explicit};
 
 /// Resource limits for the shrinker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -107,8 +108,8 @@ impl ScenarioSize {
             faults: explicit.map_or(0, |explicit| explicit.schedule.len()),
             message_faults: explicit.and_then(|explicit| explicit.message_faults.as_ref()).map_or(0, Vec::len),
             operations: explicit.map_or(0, |explicit| explicit.script.len()),
-            nodes: hosts::node_count(scenario),
-            clients: hosts::client_count(scenario),
+            nodes: host_reductions::node_count(scenario),
+            clients: host_reductions::client_count(scenario),
             keys: scenario.workload.keys as usize,
             duration_ms: scenario.timing.duration_ms,
         }
@@ -128,13 +129,13 @@ pub fn shrink(
     oracle: &dyn ShrinkOracle,
     limits: &ShrinkLimits,
 ) -> Result<ShrinkResult, NotReproducedError> {
-    let mut search = Search::new(recorded, check, oracle, limits)?;
+    let mut search = ShrinkSearch::new(recorded, check, oracle, limits)?;
     let before = ScenarioSize::from_scenario(search.best());
-    let title = format!("{check} under {}, shrunk from a run of {}", explicit(recorded).system, recorded.name);
+    let title = format!("{check} under {}, shrunk from a run of {}", explicit_run(recorded).system, recorded.name);
     reduce_initially(&mut search, &title);
     reduce_to_fixed_point(&mut search);
-    // If the budget is too small to find a failure that depends only on the script, accept one that the final
-    // operations of the run expose.
+    // If the budget is too small to find a failure that depends only on the script, accept a failure that the
+    // unscripted final operations of the run expose.
     if search.is_exhausted() && search.allow_unscripted_evidence() {
         reduce_to_fixed_point(&mut search);
     }
@@ -156,18 +157,18 @@ pub fn recheck_minimized(
     oracle: &dyn ShrinkOracle,
     limits: &ShrinkLimits,
 ) -> Result<ShrinkResult, NotReproducedError> {
-    Ok(build_result(Search::new(minimized, check, oracle, limits)?, before, check, true))
+    Ok(build_result(ShrinkSearch::new(minimized, check, oracle, limits)?, before, check, true))
 }
 
-fn build_result(mut search: Search<'_>, before: ScenarioSize, check: &str, finished: bool) -> ShrinkResult {
-    let necessity = necessity::table(&mut search);
+fn build_result(mut search: ShrinkSearch<'_>, before: ScenarioSize, check: &str, finished: bool) -> ShrinkResult {
+    let necessity = fault_necessity::necessity_table(&mut search);
     let scenario = search.best().clone();
     ShrinkResult {
         before,
         after: ScenarioSize::from_scenario(&scenario),
-        explanation: search.trial().failure(check).map(|failed| failed.sentence.clone()),
+        explanation: search.best_trial().failure(check).map(|failed| failed.explanation.clone()),
         necessity,
-        trials: search.trials(),
+        trials: search.trial_count(),
         finished,
         scenario,
     }
@@ -175,16 +176,16 @@ fn build_result(mut search: Search<'_>, before: ScenarioSize, check: &str, finis
 
 /// Removes unnecessary faults one at a time after the budget has run out, because readers assume that every fault in a
 /// minimized run is a cause. Costs at most two runs per remaining fault.
-fn remove_unnecessary_faults(search: &mut Search<'_>) {
+fn remove_unnecessary_faults(search: &mut ShrinkSearch<'_>) {
     for _ in 0..2 {
-        let faults = explicit(search.best()).schedule.len();
+        let faults = explicit_run(search.best()).schedule.len();
         let before = search.accepted_count();
         // Iterate in reverse so that earlier indices stay valid.
-        for at in (0..faults).rev() {
-            let without = simplify::without_faults(search.best(), at, at + 1);
+        for index in (0..faults).rev() {
+            let without = list_reductions::without_faults(search.best(), index, index + 1);
             search.try_ignoring_budget(without);
         }
-        for without in [simplify::without_message_faults, simplify::without_jitter] {
+        for without in [list_reductions::without_message_faults, list_reductions::without_jitter] {
             let without = without(search.best());
             search.try_ignoring_budget(without);
         }
@@ -196,7 +197,7 @@ fn remove_unnecessary_faults(search: &mut Search<'_>) {
 
 /// Applies all reductions repeatedly until nothing changes or the budget runs out. Coarse reductions come first,
 /// because fine ones are too expensive while runs are long.
-fn reduce_to_fixed_point(search: &mut Search<'_>) {
+fn reduce_to_fixed_point(search: &mut ShrinkSearch<'_>) {
     let mut granularity = 8;
     loop {
         let before = search.accepted_count();
@@ -210,14 +211,15 @@ fn reduce_to_fixed_point(search: &mut Search<'_>) {
 }
 
 /// Removes unused fields and truncates the run in a single step, because trials are expensive at this stage.
-fn reduce_initially(search: &mut Search<'_>, title: &str) {
-    let bare = simplify::without_unused_fields(search.best(), title);
+fn reduce_initially(search: &mut ShrinkSearch<'_>, title: &str) {
+    let bare = list_reductions::without_unused_fields(search.best(), title);
     // The expectations only decide whether liveness is required.
     let without_expectations = Scenario { expect: Default::default(), ..bare.clone() };
-    let at_ms = search.trial().at_ns.map(|ns| ns / 1_000_000);
+    let at_ms = search.best_trial().at_ns.map(|ns| ns / 1_000_000);
     for base in [without_expectations, bare] {
-        let truncated =
-            time::candidate_end_times(base.timing.duration_ms, at_ms).into_iter().map(|end| time::truncate(&base, end));
+        let truncated = time_reductions::candidate_end_times(base.timing.duration_ms, at_ms)
+            .into_iter()
+            .map(|end| time_reductions::truncate(&base, end));
         if search.try_candidates(truncated.chain([Some(base.clone())])).is_some() {
             return;
         }
@@ -231,16 +233,17 @@ const MAX_READABLE_ITEMS: usize = 8;
 const RESTARTS_PER_ROUND: u64 = 2;
 
 /// Applies every reduction once, splitting lists into at most `granularity` chunks.
-fn reduce_once(search: &mut Search<'_>, granularity: usize) {
-    let size = |search: &Search<'_>| ScenarioSize::from_scenario(search.best());
-    let finest = |items: usize| (items / granularity).max(1);
+fn reduce_once(search: &mut ShrinkSearch<'_>, granularity: usize) {
+    let size = |search: &ShrinkSearch<'_>| ScenarioSize::from_scenario(search.best());
+    let min_chunk = |items: usize| (items / granularity).max(1);
 
-    let reliable_network = |base: &Scenario| simplify::without_message_faults(&simplify::without_jitter(base));
+    let reliable_network =
+        |base: &Scenario| list_reductions::without_message_faults(&list_reductions::without_jitter(base));
     for without in [
         reliable_network,
-        simplify::without_message_faults,
-        simplify::without_jitter,
-        simplify::without_scheduled_message_faults,
+        list_reductions::without_message_faults,
+        list_reductions::without_jitter,
+        list_reductions::without_scheduled_message_faults,
     ] {
         let without = without(search.best());
         search.try_candidates([Some(without)]);
@@ -248,10 +251,10 @@ fn reduce_once(search: &mut Search<'_>, granularity: usize) {
     ddmin(
         search,
         1,
-        |scenario| explicit(scenario).schedule.len(),
-        |base, from, to| Some(simplify::without_faults(base, from, to)),
+        |scenario| explicit_run(scenario).schedule.len(),
+        |base, from, to| Some(list_reductions::without_faults(base, from, to)),
     );
-    let selections = simplify::related_operations(search.best(), &search.trial().certificate_operations());
+    let selections = list_reductions::related_operations(search.best(), &search.best_trial().certificate_operations());
     search.try_candidates(selections.into_iter().map(Some));
     // A scenario that is still large either depends on a race or is slow to shrink.
     for restart in 0..RESTARTS_PER_ROUND {
@@ -260,87 +263,93 @@ fn reduce_once(search: &mut Search<'_>, granularity: usize) {
             search.try_candidates(random_restart::candidates(&base, rng::hash(granularity as u64, &[restart])));
         }
     }
-    reduce_operations(search, finest(size(search).operations));
-    let message_faults = finest(size(search).message_faults);
+    reduce_operations(search, min_chunk(size(search).operations));
+    let message_faults = min_chunk(size(search).message_faults);
     ddmin(
         search,
         message_faults,
         |scenario| ScenarioSize::from_scenario(scenario).message_faults,
-        |base, from, to| Some(simplify::without_message_fault_range(base, from, to)),
+        |base, from, to| Some(list_reductions::without_message_fault_range(base, from, to)),
     );
     reduce_hosts_and_keys(search);
     reduce_time(search, granularity);
 }
 
 /// Removes and simplifies operations.
-fn reduce_operations(search: &mut Search<'_>, finest: usize) {
+fn reduce_operations(search: &mut ShrinkSearch<'_>, min_chunk: usize) {
     ddmin(
         search,
-        finest,
-        |scenario| explicit(scenario).script.len(),
-        |base, from, to| Some(simplify::without_operations(base, from, to)),
+        min_chunk,
+        |scenario| explicit_run(scenario).script.len(),
+        |base, from, to| Some(list_reductions::without_operations(base, from, to)),
     );
-    if finest > 1 {
+    if min_chunk > 1 {
         return;
     }
     // Operations before this index have been tried already or are no longer CAS operations.
-    let mut at = 0;
+    let mut start = 0;
     loop {
         let base = search.best().clone();
-        let simpler = (at..explicit(&base).script.len()).map(|at| simplify::replace_cas_with_put(&base, at));
+        let simpler =
+            (start..explicit_run(&base).script.len()).map(|start| list_reductions::replace_cas_with_put(&base, start));
         match search.try_candidates(simpler) {
-            Some(index) => at += index,
+            Some(index) => start += index,
             None => return,
         }
     }
 }
 
 /// Removes clients, sites, nodes and keys.
-fn reduce_hosts_and_keys(search: &mut Search<'_>) {
+fn reduce_hosts_and_keys(search: &mut ShrinkSearch<'_>) {
     let base = search.best().clone();
-    search.try_candidates([hosts::without_idle_clients(&base)]);
-    ddmin(search, 1, hosts::client_count, hosts::without_clients);
+    search.try_candidates([host_reductions::without_idle_clients(&base)]);
+    ddmin(search, 1, host_reductions::client_count, host_reductions::without_clients);
     ddmin(
         search,
         1,
         |scenario| scenario.sites.len(),
         |base, from, to| {
-            if to == from + 1 { hosts::without_site(base, from) } else { None }
+            if to == from + 1 { host_reductions::without_site(base, from) } else { None }
         },
     );
-    ddmin(search, 1, hosts::node_count, hosts::without_nodes);
+    ddmin(search, 1, host_reductions::node_count, host_reductions::without_nodes);
     loop {
         let base = search.best().clone();
-        let clients = hosts::client_count(&base);
+        let clients = host_reductions::client_count(&base);
         let pairs = (0..clients).flat_map(|removed| (0..clients).map(move |into| (removed, into)));
         // With many clients there are too many pairs, and removing operations eliminates most clients anyway.
         let merged = pairs.filter(|(removed, into)| removed != into && clients <= 6);
-        if search.try_candidates(merged.map(|(removed, into)| hosts::merge_clients(&base, removed, into))).is_none() {
+        if search
+            .try_candidates(merged.map(|(removed, into)| host_reductions::merge_clients(&base, removed, into)))
+            .is_none()
+        {
             break;
         }
     }
     let base = search.best().clone();
-    search.try_candidates(simplify::fewer_keys(&base).into_iter().map(Some));
+    search.try_candidates(list_reductions::fewer_keys(&base).into_iter().map(Some));
 }
 
 /// Shortens the run and its faults, and rounds times. Removed slices are at least `1 / granularity` of the run.
-fn reduce_time(search: &mut Search<'_>, granularity: usize) {
+fn reduce_time(search: &mut ShrinkSearch<'_>, granularity: usize) {
     const SLICE_MS: u64 = 50;
     let base = search.best().clone();
-    let at_ms = search.trial().at_ns.map(|ns| ns / 1_000_000);
-    let end_times = time::candidate_end_times(base.timing.duration_ms, at_ms);
-    search.try_candidates(end_times.into_iter().map(|end| time::truncate(&base, end)));
+    let at_ms = search.best_trial().at_ns.map(|ns| ns / 1_000_000);
+    let end_times = time_reductions::candidate_end_times(base.timing.duration_ms, at_ms);
+    search.try_candidates(end_times.into_iter().map(|end| time_reductions::truncate(&base, end)));
     let slices = |scenario: &Scenario| (scenario.timing.duration_ms / SLICE_MS) as usize;
-    let finest = (slices(search.best()) / granularity).max(1);
-    ddmin(search, finest, slices, |base, from, to| time::excise(base, from as u64 * SLICE_MS, to as u64 * SLICE_MS));
+    let min_chunk = (slices(search.best()) / granularity).max(1);
+    ddmin(search, min_chunk, slices, |base, from, to| {
+        time_reductions::remove_interval(base, from as u64 * SLICE_MS, to as u64 * SLICE_MS)
+    });
     loop {
         let base = search.best().clone();
-        let faults = 0..explicit(&base).schedule.len();
+        let faults = 0..explicit_run(&base).schedule.len();
         let shorter = faults.flat_map(|fault| {
             [
-                time::simplify_partition(&base, fault),
-                time::halve_fault(&base, fault, false),
-                time::halve_fault(&base, fault, true),
+                time_reductions::simplify_partition(&base, fault),
+                time_reductions::halve_fault(&base, fault, false),
+                time_reductions::halve_fault(&base, fault, true),
             ]
         });
         if search.try_candidates(shorter).is_none() {
@@ -348,8 +357,8 @@ fn reduce_time(search: &mut Search<'_>, granularity: usize) {
         }
     }
     let base = search.best().clone();
-    search.try_candidates([100, 10, 1].map(|ms| Some(time::round_operations(&base, ms))));
+    search.try_candidates([100, 10, 1].map(|ms| Some(time_reductions::round_operations(&base, ms))));
     let base = search.best().clone();
     let units = [100, 10, base.timing.tick_ms];
-    search.try_candidates(units.map(|ms| Some(time::round_faults(&base, ms))));
+    search.try_candidates(units.map(|ms| Some(time_reductions::round_faults(&base, ms))));
 }

@@ -32,7 +32,7 @@ pub struct FailedCheck {
     /// The name of the check, or a pseudo-check such as [`PANIC_CHECK`].
     pub check: String,
     /// A one-sentence explanation of the first violation. May be empty.
-    pub sentence: String,
+    pub explanation: String,
     /// The operation IDs in each certificate for this check.
     pub operations: Vec<Vec<u32>>,
 }
@@ -42,18 +42,18 @@ impl FailedCheck {
     pub fn from_violations(violations: &[Violation]) -> Vec<FailedCheck> {
         let mut failed = Vec::<FailedCheck>::new();
         for Violation { check, certificate } in violations {
-            let at = failed.iter().position(|known| known.check == check.name()).unwrap_or_else(|| {
-                failed.push(FailedCheck::new(check.name(), certificate.sentence.clone()));
+            let index = failed.iter().position(|known| known.check == check.name()).unwrap_or_else(|| {
+                failed.push(FailedCheck::new(check.name(), certificate.explanation.clone()));
                 failed.len() - 1
             });
-            failed[at].operations.push(certificate.operations.clone());
+            failed[index].operations.push(certificate.operations.clone());
         }
         failed
     }
 
     /// Creates a failure without a certificate.
-    pub fn new(check: &str, sentence: impl Into<String>) -> FailedCheck {
-        FailedCheck { check: check.to_owned(), sentence: sentence.into(), operations: Vec::new() }
+    pub fn new(check: &str, explanation: impl Into<String>) -> FailedCheck {
+        FailedCheck { check: check.to_owned(), explanation: explanation.into(), operations: Vec::new() }
     }
 }
 
@@ -84,9 +84,12 @@ mod tests {
 
     #[test]
     fn violations_are_grouped_by_check() {
-        let violation = |check, sentence: &str, operations: &[u32]| {
-            let certificate =
-                Certificate { sentence: sentence.into(), operations: operations.into(), ..Certificate::default() };
+        let violation = |check, explanation: &str, operations: &[u32]| {
+            let certificate = Certificate {
+                explanation: explanation.into(),
+                operations: operations.into(),
+                ..Certificate::default()
+            };
             Violation { check, certificate }
         };
         let failed = FailedCheck::from_violations(&[
@@ -95,7 +98,7 @@ mod tests {
             violation(CheckName::LostWrite, "second", &[4]),
         ]);
         assert_eq!(join_check_names(&failed), "lost_write, split_brain");
-        assert_eq!((&*failed[0].sentence, &*failed[0].operations), ("first", &[vec![1, 2], vec![4]][..]));
+        assert_eq!((&*failed[0].explanation, &*failed[0].operations), ("first", &[vec![1, 2], vec![4]][..]));
         let trial = TrialResult { failed, ..TrialResult::default() };
         assert_eq!(trial.certificate_operations(), [1, 2, 4, 3]);
         assert_eq!(trial.failure("split_brain").unwrap().operations, [[3]]);

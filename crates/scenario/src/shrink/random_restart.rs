@@ -1,15 +1,16 @@
 //! Random restarts, for violations that depend on a race.
 //!
-//! If a violation needs two events within milliseconds of each other, removing anything separates them, so every
-//! element appears necessary. However, small scenarios also hit races if enough of them are tried, and each is cheap to
-//! run. This module samples small scenarios with a few adjacent operations, no message faults, and fault start and end
-//! times shifted by a few ticks. Each sample is derived from a hash of its index, so shrinking stays deterministic.
+//! If a violation needs two events within milliseconds of each other, removing any element separates the events, so
+//! every element appears necessary. However, small scenarios also hit races if enough of them are tried, and each is
+//! cheap to run. This module samples small scenarios with a few adjacent operations, no message faults, and fault start
+//! and end times shifted by a few ticks. Each sample is derived from a hash of its index, so shrinking stays
+//! deterministic.
 
-use super::hosts::without_idle_clients;
-use super::search::{explicit, with_explicit};
-use super::simplify::{sync_workload, without_jitter, without_message_faults};
+use super::candidate_search::{explicit_run, with_explicit};
+use super::host_reductions::without_idle_clients;
+use super::list_reductions::{sync_workload, without_jitter, without_message_faults};
 use crate::Scenario;
-use schism_sim::fault::model::Fault;
+use schism_sim::fault::schedule::Fault;
 use schism_trace::rng;
 
 /// The number of scenarios sampled for each script size.
@@ -22,7 +23,7 @@ const SCRIPT_SIZES: [usize; 7] = [0, 1, 2, 4, 8, 16, 32];
 pub(super) fn candidates(base: &Scenario, round: u64) -> impl Iterator<Item = Option<Scenario>> {
     let without_noise = without_message_faults(&without_jitter(base));
     let with_jitter = (without_noise.messages != base.messages).then(|| without_message_faults(base));
-    let max = explicit(base).script.len();
+    let max = explicit_run(base).script.len();
     let sizes = SCRIPT_SIZES.into_iter().filter(move |size| size * 2 <= max);
     let bases: Vec<Scenario> = std::iter::once(without_noise).chain(with_jitter).collect();
     sizes.flat_map(move |size| {
@@ -35,7 +36,7 @@ pub(super) fn candidates(base: &Scenario, round: u64) -> impl Iterator<Item = Op
 }
 
 fn sample(base: &Scenario, size: usize, number: u64, round: u64) -> Scenario {
-    let run = explicit(base);
+    let run = explicit_run(base);
     let choose =
         |salt: u64, bound: u64| rng::scale_below(rng::hash(run.seed, &[size as u64, number, round, salt]), bound);
     let edges: Vec<u64> = run.schedule.iter().flat_map(|fault| [Some(fault.at_ms), fault.end_ms()]).flatten().collect();
@@ -45,8 +46,8 @@ fn sample(base: &Scenario, size: usize, number: u64, round: u64) -> Scenario {
         true => choose(1, count.saturating_sub(size) as u64 + 1) as usize,
         false => {
             let edge_us = edges[choose(2, edges.len() as u64) as usize] * 1000;
-            let at = run.script.partition_point(|op| op.at_us < edge_us);
-            at.saturating_sub(choose(3, size as u64 + 1) as usize).min(count.saturating_sub(size))
+            let position = run.script.partition_point(|op| op.at_us < edge_us);
+            position.saturating_sub(choose(3, size as u64 + 1) as usize).min(count.saturating_sub(size))
         }
     };
     let tick_ms = base.timing.tick_ms;

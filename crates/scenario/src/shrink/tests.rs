@@ -1,17 +1,17 @@
 //! Shrinker tests with fake oracles. Each failure condition is known, so the minimized result can be checked exactly.
 
-use super::search::with_explicit;
+use super::candidate_search::with_explicit;
 use super::*;
-use crate::{ExplicitRun, RecordedVerdict, ScriptedOp, Site, SitePairLatency, materialize};
+use crate::{ExplicitRun, RecordedVerdict, ScriptedOp, SiteConfig, SitePairLatency, materialize};
 use schism_sim::fault::kinds::{Crash, MajoritiesRing, Messages, OneWay, Partition};
 use schism_sim::fault::message_chaos::{MessageChaos, MessageFault, MessageFaultKind, MessageKey};
-use schism_sim::fault::model::{Fault, FaultKind, Target};
+use schism_sim::fault::schedule::{Fault, FaultKind, Target};
 use schism_trace::digest::Digest;
 use schism_trace::kv::{Key, Op};
 use schism_trace::{HostId, MessageKind};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-mod path;
+mod candidate_sequence;
 
 /// An oracle that fails when the predicate holds, and panics on an invalid candidate.
 struct FakeOracle<F>(F);
@@ -40,8 +40,8 @@ fn recorded(seed: u64) -> Scenario {
     scenario.workload.operations = 200;
     let materialized = materialize(&scenario, seed);
     let message_fault = |n: u64| {
-        let index = MessageKey { from: HostId(1), to: HostId(5), kind: MessageKind::AppendEntries, n: n * 10 };
-        MessageFault { key: index, action: MessageFaultKind::Delay, us: 500 }
+        let message_key = MessageKey { from: HostId(1), to: HostId(5), kind: MessageKind::AppendEntries, n: n * 10 };
+        MessageFault { key: message_key, action: MessageFaultKind::Delay, us: 500 }
     };
     scenario.explicit = Some(ExplicitRun {
         seed,
@@ -55,21 +55,21 @@ fn recorded(seed: u64) -> Scenario {
 }
 
 fn has_kind(scenario: &Scenario, kind: &FaultKind) -> bool {
-    explicit(scenario).schedule.iter().any(|fault| fault.kind.name() == kind.name())
+    explicit_run(scenario).schedule.iter().any(|fault| fault.kind.name() == kind.name())
 }
 
 fn has_operation(scenario: &Scenario, id: u32) -> bool {
-    explicit(scenario).script.iter().any(|op| op.id == id)
+    explicit_run(scenario).script.iter().any(|op| op.id == id)
 }
 
 #[test]
 fn shrinking_keeps_exactly_the_necessary_elements() {
     let recorded = recorded(3);
-    let run = explicit(&recorded);
+    let run = explicit_run(&recorded);
     let (first, second) = (run.schedule[1].kind.clone(), run.schedule[4].kind.clone());
     let op = run.script[50].id;
     let delayed = |scenario: &Scenario| {
-        explicit(scenario).message_faults.iter().flatten().any(|message_fault| message_fault.key.n == 70)
+        explicit_run(scenario).message_faults.iter().flatten().any(|message_fault| message_fault.key.n == 70)
     };
     let oracle = FakeOracle(|scenario: &Scenario| {
         has_kind(scenario, &first) && has_kind(scenario, &second) && has_operation(scenario, op) && delayed(scenario)
@@ -82,7 +82,7 @@ fn shrinking_keeps_exactly_the_necessary_elements() {
     assert_eq!(shrunk.before.operations, 200);
     assert!(shrunk.necessity.iter().all(|row| row.needed && row.verdict_without == "passes"), "{:?}", shrunk.necessity);
     assert_eq!(shrunk.necessity.len(), kinds + 1, "expected one row per fault and message fault, and none for jitter");
-    assert_eq!(explicit(&shrunk.scenario).seed, 3, "the seed should be unchanged");
+    assert_eq!(explicit_run(&shrunk.scenario).seed, 3, "the seed should be unchanged");
     assert!(shrunk.scenario.expect.is_empty() && shrunk.scenario.nemesis.is_none());
     // The result round-trips through TOML.
     let text = shrunk.scenario.to_toml();
@@ -92,7 +92,7 @@ fn shrinking_keeps_exactly_the_necessary_elements() {
 #[test]
 fn unnecessary_faults_are_removed_when_budget_runs_out() {
     let recorded = recorded(3);
-    let run = explicit(&recorded);
+    let run = explicit_run(&recorded);
     let (kind, op) = (run.schedule[4].kind.clone(), run.script[50].id);
     let oracle = FakeOracle(|scenario: &Scenario| has_kind(scenario, &kind) && has_operation(scenario, op));
     // A budget of two full runs is too small for any reduction.
@@ -127,13 +127,17 @@ fn result_is_valid_failing_and_minimal_for_random_conditions() {
         let minimized = &shrunk.scenario;
         assert!(shrunk.finished && fails(minimized), "seed {seed}: {:?}", shrunk.after);
         for fault in 0..shrunk.after.faults {
-            assert!(!fails(&simplify::without_faults(minimized, fault, fault + 1)), "seed {seed}: fault {fault}");
+            assert!(
+                !fails(&list_reductions::without_faults(minimized, fault, fault + 1)),
+                "seed {seed}: fault {fault}"
+            );
         }
         for op in 0..shrunk.after.operations {
-            assert!(!fails(&simplify::without_operations(minimized, op, op + 1)), "seed {seed}: operation {op}");
+            assert!(!fails(&list_reductions::without_operations(minimized, op, op + 1)), "seed {seed}: operation {op}");
         }
         for node in 0..shrunk.after.nodes {
-            let fewer = hosts::without_nodes(minimized, node, node + 1).filter(|fewer| fewer.validate().is_ok());
+            let fewer =
+                host_reductions::without_nodes(minimized, node, node + 1).filter(|fewer| fewer.validate().is_ok());
             assert!(!fewer.is_some_and(|fewer| fails(&fewer)), "seed {seed}: node {node}");
         }
     }
@@ -201,10 +205,10 @@ fn first_failing_candidate_is_accepted_and_later_ones_are_not_charged() {
     let oracle = FakeOracle(|scenario: &Scenario| ScenarioSize::from_scenario(scenario).operations != 190);
     for jobs in [1, 3] {
         let limits = ShrinkLimits { jobs, ..LIMITS };
-        let mut search = Search::new(&recorded, "broken", &oracle, &limits).unwrap();
-        let without = |count| Some(simplify::without_operations(&recorded, 0, count));
+        let mut search = ShrinkSearch::new(&recorded, "broken", &oracle, &limits).unwrap();
+        let without = |count| Some(list_reductions::without_operations(&recorded, 0, count));
         assert_eq!(search.try_candidates([None, without(10), without(20), without(30)]), Some(2));
-        assert_eq!((ScenarioSize::from_scenario(search.best()).operations, search.trials()), (180, 3));
+        assert_eq!((ScenarioSize::from_scenario(search.best()).operations, search.trial_count()), (180, 3));
     }
 }
 
@@ -213,17 +217,17 @@ fn ddmin_finds_jointly_necessary_operations() {
     let recorded = recorded(2);
     let needed = [7, 8, 150];
     let oracle = FakeOracle(|scenario: &Scenario| needed.iter().all(|id| has_operation(scenario, *id)));
-    let mut search = Search::new(&recorded, "broken", &oracle, &LIMITS).unwrap();
+    let mut search = ShrinkSearch::new(&recorded, "broken", &oracle, &LIMITS).unwrap();
     ddmin(
         &mut search,
         1,
-        |scenario| explicit(scenario).script.len(),
-        |base, from, to| Some(simplify::without_operations(base, from, to)),
+        |scenario| explicit_run(scenario).script.len(),
+        |base, from, to| Some(list_reductions::without_operations(base, from, to)),
     );
     assert!(search.accepted_count() > 0);
-    let ids: Vec<u32> = explicit(search.best()).script.iter().map(|op| op.id).collect();
+    let ids: Vec<u32> = explicit_run(search.best()).script.iter().map(|op| op.id).collect();
     assert_eq!(ids, needed);
-    assert!(search.trials() < 100, "{} trials for 3 of 200", search.trials());
+    assert!(search.trial_count() < 100, "{} trials for 3 of 200", search.trial_count());
 }
 
 /// Returns a scenario with sites east (3 nodes, 2 clients) and west (2 nodes, 1 client). Hosts 1 to 5 are nodes, and 6
@@ -236,8 +240,8 @@ fn two_sites() -> Scenario {
     let fault = |at_ms, kind| Fault { at_ms, for_ms: Some(500), kind, when: None };
     let op = |id, client, at_us, op| ScriptedOp { id, client, at_us, op, fixed_expectation: false };
     let message_fault = |from, to| {
-        let index = MessageKey { from: HostId(from), to: HostId(to), kind: MessageKind::Request, n: 0 };
-        MessageFault { key: index, action: MessageFaultKind::Lose, us: 0 }
+        let message_key = MessageKey { from: HostId(from), to: HostId(to), kind: MessageKind::Request, n: 0 };
+        MessageFault { key: message_key, action: MessageFaultKind::Lose, us: 0 }
     };
     with_explicit(&scenario, |explicit| {
         explicit.schedule = vec![
@@ -258,52 +262,52 @@ fn two_sites() -> Scenario {
 
 fn fault_descriptions(scenario: &Scenario) -> Vec<String> {
     scenario.validate().unwrap();
-    explicit(scenario).schedule.iter().map(|fault| fault.kind.to_string()).collect()
+    explicit_run(scenario).schedule.iter().map(|fault| fault.kind.to_string()).collect()
 }
 
 fn message_faults(scenario: &Scenario) -> Vec<(u16, u16)> {
-    let message_faults = explicit(scenario).message_faults.as_deref().unwrap();
+    let message_faults = explicit_run(scenario).message_faults.as_deref().unwrap();
     message_faults.iter().map(|message_fault| (message_fault.key.from.0, message_fault.key.to.0)).collect()
 }
 
 #[test]
 fn remaining_hosts_are_renumbered_everywhere() {
     let base = two_sites();
-    let fewer = hosts::without_nodes(&base, 1, 2).unwrap();
+    let fewer = host_reductions::without_nodes(&base, 1, 2).unwrap();
     assert_eq!(
         fault_descriptions(&fewer),
         ["partition n3 | n4", "one-way partition west -> east.clients", "ring of majorities n4, n3, n2, n1"]
     );
     assert_eq!(message_faults(&fewer), [(2, 4), (5, 1), (6, 3)]);
 
-    let west_alone = hosts::without_site(&base, 0).unwrap();
+    let west_alone = host_reductions::without_site(&base, 0).unwrap();
     assert_eq!(fault_descriptions(&west_alone), ["partition n1 | n2"]);
     assert_eq!(message_faults(&west_alone), [(3, 1)]);
-    let script = &explicit(&west_alone).script;
+    let script = &explicit_run(&west_alone).script;
     assert_eq!(script.iter().map(|op| (op.id, op.client)).collect::<Vec<_>>(), [(9, 0)]);
     assert_eq!((west_alone.workload.operations, west_alone.workload.cas), (1, 1));
 
     // Without clients, east has no client host, so west's client host is renumbered.
     assert_eq!(west_alone.workload.start_ms, 5000);
-    let quiet_east = hosts::without_clients(&base, 0, 2).unwrap();
+    let quiet_east = host_reductions::without_clients(&base, 0, 2).unwrap();
     assert_eq!(message_faults(&quiet_east), [(2, 3), (3, 5), (6, 4)]);
     assert_eq!(
         fault_descriptions(&quiet_east).len(),
         3,
         "the one-way partition should be removed along with its target"
     );
-    assert_eq!(hosts::without_clients(&base, 0, 3), None);
-    assert_eq!(hosts::without_nodes(&base, 0, 5), None);
-    assert_eq!(hosts::client_count(&hosts::merge_clients(&base, 1, 2).unwrap()), 2);
+    assert_eq!(host_reductions::without_clients(&base, 0, 3), None);
+    assert_eq!(host_reductions::without_nodes(&base, 0, 5), None);
+    assert_eq!(host_reductions::client_count(&host_reductions::merge_clients(&base, 1, 2).unwrap()), 2);
 }
 
 #[test]
 fn latency_is_kept_while_both_sites_remain() {
     let mut base = two_sites();
-    base.sites.push(Site { name: "north".into(), nodes: 1, clients: 0, ..base.sites[0].clone() });
+    base.sites.push(SiteConfig { name: "north".into(), nodes: 1, clients: 0, ..base.sites[0].clone() });
     let between = |a: &str, b: &str| SitePairLatency { a: a.into(), b: b.into(), ms: 20 };
     base.latency.between = vec![between("east", "west"), between("west", "north"), between("north", "east")];
-    let fewer = hosts::without_site(&base, 2).unwrap();
+    let fewer = host_reductions::without_site(&base, 2).unwrap();
     assert_eq!(fewer.latency.between, [between("east", "west")]);
 }
 
@@ -318,57 +322,68 @@ fn scheduled_message_faults_and_jitter_can_be_removed() {
         explicit.message_faults = None;
     });
     assert_eq!(fault_descriptions(&disturbed).len(), count + 1);
-    assert_eq!(fault_descriptions(&simplify::without_scheduled_message_faults(&disturbed)), fault_descriptions(&base));
+    assert_eq!(
+        fault_descriptions(&list_reductions::without_scheduled_message_faults(&disturbed)),
+        fault_descriptions(&base)
+    );
     let chaos = disturbed.messages;
     assert!(chaos.jitter_ms > 0 && chaos.loss_ppm > 0);
-    assert_eq!(simplify::without_jitter(&disturbed).messages, MessageChaos { jitter_ms: 0, ..chaos });
+    assert_eq!(list_reductions::without_jitter(&disturbed).messages, MessageChaos { jitter_ms: 0, ..chaos });
 }
 
 #[test]
 fn keys_are_renumbered_or_unused_keys_removed() {
     let mut base = two_sites();
     base.workload.keys = 20;
-    let [compact, lowered, middle] = simplify::fewer_keys(&base).try_into().unwrap();
-    let keys = |scenario: &Scenario| explicit(scenario).script.iter().map(|op| op.op.key().0).collect::<Vec<_>>();
+    let [compact, lowered, middle] = list_reductions::fewer_keys(&base).try_into().unwrap();
+    let keys = |scenario: &Scenario| explicit_run(scenario).script.iter().map(|op| op.op.key().0).collect::<Vec<_>>();
     assert_eq!((keys(&compact), compact.workload.keys), (vec![0, 1, 0], 2));
     assert_eq!((keys(&lowered), lowered.workload.keys), (vec![2, 7, 2], 8));
     assert_eq!(middle.workload.keys, 16);
     base.workload.keys = 16;
-    assert_eq!(simplify::fewer_keys(&base).len(), 2, "a candidate must have strictly fewer keys");
-    let put = simplify::replace_cas_with_put(&two_sites(), 2).unwrap();
-    assert_eq!(explicit(&put).script[2].op, Op::Put { key: Key(2), value: 9 });
-    assert_eq!(simplify::replace_cas_with_put(&put, 2), None);
+    assert_eq!(list_reductions::fewer_keys(&base).len(), 2, "a candidate must have strictly fewer keys");
+    let put = list_reductions::replace_cas_with_put(&two_sites(), 2).unwrap();
+    assert_eq!(explicit_run(&put).script[2].op, Op::Put { key: Key(2), value: 9 });
+    assert_eq!(list_reductions::replace_cas_with_put(&put, 2), None);
 }
 
 #[test]
-fn time_reductions_truncate_excise_halve_and_round() {
-    let base = simplify::without_unused_fields(&two_sites(), "short");
+fn time_reductions_truncate_remove_halve_and_round() {
+    let base = list_reductions::without_unused_fields(&two_sites(), "short");
     let times = |scenario: &Scenario| -> Vec<(u64, Option<u64>)> {
         scenario.validate().unwrap();
-        explicit(scenario).schedule.iter().map(|fault| (fault.at_ms, fault.for_ms)).collect()
+        explicit_run(scenario).schedule.iter().map(|fault| (fault.at_ms, fault.for_ms)).collect()
     };
-    let planned = |scenario: &Scenario| explicit(scenario).script.iter().map(|op| op.at_us / 1000).collect::<Vec<_>>();
-    let short = time::truncate(&base, 2200).unwrap();
+    let scheduled_ms =
+        |scenario: &Scenario| explicit_run(scenario).script.iter().map(|op| op.at_us / 1000).collect::<Vec<_>>();
+    let short = time_reductions::truncate(&base, 2200).unwrap();
     assert_eq!(times(&short), [(1000, Some(500)), (2000, Some(200))]);
-    assert_eq!((planned(&short), short.timing.duration_ms), (vec![1000, 2000], 2200));
-    let shorter = time::truncate(&base, 2000).unwrap();
-    assert_eq!((times(&shorter), planned(&shorter)), (vec![(1000, Some(500))], vec![1000]));
-    assert_eq!(time::truncate(&base, 60_000), None);
-    assert_eq!(time::candidate_end_times(10_000, Some(9_900)), [4950, 7425], "end times must precede the original end");
+    assert_eq!((scheduled_ms(&short), short.timing.duration_ms), (vec![1000, 2000], 2200));
+    let shorter = time_reductions::truncate(&base, 2000).unwrap();
+    assert_eq!((times(&shorter), scheduled_ms(&shorter)), (vec![(1000, Some(500))], vec![1000]));
+    assert_eq!(time_reductions::truncate(&base, 60_000), None);
+    assert_eq!(
+        time_reductions::candidate_end_times(10_000, Some(9_900)),
+        [4950, 7425],
+        "end times must precede the original end"
+    );
 
     // From the middle of the second fault to the middle of the third.
-    let less = time::excise(&base, 2300, 3100).unwrap();
-    assert_eq!(times(&less), [(1000, Some(500)), (2000, Some(300)), (2300, Some(400)), (3200, Some(500))]);
-    assert_eq!((planned(&less), less.timing.duration_ms), (vec![1000, 2000, 4200], 59_200));
-    assert_eq!((time::excise(&base, 2000, 2000), time::excise(&base, 0, 60_000)), (None, None));
-    assert_eq!(times(&time::halve_fault(&base, 0, false).unwrap())[0], (1000, Some(250)));
-    assert_eq!(times(&time::halve_fault(&base, 0, true).unwrap())[0], (1250, Some(250)));
-    let odd = with_explicit(&base, |explicit| {
+    let excised = time_reductions::remove_interval(&base, 2300, 3100).unwrap();
+    assert_eq!(times(&excised), [(1000, Some(500)), (2000, Some(300)), (2300, Some(400)), (3200, Some(500))]);
+    assert_eq!((scheduled_ms(&excised), excised.timing.duration_ms), (vec![1000, 2000, 4200], 59_200));
+    assert_eq!(
+        (time_reductions::remove_interval(&base, 2000, 2000), time_reductions::remove_interval(&base, 0, 60_000)),
+        (None, None)
+    );
+    assert_eq!(times(&time_reductions::halve_fault(&base, 0, false).unwrap())[0], (1000, Some(250)));
+    assert_eq!(times(&time_reductions::halve_fault(&base, 0, true).unwrap())[0], (1250, Some(250)));
+    let unaligned = with_explicit(&base, |explicit| {
         explicit.schedule[0].at_ms = 1013;
         explicit.schedule[1].for_ms = Some(7);
         explicit.script[0].at_us = 1_012_345;
     });
-    assert_eq!(time::halve_fault(&odd, 1, false), None, "half the duration is less than one tick");
-    assert_eq!(times(&time::round_faults(&odd, 10))[..2], [(1010, Some(500)), (2000, Some(7))]);
-    assert_eq!(planned(&time::round_operations(&odd, 10))[0], 1010);
+    assert_eq!(time_reductions::halve_fault(&unaligned, 1, false), None, "half the duration is less than one tick");
+    assert_eq!(times(&time_reductions::round_faults(&unaligned, 10))[..2], [(1010, Some(500)), (2000, Some(7))]);
+    assert_eq!(scheduled_ms(&time_reductions::round_operations(&unaligned, 10))[0], 1010);
 }

@@ -4,15 +4,15 @@
 //! and the order in which faults end is irrelevant. On a link, a partition takes precedence over a hold, and a hold
 //! over a delay. Extra delays combine as their maximum, and independent probabilities p and q as 1 - (1 - p)(1 - q).
 
-pub use super::state::{ClockState, DiskState, LinkState, LinkStatus, ProcessState};
-use super::state::{MAX_DRIFT_PPM, MIN_DRIFT_PPM};
+pub use super::component_state::{ClockSkew, DiskState, LinkState, LinkStatus, ProcessState};
+use super::component_state::{MAX_DRIFT_PPM, MIN_DRIFT_PPM};
+pub use super::schedule_validation::{ScheduleError, validate_schedule};
 pub use super::timeline::{FaultTimeline, FaultTransition, TransitionKind};
-pub use super::topology::{ResolvedTarget, SiteHosts, SiteSpec, TargetRole, Topology, UnknownTarget};
-pub use super::validate::{ScheduleError, validate};
+pub use super::topology::{ParsedTarget, SiteHosts, SiteSpec, TargetRole, Topology, UnknownTargetError};
 
 use super::effect::{FaultEffect, LinkSet, TargetResolver};
 use super::executed_schedule;
-use super::model::{Fault, FaultKind, MessageChaos, Schedule};
+use super::schedule::{Fault, FaultKind, FaultSchedule, MessageChaos};
 use schism_disk::faults::PowerLossPoint;
 use schism_trace::{HostId, HostSet, MessageKind};
 
@@ -27,7 +27,7 @@ struct ActiveEffect {
 #[derive(Debug, Clone, PartialEq)]
 pub struct ActiveFaults {
     topology: Topology,
-    schedule: Schedule,
+    schedule: FaultSchedule,
     baseline: MessageChaos,
     effects: Vec<Option<ActiveEffect>>,
     /// The order in which faults are combined, if it differs from schedule order. Once a trigger has fired, faults are
@@ -39,7 +39,7 @@ pub struct ActiveFaults {
     chaos: Vec<MessageChaos>,
     processes: Vec<ProcessState>,
     disks: Vec<DiskState>,
-    clocks: Vec<ClockState>,
+    clocks: Vec<ClockSkew>,
     voters: Option<HostSet>,
 }
 
@@ -51,11 +51,11 @@ impl ActiveFaults {
     /// Returns an error if the schedule is invalid for this topology. See [`validate`].
     pub fn new(
         topology: &Topology,
-        schedule: &Schedule,
+        schedule: &FaultSchedule,
         baseline: MessageChaos,
         duration_ms: u64,
     ) -> Result<ActiveFaults, ScheduleError> {
-        validate(&schedule.faults, topology, duration_ms)?;
+        validate_schedule(&schedule.faults, topology, duration_ms)?;
         let hosts = topology.host_count();
         Ok(ActiveFaults {
             topology: topology.clone(),
@@ -67,22 +67,20 @@ impl ActiveFaults {
             chaos: Vec::new(),
             processes: vec![ProcessState::Running; hosts],
             disks: vec![DiskState::default(); hosts],
-            clocks: vec![ClockState::default(); hosts],
+            clocks: vec![ClockSkew::default(); hosts],
             voters: None,
         })
     }
 
     /// Returns the role that must be resolved when `fault` starts, if any.
-    pub fn role(&self, fault: u32) -> Option<TargetRole> {
+    pub fn target_role(&self, fault: u32) -> Option<TargetRole> {
         self.schedule.faults[fault as usize].kind.role()
     }
 
-    /// Adds an unscheduled fault and returns its index. Call [`ActiveFaults::start`] to start it.
-    ///
-    /// # Errors
-    /// Returns an error if the fault is invalid for this topology. See [`validate`].
-    pub fn add(&mut self, fault: Fault) -> Result<u32, ScheduleError> {
-        validate(std::slice::from_ref(&fault), &self.topology, u64::MAX)?;
+    /// Registers an unscheduled fault without starting it, and returns its index. Call [`ActiveFaults::start`] to start
+    /// the fault.
+    pub fn register(&mut self, fault: Fault) -> Result<u32, ScheduleError> {
+        validate_schedule(std::slice::from_ref(&fault), &self.topology, u64::MAX)?;
         self.schedule.faults.push(fault);
         self.effects.push(None);
         Ok(self.effects.len() as u32 - 1)
@@ -97,19 +95,19 @@ impl ActiveFaults {
     }
 
     /// Replaces a fault whose trigger has fired with the result of [`executed_schedule::to_timed_fault`]. Call
-    /// [`ActiveFaults::start`] to start it.
+    /// [`ActiveFaults::start`] to start the replacement.
     pub fn replace_triggered(&mut self, fault: u32, timed: Fault) {
         self.schedule.faults[fault as usize] = timed;
         self.order = Some(executed_schedule::start_order(&self.schedule));
     }
 
     /// Returns the schedule, with actual start times for the triggers that have fired.
-    pub fn schedule(&self) -> &Schedule {
+    pub fn schedule(&self) -> &FaultSchedule {
         &self.schedule
     }
 
-    /// Starts a fault. `role_holder` is the host that holds the fault's role. If no host holds it, the fault has no
-    /// effect.
+    /// Starts a fault. If the fault targets a role, `role_holder` is the host that holds the role; when that is `None`,
+    /// the role matches no host.
     pub fn start(&mut self, fault: u32, role_holder: Option<HostId>) {
         let kind = &self.schedule.faults[fault as usize].kind;
         let effect = kind.effect(&TargetResolver { topology: &self.topology, role_holder });
@@ -132,9 +130,9 @@ impl ActiveFaults {
     }
 
     /// Applies a timeline transition. `role_holder` is used only when a fault starts.
-    pub fn apply(&mut self, transition: &FaultTransition, resolved: Option<HostId>) {
+    pub fn apply(&mut self, transition: &FaultTransition, role_holder: Option<HostId>) {
         match transition.kind {
-            TransitionKind::Start => self.start(transition.fault, resolved),
+            TransitionKind::Start => self.start(transition.fault, role_holder),
             TransitionKind::End => self.end(transition.fault),
             TransitionKind::FlapUp => self.flap(transition.fault, false),
             TransitionKind::FlapDown => self.flap(transition.fault, true),
@@ -147,17 +145,17 @@ impl ActiveFaults {
     }
 
     /// Returns the indices of the active faults in ascending order.
-    pub fn faults(&self) -> impl Iterator<Item = u32> + '_ {
+    pub fn active_indices(&self) -> impl Iterator<Item = u32> + '_ {
         (0u32..).zip(&self.effects).filter(|(_, active)| active.is_some()).map(|(fault, _)| fault)
     }
 
     /// Returns the state of the directed link from `from` to `to`.
-    pub fn link(&self, from: HostId, to: HostId) -> LinkState {
+    pub fn link_state(&self, from: HostId, to: HostId) -> LinkState {
         self.links[self.link_index(from, to)]
     }
 
     /// Returns the baseline message chaos combined with the active message faults for this link and kind.
-    pub fn chaos(&self, from: HostId, to: HostId, kind: MessageKind) -> MessageChaos {
+    pub fn message_chaos(&self, from: HostId, to: HostId, kind: MessageKind) -> MessageChaos {
         match self.chaos.get(self.link_index(from, to) * MessageKind::ALL.len() + kind as usize) {
             Some(chaos) => *chaos,
             None => self.baseline,
@@ -165,17 +163,17 @@ impl ActiveFaults {
     }
 
     /// Returns the message chaos that applies when no message fault is active.
-    pub fn baseline(&self) -> MessageChaos {
+    pub fn baseline_chaos(&self) -> MessageChaos {
         self.baseline
     }
 
     /// Returns the state of the process on `host`.
-    pub fn process(&self, host: HostId) -> ProcessState {
+    pub fn process_state(&self, host: HostId) -> ProcessState {
         self.processes[host.index()]
     }
 
     /// Returns the state of the disk on `host`.
-    pub fn disk(&self, host: HostId) -> DiskState {
+    pub fn disk_state(&self, host: HostId) -> DiskState {
         self.disks[host.index()]
     }
 
@@ -190,9 +188,9 @@ impl ActiveFaults {
 
     /// Returns the clock skew of `host`. The combined drift is clamped to the range of a single fault, so a clock never
     /// runs backwards.
-    pub fn clock(&self, host: HostId) -> ClockState {
+    pub fn clock_state(&self, host: HostId) -> ClockSkew {
         let sum = self.clocks[host.index()];
-        ClockState { drift_ppm: sum.drift_ppm.clamp(MIN_DRIFT_PPM, MAX_DRIFT_PPM), ..sum }
+        ClockSkew { drift_ppm: sum.drift_ppm.clamp(MIN_DRIFT_PPM, MAX_DRIFT_PPM), ..sum }
     }
 
     /// Returns the requested voters. The last active membership fault in the schedule wins. If there is none, all nodes
@@ -220,27 +218,27 @@ impl ActiveFaults {
         self.links.fill(LinkState::default());
         self.processes.fill(ProcessState::Running);
         self.disks.fill(DiskState::default());
-        self.clocks.fill(ClockState::default());
+        self.clocks.fill(ClockSkew::default());
         self.chaos.clear();
         self.voters = None;
         let hosts = self.topology.host_count();
         let order = self.order.clone().unwrap_or_else(|| (0..self.effects.len()).collect());
-        let active = order.iter().filter_map(|at| Some((*at as u32, self.effects[*at].as_ref()?)));
+        let active = order.iter().filter_map(|index| Some((*index as u32, self.effects[*index].as_ref()?)));
         for (fault, active) in active.filter(|(_, active)| !active.dormant) {
             match &active.effect {
                 FaultEffect::Partition(links) => {
-                    for_each_link_index(links, hosts, |at| self.links[at].partitioned = true)
+                    for_each_link_index(links, hosts, |index| self.links[index].partitioned = true)
                 }
-                FaultEffect::Hold(links) => for_each_link_index(links, hosts, |at| self.links[at].hold = true),
-                FaultEffect::Delay(links, ns) => for_each_link_index(links, hosts, |at| {
-                    self.links[at].extra_ns = self.links[at].extra_ns.max(*ns);
+                FaultEffect::Hold(links) => for_each_link_index(links, hosts, |index| self.links[index].hold = true),
+                FaultEffect::Delay(links, ns) => for_each_link_index(links, hosts, |index| {
+                    self.links[index].extra_ns = self.links[index].extra_ns.max(*ns);
                 }),
                 FaultEffect::Messages { links, kinds, chaos } => {
                     let width = MessageKind::ALL.len();
                     self.chaos.resize(hosts * hosts * width, self.baseline);
-                    for_each_link_index(links, hosts, |at| {
+                    for_each_link_index(links, hosts, |index| {
                         for kind in kinds {
-                            let cell = &mut self.chaos[at * width + *kind as usize];
+                            let cell = &mut self.chaos[index * width + *kind as usize];
                             *cell = cell.combine(chaos);
                         }
                     });
@@ -260,9 +258,9 @@ impl ActiveFaults {
                 }
                 FaultEffect::PowerLoss { set, torn, at_operation, from_seek } => {
                     for host in set.iter() {
-                        let power_at =
+                        let power_loss_at =
                             at_operation.map(|nth| PowerLossPoint { fault_id: fault, nth, from_seek: *from_seek });
-                        let state = DiskState { torn: *torn, power_at, ..DiskState::default() };
+                        let state = DiskState { torn: *torn, power_loss_at, ..DiskState::default() };
                         self.disks[host.index()] = self.disks[host.index()].combine(&state);
                         if at_operation.is_none() {
                             self.processes[host.index()] = ProcessState::PoweredOff;

@@ -1,9 +1,9 @@
 //! The trait and metadata that define a kind of fault. Each kind has its own module in [`super::kinds`].
 
 use super::effect::{FaultEffect, TargetResolver};
-use super::field::FieldDescriptor;
-use super::field_validation::{FieldError, TargetValidator};
-use super::ranges::NemesisRanges;
+use super::field_descriptor::FieldDescriptor;
+use super::field_validation::{FieldValidationError, TargetValidator};
+use super::nemesis_ranges::NemesisRanges;
 use super::remaining_hosts::RemainingHosts;
 use super::sampler::FaultSampler;
 use super::topology::Target;
@@ -27,7 +27,7 @@ pub trait FaultDefinition: Sized + fmt::Display + 'static {
     /// # Panics
     /// The default implementation checks that the single target is a node or a role, and panics if there is none. Kinds
     /// without a single target must override it.
-    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldError> {
+    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldValidationError> {
         validator.validate_node_or_role(self.target().expect("a kind without a single target must override `validate`"))
     }
 

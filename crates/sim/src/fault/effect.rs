@@ -1,8 +1,8 @@
 //! The effect of a single fault, with its targets resolved to hosts.
 
+use super::component_state::{ClockSkew, DiskState, ProcessState};
 use super::message_chaos::MessageChaos;
-use super::state::{ClockState, DiskState, ProcessState};
-use super::topology::{ResolvedTarget, Target, Topology};
+use super::topology::{ParsedTarget, Target, Topology};
 use schism_trace::{HostId, HostSet, MessageKind};
 
 /// The effect of a fault on specific hosts or links. [`super::active_faults`] combines effects of the same variant.
@@ -27,7 +27,7 @@ pub enum FaultEffect {
     Process(HostSet, ProcessState),
     /// Disks are slow or faulty.
     Disk(HostSet, DiskState),
-    /// Only the n-th operation of each disk fails.
+    /// Only the operation with the given number fails on each of these hosts' disks.
     DiskError(HostSet, u64),
     /// Nodes lose power, immediately or at a given disk operation.
     PowerLoss {
@@ -41,7 +41,7 @@ pub enum FaultEffect {
         from_seek: bool,
     },
     /// Clocks are skewed.
-    Clock(HostSet, ClockState),
+    Clock(HostSet, ClockSkew),
     /// The set of voters changes to these nodes.
     Voters(HostSet),
 }
@@ -104,7 +104,7 @@ impl LinkSet {
     }
 }
 
-/// A resolver from a fault's targets to the hosts that they denote when the fault starts.
+/// Resolves a fault's targets to the hosts that they denote when the fault starts.
 #[derive(Debug, Clone, Copy)]
 pub struct TargetResolver<'a> {
     /// The hosts of the run.
@@ -117,9 +117,9 @@ impl TargetResolver<'_> {
     /// Returns the union of the hosts that `targets` denote.
     pub fn resolve_all(&self, targets: &[Target]) -> HostSet {
         targets.iter().fold(HostSet::EMPTY, |set, target| {
-            set.union(match self.topology.resolve(target) {
-                Ok(ResolvedTarget::Hosts(hosts)) => hosts,
-                Ok(ResolvedTarget::Role(_)) => self.role_holder.into_iter().collect(),
+            set.union(match self.topology.parse_target(target) {
+                Ok(ParsedTarget::Hosts(hosts)) => hosts,
+                Ok(ParsedTarget::Role(_)) => self.role_holder.into_iter().collect(),
                 Err(_) => HostSet::EMPTY,
             })
         })

@@ -4,7 +4,7 @@
 //! which is stored in run results and recordings, so replay and shrinking do not depend on triggers.
 
 use super::kinds::FaultKind;
-use super::model::{Fault, Schedule};
+use super::schedule::{Fault, FaultSchedule};
 use super::topology::{Target, TargetRole, Topology};
 use schism_trace::HostId;
 
@@ -21,25 +21,25 @@ pub struct TriggerFiring {
 /// The fault ends no later than `duration_ms`, when the load ends.
 pub fn to_timed_fault(fault: &Fault, firing: TriggerFiring, topology: &Topology, duration_ms: u64) -> Fault {
     let for_ms = fault.for_ms.map(|length| length.min(duration_ms - firing.at_ms));
-    let node_name = topology.name(firing.node);
+    let node_name = topology.host_name(firing.node);
     Fault { at_ms: firing.at_ms, for_ms, kind: fault.kind.with_role(TargetRole::There, node_name), when: None }
 }
 
 /// Returns the schedule as executed, sorted by start time and without the faults whose triggers never fired.
 ///
 /// The second value maps each index in `schedule` to its index in the new schedule.
-pub fn resolve_triggers(schedule: &Schedule) -> (Schedule, Vec<Option<u32>>) {
-    let is_done = |fault: &&usize| schedule.faults[**fault].when.is_none();
-    let order: Vec<usize> = start_order(schedule).iter().filter(is_done).copied().collect();
+pub fn resolve_triggers(schedule: &FaultSchedule) -> (FaultSchedule, Vec<Option<u32>>) {
+    let is_timed = |fault: &&usize| schedule.faults[**fault].when.is_none();
+    let order: Vec<usize> = start_order(schedule).iter().filter(is_timed).copied().collect();
     let mut new_indices = vec![None; schedule.faults.len()];
     for (new, old) in (0u32..).zip(&order) {
         new_indices[*old] = Some(new);
     }
-    (Schedule { faults: order.iter().map(|fault| schedule.faults[*fault].clone()).collect() }, new_indices)
+    (FaultSchedule { faults: order.iter().map(|fault| schedule.faults[*fault].clone()).collect() }, new_indices)
 }
 
 /// Returns the indices of the faults, stably sorted by start time.
-pub fn start_order(schedule: &Schedule) -> Vec<usize> {
+pub fn start_order(schedule: &FaultSchedule) -> Vec<usize> {
     let mut order: Vec<usize> = (0..schedule.faults.len()).collect();
     order.sort_by_key(|fault| schedule.faults[*fault].at_ms);
     order
@@ -129,15 +129,16 @@ mod tests {
             triggered.to_string(),
             "crash of @there, for 0.900 s, when a node becomes leader, 20 ms later, not before 1.000 s"
         );
-        let begun = to_timed_fault(&triggered, TriggerFiring { at_ms: 1500, node: HostId(2) }, &two_sites(), 2000);
-        let plain =
+        let converted = to_timed_fault(&triggered, TriggerFiring { at_ms: 1500, node: HostId(2) }, &two_sites(), 2000);
+        let timed =
             Fault { at_ms: 1500, for_ms: Some(500), kind: Crash { target: Target("n2".into()) }.into(), when: None };
-        assert_eq!(begun, plain, "the fault ends with the load");
+        assert_eq!(converted, timed, "the fault ends with the load");
         // The trigger of the first fault never fired.
-        let early = Fault { at_ms: 100, ..plain.clone() };
-        let (schedule, moved) = resolve_triggers(&Schedule { faults: vec![triggered, plain.clone(), early.clone()] });
-        assert_eq!(schedule.faults, [early, plain]);
-        assert_eq!(moved, [None, Some(1), Some(0)]);
+        let early = Fault { at_ms: 100, ..timed.clone() };
+        let (schedule, new_indices) =
+            resolve_triggers(&FaultSchedule { faults: vec![triggered, timed.clone(), early.clone()] });
+        assert_eq!(schedule.faults, [early, timed]);
+        assert_eq!(new_indices, [None, Some(1), Some(0)]);
     }
 
     #[test]

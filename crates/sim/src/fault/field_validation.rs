@@ -1,21 +1,21 @@
 //! Validation of the targets and numeric ranges in a fault's fields.
 
 use super::message_chaos::MessageChaos;
-use super::topology::{ResolvedTarget, Target, Topology};
+use super::topology::{ParsedTarget, Target, Topology};
 use schism_trace::HostSet;
 use std::ops::RangeInclusive;
 
-/// A validation error: the field name, the problem, and a hint on the allowed values.
-pub type FieldError = (&'static str, String, String);
+/// An error in one field of a fault, as (field name, problem, hint on the allowed values).
+pub type FieldValidationError = (&'static str, String, String);
 
 /// The valid range of durations and counts. The upper bound, one day in milliseconds, prevents overflow in nanoseconds.
 pub(crate) const POSITIVE_RANGE: RangeInclusive<u64> = 1..=86_400_000;
 /// The valid range of probabilities, in parts per million.
-pub(crate) const PROBABILITY_PPM: RangeInclusive<u32> = 0..=1_000_000;
+pub(crate) const PROBABILITY_RANGE_PPM: RangeInclusive<u32> = 0..=1_000_000;
 /// The valid range of message delays, in milliseconds.
-pub(crate) const DELAY_MS: RangeInclusive<u64> = 0..=3_600_000;
+pub(crate) const DELAY_RANGE_MS: RangeInclusive<u64> = 0..=3_600_000;
 
-/// Creates a validation error for `field`.
+/// Returns `Err` with a validation error for `field`.
 ///
 /// # Errors
 /// Always returns an error.
@@ -23,12 +23,12 @@ pub fn field_error<T>(
     field: &'static str,
     problem: impl Into<String>,
     help: impl Into<String>,
-) -> Result<T, FieldError> {
+) -> Result<T, FieldValidationError> {
     Err((field, problem.into(), help.into()))
 }
 
 /// Checks that a duration or count is within `POSITIVE_RANGE`.
-pub(crate) fn validate_positive(field: &'static str, value: u64) -> Result<(), FieldError> {
+pub(crate) fn validate_positive(field: &'static str, value: u64) -> Result<(), FieldValidationError> {
     if POSITIVE_RANGE.contains(&value) {
         Ok(())
     } else {
@@ -40,7 +40,7 @@ pub(crate) fn validate_positive(field: &'static str, value: u64) -> Result<(), F
 ///
 /// # Errors
 /// Returns an error if the number is out of range.
-pub fn validate_operation_number(number: Option<u64>) -> Result<(), FieldError> {
+pub fn validate_disk_operation_number(number: Option<u64>) -> Result<(), FieldValidationError> {
     match number {
         Some(n) if !POSITIVE_RANGE.contains(&n) => {
             field_error("at_operation", format!("operation number {n} is out of range"), "allowed: 1 to 86400000")
@@ -49,15 +49,15 @@ pub fn validate_operation_number(number: Option<u64>) -> Result<(), FieldError> 
     }
 }
 
-/// Validates the probabilities and delays of `message_chaos`.
+/// Validates the probabilities and delays in `chaos`.
 ///
 /// # Errors
 /// Returns an error for the first field that is out of range.
-pub fn validate_message_chaos(chaos: &MessageChaos) -> Result<(), FieldError> {
+pub fn validate_message_chaos(chaos: &MessageChaos) -> Result<(), FieldValidationError> {
     let probabilities =
         [("loss_ppm", chaos.loss_ppm), ("reorder_ppm", chaos.reorder_ppm), ("duplicate_ppm", chaos.duplicate_ppm)];
     for (field, ppm) in probabilities {
-        if !PROBABILITY_PPM.contains(&ppm) {
+        if !PROBABILITY_RANGE_PPM.contains(&ppm) {
             return field_error(
                 field,
                 format!("a probability of {ppm} ppm exceeds 100%"),
@@ -69,7 +69,7 @@ pub fn validate_message_chaos(chaos: &MessageChaos) -> Result<(), FieldError> {
         return field_error("reorder_ms", "reordering requires a nonzero delay", "allowed: 1 or more");
     }
     for (field, ms) in [("reorder_ms", chaos.reorder_ms), ("jitter_ms", chaos.jitter_ms)] {
-        if !DELAY_MS.contains(&ms) {
+        if !DELAY_RANGE_MS.contains(&ms) {
             return field_error(field, format!("{ms} ms is longer than an hour"), "allowed: 0 to 3600000");
         }
     }
@@ -96,8 +96,8 @@ impl TargetValidator<'_> {
     ///
     /// # Errors
     /// Returns an error if the list is empty or too long, or contains a role or an unknown name.
-    pub fn resolve_hosts(&self, field: &'static str, targets: &[Target]) -> Result<HostSet, FieldError> {
-        not_empty(field, targets)?;
+    pub fn resolve_hosts(&self, field: &'static str, targets: &[Target]) -> Result<HostSet, FieldValidationError> {
+        validate_not_empty(field, targets)?;
         self.resolve(field, targets, RolePolicy::Rejected)
     }
 
@@ -106,13 +106,17 @@ impl TargetValidator<'_> {
         &self,
         field: &'static str,
         targets: &[Target],
-    ) -> Result<HostSet, FieldError> {
+    ) -> Result<HostSet, FieldValidationError> {
         self.resolve(field, targets, RolePolicy::Rejected)
     }
 
     /// Resolves a non-empty list of targets. Roles are accepted but omitted from the result.
-    pub(crate) fn resolve_hosts_or_role(&self, field: &'static str, targets: &[Target]) -> Result<HostSet, FieldError> {
-        not_empty(field, targets)?;
+    pub(crate) fn resolve_hosts_or_role(
+        &self,
+        field: &'static str,
+        targets: &[Target],
+    ) -> Result<HostSet, FieldValidationError> {
+        validate_not_empty(field, targets)?;
         self.resolve(field, targets, RolePolicy::Allowed)
     }
 
@@ -120,12 +124,12 @@ impl TargetValidator<'_> {
     ///
     /// # Errors
     /// Returns an error unless `target` is a node, the nodes of a site, or a role.
-    pub fn validate_node_or_role(&self, target: &Target) -> Result<(), FieldError> {
+    pub fn validate_node_or_role(&self, target: &Target) -> Result<(), FieldValidationError> {
         let set = self.resolve_hosts_or_role("target", std::slice::from_ref(target))?;
         match set.difference(self.topology.all_nodes()).iter().next() {
             Some(client) => field_error(
                 "target",
-                format!("`{}` includes `{}`, which is not a node", target.0, self.topology.name(client)),
+                format!("`{}` includes `{}`, which is not a node", target.0, self.topology.host_name(client)),
                 "allowed: a node, the nodes of a site (`SITE.nodes`), or a role",
             ),
             None => Ok(()),
@@ -134,14 +138,14 @@ impl TargetValidator<'_> {
 
     /// Returns whether `target` is a role.
     pub(crate) fn is_role(&self, target: &Target) -> bool {
-        matches!(self.topology.resolve(target), Ok(ResolvedTarget::Role(_)))
+        matches!(self.topology.parse_target(target), Ok(ParsedTarget::Role(_)))
     }
 
     /// Validates the groups of a partition.
     ///
     /// # Errors
     /// Returns an error if there are fewer than two groups, a group is invalid, or two groups overlap.
-    pub fn validate_groups(&self, groups: &[Vec<Target>]) -> Result<(), FieldError> {
+    pub fn validate_groups(&self, groups: &[Vec<Target>]) -> Result<(), FieldValidationError> {
         if groups.len() < 2 {
             return field_error(
                 "groups",
@@ -162,18 +166,28 @@ impl TargetValidator<'_> {
     ///
     /// # Errors
     /// Returns an error for `field` if the sets share a host.
-    pub fn validate_disjoint(&self, field: &'static str, first: HostSet, second: HostSet) -> Result<(), FieldError> {
+    pub fn validate_disjoint(
+        &self,
+        field: &'static str,
+        first: HostSet,
+        second: HostSet,
+    ) -> Result<(), FieldValidationError> {
         match first.intersection(second).iter().next() {
             Some(host) => {
-                let problem = format!("`{}` is in two groups", self.topology.name(host));
+                let problem = format!("`{}` is in two groups", self.topology.host_name(host));
                 field_error(field, problem, "allowed: disjoint groups")
             }
             None => Ok(()),
         }
     }
 
-    fn resolve(&self, field: &'static str, targets: &[Target], roles: RolePolicy) -> Result<HostSet, FieldError> {
-        let hosts = self.topology.names.len();
+    fn resolve(
+        &self,
+        field: &'static str,
+        targets: &[Target],
+        roles: RolePolicy,
+    ) -> Result<HostSet, FieldValidationError> {
+        let hosts = self.topology.host_names.len();
         if targets.len() > 3 * hosts {
             return field_error(
                 field,
@@ -183,10 +197,10 @@ impl TargetValidator<'_> {
         }
         let mut set = HostSet::EMPTY;
         for target in targets {
-            match self.topology.resolve(target) {
-                Ok(ResolvedTarget::Hosts(hosts)) => set = set.union(hosts),
-                Ok(ResolvedTarget::Role(_)) if roles == RolePolicy::Allowed => {}
-                Ok(ResolvedTarget::Role(role)) => {
+            match self.topology.parse_target(target) {
+                Ok(ParsedTarget::Hosts(hosts)) => set = set.union(hosts),
+                Ok(ParsedTarget::Role(_)) if roles == RolePolicy::Allowed => {}
+                Ok(ParsedTarget::Role(role)) => {
                     return field_error(
                         field,
                         format!("the role `{role}` is not allowed here"),
@@ -205,7 +219,7 @@ impl TargetValidator<'_> {
     }
 }
 
-fn not_empty(field: &'static str, targets: &[Target]) -> Result<(), FieldError> {
+fn validate_not_empty(field: &'static str, targets: &[Target]) -> Result<(), FieldValidationError> {
     if targets.is_empty() {
         return field_error(field, "the list is empty", "list at least one node or site");
     }

@@ -23,7 +23,7 @@ pub fn format_ms_as_seconds(ms: u64) -> String {
 }
 
 /// Formats fault rates as in `1.5 % lost, up to 2 ms late`.
-pub(crate) fn format_rates(chaos: &MessageChaos) -> String {
+pub(crate) fn format_chaos_rates(chaos: &MessageChaos) -> String {
     let percent = |ppm: u32| f64::from(ppm) / 10_000.0;
     let rates = [("lost", chaos.loss_ppm), ("reordered", chaos.reorder_ppm), ("duplicated", chaos.duplicate_ppm)];
     let mut parts: Vec<String> = rates
@@ -52,7 +52,7 @@ pub fn format_message_fault(message_fault: &MessageFault, topology: &Topology) -
         MessageFaultKind::Delay => format!("{ms} ms late"),
         MessageFaultKind::Duplicate => format!("duplicated after {ms} ms"),
     };
-    format!("{message} from {} to {} {action}", topology.name(key.from), topology.name(key.to))
+    format!("{message} from {} to {} {action}", topology.host_name(key.from), topology.host_name(key.to))
 }
 
 #[cfg(test)]

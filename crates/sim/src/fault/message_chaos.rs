@@ -119,18 +119,18 @@ impl MessageChaos {
     pub const NONE: MessageChaos =
         MessageChaos { loss_ppm: 0, reorder_ppm: 0, reorder_ms: 0, duplicate_ppm: 0, jitter_ms: 0 };
 
-    /// Combines two settings. Independent probabilities p and q yield 1 - (1 - p)(1 - q), and delays yield their
+    /// Combines two sets of rates. Independent probabilities p and q combine as 1 - (1 - p)(1 - q), and delays as their
     /// maximum.
     pub fn combine(&self, other: &MessageChaos) -> MessageChaos {
-        let either = |p: u32, q: u32| {
+        let union_ppm = |p: u32, q: u32| {
             let (p, q) = (u64::from(p.min(1_000_000)), u64::from(q.min(1_000_000)));
             (p + q - p * q / 1_000_000) as u32
         };
         MessageChaos {
-            loss_ppm: either(self.loss_ppm, other.loss_ppm),
-            reorder_ppm: either(self.reorder_ppm, other.reorder_ppm),
+            loss_ppm: union_ppm(self.loss_ppm, other.loss_ppm),
+            reorder_ppm: union_ppm(self.reorder_ppm, other.reorder_ppm),
             reorder_ms: self.reorder_ms.max(other.reorder_ms),
-            duplicate_ppm: either(self.duplicate_ppm, other.duplicate_ppm),
+            duplicate_ppm: union_ppm(self.duplicate_ppm, other.duplicate_ppm),
             jitter_ms: self.jitter_ms.max(other.jitter_ms),
         }
     }
@@ -206,10 +206,10 @@ mod tests {
     fn explicit_faults_reproduce_hashed_decisions() {
         for n in 0..20_000 {
             let decision = CHAOS.decide(9, &message_key(n));
-            let again = decision
+            let rebuilt = decision
                 .message_faults(message_key(n))
                 .fold(DeliveryDecision::default(), |decision, message_fault| decision.with_fault(&message_fault));
-            assert_eq!(decision, again);
+            assert_eq!(decision, rebuilt);
         }
     }
 
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn a_decision_depends_on_its_own_message_only() {
+    fn decision_depends_only_on_seed_and_key() {
         let mut other_kind = message_key(3);
         other_kind.kind = MessageKind::Vote;
         let decisions =

@@ -1,35 +1,35 @@
 //! Fault definitions, the composition of overlapping faults, and the nemesis that generates schedules.
 //!
-//! * [`model`]: faults and schedules. A schedule is generated before the run starts.
+//! * [`schedule`]: faults and schedules. A schedule is generated before the run starts.
 //! * [`kinds`]: one module per kind of fault. Each implements the trait in [`definition`] and describes its fields with
-//!   [`field`].
-//! * [`active_faults`]: combines the [`effect`] of each active fault into the [`state`] of every link, process, disk
-//!   and clock.
+//!   [`field_descriptor`].
+//! * [`active_faults`]: combines the [`effect`] of each active fault into the [`component_state`] of every link,
+//!   process, disk and clock.
 //! * [`topology`]: resolves node, site and role names to hosts.
-//! * [`validate`]: validates a schedule against a topology, using the helpers in [`field_validation`].
+//! * [`schedule_validation`]: validates a schedule against a topology, using the helpers in [`field_validation`].
 //! * [`timeline`]: the ordered start and end transitions of a schedule.
 //! * [`message_chaos`]: the loss, delay and duplication of individual messages.
 //! * [`trigger`]: event-triggered faults, which [`executed_schedule`] converts to timed faults for recording.
 //! * [`format`](mod@format): human-readable descriptions of faults.
-//! * [`nemesis`]: generates schedules, using [`sampler`] and the limits in [`ranges`].
+//! * [`nemesis`]: generates schedules, using [`sampler`] and the limits in [`nemesis_ranges`].
 //! * [`remaining_hosts`]: rewrites targets after shrinking removes hosts.
 
 pub mod active_faults;
+pub mod component_state;
 pub mod definition;
 pub mod effect;
 pub mod executed_schedule;
-pub mod field;
+pub mod field_descriptor;
 pub mod field_validation;
 pub mod format;
 pub mod kinds;
 pub mod message_chaos;
-pub mod model;
 pub mod nemesis;
-pub mod ranges;
+pub mod nemesis_ranges;
 pub mod remaining_hosts;
 pub mod sampler;
-pub mod state;
+pub mod schedule;
+pub mod schedule_validation;
 pub mod timeline;
 pub mod topology;
 pub mod trigger;
-pub mod validate;

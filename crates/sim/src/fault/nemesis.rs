@@ -2,14 +2,14 @@
 //!
 //! Faults may overlap, but a majority of nodes always stays up and every fault ends, so the cluster is expected to
 //! recover. If the kinds are unrestricted, every schedule of eight or more faults contains an isolation of the leader,
-//! a crash, a one-way partition and a partition. Its first fault removes the leader while no other fault is active, so
-//! leadership changes at least once.
+//! a crash, a one-way partition and a partition. The first fault of such a schedule removes the leader while no other
+//! fault is active, so leadership changes at least once.
 
 use super::definition::{FaultDefinition, FaultDescriptor, NemesisPolicy, NodeImpact};
 use super::kinds::{Crash, Isolate, Latency, OneWay, Partition, PowerLoss};
-use super::model::{Fault, FaultKind};
-use super::ranges::NemesisRanges;
+use super::nemesis_ranges::NemesisRanges;
 use super::sampler::FaultSampler;
+use super::schedule::{Fault, FaultKind};
 use super::topology::Topology;
 use super::trigger::{Trigger, TriggerEvent};
 use serde::{Deserialize, Serialize};
@@ -42,8 +42,8 @@ pub struct Nemesis {
     /// down a majority of nodes.
     #[serde(skip_serializing_if = "is_zero")]
     pub triggered_percent: u64,
-    /// The percentage of faults that are correlated with another fault: they target the same node, during or just
-    /// before that fault.
+    /// The percentage of faults that are correlated with another fault. A correlated fault targets the same node as the
+    /// other fault, and starts during or just before it.
     #[serde(skip_serializing_if = "is_zero")]
     pub correlated_percent: u64,
     /// The duration of a final isolation of the leader at `until_ms`, in milliseconds, or 0 for none. This forces a
@@ -73,7 +73,7 @@ impl Default for Nemesis {
     }
 }
 
-/// The number of faults from which every schedule contains the [`REQUIRED_KINDS`].
+/// The minimum number of faults for which a schedule is guaranteed to contain the [`REQUIRED_KINDS`].
 const MIN_FAULTS_FOR_REQUIRED_KINDS: usize = 8;
 
 /// The kinds that a sufficiently long schedule always contains, if they are enabled. One of the first two starts the
@@ -82,10 +82,10 @@ const REQUIRED_KINDS: [&str; 4] = [ISOLATE, CRASH, OneWay::DESCRIPTOR.name, Part
 const ISOLATE: &str = Isolate::DESCRIPTOR.name;
 const CRASH: &str = Crash::DESCRIPTOR.name;
 
-/// The maximum time by which a correlated fault precedes the other fault.
+/// The maximum time by which a correlated fault may precede the fault that it is correlated with.
 const MAX_LEAD_MS: u64 = 500;
 
-/// The time within which a continuously written disk usually seeks.
+/// The time within which a disk that is written continuously usually performs a seek.
 const SEEK_WITHIN_MS: u64 = 6000;
 
 /// The number of attempts to place a fault without taking down a majority, before a latency fault is substituted.
@@ -94,11 +94,11 @@ const MAX_PLACEMENT_ATTEMPTS: usize = 64;
 impl Nemesis {
     /// Returns the fault kinds that can be generated in `topology`, in declaration order.
     pub fn possible_kinds(topology: &Topology) -> Vec<&'static str> {
-        Nemesis::possible(topology).map(|descriptor| descriptor.name).collect()
+        Nemesis::possible_descriptors(topology).map(|descriptor| descriptor.name).collect()
     }
 
-    fn possible(topology: &Topology) -> impl Iterator<Item = &'static FaultDescriptor> + use<> {
-        let nodes = topology.nodes;
+    fn possible_descriptors(topology: &Topology) -> impl Iterator<Item = &'static FaultDescriptor> + use<> {
+        let nodes = topology.node_count;
         let descriptors = FaultKind::DESCRIPTORS
             .iter()
             .filter(|descriptor| !matches!(descriptor.nemesis_policy, NemesisPolicy::Never(_)));
@@ -107,26 +107,29 @@ impl Nemesis {
 
     /// Returns the fault kinds that this nemesis chooses from in `topology`, in declaration order.
     pub fn enabled_kinds(&self, topology: &Topology) -> Vec<&'static str> {
-        let times = |descriptor: &FaultDescriptor| match self.kinds.is_empty() {
+        let weight = |descriptor: &FaultDescriptor| match self.kinds.is_empty() {
             true => usize::from(descriptor.nemesis_policy == NemesisPolicy::ByDefault),
-            false => self.kinds.iter().filter(|wanted| *wanted == descriptor.name).count(),
+            false => self.kinds.iter().filter(|name| *name == descriptor.name).count(),
         };
-        Nemesis::possible(topology)
-            .flat_map(|descriptor| std::iter::repeat_n(descriptor.name, times(descriptor)))
+        Nemesis::possible_descriptors(topology)
+            .flat_map(|descriptor| std::iter::repeat_n(descriptor.name, weight(descriptor)))
             .collect()
     }
 
-    /// Starts power losses that wait for a seek earlier, because seeks are rare. End times are unchanged and a majority
-    /// stays up.
+    /// Moves the start of each power loss that waits for a seek to an earlier time, because seeks are rare. End times
+    /// are unchanged, and a majority of nodes stays up.
     fn extend_seek_windows(&self, faults: &mut [Fault], topology: &Topology) {
-        for at in 1..faults.len() {
-            let FaultKind::PowerLoss(PowerLoss { from_seek: true, .. }) = &faults[at].kind else { continue };
-            let from_ms = faults[at].at_ms.saturating_sub(SEEK_WITHIN_MS).max(self.start_ms);
-            let extended =
-                Fault { at_ms: from_ms, for_ms: faults[at].end_ms().map(|end| end - from_ms), ..faults[at].clone() };
-            let others = faults.iter().enumerate().filter(|(other, fault)| *other != at && disables_node(fault));
-            if max_concurrent(others.map(|(_, fault)| fault), &extended) <= (topology.nodes - 1) / 2 {
-                faults[at] = extended;
+        for index in 1..faults.len() {
+            let FaultKind::PowerLoss(PowerLoss { from_seek: true, .. }) = &faults[index].kind else { continue };
+            let from_ms = faults[index].at_ms.saturating_sub(SEEK_WITHIN_MS).max(self.start_ms);
+            let extended = Fault {
+                at_ms: from_ms,
+                for_ms: faults[index].end_ms().map(|end| end - from_ms),
+                ..faults[index].clone()
+            };
+            let others = faults.iter().enumerate().filter(|(other, fault)| *other != index && disables_node(fault));
+            if max_concurrent(others.map(|(_, fault)| fault), &extended) <= (topology.node_count - 1) / 2 {
+                faults[index] = extended;
             }
         }
     }
@@ -143,7 +146,7 @@ impl Nemesis {
                 _ => false,
             };
             if crashes_immediately && sampler.one_in(2) {
-                let length = sampler.within(range);
+                let length = sampler.uniform_in(range);
                 fault.for_ms = fault.for_ms.map(|original| original.min(length));
             }
         }
@@ -154,34 +157,36 @@ impl Nemesis {
     /// leave the node available.
     fn correlate(&self, faults: &mut [Fault], topology: &Topology, seed: u64) {
         let mut sampler = FaultSampler::with_stream_name("join", topology, &self.ranges, seed);
-        let max_down = (topology.nodes - 1) / 2;
-        for at in 1..faults.len() {
-            if sampler.between(1, 100) > self.correlated_percent || faults[at].kind.target().is_none() {
+        let max_down = (topology.node_count - 1) / 2;
+        for index in 1..faults.len() {
+            if sampler.uniform_between(1, 100) > self.correlated_percent || faults[index].kind.target().is_none() {
                 continue;
             }
             // Favour the first fault: unlike most others, it is certain to last long enough to depose a leader.
-            let joins_first = sampler.one_in(2) && !disables_node(&faults[at]);
-            let to = if joins_first { 0 } else { sampler.between(0, faults.len() as u64 - 1) as usize };
-            let other = faults[to].clone();
-            let (Some(target), Some(length), true) = (other.kind.target(), faults[at].for_ms, to != at) else {
+            let follows_first = sampler.one_in(2) && !disables_node(&faults[index]);
+            let other_index =
+                if follows_first { 0 } else { sampler.uniform_between(0, faults.len() as u64 - 1) as usize };
+            let other = faults[other_index].clone();
+            let (Some(target), Some(length), true) = (other.kind.target(), faults[index].for_ms, other_index != index)
+            else {
                 continue;
             };
             // A role resolves to the same node only at the same instant.
             let last_ms = if target.0.starts_with('@') { other.at_ms } else { other.end_ms().unwrap_or(other.at_ms) };
             let from_ms = other.at_ms.saturating_sub(MAX_LEAD_MS).max(self.start_ms);
-            let at_ms = sampler.between(from_ms, last_ms.max(from_ms)).min(self.until_ms - length);
-            let correlated = Fault { at_ms, kind: faults[at].kind.with_target(target), ..faults[at].clone() };
-            let others = faults.iter().enumerate().filter(|(other, fault)| *other != at && disables_node(fault));
-            let fits = to != 0 && max_concurrent(others.map(|(_, fault)| fault), &correlated) <= max_down;
+            let at_ms = sampler.uniform_between(from_ms, last_ms.max(from_ms)).min(self.until_ms - length);
+            let correlated = Fault { at_ms, kind: faults[index].kind.with_target(target), ..faults[index].clone() };
+            let others = faults.iter().enumerate().filter(|(other, fault)| *other != index && disables_node(fault));
+            let fits = other_index != 0 && max_concurrent(others.map(|(_, fault)| fault), &correlated) <= max_down;
             if !disables_node(&correlated) || fits {
-                faults[at] = correlated;
+                faults[index] = correlated;
             }
         }
     }
 
     /// Returns the final isolation of the leader, if enabled.
-    fn failover(&self) -> Option<Fault> {
-        let kind = Isolate { target: FaultSampler::leader(), from_clients: false }.into();
+    fn final_isolation(&self) -> Option<Fault> {
+        let kind = Isolate { target: FaultSampler::leader_target(), from_clients: false }.into();
         (self.failover_ms > 0).then_some(Fault {
             at_ms: self.until_ms,
             for_ms: Some(self.failover_ms),
@@ -194,15 +199,15 @@ impl Nemesis {
     fn add_triggers(&self, faults: &mut [Fault], topology: &Topology, seed: u64) {
         let mut sampler = FaultSampler::with_stream_name("aim", topology, &self.ranges, seed);
         for fault in faults {
-            if sampler.between(1, 100) > self.triggered_percent {
+            if sampler.uniform_between(1, 100) > self.triggered_percent {
                 continue;
             }
             let event = TriggerEvent::sample(&mut sampler);
-            // A zero delay hits short-lived states, and longer delays hit slow operations.
-            let delay_ms = if sampler.one_in(3) { 0 } else { sampler.within(self.ranges.trigger_delay_ms) };
+            // A zero delay catches short-lived states, and longer delays catch slow operations.
+            let delay_ms = if sampler.one_in(3) { 0 } else { sampler.uniform_in(self.ranges.trigger_delay_ms) };
             let delay_ms = delay_ms.max(u64::from(event == TriggerEvent::LeaderSilence));
             fault.when = Some(Trigger { event, delay_ms });
-            fault.at_ms = sampler.between(self.start_ms, fault.at_ms);
+            fault.at_ms = sampler.uniform_between(self.start_ms, fault.at_ms);
             if fault.kind.target().is_some() && sampler.one_in(2) {
                 fault.kind = fault.kind.with_trigger_node_target();
             }
@@ -217,13 +222,13 @@ impl Nemesis {
         let mut sampler = FaultSampler::new(topology, &self.ranges, seed);
         let kinds = self.enabled_kinds(topology);
         assert!(!kinds.is_empty() && self.min_ms <= self.max_ms && self.start_ms + self.max_ms <= self.until_ms);
-        let max_down = (topology.nodes - 1) / 2;
+        let max_down = (topology.node_count - 1) / 2;
         let mut faults: Vec<Fault> = Vec::new();
         let mut start_ms = self.start_ms;
         let (required, others) = self.choose_kinds(&kinds, &mut sampler);
         let required = required.into_iter().map(|kind| (kind, true));
         for (kind, guaranteed) in required.chain(others.into_iter().map(|kind| (kind, false))) {
-            let takes_leader = match kind {
+            let targets_leader = match kind {
                 ISOLATE => guaranteed,
                 // A later crash needs a concrete target, because there may be no leader at that time.
                 CRASH => guaranteed && faults.is_empty(),
@@ -232,15 +237,16 @@ impl Nemesis {
             // The guaranteed faults last long enough to depose a leader.
             let shortest = if guaranteed { self.min_ms.midpoint(self.max_ms) } else { self.min_ms };
             let kind = match kind {
-                ISOLATE if takes_leader => Isolate::sample_for_leader(&mut sampler).into(),
-                CRASH if takes_leader => Crash { target: FaultSampler::leader() }.into(),
-                CRASH if guaranteed => Crash { target: sampler.node() }.into(),
+                ISOLATE if targets_leader => Isolate::sample_for_leader(&mut sampler).into(),
+                CRASH if targets_leader => Crash { target: FaultSampler::leader_target() }.into(),
+                CRASH if guaranteed => Crash { target: sampler.random_node() }.into(),
                 kind => FaultKind::sample(kind, &mut sampler),
             };
             let mut fault = Fault { at_ms: 0, for_ms: None, kind, when: None };
-            if takes_leader && faults.is_empty() {
-                let length = sampler.between(shortest, self.max_ms);
-                fault.at_ms = self.start_ms + sampler.between(0, (self.until_ms - self.start_ms - length).min(1000));
+            if targets_leader && faults.is_empty() {
+                let length = sampler.uniform_between(shortest, self.max_ms);
+                fault.at_ms =
+                    self.start_ms + sampler.uniform_between(0, (self.until_ms - self.start_ms - length).min(1000));
                 fault.for_ms = Some(length);
                 let end_ms = fault.at_ms + length;
                 // Start the other faults after this one, unless the window is too short.
@@ -250,9 +256,9 @@ impl Nemesis {
             }
             let [shortest, longest] = fault.kind.duration_range_ms(&self.ranges).unwrap_or([shortest, self.max_ms]);
             for _ in 0..MAX_PLACEMENT_ATTEMPTS {
-                let length = sampler.between(shortest, longest);
+                let length = sampler.uniform_between(shortest, longest);
                 // A long pause may not fit after the first fault.
-                fault.at_ms = sampler.between(start_ms.min(self.until_ms - length), self.until_ms - length);
+                fault.at_ms = sampler.uniform_between(start_ms.min(self.until_ms - length), self.until_ms - length);
                 fault.for_ms = Some(length);
                 let others = faults.iter().filter(|other| disables_node(other));
                 if !disables_node(&fault) || max_concurrent(others, &fault) <= max_down {
@@ -278,13 +284,13 @@ impl Nemesis {
         if self.triggered_percent > 0 {
             self.add_triggers(&mut faults, topology, seed);
         }
-        faults.extend(self.failover());
+        faults.extend(self.final_isolation());
         faults.sort_by_key(|fault| fault.at_ms);
         faults
     }
 
-    /// Returns the required kinds and the remaining kinds. The latter are shuffled rounds of all kinds, so that none is
-    /// rare.
+    /// Returns the required kinds and the remaining kinds. The remaining kinds come from repeated shuffles of all
+    /// kinds, so that no kind is rare.
     fn choose_kinds(
         &self,
         kinds: &[&'static str],
@@ -318,20 +324,20 @@ fn disables_node(fault: &Fault) -> bool {
 fn max_concurrent<'a>(others: impl Iterator<Item = &'a Fault>, fault: &Fault) -> usize {
     let span = |fault: &Fault| (fault.at_ms, fault.end_ms().unwrap_or(u64::MAX));
     let (from, to) = span(fault);
-    let overlapping: Vec<(u64, u64)> = others.map(span).filter(|(begin, end)| *begin < to && from < *end).collect();
+    let overlapping: Vec<(u64, u64)> = others.map(span).filter(|(start, end)| *start < to && from < *end).collect();
     // The count increases only when a fault starts.
-    let instants = overlapping.iter().map(|(begin, _)| (*begin).max(from));
-    let at = |instant: u64| overlapping.iter().filter(|(begin, end)| *begin <= instant && instant < *end).count();
-    1 + instants.map(at).max().unwrap_or(0)
+    let instants = overlapping.iter().map(|(start, _)| (*start).max(from));
+    let count_at = |instant: u64| overlapping.iter().filter(|(start, end)| *start <= instant && instant < *end).count();
+    1 + instants.map(count_at).max().unwrap_or(0)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::fault::kinds::{Clock, Flapping, Messages, SlowDisk};
+    use crate::fault::schedule_validation::validate_schedule;
     use crate::fault::topology::SiteSpec;
     use crate::fault::topology::tests::two_sites;
-    use crate::fault::validate::validate;
     use std::collections::BTreeMap;
 
     fn chaos() -> Nemesis {
@@ -341,12 +347,12 @@ mod tests {
     #[test]
     fn every_schedule_is_valid_ordered_and_within_its_window() {
         for nodes in [2, 3, 4, 7] {
-            let site = |name: &str, nodes| SiteSpec { name: name.into(), nodes, clients: true, witness: false };
+            let site = |name: &str, nodes| SiteSpec { name: name.into(), nodes, has_clients: true, is_witness: false };
             let topology = Topology::from_sites([site("east", nodes - 1), site("west", 1)]);
             for seed in 0..300 {
                 let faults = chaos().generate(&topology, seed);
                 assert_eq!(faults.len(), 10);
-                validate(&faults, &topology, 50_000).unwrap();
+                validate_schedule(&faults, &topology, 50_000).unwrap();
                 assert!(faults.windows(2).all(|pair| pair[0].at_ms <= pair[1].at_ms));
                 assert!(faults.iter().all(|fault| {
                     let length = fault.for_ms.expect("every fault ends");
@@ -408,7 +414,7 @@ mod tests {
             let count = |wanted: &dyn Fn(&FaultKind) -> bool| faults.iter().filter(|fault| wanted(&fault.kind)).count();
             assert!(count(&FaultKind::is_partition) >= 3);
             assert!(count(&FaultKind::is_one_way_partition) >= 1);
-            let leader = FaultSampler::leader();
+            let leader = FaultSampler::leader_target();
             assert!(count(&|kind| matches!(kind, FaultKind::Crash { .. })) >= 1);
             assert!(count(&|kind| matches!(kind, FaultKind::Isolate(isolate) if isolate.target == leader)) >= 1);
             // The first fault targets the leader and overlaps no other fault.
@@ -432,7 +438,7 @@ mod tests {
         let short = Nemesis { start_ms: 4000, until_ms: 11_000, ..chaos() };
         for seed in 0..200 {
             let faults = short.generate(&two_sites(), seed);
-            validate(&faults, &two_sites(), 11_000).unwrap();
+            validate_schedule(&faults, &two_sites(), 11_000).unwrap();
             assert_eq!(faults.len(), 10);
         }
     }
@@ -464,10 +470,10 @@ mod tests {
         let mild = Nemesis { faults: 30, kinds, ranges, ..chaos() };
         for seed in 0..50 {
             let faults = mild.generate(&two_sites(), seed);
-            validate(&faults, &two_sites(), 50_000).unwrap();
+            validate_schedule(&faults, &two_sites(), 50_000).unwrap();
             for fault in faults {
                 let length = fault.for_ms.unwrap();
-                let field_type = match fault.kind {
+                let is_in_range = match fault.kind {
                     FaultKind::Messages(Messages { chaos, .. }) => chaos.loss_ppm <= 10 && chaos.reorder_ppm == 0,
                     FaultKind::Clock(Clock { offset_ms, drift_ppm, .. }) => {
                         offset_ms == 0 && drift_ppm != 0 && drift_ppm.abs() <= 100
@@ -478,7 +484,7 @@ mod tests {
                     FaultKind::SlowDisk(SlowDisk { extra_ms, .. }) => extra_ms == 2,
                     _ => false,
                 };
-                assert!(field_type, "{fault:?}");
+                assert!(is_in_range, "{fault:?}");
             }
         }
     }
@@ -491,12 +497,12 @@ mod tests {
         let (mut short, mut long) = (0, 0);
         for seed in 0..50 {
             let faults = |nemesis: &Nemesis| nemesis.generate(&two_sites(), seed);
-            for (at, (before, now)) in faults(&original).into_iter().zip(faults(&nemesis)).enumerate() {
-                assert_eq!(Fault { for_ms: before.for_ms, ..now.clone() }, before);
-                let waits = matches!(&now.kind, FaultKind::PowerLoss(loss) if loss.at_operation.is_some());
-                let is_short = now.for_ms != before.for_ms;
-                assert!(!is_short || (at > 0 && !waits && (20..=600).contains(&now.for_ms.unwrap())), "{now}");
-                if at > 0 && !waits {
+            for (index, (before, after)) in faults(&original).into_iter().zip(faults(&nemesis)).enumerate() {
+                assert_eq!(Fault { for_ms: before.for_ms, ..after.clone() }, before);
+                let waits = matches!(&after.kind, FaultKind::PowerLoss(loss) if loss.at_operation.is_some());
+                let is_short = after.for_ms != before.for_ms;
+                assert!(!is_short || (index > 0 && !waits && (20..=600).contains(&after.for_ms.unwrap())), "{after}");
+                if index > 0 && !waits {
                     *(if is_short { &mut short } else { &mut long }) += 1;
                 }
             }

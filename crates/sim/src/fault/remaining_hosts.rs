@@ -6,15 +6,15 @@ use super::topology::Target;
 pub struct RemainingHosts<'a>(pub &'a dyn Fn(&Target) -> Option<Target>);
 
 impl RemainingHosts<'_> {
-    /// Returns the new name of `map_target`, or `None` if it was removed.
+    /// Returns the new name of `target`, or `None` if the target was removed.
     pub fn map_target(&self, target: &Target) -> Option<Target> {
         (self.0)(target)
     }
 
     /// Returns the new names of the remaining targets, or `None` if none remain.
     pub fn map_targets(&self, targets: &[Target]) -> Option<Vec<Target>> {
-        let left: Vec<Target> = targets.iter().filter_map(|target| self.map_target(target)).collect();
-        (!left.is_empty()).then_some(left)
+        let remaining: Vec<Target> = targets.iter().filter_map(|target| self.map_target(target)).collect();
+        (!remaining.is_empty()).then_some(remaining)
     }
 
     /// Like [`RemainingHosts::map_targets`], but an empty list denotes all hosts.
@@ -24,7 +24,7 @@ impl RemainingHosts<'_> {
 
     /// Returns the groups that still contain a host, or `None` if fewer than two remain.
     pub fn map_groups(&self, groups: &[Vec<Target>]) -> Option<Vec<Vec<Target>>> {
-        let left: Vec<Vec<Target>> = groups.iter().filter_map(|group| self.map_targets(group)).collect();
-        (left.len() > 1).then_some(left)
+        let remaining: Vec<Vec<Target>> = groups.iter().filter_map(|group| self.map_targets(group)).collect();
+        (remaining.len() > 1).then_some(remaining)
     }
 }

@@ -1,15 +1,15 @@
 //! Seeded sampling of fault parameters, within the topology and the ranges of the nemesis.
 
-use super::ranges::NemesisRanges;
+use super::nemesis_ranges::NemesisRanges;
 use super::topology::{SiteHosts, Target, TargetRole, Topology};
 use rand::Rng;
 use rand::seq::SliceRandom;
 use schism_trace::HostId;
-use schism_trace::rng::{self, Stream};
+use schism_trace::rng::{self, RngStream};
 
 /// A seeded sampler for the targets and parameters of faults.
 pub struct FaultSampler<'a> {
-    stream: Stream,
+    stream: RngStream,
     topology: &'a Topology,
     /// The ranges from which parameters are sampled.
     pub ranges: &'a NemesisRanges,
@@ -32,23 +32,23 @@ impl<'a> FaultSampler<'a> {
     }
 
     /// Samples uniformly from `from..=to`.
-    pub fn between(&mut self, from: u64, to: u64) -> u64 {
+    pub fn uniform_between(&mut self, from: u64, to: u64) -> u64 {
         from + rng::scale_below(self.stream.next_u64(), to - from + 1)
     }
 
     /// Samples uniformly from an inclusive range.
-    pub fn within(&mut self, [min, max]: [u64; 2]) -> u64 {
-        self.between(min, max)
+    pub fn uniform_in(&mut self, [min, max]: [u64; 2]) -> u64 {
+        self.uniform_between(min, max)
     }
 
     /// Samples uniformly from `-max..=max`.
     pub(crate) fn symmetric(&mut self, max: u64) -> i64 {
-        self.between(0, 2 * max) as i64 - max as i64
+        self.uniform_between(0, 2 * max) as i64 - max as i64
     }
 
     /// Returns `true` with probability 1/`n`.
     pub fn one_in(&mut self, n: u64) -> bool {
-        self.between(1, n) == 1
+        self.uniform_between(1, n) == 1
     }
 
     /// Shuffles a list.
@@ -57,11 +57,11 @@ impl<'a> FaultSampler<'a> {
     }
 
     fn target(&self, host: HostId) -> Target {
-        Target(self.topology.name(host).to_string())
+        Target(self.topology.host_name(host).to_string())
     }
 
     /// Returns the `@leader` target.
-    pub fn leader() -> Target {
+    pub fn leader_target() -> Target {
         Target(TargetRole::Leader.name().to_string())
     }
 
@@ -73,17 +73,17 @@ impl<'a> FaultSampler<'a> {
     }
 
     /// Samples one node.
-    pub fn node(&mut self) -> Target {
+    pub fn random_node(&mut self) -> Target {
         self.shuffled_nodes().swap_remove(0)
     }
 
     /// Samples the leader, a follower or a named node. The leader is the most likely, because faults there are the most
     /// disruptive.
-    pub fn node_or_role(&mut self) -> Target {
-        match self.between(1, 4) {
-            1 | 2 => FaultSampler::leader(),
+    pub fn random_node_or_role(&mut self) -> Target {
+        match self.uniform_between(1, 4) {
+            1 | 2 => FaultSampler::leader_target(),
             3 => Target(TargetRole::Follower.name().to_string()),
-            _ => self.node(),
+            _ => self.random_node(),
         }
     }
 
@@ -91,38 +91,41 @@ impl<'a> FaultSampler<'a> {
     /// both sides.
     pub(crate) fn bipartition(&mut self) -> (Vec<Target>, Vec<Target>) {
         let by_site = self.topology.sites.len() >= 2 && self.one_in(2);
-        let all = if by_site { self.sites() } else { self.shuffled_nodes() };
-        self.split(all)
+        let all = if by_site { self.shuffled_sites() } else { self.shuffled_nodes() };
+        self.random_split(all)
     }
 
     /// Samples two disjoint groups of sites or nodes.
-    pub fn groups(&mut self) -> Vec<Vec<Target>> {
-        let (left, right) = self.bipartition();
-        vec![left, right]
+    pub fn random_groups(&mut self) -> Vec<Vec<Target>> {
+        let (first, second) = self.bipartition();
+        vec![first, second]
     }
 
     /// Splits `all` into two non-empty groups.
     ///
     /// # Panics
     /// May panic if `all` has fewer than two elements.
-    pub fn split(&mut self, mut all: Vec<Target>) -> (Vec<Target>, Vec<Target>) {
-        let left = self.between(1, all.len() as u64 - 1) as usize;
-        let right = all.split_off(left);
-        (sorted(all), sorted(right))
+    pub fn random_split(&mut self, mut all: Vec<Target>) -> (Vec<Target>, Vec<Target>) {
+        let split_at = self.uniform_between(1, all.len() as u64 - 1) as usize;
+        let right = all.split_off(split_at);
+        (sorted_targets(all), sorted_targets(right))
     }
 
     /// Samples two distinct nodes or two distinct sites.
     ///
     /// # Panics
     /// Panics if the topology has fewer than two nodes.
-    pub fn link_endpoints(&mut self) -> (Vec<Target>, Vec<Target>) {
-        let mut all =
-            if self.topology.sites.len() >= 2 && self.one_in(2) { self.sites() } else { self.shuffled_nodes() };
+    pub fn random_link_endpoints(&mut self) -> (Vec<Target>, Vec<Target>) {
+        let mut all = if self.topology.sites.len() >= 2 && self.one_in(2) {
+            self.shuffled_sites()
+        } else {
+            self.shuffled_nodes()
+        };
         let b = all.swap_remove(1);
         (vec![all.swap_remove(0)], vec![b])
     }
 
-    fn sites(&mut self) -> Vec<Target> {
+    fn shuffled_sites(&mut self) -> Vec<Target> {
         let sites: &[SiteHosts] = &self.topology.sites;
         let mut names: Vec<Target> = sites.iter().map(|site| Target(site.name.clone())).collect();
         self.shuffle(&mut names);
@@ -131,7 +134,7 @@ impl<'a> FaultSampler<'a> {
 }
 
 /// Sorts targets for readability. Order is significant only in a ring.
-pub fn sorted(mut targets: Vec<Target>) -> Vec<Target> {
+pub fn sorted_targets(mut targets: Vec<Target>) -> Vec<Target> {
     targets.sort();
     targets
 }

@@ -1,7 +1,7 @@
 //! A schedule as an ordered list of fault transitions.
 
 use super::definition::FlapIntervals;
-use super::model::{Fault, Schedule};
+use super::schedule::{Fault, FaultSchedule};
 
 /// The kind of a fault transition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -38,7 +38,7 @@ const NS_PER_MS: u64 = 1_000_000;
 
 impl FaultTimeline {
     /// Compiles a schedule. An open-ended fault has no end transition, and flaps until `until_ms`.
-    pub fn from_schedule(schedule: &Schedule, until_ms: u64) -> FaultTimeline {
+    pub fn from_schedule(schedule: &FaultSchedule, until_ms: u64) -> FaultTimeline {
         let mut transitions = Vec::new();
         // The start time of a triggered fault is unknown until its trigger fires.
         for (fault, spec) in (0u32..).zip(&schedule.faults).filter(|(_, spec)| spec.when.is_none()) {
@@ -100,7 +100,7 @@ pub fn max_flap_transitions(schedule: &[Fault], duration_ms: u64) -> u64 {
     schedule.iter().map(count).sum()
 }
 
-impl Schedule {
+impl FaultSchedule {
     /// Returns whether every fault has an end, so that the cluster is expected to recover.
     pub fn all_faults_end(&self) -> bool {
         self.faults.iter().all(|fault| fault.for_ms.is_some())
@@ -111,9 +111,9 @@ impl Schedule {
 mod tests {
     use super::*;
     use crate::fault::kinds::{Crash, FaultKind, Flapping};
-    use crate::fault::model::{Fault, Target};
+    use crate::fault::schedule::{Fault, Target};
 
-    fn transitions(schedule: Schedule) -> Vec<(u64, TransitionKind, u32)> {
+    fn transitions(schedule: FaultSchedule) -> Vec<(u64, TransitionKind, u32)> {
         let timeline = FaultTimeline::from_schedule(&schedule, 1000);
         timeline
             .transitions
@@ -133,7 +133,7 @@ mod tests {
     #[test]
     fn transitions_are_sorted_with_ends_before_starts() {
         let faults = vec![fault(100, Some(50), crash()), fault(150, Some(10), crash()), fault(20, None, crash())];
-        let schedule = Schedule { faults };
+        let schedule = FaultSchedule { faults };
         assert!(!schedule.all_faults_end());
         use TransitionKind::{End, Start};
         assert_eq!(
@@ -146,16 +146,16 @@ mod tests {
     fn flapping_expands_into_up_and_down_transitions() {
         let flapping = || Flapping { groups: Vec::new(), down_ms: 30, up_ms: 20 }.into();
         use TransitionKind::{End, FlapDown, FlapUp, Start};
-        let bounded = transitions(Schedule { faults: vec![fault(100, Some(90), flapping())] });
+        let bounded = transitions(FaultSchedule { faults: vec![fault(100, Some(90), flapping())] });
         assert_eq!(bounded, [(100, Start, 0), (130, FlapUp, 0), (150, FlapDown, 0), (180, FlapUp, 0), (190, End, 0)]);
-        let open = transitions(Schedule { faults: vec![fault(900, None, flapping())] });
+        let open = transitions(FaultSchedule { faults: vec![fault(900, None, flapping())] });
         assert_eq!(open, [(900, Start, 0), (930, FlapUp, 0), (950, FlapDown, 0), (980, FlapUp, 0)]);
     }
 
     #[test]
     fn flap_at_end_time_is_omitted() {
         let flapping = Flapping { groups: Vec::new(), down_ms: 50, up_ms: 50 }.into();
-        let edges = transitions(Schedule { faults: vec![fault(0, Some(50), flapping)] });
-        assert_eq!(edges, [(0, TransitionKind::Start, 0), (50, TransitionKind::End, 0)]);
+        let actual = transitions(FaultSchedule { faults: vec![fault(0, Some(50), flapping)] });
+        assert_eq!(actual, [(0, TransitionKind::Start, 0), (50, TransitionKind::End, 0)]);
     }
 }

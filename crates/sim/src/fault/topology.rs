@@ -26,10 +26,10 @@ pub struct SiteSpec {
     pub name: String,
     /// The number of nodes.
     pub nodes: u16,
-    /// Whether the site has clients. They all run on one host.
-    pub clients: bool,
+    /// Whether the site has clients. All clients of a site run on one host.
+    pub has_clients: bool,
     /// Whether the site is a witness, which only votes.
-    pub witness: bool,
+    pub is_witness: bool,
 }
 
 /// A site and its hosts.
@@ -40,9 +40,9 @@ pub struct SiteHosts {
     /// The nodes, in ascending order.
     pub nodes: Vec<HostId>,
     /// The host on which the site's clients run, if it has any.
-    pub clients: Option<HostId>,
+    pub client_host: Option<HostId>,
     /// Whether the site is a witness, which only votes and is not the home site of any key.
-    pub witness: bool,
+    pub is_witness: bool,
 }
 
 /// The hosts and sites of a run.
@@ -52,9 +52,9 @@ pub struct SiteHosts {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Topology {
     /// Host names by [`HostId`]; entry 0 is `world`.
-    pub names: Vec<String>,
+    pub host_names: Vec<String>,
     /// The number of nodes.
-    pub nodes: usize,
+    pub node_count: usize,
     /// The sites, in the scenario's order.
     pub sites: Vec<SiteHosts>,
 }
@@ -87,9 +87,9 @@ impl fmt::Display for TargetRole {
     }
 }
 
-/// The result of resolving a [`Target`].
+/// A parsed [`Target`]: either a fixed set of hosts, or a role that is resolved later.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ResolvedTarget {
+pub enum ParsedTarget {
     /// A fixed set of hosts.
     Hosts(HostSet),
     /// The host that holds this role when the fault starts.
@@ -99,7 +99,7 @@ pub enum ResolvedTarget {
 /// The error for a target that is not a known node, site or role.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("unknown node, site or role `{name}`; allowed: {}", .allowed.join(", "))]
-pub struct UnknownTarget {
+pub struct UnknownTargetError {
     /// The unknown name.
     pub name: String,
     /// The valid names.
@@ -107,8 +107,8 @@ pub struct UnknownTarget {
 }
 
 impl Topology {
-    /// The maximum number of hosts, including `world`. A [`HostSet`] is one 64-bit word, and every link adds to the
-    /// cost of a tick.
+    /// The maximum number of hosts, including `world`. The limit exists because a [`HostSet`] is one 64-bit word and
+    /// every link adds to the cost of a tick.
     pub const MAX_HOSTS: usize = 64;
 
     /// Creates a topology by numbering the hosts of the given sites.
@@ -116,26 +116,26 @@ impl Topology {
     /// # Panics
     /// Panics if the sites have [`Topology::MAX_HOSTS`] or more hosts in total. Scenario validation rules this out.
     pub fn from_sites(specs: impl IntoIterator<Item = SiteSpec>) -> Topology {
-        let mut topology = Topology { names: vec!["world".into()], nodes: 0, sites: Vec::new() };
+        let mut topology = Topology { host_names: vec!["world".into()], node_count: 0, sites: Vec::new() };
         let mut client_flags = Vec::new();
         for spec in specs {
             let nodes = (0..spec.nodes).map(|_| {
-                topology.nodes += 1;
-                topology.names.push(format!("n{}", topology.nodes));
-                HostId(topology.nodes as u16)
+                topology.node_count += 1;
+                topology.host_names.push(format!("n{}", topology.node_count));
+                HostId(topology.node_count as u16)
             });
             let nodes = nodes.collect();
-            topology.sites.push(SiteHosts { name: spec.name, nodes, clients: None, witness: spec.witness });
-            client_flags.push(spec.clients);
+            topology.sites.push(SiteHosts { name: spec.name, nodes, client_host: None, is_witness: spec.is_witness });
+            client_flags.push(spec.has_clients);
         }
         for (site, has_clients) in topology.sites.iter_mut().zip(client_flags) {
             if has_clients {
-                site.clients = Some(HostId(topology.names.len() as u16));
-                topology.names.push(format!("{}.clients", site.name));
+                site.client_host = Some(HostId(topology.host_names.len() as u16));
+                topology.host_names.push(format!("{}.clients", site.name));
             }
         }
         assert!(
-            topology.names.len() <= Topology::MAX_HOSTS,
+            topology.host_names.len() <= Topology::MAX_HOSTS,
             "a topology can have at most {} hosts",
             Topology::MAX_HOSTS - 1
         );
@@ -144,28 +144,28 @@ impl Topology {
 
     /// Returns the number of hosts including `world`, which is the length of a table indexed by [`HostId`].
     pub fn host_count(&self) -> usize {
-        self.names.len()
+        self.host_names.len()
     }
 
-    /// Returns the name of `host`, or `?` if it is unknown.
-    pub fn name(&self, host: HostId) -> &str {
-        self.names.get(host.index()).map_or("?", String::as_str)
+    /// Returns the name of `host_by_name`, or `?` if it is unknown.
+    pub fn host_name(&self, host: HostId) -> &str {
+        self.host_names.get(host.index()).map_or("?", String::as_str)
     }
 
     /// Returns the host called `name`, if any. `world` is never returned.
-    pub fn host(&self, name: &str) -> Option<HostId> {
-        let index = self.names.iter().skip(1).position(|known| known == name)?;
+    pub fn host_by_name(&self, name: &str) -> Option<HostId> {
+        let index = self.host_names.iter().skip(1).position(|known| known == name)?;
         Some(HostId(index as u16 + 1))
     }
 
     /// Returns the node IDs in ascending order.
     pub fn node_ids(&self) -> impl Iterator<Item = HostId> + use<> {
-        (1..=self.nodes as u16).map(HostId)
+        (1..=self.node_count as u16).map(HostId)
     }
 
     /// Returns the client hosts in ascending order, each with the index of its site.
     pub fn client_hosts(&self) -> impl Iterator<Item = (usize, HostId)> + '_ {
-        self.sites.iter().enumerate().filter_map(|(index, site)| Some((index, site.clients?)))
+        self.sites.iter().enumerate().filter_map(|(index, site)| Some((index, site.client_host?)))
     }
 
     /// Returns the set of all nodes.
@@ -183,44 +183,44 @@ impl Topology {
         self.all_nodes().union(self.all_clients())
     }
 
-    /// Returns the index in [`Topology::sites`] of the site that contains `host`.
-    pub fn site_of(&self, host: HostId) -> Option<usize> {
-        self.sites.iter().position(|site| site.nodes.contains(&host) || site.clients == Some(host))
+    /// Returns the index in [`Topology::sites`] of the site that contains `host_by_name`.
+    pub fn site_index(&self, host: HostId) -> Option<usize> {
+        self.sites.iter().position(|site| site.nodes.contains(&host) || site.client_host == Some(host))
     }
 
     /// Returns all valid target names, with roles last.
     pub(crate) fn target_names(&self) -> Vec<String> {
-        let mut names: Vec<String> = self.names[1..=self.nodes].to_vec();
+        let mut names: Vec<String> = self.host_names[1..=self.node_count].to_vec();
         for site in &self.sites {
             names.push(site.name.clone());
             names.push(format!("{}.nodes", site.name));
-            names.extend(site.clients.map(|_| format!("{}.clients", site.name)));
+            names.extend(site.client_host.map(|_| format!("{}.clients", site.name)));
         }
         names.extend(TargetRole::ALL.iter().map(|role| role.name().to_string()));
         names
     }
 
-    /// Resolves a target.
+    /// Parses a target into a set of hosts or a role.
     ///
     /// # Errors
     /// Returns an error that lists the valid names if `target` is unknown.
-    pub fn resolve(&self, target: &Target) -> Result<ResolvedTarget, UnknownTarget> {
+    pub fn parse_target(&self, target: &Target) -> Result<ParsedTarget, UnknownTargetError> {
         let name = target.0.as_str();
         if let Some(role) = TargetRole::ALL.iter().copied().find(|role| role.name() == name) {
-            return Ok(ResolvedTarget::Role(role));
+            return Ok(ParsedTarget::Role(role));
         }
         let hosts = self.sites.iter().find_map(|site| {
             let nodes: HostSet = site.nodes.iter().copied().collect();
             match name.strip_prefix(site.name.as_str())? {
-                "" => Some(site.clients.iter().copied().collect::<HostSet>().union(nodes)),
+                "" => Some(site.client_host.iter().copied().collect::<HostSet>().union(nodes)),
                 ".nodes" => Some(nodes),
                 _ => None,
             }
         });
         hosts
-            .or_else(|| self.host(name).map(HostSet::singleton))
-            .map(ResolvedTarget::Hosts)
-            .ok_or_else(|| UnknownTarget { name: name.to_string(), allowed: self.target_names() })
+            .or_else(|| self.host_by_name(name).map(HostSet::singleton))
+            .map(ParsedTarget::Hosts)
+            .ok_or_else(|| UnknownTargetError { name: name.to_string(), allowed: self.target_names() })
     }
 }
 
@@ -231,38 +231,38 @@ pub(crate) mod tests {
     /// Returns a topology with sites east (3 nodes) and west (2 nodes). The nodes are hosts 1 to 5, and the client
     /// hosts are 6 and 7.
     pub(crate) fn two_sites() -> Topology {
-        let site = |name: &str, nodes| SiteSpec { name: name.into(), nodes, clients: true, witness: false };
+        let site = |name: &str, nodes| SiteSpec { name: name.into(), nodes, has_clients: true, is_witness: false };
         Topology::from_sites([site("east", 3), site("west", 2)])
     }
 
     fn hosts(topology: &Topology, name: &str) -> Vec<u16> {
-        match topology.resolve(&Target(name.into())).unwrap() {
-            ResolvedTarget::Hosts(set) => set.iter().map(|host| host.0).collect(),
-            ResolvedTarget::Role(role) => panic!("{role} is a role"),
+        match topology.parse_target(&Target(name.into())).unwrap() {
+            ParsedTarget::Hosts(set) => set.iter().map(|host| host.0).collect(),
+            ParsedTarget::Role(role) => panic!("{role} is a role"),
         }
     }
 
     #[test]
     fn targets_resolve_to_hosts() {
         let topology = two_sites();
-        assert_eq!(topology.names, ["world", "n1", "n2", "n3", "n4", "n5", "east.clients", "west.clients"]);
+        assert_eq!(topology.host_names, ["world", "n1", "n2", "n3", "n4", "n5", "east.clients", "west.clients"]);
         assert_eq!(hosts(&topology, "n4"), [4]);
         assert_eq!(hosts(&topology, "east"), [1, 2, 3, 6]);
         assert_eq!(hosts(&topology, "west.nodes"), [4, 5]);
         assert_eq!(hosts(&topology, "west.clients"), [7]);
-        let leader = topology.resolve(&Target("@leader".into()));
-        assert_eq!(leader, Ok(ResolvedTarget::Role(TargetRole::Leader)));
-        assert_eq!(topology.site_of(HostId(7)), Some(1));
+        let leader = topology.parse_target(&Target("@leader".into()));
+        assert_eq!(leader, Ok(ParsedTarget::Role(TargetRole::Leader)));
+        assert_eq!(topology.site_index(HostId(7)), Some(1));
     }
 
     #[test]
     fn unknown_target_error_lists_valid_names() {
-        let error = two_sites().resolve(&Target("n6".into())).unwrap_err().to_string();
+        let error = two_sites().parse_target(&Target("n6".into())).unwrap_err().to_string();
         assert_eq!(
             error,
             "unknown node, site or role `n6`; allowed: n1, n2, n3, n4, n5, east, east.nodes, east.clients, west, \
              west.nodes, west.clients, @leader, @follower, @there"
         );
-        assert!(two_sites().resolve(&Target("world".into())).is_err());
+        assert!(two_sites().parse_target(&Target("world".into())).is_err());
     }
 }

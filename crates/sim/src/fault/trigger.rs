@@ -1,8 +1,8 @@
 //! Triggered faults, which start in response to an event instead of at a fixed time.
 //!
-//! A trigger consists of an event and a delay, and is evaluated deterministically. The fault starts no earlier than one
-//! millisecond after the event and, like every fault, before anything else at that instant. See
-//! [`executed_schedule`](super::executed_schedule) for how triggered faults are recorded.
+//! A trigger consists of an event and a delay, and is evaluated deterministically. The fault starts at least one
+//! millisecond after the event. Like every fault, it takes effect before anything else that happens at the same
+//! instant. See [`executed_schedule`](super::executed_schedule) for how triggered faults are recorded.
 
 use super::sampler::FaultSampler;
 use schism_trace::{Event, EventKind, HostId, MessageKind, Role};
@@ -27,7 +27,7 @@ fn is_zero(ms: &u64) -> bool {
 
 macro_rules! trigger_events {
     ($($(#[$($doc:tt)*])* $event:ident = $name:literal, $description:literal;)*) => {
-        /// An event that can trigger a fault. The target `@there` refers to the node on which it occurs.
+        /// An event that can trigger a fault. The target `@there` refers to the node on which the event occurs.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
         pub enum TriggerEvent {
             $(#[doc = $description] #[serde(rename = $name)] $event,)*
@@ -71,13 +71,13 @@ trigger_events! {
 
 impl TriggerEvent {
     /// Samples an event uniformly. `RequestArriving` is excluded because it would fire almost immediately.
-    pub fn sample(sample: &mut FaultSampler) -> TriggerEvent {
-        let others: Vec<TriggerEvent> = TriggerEvent::ALL
+    pub fn sample(sampler: &mut FaultSampler) -> TriggerEvent {
+        let candidates: Vec<TriggerEvent> = TriggerEvent::ALL
             .iter()
             .copied()
             .filter(|trigger_event| *trigger_event != TriggerEvent::RequestArriving)
             .collect();
-        others[sample.between(0, others.len() as u64 - 1) as usize]
+        candidates[sampler.uniform_between(0, candidates.len() as u64 - 1) as usize]
     }
 
     /// Returns the host on which this trigger fires for `event`, or `None` if `event` does not match.

@@ -3,18 +3,18 @@
 //! Connecting takes one round trip, after which a host without a serving process refuses the connection. A partition
 //! drops the handshake, so the attempt times out. A hold does not affect handshakes. When a process crashes, its
 //! connections are closed as a kernel would close them, and the peer is notified after the link latency. See
-//! [`super::link`] for the effect of a lost frame on its connection.
+//! [`super::link_model`] for the effect of a lost frame on its connection.
 
 use super::connection_table::Endpoints;
-use super::fabric::Fabric;
-use super::link::ConnectionId;
-use super::network::MessageBody;
+use super::link_model::ConnectionId;
+use super::sim_network::MessageBody;
+use super::sim_state::SimState;
 use schism_trace::HostId;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-impl Fabric {
+impl SimState {
     /// Opens a connection from `caller` to `server`. `close_frame` is delivered to the caller when the server's process
     /// ends.
     ///
@@ -28,22 +28,22 @@ impl Fabric {
         timeout: Duration,
         close_frame: Arc<dyn MessageBody>,
     ) -> io::Result<()> {
-        let hang = |after: Duration| async move {
-            tokio::time::sleep(timeout.saturating_sub(after)).await;
+        let time_out = |elapsed: Duration| async move {
+            tokio::time::sleep(timeout.saturating_sub(elapsed)).await;
             Err(io::ErrorKind::TimedOut.into())
         };
         let (outbound, inbound) = (self.one_way_latency(caller, server), self.one_way_latency(server, caller));
         if self.is_partitioned(caller, server) || self.is_partitioned(server, caller) {
-            return hang(Duration::ZERO).await;
+            return time_out(Duration::ZERO).await;
         }
         tokio::time::sleep(outbound).await;
         if self.is_partitioned(caller, server) {
-            return hang(outbound).await;
+            return time_out(outbound).await;
         }
         let process = self.connections().serving_process(server);
         tokio::time::sleep(inbound).await;
         if self.is_partitioned(server, caller) {
-            return hang(outbound + inbound).await;
+            return time_out(outbound + inbound).await;
         }
         if process.is_none() || self.connections().serving_process(server) != process {
             return Err(io::ErrorKind::ConnectionRefused.into());

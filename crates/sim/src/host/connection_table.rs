@@ -1,8 +1,8 @@
 //! The open RPC connections of a run, and the processes that accept new ones.
 
-use super::link::ConnectionId;
+use super::link_model::ConnectionId;
 use super::lock;
-use super::network::MessageBody;
+use super::sim_network::MessageBody;
 use schism_trace::HostId;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -32,7 +32,7 @@ pub(super) struct Endpoints {
 
 impl ConnectionTable {
     /// Registers a new process on `host` that accepts connections.
-    pub(super) fn serve(&self, host: HostId) {
+    pub(super) fn register_process(&self, host: HostId) {
         let mut table = lock(&self.0);
         table.last_process += 1;
         let process = table.last_process;
@@ -51,8 +51,8 @@ impl ConnectionTable {
         lock(&self.0).serving.get(&host).copied()
     }
 
-    pub(super) fn insert(&self, connection_id: ConnectionId, ends: Endpoints) {
-        lock(&self.0).open.insert(connection_id, ends);
+    pub(super) fn insert(&self, connection_id: ConnectionId, endpoints: Endpoints) {
+        lock(&self.0).open.insert(connection_id, endpoints);
     }
 
     pub(super) fn remove(&self, connection_id: ConnectionId) {
@@ -63,6 +63,6 @@ impl ConnectionTable {
     pub(super) fn remove_host(&self, host: HostId) -> Vec<(ConnectionId, Endpoints)> {
         let mut table = lock(&self.0);
         table.serving.remove(&host);
-        table.open.extract_if(.., |_, ends| ends.caller == host || ends.server == host).collect()
+        table.open.extract_if(.., |_, endpoints| endpoints.caller == host || endpoints.server == host).collect()
     }
 }

@@ -3,12 +3,12 @@
 //! Available only on Linux, with the `files` feature.
 
 #[cfg(all(feature = "files", target_os = "linux"))]
-mod mounted;
+mod fuse_mount;
 
 #[cfg(not(all(feature = "files", target_os = "linux")))]
 use absent as here;
 #[cfg(all(feature = "files", target_os = "linux"))]
-use mounted as here;
+use fuse_mount as here;
 
 pub(super) use here::DataDir;
 pub use here::{diagnostics, init_run};
@@ -29,7 +29,7 @@ pub struct DataDirDiagnostics {
 #[cfg(not(all(feature = "files", target_os = "linux")))]
 mod absent {
     use super::DataDirDiagnostics;
-    use crate::host::fabric::Fabric;
+    use crate::host::sim_state::SimState;
     use schism_trace::HostId;
     use std::path::PathBuf;
     use std::sync::Arc;
@@ -39,7 +39,7 @@ mod absent {
     pub(crate) struct DataDir;
 
     impl DataDir {
-        pub(crate) fn new(_host: HostId, _fabric: Arc<Fabric>) -> DataDir {
+        pub(crate) fn new(_host: HostId, _fabric: Arc<SimState>) -> DataDir {
             DataDir
         }
 

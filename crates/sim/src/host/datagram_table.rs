@@ -1,6 +1,6 @@
 //! The bound datagram ports of a run and their receive queues.
 
-use super::network::MessageMeta;
+use super::sim_network::MessageMeta;
 use schism_trace::HostId;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
@@ -15,7 +15,7 @@ pub(super) struct DatagramTable(pub Mutex<Ports>);
 pub(super) struct Ports {
     pub bound: BTreeMap<(HostId, u16), Arc<Mailbox>>,
     /// The next ephemeral port to try on each host.
-    pub next: BTreeMap<HostId, u16>,
+    pub next_ephemeral: BTreeMap<HostId, u16>,
 }
 
 /// The receive queue of a port.

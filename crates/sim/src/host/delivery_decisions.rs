@@ -1,7 +1,7 @@
 //! Assignment of keys to messages, and the delivery decision for each key.
 
 use crate::fault::message_chaos::{DeliveryDecision, MessageFault, MessageKey};
-use crate::fault::model::MessageChaos;
+use crate::fault::schedule::MessageChaos;
 use schism_trace::{HostId, MessageKind};
 use std::collections::BTreeMap;
 
@@ -29,8 +29,8 @@ impl DeliveryDecider {
         DeliveryDecider { seed, explicit, counts: BTreeMap::new(), message_faults: Vec::new() }
     }
 
-    /// Returns the key of the next message of `kind` on a link. The number is `n` on client links and a counter
-    /// otherwise.
+    /// Returns the key of the next message of `kind` on a link. The message number is `n` if given, as on client links,
+    /// and otherwise a per-link, per-kind counter.
     pub(crate) fn next_key(&mut self, from: HostId, to: HostId, kind: MessageKind, n: Option<u64>) -> MessageKey {
         let n = n.unwrap_or_else(|| {
             let count = self.counts.entry((from, to, kind)).or_insert(0);

@@ -5,15 +5,15 @@
 //!
 //! A datagram is the encoded frame, followed by the frame's number on its link (8 bytes, little-endian).
 
-use super::fabric::Fabric;
-use super::transport;
+use super::rpc_transport;
+use super::sim_state::SimState;
 use schism_trace::HostId;
 use std::future::poll_fn;
 use std::time::Duration;
 
-impl Fabric {
-    /// Waits for the next datagram that `from` sends, and returns it with its destination. The network works in ticks,
-    /// so a datagram is returned as soon as the tick begins in which it is due.
+impl SimState {
+    /// Waits for the next datagram that `from` sends, and returns it with its destination. The network advances in
+    /// ticks, so a datagram is returned at the start of the tick in which it is due.
     pub(crate) async fn next_datagram(&self, from: HostId, tick: Duration) -> (HostId, Vec<u8>) {
         let (to, number, body) = poll_fn(|context| {
             let tick_end_ns = (self.recorder().now_ns() + 1).next_multiple_of(tick.as_nanos() as u64) - 1;
@@ -28,14 +28,14 @@ impl Fabric {
     /// Accepts a datagram that the network has delivered to `to`.
     ///
     /// # Panics
-    /// Panics if the datagram was not produced by [`Fabric::next_datagram`].
+    /// Panics if the datagram was not produced by [`SimState::next_datagram`].
     pub(crate) fn receive_datagram(&self, from: HostId, to: HostId, datagram: &[u8]) {
         let (frame, number) = datagram.split_last_chunk().expect("a datagram ends with its number");
-        let body = transport::decode(frame).expect("the network does not corrupt datagrams");
+        let body = rpc_transport::decode(frame).expect("the network does not corrupt datagrams");
         self.network().receive_external(from, to, u64::from_le_bytes(*number), body);
     }
 
-    /// Ends a tick at `now`, and records the loss of every datagram that was due in it and was not delivered.
+    /// Ends a tick at `now`, and records the loss of every datagram that was due during the tick but was not delivered.
     pub(crate) fn end_tick(&self, now: Duration) {
         self.recorder().set_step(now.as_nanos() as u64);
         self.network().sync_external();

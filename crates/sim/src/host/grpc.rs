@@ -6,10 +6,11 @@
 //! let channel = grpc::connect(&client, Endpoint::from_static("http://n2:50051")).await?;   // a client
 //! ```
 //!
-//! `tonic::transport::Server` also works with an [`Incoming`], but is unsuitable for simulation in two ways. First,
-//! hyper writes the real time into the `Date` header, which tonic's builder cannot disable, so two runs of one seed may
-//! differ. Second, it starts connections with `tokio::spawn`, so a pause does not stop them. [`serve`] avoids both
-//! problems, but does not enforce limits or the client's `grpc-timeout`. Add layers through `Routes::into_axum_router`.
+//! `tonic::transport::Server` also works with [`IncomingConnections`], but is unsuitable for simulation in two ways.
+//! First, hyper writes the real time into the `Date` header, which tonic's builder cannot disable, so two runs of one
+//! seed may differ. Second, the server starts connections with `tokio::spawn`, so a pause does not stop them. [`serve`]
+//! avoids both problems, but does not enforce limits or the client's `grpc-timeout`. Add layers through
+//! `Routes::into_axum_router`.
 //!
 //! On the client side, [`connect`] and [`channel`] make the handling of reset streams independent of real time.
 //!

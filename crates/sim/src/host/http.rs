@@ -12,7 +12,7 @@ use super::Host;
 use std::future::Future;
 
 #[cfg(feature = "hyper")]
-pub use super::connector::HttpConnector;
+pub use super::http_connector::HttpConnector;
 
 /// A hyper executor that spawns futures as tasks of a host.
 #[derive(Debug, Clone)]

@@ -1,12 +1,12 @@
 //! Overrides for the operating system's clocks and entropy.
 //!
-//! With the `interpose` feature, the simulation answers these calls on the run's thread. Without it, the functions here
-//! do nothing.
+//! With the `interpose` feature, the simulation handles these calls on the run's thread. Without the feature, the
+//! functions in this module do nothing.
 
 #[cfg(feature = "interpose")]
 pub use schism_interpose::{
-    InterposeGuard, disable_aslr, is_simulated, set_time, simulate, spawned_thread_count, start_time,
-    without_interposition,
+    InterposeGuard, disable_aslr_for_children, is_simulated, set_simulated_time, simulated_start_time,
+    spawned_thread_count, start_interposition, without_interposition,
 };
 
 #[cfg(not(feature = "interpose"))]
@@ -18,12 +18,12 @@ mod absent {
     pub enum InterposeGuard {}
 
     /// Returns `None`, because interposition is disabled in this build.
-    pub fn simulate(_seed: u64) -> Option<InterposeGuard> {
+    pub fn start_interposition(_seed: u64) -> Option<InterposeGuard> {
         None
     }
 
     /// Does nothing, because interposition is disabled in this build.
-    pub fn set_time(_elapsed: Duration, _ahead_ns: i64) {}
+    pub fn set_simulated_time(_elapsed: Duration, _ahead_ns: i64) {}
 
     /// Returns `false`, because interposition is disabled in this build.
     pub fn is_simulated() -> bool {
@@ -36,8 +36,11 @@ mod absent {
     }
 
     /// Does nothing, because interposition is disabled in this build.
-    pub fn disable_aslr() {}
+    pub fn disable_aslr_for_children() {}
 }
 
 #[cfg(not(feature = "interpose"))]
-pub use absent::{InterposeGuard, disable_aslr, is_simulated, set_time, simulate, spawned_thread_count};
+pub use absent::{
+    InterposeGuard, disable_aslr_for_children, is_simulated, set_simulated_time, spawned_thread_count,
+    start_interposition,
+};

@@ -1,48 +1,49 @@
 //! Faults that test code starts and ends directly, instead of through a schedule.
 //!
 //! Link faults take effect immediately, including for messages sent later at the same instant. The simulator applies
-//! process faults at the end of its current step. It receives every [`Change`](super::processes::ProcessStateChange),
-//! so a process that is crashed and restarted at the same instant goes through both transitions.
+//! process faults at the end of its current step. Every
+//! [`ProcessStateChange`](super::process_table::ProcessStateChange) is queued for the simulator, so a process that is
+//! crashed and restarted at the same instant goes through both transitions.
 
-use super::fabric::Fabric;
-use crate::fault::model::{Fault, FaultKind};
-use crate::fault::state::ProcessState;
+use super::sim_state::SimState;
+use crate::fault::component_state::ProcessState;
+use crate::fault::schedule::{Fault, FaultKind};
+use crate::fault::schedule_validation::ScheduleError;
 use crate::fault::topology::TargetRole;
-use crate::fault::validate::ScheduleError;
 use schism_trace::{EventKind, HostId};
 
-impl Fabric {
-    /// Starts a fault that lasts until [`Fabric::end_fault`] is called, and returns its index in the schedule.
+impl SimState {
+    /// Starts a fault that lasts until [`SimState::end_fault`] is called, and returns its index in the schedule.
     ///
     /// # Errors
     /// Returns an error if the fault is invalid for this topology.
     pub fn inject_fault(&self, kind: FaultKind) -> Result<u32, ScheduleError> {
         let fault = Fault { at_ms: self.now_ms(), for_ms: None, when: None, kind };
-        let (fault, role) = self.with_active(|active| {
-            let fault = active.add(fault)?;
-            Ok((fault, active.role(fault)))
+        let (fault, role) = self.with_active_faults(|active| {
+            let fault = active.register(fault)?;
+            Ok((fault, active.target_role(fault)))
         })?;
-        let resolved = role.and_then(|role| self.role_holder(role));
-        self.recorder().record(HostId::WORLD, EventKind::FaultBegin { fault, resolved });
-        self.change(|fabric| fabric.with_active(|active| active.start(fault, resolved)));
+        let role_holder = role.and_then(|role| self.role_holder(role));
+        self.recorder().record(HostId::WORLD, EventKind::FaultStart { fault, resolved: role_holder });
+        self.update_faults(|sim_state| sim_state.with_active_faults(|active| active.start(fault, role_holder)));
         Ok(fault)
     }
 
     /// Ends a fault. Does nothing if the fault is not active.
     pub fn end_fault(&self, fault: u32) {
-        if self.with_active(|active| active.faults().any(|active| active == fault)) {
+        if self.with_active_faults(|active| active.active_indices().any(|active| active == fault)) {
             self.recorder().record(HostId::WORLD, EventKind::FaultEnd { fault });
             let now_ms = self.now_ms();
-            self.change(|fabric| fabric.with_active(|active| active.end_at(fault, now_ms)));
+            self.update_faults(|sim_state| sim_state.with_active_faults(|active| active.end_at(fault, now_ms)));
         }
     }
 
     /// Takes the links of a flapping fault down or up.
     pub fn flap(&self, fault: u32, is_down: bool) {
-        self.change(|fabric| fabric.with_active(|active| active.flap(fault, is_down)));
+        self.update_faults(|sim_state| sim_state.with_active_faults(|active| active.flap(fault, is_down)));
     }
 
-    /// Returns the host that currently holds `role`. The follower is the running non-leader node with the lowest ID.
+    /// Returns the host that currently holds `target_role`. The follower is the running non-leader node with the lowest ID.
     pub fn role_holder(&self, role: TargetRole) -> Option<HostId> {
         let leader = self.recorder().leader();
         match role {
@@ -50,7 +51,7 @@ impl Fabric {
             // `@there` is replaced by a node name before a triggered fault starts.
             TargetRole::There => None,
             TargetRole::Follower => {
-                let mut nodes = self.with_active(|active| active.topology().node_ids());
+                let mut nodes = self.with_active_faults(|active| active.topology().node_ids());
                 nodes.find(|node| Some(*node) != leader && !self.is_down(*node))
             }
         }
@@ -60,10 +61,10 @@ impl Fabric {
         self.recorder().now_ns() / 1_000_000
     }
 
-    fn change(&self, change: impl FnOnce(&Fabric)) {
+    fn update_faults(&self, change: impl FnOnce(&SimState)) {
         let states = || -> Vec<ProcessState> {
-            self.with_active(|active| {
-                (0..active.topology().host_count() as u16).map(|host| active.process(HostId(host))).collect()
+            self.with_active_faults(|active| {
+                (0..active.topology().host_count() as u16).map(|host| active.process_state(HostId(host))).collect()
             })
         };
         let before = states();

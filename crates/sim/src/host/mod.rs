@@ -2,76 +2,76 @@
 //!
 //! A system under test accesses all of these through a [`Host`], and uses neither turmoil nor `tokio::net` directly.
 //!
-//! * [`fabric`]: the state shared by all hosts of a run.
-//! * [`recorder`]: the shared event log.
-//! * [`link`]: the simulator-independent model of one direction of a link.
-//! * [`network`]: all links of a simulated run. `delivery_decisions` applies message faults, and `external_network`
+//! * [`sim_state`]: the state shared by all hosts of a run.
+//! * [`event_recorder`]: the shared event log.
+//! * [`link_model`]: the simulator-independent model of one direction of a link.
+//! * [`sim_network`]: all links of a simulated run. `delivery_decisions` applies message faults, and `external_network`
 //!   connects to turmoil.
-//! * [`transport`]: multiplexed RPCs with deadlines, reconnection and backoff, built on `rpc` and
+//! * [`rpc_transport`]: multiplexed RPCs with deadlines, reconnection and backoff, built on `rpc_types` and
 //!   `connection_lifecycle`.
-//! * [`stream`] and [`datagram`]: byte streams and unreliable datagrams, for systems with their own protocol.
+//! * [`stream`] and [`datagram_socket`]: byte streams and unreliable datagrams, for systems with their own protocol.
 //! * `connection_table`, `stream_table` and `datagram_table`: open connections, streams and listeners.
-//! * [`address`]: the IP address of each host.
+//! * [`ip_address`]: the IP address of each host.
 //! * `http` (feature `hyper`) and `grpc` (feature `tonic`): hyper and tonic over simulated streams.
-//! * [`device`] and [`disk`]: the storage device interface and its simulated implementation.
-//! * [`data_dir`]: a directory on the simulated disk, for services that use ordinary files. [`namespaces`] lets a
-//!   program mount it.
-//! * `clock`: a node's local time.
-//! * [`task`] and `task_order`: pausable tasks and their seeded scheduling order.
-//! * [`processes`]: the paused and panicked processes.
+//! * [`block_device`] and [`sim_disk`]: the storage device interface and its simulated implementation.
+//! * [`data_dir`]: a directory on the simulated disk, for services that use ordinary files. [`linux_namespaces`] lets a
+//!   program mount the directory.
+//! * `local_clock`: a node's local time.
+//! * [`host_task`] and `task_order`: pausable tasks and their seeded scheduling order.
+//! * [`process_table`]: the paused and panicked processes.
 //! * [`manual_faults`]: faults injected by test code.
-//! * [`panics`] and `livelock`: detection of panics and of processes that never let time advance.
+//! * [`panic_capture`] and `livelock_detection`: detection of panics and of processes that never let time advance.
 //! * [`interpose`]: overrides for the operating system's clocks and entropy.
-//! * [`external_io`]: the network and disk interfaces for hosts that are real processes.
-//! * [`output_tags`]: tags a program's output with host and time.
+//! * [`real_io`]: the network and disk interfaces for hosts that are real processes.
+//! * [`output_attribution`]: tags a program's output with host and time.
 
-pub mod address;
-mod clock;
+pub mod block_device;
 mod connection_lifecycle;
 mod connection_table;
-#[cfg(feature = "hyper")]
-mod connector;
 pub mod data_dir;
-pub mod datagram;
+pub mod datagram_socket;
 mod datagram_table;
 mod delivery_decisions;
-pub mod device;
-pub mod disk;
-pub mod external_io;
+pub mod event_recorder;
 pub(crate) mod external_network;
-pub mod fabric;
 #[cfg(feature = "tonic")]
 pub mod grpc;
+pub mod host_task;
 #[cfg(feature = "hyper")]
 pub mod http;
+#[cfg(feature = "hyper")]
+mod http_connector;
 pub mod interpose;
-pub mod link;
-mod livelock;
+pub mod ip_address;
+pub mod link_model;
+pub mod linux_namespaces;
+mod livelock_detection;
+mod local_clock;
 pub mod manual_faults;
-pub mod namespaces;
-pub mod network;
-pub mod output_tags;
-pub mod panics;
-pub mod processes;
-pub mod recorder;
-mod rpc;
+pub mod output_attribution;
+pub mod panic_capture;
+pub mod process_table;
+pub mod real_io;
+pub mod rpc_transport;
+mod rpc_types;
+pub mod sim_disk;
+pub mod sim_network;
+pub mod sim_state;
 pub mod stream;
 mod stream_table;
-pub mod task;
 mod task_order;
-pub mod transport;
 
-use disk::Disk;
-use fabric::Fabric;
+use rpc_transport::RpcTransport;
 use schism_trace::kv::{Key, RequestId};
-use schism_trace::rng::{self, Stream};
+use schism_trace::rng::{self, RngStream};
 use schism_trace::{EventKind, HostId, KeyScope, Role};
+use sim_disk::Disk;
+use sim_state::SimState;
 use std::any::Any;
 use std::future::Future;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::task::JoinHandle;
-use transport::Transport;
 
 /// Locks a mutex, ignoring poisoning.
 ///
@@ -86,15 +86,15 @@ pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 /// restarts.
 #[derive(Clone)]
 pub struct Host {
-    inner: Arc<Inner>,
+    inner: Arc<HostInner>,
 }
 
-struct Inner {
+struct HostInner {
     id: HostId,
     observer_state: Mutex<Option<Arc<dyn Any + Send + Sync>>>,
-    fabric: Arc<Fabric>,
-    transport: Mutex<Arc<Transport>>,
-    rng: Mutex<Stream>,
+    sim_state: Arc<SimState>,
+    transport: Mutex<Arc<RpcTransport>>,
+    rng: Mutex<RngStream>,
     disk: Arc<Disk>,
 }
 
@@ -105,12 +105,12 @@ impl std::fmt::Debug for Host {
 }
 
 impl Host {
-    /// Creates the handle for host `id` of the run that `fabric` belongs to.
-    pub fn new(id: HostId, fabric: Arc<Fabric>) -> Host {
-        let rng = Mutex::new(rng::stream(fabric.seed(), &format!("host {}", id.0)));
-        let transport = Mutex::new(Arc::new(Transport::new(id, fabric.clone())));
-        let disk = Arc::new(Disk::new(id, fabric.clone()));
-        Host { inner: Arc::new(Inner { id, observer_state: Mutex::default(), fabric, transport, rng, disk }) }
+    /// Creates the handle for host `id` in the run whose shared state is `sim_state`.
+    pub fn new(id: HostId, sim_state: Arc<SimState>) -> Host {
+        let rng = Mutex::new(rng::stream(sim_state.seed(), &format!("host {}", id.0)));
+        let transport = Mutex::new(Arc::new(RpcTransport::new(id, sim_state.clone())));
+        let disk = Arc::new(Disk::new(id, sim_state.clone()));
+        Host { inner: Arc::new(HostInner { id, observer_state: Mutex::default(), sim_state, transport, rng, disk }) }
     }
 
     /// Returns the ID of this host.
@@ -120,14 +120,14 @@ impl Host {
 
     /// Returns the name of this host.
     pub fn name(&self) -> &str {
-        self.inner.fabric.name(self.inner.id)
+        self.inner.sim_state.host_name(self.inner.id)
     }
 
     /// Returns the names of all nodes, starting with `n1`.
     pub fn nodes(&self) -> Vec<String> {
-        self.inner.fabric.with_active(|active| {
+        self.inner.sim_state.with_active_faults(|active| {
             let topology = active.topology();
-            topology.node_ids().map(|node| topology.name(node).to_owned()).collect()
+            topology.node_ids().map(|node| topology.host_name(node).to_owned()).collect()
         })
     }
 
@@ -148,12 +148,12 @@ impl Host {
     }
 
     /// Returns the state shared by all hosts of the run.
-    pub fn fabric(&self) -> &Arc<Fabric> {
-        &self.inner.fabric
+    pub fn sim_state(&self) -> &Arc<SimState> {
+        &self.inner.sim_state
     }
 
     /// Returns the RPC transport of the current process. [`Host::boot`] creates a new one for each process.
-    pub fn transport(&self) -> Arc<Transport> {
+    pub fn transport(&self) -> Arc<RpcTransport> {
         lock(&self.inner.transport).clone()
     }
 
@@ -162,17 +162,17 @@ impl Host {
     /// # Panics
     /// Panics if called outside the process's tokio runtime.
     pub fn boot(&self) {
-        self.inner.fabric.recorder().on_boot(self.inner.id);
-        self.inner.fabric.processes().set_runtime(self.inner.id, tokio::runtime::Handle::current());
+        self.inner.sim_state.recorder().on_boot(self.inner.id);
+        self.inner.sim_state.processes().set_runtime(self.inner.id, tokio::runtime::Handle::current());
         self.inner.disk.power_on();
-        *lock(&self.inner.transport) = Arc::new(Transport::new(self.inner.id, self.inner.fabric.clone()));
-        self.inner.fabric.network().on_start(self.inner.id);
-        self.spawn(network::receive(self.clone()));
+        *lock(&self.inner.transport) = Arc::new(RpcTransport::new(self.inner.id, self.inner.sim_state.clone()));
+        self.inner.sim_state.network().on_start(self.inner.id);
+        self.spawn(sim_network::receive_loop(self.clone()));
     }
 
     /// Returns the true simulated time, in nanoseconds since the start of the run.
     pub fn now_ns(&self) -> u64 {
-        self.inner.fabric.recorder().now_ns()
+        self.inner.sim_state.recorder().now_ns()
     }
 
     /// Returns the next number from this host's seeded random stream.
@@ -192,8 +192,8 @@ impl Host {
 
     /// Calls `f` with this host's random stream, which implements the traits of [`rand`].
     ///
-    /// Use [`Host::random`] and the related methods to avoid depending on the same version of that crate.
-    pub fn with_rng<T>(&self, f: impl FnOnce(&mut Stream) -> T) -> T {
+    /// To avoid depending on the same version of `rand`, use [`Host::random`] and the related methods instead.
+    pub fn with_rng<T>(&self, f: impl FnOnce(&mut RngStream) -> T) -> T {
         f(&mut lock(&self.inner.rng))
     }
 
@@ -202,12 +202,12 @@ impl Host {
     /// # Errors
     /// Returns an error if the disk is failing or full. Nothing is written in that case.
     pub async fn disk_operation(&self, writes: u32) -> std::io::Result<()> {
-        let disk = self.inner.fabric.with_active(|active| active.disk(self.id()));
+        let disk = self.inner.sim_state.with_active_faults(|active| active.disk_state(self.id()));
         if disk.extra_ns > 0 {
             self.sleep(Duration::from_nanos(disk.extra_ns)).await;
         }
         if disk.fails || disk.full {
-            self.inner.fabric.report_disk_failure(self.id());
+            self.inner.sim_state.report_disk_failure(self.id());
             return Err(match disk.fails {
                 true => std::io::Error::other("simulated disk failure"),
                 false => std::io::ErrorKind::StorageFull.into(),
@@ -217,19 +217,19 @@ impl Host {
         Ok(())
     }
 
-    /// Spawns a task in this host's process. The task does not run while the process is paused, and is dropped when it
-    /// crashes.
+    /// Spawns a task in this host's process. The task does not run while the process is paused, and is dropped when the
+    /// process crashes.
     pub fn spawn<F>(&self, future: F) -> JoinHandle<F::Output>
     where
         F: Future + 'static,
         F::Output: 'static,
     {
-        task::spawn(self.clone(), future)
+        host_task::spawn(self.clone(), future)
     }
 
     /// Records an event on this host at the current time.
     pub fn record(&self, kind: EventKind) {
-        self.inner.fabric.recorder().record(self.inner.id, kind);
+        self.inner.sim_state.recorder().record(self.inner.id, kind);
     }
 
     /// Records that this node changed its role.

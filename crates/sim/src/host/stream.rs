@@ -10,9 +10,9 @@
 //! segments are discarded, so a fault that only duplicates messages has no effect on a stream and is reported as
 //! ineffective.
 
-use super::fabric::{Fabric, OutgoingMessage};
-use super::link::{ConnectionId, DeliveryPolicy};
-use super::network::{MessageBody, MessageMeta};
+use super::link_model::{ConnectionId, DeliveryPolicy};
+use super::sim_network::{MessageBody, MessageMeta};
+use super::sim_state::{OutgoingMessage, SimState};
 use super::stream_table::{Backlog, PendingConnection, Pipe, Port, ReceivedSegment};
 use super::task_order::RandomYield;
 use super::{Host, lock};
@@ -55,31 +55,32 @@ impl MessageBody for Segment {
     }
 }
 
-/// A simulated connection between two hosts that behaves like a `TcpStream`. Dropping it closes both directions.
+/// A simulated connection between two hosts that behaves like a `TcpStream`. Dropping the stream closes both
+/// directions.
 pub struct Stream {
-    fabric: Arc<Fabric>,
+    sim_state: Arc<SimState>,
     local: HostId,
     peer: HostId,
     connection_id: ConnectionId,
     incoming: Arc<Mutex<Pipe>>,
     outgoing: Arc<Mutex<Pipe>>,
     is_shut_down: bool,
-    /// Reorders readers that were not started with [`Host::spawn`].
+    /// Randomizes the scheduling order of readers that were not started with [`Host::spawn`].
     yielder: RandomYield,
 }
 
 impl std::fmt::Debug for Stream {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Stream({} -> {})", self.fabric.name(self.local), self.fabric.name(self.peer))
+        write!(f, "Stream({} -> {})", self.sim_state.host_name(self.local), self.sim_state.host_name(self.peer))
     }
 }
 
 impl Stream {
     /// Creates the accepting end of a connection.
-    fn accepted(fabric: &Arc<Fabric>, local: HostId, pending: PendingConnection) -> Stream {
+    fn accepted(sim_state: &Arc<SimState>, local: HostId, pending: PendingConnection) -> Stream {
         let PendingConnection { caller: peer, connection_id, incoming, outgoing, .. } = pending;
         Stream {
-            fabric: fabric.clone(),
+            sim_state: sim_state.clone(),
             local,
             peer,
             connection_id,
@@ -107,14 +108,20 @@ impl Stream {
 
     /// Returns the name of the remote host.
     pub fn peer_name(&self) -> &str {
-        self.fabric.name(self.peer)
+        self.sim_state.host_name(self.peer)
     }
 
     /// Sends a segment. An empty segment marks the end of the stream.
     fn send(&self, bytes: &[u8]) {
         let (from, to, class) = (self.local, self.peer, MessageKind::Segment);
-        let sent =
-            self.fabric.send(OutgoingMessage { from, to, class, cause: None, payload: bytes, attempt_number: None });
+        let sent = self.sim_state.record_send(OutgoingMessage {
+            from,
+            to,
+            class,
+            cause: None,
+            payload: bytes,
+            attempt_number: None,
+        });
         let number = {
             let mut pipe = lock(&self.outgoing);
             pipe.unread += bytes.len();
@@ -122,7 +129,7 @@ impl Stream {
             pipe.sent - 1
         };
         let segment = Segment { pipe: self.outgoing.clone(), number, bytes: bytes.to_vec() };
-        self.fabric.transmit(sent, DeliveryPolicy::Segment(self.connection_id), Arc::new(segment));
+        self.sim_state.transmit(sent, DeliveryPolicy::Segment(self.connection_id), Arc::new(segment));
     }
 
     /// Shuts down the write half of the stream.
@@ -134,7 +141,7 @@ impl Stream {
 
     /// Returns whether writes fail because the stream was shut down or reset.
     fn is_write_closed(&self, pipe: &Pipe) -> bool {
-        self.is_shut_down || pipe.reset_ns.is_some_and(|refused_ns| refused_ns <= self.fabric.recorder().now_ns())
+        self.is_shut_down || pipe.reset_ns.is_some_and(|reset_ns| reset_ns <= self.sim_state.recorder().now_ns())
     }
 }
 
@@ -149,11 +156,11 @@ impl AsyncRead for Stream {
                 return Poll::Pending;
             };
             if !segment.is_delivered {
-                if this.yielder.should_yield(|| this.fabric.sample_task_order(this.local), context) {
+                if this.yielder.should_yield(|| this.sim_state.sample_task_order(this.local), context) {
                     return Poll::Pending;
                 }
                 segment.is_delivered = true;
-                this.fabric.recorder().record(this.local, segment.meta.deliver_event());
+                this.sim_state.recorder().record(this.local, segment.meta.deliver_event());
             }
             let piece = &segment.bytes[segment.read..];
             let length = piece.len().min(buffer.remaining());
@@ -174,7 +181,7 @@ impl AsyncRead for Stream {
 
 impl AsyncWrite for Stream {
     fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        let room = {
+        let capacity = {
             let mut pipe = lock(&self.outgoing);
             if self.is_write_closed(&pipe) {
                 return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
@@ -185,7 +192,7 @@ impl AsyncWrite for Stream {
             }
             WINDOW_BYTES - pipe.unread
         };
-        let length = bytes.len().min(MAX_SEGMENT_BYTES).min(room);
+        let length = bytes.len().min(MAX_SEGMENT_BYTES).min(capacity);
         if length > 0 {
             self.send(&bytes[..length]);
         }
@@ -206,10 +213,10 @@ impl Drop for Stream {
     fn drop(&mut self) {
         self.shutdown_write();
         // A partition drops the reset, so the peer keeps writing without noticing.
-        let resets = !self.fabric.is_partitioned(self.local, self.peer);
-        let latency_ns = self.fabric.one_way_latency(self.local, self.peer).as_nanos() as u64;
+        let resets = !self.sim_state.is_partitioned(self.local, self.peer);
+        let latency_ns = self.sim_state.one_way_latency(self.local, self.peer).as_nanos() as u64;
         let mut pipe = lock(&self.incoming);
-        pipe.reset_ns = resets.then(|| self.fabric.recorder().now_ns() + latency_ns);
+        pipe.reset_ns = resets.then(|| self.sim_state.recorder().now_ns() + latency_ns);
         let writer = pipe.writer.take();
         drop(pipe);
         writer.into_iter().for_each(Waker::wake);
@@ -218,8 +225,8 @@ impl Drop for Stream {
 
 /// A listener that accepts stream connections on one port of a host.
 pub struct StreamListener {
-    fabric: Arc<Fabric>,
-    at: Port,
+    sim_state: Arc<SimState>,
+    address: Port,
     backlog: Arc<Mutex<Backlog>>,
 }
 
@@ -237,8 +244,8 @@ impl StreamListener {
             }
         })
         .await;
-        let wait_ns = pending.ready_ns.saturating_sub(self.fabric.recorder().now_ns());
-        let stream = Stream::accepted(&self.fabric, self.at.0, pending);
+        let wait_ns = pending.ready_ns.saturating_sub(self.sim_state.recorder().now_ns());
+        let stream = Stream::accepted(&self.sim_state, self.address.0, pending);
         tokio::time::sleep(Duration::from_nanos(wait_ns)).await;
         stream
     }
@@ -246,11 +253,11 @@ impl StreamListener {
 
 impl Drop for StreamListener {
     fn drop(&mut self) {
-        lock(&self.fabric.streams().listeners).remove(&self.at);
+        lock(&self.sim_state.streams().listeners).remove(&self.address);
         // Release the lock first, because closing a pending connection may access the listeners.
         let waiting = std::mem::take(&mut lock(&self.backlog).waiting);
         for pending in waiting {
-            drop(Stream::accepted(&self.fabric, self.at.0, pending));
+            drop(Stream::accepted(&self.sim_state, self.address.0, pending));
         }
     }
 }
@@ -269,17 +276,17 @@ impl Host {
     /// # Errors
     /// Returns `AddrInUse` if the port is already in use.
     pub fn listen_at(&self, port: u16, is_local: bool) -> io::Result<StreamListener> {
-        let at = (self.id(), port);
-        let mut listeners = lock(&self.fabric().streams().listeners);
-        if listeners.contains_key(&at) {
+        let address = (self.id(), port);
+        let mut listeners = lock(&self.sim_state().streams().listeners);
+        if listeners.contains_key(&address) {
             return Err(io::Error::new(
                 io::ErrorKind::AddrInUse,
                 format!("{} is already listening on port {port}", self.name()),
             ));
         }
         let backlog = Arc::new(Mutex::new(Backlog { is_local, ..Backlog::default() }));
-        listeners.insert(at, backlog.clone());
-        Ok(StreamListener { fabric: self.fabric().clone(), at, backlog })
+        listeners.insert(address, backlog.clone());
+        Ok(StreamListener { sim_state: self.sim_state().clone(), address, backlog })
     }
 
     /// Connects to `port` on the host called `to`, such as `n2`.
@@ -290,17 +297,18 @@ impl Host {
     /// Returns `NotFound` if the host is unknown, `ConnectionRefused` if nothing listens on the port, and `TimedOut`
     /// after about two minutes without a response.
     pub async fn connect(&self, to: &str, port: u16) -> io::Result<Stream> {
-        let fabric = self.fabric();
+        let sim_state = self.sim_state();
         let no_host = || io::Error::new(io::ErrorKind::NotFound, format!("unknown host `{to}`"));
-        let (from, to) = (self.id(), fabric.host(to).ok_or_else(no_host)?);
+        let (from, to) = (self.id(), sim_state.host_by_name(to).ok_or_else(no_host)?);
         let mut wait = INITIAL_CONNECT_TIMEOUT;
         for _ in 0..MAX_CONNECT_ATTEMPTS {
-            if fabric.is_open(from, to) {
-                let (decision, jitter_ns) = fabric.decide(from, to, MessageKind::Segment, None);
-                let extra_ns =
-                    fabric.with_active(|active| active.link(from, to).extra_ns) + jitter_ns + decision.delay_ns;
-                tokio::time::sleep(fabric.one_way_latency(from, to) + Duration::from_nanos(extra_ns)).await;
-                if !decision.lost && fabric.is_open(to, from) {
+            if sim_state.is_link_open(from, to) {
+                let (decision, jitter_ns) = sim_state.decide(from, to, MessageKind::Segment, None);
+                let extra_ns = sim_state.with_active_faults(|active| active.link_state(from, to).extra_ns)
+                    + jitter_ns
+                    + decision.delay_ns;
+                tokio::time::sleep(sim_state.one_way_latency(from, to) + Duration::from_nanos(extra_ns)).await;
+                if !decision.lost && sim_state.is_link_open(to, from) {
                     return self.complete_handshake(to, port).await;
                 }
             }
@@ -312,14 +320,14 @@ impl Host {
 
     /// Completes a connection attempt that has reached `to`.
     async fn complete_handshake(&self, to: HostId, port: u16) -> io::Result<Stream> {
-        let (fabric, from) = (self.fabric(), self.id());
-        let backlog = lock(&fabric.streams().listeners).get(&(to, port)).cloned();
-        tokio::time::sleep(fabric.one_way_latency(to, from)).await;
+        let (sim_state, from) = (self.sim_state(), self.id());
+        let backlog = lock(&sim_state.streams().listeners).get(&(to, port)).cloned();
+        tokio::time::sleep(sim_state.one_way_latency(to, from)).await;
         let refused = || io::Error::from(io::ErrorKind::ConnectionRefused);
         let backlog = backlog.filter(|backlog| from == to || !lock(backlog).is_local).ok_or_else(refused)?;
-        let connection_id = fabric.connections().next_id();
+        let connection_id = sim_state.connections().next_id();
         let (outbound, inbound) = (Arc::<Mutex<Pipe>>::default(), Arc::<Mutex<Pipe>>::default());
-        let ready_ns = fabric.recorder().now_ns() + fabric.one_way_latency(from, to).as_nanos() as u64;
+        let ready_ns = sim_state.recorder().now_ns() + sim_state.one_way_latency(from, to).as_nanos() as u64;
         let acceptor = {
             let mut backlog = lock(&backlog);
             if backlog.waiting.len() >= MAX_BACKLOG {
@@ -330,8 +338,8 @@ impl Host {
             backlog.acceptor.take()
         };
         acceptor.into_iter().for_each(Waker::wake);
-        let fabric = fabric.clone();
+        let sim_state = sim_state.clone();
         let (incoming, outgoing, yielder) = (inbound, outbound, RandomYield::default());
-        Ok(Stream { fabric, local: from, peer: to, connection_id, incoming, outgoing, is_shut_down: false, yielder })
+        Ok(Stream { sim_state, local: from, peer: to, connection_id, incoming, outgoing, is_shut_down: false, yielder })
     }
 }

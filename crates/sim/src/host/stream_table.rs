@@ -1,7 +1,7 @@
 //! The shared state of byte streams: one pipe per direction, and the backlog of each listener.
 
-use super::link::ConnectionId;
-use super::network::MessageMeta;
+use super::link_model::ConnectionId;
+use super::sim_network::MessageMeta;
 use schism_trace::HostId;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};

@@ -1,8 +1,8 @@
 //! Seeded reordering of tasks that are ready at the same instant.
 //!
-//! tokio polls ready tasks in FIFO order, so no seed would expose a race within a node. Here, a woken task sometimes
-//! yields to the others first. This applies only to nodes of the user's service, because runs of the built-in systems
-//! are compared across versions.
+//! tokio polls ready tasks in FIFO order, so no seed would expose a race within a node. This module makes a woken task
+//! sometimes yield to the other tasks first. It applies only to nodes of the user's service, because runs of the
+//! built-in systems are compared across versions.
 
 use std::task::Context;
 
@@ -16,8 +16,8 @@ const YIELD_EXPONENT_BOUND: u64 = 6;
 pub(crate) struct RandomYield(Option<u32>);
 
 impl RandomYield {
-    /// Returns whether the task must yield, in which case it has been woken again. Call this before each poll and
-    /// return `Pending` if it is true. `sample` returns a random number, or `None` to keep tokio's order.
+    /// Returns whether the task must yield. If so, the task has already been woken again. Call this before each poll,
+    /// and return `Pending` if the result is `true`. `sample` returns a random number, or `None` to keep tokio's order.
     pub(crate) fn should_yield(&mut self, sample: impl FnOnce() -> Option<u64>, context: &Context<'_>) -> bool {
         if self.0.is_none() {
             let Some(random) = sample() else { return false };
@@ -29,8 +29,8 @@ impl RandomYield {
         }
         match self.0.take() {
             None | Some(0) => false,
-            Some(left) => {
-                self.0 = Some(left - 1);
+            Some(remaining) => {
+                self.0 = Some(remaining - 1);
                 context.waker().wake_by_ref();
                 true
             }

@@ -12,14 +12,14 @@
 //! [`crate::host::datagram`] for the effects of network faults. Readiness methods such as `readable` and `try_read`,
 //! and kernel socket options, are not supported.
 //!
-//! With the `axum` feature, a [`TcpListener`] can be passed to `axum::serve`.
+//! With the `axum_listener` feature, a [`TcpListener`] can be passed to `axum_listener::serve`.
 
-mod address;
 #[cfg(feature = "axum")]
-mod axum;
+mod axum_listener;
+mod name_resolution;
 mod tcp;
 mod udp;
 
-pub use address::{ToSocketAddrs, lookup_host};
+pub use name_resolution::{ToSocketAddrs, lookup_host};
 pub use tcp::{OwnedReadHalf, OwnedWriteHalf, ReadHalf, TcpListener, TcpStream, WriteHalf};
 pub use udp::UdpSocket;

@@ -1,9 +1,9 @@
 //! Simulated TCP listeners and streams.
 
-use super::address::{ToSocketAddrs, resolve_ip};
-use crate::host::address::host_address;
+use super::name_resolution::{ToSocketAddrs, resolve_ip};
+use crate::host::ip_address::host_address;
 use crate::host::stream::{Stream, StreamListener};
-use crate::host::{lock, task};
+use crate::host::{host_task, lock};
 use schism_trace::HostId;
 use std::io;
 use std::net::SocketAddr;
@@ -28,7 +28,7 @@ impl TcpListener {
     /// # Errors
     /// Returns `AddrInUse` if the port is taken, and `AddrNotAvailable` if the address belongs to another host.
     pub async fn bind(addr: impl ToSocketAddrs) -> io::Result<TcpListener> {
-        let (host, mut addr) = (task::current_host(), addr.to_socket_addr()?);
+        let (host, mut addr) = (host_task::current_host(), addr.to_socket_addr()?);
         if resolve_ip(&host, addr.ip())? != host.id() {
             let message = format!("{addr} is not an address of {}", host.name());
             return Err(io::Error::new(io::ErrorKind::AddrNotAvailable, message));
@@ -79,14 +79,15 @@ struct Connection {
 }
 
 impl TcpStream {
-    /// The connecting side gets an ephemeral port derived from the connection ID, which is unique in the run until the
+    /// Creates a stream. `port` is the remote port on the connecting side, and `None` on the accepting side. The
+    /// connecting side gets an ephemeral port derived from the connection ID, which is unique in the run until the
     /// ports wrap around.
-    fn new(stream: Stream, owned: SocketAddr, peer: HostId, port: Option<u16>) -> TcpStream {
+    fn new(stream: Stream, local_addr: SocketAddr, peer: HostId, port: Option<u16>) -> TcpStream {
         let ephemeral_port =
             FIRST_EPHEMERAL_PORT + (stream.connection_id().0 % u64::from(u16::MAX - FIRST_EPHEMERAL_PORT)) as u16;
         let (local, peer) = match port {
-            Some(port) => ((owned.ip(), ephemeral_port).into(), (host_address(peer), port).into()),
-            None => (owned, (host_address(peer), ephemeral_port).into()),
+            Some(port) => ((local_addr.ip(), ephemeral_port).into(), (host_address(peer), port).into()),
+            None => (local_addr, (host_address(peer), ephemeral_port).into()),
         };
         TcpStream { ends: Arc::new(Connection { stream: Mutex::new(stream), local, peer }) }
     }
@@ -97,9 +98,9 @@ impl TcpStream {
     /// # Errors
     /// Returns the errors of [`connect`](crate::host::Host::connect) and [`ToSocketAddrs`].
     pub async fn connect(to: impl ToSocketAddrs) -> io::Result<TcpStream> {
-        let (host, to) = (task::current_host(), to.to_socket_addr()?);
+        let (host, to) = (host_task::current_host(), to.to_socket_addr()?);
         let peer = resolve_ip(&host, to.ip())?;
-        let stream = host.connect(host.fabric().name(peer), to.port()).await?;
+        let stream = host.connect(host.sim_state().host_name(peer), to.port()).await?;
         Ok(TcpStream::new(stream, (host_address(host.id()), 0).into(), peer, Some(to.port())))
     }
 

@@ -1,9 +1,9 @@
 //! Simulated UDP sockets.
 
-use super::address::{ToSocketAddrs, resolve_ip};
-use crate::host::address::host_address;
-use crate::host::datagram::DatagramSocket;
-use crate::host::{Host, lock, task};
+use super::name_resolution::{ToSocketAddrs, resolve_ip};
+use crate::host::datagram_socket::DatagramSocket;
+use crate::host::ip_address::host_address;
+use crate::host::{Host, host_task, lock};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Mutex;
@@ -21,7 +21,7 @@ impl UdpSocket {
     /// # Errors
     /// Returns `AddrInUse` if the port is taken.
     pub async fn bind(addr: impl ToSocketAddrs) -> io::Result<UdpSocket> {
-        let (host, addr) = (task::current_host(), addr.to_socket_addr()?);
+        let (host, addr) = (host_task::current_host(), addr.to_socket_addr()?);
         let socket = host.bind_datagram_socket(Some(addr.port()).filter(|port| *port != 0))?;
         Ok(UdpSocket { host, socket, peer: Mutex::default() })
     }

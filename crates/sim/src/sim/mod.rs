@@ -1,35 +1,36 @@
-//! The simulation: hosts with links, disks and clocks, the faults that affect them, and a trace of events. It is
-//! independent of the systems under test and of their clients' requests.
+//! The simulation: hosts with links, disks and clocks, the faults that affect them, and a trace of events. This module
+//! is independent of the systems under test and of their clients' requests.
 //!
-//! * [`spec`]: the configuration of a simulation, as plain data.
+//! * [`simulation_spec`]: the configuration of a simulation, as plain data.
 //! * [`workload`]: the processes that run on the hosts.
-//! * `controller`: applies due faults and ends the run.
-//! * `turmoil` and `fast`: the two [`Simulator`]s. `per_host_runtime`: the executor for users' services.
-//! * `triggers`: fires event-triggered faults.
-//! * `inject`: applies each edge of the fault schedule.
-//! * `progress`: a step counter for detecting hangs from another thread.
+//! * `run_controller`: applies due faults and ends the run.
+//! * `turmoil_simulator` and `fast_simulator`: the two [`SimulatorKind`]s.
+//! * `per_host_runtime`: the executor for users' services.
+//! * `trigger_watcher`: fires event-triggered faults.
+//! * `fault_injector`: applies each transition of the fault schedule.
+//! * `step_counter`: a step counter for detecting hangs from another thread.
 
-mod controller;
-mod fast;
-mod inject;
+mod fast_simulator;
+mod fault_injector;
 mod per_host_runtime;
-mod progress;
-pub mod spec;
-mod triggers;
-mod turmoil;
+mod run_controller;
+pub mod simulation_spec;
+mod step_counter;
+mod trigger_watcher;
+mod turmoil_simulator;
 pub mod workload;
 
-pub use progress::StepCounter;
-pub use spec::{SimulationSpec, Simulator};
-pub use workload::Workload;
+pub use simulation_spec::{SimulationSpec, SimulatorKind};
+pub use step_counter::StepCounter;
+pub use workload::SimWorkload;
 
 use crate::fault::message_chaos::MessageFault;
-use crate::fault::model::{IneffectiveFault, Schedule};
-use crate::host::fabric::{Fabric, FabricConfig};
-use crate::host::processes::NodePanic;
-use crate::host::recorder::Recorder;
+use crate::fault::schedule::{FaultSchedule, IneffectiveFault};
+use crate::host::event_recorder::EventRecorder;
+use crate::host::process_table::NodePanic;
+use crate::host::sim_state::{SimState, SimStateConfig};
 use crate::host::{Host, interpose};
-use controller::Controller;
+use run_controller::RunController;
 use schism_trace::{EventKind, HostId, MAX_EVENTS, Trace};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -49,7 +50,7 @@ trait ProcessControl {
         false
     }
 
-    /// Resumes a paused process. Its clock has kept running.
+    /// Resumes a paused process, whose clock has kept running during the pause.
     fn resume(&mut self, _id: HostId) {}
 
     /// Stalls a process for the time that it spent in slow system calls.
@@ -58,12 +59,12 @@ trait ProcessControl {
 
 /// The results of a simulation.
 pub struct SimOutput {
-    /// The simulator that was used, or `None` for a user's service, which has its own executor, and for real processes.
-    pub simulator: Option<Simulator>,
+    /// The simulator that was used. `None` for a user's service, which has its own executor, and for real processes.
+    pub simulator: Option<SimulatorKind>,
     /// Every event, in order.
     pub trace: Trace,
     /// The faults as executed. Triggered faults appear at the time they fired, or not at all.
-    pub schedule: Schedule,
+    pub schedule: FaultSchedule,
     /// The individual message faults that were applied.
     pub message_faults: Vec<MessageFault>,
     /// The faults that could not take effect. The run is inconclusive with respect to them.
@@ -72,7 +73,7 @@ pub struct SimOutput {
     pub disk_failures: Vec<(u64, HostId)>,
     /// The panics of nodes.
     pub panics: Vec<NodePanic>,
-    /// The time at which the simulation ended.
+    /// The time at which the simulation ended, in nanoseconds.
     pub ended_ns: u64,
     /// The number of bytes sent between nodes. Not part of the digest, which covers the hash of each message instead.
     pub bytes_between_nodes: u64,
@@ -93,7 +94,7 @@ pub enum SimulationError {
     Schedule(#[from] crate::fault::active_faults::ScheduleError),
     /// The run exceeded the event limit.
     #[error(
-        "the run exceeded the limit of {} events after {after_s} of {of_s} simulated seconds; use a shorter run, \
+        "the run exceeded the limit of {} events after {after_s} of {duration_s} simulated seconds; use a shorter run, \
          a smaller cluster or a longer heartbeat interval",
         MAX_EVENTS
     )]
@@ -101,7 +102,7 @@ pub enum SimulationError {
         /// The simulated seconds that had elapsed.
         after_s: u64,
         /// The requested duration, in simulated seconds.
-        of_s: u64,
+        duration_s: u64,
     },
     /// The caller cancelled the run.
     #[error("the run was stopped")]
@@ -111,20 +112,20 @@ pub enum SimulationError {
     Host(String),
 }
 
-/// Runs a workload in a simulation and returns the results of both.
+/// Runs a workload in a simulation, and returns the simulation's output and the workload's record.
 ///
 /// # Errors
 /// Returns an error if the build is not deterministic, the schedule is invalid, the event limit is exceeded, or a host
 /// fails.
 ///
 /// # Panics
-/// Panics if client code panics, or a node's task that was not started with `Host::spawn`. Any other panic in a node
-/// crashes its process, which restarts one second later.
-pub fn simulate<W: Workload + 'static>(
-    world: &SimulationSpec,
+/// Panics if client code panics, or if a node's task that was not started with `Host::spawn` panics. Any other panic in
+/// a node crashes the node's process, which restarts one second later.
+pub fn simulate<W: SimWorkload + 'static>(
+    spec: &SimulationSpec,
     workload: &Rc<W>,
-) -> Result<(SimOutput, W::Record), SimulationError> {
-    simulate_while(world, workload, &|| true)
+) -> Result<(SimOutput, W::Output), SimulationError> {
+    simulate_while(spec, workload, &|| true)
 }
 
 /// Like [`simulate`], but polls `should_continue` throughout the run and stops when it returns `false`.
@@ -134,48 +135,49 @@ pub fn simulate<W: Workload + 'static>(
 ///
 /// # Panics
 /// Panics under the same conditions as [`simulate`].
-pub fn simulate_while<W: Workload + 'static>(
-    world: &SimulationSpec,
+pub fn simulate_while<W: SimWorkload + 'static>(
+    spec: &SimulationSpec,
     workload: &Rc<W>,
     should_continue: &dyn Fn() -> bool,
-) -> Result<(SimOutput, W::Record), SimulationError> {
+) -> Result<(SimOutput, W::Output), SimulationError> {
     // The harness enables interposition earlier, before it creates the service.
     let needs_interposition = cfg!(not(tokio_unstable)) && !interpose::is_simulated();
-    let _interposition = needs_interposition.then(|| interpose::simulate(world.seed)).flatten();
+    let _interposition = needs_interposition.then(|| interpose::start_interposition(spec.seed)).flatten();
     if cfg!(not(tokio_unstable)) && !interpose::is_simulated() {
         return Err(SimulationError::NotDeterministic);
     }
-    let names = world.topology.names.clone();
-    let recorder =
-        Recorder::new(names.clone(), world.topology.nodes).with_expected_operations(workload.expected_operations());
-    let config = FabricConfig {
-        seed: world.seed,
-        latency_ns: world.latency_ns.clone(),
-        active: world.initial_fault_state()?,
-        message_faults: world.message_faults.clone(),
+    let names = spec.topology.host_names.clone();
+    let recorder = EventRecorder::new(names.clone(), spec.topology.node_count)
+        .with_expected_operations(workload.expected_operations());
+    let config = SimStateConfig {
+        seed: spec.seed,
+        latency_ns: spec.latency_ns.clone(),
+        active_faults: spec.initial_fault_state()?,
+        message_faults: spec.message_faults.clone(),
     };
-    let simulator = (!workload.needs_runtime_per_host()).then_some(world.simulator);
-    let fabric = Fabric::new(recorder, names, config).with_external_network(simulator == Some(Simulator::Turmoil));
-    let fabric = Arc::new(fabric);
+    let simulator = (!workload.needs_runtime_per_host()).then_some(spec.simulator);
+    let sim_state =
+        SimState::new(recorder, names, config).with_external_network(simulator == Some(SimulatorKind::Turmoil));
+    let sim_state = Arc::new(sim_state);
     let hosts: Vec<Host> =
-        (0..world.topology.host_count() as u16).map(|id| Host::new(HostId(id), fabric.clone())).collect();
+        (0..spec.topology.host_count() as u16).map(|id| Host::new(HostId(id), sim_state.clone())).collect();
     let progress = StepCounter::current();
     let check_continue = || {
         if !should_continue() {
             return Err(SimulationError::Stopped);
         }
-        if fabric.recorder().event_count() > MAX_EVENTS {
-            let after_s = fabric.recorder().now_ns() / 1_000_000_000;
-            return Err(SimulationError::TooManyEvents { after_s, of_s: world.duration_ms / 1000 });
+        if sim_state.recorder().event_count() > MAX_EVENTS {
+            let after_s = sim_state.recorder().now_ns() / 1_000_000_000;
+            return Err(SimulationError::TooManyEvents { after_s, duration_s: spec.duration_ms / 1000 });
         }
-        progress.begin_step();
+        progress.start_step();
         Ok(())
     };
-    let controller = Controller::new(world, fabric.clone(), hosts.clone(), workload.clone());
+    let controller = RunController::new(spec, sim_state.clone(), hosts.clone(), workload.clone());
     let result = match simulator {
-        Some(Simulator::Turmoil) => turmoil::run(world, &hosts, workload, controller, &check_continue),
-        Some(Simulator::Fast) => fast::run(world, hosts, workload, controller, &check_continue),
-        None => per_host_runtime::run(world, &hosts, workload, controller, &check_continue),
+        Some(SimulatorKind::Turmoil) => turmoil_simulator::run(spec, &hosts, workload, controller, &check_continue),
+        Some(SimulatorKind::Fast) => fast_simulator::run(spec, hosts, workload, controller, &check_continue),
+        None => per_host_runtime::run(spec, &hosts, workload, controller, &check_continue),
     };
     let output = result.map(|controller| finish(controller, workload, simulator));
     progress.end();
@@ -183,21 +185,21 @@ pub fn simulate_while<W: Workload + 'static>(
 }
 
 /// Starts a host's process in the current runtime and `LocalSet`.
-fn start_process<W: Workload>(host: &Host, workload: &W) {
+fn start_process<W: SimWorkload>(host: &Host, workload: &W) {
     host.boot();
-    if !host.fabric().is_node(host.id()) {
-        host.spawn(workload.client_host(host.clone()));
+    if !host.sim_state().is_node(host.id()) {
+        host.spawn(workload.client_process(host.clone()));
         return;
     }
-    let (task_host, process) = (host.clone(), workload.node(host.clone()));
+    let (task_host, process) = (host.clone(), workload.node_process(host.clone()));
     host.spawn(async move {
         task_host.record(EventKind::Start);
         process.await;
     });
 }
 
-/// Creates a `LocalSet` in which an unhandled panic ends the run. Nodes catch their own panics, so this applies to
-/// clients.
+/// Creates a `LocalSet` in which an unhandled panic ends the run. Nodes catch their own panics, so only clients are
+/// affected.
 fn new_local_set() -> LocalSet {
     #[cfg_attr(not(tokio_unstable), expect(unused_mut))]
     let mut tasks = LocalSet::new();
@@ -209,26 +211,26 @@ fn new_local_set() -> LocalSet {
 /// A message that is still undelivered at the end of the run counts as lost if it is older than this.
 const DELIVERY_GRACE_PERIOD: Duration = Duration::from_secs(5);
 
-fn finish<W: Workload>(
-    controller: Controller<W>,
+fn finish<W: SimWorkload>(
+    controller: RunController<W>,
     workload: &Rc<W>,
-    simulator: Option<Simulator>,
-) -> (SimOutput, W::Record) {
-    let Controller { fabric, injector, ended, .. } = controller;
-    fabric.drop_undelivered(DELIVERY_GRACE_PERIOD);
-    let record = workload.finish(fabric.recorder());
-    let (mut trace, message_faults) = (fabric.recorder().take_trace(), fabric.take_message_faults());
+    simulator: Option<SimulatorKind>,
+) -> (SimOutput, W::Output) {
+    let RunController { sim_state, injector, ended_at, .. } = controller;
+    sim_state.drop_undelivered(DELIVERY_GRACE_PERIOD);
+    let record = workload.finish(sim_state.recorder());
+    let (mut trace, message_faults) = (sim_state.recorder().take_trace(), sim_state.take_message_faults());
     let schedule = injector.executed_schedule(&mut trace);
     let output = SimOutput {
         simulator,
         trace,
         schedule,
         message_faults,
-        ineffective: fabric.ineffective_faults(),
-        disk_failures: fabric.take_disk_failures(),
+        ineffective: sim_state.ineffective_faults(),
+        disk_failures: sim_state.take_disk_failures(),
         panics: injector.into_panics(),
-        ended_ns: ended.as_nanos() as u64,
-        bytes_between_nodes: fabric.bytes_between_nodes(),
+        ended_ns: ended_at.as_nanos() as u64,
+        bytes_between_nodes: sim_state.bytes_between_nodes(),
     };
     (output, record)
 }

@@ -3,12 +3,12 @@
 //! Tasks may be spawned in any way, including by `tokio::spawn` or a library, and a pause stops all of them. Time
 //! advances in ticks, and the hosts run in turn in each tick.
 
-use super::controller::Controller;
-use super::spec::SimulationSpec;
-use super::workload::Workload;
+use super::run_controller::RunController;
+use super::simulation_spec::SimulationSpec;
+use super::workload::SimWorkload;
 use super::{ProcessControl, SimulationError, new_local_set, start_process};
-use crate::host::fabric::Fabric;
-use crate::host::{Host, interpose, output_tags, panics, task};
+use crate::host::sim_state::SimState;
+use crate::host::{Host, host_task, interpose, output_attribution, panic_capture};
 use rand::Rng;
 use schism_trace::HostId;
 use schism_trace::rng;
@@ -20,11 +20,11 @@ use std::time::Duration;
 use tokio::runtime::Runtime;
 use tokio::task::LocalSet;
 
-struct Executor<'a> {
+struct PerHostExecutor<'a> {
     /// Simulated time since the start.
     now: Duration,
     tick: Duration,
-    fabric: Arc<Fabric>,
+    sim_state: Arc<SimState>,
     hosts: BTreeMap<HostId, IsolatedHost<'a>>,
 }
 
@@ -54,7 +54,8 @@ impl OwnedRuntime {
         builder
             .unhandled_panic(tokio::runtime::UnhandledPanic::ShutdownRuntime)
             .rng_seed(tokio::runtime::RngSeed::from_bytes(&seed.to_le_bytes()));
-        // Without `tokio_unstable`, tokio gets its randomness from libc, which is seeded through interposition.
+        // Without `tokio_unstable`, tokio gets its randomness from libc, which is seeded through interposition, so
+        // `seed` is unused.
         let _ = seed;
         let runtime = builder.enable_time().start_paused(true).build().expect("a runtime without I/O should build");
         let owned = OwnedRuntime { runtime, tasks: new_local_set() };
@@ -70,13 +71,13 @@ impl OwnedRuntime {
 }
 
 impl<'a> IsolatedHost<'a> {
-    fn boot<W: Workload>(seed: u64, host: Host, workload: &'a W) -> IsolatedHost<'a> {
+    fn boot<W: SimWorkload>(seed: u64, host: Host, workload: &'a W) -> IsolatedHost<'a> {
         let process_host = host.clone();
         let seeds = RefCell::new(rng::stream(seed, &format!("runtimes of {}", host.name())));
         let start = move || {
             let owned = OwnedRuntime::new(seeds.borrow_mut().next_u64());
             let starting = async { start_process(&process_host, workload) };
-            task::with_current_host(&process_host, || owned.runtime.block_on(owned.tasks.run_until(starting)));
+            host_task::with_current_host(&process_host, || owned.runtime.block_on(owned.tasks.run_until(starting)));
             owned
         };
         IsolatedHost { host, runtime: Some(start()), start: Box::new(start), paused_since: None, stalled: None }
@@ -84,7 +85,7 @@ impl<'a> IsolatedHost<'a> {
 
     /// Advances the clock after a pause or stall. All timers that expired in the meantime fire immediately.
     fn advance_clock(&self, elapsed: Duration) {
-        if let Some(runtime) = self.host.fabric().processes().runtime(self.host.id()) {
+        if let Some(runtime) = self.host.sim_state().processes().runtime(self.host.id()) {
             runtime.block_on(tokio::time::advance(elapsed));
         }
     }
@@ -92,54 +93,56 @@ impl<'a> IsolatedHost<'a> {
     /// Runs the host for one tick. A panic in a node crashes its process.
     fn step(&self, tick: Duration) {
         let (Some(owned), None, None) = (&self.runtime, self.paused_since, self.stalled) else { return };
-        let (host, fabric) = (&self.host, self.host.fabric());
-        task::with_current_host(host, || {
-            if !fabric.is_node(host.id()) {
+        let (host, sim_state) = (&self.host, self.host.sim_state());
+        host_task::with_current_host(host, || {
+            if !sim_state.is_node(host.id()) {
                 owned.run_for(tick);
-            } else if let Err(panics::CaughtPanic(message)) = panics::catch_including_nested(|| owned.run_for(tick)) {
-                fabric.report_panic(host.id(), message);
+            } else if let Err(panic_capture::CaughtPanic(message)) =
+                panic_capture::catch_panic_including_nested(|| owned.run_for(tick))
+            {
+                sim_state.report_panic(host.id(), message);
             }
         });
     }
 }
 
-impl Executor<'_> {
+impl PerHostExecutor<'_> {
     /// Runs each host for one tick, in turn.
     fn step(&mut self) {
-        let (now, recorder) = (self.now, self.fabric.recorder());
+        let (now, recorder) = (self.now, self.sim_state.recorder());
         for isolated in self.hosts.values_mut() {
             let IsolatedHost { host, .. } = isolated;
             // Between hosts, no runtime is current to provide the time.
             recorder.set_running_host(HostId::WORLD);
             let now_ns = now.as_nanos() as u64;
-            interpose::set_time(now, host.wall_at_ns(now_ns).wrapping_sub(now_ns) as i64);
+            interpose::set_simulated_time(now, host.wall_at_ns(now_ns).wrapping_sub(now_ns) as i64);
             host.begin_step(now);
             recorder.set_running_host(host.id());
-            if output_tags::is_enabled() {
+            if output_attribution::is_enabled() {
                 // Tasks that were not started with `Host::spawn` do not tag their own output.
-                output_tags::write_tag(host.name(), now_ns);
+                output_attribution::write_tag(host.name(), now_ns);
             }
             if let Some((since, _)) = isolated.stalled.take_if(|(_, until)| *until <= now) {
                 isolated.advance_clock(now - since);
             }
             isolated.step(self.tick);
         }
-        interpose::set_time(now, 0);
+        interpose::set_simulated_time(now, 0);
         recorder.set_running_host(HostId::WORLD);
         self.now += self.tick;
     }
 }
 
-impl ProcessControl for Executor<'_> {
+impl ProcessControl for PerHostExecutor<'_> {
     fn crash(&mut self, id: HostId) {
         if let Some(IsolatedHost { host, runtime: owned, paused_since, stalled, .. }) = self.hosts.get_mut(&id) {
             (*paused_since, *stalled) = (None, None);
-            task::with_current_host(host, || drop(owned.take()));
+            host_task::with_current_host(host, || drop(owned.take()));
         }
     }
 
     fn start(&mut self, id: HostId) {
-        interpose::set_time(self.now, 0);
+        interpose::set_simulated_time(self.now, 0);
         if let Some(isolated) = self.hosts.get_mut(&id) {
             isolated.runtime = Some((isolated.start)());
         }
@@ -168,20 +171,21 @@ impl ProcessControl for Executor<'_> {
 }
 
 /// Runs the hosts tick by tick until the controller ends the run.
-pub(crate) fn run<W: Workload>(
-    world: &SimulationSpec,
+pub(crate) fn run<W: SimWorkload>(
+    spec: &SimulationSpec,
     hosts: &[Host],
     workload: &Rc<W>,
-    mut controller: Controller<W>,
+    mut controller: RunController<W>,
     check_continue: &dyn Fn() -> Result<(), SimulationError>,
-) -> Result<Controller<W>, SimulationError> {
+) -> Result<RunController<W>, SimulationError> {
     // Limit the tick to the lowest latency, so that no message arrives in the tick in which it was sent.
-    let min_latency = world.latency_ns.iter().copied().filter(|ns| *ns > 0).min().map(Duration::from_nanos);
-    let tick = min_latency.into_iter().fold(Duration::from_millis(world.tick_ms), Duration::min);
-    let (topology, host) = (&world.topology, |id: HostId| hosts[id.index()].clone());
+    let min_latency = spec.latency_ns.iter().copied().filter(|ns| *ns > 0).min().map(Duration::from_nanos);
+    let tick = min_latency.into_iter().fold(Duration::from_millis(spec.tick_ms), Duration::min);
+    let (topology, host) = (&spec.topology, |id: HostId| hosts[id.index()].clone());
     let all = topology.node_ids().chain(topology.client_hosts().map(|(_, id)| id)).map(host);
-    let isolated = all.map(|host| (host.id(), IsolatedHost::boot(world.seed, host, &**workload))).collect();
-    let mut hosts = Executor { now: Duration::ZERO, tick, fabric: hosts[0].fabric().clone(), hosts: isolated };
+    let isolated = all.map(|host| (host.id(), IsolatedHost::boot(spec.seed, host, &**workload))).collect();
+    let mut hosts =
+        PerHostExecutor { now: Duration::ZERO, tick, sim_state: hosts[0].sim_state().clone(), hosts: isolated };
     loop {
         let now = hosts.now;
         if controller.begin_instant(&mut hosts, now) {

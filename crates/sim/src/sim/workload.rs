@@ -1,28 +1,28 @@
 //! The processes that run on the simulated hosts.
 
 use crate::host::Host;
-use crate::host::fabric::Fabric;
-use crate::host::recorder::Recorder;
-use crate::host::task::ProcessFuture;
+use crate::host::event_recorder::EventRecorder;
+use crate::host::host_task::ProcessFuture;
+use crate::host::sim_state::SimState;
 use std::time::Duration;
 
 /// The processes that run on the simulated hosts, with their completion condition and result.
 ///
-/// A closure that maps a host to its process is also a workload. It is done as soon as the quiet period starts.
-pub trait Workload {
+/// A closure that maps a host to its process is also a workload, and is done as soon as the quiet period starts.
+pub trait SimWorkload {
     /// The result of the workload.
-    type Record;
+    type Output;
 
     /// Returns the process of a node. Called again on each restart.
-    fn node(&self, host: Host) -> ProcessFuture;
+    fn node_process(&self, host: Host) -> ProcessFuture;
 
     /// Returns `true` if each host needs its own runtime, because its tasks may be spawned in any way.
     fn needs_runtime_per_host(&self) -> bool {
         false
     }
 
-    /// Returns the process of a client host. Faults never crash it.
-    fn client_host(&self, _host: Host) -> ProcessFuture {
+    /// Returns the process of a client host. Faults never crash client hosts.
+    fn client_process(&self, _host: Host) -> ProcessFuture {
         Box::pin(std::future::pending())
     }
 
@@ -31,8 +31,9 @@ pub trait Workload {
         0
     }
 
-    /// Applies external input at the start of an instant. Returns the latest time at which this must be called again.
-    fn begin_instant(&self, _now: Duration, _fabric: &Fabric) -> Option<Duration> {
+    /// Applies external input at the start of an instant. Returns the latest time at which this method must be called
+    /// again.
+    fn begin_instant(&self, _now: Duration, _fabric: &SimState) -> Option<Duration> {
         None
     }
 
@@ -47,15 +48,15 @@ pub trait Workload {
     }
 
     /// Records the final states and returns the workload's result. Called once, at the end of the run.
-    fn finish(&self, recorder: &Recorder) -> Self::Record;
+    fn finish(&self, recorder: &EventRecorder) -> Self::Output;
 }
 
-impl<F: Fn(Host) -> ProcessFuture> Workload for F {
-    type Record = ();
+impl<F: Fn(Host) -> ProcessFuture> SimWorkload for F {
+    type Output = ();
 
-    fn node(&self, host: Host) -> ProcessFuture {
+    fn node_process(&self, host: Host) -> ProcessFuture {
         self(host)
     }
 
-    fn finish(&self, _recorder: &Recorder) {}
+    fn finish(&self, _recorder: &EventRecorder) {}
 }

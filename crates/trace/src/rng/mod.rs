@@ -5,9 +5,9 @@
 //! on the traffic on another. Both algorithms (ChaCha8 and XXH3-64) are fixed and give the same results on every
 //! platform.
 
-pub mod seeds;
+pub mod seed_range;
 
-/// The `rand` crate, whose traits [`Stream`] implements.
+/// The `rand` crate, whose traits [`RngStream`] implements.
 pub use rand;
 
 use rand::SeedableRng;
@@ -15,10 +15,10 @@ use rand_chacha::ChaCha8Rng;
 use xxhash_rust::xxh3;
 
 /// A seeded stream of random numbers: ChaCha with 8 rounds, value-stable across platforms.
-pub type Stream = ChaCha8Rng;
+pub type RngStream = ChaCha8Rng;
 
 /// Returns the random stream for `seed` and `name`. Streams with different names are independent.
-pub fn stream(seed: u64, name: &str) -> Stream {
+pub fn stream(seed: u64, name: &str) -> RngStream {
     ChaCha8Rng::seed_from_u64(xxh3::xxh3_64_with_seed(name.as_bytes(), seed))
 }
 
@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn chance_matches_its_probability() {
+    fn bernoulli_matches_its_probability() {
         let hits = (0..100_000u64).filter(|n| bernoulli(hash(1, &[*n]), 10_000)).count();
         assert!((800..1200).contains(&hits), "expected about 1% of 100,000 samples, got {hits}");
         assert!((0..1000u64).all(|n| !bernoulli(hash(1, &[n]), 0)));
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn below_stays_in_range() {
+    fn scale_below_stays_in_range() {
         assert_eq!(scale_below(u64::MAX, 10), 9);
         assert_eq!(scale_below(123, 0), 0);
     }

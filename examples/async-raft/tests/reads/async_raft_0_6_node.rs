@@ -1,6 +1,6 @@
 //! A node that uses async-raft 0.6.1 and memstore 0.2.0.
 
-use super::{ELECTION_MS, Engine, HEARTBEAT_MS, Json, PEER_PORT, Reply, Response, send_request};
+use super::{ELECTION_MS, RaftLibrary, HEARTBEAT_MS, Json, PEER_PORT, Reply, Response, send_request};
 use async_raft::async_trait::async_trait;
 use async_raft::error::{ClientReadError, ClientWriteError};
 use async_raft::raft::{
@@ -42,7 +42,7 @@ pub struct Node {
     store: Arc<MemStore>,
 }
 
-impl Engine for Node {
+impl RaftLibrary for Node {
     type Store = MemStore;
 
     async fn new_store(id: u64) -> MemStore {

@@ -35,7 +35,7 @@ enum Reply {
 }
 
 /// A release of a Raft library, together with its authors' store.
-trait Engine: Send + Sync + Sized + 'static {
+trait RaftLibrary: Send + Sync + Sized + 'static {
     /// The durable state of a node.
     type Store: Send + Sync;
 
@@ -75,15 +75,15 @@ where
 }
 
 /// A cluster, represented by the durable state of each node.
-struct RaftCluster<E: Engine>(Mutex<BTreeMap<u64, Arc<E::Store>>>);
+struct RaftCluster<E: RaftLibrary>(Mutex<BTreeMap<u64, Arc<E::Store>>>);
 
-impl<E: Engine> Default for RaftCluster<E> {
+impl<E: RaftLibrary> Default for RaftCluster<E> {
     fn default() -> Self {
         RaftCluster(Mutex::default())
     }
 }
 
-impl<E: Engine> Service for RaftCluster<E> {
+impl<E: RaftLibrary> Service for RaftCluster<E> {
     type Model = KeyValue;
 
     fn model(&self) -> KeyValue {
@@ -124,13 +124,13 @@ impl<E: Engine> Service for RaftCluster<E> {
     }
 }
 
-#[schism::test(scenario = "sims/deposed.toml")]
+#[schism::test(scenario = "sims/deposed-leader.toml")]
 #[ignore = "expected to fail: a new leader skips entries that it has not applied"]
 fn async_raft_0_6() -> RaftCluster<async_raft_0_6_node::Node> {
     RaftCluster::default()
 }
 
-#[schism::test(scenario = "sims/deposed.toml")]
+#[schism::test(scenario = "sims/deposed-leader.toml")]
 fn openraft_0_7() -> RaftCluster<openraft_0_7_node::Node> {
     RaftCluster::default()
 }

@@ -1,6 +1,6 @@
 //! A node that uses openraft 0.7.6 and its in-memory store.
 
-use super::{ELECTION_MS, Engine, HEARTBEAT_MS, Json, PEER_PORT, Reply, Response, send_request};
+use super::{ELECTION_MS, RaftLibrary, HEARTBEAT_MS, Json, PEER_PORT, Reply, Response, send_request};
 use openraft::async_trait::async_trait;
 use openraft::error::{ClientReadError, ClientWriteError};
 use openraft::raft::{
@@ -42,7 +42,7 @@ pub struct Node {
     store: Arc<MemStore>,
 }
 
-impl Engine for Node {
+impl RaftLibrary for Node {
     type Store = MemStore;
 
     async fn new_store(_: u64) -> MemStore {

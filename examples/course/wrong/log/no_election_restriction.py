@@ -8,9 +8,9 @@ from elections import run
 from log import Log
 
 
-class AnyLog(Log):
+class NoElectionRestriction(Log):
     def should_grant_vote(self, src, body):
         return super().should_grant_vote(src, {**body, "position": self.position()})
 
 
-run(AnyLog())
+run(NoElectionRestriction())

@@ -21,7 +21,7 @@ class Takeover(Primary):
 
     def replicate(self):
         node.broadcast(type="replicate", kv=self.store.kv, sessions=self.store.sessions)
-        node.after(node.timing["heartbeat_ms"], "tell", self.replicate)
+        node.after(node.timing["heartbeat_ms"], "replicate", self.replicate)
 
     def wait(self):
         node.after(node.timing["election_min_ms"] * (1 + node.ids.index(node.id)), "wait", self.take_over)

@@ -8,11 +8,11 @@ from elections import node, run
 from snapshots import Snapshots
 
 
-class Local(Snapshots):
+class LocalReads(Snapshots):
     def serve(self, message):
         if self.role == "leader" and message["body"]["type"] == "read":
             return node.reply(message, **self.store.read(str(message["body"]["key"])))
         super().serve(message)
 
 
-run(Local())
+run(LocalReads())

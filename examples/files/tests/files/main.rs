@@ -1,12 +1,12 @@
 //! Services that store their data in their host's data directory, using `std::fs` and unmodified databases.
 
-mod databases;
+mod database_power_loss;
 #[path = "../../../failing/mod.rs"]
 mod failing;
-mod faults;
+mod disk_faults;
 mod line_protocol;
 mod logs;
-mod threads;
+mod concurrent_writers;
 mod votes;
 
 #[test]

@@ -6,9 +6,9 @@
 //! the order is ambiguous and parsing fails.
 
 use super::FormatError;
-use super::edn::Edn;
-use super::raw::EventType;
-use crate::sort::ColdSort;
+use super::edn_parser::Edn;
+use super::raw_history::EventType;
+use crate::cold_sort::ColdSort;
 
 /// The fields of an event that indicate its position in the history.
 #[derive(Debug, Clone, Default)]

@@ -1,7 +1,7 @@
 //! Initial register values as given on the command line: `0`, `"text"`, `7=0` or `"x y"="text"`.
 
 use crate::history::ColumnarHistory;
-use crate::history::columns::{Label, LabelTable};
+use crate::history::columnar::{InternTable, InternedValue};
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -9,9 +9,9 @@ use std::fmt;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InitialValue {
     /// The key, or `None` for every key that has no initial value of its own.
-    pub key: Option<Label>,
+    pub key: Option<InternedValue>,
     /// The initial value.
-    pub value: Label,
+    pub value: InternedValue,
 }
 
 /// An error in the given initial values.
@@ -22,13 +22,13 @@ pub struct InitialValueError(pub String);
 impl fmt::Display for InitialValue {
     /// Formats the value in the syntax that [`InitialValue::parse`] accepts.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let format_label = |label: &Label| match label {
-            Label::Text(text) => serde_json::Value::from(text.as_str()).to_string(),
-            Label::Other(spelling) => spelling.clone(),
+        let format_interned = |interned: &InternedValue| match interned {
+            InternedValue::Text(text) => serde_json::Value::from(text.as_str()).to_string(),
+            InternedValue::Other(spelling) => spelling.clone(),
         };
         match &self.key {
-            Some(key) => write!(f, "{}={}", format_label(key), format_label(&self.value)),
-            None => f.write_str(&format_label(&self.value)),
+            Some(key) => write!(f, "{}={}", format_interned(key), format_interned(&self.value)),
+            None => f.write_str(&format_interned(&self.value)),
         }
     }
 }
@@ -40,14 +40,14 @@ impl InitialValue {
     /// # Errors
     /// Returns an error if `text` does not match this syntax.
     pub fn parse(text: &str) -> Result<InitialValue, InitialValueError> {
-        let (first, rest) = scalar(text.trim())?;
+        let (first, rest) = parse_scalar(text.trim())?;
         if rest.is_empty() {
             return Ok(InitialValue { key: None, value: first });
         }
         let Some(value) = rest.strip_prefix('=') else {
             return Err(InitialValueError(format!("unexpected `{rest}` after the value in `{text}`")));
         };
-        match scalar(value)? {
+        match parse_scalar(value)? {
             (value, "") => Ok(InitialValue { key: Some(first), value }),
             (_, rest) => Err(InitialValueError(format!("unexpected `{rest}` after the value in `{text}`"))),
         }
@@ -62,20 +62,22 @@ impl InitialValue {
         keys.sort_unstable();
         keys.dedup();
         let mut by_key: BTreeMap<u32, u64> = BTreeMap::new();
-        for (initial, label) in initial_values.iter().filter_map(|initial| Some((initial, initial.key.as_ref()?))) {
-            let key = number(label).and_then(|number| u32::try_from(number).ok()).filter(|key| *key < 1 << 31);
-            let labelled = || columns.labels.keys.iter().find(|(_, known)| *known == label).map(|(key, _)| *key);
-            let Some(key) = key.or_else(labelled).filter(|key| keys.binary_search(key).is_ok()) else {
-                return Err(InitialValueError(format!("no operation accesses the key {label}")));
+        for (initial, interned) in initial_values.iter().filter_map(|initial| Some((initial, initial.key.as_ref()?))) {
+            let key =
+                literal_number(interned).and_then(|number| u32::try_from(number).ok()).filter(|key| *key < 1 << 31);
+            let interned_key =
+                || columns.interned.keys.iter().find(|(_, known)| *known == interned).map(|(key, _)| *key);
+            let Some(key) = key.or_else(interned_key).filter(|key| keys.binary_search(key).is_ok()) else {
+                return Err(InitialValueError(format!("no operation accesses the key {interned}")));
             };
-            let value = value(&mut columns.labels, &initial.value);
+            let value = value_id(&mut columns.interned, &initial.value);
             if by_key.insert(key, value).is_some() {
-                return Err(InitialValueError(format!("the key {label} has two initial values")));
+                return Err(InitialValueError(format!("the key {interned} has two initial values")));
             }
         }
         let mut defaults = initial_values.iter().filter(|initial| initial.key.is_none());
         if let Some(initial) = defaults.next() {
-            let value = value(&mut columns.labels, &initial.value);
+            let value = value_id(&mut columns.interned, &initial.value);
             keys.iter().for_each(|key| {
                 by_key.entry(*key).or_insert(value);
             });
@@ -88,20 +90,20 @@ impl InitialValue {
     }
 }
 
-fn number(label: &Label) -> Option<u64> {
-    if let Label::Other(spelling) = label { LabelTable::parse_number(spelling) } else { None }
+fn literal_number(interned: &InternedValue) -> Option<u64> {
+    if let InternedValue::Other(spelling) = interned { InternTable::parse_number(spelling) } else { None }
 }
 
-fn value(labels: &mut LabelTable, label: &Label) -> u64 {
-    number(label).unwrap_or_else(|| labels.intern_value(label.clone()))
+fn value_id(table: &mut InternTable, interned: &InternedValue) -> u64 {
+    literal_number(interned).unwrap_or_else(|| table.intern_value(interned.clone()))
 }
 
 /// Parses the scalar at the start of `text` and returns it with the remaining input.
-fn scalar(text: &str) -> Result<(Label, &str), InitialValueError> {
+fn parse_scalar(text: &str) -> Result<(InternedValue, &str), InitialValueError> {
     if text.starts_with('"') {
         let mut values = serde_json::Deserializer::from_str(text).into_iter::<String>();
         return match values.next() {
-            Some(Ok(value)) => Ok((Label::Text(value), &text[values.byte_offset()..])),
+            Some(Ok(value)) => Ok((InternedValue::Text(value), &text[values.byte_offset()..])),
             _ => Err(InitialValueError(format!("unterminated string in `{text}`"))),
         };
     }
@@ -118,7 +120,9 @@ fn scalar(text: &str) -> Result<(Label, &str), InitialValueError> {
         "nil" | "null" => {
             Err(InitialValueError("nil is not a valid initial value: keys are absent by default".to_owned()))
         }
-        _ if is_integer || is_keyword || matches!(word, "true" | "false") => Ok((Label::Other(word.to_owned()), rest)),
+        _ if is_integer || is_keyword || matches!(word, "true" | "false") => {
+            Ok((InternedValue::Other(word.to_owned()), rest))
+        }
         _ => Err(InitialValueError(format!(
             "expected an integer, true, false or a keyword, found `{word}`; write a string in double quotes, as \
              in '\"{word}\"'"
@@ -132,8 +136,8 @@ mod tests {
 
     #[test]
     fn parses_typed_values_and_rejects_invalid_input() {
-        let other = |text: &str| Label::Other(text.to_owned());
-        let text = |text: &str| Label::Text(text.to_owned());
+        let other = |text: &str| InternedValue::Other(text.to_owned());
+        let text = |text: &str| InternedValue::Text(text.to_owned());
         let parsed = |text: &str| InitialValue::parse(text).map(|initial| (initial.key, initial.value));
         assert_eq!(parsed("0"), Ok((None, other("0"))));
         assert_eq!(parsed("-3"), Ok((None, other("-3"))));

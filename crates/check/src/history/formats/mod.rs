@@ -2,24 +2,24 @@
 //! operations.
 //!
 //! Parsers take bytes, report errors with a line number and never panic. Events of any data type are parsed into a
-//! [`RawHistory`], which the `register` module converts to [`ColumnarHistory`]. Writers return text that other checkers
+//! [`RawHistory`], which the `register_conversion` module converts to [`ColumnarHistory`]. Writers return text that other checkers
 //! can read. Compression and file I/O are left to the caller.
 
-mod edn;
+mod edn_parser;
 mod event_order;
-mod events;
+mod event_parser;
 mod initial_values;
-mod jepsen;
-mod json;
-mod log;
-mod log_filter;
-mod porcupine;
-mod raw;
-mod register;
+mod jepsen_log;
+mod jepsen_writer;
+mod json_lines;
+mod log_line_filter;
+mod porcupine_json;
+mod raw_history;
+mod register_conversion;
 
 use super::ColumnarHistory;
-use super::columns::{Label, LabelTable, MAX_TIME_NS};
-use crate::sort::ColdSort;
+use super::columnar::{InternTable, InternedValue, MAX_TIME_NS};
+use crate::cold_sort::ColdSort;
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -30,7 +30,7 @@ pub enum HistoryFormat {
     Json,
     /// EDN, with one map per event. Includes porcupine's key-value format, whose maps have a `:key`.
     Edn,
-    /// Log lines such as `INFO jepsen.util - 3 :invoke :write 4`, or Jepsen's `history.txt`.
+    /// Log lines such as `INFO jepsen_writer.util - 3 :invoke :write 4`, or Jepsen's `history.txt`.
     Log,
 }
 
@@ -71,7 +71,7 @@ pub fn detect_format(text: &[u8]) -> Option<HistoryFormat> {
         if line.is_empty() || line.starts_with(b";") {
             continue;
         }
-        if log::is_event(line) {
+        if jepsen_log::is_event(line) {
             return Some(HistoryFormat::Log);
         }
         // Skip the brackets that may enclose a history.
@@ -79,7 +79,7 @@ pub fn detect_format(text: &[u8]) -> Option<HistoryFormat> {
         match first.map(|at| &rest[at..]) {
             Some([b'{', map @ ..]) if map.trim_ascii_start().starts_with(b"\"") => return Some(HistoryFormat::Json),
             // A log may start with a map of test options.
-            Some([b'{' | b'#', ..]) if !events::starts_with_event(rest) => fallback = Some(HistoryFormat::Edn),
+            Some([b'{' | b'#', ..]) if !event_parser::starts_with_event(rest) => fallback = Some(HistoryFormat::Edn),
             Some([b'{' | b'#', ..]) | None => return Some(HistoryFormat::Edn),
             Some([b']' | b')' | b';', ..]) if rest.starts_with(b"[") || rest.starts_with(b"(") => {
                 return Some(HistoryFormat::Edn);
@@ -109,14 +109,14 @@ pub fn parse_history(text: &[u8], format: Option<HistoryFormat>) -> Result<Parse
     // Skip the byte order mark that some editors add.
     let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text);
     match format.or_else(|| detect_format(text)) {
-        Some(HistoryFormat::Json) => match json::JsonSchema::detect(text) {
-            Some(json::JsonSchema::Operations) => json::read(text).map(ParsedHistory::Register),
-            Some(json::JsonSchema::Porcupine) => porcupine::read(text).map(ParsedHistory::Register),
-            Some(json::JsonSchema::Events) => events::read(text, true).map(ParsedHistory::Events),
+        Some(HistoryFormat::Json) => match json_lines::JsonSchema::detect(text) {
+            Some(json_lines::JsonSchema::Operations) => json_lines::read(text).map(ParsedHistory::Register),
+            Some(json_lines::JsonSchema::Porcupine) => porcupine_json::read(text).map(ParsedHistory::Register),
+            Some(json_lines::JsonSchema::Events) => event_parser::read(text, true).map(ParsedHistory::Events),
             None => Err(FormatError::new(1, "the JSON input contains neither events nor operations")),
         },
-        Some(HistoryFormat::Edn) => events::read(text, false).map(ParsedHistory::Events),
-        Some(HistoryFormat::Log) => log::read(text).map(ParsedHistory::Events),
+        Some(HistoryFormat::Edn) => event_parser::read(text, false).map(ParsedHistory::Events),
+        Some(HistoryFormat::Log) => jepsen_log::read(text).map(ParsedHistory::Events),
         None if text.trim_ascii().is_empty() => Err(FormatError::new(1, "the input is empty")),
         None => Err(FormatError::new(1, unknown)),
     }
@@ -133,67 +133,67 @@ pub fn parse_register_history(text: &[u8], format: Option<HistoryFormat>) -> Res
     }
 }
 
-pub use edn::Edn;
+pub use edn_parser::Edn;
 pub use initial_values::{InitialValue, InitialValueError};
-pub use jepsen::write as write_jepsen;
-pub use json::write as write_json;
-pub use porcupine::write as write_porcupine;
-pub use raw::{RawHistory, RawOperation};
+pub use jepsen_writer::write as write_jepsen;
+pub use json_lines::write as write_json;
+pub use porcupine_json::write as write_porcupine;
+pub use raw_history::{RawHistory, RawOperation};
 
 /// Assigns IDs to values, keys and clients. Small non-negative integers represent themselves, and everything else is
 /// interned.
 #[derive(Debug, Default)]
 struct Interner {
-    values: BTreeMap<Label, u64>,
-    keys: BTreeMap<Label, u32>,
-    clients: BTreeMap<Label, u32>,
+    values: BTreeMap<InternedValue, u64>,
+    keys: BTreeMap<InternedValue, u32>,
+    clients: BTreeMap<InternedValue, u32>,
 }
 
 impl Interner {
-    /// Returns the ID of a value. A [`Label::Other`] may hold a number that represents itself.
-    fn value(&mut self, label: Label) -> u64 {
-        if let Some(number) = literal_number(&label) {
+    /// Returns the ID of a value. A [`InternedValue::Other`] may hold a small integer, which is its own ID.
+    fn value(&mut self, interned: InternedValue) -> u64 {
+        if let Some(number) = literal_number(&interned) {
             return number;
         }
-        let next = LabelTable::FIRST_ID + self.values.len() as u64;
-        *self.values.entry(label).or_insert(next)
+        let next = InternTable::FIRST_ID + self.values.len() as u64;
+        *self.values.entry(interned).or_insert(next)
     }
 
     /// Returns the ID of a key. Numbers below 2^31 represent themselves, and other IDs count down from `u32::MAX`.
-    fn key(&mut self, label: Label) -> u32 {
-        match literal_number(&label) {
+    fn key(&mut self, interned: InternedValue) -> u32 {
+        match literal_number(&interned) {
             Some(number) if number < 1 << 31 => number as u32,
             _ => {
                 let next = u32::MAX - self.keys.len() as u32;
-                *self.keys.entry(label).or_insert(next)
+                *self.keys.entry(interned).or_insert(next)
             }
         }
     }
 
     /// Returns the ID of a client. Numbers below 2^31 represent themselves, and other IDs count up from 2^31.
-    fn client(&mut self, label: Label) -> u32 {
-        match literal_number(&label) {
+    fn client(&mut self, interned: InternedValue) -> u32 {
+        match literal_number(&interned) {
             Some(number) if number < 1 << 31 => number as u32,
             _ => {
                 let next = (1 << 31) + self.clients.len() as u32;
-                *self.clients.entry(label).or_insert(next)
+                *self.clients.entry(interned).or_insert(next)
             }
         }
     }
 
-    fn into_labels(self) -> LabelTable {
-        fn by_number<N: Ord>(numbers: BTreeMap<Label, N>) -> BTreeMap<N, Label> {
-            numbers.into_iter().map(|(label, number)| (number, label)).collect()
+    fn into_table(self) -> InternTable {
+        fn by_number<N: Ord>(numbers: BTreeMap<InternedValue, N>) -> BTreeMap<N, InternedValue> {
+            numbers.into_iter().map(|(interned, number)| (number, interned)).collect()
         }
-        LabelTable { values: by_number(self.values), keys: by_number(self.keys), clients: by_number(self.clients) }
+        InternTable { values: by_number(self.values), keys: by_number(self.keys), clients: by_number(self.clients) }
     }
 }
 
-/// Returns the number that `label` holds, if that number represents itself. Strings never do.
-fn literal_number(label: &Label) -> Option<u64> {
-    match label {
-        Label::Text(_) => None,
-        Label::Other(spelling) => LabelTable::parse_number(spelling),
+/// Returns the value as an integer if it is small enough to be its own ID. Returns `None` for strings.
+fn literal_number(interned: &InternedValue) -> Option<u64> {
+    match interned {
+        InternedValue::Text(_) => None,
+        InternedValue::Other(spelling) => InternTable::parse_number(spelling),
     }
 }
 
@@ -206,7 +206,7 @@ fn check_time(line: usize, time_ns: u64) -> Result<u64, FormatError> {
 }
 
 /// Sorts operations by invocation time and then by ID.
-fn sorted(columns: ColumnarHistory) -> ColumnarHistory {
+fn sort_by_invocation(columns: ColumnarHistory) -> ColumnarHistory {
     let sort_key = |at: usize| (columns.starts[at], columns.ids[at]);
     if (1..columns.len()).all(|at| sort_key(at - 1) <= sort_key(at)) {
         return columns;
@@ -214,7 +214,7 @@ fn sorted(columns: ColumnarHistory) -> ColumnarHistory {
     let mut order: Vec<usize> = (0..columns.len()).collect();
     order.cold_sort_by_key(|at| sort_key(*at));
     let mut sorted: ColumnarHistory = order.into_iter().map(|at| columns.row(at)).collect();
-    (sorted.labels, sorted.nemesis_events) = (columns.labels, columns.nemesis_events);
+    (sorted.interned, sorted.nemesis_events) = (columns.interned, columns.nemesis_events);
     sorted
 }
 

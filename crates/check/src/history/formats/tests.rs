@@ -1,15 +1,15 @@
 //! Tests of parsing, writing, error reporting and robustness for every format.
 
 use super::*;
-use crate::history::columns::{CompletionType, NEVER_NS, OperationRow, RegisterCall};
-use crate::linearizability::generate::{GeneratorConfig, OperationMix, generate};
+use crate::history::columnar::{CompletionType, NEVER_NS, OperationRow, RegisterCall};
+use crate::linearizability::history_generator::{GeneratorConfig, OperationMix, generate_history};
 use crate::linearizability::{CheckOptions, check_columns};
 use proptest::prelude::*;
 
-mod input_variants;
-mod order;
+mod input_format_variants;
+mod out_of_order_events;
 
-const SHAPE: GeneratorConfig = GeneratorConfig {
+const CONFIG: GeneratorConfig = GeneratorConfig {
     operations: 300,
     clients: 6,
     keys: 4,
@@ -39,7 +39,7 @@ fn assert_rejected(text: &str, line: usize, reason: &str) {
 #[test]
 fn json_lines_round_trip() {
     for (seed, mix) in [OperationMix::ReadWrite, OperationMix::Cas, OperationMix::Deletes].into_iter().enumerate() {
-        let columns = generate(GeneratorConfig { mix, ..SHAPE }, seed as u64);
+        let columns = generate_history(GeneratorConfig { mix, ..CONFIG }, seed as u64);
         let text = write_json(&columns);
         assert_eq!(detect_format(text.as_bytes()), Some(HistoryFormat::Json));
         assert!(parse_register_history(text.as_bytes(), None).unwrap() == columns, "seed {seed}");
@@ -246,19 +246,19 @@ fn porcupine_text_supports_appends() {
 #[test]
 fn jepsen_round_trip_preserves_verdict() {
     for seed in 0..8 {
-        let columns = generate(GeneratorConfig { stale: seed % 2 == 1, ..SHAPE }, seed);
+        let columns = generate_history(GeneratorConfig { stale: seed % 2 == 1, ..CONFIG }, seed);
         let text = write_jepsen(&columns);
         assert_eq!(detect_format(text.as_bytes()), Some(HistoryFormat::Edn));
-        let again = parse_register_history(text.as_bytes(), None).unwrap();
-        assert_eq!(again.len(), columns.len());
-        assert_eq!(verdict(&again), verdict(&columns), "seed {seed}");
+        let reparsed = parse_register_history(text.as_bytes(), None).unwrap();
+        assert_eq!(reparsed.len(), columns.len());
+        assert_eq!(verdict(&reparsed), verdict(&columns), "seed {seed}");
         assert_eq!(verdict(&columns), Some(seed % 2 == 0), "seed {seed}");
     }
 }
 
 #[test]
 fn porcupine_operations_are_json() {
-    let mut columns = generate(SHAPE, 1);
+    let mut columns = generate_history(CONFIG, 1);
     let failed = OperationRow {
         id: 300,
         client: 0,
@@ -353,11 +353,11 @@ proptest! {
                 ParsedHistory::Events(history) => history.into_register(true),
             });
             if let Ok(columns) = columns {
-                let again = parse_register_history(write_json(&columns).as_bytes(), Some(HistoryFormat::Json));
-                prop_assert!(again.is_ok_and(|again| verdict(&again) == verdict(&columns)));
+                let reparsed = parse_register_history(write_json(&columns).as_bytes(), Some(HistoryFormat::Json));
+                prop_assert!(reparsed.is_ok_and(|reparsed| verdict(&reparsed) == verdict(&columns)));
                 write_jepsen(&columns);
-                let again = parse_register_history(write_porcupine(&columns).as_bytes(), None);
-                prop_assert!(again.is_ok_and(|again| verdict(&again) == verdict(&columns)));
+                let reparsed = parse_register_history(write_porcupine(&columns).as_bytes(), None);
+                prop_assert!(reparsed.is_ok_and(|reparsed| verdict(&reparsed) == verdict(&columns)));
             }
         }
     }

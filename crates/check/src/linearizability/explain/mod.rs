@@ -1,18 +1,18 @@
-//! Renders a witness as a sentence, as a terminal timeline ([`witness_timeline`]) or as SVG.
+//! Renders a witness as a one-sentence explanation, as a terminal timeline ([`witness_timeline`]) or as SVG.
 //!
-//! A linearization of a passing history can be drawn in the same ways.
+//! A linearization of a passing history can also be rendered as a terminal timeline or as SVG.
 
-mod linearization;
-mod svg;
-mod timeline;
+mod merge_linearizations;
+mod svg_timeline;
+mod text_timeline;
 
-pub use linearization::{LinearizationPoint, merged_linearization};
-pub use svg::{linearization_svg, witness_svg};
-pub use timeline::{TimelineDetail, linearization_timeline, shown_operations, witness_timeline};
+pub use merge_linearizations::{LinearizationPoint, merged_linearization};
+pub use svg_timeline::{linearization_svg, witness_svg};
+pub use text_timeline::{TimelineDetail, linearization_timeline, timeline_operation_ids, witness_timeline};
 
-use super::witness::{ChainLifetime, RequiredDelete, WitnessReason};
+use super::violation_witness::{ChainLifetime, RequiredDelete, WitnessReason};
 use crate::history::ColumnarHistory;
-use crate::history::columns::{CompletionType, INITIAL_CLIENT, NEVER_NS, OperationRow, RegisterCall};
+use crate::history::columnar::{CompletionType, INITIAL_CLIENT, NEVER_NS, OperationRow, RegisterCall};
 
 /// Explains a witness in one sentence, with clients, values and times.
 pub(super) fn describe_reason(columns: &ColumnarHistory, key: u32, reason: &WitnessReason) -> String {
@@ -20,7 +20,7 @@ pub(super) fn describe_reason(columns: &ColumnarHistory, key: u32, reason: &Witn
 }
 
 /// Formats a time with as much precision as needed: `4.210 s`, or `17 ns` below one millisecond.
-pub fn format_time(ns: u64) -> String {
+pub fn format_time_ns(ns: u64) -> String {
     match ns {
         NEVER_NS => "never".to_owned(),
         0..1_000_000 => format!("{ns} ns"),
@@ -67,43 +67,43 @@ impl Explainer<'_> {
         self.columns.row(self.columns.index_of(id).expect("a witness should refer only to operations of its history"))
     }
 
-    fn value(&self, value: Option<u64>) -> String {
+    fn format_state(&self, value: Option<u64>) -> String {
         value.map_or("absence".to_owned(), |value| self.columns.format_value(value))
     }
 
     /// Describes an operation, for example `client 3 read 17`.
-    fn action(&self, row: &OperationRow) -> String {
+    fn describe_action(&self, row: &OperationRow) -> String {
         let client = self.columns.format_client(row.client);
         match row.call {
             RegisterCall::Put(initial) if row.client == INITIAL_CLIENT => {
-                format!("{} initially held {}", self.key, self.value(Some(initial)))
+                format!("{} initially held {}", self.key, self.format_state(Some(initial)))
             }
             RegisterCall::Get(None) => format!("{client} found {} absent", self.key),
-            RegisterCall::Get(out) => format!("{client} read {}", self.value(out)),
-            RegisterCall::Put(new) => format!("{client} wrote {}", self.value(Some(new))),
+            RegisterCall::Get(out) => format!("{client} read {}", self.format_state(out)),
+            RegisterCall::Put(new) => format!("{client} wrote {}", self.format_state(Some(new))),
             RegisterCall::Delete | RegisterCall::DeleteWithResult { found: true } => {
                 format!("{client} deleted {}", self.key)
             }
             RegisterCall::DeleteWithResult { found: false } => format!("{client} found nothing to delete"),
             RegisterCall::Cas { expected, new } => {
-                format!("{client} swapped {} for {}", self.value(expected), self.value(Some(new)))
+                format!("{client} swapped {} for {}", self.format_state(expected), self.format_state(Some(new)))
             }
             RegisterCall::CasMismatch { expected, found: Some(found), .. } => {
-                format!("{client}'s cas expecting {} found {}", self.value(expected), self.value(found))
+                format!("{client}'s cas expecting {} found {}", self.format_state(expected), self.format_state(found))
             }
             RegisterCall::CasMismatch { expected, .. } => {
-                format!("{client}'s cas did not find {}", self.value(expected))
+                format!("{client}'s cas did not find {}", self.format_state(expected))
             }
-            RegisterCall::Append(text) => format!("{client} appended {}", self.value(Some(text))),
+            RegisterCall::Append(text) => format!("{client} appended {}", self.format_state(Some(text))),
         }
     }
 
-    fn when(&self, row: &OperationRow) -> String {
+    fn describe_interval(&self, row: &OperationRow) -> String {
         match row.completion {
             _ if row.client == INITIAL_CLIENT => "from the beginning".to_owned(),
-            CompletionType::Ok => format!("from {} to {}", format_time(row.start_ns), format_time(row.end_ns)),
+            CompletionType::Ok => format!("from {} to {}", format_time_ns(row.start_ns), format_time_ns(row.end_ns)),
             CompletionType::Fail | CompletionType::Info => {
-                format!("from {}, outcome unknown", format_time(row.start_ns))
+                format!("from {}, outcome unknown", format_time_ns(row.start_ns))
             }
         }
     }
@@ -132,11 +132,11 @@ impl Explainer<'_> {
                 let row = self.row(*operation);
                 format!(
                     "{} ({}): the cas failed although it found the expected value.",
-                    self.action(&row),
-                    self.when(&row)
+                    self.describe_action(&row),
+                    self.describe_interval(&row)
                 )
             }
-            WitnessReason::NeverWritten { operation } => self.never_written(*operation),
+            WitnessReason::NeverWritten { operation } => self.describe_never_written(*operation),
             WitnessReason::Fork { cas: [first, second], .. } => {
                 let (first, second) = (self.row(*first), self.row(*second));
                 let RegisterCall::Cas { expected, .. } = first.call else {
@@ -144,35 +144,35 @@ impl Explainer<'_> {
                 };
                 format!(
                     "{key} held {} only once, but two cas operations both replaced it: {} ({}) and {} ({}).",
-                    self.value(expected),
-                    self.action(&first),
-                    self.when(&first),
-                    self.action(&second),
-                    self.when(&second),
+                    self.format_state(expected),
+                    self.describe_action(&first),
+                    self.describe_interval(&first),
+                    self.describe_action(&second),
+                    self.describe_interval(&second),
                 )
             }
             WitnessReason::Circular { cas } => {
-                let steps: Vec<String> = cas.iter().map(|id| self.action(&self.row(*id))).collect();
+                let steps: Vec<String> = cas.iter().map(|id| self.describe_action(&self.row(*id))).collect();
                 format!(
                     "These operations form a cycle in which each depends on the previous one: {}.",
                     steps.join(", ")
                 )
             }
             WitnessReason::OutOfOrder { later, earlier, .. } => {
-                self.out_of_order(&self.row(*later), &self.row(*earlier))
+                self.describe_out_of_order(&self.row(*later), &self.row(*earlier))
             }
-            WitnessReason::Overlap { first, second } => self.overlap(first, second),
+            WitnessReason::Overlap { first, second } => self.describe_overlap(first, second),
             WitnessReason::WithinLifetime { lifetime, operation } => {
-                self.within_lifetime(lifetime, &self.row(*operation))
+                self.describe_within_lifetime(lifetime, &self.row(*operation))
             }
-            WitnessReason::TooFewDeletes { needs, deletes, .. } => self.too_few_deletes(needs, deletes.len()),
+            WitnessReason::TooFewDeletes { needs, deletes, .. } => self.describe_too_few_deletes(needs, deletes.len()),
             WitnessReason::NoLinearization { operations, since, breaking_operation, until_ns } => {
-                self.no_linearization(operations, *since, *breaking_operation, *until_ns)
+                self.describe_no_linearization(operations, *since, *breaking_operation, *until_ns)
             }
         }
     }
 
-    fn no_linearization(
+    fn describe_no_linearization(
         &self,
         operations: &[u32],
         since: Option<u32>,
@@ -186,19 +186,19 @@ impl Explainer<'_> {
         };
         let from = since.map_or(String::new(), |since| {
             let read = self.row(since);
-            format!(", starting when {} ({}),", self.action(&read), self.when(&read))
+            format!(", starting when {} ({}),", self.describe_action(&read), self.describe_interval(&read))
         });
         let note = self.search_note(&rows);
         match breaking_operation.map(|id| self.row(id)) {
             Some(row) => format!(
                 "{} ({}), and no order of {number} on {}{from} explains that{note}.",
-                self.action(&row),
-                self.when(&row),
+                self.describe_action(&row),
+                self.describe_interval(&row),
                 self.key,
             ),
             None => {
                 let until =
-                    if until_ns == u64::MAX { String::new() } else { format!(" up to {}", format_time(until_ns)) };
+                    if until_ns == u64::MAX { String::new() } else { format!(" up to {}", format_time_ns(until_ns)) };
                 format!("No order of {number} on {}{until}{from} explains what they returned{note}.", self.key)
             }
         }
@@ -231,7 +231,7 @@ impl Explainer<'_> {
         }
     }
 
-    fn never_written(&self, operation: u32) -> String {
+    fn describe_never_written(&self, operation: u32) -> String {
         let row = self.row(operation);
         let value = match row.call {
             RegisterCall::Cas { expected, .. } => expected,
@@ -242,39 +242,41 @@ impl Explainer<'_> {
                 matches!(other.call, RegisterCall::Put(new) | RegisterCall::Cas { new, .. } if Some(new) == value);
             other.key == row.key && wrote && other.completion == CompletionType::Fail
         });
-        let (action, when, value) = (self.action(&row), self.when(&row), self.value(value));
+        let (action, time_text, value) =
+            (self.describe_action(&row), self.describe_interval(&row), self.format_state(value));
         match failed {
             Some(failed) => format!(
-                "{action} ({when}), but the only write of {value}, by {} at {}, had failed.",
+                "{action} ({time_text}), but the only write of {value}, by {} at {}, had failed.",
                 self.columns.format_client(failed.client),
-                format_time(failed.start_ns),
+                format_time_ns(failed.start_ns),
             ),
-            None => format!("{action} ({when}), but no client ever wrote {value} to {}.", self.key),
+            None => format!("{action} ({time_text}), but no client ever wrote {value} to {}.", self.key),
         }
     }
 
-    fn out_of_order(&self, later: &OperationRow, earlier: &OperationRow) -> String {
+    fn describe_out_of_order(&self, later: &OperationRow, earlier: &OperationRow) -> String {
         let reads_future =
             self.cluster_value(later) == self.cluster_value(earlier) && matches!(later.call, RegisterCall::Get(_));
         if reads_future {
             return format!(
                 "{} and completed at {}, but the write of {} was not invoked until {}.",
-                self.action(later),
-                format_time(later.end_ns),
-                self.value(self.cluster_value(later)),
-                format_time(earlier.start_ns),
+                self.describe_action(later),
+                format_time_ns(later.end_ns),
+                self.format_state(self.cluster_value(later)),
+                format_time_ns(earlier.start_ns),
             );
         }
         if matches!(earlier.call, RegisterCall::Get(_) | RegisterCall::CasMismatch { .. })
             && self.cluster_value(later) != self.cluster_value(earlier)
         {
-            let (old, new) = (self.value(self.cluster_value(earlier)), self.value(self.cluster_value(later)));
-            let (action, at) = (self.action(earlier), format_time(earlier.start_ns));
+            let (old, new) =
+                (self.format_state(self.cluster_value(earlier)), self.format_state(self.cluster_value(later)));
+            let (action, at) = (self.describe_action(earlier), format_time_ns(earlier.start_ns));
             return match later.call {
                 RegisterCall::Cas { .. } => {
                     format!(
                         "{action} at {at}, but {new} had replaced {old} at {}, acknowledged to {}.",
-                        format_time(later.end_ns),
+                        format_time_ns(later.end_ns),
                         self.columns.format_client(later.client)
                     )
                 }
@@ -282,24 +284,24 @@ impl Explainer<'_> {
                     format!(
                         "{action} at {at}, but {new} had replaced {old}: {} had seen {new} by {}.",
                         self.columns.format_client(later.client),
-                        format_time(later.end_ns)
+                        format_time_ns(later.end_ns)
                     )
                 }
             };
         }
         format!(
             "{} and completed at {}, but the cas values order it after {}, which was not invoked until {}.",
-            self.action(later),
-            format_time(later.end_ns),
-            self.action(earlier),
-            format_time(earlier.start_ns),
+            self.describe_action(later),
+            format_time_ns(later.end_ns),
+            self.describe_action(earlier),
+            format_time_ns(earlier.start_ns),
         )
     }
 
     /// Describes two overlapping lifetimes, as a stale read if possible.
-    fn overlap(&self, first_chain: &ChainLifetime, second_chain: &ChainLifetime) -> String {
+    fn describe_overlap(&self, first_chain: &ChainLifetime, second_chain: &ChainLifetime) -> String {
         for (old, new) in [(first_chain, second_chain), (second_chain, first_chain)] {
-            if let Some(details) = self.stale_read(old, new) {
+            if let Some(details) = self.describe_stale_read(old, new) {
                 return details;
             }
         }
@@ -307,19 +309,24 @@ impl Explainer<'_> {
             let details = self.bounds(lifetime);
             match (details.first, details.last) {
                 (Some(first), Some(last)) if first.id == last.id => {
-                    format!("{} ({})", self.action(&first), self.when(&first))
+                    format!("{} ({})", self.describe_action(&first), self.describe_interval(&first))
                 }
                 (Some(first), Some(last)) => {
                     format!(
                         "{} ({}) and {} ({})",
-                        self.action(&first),
-                        self.when(&first),
-                        self.action(&last),
-                        self.when(&last)
+                        self.describe_action(&first),
+                        self.describe_interval(&first),
+                        self.describe_action(&last),
+                        self.describe_interval(&last)
                     )
                 }
                 (None, Some(last)) => {
-                    format!("{} was initially absent and {} ({})", self.key, self.action(&last), self.when(&last))
+                    format!(
+                        "{} was initially absent and {} ({})",
+                        self.key,
+                        self.describe_action(&last),
+                        self.describe_interval(&last)
+                    )
                 }
                 (_, None) => format!("{} was initially absent", self.key),
             }
@@ -335,7 +342,7 @@ impl Explainer<'_> {
     ///
     /// Applies only if the old value's write completed before the new value's write was invoked. Because the lifetimes
     /// overlap, the new value was acknowledged or observed before the stale read was invoked.
-    fn stale_read(&self, old: &ChainLifetime, new: &ChainLifetime) -> Option<String> {
+    fn describe_stale_read(&self, old: &ChainLifetime, new: &ChainLifetime) -> Option<String> {
         let (old_bounds, new_bounds) = (self.bounds(old), self.bounds(new));
         let read = old_bounds.last?;
         let proof = new_bounds.first?;
@@ -354,8 +361,8 @@ impl Explainer<'_> {
         if !replaced {
             return None;
         }
-        let (action, at) = (self.action(&read), format_time(read.start_ns));
-        let (old_text, new_text) = (self.value(old_value), self.value(new_value));
+        let (action, at) = (self.describe_action(&read), format_time_ns(read.start_ns));
+        let (old_text, new_text) = (self.format_state(old_value), self.format_state(new_value));
         let acknowledged = [old_write, new_write]
             .into_iter()
             .flatten()
@@ -363,48 +370,48 @@ impl Explainer<'_> {
         Some(match (&proof.call, acknowledged) {
             (RegisterCall::Put(_) | RegisterCall::Cas { .. }, true) if old_write.is_some() => format!(
                 "{action} at {at}, but {new_text} had replaced it at {}, and both writes were acknowledged.",
-                format_time(proof.end_ns),
+                format_time_ns(proof.end_ns),
             ),
             (RegisterCall::Put(_) | RegisterCall::Cas { .. }, _) if old_write.is_none() => {
                 format!(
                     "{action} at {at}, but {new_text} had been written and acknowledged by {}.",
-                    format_time(proof.end_ns)
+                    format_time_ns(proof.end_ns)
                 )
             }
             (RegisterCall::Put(_) | RegisterCall::Cas { .. }, _) => {
-                format!("{action} at {at}, but {new_text} had replaced {old_text} by {}.", format_time(proof.end_ns))
+                format!("{action} at {at}, but {new_text} had replaced {old_text} by {}.", format_time_ns(proof.end_ns))
             }
             _ => format!(
                 "{action} at {at}, but {new_text} had replaced {old_text}: {} had seen {new_text} by {}.",
                 self.columns.format_client(proof.client),
-                format_time(proof.end_ns),
+                format_time_ns(proof.end_ns),
             ),
         })
     }
 
-    fn within_lifetime(&self, lifetime: &ChainLifetime, row: &OperationRow) -> String {
+    fn describe_within_lifetime(&self, lifetime: &ChainLifetime, row: &OperationRow) -> String {
         let bounds = self.bounds(lifetime);
         let ends = bounds.first.zip(bounds.last).map(|(first, last)| {
             format!(
                 "{} by {}, and {} no earlier than {}",
-                self.action(&first),
-                format_time(first.end_ns),
-                self.action(&last),
-                format_time(last.start_ns)
+                self.describe_action(&first),
+                format_time_ns(first.end_ns),
+                self.describe_action(&last),
+                format_time_ns(last.start_ns)
             )
         });
         format!(
             "{} ({}), but {} held a value throughout that interval: {}.",
-            self.action(row),
-            self.when(row),
+            self.describe_action(row),
+            self.describe_interval(row),
             self.key,
             ends.unwrap_or_default(),
         )
     }
 
-    fn too_few_deletes(&self, needs: &[RequiredDelete], deletes: usize) -> String {
+    fn describe_too_few_deletes(&self, needs: &[RequiredDelete], deletes: usize) -> String {
         let [need] = needs else {
-            let reads: Vec<String> = needs.iter().map(|need| self.action(&self.row(need.read))).collect();
+            let reads: Vec<String> = needs.iter().map(|need| self.describe_action(&self.row(need.read))).collect();
             return format!(
                 "Each of {} reads of absence on {} needs its own delete, but only {deletes} can serve them: {}.",
                 needs.len(),
@@ -414,11 +421,13 @@ impl Explainer<'_> {
         };
         let read = self.row(need.read);
         let last = self.bounds(&need.after).last;
-        let before = last.map_or(String::new(), |last| format!(" after {} ({})", self.action(&last), self.when(&last)));
+        let before = last.map_or(String::new(), |last| {
+            format!(" after {} ({})", self.describe_action(&last), self.describe_interval(&last))
+        });
         format!(
             "{} ({}), but no delete of {} can have happened{before}.",
-            self.action(&read),
-            self.when(&read),
+            self.describe_action(&read),
+            self.describe_interval(&read),
             self.key
         )
     }
@@ -430,7 +439,7 @@ mod tests {
 
     #[test]
     fn time_is_formatted_with_necessary_precision() {
-        let formatted = [999_999, 1_000_000, 4_210_000_999, 4_210_001_000, NEVER_NS].map(format_time);
+        let formatted = [999_999, 1_000_000, 4_210_000_999, 4_210_001_000, NEVER_NS].map(format_time_ns);
         assert_eq!(formatted, ["999999 ns", "0.001 s", "4.210 s", "4.210001 s", "never"]);
     }
 

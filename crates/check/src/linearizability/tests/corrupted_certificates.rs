@@ -27,11 +27,11 @@ fn some_order_is_accepted_iff_linearizable() {
         let failed = OperationRow { id: 8, completion: CompletionType::Fail, call: RegisterCall::Put(1), ..own[0] };
         let other_key = OperationRow { id: 9, key: 4, call: RegisterCall::Put(1), ..own[0] };
         let columns: ColumnarHistory = own.into_iter().chain([failed, other_key]).collect();
-        let of_key: ColumnarHistory = columns.rows().filter(|row| row.key == 3).collect();
+        let key_history: ColumnarHistory = columns.rows().filter(|row| row.key == 3).collect();
         let mut accepted = arrangements(&columns.ids);
         accepted.retain(|order| verify::verify_linearization(&columns, 3, order).is_ok());
-        let expected = brute_force(&of_key);
-        assert_eq!(!accepted.is_empty(), expected, "seed {seed}: {accepted:?}\n{}", listing(&columns));
+        let expected = brute_force(&key_history);
+        assert_eq!(!accepted.is_empty(), expected, "seed {seed}: {accepted:?}\n{}", format_history(&columns));
         assert!(
             !accepted.iter().flatten().any(|id| *id > 7),
             "seed {seed}: an accepted order contains a failed operation or one on another key"
@@ -93,7 +93,7 @@ fn corrupted_witness_never_refutes_a_linearizable_history() {
     for seed in 0..6000 {
         let columns = match seed % 3 {
             0 => small_history_with(seed, seed % 2 == 0),
-            variant => contradictory(seed, variant == 1),
+            variant => contradictory_history(seed, variant == 1),
         };
         let report = check_columns(&columns, CheckOptions::default());
         let Some(witness) = report.witnesses().next() else { continue };
@@ -112,7 +112,7 @@ fn corrupted_witness_never_refutes_a_linearizable_history() {
             *(if result.is_ok() { &mut accepted } else { &mut rejected }) += 1;
             if let Some(fixed) = &fixed {
                 let result = verify::verify_witness(fixed, &witness);
-                assert!(result.is_err(), "seed {seed}: {witness:?}\n{}", listing(fixed));
+                assert!(result.is_err(), "seed {seed}: {witness:?}\n{}", format_history(fixed));
                 hash = rng::hash_bytes(hash, format!("{result:?}").as_bytes());
             }
         }
@@ -157,7 +157,7 @@ fn tied_times_do_not_cause_a_missing_delete() {
             lifetimes,
         };
         let operations = columns.ids.clone();
-        let witness = Witness { key: Key(7), operations, reason, sentence: String::new(), at_ns: 0 };
+        let witness = Witness { key: Key(7), operations, reason, explanation: String::new(), at_ns: 0 };
         assert!(verify::verify_witness(&columns, &witness).is_err(), "{witness:?}");
     }
 }

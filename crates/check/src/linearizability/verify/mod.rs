@@ -2,18 +2,18 @@
 //! algorithms.
 //!
 //! * `verify_linearization` replays a linearization, one operation at a time.
-//! * [`refutes`] confirms a witness in one of three ways: by deriving precedence constraints from unique values until
-//!   it finds a cycle, by counting deletes, or by repeating the exhaustive search on the witness's operations.
+//! * [`verify_witness`] confirms a witness in one of three ways: by deriving precedence constraints from unique values
+//!   until it finds a cycle, by counting deletes, or by repeating the exhaustive search on the witness's operations.
 //!
 //! The verifier deliberately favours simplicity over speed.
 
-mod deletes;
-pub(super) mod exhaustive;
-mod precedence;
+pub(super) mod brute_force_search;
+mod precedence_cycle;
+mod too_few_deletes;
 
 use super::{KeyVerdict, LinearizabilityReport, Witness, WitnessReason};
 use crate::history::ColumnarHistory;
-use crate::history::columns::{CompletionType, LabelTable, NEVER_NS, OperationRow, RegisterCall};
+use crate::history::columnar::{CompletionType, InternTable, NEVER_NS, OperationRow, RegisterCall};
 
 /// The reason that a verdict could not be verified. Only [`VerifyError::Invalid`] is evidence against the verdict.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -67,7 +67,7 @@ pub fn verify_report(columns: &ColumnarHistory, report: &LinearizabilityReport) 
 /// # Errors
 /// Returns a description of the first operation that is invalid or missing.
 pub(crate) fn verify_linearization(columns: &ColumnarHistory, key: u32, order: &[u32]) -> Result<(), String> {
-    let mut register = ReferenceRegister::new(columns.labels.clone());
+    let mut register = ReferenceRegister::new(columns.interned.clone());
     let mut listed = vec![false; columns.len()];
     let mut latest_start_ns = 0;
     for id in order {
@@ -116,12 +116,12 @@ pub fn verify_witness(columns: &ColumnarHistory, witness: &Witness) -> Result<()
     let all: Vec<OperationRow> = columns.rows().filter(|row| row.key == key && !is_irrelevant(row)).collect();
     match &witness.reason {
         WitnessReason::TooFewDeletes { needs, deletes, lifetimes } => {
-            deletes::verify_too_few_deletes(&rows, &all, needs, deletes, lifetimes).map_err(VerifyError::from)
+            too_few_deletes::verify_too_few_deletes(&rows, &all, needs, deletes, lifetimes).map_err(VerifyError::from)
         }
         WitnessReason::NoLinearization { since, until_ns, .. } => {
-            exhaustive::verify_no_linearization(columns, &rows, &all, *since, *until_ns)
+            brute_force_search::verify_no_linearization(columns, &rows, &all, *since, *until_ns)
         }
-        _ => precedence::verify_contradiction(&rows, &all).map_err(VerifyError::from),
+        _ => precedence_cycle::verify_contradiction(&rows, &all).map_err(VerifyError::from),
     }
 }
 
@@ -130,12 +130,12 @@ pub fn verify_witness(columns: &ColumnarHistory, witness: &Witness) -> Result<()
 pub struct ReferenceRegister {
     /// The current value, or `None` if the key is absent.
     pub state: Option<u64>,
-    labels: LabelTable,
+    labels: InternTable,
 }
 
 impl ReferenceRegister {
     /// Creates an absent register. `labels` holds the strings that appends operate on.
-    pub fn new(labels: LabelTable) -> Self {
+    pub fn new(labels: InternTable) -> Self {
         ReferenceRegister { state: None, labels }
     }
 

@@ -1,14 +1,14 @@
-//! The FIFO queue model. Its specialized checker is in `patterns`.
+//! The FIFO queue model. Its specialized checker is in the `bad_patterns` module.
 
-mod patterns;
+mod bad_patterns;
 
-use super::named_model::{KeyEvents, NamedModel, only_acknowledged};
-use super::timeline::Timeline;
-use crate::history::columns::CompletionType;
+use super::named_model::{KeyEvents, NamedModel, has_plain_acknowledgements};
+use super::operation_timeline::OperationTimeline;
+use crate::history::columnar::CompletionType;
 use crate::history::formats::{Edn, FormatError, RawOperation};
 use crate::linearizability::SearchBudget;
-use crate::linearizability::model::{Invocation, Model, ModelVerdict};
-use patterns::{QueueHistory, QueueOps};
+use crate::linearizability::sequential_model::{Invocation, Model, ModelVerdict};
+use bad_patterns::{QueueHistory, QueueOps};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeSet, VecDeque};
 
@@ -77,16 +77,16 @@ impl Model for Queue {
                 _ => return None,
             }
         }
-        Some(QueueHistory { timeline: &Timeline::new(history), ops: &ops }.check(budget))
+        Some(QueueHistory { timeline: &OperationTimeline::new(history), ops: &ops }.check(budget))
     }
 }
 
 pub(super) const MODEL: NamedModel = NamedModel {
     name: "queue",
-    slot: "a first-in, first-out queue",
+    description: "a first-in, first-out queue",
     consistency: "linearizable",
     operations: &["enqueue", "dequeue", "drain"],
-    is_unambiguous: |operations: &[RawOperation]| only_acknowledged(operations, "enqueue"),
+    is_unambiguous: |operations: &[RawOperation]| has_plain_acknowledgements(operations, "enqueue"),
     check_events,
 };
 

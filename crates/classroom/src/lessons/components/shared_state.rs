@@ -1,11 +1,11 @@
 //! The state that the hosts of a run share, and the client that offers the load.
 
-use super::super::claim::Measurement;
-use super::super::evidence::EvidenceTable;
-use super::super::model::{RequestArrival, VariantResults, VariantSetup};
+use super::super::evidence_tables::EvidenceTable;
+use super::super::lesson_model::{RequestArrival, VariantResults, VariantSetup};
+use super::super::predictions::Measurement;
 use super::super::request_tracing;
-use super::super::simulation::{SimulationBuilder, sleep_until};
-use super::requests::{RequestLog, RequestRecord};
+use super::super::simulation_helpers::{SimulationBuilder, sleep_until};
+use super::request_log::{RequestLog, RequestRecord};
 use schism::host::Host;
 use schism::run::RunError;
 use std::cell::{RefCell, RefMut};
@@ -13,7 +13,8 @@ use std::rc::Rc;
 
 /// The shared state of a run of a lesson with parameters `P`. The lesson implements its hosts as methods of this type.
 ///
-/// It holds a log `L`, and a `D` for each request. Neither is part of the simulated system.
+/// The state includes a log of type `L`, and a detail of type `D` for each request. Neither is part of the simulated
+/// system.
 pub(crate) struct LessonSim<P, L = (), D = ()> {
     pub params: P,
     pub variant: &'static str,
@@ -59,7 +60,8 @@ impl<P: Clone + 'static, L: Default + 'static, D: Copy + Default + 'static> Less
     }
 
     /// Offers the load in an open loop: each request starts in its own task when it is due, and is traced and logged.
-    /// `request` gets its index in the load and returns whether it was served. Never returns.
+    /// `request` receives the request's index in the load and returns whether it was served. This function never
+    /// returns.
     pub(crate) async fn offer(
         self: Rc<Self>,
         host: Host,
@@ -120,7 +122,7 @@ impl<S: 'static> Deployment<S> {
         Deployment { builder: self.builder.with_host(name, move |host| process(sim.clone(), host)), ..self }
     }
 
-    /// Adds `count` hosts; `name` and `process` get the index of each.
+    /// Adds `count` hosts. Both `name` and `process` receive the host's index.
     pub(crate) fn hosts<F: Future<Output = ()> + 'static>(
         self,
         count: usize,
@@ -142,7 +144,7 @@ impl<S: 'static> Deployment<S> {
         measure: fn(&S) -> Vec<Measurement>,
         evidence: fn(&S) -> Vec<EvidenceTable>,
     ) -> Result<VariantResults, RunError> {
-        let observed = self.builder.run()?;
-        Ok(VariantResults { measured: measure(&self.state), evidence: evidence(&self.state), ..observed })
+        let results = self.builder.run()?;
+        Ok(VariantResults { measured: measure(&self.state), evidence: evidence(&self.state), ..results })
     }
 }

@@ -7,20 +7,20 @@
 //! (c_tls + c_pass) requests per second. Under a load lambda' > C, the first request times out after C (T - W) /
 //! (lambda' - C) + T.
 
-mod hosts;
+mod simulated_hosts;
 
-use super::claim::Tolerance::{Absolute, Relative};
-use super::claim::{Predictions, Tolerance};
 use super::components::{BalancingPolicy, balancer_name, server_name};
-use super::model::{
-    DerivedValue, HasDescription, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup,
+use super::lesson_model::{
+    DerivedValue, HasModelDescription, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup,
 };
 use super::model_description::LessonVariant;
-use super::simulation::{assign_random_kinds, blackhole, paced_arrivals_with_surge, timed_fault, workload_rng};
-use hosts::Sim;
-use schism::fault::model::Fault;
+use super::predictions::Tolerance::{Absolute, Relative};
+use super::predictions::{Predictions, Tolerance};
+use super::simulation_helpers::{assign_random_kinds, blackhole, paced_arrivals_with_surge, timed_fault, workload_rng};
+use schism::fault::schedule::Fault;
 use schism::run::RunError;
 use serde::{Deserialize, Serialize};
+use simulated_hosts::Sim;
 
 const SENT_TO_SLOW: &str = "requests sent to the slow server";
 const SERVED_WHILE_SLOW: &str = "served in time, one server slow";
@@ -46,11 +46,11 @@ const WINDOW_S: f64 = 4.0;
 
 /// The health check paths. A shallow check tests that the process is running; a deep check tests that it can serve
 /// requests.
-const SHALLOW: &str = "/health";
-const DEEP: &str = "/health/work";
+const SHALLOW_CHECK_PATH: &str = "/health";
+const DEEP_CHECK_PATH: &str = "/health/work";
 
 /// The configuration of a variant.
-struct Design {
+struct VariantConfig {
     policy: BalancingPolicy,
     /// Whether health checks are deep rather than shallow.
     has_deep_checks: bool,
@@ -58,17 +58,17 @@ struct Design {
     balancers: usize,
 }
 
-fn design(variant: &str) -> Design {
-    let shallow = |policy| Design { policy, has_deep_checks: false, tls_at_servers: false, balancers: 1 };
-    let deep = Design { has_deep_checks: true, ..shallow(BalancingPolicy::LeastConnections) };
+fn variant_config(variant: &str) -> VariantConfig {
+    let shallow = |policy| VariantConfig { policy, has_deep_checks: false, tls_at_servers: false, balancers: 1 };
+    let deep = VariantConfig { has_deep_checks: true, ..shallow(BalancingPolicy::LeastConnections) };
     match variant {
         "round-robin" => shallow(BalancingPolicy::RoundRobin),
         "least-connections" => shallow(BalancingPolicy::LeastConnections),
         "ip-hash" => shallow(BalancingPolicy::IpHash),
         "deep-checks" => deep,
-        "consistent-hash" => Design { policy: BalancingPolicy::ConsistentHash, ..deep },
-        "tls-at-servers" => Design { tls_at_servers: true, ..deep },
-        "two-balancers" => Design { balancers: 2, ..deep },
+        "consistent-hash" => VariantConfig { policy: BalancingPolicy::ConsistentHash, ..deep },
+        "tls-at-servers" => VariantConfig { tls_at_servers: true, ..deep },
+        "two-balancers" => VariantConfig { balancers: 2, ..deep },
         _ => unreachable!("the description has no variant `{variant}`"),
     }
 }
@@ -128,8 +128,8 @@ impl LoadBalancer {
         (self.requests_per_s / f64::from(self.servers), capacity)
     }
 
-    /// Returns the time until the slow server's queueing delay exceeds the client timeout at `capacity_per_s` requests
-    /// per second, or infinity if it never does.
+    /// Returns the time until the slow server's queueing delay exceeds the client timeout when it receives `per_s`
+    /// requests per second, or infinity if that never happens.
     fn time_to_overload_s(&self, per_s: f64) -> f64 {
         let capacity = self.slow_server_rates().1;
         let max_wait_s = self.timeout_s - self.slow_factor * self.work_s - 2.0 * self.network_s();
@@ -140,8 +140,8 @@ impl LoadBalancer {
     fn drain_s(&self) -> f64 {
         // Hashing may send the server a third more requests than round-robin.
         let (per_s, capacity) = (1.3 * self.slow_server_rates().0, self.slow_server_rates().1);
-        let usual = f64::from(self.workers) / self.work_s;
-        self.slow_s * (per_s - capacity).max(0.0) / (usual - per_s).max(1.0) + self.timeout_s
+        let normal_capacity = f64::from(self.workers) / self.work_s;
+        self.slow_s * (per_s - capacity).max(0.0) / (normal_capacity - per_s).max(1.0) + self.timeout_s
     }
 
     /// Returns the measurement window while a server is slow.
@@ -183,13 +183,13 @@ impl LoadBalancer {
     }
 
     /// Returns the CPU time of a request at a load balancer.
-    fn balancer_work_s(&self, design: &Design) -> f64 {
-        (self.pass_s + if design.tls_at_servers { 0.0 } else { self.tls_s }) / self.balancer_cores
+    fn balancer_work_s(&self, config: &VariantConfig) -> f64 {
+        (self.pass_s + if config.tls_at_servers { 0.0 } else { self.tls_s }) / self.balancer_cores
     }
 
     /// Returns a load balancer's capacity C, in requests per second.
-    fn capacity_per_s(&self, design: &Design) -> f64 {
-        1.0 / self.balancer_work_s(design)
+    fn capacity_per_s(&self, config: &VariantConfig) -> f64 {
+        1.0 / self.balancer_work_s(config)
     }
 
     fn all_servers(&self) -> Vec<usize> {
@@ -200,7 +200,7 @@ impl LoadBalancer {
     fn hashed_fraction(&self, policy: BalancingPolicy, server: usize) -> Option<f64> {
         let all = self.all_servers();
         let assignments =
-            (0..self.clients).map(|client| policy.by_address(client, &all)).collect::<Option<Vec<_>>>()?;
+            (0..self.clients).map(|client| policy.pick_by_address(client, &all)).collect::<Option<Vec<_>>>()?;
         let count = assignments.iter().filter(|picked| **picked == server).count();
         Some(count as f64 / f64::from(self.clients))
     }
@@ -209,7 +209,7 @@ impl LoadBalancer {
     fn remapped_fraction(&self, policy: BalancingPolicy) -> Option<f64> {
         let (all, rest) = (self.all_servers(), &self.all_servers()[..self.servers as usize - 1]);
         let moves = (0..self.clients)
-            .map(|client| Some(policy.by_address(client, &all)? != policy.by_address(client, rest)?))
+            .map(|client| Some(policy.pick_by_address(client, &all)? != policy.pick_by_address(client, rest)?))
             .collect::<Option<Vec<_>>>()?;
         Some(moves.iter().filter(|moves| **moves).count() as f64 / f64::from(self.clients))
     }
@@ -252,14 +252,14 @@ impl LoadBalancer {
         let capacity = self.slow_server_rates().1;
         let responds_in_time = self.response_s(self.slow_factor) + self.network_s() < 0.9 * self.timeout_s;
         let per_client = requests / f64::from(self.clients);
-        let (lost, hit, rationale) = if per_s < 0.8 * capacity && responds_in_time {
+        let (lost, affected, rationale) = if per_s < 0.8 * capacity && responds_in_time {
             (0.0, 0.0, "the server is slow but keeps up")
         } else if SLOW_AT_S + 1.2 * self.time_to_overload_s(per_s) < from_s {
-            let hit = match policy {
+            let affected = match policy {
                 BalancingPolicy::IpHash | BalancingPolicy::ConsistentHash => sent * (1.0 - (-per_client).exp()),
                 BalancingPolicy::RoundRobin | BalancingPolicy::LeastConnections => 1.0 - (-per_client * sent).exp(),
             };
-            (sent, hit, "the server gets more than w / (f s), so its clients time out before it responds")
+            (sent, affected, "the server gets more than w / (f s), so its clients time out before it responds")
         } else {
             return;
         };
@@ -272,15 +272,16 @@ impl LoadBalancer {
             BalancingPolicy::IpHash | BalancingPolicy::ConsistentHash => "always the same clients",
             _ => "1 - (1 - 1 / n)^k for a client with k requests, where k is about lambda t / c",
         };
-        let within = if hit == 0.0 { Absolute(2.0) } else { Tolerance::for_proportion(hit, f64::from(self.clients)) };
-        claims.add(CLIENTS_AFFECTED, name, (100.0 * hit, "%"), within, rationale);
+        let tolerance =
+            if affected == 0.0 { Absolute(2.0) } else { Tolerance::for_proportion(affected, f64::from(self.clients)) };
+        claims.add(CLIENTS_AFFECTED, name, (100.0 * affected, "%"), tolerance, rationale);
     }
 
     /// Adds the predictions for a server that fails immediately.
-    fn predict_failing(&self, name: &'static str, design: &Design, claims: &mut Predictions) {
+    fn predict_failing(&self, name: &'static str, config: &VariantConfig, claims: &mut Predictions) {
         let (from_s, until_s) = self.failing_window_s();
         let requests = self.requests_per_s * (until_s - from_s);
-        let (sent, rationale) = match design.policy {
+        let (sent, rationale) = match config.policy {
             BalancingPolicy::RoundRobin => (1.0 / f64::from(self.servers), "1 / n"),
             BalancingPolicy::LeastConnections => (
                 self.least_connections_fraction(self.error_s()),
@@ -291,39 +292,39 @@ impl LoadBalancer {
                 "the clients that hash to this server",
             ),
         };
-        if !design.has_deep_checks {
-            let tolerance = Self::fraction_tolerance(design.policy, sent, requests);
+        if !config.has_deep_checks {
+            let tolerance = Self::fraction_tolerance(config.policy, sent, requests);
             return claims.add(ERROR_RATE, name, (100.0 * sent, "%"), tolerance, rationale);
         }
         let rationale = "the server fails its health checks and is ejected";
         claims.add(ERROR_RATE, name, (0.0, "%"), Absolute(1.0), rationale);
-        if design.policy != BalancingPolicy::LeastConnections {
+        if config.policy != BalancingPolicy::LeastConnections {
             // There are too few errors for a reliable prediction.
             return;
         }
         let per_s = sent * self.requests_per_s;
-        let until = per_s * (f64::from(self.failed_checks) - 0.5) * self.check_interval_s;
+        let errors = per_s * (f64::from(self.failed_checks) - 0.5) * self.check_interval_s;
         // The phase of the health checks is random.
-        let width = Absolute(per_s * (self.check_interval_s / 2.0 + self.network_s()) + 0.15 * until);
+        let tolerance_width = Absolute(per_s * (self.check_interval_s / 2.0 + self.network_s()) + 0.15 * errors);
         let rationale = "the server's fraction of lambda, for between (k - 1) I and k I";
-        claims.add(ERRORS_UNTIL_EJECTED, name, (until, "errors"), width, rationale);
+        claims.add(ERRORS_UNTIL_EJECTED, name, (errors, "errors"), tolerance_width, rationale);
     }
 
     /// Adds the predictions for a crash of the load balancer and for the surge.
-    fn predict_balancer(&self, name: &'static str, design: &Design, claims: &mut Predictions) {
-        let (served, rationale) = match design.balancers {
+    fn predict_balancer(&self, name: &'static str, config: &VariantConfig, claims: &mut Predictions) {
+        let (served, rationale) = match config.balancers {
             1 => (0.0, "the load balancer is a single point of failure"),
             _ => (100.0, "clients that cannot connect fail over to the other load balancer"),
         };
         claims.add(SERVED_BALANCER_DOWN, name, (served, "%"), Absolute(2.0), rationale);
-        let capacity = self.capacity_per_s(design);
-        let each_per_s = self.surge_per_s / design.balancers as f64;
+        let capacity = self.capacity_per_s(config);
+        let each_per_s = self.surge_per_s / config.balancers as f64;
         if each_per_s <= 0.95 * capacity {
             let rationale = "lambda' (c_tls + c_pass) < cores per load balancer";
             return claims.add(SERVED_IN_SURGE, name, (100.0, "%"), Absolute(2.0), rationale);
         }
-        let waits_s = self.timeout_s - self.response_s(1.0) - self.network_s();
-        let first_s = capacity * waits_s / (each_per_s - capacity);
+        let max_wait_s = self.timeout_s - self.response_s(1.0) - self.network_s();
+        let first_s = capacity * max_wait_s / (each_per_s - capacity);
         if each_per_s > capacity && 1.2 * first_s + WINDOW_S <= self.surge_s {
             let rationale =
                 "C (T - W) / (lambda' - C) until the request arrives, plus T, where C = cores / (c_tls + c_pass)";
@@ -338,19 +339,19 @@ impl LoadBalancer {
 impl LessonModel for LoadBalancer {
     fn bounds(&self) -> Vec<ParameterBound> {
         let servers = f64::from(self.servers);
-        let usual = f64::from(self.workers) / self.work_s;
-        let capacity = self.capacity_per_s(&design("round-robin"));
+        let normal_capacity = f64::from(self.workers) / self.work_s;
+        let capacity = self.capacity_per_s(&variant_config("round-robin"));
         vec![
             ("tick_ms", 1.0..=self.latency_ms as f64),
             // Hashing may send one server 50 % more requests than another.
-            ("requests_per_s", 10.0..=(0.9 * capacity).min(0.7 * usual * (servers - 1.0)).min(500.0)),
+            ("requests_per_s", 10.0..=(0.9 * capacity).min(0.7 * normal_capacity * (servers - 1.0)).min(500.0)),
             ("timeout_s", self.response_s(1.0) + 2.0 * self.network_s() + 0.1..=10.0),
             ("connect_s", self.network_s()..=self.timeout_s - self.response_s(1.0) - 2.0 * self.network_s()),
             ("slow_s", 3.0 * self.timeout_s..=30.0),
             ("fails_in_s", 0.0..=self.work_s),
             ("failing_s", self.ejection_s() + self.timeout_s + 1.0..=30.0),
             ("down_s", self.timeout_s + 2.0..=30.0),
-            ("surge_per_s", self.requests_per_s..=(0.8 * usual * servers).min(1000.0)),
+            ("surge_per_s", self.requests_per_s..=(0.8 * normal_capacity * servers).min(1000.0)),
             ("surge_s", WINDOW_S + 1.0..=60.0),
         ]
     }
@@ -372,10 +373,10 @@ impl LessonModel for LoadBalancer {
 
     fn add_predictions(&self, claims: &mut Predictions) {
         for LessonVariant { name, .. } in self.variants() {
-            let design = &design(name);
-            self.predict_slow(name, design.policy, claims);
-            self.predict_failing(name, design, claims);
-            let (moved, rationale) = match (design.policy, self.remapped_fraction(design.policy)) {
+            let config = &variant_config(name);
+            self.predict_slow(name, config.policy, claims);
+            self.predict_failing(name, config, claims);
+            let (moved, rationale) = match (config.policy, self.remapped_fraction(config.policy)) {
                 (BalancingPolicy::RoundRobin, _) => {
                     (Some(1.0 - 1.0 / f64::from(self.servers)), "round-robin has no client affinity")
                 }
@@ -385,18 +386,18 @@ impl LessonModel for LoadBalancer {
                 (_, moved) => (moved, "only the clients of the removed server, about 1 / n"),
             };
             if let Some(moved) = moved {
-                let within = Tolerance::for_proportion(moved, f64::from(self.clients));
-                claims.add(CLIENTS_REMAPPED, name, (100.0 * moved, "%"), within, rationale);
+                let tolerance = Tolerance::for_proportion(moved, f64::from(self.clients));
+                claims.add(CLIENTS_REMAPPED, name, (100.0 * moved, "%"), tolerance, rationale);
             }
-            self.predict_balancer(name, design, claims);
+            self.predict_balancer(name, config, claims);
         }
     }
 
-    fn load(&self, seed: u64) -> Vec<RequestArrival> {
+    fn generate_load(&self, seed: u64) -> Vec<RequestArrival> {
         let mut stream = workload_rng(seed);
-        let quiet = (self.requests_per_s, self.surge_at_s());
+        let normal_load = (self.requests_per_s, self.surge_at_s());
         assign_random_kinds(
-            paced_arrivals_with_surge(&mut stream, quiet, (self.surge_per_s, self.surge_s)),
+            paced_arrivals_with_surge(&mut stream, normal_load, (self.surge_per_s, self.surge_s)),
             &mut stream,
             self.clients,
         )
@@ -409,7 +410,7 @@ impl LessonModel for LoadBalancer {
     fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
         Sim::deploy(self, setup, self.tick_ms, self.surge_ends_s() + self.timeout_s + 1.0, self.latency_ms)
             .hosts(self.servers as usize, server_name, Sim::server)
-            .hosts(design(setup.variant).balancers, balancer_name, |sim, host, _| sim.balancer(host))
+            .hosts(variant_config(setup.variant).balancers, balancer_name, |sim, host, _| sim.balancer(host))
             .host("clients", Sim::clients)
             .run(Sim::measure, Sim::evidence)
     }

@@ -1,17 +1,17 @@
 //! TLS 1.3 using rustls over simulated byte streams: the certificate, client and server configurations, session
 //! tickets, and passive inspection of handshakes.
 //!
-//! `provider` supplies rustls's cryptography, with all randomness taken from the simulated hosts. `quic` adds QUIC
-//! packet protection.
+//! `crypto_provider` supplies rustls's cryptography, with all randomness taken from the simulated hosts.
+//! `quic_packet_protection` adds packet protection for QUIC.
 //!
 //! Both ends use the simulated clock. The certificate is generated once, from a fixed key.
 
-mod provider;
-mod quic;
+mod crypto_provider;
+mod quic_packet_protection;
 
 use aes_gcm::aead::Aead;
 use aes_gcm::{Aes128Gcm, KeyInit};
-use provider::{PrivateKey, provider};
+use crypto_provider::{PrivateKey, provider};
 use rcgen::{CertificateParams, KeyIdMethod, PublicKeyData, SerialNumber, SignatureAlgorithm};
 use rustls::client::Resumption;
 use rustls::crypto::cipher::AeadKey;
@@ -20,7 +20,7 @@ use rustls::server::{NoServerSessionStorage, ProducesTickets};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::time_provider::TimeProvider;
 use rustls::{ClientConfig, HandshakeKind, RootCertStore, ServerConfig, ServerConnection};
-use schism::host::task;
+use schism::host::host_task;
 use std::future::Future;
 use std::io::{self, Write};
 use std::pin::Pin;
@@ -52,7 +52,7 @@ struct SimulatedClock;
 
 impl TimeProvider for SimulatedClock {
     fn current_time(&self) -> Option<UnixTime> {
-        Some(UnixTime::since_unix_epoch(START_TIME + Duration::from_nanos(task::current_host().now_ns())))
+        Some(UnixTime::since_unix_epoch(START_TIME + Duration::from_nanos(host_task::current_host().now_ns())))
     }
 }
 
@@ -79,7 +79,7 @@ impl rcgen::SigningKey for Issuer {
 }
 
 /// The certificate and private key that all servers use.
-static CERTIFIED: LazyLock<(CertificateDer<'static>, PrivateKey)> = LazyLock::new(|| {
+static CERTIFICATE_AND_KEY: LazyLock<(CertificateDer<'static>, PrivateKey)> = LazyLock::new(|| {
     let key = ed25519_dalek::SigningKey::from_bytes(&[7; 32]);
     let issuer = Issuer { public: key.verifying_key().to_bytes(), key: key.clone() };
     let mut params = CertificateParams::new([SERVER_NAME.to_string()]).expect("the server name is a valid DNS name");
@@ -131,7 +131,7 @@ impl ProducesTickets for TicketKey {
 
 /// Returns a server configuration that resumes sessions if `tickets` is given. The caller may set `alpn_protocols`.
 pub(crate) fn server_config(tickets: Option<Arc<TicketKey>>) -> ServerConfig {
-    let (certificate, key) = &*CERTIFIED;
+    let (certificate, key) = &*CERTIFICATE_AND_KEY;
     let certified = CertifiedKey::new(vec![certificate.clone()], Arc::new(key.clone()));
     let builder = ServerConfig::builder_with_details(Arc::new(provider()), Arc::new(SimulatedClock));
     let versions = builder.with_protocol_versions(&[&rustls::version::TLS13]).expect("the provider supports TLS 1.3");
@@ -147,14 +147,14 @@ pub(crate) fn server_config(tickets: Option<Arc<TicketKey>>) -> ServerConfig {
     config
 }
 
-/// Returns a client configuration that trusts the certificate and, if `resumes` is set, caches one session.
-pub(crate) fn client_config(resumes: bool) -> ClientConfig {
+/// Returns a client configuration that trusts the certificate and, if `enable_resumption` is set, caches one session.
+pub(crate) fn client_config(enable_resumption: bool) -> ClientConfig {
     let mut roots = RootCertStore::empty();
-    roots.add(CERTIFIED.0.clone()).expect("the certificate is a valid trust anchor");
+    roots.add(CERTIFICATE_AND_KEY.0.clone()).expect("the certificate is a valid trust anchor");
     let builder = ClientConfig::builder_with_details(Arc::new(provider()), Arc::new(SimulatedClock));
     let versions = builder.with_protocol_versions(&[&rustls::version::TLS13]).expect("the provider supports TLS 1.3");
     let mut config = versions.with_root_certificates(roots).with_no_client_auth();
-    config.resumption = if resumes { Resumption::in_memory_sessions(1) } else { Resumption::disabled() };
+    config.resumption = if enable_resumption { Resumption::in_memory_sessions(1) } else { Resumption::disabled() };
     config
 }
 
@@ -306,7 +306,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for TappedStream<S> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::simulation::{SharedValue, SimulationBuilder};
+    use super::super::simulation_helpers::{SharedValue, SimulationBuilder};
     use super::*;
     use schism::trace::digest::Digest;
     use std::cell::Cell;
@@ -333,7 +333,7 @@ mod tests {
                         };
                         let mut connection = accept(&mut stream, config, work).await.unwrap();
                         let resumed = connection.handshake_kind() == Some(HandshakeKind::Resumed);
-                        assert_eq!(reported.get(), Some(resumed), "`work` must be told whether the session is resumed");
+                        assert_eq!(reported.get(), Some(resumed), "`work` must receive whether the session is resumed");
                         send(&mut stream, &mut connection, b"welcome").await.unwrap();
                     });
                 }
@@ -349,9 +349,9 @@ mod tests {
                     let mut stream = connector.connect(server_name(), TappedStream::new(stream)).await.unwrap();
                     let mut response = vec![0; 7];
                     stream.read_exact(&mut response).await.unwrap();
-                    let (watched, connection) = stream.into_inner();
+                    let (tapped, connection) = stream.into_inner();
                     shared_log
-                        .with(|shared_log| shared_log.push((watched.traffic, connection.handshake_kind(), response)));
+                        .with(|shared_log| shared_log.push((tapped.traffic, connection.handshake_kind(), response)));
                 }
                 std::future::pending().await
             }

@@ -231,7 +231,7 @@ function showRun(index, display = { t: ringPlayer.view.t }) {
     return tab;
   }));
   byId("verdicts").replaceChildren(...response.outcomes.map((outcome) => {
-    const found = outcome.violations[0]?.certificate.sentence ?? (outcome.inconclusive[0] || "every check passed.");
+    const found = outcome.violations[0]?.certificate.explanation ?? (outcome.inconclusive[0] || "every check passed.");
     const item = createElement("li", { className: outcome.verdict }, createElement("b", { textContent: `${VERDICT_SYMBOLS[outcome.verdict]} ${outcome.system}` }));
     const sentence = found.replace(/\.?$/, ".");
     item.append(` ${outcome.verdict}: ${sentence} ${pluralize(outcome.acked, "operation")} acknowledged, ${outcome.unknown} unknown. `);

@@ -4,16 +4,16 @@
 //!
 //! * [`raft_rs`]: TiKV's Raft implementation.
 //! * [`omnipaxos`]: Sequence Paxos.
-//! * `cluster`: the nodes of a cluster.
-//! * `node`: the engine-independent node.
-//! * `mailbox`: one-way messages over the host's RPC transport.
-//! * `pending`: client requests that await a response.
+//! * `cluster_nodes`: the nodes of a cluster.
+//! * `node_event_loop`: the engine-independent node.
+//! * `peer_mailbox`: one-way messages over the host's RPC transport.
+//! * `pending_requests`: client requests that await a response.
 
-mod cluster;
-mod mailbox;
-mod node;
+mod cluster_nodes;
+mod node_event_loop;
 pub(crate) mod omnipaxos;
-mod pending;
+mod peer_mailbox;
+mod pending_requests;
 pub(crate) mod raft_rs;
 
 #[cfg(test)]

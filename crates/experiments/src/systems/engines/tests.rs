@@ -1,7 +1,7 @@
 //! End-to-end tests of the store on raft-rs and OmniPaxos.
 
 use crate::systems;
-use crate::systems::injected::Bug;
+use crate::systems::injected_bugs::Bug;
 use crate::systems::ported_bugs;
 use schism::check::CheckName;
 use schism::run::System;
@@ -12,8 +12,8 @@ use schism::trace::{EventKind, MessageKind, Role};
 const ENGINES: [System; 2] = [systems::RAFT_RS, systems::OMNIPAXOS];
 
 fn run_scenario(scenario: &str, system: System, seed: u64) -> CompletedRun {
-    run(&load(scenario).expect("the scenario is embedded"), system, seed, &RunOptions::default())
-        .expect("the run is valid")
+    run(&load(scenario).expect("the scenario should be embedded"), system, seed, &RunOptions::default())
+        .expect("the run should be valid")
 }
 
 #[test]
@@ -38,8 +38,14 @@ fn raft_rs_records_every_event_needed_by_raft_checks() {
     let has = |predicate: fn(&EventKind) -> bool| run.trace.events.iter().any(|event| predicate(&event.kind));
     assert!(has(|kind| matches!(kind, EventKind::Vote { committed: true, .. })));
     assert!(has(|kind| matches!(kind, EventKind::Role { role: Role::Leader, .. })));
-    assert!(has(|kind| matches!(kind, EventKind::Append { at, .. } if at.leader.0 > 0)), "entries record their leader");
-    assert!(!has(|kind| matches!(kind, EventKind::Append { at, .. } if at.leader.0 == 0)), "no entry lacks a leader");
+    assert!(
+        has(|kind| matches!(kind, EventKind::Append { at, .. } if at.leader.0 > 0)),
+        "entries should record their leader"
+    );
+    assert!(
+        !has(|kind| matches!(kind, EventKind::Append { at, .. } if at.leader.0 == 0)),
+        "no entry should lack a leader"
+    );
     assert!(
         has(|kind| matches!(kind, EventKind::Commit { .. })) && has(|kind| matches!(kind, EventKind::Members { .. }))
     );
@@ -63,7 +69,7 @@ fn reads_without_read_index_are_detected() {
     let checks = |system, seed| run_scenario("clock-drift", system, seed).outcome.failed_checks();
     let buggy = ported_bugs::system("raft-rs", Bug::ReadWithoutReadIndex);
     let seed = (0..20).find(|seed| !checks(buggy, *seed).is_empty());
-    let seed = seed.expect("a leader with a slow clock serves a stale read within twenty seeds");
+    let seed = seed.expect("a leader with a slow clock should serve a stale read within twenty seeds");
     assert_eq!(checks(systems::RAFT_RS, seed), Vec::<String>::new());
 }
 

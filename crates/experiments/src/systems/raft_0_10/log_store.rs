@@ -7,8 +7,8 @@
 //! The commit index is made durable before an entry is applied. This is one of the options that
 //! `RaftLogStorage::save_committed` allows for a state machine that can lose applied entries.
 
-use super::types::{Change, Disk, Entry, LogId, Types, Vote};
-use crate::systems::hooks::NodeHooks;
+use super::type_config::{Change, Disk, Entry, LogId, TypeConfig, Vote};
+use crate::systems::bug_injection_hooks::NodeHooks;
 use openraft_0_10::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft_0_10::{OptionalSend, RaftLogReader};
 use schism::host::lock;
@@ -23,17 +23,17 @@ use std::sync::{Arc, Mutex};
 pub(crate) struct LogStore {
     disk: Arc<Mutex<Disk>>,
     queue: WriteQueue<Change>,
-    hooks: NodeHooks<Types>,
+    hooks: NodeHooks<TypeConfig>,
 }
 
 impl LogStore {
     /// Creates a log store that writes `disk` through `queue`.
-    pub(crate) fn new(disk: Arc<Mutex<Disk>>, queue: WriteQueue<Change>, hooks: NodeHooks<Types>) -> LogStore {
+    pub(crate) fn new(disk: Arc<Mutex<Disk>>, queue: WriteQueue<Change>, hooks: NodeHooks<TypeConfig>) -> LogStore {
         LogStore { disk, queue, hooks }
     }
 }
 
-impl RaftLogReader<Types> for LogStore {
+impl RaftLogReader<TypeConfig> for LogStore {
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: RB,
@@ -46,10 +46,10 @@ impl RaftLogReader<Types> for LogStore {
     }
 }
 
-impl RaftLogStorage<Types> for LogStore {
+impl RaftLogStorage<TypeConfig> for LogStore {
     type LogReader = LogStore;
 
-    async fn get_log_state(&mut self) -> io::Result<LogState<Types>> {
+    async fn get_log_state(&mut self) -> io::Result<LogState<TypeConfig>> {
         let disk = lock(&self.disk);
         Ok(LogState { last_purged_log_id: disk.purged, last_log_id: disk.last_position() })
     }
@@ -69,7 +69,7 @@ impl RaftLogStorage<Types> for LogStore {
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
         lock(&self.disk).committed = committed;
         self.queue.push(Change::Committed(committed));
-        // Only the state machine waits for this to be durable. See the module documentation.
+        // Do not flush here: the state machine waits for the commit index to be durable. See the module documentation.
         Ok(())
     }
 
@@ -77,7 +77,7 @@ impl RaftLogStorage<Types> for LogStore {
         Ok(lock(&self.disk).committed)
     }
 
-    async fn append<I>(&mut self, entries: I, callback: IOFlushed<Types>) -> io::Result<()>
+    async fn append<I>(&mut self, entries: I, callback: IOFlushed<TypeConfig>) -> io::Result<()>
     where
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,

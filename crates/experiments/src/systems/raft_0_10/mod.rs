@@ -6,47 +6,47 @@
 //! (`replication/stream_state.rs:86` in 0.10.0-alpha.37).
 //!
 //! * [`node`]: node startup and request dispatch.
-//! * [`service`]: client and membership requests.
+//! * [`client_service`]: client and membership requests.
 //! * [`network`]: RPCs over the host's transport.
 //! * [`log_store`], [`state_machine`]: openraft's storage traits, traced by `schism_openraft`.
-//! * [`hooks`]: the node behaviour that injected bugs override.
-//! * `injected`: the hooks for each injected bug.
-//! * [`types`]: openraft's type parameters.
-//! * `runtime`: time, tasks and randomness from the host.
+//! * [`behaviour_overrides`]: the node behaviour that injected bugs override.
+//! * `injected_bugs`: the hooks for each injected bug.
+//! * [`type_config`]: openraft's type parameters.
+//! * `async_runtime`: time, tasks and randomness from the host.
 
-pub(crate) mod hooks;
-mod injected;
+mod async_runtime;
+pub(crate) mod behaviour_overrides;
+pub(crate) mod client_service;
+mod injected_bugs;
 pub(crate) mod log_store;
 pub(crate) mod network;
 pub(crate) mod node;
-mod runtime;
-pub(crate) mod service;
 pub(crate) mod state_machine;
-pub(crate) mod types;
+pub(crate) mod type_config;
 
 #[cfg(test)]
 mod tests;
 
-use crate::systems::injected::Bug;
-use hooks::Raft010Hooks;
+use crate::systems::injected_bugs::Bug;
+use behaviour_overrides::Raft010Hooks;
 use node::{Raft010NodeConfig, StateMachineSlot};
 use openraft_0_10::{Config, EmptyNode, SnapshotPolicy};
 use schism::host::{Host, lock};
 use schism::kv::{Key, Value};
-use schism::systems::protocol;
-use schism::systems::storage::durable::{LOGS_KEPT_AFTER_SNAPSHOT, LOGS_PER_SNAPSHOT, SNAPSHOT_LAG_THRESHOLD};
-use schism::systems::storage::supervisor;
+use schism::systems::client_protocol;
+use schism::systems::storage::node_supervisor;
+use schism::systems::storage::state_types::{LOGS_KEPT_AFTER_SNAPSHOT, LOGS_PER_SNAPSHOT, SNAPSHOT_LAG_THRESHOLD};
 use schism::systems::{Cluster, Deployment, ProcessFuture, ReconfigureFuture, ReconfigureRequest};
 use schism::trace::HostId;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
-use types::node_id;
+use type_config::node_id;
 
 /// A cluster of openraft 0.10 nodes.
 pub(crate) struct Raft010Cluster {
-    setup: Rc<Raft010NodeConfig>,
+    node_config: Rc<Raft010NodeConfig>,
     nodes: BTreeMap<HostId, StateMachineSlot>,
 }
 
@@ -72,7 +72,7 @@ impl Raft010Cluster {
     /// # Panics
     /// Panics if `bug` has not been ported to openraft 0.10, or under the same conditions as [`Raft010Cluster::new`].
     pub(crate) fn with_bug(deployment: &Deployment, bug: Bug) -> Raft010Cluster {
-        Raft010Cluster::with_hooks(deployment, injected::hooks_for(bug))
+        Raft010Cluster::with_hooks(deployment, injected_bugs::hooks_for(bug))
     }
 
     fn with_hooks(deployment: &Deployment, hooks: Raft010Hooks) -> Raft010Cluster {
@@ -80,20 +80,20 @@ impl Raft010Cluster {
         let config = Config {
             cluster_name: "schism".to_owned(),
             heartbeat_interval: millis(deployment.heartbeat),
-            election_timeout_min: millis(deployment.election.0),
-            election_timeout_max: millis(deployment.election.1),
+            election_timeout_min: millis(deployment.election_timeout.0),
+            election_timeout_max: millis(deployment.election_timeout.1),
             snapshot_policy: SnapshotPolicy::LogsSinceLast(deployment.snapshot_entries.unwrap_or(LOGS_PER_SNAPSHOT)),
             max_in_snapshot_log_to_keep: deployment.retained_entries.unwrap_or(LOGS_KEPT_AFTER_SNAPSHOT),
             replication_lag_threshold: SNAPSHOT_LAG_THRESHOLD,
             purge_batch_size: 1,
-            install_snapshot_timeout: millis(deployment.election.0),
+            install_snapshot_timeout: millis(deployment.election_timeout.0),
             enable_leader_restore: Some(hooks.restores_leader),
             ..Config::default()
         };
-        let config = Arc::new(config.validate().expect("scenario timeouts are validated"));
+        let config = Arc::new(config.validate().expect("the scenario's timeouts should have been validated"));
         let members = deployment.nodes().map(|node| (node_id(node), EmptyNode {})).collect();
         Raft010Cluster {
-            setup: Rc::new(Raft010NodeConfig { config, members, hooks }),
+            node_config: Rc::new(Raft010NodeConfig { config, members, hooks }),
             nodes: deployment.nodes().map(|node| (node, StateMachineSlot::default())).collect(),
         }
     }
@@ -101,8 +101,10 @@ impl Raft010Cluster {
 
 impl Cluster for Raft010Cluster {
     fn node_process(&self, host: Host) -> ProcessFuture {
-        let (setup, slot) = (self.setup.clone(), self.nodes[&host.id()].clone());
-        Box::pin(supervisor::supervise(host, async move |host: &Host| node::start(&setup, host, &slot).await))
+        let (node_config, slot) = (self.node_config.clone(), self.nodes[&host.id()].clone());
+        Box::pin(node_supervisor::supervise(host, async move |host: &Host| {
+            node::start(&node_config, host, &slot).await
+        }))
     }
 
     fn replicates_log(&self) -> bool {
@@ -115,6 +117,6 @@ impl Cluster for Raft010Cluster {
     }
 
     fn reconfigure<'a>(&'a self, request: ReconfigureRequest<'a>) -> Option<ReconfigureFuture<'a>> {
-        Some(protocol::send_reconfigure(request))
+        Some(client_protocol::send_reconfigure(request))
     }
 }

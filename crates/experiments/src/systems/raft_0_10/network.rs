@@ -1,7 +1,7 @@
 //! Raft's RPCs over the host's transport, encoded with postcard in both directions.
 
 use super::state_machine::Raft;
-use super::types::{NodeId, Snapshot, SnapshotMeta, Types, Vote, host_id};
+use super::type_config::{NodeId, Snapshot, SnapshotMeta, TypeConfig, Vote, host_id};
 use openraft_0_10::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft_0_10::network::{Backoff, RPCOption};
 use openraft_0_10::raft::{
@@ -10,8 +10,8 @@ use openraft_0_10::raft::{
 };
 use openraft_0_10::{EmptyNode, OptionalSend, RaftNetworkFactory, RaftNetworkV2};
 use schism::host::Host;
-use schism::host::transport::{CallError, IncomingRequest};
-use schism::systems::codec::{decode, encode};
+use schism::host::rpc_transport::{RpcError, RpcRequest};
+use schism::systems::wire_codec::{decode, encode};
 use schism::trace::{HostId, MessageKind};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -21,21 +21,21 @@ use std::time::Duration;
 /// The delay before openraft retries an unreachable node. Matches the store on openraft 0.9.
 const UNREACHABLE_BACKOFF: Duration = Duration::from_millis(200);
 
-type RpcResult<T> = Result<T, RPCError<Types>>;
+type RpcResult<T> = Result<T, RPCError<TypeConfig>>;
 
 /// The factory for per-peer RPC clients.
-pub(crate) struct Network {
+pub(crate) struct HostNetworkFactory {
     host: Host,
 }
 
-impl Network {
+impl HostNetworkFactory {
     /// Creates a network that sends from `host`.
-    pub(crate) fn new(host: Host) -> Network {
-        Network { host }
+    pub(crate) fn new(host: Host) -> HostNetworkFactory {
+        HostNetworkFactory { host }
     }
 }
 
-impl RaftNetworkFactory<Types> for Network {
+impl RaftNetworkFactory<TypeConfig> for HostNetworkFactory {
     type Network = PeerClient;
 
     async fn new_client(&mut self, target: NodeId, _node: &EmptyNode) -> PeerClient {
@@ -52,7 +52,7 @@ impl RaftNetworkFactory<Types> for Network {
 pub(crate) struct PeerClient {
     host: Host,
     target: HostId,
-    /// The message kind used for `AppendEntries`: `Heartbeat` on the heartbeat client.
+    /// The message kind recorded for `AppendEntries` RPCs. The heartbeat client uses `Heartbeat`.
     append_kind: MessageKind,
 }
 
@@ -70,25 +70,25 @@ impl PeerClient {
         let bytes = reply.map_err(|error| match error {
             // openraft backs off before retrying an unreachable peer. A lost message should be retried immediately, so
             // only a request that was never sent counts as unreachable.
-            CallError::NotSent => RPCError::Unreachable(Unreachable::new(&error)),
-            CallError::Deadline | CallError::Broken => RPCError::Network(NetworkError::new(&error)),
+            RpcError::NotSent => RPCError::Unreachable(Unreachable::new(&error)),
+            RpcError::Deadline | RpcError::Broken => RPCError::Network(NetworkError::new(&error)),
         })?;
         postcard::from_bytes(&bytes).map_err(|error| RPCError::Network(NetworkError::new(&error)))
     }
 }
 
-impl RaftNetworkV2<Types> for PeerClient {
+impl RaftNetworkV2<TypeConfig> for PeerClient {
     type SnapshotData = Vec<u8>;
 
     async fn append_entries(
         &mut self,
-        rpc: AppendEntriesRequest<Types>,
+        rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> RpcResult<AppendEntriesResponse<Types>> {
+    ) -> RpcResult<AppendEntriesResponse<TypeConfig>> {
         self.call(self.append_kind, rpc, option).await
     }
 
-    async fn vote(&mut self, rpc: VoteRequest<Types>, option: RPCOption) -> RpcResult<VoteResponse<Types>> {
+    async fn vote(&mut self, rpc: VoteRequest<TypeConfig>, option: RPCOption) -> RpcResult<VoteResponse<TypeConfig>> {
         self.call(MessageKind::Vote, rpc, option).await
     }
 
@@ -98,7 +98,7 @@ impl RaftNetworkV2<Types> for PeerClient {
         snapshot: Snapshot,
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         option: RPCOption,
-    ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
+    ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         let sending = self.call(MessageKind::InstallSnapshot, (vote, snapshot.meta, snapshot.snapshot), option);
         tokio::select! {
             biased;
@@ -109,9 +109,9 @@ impl RaftNetworkV2<Types> for PeerClient {
 
     async fn transfer_leader(
         &mut self,
-        request: TransferLeaderRequest<Types>,
+        request: TransferLeaderRequest<TypeConfig>,
         option: RPCOption,
-    ) -> RpcResult<TransferLeaderResponse<Types>> {
+    ) -> RpcResult<TransferLeaderResponse<TypeConfig>> {
         self.call(MessageKind::Other, request, option).await
     }
 
@@ -122,7 +122,7 @@ impl RaftNetworkV2<Types> for PeerClient {
 
 /// Passes a peer's RPC to the Raft node. Returns `None` if the message is not a Raft RPC or cannot be decoded, or if
 /// the node has stopped.
-pub(crate) async fn handle_rpc(raft: &Raft, incoming: &IncomingRequest) -> Option<Vec<u8>> {
+pub(crate) async fn handle_rpc(raft: &Raft, incoming: &RpcRequest) -> Option<Vec<u8>> {
     let payload = &incoming.payload;
     match incoming.kind {
         MessageKind::AppendEntries | MessageKind::Heartbeat => {

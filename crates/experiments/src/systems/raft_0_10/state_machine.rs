@@ -1,9 +1,10 @@
 //! The store as an openraft state machine, read from memory and persisted through a [`WriteQueue`].
 
-use super::types::{
-    self, Change, Disk, Effects, LogId, Machine, Members, Snapshot, SnapshotMeta, StoredSnapshot, Types, command,
+use super::type_config::{
+    self, Change, Disk, Effects, LogId, Machine, Members, Snapshot, SnapshotMeta, StoredSnapshot, TypeConfig,
+    entry_command,
 };
-use crate::systems::hooks::NodeHooks;
+use crate::systems::bug_injection_hooks::NodeHooks;
 use futures_core::Stream;
 use openraft_0_10::storage::{EntryResponder, RaftStateMachine};
 use openraft_0_10::{OptionalSend, RaftSnapshotBuilder};
@@ -18,7 +19,7 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 
 /// A running Raft node.
-pub(crate) type Raft = openraft_0_10::Raft<Types, ObservedStateMachine<Types, StateMachine, Vec<u8>>>;
+pub(crate) type Raft = openraft_0_10::Raft<TypeConfig, ObservedStateMachine<TypeConfig, StateMachine, Vec<u8>>>;
 
 /// An openraft state machine backed by a [`Machine`]. Snapshots are stored in a [`Disk`].
 #[derive(Clone)]
@@ -27,7 +28,7 @@ pub(crate) struct StateMachine {
     disk: Arc<Mutex<Disk>>,
     queue: WriteQueue<Change>,
     host: Host,
-    hooks: NodeHooks<Types>,
+    hooks: NodeHooks<TypeConfig>,
 }
 
 impl StateMachine {
@@ -37,13 +38,13 @@ impl StateMachine {
         disk: Arc<Mutex<Disk>>,
         queue: WriteQueue<Change>,
         host: Host,
-        hooks: NodeHooks<Types>,
+        hooks: NodeHooks<TypeConfig>,
     ) -> StateMachine {
         StateMachine { machine, disk, queue, host, hooks }
     }
 }
 
-impl RaftSnapshotBuilder<Types> for StateMachine {
+impl RaftSnapshotBuilder<TypeConfig> for StateMachine {
     type SnapshotData = Vec<u8>;
 
     async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
@@ -52,11 +53,11 @@ impl RaftSnapshotBuilder<Types> for StateMachine {
         self.queue.push(Change::Snapshot(snapshot.clone()));
         // The snapshot must be durable before openraft purges the entries that it covers.
         self.queue.flushed().await?;
-        Ok(types::to_raft_snapshot(snapshot))
+        Ok(type_config::to_raft_snapshot(snapshot))
     }
 }
 
-impl RaftStateMachine<Types> for StateMachine {
+impl RaftStateMachine<TypeConfig> for StateMachine {
     type SnapshotData = Vec<u8>;
     type SnapshotBuilder = StateMachine;
 
@@ -67,7 +68,7 @@ impl RaftStateMachine<Types> for StateMachine {
 
     async fn apply<S>(&mut self, mut entries: S) -> io::Result<()>
     where
-        S: Stream<Item = io::Result<EntryResponder<Types>>> + Unpin + OptionalSend,
+        S: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + OptionalSend,
     {
         // Wait until the saved commit index is durable. After a restart, the node then reapplies these entries before
         // it serves requests, so a value that was read is never rolled back.
@@ -77,13 +78,13 @@ impl RaftStateMachine<Types> for StateMachine {
             let mut effects = Effects::default();
             let applied = {
                 let mut machine = lock(&self.machine);
-                command(&entry).iter().for_each(|command| (self.hooks.before_apply)(&mut machine, command));
+                entry_command(&entry).iter().for_each(|command| (self.hooks.before_apply)(&mut machine, command));
                 machine.apply(entry.clone(), &mut effects)
             };
             // Do not wait for this write: if it is lost, the entry is reapplied from the log.
             self.queue.push(Change::Apply(effects));
-            if let (Some(command), Some(ApplyResult::Fresh(_))) = (command(&entry), applied) {
-                let at = types::log_position(&entry.log_id);
+            if let (Some(command), Some(ApplyResult::Fresh(_))) = (entry_command(&entry), applied) {
+                let at = type_config::log_position(&entry.log_id);
                 self.host.record(EventKind::Apply {
                     request_id: command.request_id,
                     key: command.op.key(),
@@ -106,13 +107,13 @@ impl RaftStateMachine<Types> for StateMachine {
         let machine = snapshot.decode_state().map_err(io::Error::other)?;
         lock(&self.machine).clone_from(&machine);
         lock(&self.disk).snapshot = Some(snapshot.clone());
-        // Both become durable in one commit.
+        // The state and the snapshot become durable in one commit.
         self.queue.push(Change::ReplaceState(Box::new(machine)));
         self.queue.push(Change::Snapshot(snapshot));
         self.queue.flushed().await
     }
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
-        Ok(lock(&self.disk).snapshot.clone().map(types::to_raft_snapshot))
+        Ok(lock(&self.disk).snapshot.clone().map(type_config::to_raft_snapshot))
     }
 }

@@ -1,7 +1,7 @@
 //! End-to-end tests of the store on openraft 0.10.
 
 use crate::systems;
-use crate::systems::injected::Bug;
+use crate::systems::injected_bugs::Bug;
 use crate::systems::ported_bugs;
 use crate::upstream;
 use schism::check::CheckName;
@@ -11,8 +11,8 @@ use schism::scenario::{CoveragePoint, load};
 use schism::trace::{EventKind, MessageKind, Role};
 
 fn run_scenario(scenario: &str, system: System, seed: u64) -> CompletedRun {
-    run(&load(scenario).expect("the scenario is embedded"), system, seed, &RunOptions::default())
-        .expect("the run is valid")
+    run(&load(scenario).expect("the scenario should be embedded"), system, seed, &RunOptions::default())
+        .expect("the run should be valid")
 }
 
 fn system_with(bug: Bug) -> System {
@@ -39,7 +39,10 @@ fn records_every_event_needed_by_raft_checks() {
     let has = |predicate: fn(&EventKind) -> bool| run.trace.events.iter().any(|event| predicate(&event.kind));
     assert!(has(|kind| matches!(kind, EventKind::Vote { committed: true, .. })));
     assert!(has(|kind| matches!(kind, EventKind::Role { role: Role::Leader, .. })));
-    assert!(has(|kind| matches!(kind, EventKind::Append { at, .. } if at.leader.0 > 0)), "entries record their leader");
+    assert!(
+        has(|kind| matches!(kind, EventKind::Append { at, .. } if at.leader.0 > 0)),
+        "entries should record their leader"
+    );
     assert!(
         has(|kind| matches!(kind, EventKind::Commit { .. })) && has(|kind| matches!(kind, EventKind::Purge { .. }))
     );
@@ -58,23 +61,25 @@ fn acknowledging_before_sync_violates_log_durability() {
     let checks = |system, seed| run_scenario("power-loss", system, seed).outcome.failed_checks();
     let buggy = system_with(Bug::AcknowledgedBeforeSync);
     let seed = (0..20).find(|seed| checks(buggy, *seed).contains(&CheckName::LogDurability.name().to_owned()));
-    let seed = seed.expect("power is lost between acknowledgement and sync within twenty seeds");
+    let seed = seed.expect("one of 20 seeds should lose power between acknowledgement and sync");
     assert_eq!(checks(systems::RAFT_0_10, seed), Vec::<String>::new());
 }
 
 /// The leader loses power after sending an entry and before syncing it.
 #[test]
 fn restored_leader_can_reuse_a_log_index() {
-    let reproduction = upstream::find_reproduction("restored-leader").expect("the reproduction exists");
+    let reproduction = upstream::find_reproduction("restored-leader").expect("the reproduction should exist");
     let recorded = reproduction.recording();
     let outcome = |system| {
-        run(&reproduction.scenario, system, recorded.seed, &RunOptions::default()).expect("the run is valid").outcome
+        run(&reproduction.scenario, system, recorded.seed, &RunOptions::default())
+            .expect("the run should be valid")
+            .outcome
     };
     let restored = outcome(systems::RAFT_0_10_RESTORED);
     let failed = restored.failed_checks();
     assert!(recorded.verdict.checks.iter().all(|check| failed.contains(check)), "{failed:?}");
     let certificates: Vec<_> =
-        restored.violations.iter().map(|violation| violation.certificate.sentence.as_str()).collect();
+        restored.violations.iter().map(|violation| violation.certificate.explanation.as_str()).collect();
     assert!(certificates.contains(&reproduction.bug.certificate.trim()), "{certificates:?}");
     assert_eq!(outcome(systems::RAFT_0_10).failed_checks(), Vec::<String>::new());
 }

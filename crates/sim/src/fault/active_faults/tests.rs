@@ -3,16 +3,16 @@ use crate::fault::kinds::tests::{both_directions, partitioned_links, target, tar
 use crate::fault::kinds::{
     Crash, Flapping, Hold, Isolate, Latency, MajoritiesRing, Messages, OneWay, Partition, Pause,
 };
-use crate::fault::model::Fault;
-use crate::fault::ranges::NemesisRanges;
+use crate::fault::nemesis_ranges::NemesisRanges;
 use crate::fault::sampler::FaultSampler;
+use crate::fault::schedule::Fault;
 use crate::fault::topology::Target;
 use crate::fault::topology::tests::two_sites;
 use proptest::prelude::*;
 
 fn active(kinds: Vec<FaultKind>) -> ActiveFaults {
     let faults = kinds.into_iter().map(|kind| Fault { at_ms: 0, for_ms: None, kind, when: None }).collect();
-    ActiveFaults::new(&two_sites(), &Schedule { faults }, MessageChaos::default(), 1000).unwrap()
+    ActiveFaults::new(&two_sites(), &FaultSchedule { faults }, MessageChaos::default(), 1000).unwrap()
 }
 
 #[test]
@@ -26,7 +26,7 @@ fn partition_overrides_hold_and_hold_overrides_delay() {
         Partition { groups: vec![targets(&["n1"]), targets(&["n2"])] }.into(),
     ]);
     (0..4).for_each(|fault| active.start(fault, None));
-    let status = |active: &ActiveFaults| active.link(HostId(2), HostId(1)).status();
+    let status = |active: &ActiveFaults| active.link_state(HostId(2), HostId(1)).status();
     assert_eq!(status(&active), LinkStatus::Partitioned);
     active.end(3);
     assert_eq!(status(&active), LinkStatus::Held);
@@ -45,7 +45,7 @@ fn process_stays_down_until_all_crash_faults_end() {
         active(vec![crash("n4"), crash("west.nodes"), Pause { target: target("n4") }.into(), crash("@leader")]);
     (0..3).for_each(|fault| active.start(fault, None));
     active.start(3, Some(HostId(1)));
-    let states = |active: &ActiveFaults| [1, 4, 5].map(|host| active.process(HostId(host)));
+    let states = |active: &ActiveFaults| [1, 4, 5].map(|host| active.process_state(HostId(host)));
     use ProcessState::{Crashed, Paused, Running};
     assert_eq!(states(&active), [Crashed, Crashed, Crashed]);
     active.end(0);
@@ -62,9 +62,9 @@ fn transitions_start_and_end_faults() {
     let groups = || vec![targets(&["n1"]), targets(&["n2"])];
     let flapping = Flapping { groups: groups(), down_ms: 10, up_ms: 10 }.into();
     let mut active = active(vec![Crash { target: target("@leader") }.into(), flapping]);
-    let mut apply = |kind, fault, resolved| {
-        active.apply(&FaultTransition { t_ns: 0, kind, fault }, resolved);
-        (active.process(HostId(3)), partitioned_links(&active))
+    let mut apply = |kind, fault, role_holder| {
+        active.apply(&FaultTransition { t_ns: 0, kind, fault }, role_holder);
+        (active.process_state(HostId(3)), partitioned_links(&active))
     };
     assert_eq!(apply(TransitionKind::Start, 0, Some(HostId(3))), (ProcessState::Crashed, vec![]));
     assert_eq!(apply(TransitionKind::Start, 1, None), (ProcessState::Crashed, both_directions(&[(1, 2)])));
@@ -80,7 +80,7 @@ fn triggered_fault_is_replaced_when_it_fires() {
     active.replace_triggered(0, timed.clone());
     assert_eq!(active.schedule().faults, [timed]);
     active.start(0, None);
-    assert_eq!([1, 2].map(|host| active.process(HostId(host))), [ProcessState::Running, ProcessState::Crashed]);
+    assert_eq!([1, 2].map(|host| active.process_state(HostId(host))), [ProcessState::Running, ProcessState::Crashed]);
 }
 
 #[test]
@@ -119,8 +119,9 @@ fn sampled_kind() -> impl Strategy<Value = FaultKind> {
 /// Generates a valid fault for [`two_sites`]: a link or process fault with arbitrary hosts, or any sampled kind.
 fn any_kind() -> impl Strategy<Value = FaultKind> {
     let node = (1u16..=5).prop_map(|node| target(&format!("n{node}")));
-    let some = proptest::sample::subsequence(vec!["n1", "n2", "n3", "n4", "n5", "east.clients", "west.clients"], 1..=4);
-    let some = some.prop_map(|names| targets(&names));
+    let host_subset =
+        proptest::sample::subsequence(vec!["n1", "n2", "n3", "n4", "n5", "east.clients", "west.clients"], 1..=4);
+    let host_subset = host_subset.prop_map(|names| targets(&names));
     let groups = || {
         prop::collection::vec(0usize..3, 7).prop_filter_map("two groups", |groups| {
             let hosts = ["n1", "n2", "n3", "n4", "n5", "east.clients", "west.clients"];
@@ -142,7 +143,7 @@ fn any_kind() -> impl Strategy<Value = FaultKind> {
         },
     );
     let kinds = proptest::sample::subsequence(MessageKind::ALL.to_vec(), 0..=MessageKind::ALL.len());
-    let pair = (some.clone(), some.clone());
+    let pair = (host_subset.clone(), host_subset.clone());
     prop_oneof![
         groups().prop_map(|groups| Partition { groups }.into()),
         pair.clone().prop_map(|(from, to)| OneWay { from, to }.into()),
@@ -162,21 +163,21 @@ fn any_kind() -> impl Strategy<Value = FaultKind> {
 proptest! {
     /// After any sequence of starts and ends, the state depends only on the active faults.
     #[test]
-    fn the_state_is_a_function_of_the_active_set(
+    fn state_depends_only_on_active_faults(
         kinds in prop::collection::vec(any_kind(), 1..8),
         steps in prop::collection::vec((any::<prop::sample::Index>(), 0u8..4), 0..40),
     ) {
         let fresh = active(kinds);
         let faults = fresh.effects.len();
-        let mut lived = fresh.clone();
+        let mut incremental = fresh.clone();
         let mut state: Vec<Option<bool>> = vec![None; faults];
         for (index, step) in &steps {
             let index = index.index(faults);
             match step {
                 // Starts are about as common as ends, so that active sets of every size occur.
-                0 => { lived.end(index as u32); state[index] = None; }
-                1 if state[index].is_some() => { lived.flap(index as u32, false); state[index] = Some(true); }
-                _ => { lived.start(index as u32, Some(HostId(3))); state[index] = Some(false); }
+                0 => { incremental.end(index as u32); state[index] = None; }
+                1 if state[index].is_some() => { incremental.flap(index as u32, false); state[index] = Some(true); }
+                _ => { incremental.start(index as u32, Some(HostId(3))); state[index] = Some(false); }
             }
         }
         // Start the same faults directly, in reverse order.
@@ -187,27 +188,27 @@ proptest! {
                 if *dormant { direct.flap(index as u32, false); }
             }
         }
-        prop_assert_eq!(&lived, &direct);
-        // Compare with the manual combination of each fault's individual effect.
+        prop_assert_eq!(&incremental, &direct);
+        // Compare with the result of combining each fault's individual effect manually.
         let alone: Vec<ActiveFaults> = (0..faults).filter(|index| state[*index] == Some(false)).map(|index| {
             let mut alone = fresh.clone();
             alone.start(index as u32, Some(HostId(3)));
             alone
         }).collect();
         for (from, to) in (1..=7).flat_map(|from| (1..=7).map(move |to| (HostId(from), HostId(to)))) {
-            let links = || alone.iter().map(|alone| alone.link(from, to));
-            prop_assert_eq!(lived.link(from, to), LinkState {
+            let links = || alone.iter().map(|alone| alone.link_state(from, to));
+            prop_assert_eq!(incremental.link_state(from, to), LinkState {
                 partitioned: links().any(|link| link.partitioned),
                 hold: links().any(|link| link.hold),
                 extra_ns: links().map(|link| link.extra_ns).max().unwrap_or(0),
             });
-            let processes = alone.iter().map(|alone| alone.process(from));
-            prop_assert_eq!(lived.process(from), processes.max().unwrap_or_default());
+            let processes = alone.iter().map(|alone| alone.process_state(from));
+            prop_assert_eq!(incremental.process_state(from), processes.max().unwrap_or_default());
         }
-        prop_assert_eq!(lived.faults().count(), state.iter().flatten().count());
+        prop_assert_eq!(incremental.active_indices().count(), state.iter().flatten().count());
         for (index, on) in state.iter().enumerate() {
-            if on.is_some() { lived.end(index as u32); }
+            if on.is_some() { incremental.end(index as u32); }
         }
-        prop_assert_eq!(lived, fresh);
+        prop_assert_eq!(incremental, fresh);
     }
 }

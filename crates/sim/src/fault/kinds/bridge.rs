@@ -43,7 +43,7 @@ impl FaultDefinition for Bridge {
         impact: NodeImpact::Available,
     };
 
-    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldError> {
+    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldValidationError> {
         let left = validator.resolve_hosts("left", &self.left)?;
         let right = validator.resolve_hosts("right", &self.right)?;
         let middle = validator.resolve_hosts("middle", std::slice::from_ref(&self.middle))?;
@@ -60,7 +60,7 @@ impl FaultDefinition for Bridge {
     fn sample(sampler: &mut FaultSampler) -> Self {
         let mut nodes = sampler.shuffled_nodes();
         let middle = nodes.swap_remove(0);
-        let (left, right) = sampler.split(nodes);
+        let (left, right) = sampler.random_split(nodes);
         Bridge { left, middle, right }
     }
 

@@ -1,14 +1,14 @@
 //! The `clock` fault: clock offset and drift.
 
 use super::prelude::*;
-use crate::fault::ranges::NemesisRanges;
-use crate::fault::state::{ClockState, MAX_DRIFT_PPM, MIN_DRIFT_PPM};
+use crate::fault::component_state::{ClockSkew, MAX_DRIFT_PPM, MIN_DRIFT_PPM};
+use crate::fault::nemesis_ranges::NemesisRanges;
 
 /// Clock skew on a node. The offset affects wall-clock time, and the drift also affects timers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Clock {
-    /// The node or role.
+    /// The targeted node or role.
     pub target: Target,
     /// The offset added to the wall-clock time, in milliseconds.
     #[serde(default)]
@@ -50,7 +50,7 @@ impl FaultDefinition for Clock {
     const MENU_ACTIONS: &'static [MenuAction<Self>] =
         &[MenuAction::Node("slow clock by a third", |target| Clock { target, offset_ms: 0, drift_ppm: -333_333 })];
 
-    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldError> {
+    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldValidationError> {
         if (self.offset_ms, self.drift_ppm) == (0, 0) {
             return field_error("offset_ms", "offset and drift are both zero", "set `offset_ms` or `drift_ppm`");
         }
@@ -66,19 +66,19 @@ impl FaultDefinition for Clock {
 
     fn effect(&self, resolver: &TargetResolver) -> FaultEffect {
         let offset_ns = self.offset_ms.saturating_mul(1_000_000);
-        FaultEffect::Clock(resolver.resolve(&self.target), ClockState { offset_ns, drift_ppm: self.drift_ppm })
+        FaultEffect::Clock(resolver.resolve(&self.target), ClockSkew { offset_ns, drift_ppm: self.drift_ppm })
     }
 
     fn sample(sampler: &mut FaultSampler) -> Self {
         let NemesisRanges { drift_ppm: max_drift, offset_ms: max_offset, .. } = *sampler.ranges;
         let drift_ppm = sampler.symmetric(max_drift);
-        let target = sampler.node_or_role();
+        let target = sampler.random_node_or_role();
         let offset_ms = match sampler.symmetric(max_offset) {
             // Offset and drift must not both be zero.
             0 if drift_ppm == 0 => max_offset as i64,
             offset_ms => offset_ms,
         };
-        // Both can be zero only where the ranges allow no offset.
+        // Both values can still be zero only if the ranges allow no offset.
         let drift_ppm = if (offset_ms, drift_ppm) == (0, 0) { max_drift as i64 } else { drift_ppm };
         Clock { target, offset_ms, drift_ppm }
     }
@@ -91,7 +91,7 @@ mod tests {
     use super::*;
     use crate::fault::active_faults::ActiveFaults;
     use crate::fault::kinds::tests::{started, target, validation_error};
-    use crate::fault::model::{Fault, MessageChaos, Schedule};
+    use crate::fault::schedule::{Fault, FaultSchedule, MessageChaos};
     use crate::fault::topology::tests::two_sites;
     use schism_trace::HostId;
 
@@ -102,18 +102,18 @@ mod tests {
     #[test]
     fn affects_only_target_clock() {
         let active = started(clock(-3, 40), None);
-        assert_eq!(active.clock(HostId(2)), ClockState { offset_ns: -3_000_000, drift_ppm: 40 });
-        assert_eq!(active.clock(HostId(1)), ClockState::default());
+        assert_eq!(active.clock_state(HostId(2)), ClockSkew { offset_ns: -3_000_000, drift_ppm: 40 });
+        assert_eq!(active.clock_state(HostId(1)), ClockSkew::default());
     }
 
-    /// The sum of the two drifts would make the clock run backwards.
+    /// Without clamping, the sum of the two drifts would make the clock run backwards.
     #[test]
     fn combined_drift_is_clamped() {
         let fault = || Fault { at_ms: 0, for_ms: None, kind: clock(0, -600_000).into(), when: None };
-        let schedule = Schedule { faults: vec![fault(), fault()] };
+        let schedule = FaultSchedule { faults: vec![fault(), fault()] };
         let mut active = ActiveFaults::new(&two_sites(), &schedule, MessageChaos::NONE, 1000).unwrap();
         (0..2).for_each(|fault| active.start(fault, None));
-        assert_eq!(active.clock(HostId(2)).drift_ppm, MIN_DRIFT_PPM);
+        assert_eq!(active.clock_state(HostId(2)).drift_ppm, MIN_DRIFT_PPM);
     }
 
     #[test]

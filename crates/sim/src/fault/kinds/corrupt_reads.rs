@@ -1,13 +1,13 @@
 //! The `corrupt_reads` fault: bit flips in disk reads.
 
 use super::prelude::*;
-use crate::fault::state::DiskState;
+use crate::fault::component_state::DiskState;
 
 /// A disk fault that flips one bit in some reads.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CorruptReads {
-    /// The node or role.
+    /// The targeted node or role.
     pub target: Target,
     /// Probability that a read is corrupted, in parts per million.
     pub ppm: u32,
@@ -34,7 +34,7 @@ impl FaultDefinition for CorruptReads {
         impact: NodeImpact::Available,
     };
 
-    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldError> {
+    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldValidationError> {
         if !(1..=1_000_000).contains(&self.ppm) {
             return field_error("ppm", "the probability is out of range", "allowed: 1 to 1000000 parts per million");
         }
@@ -46,7 +46,7 @@ impl FaultDefinition for CorruptReads {
     }
 
     fn sample(sampler: &mut FaultSampler) -> Self {
-        CorruptReads { target: sampler.node_or_role(), ppm: sampler.between(1000, 100_000) as u32 }
+        CorruptReads { target: sampler.random_node_or_role(), ppm: sampler.uniform_between(1000, 100_000) as u32 }
     }
 
     single_target!();

@@ -1,13 +1,13 @@
 //! The `crash` fault: a process crashes and later restarts.
 
 use super::prelude::*;
-use crate::fault::state::ProcessState;
+use crate::fault::component_state::ProcessState;
 
-/// A process crash. All writes to the disk are kept, and the process restarts when the fault ends.
+/// A process crash. All completed disk writes survive, and the process restarts when the fault ends.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Crash {
-    /// The node or role.
+    /// The targeted node or role.
     pub target: Target,
 }
 
@@ -36,7 +36,7 @@ impl FaultDefinition for Crash {
     }
 
     fn sample(sampler: &mut FaultSampler) -> Self {
-        Crash { target: sampler.node_or_role() }
+        Crash { target: sampler.random_node_or_role() }
     }
 
     single_target!();
@@ -51,9 +51,9 @@ mod tests {
     #[test]
     fn crash_stops_process_but_not_disk() {
         let active = started(Crash { target: target("@leader") }, Some(3));
-        assert_eq!(active.process(HostId(3)), ProcessState::Crashed);
-        assert_eq!(active.process(HostId(1)), ProcessState::Running);
-        assert_eq!(active.disk(HostId(3)), Default::default());
+        assert_eq!(active.process_state(HostId(3)), ProcessState::Crashed);
+        assert_eq!(active.process_state(HostId(1)), ProcessState::Running);
+        assert_eq!(active.disk_state(HostId(3)), Default::default());
     }
 
     #[test]

@@ -1,14 +1,14 @@
 //! The `disk_errors` fault: I/O errors on all disk operations or on a single one.
 
 use super::prelude::*;
-use crate::fault::field_validation::validate_operation_number;
-use crate::fault::state::DiskState;
+use crate::fault::component_state::DiskState;
+use crate::fault::field_validation::validate_disk_operation_number;
 
 /// A disk fault that fails every operation, or a single one, with an I/O error. Failed operations change nothing.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DiskErrors {
-    /// The node or role.
+    /// The targeted node or role.
     pub target: Target,
     /// If set, only the n-th write or sync after the start of the fault fails, counting from 1.
     ///
@@ -44,8 +44,8 @@ impl FaultDefinition for DiskErrors {
     const MENU_ACTIONS: &'static [MenuAction<Self>] =
         &[MenuAction::Node("fail disk", |target| DiskErrors { target, at_operation: None })];
 
-    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldError> {
-        validate_operation_number(self.at_operation)?;
+    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldValidationError> {
+        validate_disk_operation_number(self.at_operation)?;
         validator.validate_node_or_role(&self.target)
     }
 
@@ -58,7 +58,7 @@ impl FaultDefinition for DiskErrors {
     }
 
     fn sample(sampler: &mut FaultSampler) -> Self {
-        DiskErrors { target: sampler.node_or_role(), at_operation: None }
+        DiskErrors { target: sampler.random_node_or_role(), at_operation: None }
     }
 
     single_target!();

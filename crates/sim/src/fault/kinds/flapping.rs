@@ -40,7 +40,7 @@ impl FaultDefinition for Flapping {
         impact: NodeImpact::Available,
     };
 
-    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldError> {
+    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldValidationError> {
         validator.validate_groups(&self.groups)?;
         validate_positive("down_ms", self.down_ms)?;
         validate_positive("up_ms", self.up_ms)
@@ -52,7 +52,11 @@ impl FaultDefinition for Flapping {
 
     fn sample(sampler: &mut FaultSampler) -> Self {
         let range = sampler.ranges.flap_ms;
-        Flapping { groups: sampler.groups(), down_ms: sampler.within(range), up_ms: sampler.within(range) }
+        Flapping {
+            groups: sampler.random_groups(),
+            down_ms: sampler.uniform_in(range),
+            up_ms: sampler.uniform_in(range),
+        }
     }
 
     fn restrict_to(&self, remaining: &RemainingHosts) -> Option<Self> {

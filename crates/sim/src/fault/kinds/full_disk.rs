@@ -1,13 +1,13 @@
 //! The `full_disk` fault: a disk without free space.
 
 use super::prelude::*;
-use crate::fault::state::DiskState;
+use crate::fault::component_state::DiskState;
 
 /// A full disk. Writes that need more space fail, but existing data remains readable.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct FullDisk {
-    /// The node or role.
+    /// The targeted node or role.
     pub target: Target,
 }
 
@@ -36,7 +36,7 @@ impl FaultDefinition for FullDisk {
     }
 
     fn sample(sampler: &mut FaultSampler) -> Self {
-        FullDisk { target: sampler.node_or_role() }
+        FullDisk { target: sampler.random_node_or_role() }
     }
 
     single_target!();

@@ -7,9 +7,9 @@ use crate::fault::format::format_targets;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Hold {
-    /// One end.
+    /// The hosts at one end of the affected links.
     pub a: Vec<Target>,
-    /// The other end.
+    /// The hosts at the other end of the affected links.
     pub b: Vec<Target>,
 }
 
@@ -37,7 +37,7 @@ impl FaultDefinition for Hold {
     const MENU_ACTIONS: &'static [MenuAction<Self>] =
         &[MenuAction::Link("hold messages", |a, b| Hold { a: vec![a], b: vec![b] })];
 
-    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldError> {
+    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldValidationError> {
         validator.resolve_hosts("a", &self.a)?;
         validator.resolve_hosts("b", &self.b).map(|_| ())
     }
@@ -47,7 +47,7 @@ impl FaultDefinition for Hold {
     }
 
     fn sample(sampler: &mut FaultSampler) -> Self {
-        let (a, b) = sampler.link_endpoints();
+        let (a, b) = sampler.random_link_endpoints();
         Hold { a, b }
     }
 
@@ -66,7 +66,7 @@ mod tests {
     #[test]
     fn holds_both_directions_and_no_other_link() {
         let active = started(Hold { a: targets(&["n1"]), b: targets(&["n2"]) }, None);
-        let status = |from, to| active.link(HostId(from), HostId(to)).status();
+        let status = |from, to| active.link_state(HostId(from), HostId(to)).status();
         assert_eq!([status(1, 2), status(2, 1)], [LinkStatus::Held; 2]);
         assert_eq!(status(1, 3), LinkStatus::Open { extra_ns: 0 });
     }

@@ -3,11 +3,11 @@
 use super::prelude::*;
 use schism_trace::HostSet;
 
-/// A partition of one host, or the holder of a role, from all other nodes and optionally from clients.
+/// A partition that separates one host, or the holder of a role, from all other nodes and optionally from clients.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Isolate {
-    /// The host or role.
+    /// The host or role to isolate.
     pub target: Target,
     /// Whether the target is also partitioned from client hosts.
     #[serde(default)]
@@ -23,7 +23,7 @@ impl fmt::Display for Isolate {
 impl Isolate {
     /// Samples an isolation of the leader.
     pub fn sample_for_leader(sampler: &mut FaultSampler) -> Isolate {
-        Isolate { target: FaultSampler::leader(), from_clients: sampler.one_in(4) }
+        Isolate { target: FaultSampler::leader_target(), from_clients: sampler.one_in(4) }
     }
 }
 
@@ -52,7 +52,7 @@ impl FaultDefinition for Isolate {
         MenuAction::Node("isolate from all hosts", |target| Isolate { target, from_clients: true }),
     ];
 
-    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldError> {
+    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldValidationError> {
         validator.resolve_hosts_or_role("target", std::slice::from_ref(&self.target)).map(|_| ())
     }
 
@@ -64,7 +64,7 @@ impl FaultDefinition for Isolate {
     }
 
     fn sample(sampler: &mut FaultSampler) -> Self {
-        Isolate { target: sampler.node_or_role(), from_clients: sampler.one_in(4) }
+        Isolate { target: sampler.random_node_or_role(), from_clients: sampler.one_in(4) }
     }
 
     single_target!();

@@ -8,9 +8,9 @@ use crate::fault::format::format_targets;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Latency {
-    /// One end.
+    /// The hosts at one end of the affected links.
     pub a: Vec<Target>,
-    /// The other end.
+    /// The hosts at the other end of the affected links.
     pub b: Vec<Target>,
     /// Extra one-way delay of each message, in milliseconds.
     pub extra_ms: u64,
@@ -47,7 +47,7 @@ impl FaultDefinition for Latency {
     const MENU_ACTIONS: &'static [MenuAction<Self>] =
         &[MenuAction::Link("add 100 ms latency", |a, b| Latency { a: vec![a], b: vec![b], extra_ms: 100 })];
 
-    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldError> {
+    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldValidationError> {
         validator.resolve_hosts("a", &self.a)?;
         validator.resolve_hosts("b", &self.b)?;
         validate_positive("extra_ms", self.extra_ms)
@@ -59,8 +59,8 @@ impl FaultDefinition for Latency {
     }
 
     fn sample(sampler: &mut FaultSampler) -> Self {
-        let (a, b) = sampler.link_endpoints();
-        Latency { a, b, extra_ms: sampler.within(sampler.ranges.latency_ms) }
+        let (a, b) = sampler.random_link_endpoints();
+        Latency { a, b, extra_ms: sampler.uniform_in(sampler.ranges.latency_ms) }
     }
 
     fn restrict_to(&self, remaining: &RemainingHosts) -> Option<Self> {
@@ -82,7 +82,7 @@ mod tests {
     #[test]
     fn delays_both_directions_and_no_other_link() {
         let active = started(latency(7), None);
-        let status = |from, to| active.link(HostId(from), HostId(to)).status();
+        let status = |from, to| active.link_state(HostId(from), HostId(to)).status();
         let slow = LinkStatus::Open { extra_ns: 7_000_000 };
         assert_eq!([status(1, 4), status(5, 1), status(4, 5)], [slow, slow, LinkStatus::Open { extra_ns: 0 }]);
     }

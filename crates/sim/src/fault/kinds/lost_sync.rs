@@ -1,14 +1,14 @@
 //! The `lost_sync` fault: a disk acknowledges syncs without persisting data.
 
 use super::prelude::*;
-use crate::fault::state::DiskState;
+use crate::fault::component_state::DiskState;
 
 /// A disk fault in which syncs report success without persisting data. The affected writes survive a crash but not a
 /// power loss.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LostSync {
-    /// The node or role.
+    /// The targeted node or role.
     pub target: Target,
 }
 
@@ -35,7 +35,7 @@ impl FaultDefinition for LostSync {
     }
 
     fn sample(sampler: &mut FaultSampler) -> Self {
-        LostSync { target: sampler.node_or_role() }
+        LostSync { target: sampler.random_node_or_role() }
     }
 
     single_target!();

@@ -36,9 +36,9 @@ impl FaultDefinition for MajoritiesRing {
         impact: NodeImpact::Available,
     };
 
-    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldError> {
+    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldValidationError> {
         let topology = validator.topology;
-        let help = format!("allowed: each of {} exactly once", topology.names[1..=topology.nodes].join(", "));
+        let help = format!("allowed: each of {} exactly once", topology.host_names[1..=topology.node_count].join(", "));
         let mut seen = HostSet::EMPTY;
         for target in &self.order {
             let set = validator.resolve_hosts("order", std::slice::from_ref(target))?;
@@ -50,11 +50,11 @@ impl FaultDefinition for MajoritiesRing {
             }
             seen = seen.union(set);
         }
-        if topology.nodes < MIN_NODES {
+        if topology.node_count < MIN_NODES {
             return field_error("order", "a majorities ring needs at least three nodes", "use `partition` instead");
         }
         match topology.all_nodes().difference(seen).iter().next() {
-            Some(missing) => field_error("order", format!("`{}` is missing", topology.name(missing)), help),
+            Some(missing) => field_error("order", format!("`{}` is missing", topology.host_name(missing)), help),
             None => Ok(()),
         }
     }
@@ -95,17 +95,20 @@ mod tests {
     #[test]
     fn every_node_sees_a_different_majority() {
         for nodes in 3u16..=9 {
-            let shape = SiteSpec { name: "all".into(), nodes, clients: true, witness: false };
-            let topology = Topology::from_sites([shape]);
-            let order: Vec<Target> = topology.node_ids().map(|id| target(topology.name(id))).collect();
+            let site = SiteSpec { name: "all".into(), nodes, has_clients: true, is_witness: false };
+            let topology = Topology::from_sites([site]);
+            let order: Vec<Target> = topology.node_ids().map(|id| target(topology.host_name(id))).collect();
             let active = started_in(&topology, MajoritiesRing { order }, None);
             let mut views: Vec<Vec<u16>> = Vec::new();
             for to in topology.node_ids() {
-                let hears =
-                    topology.node_ids().filter(|from| !active.link(*from, to).partitioned).map(|from| from.0).collect();
-                views.push(hears);
+                let reachable_senders = topology
+                    .node_ids()
+                    .filter(|from| !active.link_state(*from, to).partitioned)
+                    .map(|from| from.0)
+                    .collect();
+                views.push(reachable_senders);
                 let client = HostId(nodes + 1);
-                assert!(!active.link(client, to).partitioned && !active.link(to, client).partitioned);
+                assert!(!active.link_state(client, to).partitioned && !active.link_state(to, client).partitioned);
             }
             assert!(views.iter().all(|view| view.len() == usize::from(nodes / 2 + 1)), "{nodes}: {views:?}");
             assert!((0..views.len()).all(|index| views[index].contains(&(index as u16 + 1))));

@@ -2,7 +2,7 @@
 
 use super::prelude::*;
 use crate::fault::format::format_targets;
-use crate::fault::sampler::sorted;
+use crate::fault::sampler::sorted_targets;
 
 /// A membership change that makes the given nodes the only voters.
 ///
@@ -32,12 +32,12 @@ impl FaultDefinition for Membership {
         impact: NodeImpact::Available,
     };
 
-    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldError> {
+    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldValidationError> {
         let set = validator.resolve_hosts("voters", &self.voters)?;
         match set.difference(validator.topology.all_nodes()).iter().next() {
             Some(client) => field_error(
                 "voters",
-                format!("`{}` is not a node", validator.topology.name(client)),
+                format!("`{}` is not a node", validator.topology.host_name(client)),
                 "allowed: nodes, or the nodes of a site (`SITE.nodes`)",
             ),
             None => Ok(()),
@@ -52,8 +52,8 @@ impl FaultDefinition for Membership {
         let mut voters = sampler.shuffled_nodes();
         // Keep at least two voters and a majority of all nodes, so that some voter is up whenever a minority is down.
         let max = voters.len() - 1;
-        voters.truncate(sampler.between((max / 2 + 1).max(2) as u64, max as u64) as usize);
-        Membership { voters: sorted(voters) }
+        voters.truncate(sampler.uniform_between((max / 2 + 1).max(2) as u64, max as u64) as usize);
+        Membership { voters: sorted_targets(voters) }
     }
 
     fn restrict_to(&self, remaining: &RemainingHosts) -> Option<Self> {

@@ -2,7 +2,7 @@
 
 use super::prelude::*;
 use crate::fault::field_validation::validate_message_chaos;
-use crate::fault::format::{format_rates, format_targets};
+use crate::fault::format::{format_chaos_rates, format_targets};
 use crate::fault::message_chaos::MessageChaos;
 use schism_trace::MessageKind;
 
@@ -33,7 +33,7 @@ impl fmt::Display for Messages {
             "{kinds} from {} to {} {}",
             format_targets(&self.from),
             format_targets(&self.to),
-            format_rates(&self.chaos)
+            format_chaos_rates(&self.chaos)
         )
     }
 }
@@ -67,7 +67,7 @@ impl FaultDefinition for Messages {
             chaos: MessageChaos { loss_ppm: 333_333, ..MessageChaos::NONE },
         })];
 
-    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldError> {
+    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldValidationError> {
         let max = MessageKind::ALL.len();
         if self.kinds.len() > max {
             return field_error(
@@ -101,18 +101,18 @@ impl FaultDefinition for Messages {
     fn sample(sampler: &mut FaultSampler) -> Self {
         let exchanges = [MessageKind::AppendEntries, MessageKind::Vote, MessageKind::Request, MessageKind::Replicate];
         let kinds = if sampler.one_in(3) {
-            let kind = exchanges[sampler.between(0, exchanges.len() as u64 - 1) as usize];
+            let kind = exchanges[sampler.uniform_between(0, exchanges.len() as u64 - 1) as usize];
             vec![kind, kind.reply()]
         } else {
             Vec::new()
         };
         let ranges = sampler.ranges;
         let chaos = MessageChaos {
-            loss_ppm: sampler.within(ranges.loss_ppm) as u32,
-            reorder_ppm: sampler.within(ranges.reorder_ppm) as u32,
-            reorder_ms: sampler.within(ranges.reorder_ms),
-            duplicate_ppm: sampler.within(ranges.duplicate_ppm) as u32,
-            jitter_ms: sampler.within(ranges.jitter_ms),
+            loss_ppm: sampler.uniform_in(ranges.loss_ppm) as u32,
+            reorder_ppm: sampler.uniform_in(ranges.reorder_ppm) as u32,
+            reorder_ms: sampler.uniform_in(ranges.reorder_ms),
+            duplicate_ppm: sampler.uniform_in(ranges.duplicate_ppm) as u32,
+            jitter_ms: sampler.uniform_in(ranges.jitter_ms),
         };
         Messages { from: Vec::new(), to: Vec::new(), kinds, chaos }
     }
@@ -128,7 +128,7 @@ mod tests {
     use super::*;
     use crate::fault::active_faults::ActiveFaults;
     use crate::fault::kinds::tests::{targets, validation_error};
-    use crate::fault::model::{Fault, Schedule};
+    use crate::fault::schedule::{Fault, FaultSchedule};
     use crate::fault::topology::tests::two_sites;
     use schism_trace::HostId;
 
@@ -141,17 +141,17 @@ mod tests {
         let kinds = vec![MessageKind::Vote, MessageKind::Vote];
         let kind = Messages { from: targets(&["n1"]), to: vec![], kinds, chaos }.into();
         let faults = vec![Fault { at_ms: 0, for_ms: None, kind, when: None }];
-        let mut active = ActiveFaults::new(&two_sites(), &Schedule { faults }, baseline, 1000).unwrap();
-        let at = |active: &ActiveFaults, from, to, kind| active.chaos(HostId(from), HostId(to), kind);
-        assert_eq!(at(&active, 1, 7, MessageKind::Vote), baseline);
+        let mut active = ActiveFaults::new(&two_sites(), &FaultSchedule { faults }, baseline, 1000).unwrap();
+        let chaos_at = |active: &ActiveFaults, from, to, kind| active.message_chaos(HostId(from), HostId(to), kind);
+        assert_eq!(chaos_at(&active, 1, 7, MessageKind::Vote), baseline);
         active.start(0, None);
         let both =
             MessageChaos { loss_ppm: 550_000, reorder_ppm: 1, reorder_ms: 5, duplicate_ppm: 1_000_000, jitter_ms: 2 };
-        assert_eq!(at(&active, 1, 7, MessageKind::Vote), both);
-        assert_eq!(at(&active, 1, 7, MessageKind::VoteReply), baseline);
-        assert_eq!(at(&active, 7, 1, MessageKind::Vote), baseline);
+        assert_eq!(chaos_at(&active, 1, 7, MessageKind::Vote), both);
+        assert_eq!(chaos_at(&active, 1, 7, MessageKind::VoteReply), baseline);
+        assert_eq!(chaos_at(&active, 7, 1, MessageKind::Vote), baseline);
         active.end(0);
-        assert_eq!(at(&active, 1, 7, MessageKind::Vote), baseline);
+        assert_eq!(chaos_at(&active, 1, 7, MessageKind::Vote), baseline);
     }
 
     #[test]

@@ -26,8 +26,8 @@ mod slow_disk;
 
 use super::definition::{FaultDefinition, FaultDescriptor, FaultFamily, FlapIntervals, MenuAction};
 use super::effect::{FaultEffect, TargetResolver};
-use super::field_validation::{FieldError, TargetValidator};
-use super::ranges::NemesisRanges;
+use super::field_validation::{FieldValidationError, TargetValidator};
+use super::nemesis_ranges::NemesisRanges;
 use super::remaining_hosts::RemainingHosts;
 use super::sampler::FaultSampler;
 use super::topology::Target;
@@ -114,7 +114,7 @@ macro_rules! kinds {
            ///
            /// # Errors
            /// Returns an error for the first invalid field.
-           pub fn validate(&self, validator: &TargetValidator) -> Result<(), FieldError> {
+           pub fn validate(&self, validator: &TargetValidator) -> Result<(), FieldValidationError> {
                match self { $(FaultKind::$Kind(definition) => definition.validate(validator),)* }
            }
 
@@ -135,8 +135,8 @@ macro_rules! kinds {
            }
 
            /// Returns the range of durations for sampled faults, in milliseconds, if this kind overrides the default.
-           pub fn duration_range_ms(&self, ranges: &NemesisRanges) -> Option<[u64; 2]> {
-               match self { $(FaultKind::$Kind(_) => $Kind::duration_range_ms(ranges),)* }
+           pub fn duration_range_ms(&self, nemesis_ranges: &NemesisRanges) -> Option<[u64; 2]> {
+               match self { $(FaultKind::$Kind(_) => $Kind::duration_range_ms(nemesis_ranges),)* }
            }
 
            /// Returns the target, if the fault has exactly one.
@@ -195,7 +195,7 @@ impl FaultKind {
     }
 
     /// Returns whether the fault affects disks.
-    pub fn is_disk(&self) -> bool {
+    pub fn is_disk_fault(&self) -> bool {
         self.descriptor().family == FaultFamily::Disk
     }
 

@@ -1,8 +1,8 @@
-//! The `one_way_links` fault: an asymmetric partition.
+//! The `one_way` fault: an asymmetric partition.
 
 use super::prelude::*;
 use crate::fault::format::format_targets;
-use crate::fault::sampler::sorted;
+use crate::fault::sampler::sorted_targets;
 
 /// An asymmetric partition that drops all messages from `from` to `to`. The reverse direction is unaffected.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,7 +38,7 @@ impl FaultDefinition for OneWay {
     const MENU_ACTIONS: &'static [MenuAction<Self>] =
         &[MenuAction::Link("partition one way", |a, b| OneWay { from: vec![a], to: vec![b] })];
 
-    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldError> {
+    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldValidationError> {
         if self.role_targets().into_iter().filter(|target| validator.is_role(target)).count() > 1 {
             return field_error(
                 "to",
@@ -55,13 +55,13 @@ impl FaultDefinition for OneWay {
     }
 
     fn sample(sampler: &mut FaultSampler) -> Self {
-        let (from, to) = match sampler.between(1, 3) {
+        let (from, to) = match sampler.uniform_between(1, 3) {
             // The leader either cannot send or cannot receive.
-            1 => (vec![FaultSampler::leader()], sampler.shuffled_nodes()),
-            2 => (sampler.shuffled_nodes(), vec![FaultSampler::leader()]),
+            1 => (vec![FaultSampler::leader_target()], sampler.shuffled_nodes()),
+            2 => (sampler.shuffled_nodes(), vec![FaultSampler::leader_target()]),
             _ => sampler.bipartition(),
         };
-        OneWay { from: sorted(from), to: sorted(to) }
+        OneWay { from: sorted_targets(from), to: sorted_targets(to) }
     }
 
     fn restrict_to(&self, remaining: &RemainingHosts) -> Option<Self> {
@@ -82,7 +82,7 @@ mod tests {
     #[test]
     fn reverse_direction_is_unaffected() {
         let partition = || OneWay { from: targets(&["@leader"]), to: targets(&["west.nodes"]) };
-        assert_eq!(started(partition(), None).role(0), Some(TargetRole::Leader));
+        assert_eq!(started(partition(), None).target_role(0), Some(TargetRole::Leader));
         assert_eq!(partitioned_links(&started(partition(), Some(2))), [(2, 4), (2, 5)]);
         // A leader among the receivers is not partitioned from itself. A role without a holder has no effect.
         assert_eq!(partitioned_links(&started(partition(), Some(4))), [(4, 5)]);

@@ -32,7 +32,7 @@ impl FaultDefinition for Partition {
     const MENU_ACTIONS: &'static [MenuAction<Self>] =
         &[MenuAction::Link("partition link", |a, b| Partition { groups: vec![vec![a], vec![b]] })];
 
-    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldError> {
+    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldValidationError> {
         validator.validate_groups(&self.groups)
     }
 
@@ -41,7 +41,7 @@ impl FaultDefinition for Partition {
     }
 
     fn sample(sampler: &mut FaultSampler) -> Self {
-        Partition { groups: sampler.groups() }
+        Partition { groups: sampler.random_groups() }
     }
 
     fn restrict_to(&self, remaining: &RemainingHosts) -> Option<Self> {

@@ -1,14 +1,14 @@
 //! The `pause` fault: a process is suspended.
 
 use super::prelude::*;
-use crate::fault::ranges::NemesisRanges;
-use crate::fault::state::ProcessState;
+use crate::fault::component_state::ProcessState;
+use crate::fault::nemesis_ranges::NemesisRanges;
 
 /// A process pause, as if by SIGSTOP. The process resumes when the fault ends.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Pause {
-    /// The node or role.
+    /// The targeted node or role.
     pub target: Target,
 }
 
@@ -37,7 +37,7 @@ impl FaultDefinition for Pause {
     }
 
     fn sample(sampler: &mut FaultSampler) -> Self {
-        Pause { target: sampler.node_or_role() }
+        Pause { target: sampler.random_node_or_role() }
     }
 
     single_target!();
@@ -56,7 +56,7 @@ mod tests {
     #[test]
     fn all_nodes_of_a_site_are_paused() {
         let active = started(Pause { target: target("west.nodes") }, None);
-        let states = [1, 4, 5].map(|host| active.process(HostId(host)));
+        let states = [1, 4, 5].map(|host| active.process_state(HostId(host)));
         assert_eq!(states, [ProcessState::Running, ProcessState::Paused, ProcessState::Paused]);
     }
 }

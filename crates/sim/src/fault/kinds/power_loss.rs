@@ -1,9 +1,10 @@
 //! The `power_loss` fault: a crash that also loses unsynced writes.
 
 use super::prelude::*;
-use crate::fault::field_validation::validate_operation_number;
+use crate::fault::field_validation::validate_disk_operation_number;
 
-/// The number of operations after a seek from which one is sampled: the data, a header, and the sync of each.
+/// The number of disk operations after a seek at which a sampled power loss may occur: the data write, the header
+/// write, and the sync of each.
 const OPERATIONS_AFTER_SEEK: u64 = 4;
 
 /// A power loss. The process crashes, unsynced writes are lost, and the node restarts from its disk when the fault
@@ -11,7 +12,7 @@ const OPERATIONS_AFTER_SEEK: u64 = 4;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PowerLoss {
-    /// The node or role.
+    /// The targeted node or role.
     pub target: Target,
     /// Whether some unsynced writes reach the disk, fully or partially and in any order.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -70,8 +71,8 @@ impl FaultDefinition for PowerLoss {
         from_seek: false,
     })];
 
-    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldError> {
-        validate_operation_number(self.at_operation)?;
+    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldValidationError> {
+        validate_disk_operation_number(self.at_operation)?;
         if self.from_seek && self.at_operation.is_none() {
             let help = "set `at_operation` to the number of the operation after the seek";
             return Err(("from_seek", "`from_seek` requires `at_operation`".into(), help.into()));
@@ -85,10 +86,11 @@ impl FaultDefinition for PowerLoss {
     }
 
     fn sample(sampler: &mut FaultSampler) -> Self {
-        let at_operation = if sampler.one_in(2) { Some(sampler.between(1, 60)) } else { None };
-        let (target, torn) = (sampler.node_or_role(), sampler.one_in(2));
-        // Torn writes do most damage right after a seek, and seeks are rare, so three in four torn power losses wait
-        // for one. Derive the choice from `n`, because another sample would change the rest of the schedule.
+        let at_operation = if sampler.one_in(2) { Some(sampler.uniform_between(1, 60)) } else { None };
+        let (target, torn) = (sampler.random_node_or_role(), sampler.one_in(2));
+        // Torn writes do the most damage right after a seek, but seeks are rare, so three in four torn power losses
+        // wait for a seek. The choice is derived from `n` because an additional sample would change the rest of the
+        // schedule.
         let near_seek = at_operation.filter(|n| torn && n % 4 != 0).map(|n| 1 + n / 4 % OPERATIONS_AFTER_SEEK);
         PowerLoss { target, torn, at_operation: near_seek.or(at_operation), from_seek: near_seek.is_some() }
     }
@@ -99,8 +101,8 @@ impl FaultDefinition for PowerLoss {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::fault::component_state::{DiskState, ProcessState};
     use crate::fault::kinds::tests::{started, target, validation_error};
-    use crate::fault::state::{DiskState, ProcessState};
     use schism_disk::faults::PowerLossPoint;
     use schism_trace::HostId;
 
@@ -111,20 +113,20 @@ mod tests {
     #[test]
     fn power_is_lost_immediately_or_at_given_operation() {
         let off = started(power_loss(true, None), None);
-        assert_eq!(off.process(HostId(2)), ProcessState::PoweredOff);
-        assert_eq!(off.disk(HostId(2)), DiskState { torn: true, ..DiskState::default() });
+        assert_eq!(off.process_state(HostId(2)), ProcessState::PoweredOff);
+        assert_eq!(off.disk_state(HostId(2)), DiskState { torn: true, ..DiskState::default() });
         let mut deferred = started(power_loss(false, Some(3)), None);
-        assert_eq!(deferred.process(HostId(2)), ProcessState::Running);
+        assert_eq!(deferred.process_state(HostId(2)), ProcessState::Running);
         assert_eq!(
-            deferred.disk(HostId(2)),
+            deferred.disk_state(HostId(2)),
             DiskState {
-                power_at: Some(PowerLossPoint { fault_id: 0, nth: 3, from_seek: false }),
+                power_loss_at: Some(PowerLossPoint { fault_id: 0, nth: 3, from_seek: false }),
                 ..DiskState::default()
             }
         );
         deferred.apply_deferred_power_loss(0);
-        assert_eq!(deferred.process(HostId(2)), ProcessState::PoweredOff);
-        assert_eq!(deferred.disk(HostId(2)), DiskState::default());
+        assert_eq!(deferred.process_state(HostId(2)), ProcessState::PoweredOff);
+        assert_eq!(deferred.disk_state(HostId(2)), DiskState::default());
     }
 
     #[test]

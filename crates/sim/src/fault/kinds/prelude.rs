@@ -4,8 +4,8 @@ pub(super) use crate::fault::definition::{
     FaultDefinition, FaultDescriptor, FaultFamily, MenuAction, NemesisPolicy, NodeImpact,
 };
 pub(super) use crate::fault::effect::{FaultEffect, TargetResolver};
-pub(super) use crate::fault::field::{FieldDescriptor, FieldType};
-pub(super) use crate::fault::field_validation::{FieldError, TargetValidator, field_error};
+pub(super) use crate::fault::field_descriptor::{FieldDescriptor, FieldType};
+pub(super) use crate::fault::field_validation::{FieldValidationError, TargetValidator, field_error};
 pub(super) use crate::fault::remaining_hosts::RemainingHosts;
 pub(super) use crate::fault::sampler::FaultSampler;
 pub(super) use crate::fault::topology::Target;

@@ -1,14 +1,14 @@
 //! The `slow_disk` fault: extra disk latency.
 
 use super::prelude::*;
+use crate::fault::component_state::DiskState;
 use crate::fault::field_validation::validate_positive;
-use crate::fault::state::DiskState;
 
 /// Extra latency on every operation of a node's disk.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SlowDisk {
-    /// The node or role.
+    /// The targeted node or role.
     pub target: Target,
     /// Extra latency of each operation, in milliseconds.
     pub extra_ms: u64,
@@ -35,7 +35,7 @@ impl FaultDefinition for SlowDisk {
         impact: NodeImpact::Available,
     };
 
-    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldError> {
+    fn validate(&self, validator: &TargetValidator) -> Result<(), FieldValidationError> {
         validate_positive("extra_ms", self.extra_ms)?;
         validator.validate_node_or_role(&self.target)
     }
@@ -48,7 +48,7 @@ impl FaultDefinition for SlowDisk {
     }
 
     fn sample(sampler: &mut FaultSampler) -> Self {
-        SlowDisk { target: sampler.node_or_role(), extra_ms: sampler.within(sampler.ranges.slow_disk_ms) }
+        SlowDisk { target: sampler.random_node_or_role(), extra_ms: sampler.uniform_in(sampler.ranges.slow_disk_ms) }
     }
 
     single_target!();

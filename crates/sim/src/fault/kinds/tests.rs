@@ -2,14 +2,14 @@
 
 use super::*;
 use crate::fault::active_faults::{ActiveFaults, ProcessState};
+use crate::fault::component_state::DiskState;
 use crate::fault::definition::{NemesisPolicy, NodeImpact};
-use crate::fault::field::{FieldDescriptor, FieldType};
-use crate::fault::model::{Fault, MessageChaos, Schedule};
+use crate::fault::field_descriptor::{FieldDescriptor, FieldType};
 use crate::fault::nemesis::Nemesis;
-use crate::fault::state::DiskState;
+use crate::fault::schedule::{Fault, FaultSchedule, MessageChaos};
+use crate::fault::schedule_validation::validate_schedule;
 use crate::fault::topology::tests::two_sites;
 use crate::fault::topology::{SiteSpec, TargetRole, Topology};
-use crate::fault::validate::validate;
 use schism_trace::HostId;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
@@ -22,24 +22,24 @@ pub(crate) fn targets(names: &[&str]) -> Vec<Target> {
     names.iter().map(|name| target(name)).collect()
 }
 
-/// Starts a single fault whose role is held by `resolved`.
-pub(crate) fn started_in(topology: &Topology, kind: impl Into<FaultKind>, resolved: Option<u16>) -> ActiveFaults {
+/// Starts a single fault whose role, if it has one, is held by `role_holder`.
+pub(crate) fn started_in(topology: &Topology, kind: impl Into<FaultKind>, role_holder: Option<u16>) -> ActiveFaults {
     let faults = vec![Fault { at_ms: 0, for_ms: None, kind: kind.into(), when: None }];
-    let mut active = ActiveFaults::new(topology, &Schedule { faults }, MessageChaos::NONE, 1000).unwrap();
-    active.start(0, resolved.map(HostId));
+    let mut active = ActiveFaults::new(topology, &FaultSchedule { faults }, MessageChaos::NONE, 1000).unwrap();
+    active.start(0, role_holder.map(HostId));
     active
 }
 
 /// Starts a single fault in [`two_sites`].
-pub(crate) fn started(kind: impl Into<FaultKind>, resolved: Option<u16>) -> ActiveFaults {
-    started_in(&two_sites(), kind, resolved)
+pub(crate) fn started(kind: impl Into<FaultKind>, role_holder: Option<u16>) -> ActiveFaults {
+    started_in(&two_sites(), kind, role_holder)
 }
 
-/// Asserts that the fault puts the disk of n2 into `state` and leaves the disk of n1 unaffected.
+/// Asserts that the fault puts the disk of n2 into `component_state` and leaves the disk of n1 unaffected.
 pub(crate) fn assert_affects_only_disk_of_n2(kind: impl Into<FaultKind>, state: DiskState) {
     let active = started(kind, None);
-    assert_eq!(active.disk(HostId(2)), state);
-    assert_eq!(active.disk(HostId(1)), DiskState::default());
+    assert_eq!(active.disk_state(HostId(2)), state);
+    assert_eq!(active.disk_state(HostId(1)), DiskState::default());
 }
 
 /// Returns the partitioned links as (from, to).
@@ -47,7 +47,7 @@ pub(crate) fn partitioned_links(active: &ActiveFaults) -> Vec<(u16, u16)> {
     let hosts = || 1..active.topology().host_count() as u16;
     hosts()
         .flat_map(|from| hosts().map(move |to| (from, to)))
-        .filter(|(from, to)| active.link(HostId(*from), HostId(*to)).partitioned)
+        .filter(|(from, to)| active.link_state(HostId(*from), HostId(*to)).partitioned)
         .collect()
 }
 
@@ -61,12 +61,12 @@ pub(crate) fn both_directions(pairs: &[(u16, u16)]) -> Vec<(u16, u16)> {
 /// Returns the validation error for a fault in [`two_sites`].
 pub(crate) fn validation_error(kind: impl Into<FaultKind>) -> String {
     let fault = Fault { at_ms: 5000, for_ms: Some(1000), kind: kind.into(), when: None };
-    validate(&[fault], &two_sites(), 10_000).unwrap_err().to_string()
+    validate_schedule(&[fault], &two_sites(), 10_000).unwrap_err().to_string()
 }
 
-fn check(kind: &FaultKind, topology: &Topology) -> Result<(), String> {
+fn validate_kind(kind: &FaultKind, topology: &Topology) -> Result<(), String> {
     let fault = Fault { at_ms: 0, for_ms: None, kind: kind.clone(), when: None };
-    validate(&[fault], topology, 1000).map_err(|error| error.to_string())
+    validate_schedule(&[fault], topology, 1000).map_err(|error| error.to_string())
 }
 
 /// Returns sampled faults of the given kind.
@@ -78,29 +78,29 @@ fn examples(descriptor: &FaultDescriptor, topology: &Topology) -> Vec<FaultKind>
         .collect()
 }
 
-fn object(kind: &FaultKind) -> Map<String, Value> {
+fn to_json_object(kind: &FaultKind) -> Map<String, Value> {
     serde_json::to_value(kind).unwrap().as_object().unwrap().clone()
 }
 
-fn read(object: Map<String, Value>) -> Result<FaultKind, String> {
+fn from_json_object(object: Map<String, Value>) -> Result<FaultKind, String> {
     serde_json::from_value(Value::Object(object)).map_err(|error| error.to_string())
 }
 
 /// Calls `visit` on every string in `value`.
-fn each_name(value: &mut Value, visit: &mut dyn FnMut(&mut String)) {
+fn for_each_string(value: &mut Value, visit: &mut dyn FnMut(&mut String)) {
     match value {
         Value::String(name) => visit(name),
-        Value::Array(values) => values.iter_mut().for_each(|value| each_name(value, visit)),
+        Value::Array(values) => values.iter_mut().for_each(|value| for_each_string(value, visit)),
         _ => {}
     }
 }
 
 /// Returns the target names in a fault.
-fn names(kind: &FaultKind) -> BTreeSet<String> {
+fn target_names(kind: &FaultKind) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
     for field in kind.descriptor().fields.iter().filter(|field| field.field_type != FieldType::MessageKinds) {
-        if let Some(value) = object(kind).get_mut(field.name) {
-            each_name(value, &mut |name| {
+        if let Some(value) = to_json_object(kind).get_mut(field.name) {
+            for_each_string(value, &mut |name| {
                 names.insert(name.clone());
             });
         }
@@ -114,29 +114,32 @@ fn kind_name_matches_module_and_serialized_name() {
     assert_eq!(FaultKind::NAMES.iter().collect::<BTreeSet<_>>().len(), FaultKind::NAMES.len());
     for descriptor in FaultKind::DESCRIPTORS {
         for kind in examples(descriptor, &two_sites()) {
-            assert_eq!((kind.name(), &object(&kind)["fault"]), (descriptor.name, &json!(descriptor.name)));
+            assert_eq!((kind.name(), &to_json_object(&kind)["fault"]), (descriptor.name, &json!(descriptor.name)));
         }
     }
 }
 
 #[test]
 fn every_kind_is_validated() {
-    let five = SiteSpec { name: "one".into(), nodes: 5, clients: false, witness: false };
-    for topology in [two_sites(), Topology::from_sites([five])] {
+    let five_nodes = SiteSpec { name: "one".into(), nodes: 5, has_clients: false, is_witness: false };
+    for topology in [two_sites(), Topology::from_sites([five_nodes])] {
         for descriptor in FaultKind::DESCRIPTORS {
             for kind in examples(descriptor, &topology) {
-                assert_eq!(check(&kind, &topology), Ok(()), "{kind:?}");
-                let nobody = {
-                    let mut object = object(&kind);
+                assert_eq!(validate_kind(&kind, &topology), Ok(()), "{kind:?}");
+                let unknown_target = {
+                    let mut object = to_json_object(&kind);
                     for field in descriptor.fields.iter().filter(|field| field.field_type != FieldType::MessageKinds) {
                         if let Some(value) = object.get_mut(field.name) {
-                            each_name(value, &mut |name| *name = "nobody".into());
+                            for_each_string(value, &mut |name| *name = "nobody".into());
                         }
                     }
-                    read(object).unwrap()
+                    from_json_object(object).unwrap()
                 };
-                if !names(&kind).is_empty() {
-                    assert!(check(&nobody, &topology).unwrap_err().contains("`nobody`"), "{nobody:?}");
+                if !target_names(&kind).is_empty() {
+                    assert!(
+                        validate_kind(&unknown_target, &topology).unwrap_err().contains("`nobody`"),
+                        "{unknown_target:?}"
+                    );
                 }
             }
         }
@@ -149,19 +152,19 @@ fn declared_fields_match_serialized_fields() {
         let declared: Vec<&str> = descriptor.fields.iter().map(|field| field.name).collect();
         let examples = examples(descriptor, &two_sites());
         for kind in &examples {
-            let written = object(kind);
-            assert!(written.keys().all(|key| key == "fault" || declared.contains(&key.as_str())), "{written:?}");
-            assert_eq!(read(written.clone()).as_ref(), Ok(kind));
+            let serialized = to_json_object(kind);
+            assert!(serialized.keys().all(|key| key == "fault" || declared.contains(&key.as_str())), "{serialized:?}");
+            assert_eq!(from_json_object(serialized.clone()).as_ref(), Ok(kind));
             for field in descriptor.fields {
                 assert!(!field.description.is_empty());
-                let mut without = written.clone();
-                let was_there = without.remove(field.name).is_some();
-                assert!(was_there || !field.required, "{}: {}", descriptor.name, field.name);
-                assert_eq!(read(without).is_ok(), !field.required, "{}: {}", descriptor.name, field.name);
+                let mut without = serialized.clone();
+                let was_present = without.remove(field.name).is_some();
+                assert!(was_present || !field.required, "{}: {}", descriptor.name, field.name);
+                assert_eq!(from_json_object(without).is_ok(), !field.required, "{}: {}", descriptor.name, field.name);
             }
-            let mut more = written;
-            more.insert("ponies".into(), json!(1));
-            assert!(read(more).unwrap_err().contains("ponies"), "{}", descriptor.name);
+            let mut with_unknown_field = serialized;
+            with_unknown_field.insert("ponies".into(), json!(1));
+            assert!(from_json_object(with_unknown_field).unwrap_err().contains("ponies"), "{}", descriptor.name);
         }
     }
 }
@@ -177,16 +180,16 @@ fn declared_ranges_match_validation() {
     };
     for descriptor in FaultKind::DESCRIPTORS {
         for (name, min, max) in numbers(descriptor) {
-            // A field may depend on another optional field, so also try omitting each of those.
+            // A field may depend on another optional field, so also try omitting each optional field.
             let is_allowed = |value: i64| {
                 examples(descriptor, &two_sites()).iter().any(|kind| {
                     let optional =
                         descriptor.fields.iter().filter(|field| !field.required).map(|field| Some(field.name));
                     [None].into_iter().chain(optional).any(|left_out| {
-                        let mut object = object(kind);
+                        let mut object = to_json_object(kind);
                         left_out.map(|other| object.remove(other));
                         object.insert(name.into(), json!(value));
-                        read(object).is_ok_and(|kind| check(&kind, &two_sites()).is_ok())
+                        from_json_object(object).is_ok_and(|kind| validate_kind(&kind, &two_sites()).is_ok())
                     })
                 })
             };
@@ -202,13 +205,13 @@ fn declared_ranges_match_validation() {
 fn roles_are_accepted_where_declared() {
     for descriptor in FaultKind::DESCRIPTORS {
         let examples = examples(descriptor, &two_sites());
-        let plain = examples.iter().find(|kind| names(kind).iter().all(|name| !name.starts_with('@')));
+        let plain = examples.iter().find(|kind| target_names(kind).iter().all(|name| !name.starts_with('@')));
         let plain = plain.unwrap_or_else(|| panic!("{}: no example without a role", descriptor.name));
         for field in descriptor.fields.iter().filter(|field| field.field_type != FieldType::MessageKinds) {
-            let mut object = object(plain);
+            let mut object = to_json_object(plain);
             let mut is_changed = false;
             if let Some(value) = object.get_mut(field.name) {
-                each_name(value, &mut |name| {
+                for_each_string(value, &mut |name| {
                     if !std::mem::replace(&mut is_changed, true) {
                         *name = "@leader".into();
                     }
@@ -217,11 +220,11 @@ fn roles_are_accepted_where_declared() {
             if !is_changed {
                 continue;
             }
-            let kind = read(object).unwrap();
-            match check(&kind, &two_sites()) {
+            let kind = from_json_object(object).unwrap();
+            match validate_kind(&kind, &two_sites()) {
                 Ok(()) => {
                     assert!(field.accepts_role(), "{kind}");
-                    assert_eq!(started(kind, Some(1)).role(0), Some(TargetRole::Leader));
+                    assert_eq!(started(kind, Some(1)).target_role(0), Some(TargetRole::Leader));
                 }
                 Err(error) => {
                     assert!(!field.accepts_role(), "{error}");
@@ -244,7 +247,9 @@ fn every_kind_has_a_distinct_description() {
         );
         for kind in examples(descriptor, &two_sites()).iter().take(1) {
             let description = kind.to_string();
-            names(kind).iter().for_each(|name| assert!(description.contains(name.as_str()), "{description}: {name}"));
+            target_names(kind)
+                .iter()
+                .for_each(|name| assert!(description.contains(name.as_str()), "{description}: {name}"));
             assert!(seen.insert(description.clone()), "two kinds have the description {description}");
         }
     }
@@ -267,10 +272,10 @@ fn every_kind_follows_its_nemesis_policy() {
             descriptor.name
         );
         let by_default = (0..20).flat_map(|seed| Nemesis::default().generate(&two_sites(), seed));
-        let is_there = by_default.map(|fault| fault.kind.name()).any(|name| name == descriptor.name);
-        assert_eq!(is_there, descriptor.nemesis_policy == NemesisPolicy::ByDefault, "{}", descriptor.name);
+        let is_generated = by_default.map(|fault| fault.kind.name()).any(|name| name == descriptor.name);
+        assert_eq!(is_generated, descriptor.nemesis_policy == NemesisPolicy::ByDefault, "{}", descriptor.name);
         let too_few =
-            SiteSpec { name: "a".into(), nodes: descriptor.min_nodes as u16 - 1, clients: true, witness: false };
+            SiteSpec { name: "a".into(), nodes: descriptor.min_nodes as u16 - 1, has_clients: true, is_witness: false };
         assert!(
             !Nemesis::possible_kinds(&Topology::from_sites([too_few])).contains(&descriptor.name),
             "{}",
@@ -279,32 +284,34 @@ fn every_kind_follows_its_nemesis_policy() {
     }
 }
 
-/// After a node is removed, the fault is still valid and no longer names it.
+/// After a node is removed, the fault is still valid and no longer targets that node.
 #[test]
 fn every_kind_can_be_restricted_to_fewer_hosts() {
-    let site = |name: &str, nodes| SiteSpec { name: name.into(), nodes, clients: true, witness: false };
+    let site = |name: &str, nodes| SiteSpec { name: name.into(), nodes, has_clients: true, is_witness: false };
     let smaller = Topology::from_sites([site("east", 3), site("west", 1)]);
-    let without_n5 = |target: &Target| smaller.resolve(target).is_ok().then(|| target.clone());
+    let without_n5 = |target: &Target| smaller.parse_target(target).is_ok().then(|| target.clone());
     for descriptor in FaultKind::DESCRIPTORS {
         let mut survivors = 0;
         for kind in examples(descriptor, &two_sites()) {
             assert_eq!(
                 kind.restrict_to(&RemainingHosts(&|target| Some(target.clone()))).as_ref(),
                 Some(&kind),
-                "all remain"
+                "a fault is unchanged if all hosts remain"
             );
-            if let Some(left) = kind.restrict_to(&RemainingHosts(&without_n5)) {
-                assert_eq!(check(&left, &smaller), Ok(()), "{kind} became {left}");
+            if let Some(restricted) = kind.restrict_to(&RemainingHosts(&without_n5)) {
+                assert_eq!(validate_kind(&restricted, &smaller), Ok(()), "{kind} became {restricted}");
                 survivors += 1;
             }
             match kind.restrict_to(&RemainingHosts(&|_| None)) {
-                Some(left) => assert!(names(&kind).is_empty() && left == kind, "{kind} became {left}"),
-                None => assert!(!names(&kind).is_empty(), "{kind}"),
+                Some(restricted) => {
+                    assert!(target_names(&kind).is_empty() && restricted == kind, "{kind} became {restricted}")
+                }
+                None => assert!(!target_names(&kind).is_empty(), "{kind}"),
             }
             let renamed =
                 kind.restrict_to(&RemainingHosts(&|target| Some(Target(format!("{}-new", target.0))))).unwrap();
-            let expected: BTreeSet<String> = names(&kind).iter().map(|name| format!("{name}-new")).collect();
-            assert_eq!((names(&renamed), renamed.name()), (expected, descriptor.name));
+            let expected: BTreeSet<String> = target_names(&kind).iter().map(|name| format!("{name}-new")).collect();
+            assert_eq!((target_names(&renamed), renamed.name()), (expected, descriptor.name));
         }
         assert!(survivors > 0, "{} never survives", descriptor.name);
     }
@@ -315,7 +322,7 @@ fn every_kind_can_be_restricted_to_fewer_hosts() {
 fn simplified_partition_affects_same_links() {
     for kind in FaultKind::DESCRIPTORS.iter().flat_map(|descriptor| examples(descriptor, &two_sites())) {
         let Some(plain) = kind.simplified_partition() else { continue };
-        assert_eq!(check(&plain, &two_sites()), Ok(()));
+        assert_eq!(validate_kind(&plain, &two_sites()), Ok(()));
         assert_eq!(partitioned_links(&started(plain, None)), partitioned_links(&started(kind, None)));
     }
 }
@@ -325,13 +332,13 @@ fn declared_family_and_impact_match_effect() {
     for descriptor in FaultKind::DESCRIPTORS {
         for kind in examples(descriptor, &two_sites()) {
             let active = started(kind.clone(), Some(1));
-            let is_stopped = (1..=5).any(|host| active.process(HostId(host)) != ProcessState::Running);
-            let waits = (1..=5).any(|host| active.disk(HostId(host)).power_at.is_some());
+            let is_stopped = (1..=5).any(|host| active.process_state(HostId(host)) != ProcessState::Running);
+            let waits = (1..=5).any(|host| active.disk_state(HostId(host)).power_loss_at.is_some());
             assert_eq!(is_stopped || waits, descriptor.impact == NodeImpact::Stopped, "{kind}");
             assert_eq!(!partitioned_links(&active).is_empty(), descriptor.family == FaultFamily::Partition, "{kind}");
-            let is_affected = (1..=5).any(|host| active.disk(HostId(host)) != Default::default());
+            let is_affected = (1..=5).any(|host| active.disk_state(HostId(host)) != Default::default());
             assert!(!is_affected || descriptor.family == FaultFamily::Disk, "{kind}");
-            let is_affected = (1..=5).any(|host| active.clock(HostId(host)) != Default::default());
+            let is_affected = (1..=5).any(|host| active.clock_state(HostId(host)) != Default::default());
             assert_eq!(is_affected, descriptor.family == FaultFamily::Clock, "{kind}");
         }
     }
@@ -343,13 +350,13 @@ fn menu_items_create_valid_faults() {
         for MenuItem { on, label: description, fault } in entry.clicks {
             let placeholders: &[&str] = if on == "link" { &[MenuItem::A, MenuItem::B] } else { &[MenuItem::A] };
             assert_eq!(
-                names(&fault),
+                target_names(&fault),
                 placeholders.iter().map(|placeholder| (*placeholder).to_owned()).collect(),
                 "{description}"
             );
             let filled = serde_json::to_string(&fault).unwrap().replace(MenuItem::A, "n1").replace(MenuItem::B, "n2");
             let fault: FaultKind = serde_json::from_str(&filled).unwrap();
-            assert_eq!(check(&fault, &two_sites()), Ok(()), "{description}");
+            assert_eq!(validate_kind(&fault, &two_sites()), Ok(()), "{description}");
         }
     }
 }

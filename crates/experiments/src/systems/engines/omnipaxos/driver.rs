@@ -3,11 +3,11 @@
 
 use super::OmniPaxosNodeConfig;
 use super::ordered_channel::{ChannelEvent, OrderedChannels};
-use super::state::{Change, Disk, Effects, Machine, OmniPaxos, PaxosEntry, PaxosStorage, Proposal, position};
-use crate::systems::engines::cluster::StateMachineSlot;
-use crate::systems::engines::mailbox::{Mailbox, NetworkInput, OutgoingMessage, ResponseBatch};
-use crate::systems::engines::node::EngineDriver;
-use crate::systems::engines::pending::{PendingProposals, PendingRequest};
+use super::storage::{Change, Disk, Effects, Machine, OmniPaxos, PaxosEntry, PaxosStorage, Proposal, log_position};
+use crate::systems::engines::cluster_nodes::StateMachineSlot;
+use crate::systems::engines::node_event_loop::EngineDriver;
+use crate::systems::engines::peer_mailbox::{Mailbox, NetworkInput, OutgoingMessage, ResponseBatch};
+use crate::systems::engines::pending_requests::{PendingProposals, PendingRequest};
 use omnipaxos::ballot_leader_election::Ballot;
 use omnipaxos::messages::Message;
 use omnipaxos::messages::ballot_leader_election::HeartbeatMsg;
@@ -15,10 +15,10 @@ use omnipaxos::messages::sequence_paxos::PaxosMsg;
 use omnipaxos::{ClusterConfig, OmniPaxosConfig, ServerConfig};
 use schism::host::{Host, lock};
 use schism::kv::{ApplyResult, Command};
+use schism::systems::storage::disk_layout;
 use schism::systems::storage::durability_probe::durability_probe;
-use schism::systems::storage::layout;
 use schism::systems::storage::write_queue::WriteQueue;
-use schism::trace::encoding::hash;
+use schism::trace::postcard_encoding::hash;
 use schism::trace::{EventKind, HostId, KeyScope, MessageKind, Role};
 use std::error::Error;
 use std::io;
@@ -50,11 +50,12 @@ impl OmniPaxosDriver {
         host: &Host,
         slot: &StateMachineSlot<OmniPaxos>,
     ) -> Result<OmniPaxosDriver, Box<dyn Error>> {
-        let database = layout::open::<OmniPaxos>(host.disk())?;
-        let (disk, machine): (Disk, Machine) = layout::load(&database)?;
+        let database = disk_layout::open_database::<OmniPaxos>(host.disk())?;
+        let (disk, machine): (Disk, Machine) = disk_layout::load_node_state(&database)?;
         host.record(EventKind::Restored { upto: machine.applied });
         let promised = disk.vote.unwrap_or_default().promised;
-        let queue = WriteQueue::new(host.clone(), database, layout::write).with_probe(durability_probe(host));
+        let queue =
+            WriteQueue::new(host.clone(), database, disk_layout::write_changes).with_probe(durability_probe(host));
         let log = PaxosStorage { disk: Arc::new(Mutex::new(disk)), queue, needs_flush: Rc::default() };
         let machine = Arc::new(Mutex::new(machine));
         *slot.borrow_mut() = Some(machine.clone());
@@ -123,7 +124,7 @@ impl OmniPaxosDriver {
         // Record every change, so that a checker can detect a decided index that moves backwards.
         if decided != self.decided {
             self.decided = decided;
-            self.host.record(EventKind::Commit { upto: position(decided) });
+            self.host.record(EventKind::Commit { upto: log_position(decided) });
         }
         if decided <= applied {
             return;
@@ -132,7 +133,7 @@ impl OmniPaxosDriver {
         let mut effects = Effects::default();
         for entry in entries {
             let Command { request_id, op } = entry.command;
-            let at = position(entry.index);
+            let at = log_position(entry.index);
             let result = machine.apply(entry, &mut effects);
             let payload = hash(&entry);
             self.host.record(EventKind::ApplyEntry { at, payload, command: Some(request_id) });
@@ -145,8 +146,8 @@ impl OmniPaxosDriver {
         self.log.queue.push(Change::Apply(effects));
     }
 
-    fn event(&mut self, events: ChannelEvent) {
-        match events {
+    fn handle_channel_event(&mut self, event: ChannelEvent) {
+        match event {
             ChannelEvent::Message(message) => self.paxos.handle_incoming(message),
             ChannelEvent::Lost(peer) => self.paxos.reconnected(peer),
         }
@@ -176,7 +177,7 @@ impl EngineDriver for OmniPaxosDriver {
     fn handle_input(&mut self, input: NetworkInput) {
         // Ignore call completions: the channel resends unacknowledged messages.
         if let NetworkInput::Message { from, bytes } = input {
-            self.channels.receive_frame(from, &bytes).into_iter().for_each(|event| self.event(event));
+            self.channels.receive_frame(from, &bytes).into_iter().for_each(|event| self.handle_channel_event(event));
         }
     }
 
@@ -185,7 +186,8 @@ impl EngineDriver for OmniPaxosDriver {
     }
 
     fn handle_request(&mut self, request: PendingRequest) {
-        // OmniPaxos would forward the command, but this node could then not tell whether it was rejected.
+        // Reject the command instead of letting OmniPaxos forward it, because this node could not tell whether a
+        // forwarded command was rejected.
         if !self.is_leader() {
             return request.reject(self.leader_hint());
         }

@@ -8,23 +8,23 @@
 //! are recorded as usual.
 //!
 //! * `driver`: adapts OmniPaxos to the node's event loop.
-//! * `state`: the persistent state.
+//! * `storage`: the persistent state.
 //! * `ordered_channel`: reliable, ordered delivery over unreliable frames.
 
 mod driver;
 mod ordered_channel;
-mod state;
+mod storage;
 
-use crate::systems::engines::cluster::ClusterNodes;
+use crate::systems::engines::cluster_nodes::ClusterNodes;
 use driver::OmniPaxosDriver;
 use schism::host::Host;
 use schism::kv::{Key, Value};
 use schism::systems::{Cluster, Deployment, ProcessFuture, SystemCapabilities};
 use schism::trace::HostId;
-use state::OmniPaxos;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
+use storage::OmniPaxos;
 
 /// The number of OmniPaxos ticks per heartbeat interval of the scenario.
 const TICKS_PER_HEARTBEAT: u32 = 10;
@@ -33,9 +33,9 @@ const TICKS_PER_HEARTBEAT: u32 = 10;
 pub(crate) struct OmniPaxosNodeConfig {
     nodes: Vec<HostId>,
     tick: Duration,
-    /// The length of an election round. A leader that is silent for one round is replaced in the next.
+    /// The length of an election round, in ticks. A leader that is silent for one round is replaced in the next.
     election_ticks: u64,
-    /// The delay before a prepare or promise is resent.
+    /// The delay before a prepare or promise is resent, in ticks.
     resend_ticks: u64,
     call_timeout: Duration,
 }
@@ -55,9 +55,9 @@ impl OmniPaxosCluster {
             nodes: deployment.nodes().collect(),
             tick,
             // Replacing a leader takes two rounds, which together match Raft's election timeout.
-            election_ticks: ticks(deployment.election.0) / 2,
+            election_ticks: ticks(deployment.election_timeout.0) / 2,
             resend_ticks: 2 * u64::from(TICKS_PER_HEARTBEAT),
-            call_timeout: deployment.election.0,
+            call_timeout: deployment.election_timeout.0,
         };
         OmniPaxosCluster { config: Rc::new(config), nodes: ClusterNodes::new(deployment) }
     }

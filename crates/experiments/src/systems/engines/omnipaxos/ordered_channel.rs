@@ -10,9 +10,9 @@
 //!
 //! Heartbeats are useful only when fresh, so they are neither ordered nor resent.
 
-use super::state::Proposal;
+use super::storage::Proposal;
 use omnipaxos::messages::Message;
-use schism::systems::codec::{decode, encode};
+use schism::systems::wire_codec::{decode, encode};
 use schism::trace::HostId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -47,7 +47,7 @@ struct UnackedMessage {
 #[derive(Default)]
 struct SendState {
     session: u64,
-    last: u64,
+    last_sent: u64,
     unacked: BTreeMap<u64, UnackedMessage>,
 }
 
@@ -56,7 +56,7 @@ struct SendState {
 struct ReceiveState {
     session: u64,
     /// The sequence number of the last delivered message.
-    last: u64,
+    last_delivered: u64,
     /// Messages that arrived ahead of a missing one.
     out_of_order: BTreeMap<u64, Message<Proposal>>,
 }
@@ -72,22 +72,22 @@ pub(crate) enum ChannelEvent {
 /// The ordered channels to and from all peers.
 #[derive(Default)]
 pub(crate) struct OrderedChannels {
-    to: BTreeMap<HostId, SendState>,
-    from: BTreeMap<HostId, ReceiveState>,
+    outgoing: BTreeMap<HostId, SendState>,
+    incoming: BTreeMap<HostId, ReceiveState>,
 }
 
 impl OrderedChannels {
     /// Assigns `message` a sequence number and returns the encoded frame.
     pub(crate) fn encode_frame(&mut self, to: HostId, message: Message<Proposal>, now_ns: u64) -> Vec<u8> {
-        let out = self.to.entry(to).or_default();
+        let out = self.outgoing.entry(to).or_default();
         if out.session == 0 {
             // Session IDs increase across restarts. Add 1 because 0 means that there is no session.
             out.session = now_ns + 1;
         }
         let mut number = 0;
         if let Message::SequencePaxos(_) = message {
-            out.last += 1;
-            number = out.last;
+            out.last_sent += 1;
+            number = out.last_sent;
             out.unacked.insert(
                 number,
                 UnackedMessage { message: message.clone(), first_sent_ns: now_ns, last_sent_ns: now_ns },
@@ -98,19 +98,19 @@ impl OrderedChannels {
     }
 
     fn ack_for(&self, peer: HostId) -> (u64, u64) {
-        self.from.get(&peer).map_or((0, 0), |from| (from.session, from.last))
+        self.incoming.get(&peer).map_or((0, 0), |from| (from.session, from.last_delivered))
     }
 
     /// Decodes a frame from a peer and returns the events that can now be delivered, in order.
     pub(crate) fn receive_frame(&mut self, from: HostId, bytes: &[u8]) -> Vec<ChannelEvent> {
         let Some(SequencedMessage { session, number, ack, message }) = decode(bytes) else { return Vec::new() };
-        if let Some(out) = self.to.get_mut(&from).filter(|out| out.session == ack.0) {
+        if let Some(out) = self.outgoing.get_mut(&from).filter(|out| out.session == ack.0) {
             out.unacked = out.unacked.split_off(&(ack.1 + 1));
         }
         if number == 0 {
             return vec![ChannelEvent::Message(message)];
         }
-        let incoming = self.from.entry(from).or_default();
+        let incoming = self.incoming.entry(from).or_default();
         let mut events = Vec::new();
         if session > incoming.session {
             // The first session does not replace another, so nothing was lost.
@@ -119,11 +119,11 @@ impl OrderedChannels {
             }
             *incoming = ReceiveState { session, ..ReceiveState::default() };
         }
-        if session == incoming.session && number > incoming.last {
+        if session == incoming.session && number > incoming.last_delivered {
             incoming.out_of_order.insert(number, message);
         }
-        while let Some(message) = incoming.out_of_order.remove(&(incoming.last + 1)) {
-            incoming.last += 1;
+        while let Some(message) = incoming.out_of_order.remove(&(incoming.last_delivered + 1)) {
+            incoming.last_delivered += 1;
             events.push(ChannelEvent::Message(message));
         }
         events
@@ -132,7 +132,7 @@ impl OrderedChannels {
     /// Returns the frames to resend and the peers whose sessions timed out.
     pub(crate) fn poll_timeouts(&mut self, now_ns: u64) -> (Vec<(HostId, Vec<u8>)>, Vec<HostId>) {
         let (mut frames, mut reset_peers) = (Vec::new(), Vec::new());
-        for (to, out) in &mut self.to {
+        for (to, out) in &mut self.outgoing {
             let Some((_, oldest)) = out.unacked.first_key_value() else { continue };
             if now_ns - oldest.first_sent_ns > SESSION_TIMEOUT_NS {
                 *out = SendState { session: now_ns + 1, ..SendState::default() };
@@ -143,7 +143,7 @@ impl OrderedChannels {
                 out.unacked.iter_mut().filter(|(_, unacked)| now_ns - unacked.last_sent_ns > RESEND_TIMEOUT_NS);
             for (number, unacked) in overdue.take(MAX_RESEND_BATCH) {
                 unacked.last_sent_ns = now_ns;
-                let ack = self.from.get(to).map_or((0, 0), |from| (from.session, from.last));
+                let ack = self.incoming.get(to).map_or((0, 0), |from| (from.session, from.last_delivered));
                 let (session, number, message) = (out.session, *number, unacked.message.clone());
                 frames.push((*to, encode(&SequencedMessage { session, number, ack, message })));
             }
@@ -185,7 +185,7 @@ mod tests {
         assert_eq!(numbers(one.receive_frame(TWO, &frames[0])), [1]);
         assert_eq!(numbers(one.receive_frame(TWO, &frames[2])), NONE, "the second message is missing");
         assert_eq!(numbers(one.receive_frame(TWO, &frames[1])), [2, 3]);
-        assert_eq!(numbers(one.receive_frame(TWO, &frames[1])), NONE, "duplicates are dropped");
+        assert_eq!(numbers(one.receive_frame(TWO, &frames[1])), NONE, "duplicates should be dropped");
         // Any frame in the opposite direction acknowledges all three.
         let back = one.encode_frame(TWO, message(1), 9);
         two.receive_frame(ONE, &back);
@@ -198,7 +198,7 @@ mod tests {
         let lost = two.encode_frame(ONE, message(1), 0);
         let held = two.encode_frame(ONE, message(2), 0);
         assert_eq!(numbers(one.receive_frame(TWO, &held)), NONE);
-        assert!(two.poll_timeouts(RESEND_TIMEOUT_NS).0.is_empty(), "the resend timeout has not expired");
+        assert!(two.poll_timeouts(RESEND_TIMEOUT_NS).0.is_empty(), "nothing should be resent before the timeout");
         let (resent, reset_peers) = two.poll_timeouts(RESEND_TIMEOUT_NS + 1);
         assert!(reset_peers.is_empty());
         assert_eq!(resent.len(), 2);
@@ -206,10 +206,10 @@ mod tests {
         let (resent, reset_peers) = two.poll_timeouts(SESSION_TIMEOUT_NS + 1);
         assert!(
             resent.is_empty() && reset_peers == [ONE],
-            "the sender is notified of the loss and starts a new session"
+            "the sender should be notified of the loss and start a new session"
         );
         let new = two.encode_frame(ONE, message(9), SESSION_TIMEOUT_NS + 2);
-        assert_eq!(numbers(one.receive_frame(TWO, &new)), [0, 9], "the receiver is notified of the loss");
-        assert_eq!(numbers(one.receive_frame(TWO, &lost)), NONE, "frames of the old session are dropped");
+        assert_eq!(numbers(one.receive_frame(TWO, &new)), [0, 9], "the receiver should be notified of the loss");
+        assert_eq!(numbers(one.receive_frame(TWO, &lost)), NONE, "frames of the old session should be dropped");
     }
 }

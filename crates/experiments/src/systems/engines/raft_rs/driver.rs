@@ -1,20 +1,20 @@
-//! Adapts raft-rs to the node's event loop: starts it from disk and tracks client requests.
+//! Adapts raft-rs to the node's event loop: starts raft-rs from the state on disk and tracks client requests.
 
 use super::RaftRsNodeConfig;
-use super::members::MembershipChanges;
+use super::membership_changes::MembershipChanges;
 use super::replica::{Completion, Replica};
-use super::state::{Change, Disk, Effects, Machine, RaftRs, RaftRsStorage};
-use crate::systems::engines::cluster::StateMachineSlot;
-use crate::systems::engines::mailbox::{Mailbox, NetworkInput, ResponseBatch};
-use crate::systems::engines::node::EngineDriver;
-use crate::systems::engines::pending::{PendingProposals, PendingRequest, ResponseSender, acknowledge};
-use crate::systems::hooks::ReadMode;
+use super::storage::{Change, Disk, Effects, Machine, RaftRs, RaftRsStorage};
+use crate::systems::bug_injection_hooks::ReadMode;
+use crate::systems::engines::cluster_nodes::StateMachineSlot;
+use crate::systems::engines::node_event_loop::EngineDriver;
+use crate::systems::engines::peer_mailbox::{Mailbox, NetworkInput, ResponseBatch};
+use crate::systems::engines::pending_requests::{PendingProposals, PendingRequest, ResponseSender, acknowledge};
 use schism::host::Host;
 use schism::kv::{Op, Response};
-use schism::systems::codec::encode;
+use schism::systems::storage::disk_layout;
 use schism::systems::storage::durability_probe::durability_probe;
-use schism::systems::storage::layout;
 use schism::systems::storage::write_queue::WriteQueue;
+use schism::systems::wire_codec::encode;
 use schism::trace::{HostSet, MessageKind};
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -63,10 +63,10 @@ impl RaftRsDriver {
         slot: &StateMachineSlot<RaftRs>,
     ) -> Result<RaftRsDriver, Box<dyn Error>> {
         let database = (config.hooks.node.open)(host)?;
-        let (disk, mut machine): (Disk, Machine) = layout::load(&database)?;
+        let (disk, mut machine): (Disk, Machine) = disk_layout::load_node_state(&database)?;
         let disk = (config.hooks.node.recover)(disk);
-        let queue = WriteQueue::new(host.clone(), database, layout::write)
-            .with_failure_policy(config.hooks.node.failures)
+        let queue = WriteQueue::new(host.clone(), database, disk_layout::write_changes)
+            .with_failure_policy(config.hooks.node.flush_failure_policy)
             .with_probe(durability_probe(host));
         if machine.membership.voters.is_empty() {
             machine.membership = config.initial_members.clone();

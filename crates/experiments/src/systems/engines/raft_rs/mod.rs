@@ -1,41 +1,41 @@
 //! The store on raft-rs, TiKV's Raft implementation (the `raft` crate). The library provides only the consensus logic.
 //!
 //! CheckQuorum and PreVote are enabled, as in TiKV. raft-rs samples election timeouts from an unseeded generator, so
-//! `replica` overrides each sample. It is otherwise deterministic: its hash maps use a fixed hasher and it measures
-//! time in ticks.
+//! `replica` overrides each sample. The library is otherwise deterministic: its hash maps use a fixed hasher and it
+//! measures time in ticks.
 //!
 //! * `driver`: adapts raft-rs to the node's event loop.
 //! * `replica`: the `Ready` loop.
-//! * `state`: the persistent state.
-//! * `hooks`: the node behaviour that injected bugs override.
-//! * `injected`: the hooks for each injected bug.
-//! * `members`: membership changes.
-//! * `wire`: message encoding.
-//! * `observer`: trace events for the checkers.
+//! * `storage`: the persistent state.
+//! * `behaviour_overrides`: the node behaviour that injected bugs override.
+//! * `injected_bugs`: the hooks for each injected bug.
+//! * `membership_changes`: membership changes by joint consensus.
+//! * `message_codec`: message encoding.
+//! * `trace_recorder`: trace events for the checkers.
 
+mod behaviour_overrides;
 mod driver;
-mod hooks;
-mod injected;
-mod members;
-mod observer;
+mod injected_bugs;
+mod membership_changes;
+mod message_codec;
 mod replica;
-mod state;
-mod wire;
+mod storage;
+mod trace_recorder;
 
-use crate::systems::engines::cluster::ClusterNodes;
-use crate::systems::injected::Bug;
+use crate::systems::engines::cluster_nodes::ClusterNodes;
+use crate::systems::injected_bugs::Bug;
+use behaviour_overrides::RaftRsHooks;
 use driver::RaftRsDriver;
-use hooks::RaftRsHooks;
 use schism::host::Host;
 use schism::kv::{Key, Value};
-use schism::systems::protocol;
-use schism::systems::storage::durable::{LOGS_KEPT_AFTER_SNAPSHOT, LOGS_PER_SNAPSHOT};
+use schism::systems::client_protocol;
+use schism::systems::storage::state_types::{LOGS_KEPT_AFTER_SNAPSHOT, LOGS_PER_SNAPSHOT};
 use schism::systems::{Cluster, Deployment, ProcessFuture, ReconfigureFuture, ReconfigureRequest};
 use schism::trace::HostId;
-use state::{Members, RaftRs};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
+use storage::{Members, RaftRs};
 
 /// The number of raft-rs ticks per heartbeat interval.
 const TICKS_PER_HEARTBEAT: u32 = 10;
@@ -49,9 +49,9 @@ pub(crate) struct RaftRsNodeConfig {
     election_ticks: (usize, usize),
     call_timeout: Duration,
     /// The number of applied entries between snapshots.
-    logs_per_snapshot: u64,
-    /// The number of entries kept in the log behind a snapshot.
-    logs_kept: u64,
+    snapshot_entries: u64,
+    /// The number of entries that are retained in the log although a snapshot covers them.
+    retained_entries: u64,
     hooks: RaftRsHooks,
 }
 
@@ -80,7 +80,7 @@ impl RaftRsCluster {
     /// # Panics
     /// Panics if `bug` has not been ported to raft-rs.
     pub(crate) fn with_bug(deployment: &Deployment, bug: Bug) -> RaftRsCluster {
-        RaftRsCluster::with_hooks(deployment, injected::hooks_for(bug))
+        RaftRsCluster::with_hooks(deployment, injected_bugs::hooks_for(bug))
     }
 
     fn with_hooks(deployment: &Deployment, hooks: RaftRsHooks) -> RaftRsCluster {
@@ -92,10 +92,10 @@ impl RaftRsCluster {
             initial_members,
             tick,
             heartbeat_ticks: TICKS_PER_HEARTBEAT as usize,
-            election_ticks: (ticks(deployment.election.0), ticks(deployment.election.1)),
-            call_timeout: deployment.election.0,
-            logs_per_snapshot: deployment.snapshot_entries.unwrap_or(LOGS_PER_SNAPSHOT),
-            logs_kept: deployment.retained_entries.unwrap_or(LOGS_KEPT_AFTER_SNAPSHOT),
+            election_ticks: (ticks(deployment.election_timeout.0), ticks(deployment.election_timeout.1)),
+            call_timeout: deployment.election_timeout.0,
+            snapshot_entries: deployment.snapshot_entries.unwrap_or(LOGS_PER_SNAPSHOT),
+            retained_entries: deployment.retained_entries.unwrap_or(LOGS_KEPT_AFTER_SNAPSHOT),
             hooks,
         };
         RaftRsCluster { config: Rc::new(config), nodes: ClusterNodes::new(deployment) }
@@ -118,6 +118,6 @@ impl Cluster for RaftRsCluster {
     }
 
     fn reconfigure<'a>(&'a self, request: ReconfigureRequest<'a>) -> Option<ReconfigureFuture<'a>> {
-        Some(protocol::send_reconfigure(request))
+        Some(client_protocol::send_reconfigure(request))
     }
 }

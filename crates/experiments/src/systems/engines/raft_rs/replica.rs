@@ -2,20 +2,20 @@
 //! the `raft` 0.7 documentation ("Processing the Ready State").
 
 use super::RaftRsNodeConfig;
-use super::hooks::RaftRsHooks;
-use super::observer::{Observer, host_id};
-use super::state::{
+use super::behaviour_overrides::RaftRsHooks;
+use super::message_codec::{self, LeadersByTerm};
+use super::storage::{
     Change, Effects, EntryKind, Members, RaftRsStorage, SnapshotMetadata, StoredEntry, StoredSnapshot, Vote,
 };
-use super::wire::{self, LeadersByTerm};
-use crate::systems::engines::mailbox::{Mailbox, OutgoingMessage, ResponseBatch};
+use super::trace_recorder::{TraceRecorder, host_id};
+use crate::systems::engines::peer_mailbox::{Mailbox, OutgoingMessage, ResponseBatch};
 use protobuf::Message as _;
 use raft::eraftpb::{ConfChangeV2, Entry, EntryType, Message, Snapshot};
 use raft::{Config, RawNode, ReadState, SnapshotStatus, StateRole};
 use schism::host::{Host, lock};
 use schism::kv::{ApplyResult, Command, Value};
-use schism::systems::codec::{decode, encode};
 use schism::systems::storage::write_queue::WriteQueue;
+use schism::systems::wire_codec::{decode, encode};
 use schism::trace::{HostId, LogPosition};
 use std::io;
 use std::rc::Rc;
@@ -38,13 +38,13 @@ pub(crate) struct Replica {
     queue: WriteQueue<Change>,
     hooks: RaftRsHooks,
     leaders: LeadersByTerm,
-    observer: Observer,
+    recorder: TraceRecorder,
     /// The term, role and leader for which the election timeout was last chosen, and that timeout in ticks.
     election_timeout: (ElectionState, usize),
     /// The minimum and maximum election timeout, in ticks.
     election_ticks: (usize, usize),
-    logs_per_snapshot: u64,
-    logs_kept: u64,
+    snapshot_entries: u64,
+    retained_entries: u64,
     completed: Vec<Completion>,
 }
 
@@ -83,8 +83,8 @@ impl Replica {
             let known = disk.log.values().map(|entry| entry.at).chain(disk.purged).chain(upto).chain(applied);
             (known.map(|at| (at.term, at.leader)).collect(), disk.last_position(), disk.vote.unwrap_or_default())
         };
-        let observer = Observer::new(host.clone(), vote.term, vote.candidate);
-        observer.record_startup(&node_config.initial_members, last, applied);
+        let recorder = TraceRecorder::new(host.clone(), vote.term, vote.candidate);
+        recorder.record_startup(&node_config.initial_members, last, applied);
         let election_timeout = ((u64::MAX, StateRole::Follower, 0), 0);
         let (host, election_ticks, hooks) = (host.clone(), node_config.election_ticks, node_config.hooks);
         let mut replica = Replica {
@@ -94,11 +94,11 @@ impl Replica {
             queue,
             hooks,
             leaders,
-            observer,
+            recorder,
             election_timeout,
             election_ticks,
-            logs_per_snapshot: node_config.logs_per_snapshot,
-            logs_kept: node_config.logs_kept,
+            snapshot_entries: node_config.snapshot_entries,
+            retained_entries: node_config.retained_entries,
             completed: Vec::new(),
         };
         replica.after_step();
@@ -133,10 +133,10 @@ impl Replica {
     /// # Panics
     /// Panics if the disk has lost entries that this node acknowledged, which raft-rs cannot handle.
     pub(crate) fn receive(&mut self, bytes: &[u8]) {
-        if let Some(message) = wire::decode_message(bytes, &mut self.leaders) {
-            let has_lost = message.commit > self.raw.raft.raft_log.last_index();
+        if let Some(message) = message_codec::decode_message(bytes, &mut self.leaders) {
+            let has_lost_entries = message.commit > self.raw.raft.raft_log.last_index();
             assert!(
-                !has_lost || !wire::is_heartbeat(&message),
+                !has_lost_entries || !message_codec::is_heartbeat(&message),
                 "committed entry {} is missing from the local log",
                 message.commit
             );
@@ -182,7 +182,7 @@ impl Replica {
         if raft.state == StateRole::Leader {
             self.leaders.insert(raft.term, self.host.id());
         }
-        self.observer.record_role(raft.state, raft.term);
+        self.recorder.record_role(raft.state, raft.term);
     }
 
     /// Runs the `Ready` loop until raft-rs has no more work, and returns the completions.
@@ -209,11 +209,11 @@ impl Replica {
                 lock(&self.state.disk).vote = Some(Vote { term, candidate });
             }
             // Record the truncation before syncing: a power loss may keep the new entries, which replace the old ones.
-            from.into_iter().for_each(|from| self.observer.record_truncate(from));
+            from.into_iter().for_each(|from| self.recorder.record_truncate(from));
             if ready.must_sync() {
                 self.sync().await?;
             }
-            self.observer.record_append(&appended);
+            self.recorder.record_append(&appended);
             self.record_votes(hard_state);
             self.commit(hard_state.map(|(_, _, commit)| commit));
             self.apply(committed);
@@ -244,8 +244,8 @@ impl Replica {
 
     fn send_messages(&self, messages: Vec<Message>, mailbox: &Rc<Mailbox>, batch: &mut ResponseBatch) {
         for message in messages {
-            let (kind, is_response) = wire::classify(&message);
-            let (to, bytes) = (host_id(message.to), wire::encode_message(&message, &self.leaders));
+            let (kind, is_response) = message_codec::classify(&message);
+            let (to, bytes) = (host_id(message.to), message_codec::encode_message(&message, &self.leaders));
             batch.send(mailbox, OutgoingMessage { to, kind, is_response, bytes });
         }
     }
@@ -253,11 +253,11 @@ impl Replica {
     /// Records the node's vote and known leader once they are durable.
     fn record_votes(&mut self, hard_state: Option<(u64, u64, u64)>) {
         if let Some((term, candidate, _)) = hard_state.filter(|(_, candidate, _)| *candidate != 0) {
-            self.observer.record_vote(term, host_id(candidate), false);
+            self.recorder.record_vote(term, host_id(candidate), false);
         }
         let raft = &self.raw.raft;
         if raft.leader_id != 0 {
-            self.observer.record_vote(raft.term, host_id(raft.leader_id), true);
+            self.recorder.record_vote(raft.term, host_id(raft.leader_id), true);
         }
     }
 
@@ -287,14 +287,14 @@ impl Replica {
         StoredEntry { at, kind, data: entry.data.to_vec() }
     }
 
-    /// Stores and records the commit index. It need not be durable, because a leader serves no read until it has
+    /// Stores and records the commit index. The index need not be durable, because a leader serves no read until it has
     /// committed an entry in its own term.
     fn commit(&mut self, index: Option<u64>) {
         let mut disk = lock(&self.state.disk);
         let Some(upto) = index.and_then(|index| disk.log.get(&index)).map(|entry| entry.at) else { return };
         disk.committed = Some(upto);
         self.enqueue(Change::Committed(Some(upto)));
-        self.observer.record_commit(upto);
+        self.recorder.record_commit(upto);
     }
 
     fn apply(&mut self, entries: Vec<Entry>) {
@@ -310,7 +310,7 @@ impl Replica {
                 stored.command().iter().for_each(|command| (self.hooks.node.before_apply)(&mut machine, command));
                 machine.apply(stored.clone(), &mut effects)
             };
-            self.observer.record_apply(&stored, applied);
+            self.recorder.record_apply(&stored, applied);
             if let (Some(command), Some(applied)) = (stored.command(), applied) {
                 self.completed.push(Completion::Command(command, applied, stored.at.term));
             }
@@ -335,7 +335,7 @@ impl Replica {
                 self.raw.raft.become_follower(term, raft::INVALID_ID);
                 self.after_step();
             }
-            self.observer.record_members(entry.at, &members);
+            self.recorder.record_members(entry.at, &members);
             lock(&self.state.machine).set_membership(members, effects);
         }
         self.completed.push(Completion::Members(decode(&change.context)));
@@ -351,7 +351,7 @@ impl Replica {
             StoredSnapshot { meta, data: snapshot.data.to_vec() }
         };
         let machine = stored.decode_state().map_err(io::Error::other)?;
-        let upto = stored.meta.upto.expect("the snapshot position was set above");
+        let upto = stored.meta.upto.expect("the snapshot position should have been set above");
         let has_later_entries = {
             let mut disk = lock(&self.state.disk);
             let has_later_entries = disk.log.keys().next_back().is_some_and(|last| *last > upto.index);
@@ -367,31 +367,31 @@ impl Replica {
         self.enqueue(Change::Snapshot(stored.clone()));
         self.queue.flushed().await?;
         if has_later_entries {
-            self.observer.record_truncate(upto.index + 1);
+            self.recorder.record_truncate(upto.index + 1);
         }
-        self.observer.record_snapshot_installed(Some(upto), &stored.data);
-        self.observer.record_purge(upto);
+        self.recorder.record_snapshot_installed(Some(upto), &stored.data);
+        self.recorder.record_purge(upto);
         Ok(())
     }
 
     /// Builds a snapshot and purges the log if enough entries have been applied since the last snapshot.
     async fn compact(&mut self) -> io::Result<()> {
-        let (covered, last) = {
+        let (snapshot_index, purged_index) = {
             let disk = lock(&self.state.disk);
             let upto = disk.snapshot.as_ref().and_then(|snapshot| snapshot.meta.upto);
             (upto.map_or(0, |upto| upto.index), disk.purged.map_or(0, |purged| purged.index))
         };
-        if self.applied_index() < covered + self.logs_per_snapshot {
+        if self.applied_index() < snapshot_index + self.snapshot_entries {
             return Ok(());
         }
         let stored = (self.hooks.node.snapshot)(&lock(&self.state.machine)).map_err(io::Error::other)?;
-        let end = stored.meta.upto.map_or(0, |upto| upto.index).saturating_sub(self.logs_kept);
+        let purge_upto = stored.meta.upto.map_or(0, |upto| upto.index).saturating_sub(self.retained_entries);
         let purged = {
             let mut disk = lock(&self.state.disk);
             disk.snapshot = Some(stored.clone());
-            let purged = disk.log.get(&end).map(|entry| entry.at).filter(|at| at.index > last);
+            let purged = disk.log.get(&purge_upto).map(|entry| entry.at).filter(|at| at.index > purged_index);
             if let Some(purged) = purged {
-                disk.log = disk.log.split_off(&(end + 1));
+                disk.log = disk.log.split_off(&(purge_upto + 1));
                 disk.purged = Some(purged);
             }
             purged
@@ -399,12 +399,12 @@ impl Replica {
         self.enqueue(Change::Snapshot(stored.clone()));
         purged.into_iter().for_each(|purged| self.enqueue(Change::Purge(purged)));
         self.queue.flushed().await?;
-        self.observer.record_snapshot_built(stored.meta.upto, &stored.data);
-        purged.into_iter().for_each(|purged| self.observer.record_purge(purged));
+        self.recorder.record_snapshot_built(stored.meta.upto, &stored.data);
+        purged.into_iter().for_each(|purged| self.recorder.record_purge(purged));
         Ok(())
     }
 
-    /// Returns the locally applied value of the key of `command`.
+    /// Returns the value of `command`'s key in the local state machine.
     pub(crate) fn read_value(&self, command: &Command) -> Option<Value> {
         lock(&self.state.machine).store.get(command.op.key())
     }

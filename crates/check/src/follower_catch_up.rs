@@ -1,0 +1,198 @@
+//! Catch-up check: in an idle, fault-free cluster, every member applies all committed entries within a bounded time.
+//!
+//! A leader must send a lagging follower its missing entries even if no new entry is ever proposed (Raft paper, section
+//! 5.3: the leader retries indefinitely). The final writes of a run mask a leader that waits for a new entry, so the
+//! final replica states cannot reveal this bug. This check examines the idle period before those writes instead.
+
+use super::{Certificate, CheckName, Violation, format_seconds, members_at};
+use crate::history::History;
+use schism_trace::{EventKind, HostId, Trace};
+use std::collections::BTreeMap;
+
+/// Parameters of the catch-up check.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct CatchUpParams {
+    /// The time at which the last fault had ended and all nodes were up, in nanoseconds.
+    pub last_fault_end_ns: u64,
+    /// The time allowed for a member to catch up, in nanoseconds: ten times the maximum election timeout.
+    pub limit_ns: u64,
+    /// Whether the property is required, which is the case if every fault ends.
+    pub required: bool,
+}
+
+/// Returns a violation if a member is still behind after the time limit.
+///
+/// Returns `None` if the nodes do not replicate a log or the run has no sufficiently long idle period.
+pub fn check(history: &History, trace: &Trace, params: &CatchUpParams) -> Option<Violation> {
+    let from_ns = first_idle_period(history, trace, params).filter(|_| params.required)?;
+    let until_ns = from_ns + params.limit_ns;
+    let committed = ReplicationProgress::at(trace, from_ns).committed?;
+    let ReplicationProgress { applied, .. } = ReplicationProgress::at(trace, until_ns);
+    let node = members_at(trace, until_ns).find(|node| applied.get(node).is_none_or(|at| *at < committed))?;
+    let progress = applied.get(&node).map_or("nothing".to_owned(), |at| format!("index {at}"));
+    let explanation = format!(
+        "{node} had applied {progress} at {}, but not index {committed}, which was committed by {}; there were no requests \
+         or faults in between",
+        format_seconds(until_ns),
+        format_seconds(from_ns)
+    );
+    let certificate = Certificate { explanation, nodes: vec![node], at_ns: Some(until_ns), ..Certificate::default() };
+    Some(Violation { check: CheckName::CatchUp, certificate })
+}
+
+/// Returns the start of the first idle period that lasts at least `limit_ns`.
+fn first_idle_period(history: &History, trace: &Trace, params: &CatchUpParams) -> Option<u64> {
+    let mut operations: Vec<(u64, u64)> =
+        history.operations.iter().map(|operation| (operation.start_ns, operation.end_ns)).collect();
+    operations.sort_unstable();
+    let end = trace.events.last()?.t_ns;
+    let mut busy_until_ns = params.last_fault_end_ns;
+    for (start_ns, end_ns) in operations.into_iter().chain([(end, end)]) {
+        // An operation that never completes keeps the cluster busy forever.
+        if start_ns >= busy_until_ns.saturating_add(params.limit_ns) {
+            return Some(busy_until_ns);
+        }
+        busy_until_ns = busy_until_ns.max(end_ns);
+    }
+    None
+}
+
+/// The replication progress of the cluster at a point in time.
+#[derive(Default)]
+struct ReplicationProgress {
+    /// The highest index that any node knows to be committed.
+    committed: Option<u64>,
+    /// The last index that each node applied.
+    applied: BTreeMap<HostId, u64>,
+}
+
+impl ReplicationProgress {
+    fn at(trace: &Trace, instant_ns: u64) -> ReplicationProgress {
+        let mut progress = ReplicationProgress::default();
+        for event in trace.events.iter().take_while(|event| event.t_ns <= instant_ns) {
+            match event.kind {
+                EventKind::Commit { upto } => progress.committed = progress.committed.max(Some(upto.index)),
+                EventKind::ApplyEntry { at, .. } => {
+                    progress.applied.insert(event.host, at.index);
+                }
+                EventKind::SnapshotInstalled { upto, .. } | EventKind::Restored { upto } => {
+                    match upto {
+                        Some(upto) => progress.applied.insert(event.host, upto.index),
+                        None => progress.applied.remove(&event.host),
+                    };
+                }
+                _ => {}
+            }
+        }
+        progress
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::history::{Operation, OperationStatus};
+    use schism_trace::kv::{Key, Op, RequestId};
+    use schism_trace::{Event, HostSet, LogPosition};
+
+    const PARAMS: CatchUpParams = CatchUpParams { last_fault_end_ns: 100, limit_ns: 50, required: true };
+
+    /// The start time that marks an operation as never completing.
+    const NEVER_ENDS_NS: u64 = 101;
+
+    fn at(index: u64) -> LogPosition {
+        LogPosition { term: 1, leader: HostId(1), index }
+    }
+
+    /// Checks three nodes. Entry 2 is committed at time 90 and applied by n1 and n2. Clients send requests at
+    /// `request_times_ns`.
+    fn certificate(
+        extra_events: &[(u64, u16, EventKind)],
+        request_times_ns: &[u64],
+        params: &CatchUpParams,
+    ) -> Option<Certificate> {
+        let mut steps =
+            vec![(80, 3, apply(1)), (90, 1, EventKind::Commit { upto: at(2) }), (91, 1, apply(2)), (92, 2, apply(2))];
+        steps.extend_from_slice(extra_events);
+        steps.push((400, 1, EventKind::Final { state: 1 }));
+        steps.sort_by_key(|(t_ns, ..)| *t_ns);
+        let event = |(t_ns, host, kind): (u64, u16, EventKind)| Event { t_ns, host: HostId(host), seq: 0, kind };
+        let trace = Trace { nodes: 3, events: steps.into_iter().map(event).collect(), ..Trace::default() };
+        let operation = |start_ns: &u64| Operation {
+            id: 0,
+            client: 0,
+            request_id: RequestId { session: 0, sequence: 0 },
+            op: Op::Get { key: Key(1) },
+            planned_ns: *start_ns,
+            start_ns: *start_ns,
+            end_ns: if *start_ns == NEVER_ENDS_NS { u64::MAX } else { start_ns + 5 },
+            status: OperationStatus::Info,
+            attempts: 1,
+        };
+        check(&History { operations: request_times_ns.iter().map(operation).collect() }, &trace, params)
+            .map(|violation| violation.certificate)
+    }
+
+    /// Returns the nodes that are behind.
+    fn lagging_nodes(
+        extra_events: &[(u64, u16, EventKind)],
+        request_times_ns: &[u64],
+        params: &CatchUpParams,
+    ) -> Option<Vec<HostId>> {
+        certificate(extra_events, request_times_ns, params).map(|certificate| certificate.nodes)
+    }
+
+    fn apply(index: u64) -> EventKind {
+        EventKind::ApplyEntry { at: at(index), payload: 0, command: None }
+    }
+
+    #[test]
+    fn member_lagging_in_idle_cluster_is_reported() {
+        let behind = Some(vec![HostId(3)]);
+        assert_eq!(lagging_nodes(&[], &[], &PARAMS), behind);
+        assert_eq!(
+            lagging_nodes(&[], &[120, 200], &PARAMS),
+            behind,
+            "the idle period after the first request should be checked"
+        );
+        assert_eq!(lagging_nodes(&[(160, 3, apply(2))], &[], &PARAMS), behind, "the member caught up after the limit");
+        let restarted = [(110, 2, EventKind::Restored { upto: Some(at(1)) }), (111, 3, apply(2))];
+        assert_eq!(lagging_nodes(&restarted, &[], &PARAMS), Some(vec![HostId(2)]), "a restart may lose applied state");
+        let Certificate { explanation, at_ns, .. } = certificate(&[], &[], &PARAMS).unwrap();
+        assert!(
+            explanation.starts_with("n3 had applied index 1 at") && explanation.contains("not index 2"),
+            "{explanation}"
+        );
+        assert_eq!(at_ns, Some(PARAMS.last_fault_end_ns + PARAMS.limit_ns));
+    }
+
+    #[test]
+    fn no_violation_if_member_catches_up_or_cluster_is_never_idle() {
+        assert_eq!(lagging_nodes(&[(140, 3, apply(2))], &[], &PARAMS), None);
+        let installed = EventKind::SnapshotInstalled { upto: Some(at(2)), payload: 0 };
+        assert_eq!(lagging_nodes(&[(140, 3, installed)], &[], &PARAMS), None);
+        let continuous: Vec<u64> = (100..400).step_by(40).collect();
+        assert_eq!(lagging_nodes(&[], &continuous, &PARAMS), None, "the cluster is never idle for long enough");
+        assert_eq!(lagging_nodes(&[], &[], &CatchUpParams { required: false, ..PARAMS }), None);
+        assert_eq!(lagging_nodes(&[], &[NEVER_ENDS_NS], &PARAMS), None, "a pending operation may still take effect");
+    }
+
+    #[test]
+    fn removed_node_need_not_catch_up() {
+        let two = HostSet::singleton(HostId(1)).union(HostSet::singleton(HostId(2)));
+        let members = |index, voters| EventKind::Members {
+            at: at(index),
+            voters,
+            joint: HostSet::default(),
+            learners: HostSet::default(),
+        };
+        assert_eq!(lagging_nodes(&[(70, 1, members(2, two))], &[], &PARAMS), None);
+        // A node may learn of the older configuration after the newer one.
+        let three = two.union(HostSet::singleton(HostId(3)));
+        assert_eq!(lagging_nodes(&[(70, 1, members(2, two)), (75, 2, members(1, three))], &[], &PARAMS), None);
+        assert_eq!(
+            lagging_nodes(&[(70, 1, members(1, two)), (75, 1, members(2, three))], &[], &PARAMS),
+            Some(vec![HostId(3)])
+        );
+    }
+}

@@ -1,0 +1,430 @@
+//! A parser for JSON and for the subset of [EDN](https://github.com/edn-format/edn) that histories use.
+//!
+//! Every JSON value is also an EDN value. Other EDN syntax is skipped correctly.
+
+use super::FormatError;
+use crate::cold_sort::ColdSort;
+use crate::history::columnar::InternedValue;
+use std::borrow::Cow;
+
+/// An EDN or JSON value. Lists are represented as vectors, since EDN treats them as equal.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Edn {
+    /// `nil` or `null`.
+    #[default]
+    Nil,
+    /// `true` or `false`.
+    Bool(bool),
+    /// An integer.
+    Integer(i64),
+    /// Any other value in its source form: a symbol, character, tagged value, decimal or oversized integer. Decimals
+    /// have no trailing zeros.
+    Other(String),
+    /// A string, such as `"text"`.
+    Text(String),
+    /// A keyword such as `:name`, stored without the colon.
+    Keyword(String),
+    /// A vector or list, such as `[1 2]` or `(1 2)`.
+    Vector(Vec<Edn>),
+    /// A set, such as `#{1 2}`. The elements are sorted.
+    Set(Vec<Edn>),
+    /// A map, such as `{:a 1}`. The entries are sorted.
+    Map(Vec<(Edn, Edn)>),
+}
+
+impl Edn {
+    /// Returns the value for the keyword or string key `name`, if this is a map.
+    pub fn get(&self, name: &str) -> Option<&Edn> {
+        let Edn::Map(entries) = self else { return None };
+        entries.iter().find(|(key, _)| key.name() == Some(name)).map(|(_, value)| value)
+    }
+
+    /// Returns the contents of a keyword or string. JSON uses `"append"` where EDN uses `:append`.
+    pub fn name(&self) -> Option<&str> {
+        match self {
+            Edn::Keyword(name) | Edn::Text(name) => Some(name),
+            _ => None,
+        }
+    }
+
+    /// Returns `true` for a vector, set or map.
+    pub(crate) fn is_collection(&self) -> bool {
+        matches!(self, Edn::Vector(_) | Edn::Set(_) | Edn::Map(_))
+    }
+
+    /// Formats the value as canonical EDN. Two values have the same output if and only if they are equal.
+    pub fn to_edn_string(&self) -> String {
+        match self {
+            Edn::Nil => "nil".to_owned(),
+            Edn::Bool(flag) => flag.to_string(),
+            Edn::Integer(number) => number.to_string(),
+            Edn::Other(text) => text.clone(),
+            Edn::Text(text) => format!("{text:?}"),
+            Edn::Keyword(name) => format!(":{name}"),
+            Edn::Vector(values) => format!("[{}]", values.iter().map(Edn::to_edn_string).collect::<Vec<_>>().join(" ")),
+            Edn::Set(values) => format!("#{{{}}}", values.iter().map(Edn::to_edn_string).collect::<Vec<_>>().join(" ")),
+            Edn::Map(entries) => {
+                let entries =
+                    entries.iter().map(|(key, value)| format!("{} {}", key.to_edn_string(), value.to_edn_string()));
+                format!("{{{}}}", entries.collect::<Vec<_>>().join(", "))
+            }
+        }
+    }
+
+    /// Converts the value to the form in which it is interned. The conversion keeps distinct values distinct.
+    pub(crate) fn to_interned(&self) -> InternedValue {
+        match self {
+            Edn::Text(text) => InternedValue::Text(text.clone()),
+            other => InternedValue::Other(other.to_edn_string()),
+        }
+    }
+
+    /// Returns the name of a keyword, without the colon.
+    pub(crate) fn keyword(&self) -> Option<&str> {
+        match self {
+            Edn::Keyword(name) => Some(name),
+            _ => None,
+        }
+    }
+}
+
+/// The bound below which `f64` represents every integer exactly.
+const MAX_EXACT_INTEGER: f64 = (1u64 << 53) as f64;
+
+/// The number of decimal digits up to which distinct decimals map to distinct `f64` values.
+const MAX_EXACT_DIGITS: usize = 15;
+
+/// The maximum nesting depth.
+const MAX_DEPTH: usize = 64;
+
+/// A streaming parser for EDN or JSON values.
+pub(super) struct EdnReader<'a> {
+    text: &'a [u8],
+    offset: usize,
+    /// Whether the input is JSON, in which colons are separators and `null` is nil.
+    is_json: bool,
+    /// The current line number, starting at 1.
+    pub line: usize,
+}
+
+impl<'a> EdnReader<'a> {
+    pub(crate) fn new(text: &'a [u8]) -> EdnReader<'a> {
+        EdnReader { text, offset: 0, is_json: false, line: 1 }
+    }
+
+    pub(crate) fn json(text: &'a [u8]) -> EdnReader<'a> {
+        EdnReader { is_json: true, ..EdnReader::new(text) }
+    }
+
+    /// Skips whitespace and comments, and returns `true` if any input remains.
+    pub(crate) fn has_more(&mut self) -> Result<bool, FormatError> {
+        self.skip_whitespace(0)?;
+        Ok(self.offset < self.text.len())
+    }
+
+    /// Returns the unread input.
+    pub(crate) fn rest(&self) -> &'a [u8] {
+        &self.text[self.offset..]
+    }
+
+    /// Consumes the opening brace of a map and any record tag before it. Returns `false` and consumes nothing if the
+    /// next value is not a map.
+    pub(crate) fn enter_map(&mut self) -> Result<bool, FormatError> {
+        self.skip_whitespace(0)?;
+        let (at, line) = (self.offset, self.line);
+        if self.text.get(self.offset) == Some(&b'#') {
+            self.offset += 1;
+            self.token();
+            self.skip_whitespace(0)?;
+        }
+        let enters = self.text.get(self.offset) == Some(&b'{') && self.text.get(at..at + 2) != Some(b"#{");
+        if enters {
+            self.offset += 1;
+        } else {
+            (self.offset, self.line) = (at, line);
+        }
+        Ok(enters)
+    }
+
+    /// Reads the next key of the current map, or returns `None` at its end. A key that is neither a keyword nor a
+    /// string yields an empty name.
+    pub(crate) fn read_key(&mut self) -> Result<Option<Cow<'a, str>>, FormatError> {
+        self.skip_whitespace(0)?;
+        if self.text.get(self.offset) == Some(&b'}') {
+            self.offset += 1;
+            return Ok(None);
+        }
+        self.read_name().map(|name| Some(name.unwrap_or_default()))
+    }
+
+    /// Consumes the next value and returns its contents if it is a keyword or string.
+    pub(crate) fn read_name(&mut self) -> Result<Option<Cow<'a, str>>, FormatError> {
+        self.skip_whitespace(0)?;
+        // Fast path: almost all names have no escapes and can be borrowed.
+        if let (Some(b':'), false) = (self.text.get(self.offset), self.is_json) {
+            self.offset += 1;
+            return Ok(Some(String::from_utf8_lossy(self.token())));
+        }
+        if self.text.get(self.offset) == Some(&b'"') {
+            let start = self.offset + 1;
+            let length = self.text[start..].iter().take_while(|byte| byte.is_ascii_alphanumeric()).count();
+            if self.text.get(start + length) == Some(&b'"') {
+                self.offset = start + length + 1;
+                return Ok(Some(String::from_utf8_lossy(&self.text[start..start + length])));
+            }
+        }
+        Ok(match self.value(0)? {
+            Edn::Keyword(name) | Edn::Text(name) => Some(Cow::Owned(name)),
+            _ => None,
+        })
+    }
+
+    /// Reads the next value, or returns `None` at the end of the input.
+    pub(crate) fn next(&mut self) -> Result<Option<Edn>, FormatError> {
+        self.skip_whitespace(0)?;
+        if self.offset == self.text.len() { Ok(None) } else { self.value(0).map(Some) }
+    }
+
+    /// Calls `visit` at the start of each top-level value. The values may be enclosed in a single vector.
+    pub(crate) fn for_each_value(
+        &mut self,
+        mut visit: impl FnMut(&mut EdnReader<'a>) -> Result<(), FormatError>,
+    ) -> Result<(), FormatError> {
+        let is_enclosed = self.enter_vector()?;
+        let start_line = self.line;
+        while self.has_more()? {
+            if is_enclosed && matches!(self.text[self.offset], b']' | b')') {
+                self.offset += 1;
+                return if self.has_more()? {
+                    self.error("unexpected input after the end of the history")
+                } else {
+                    Ok(())
+                };
+            }
+            visit(self)?;
+        }
+        if is_enclosed {
+            return Err(FormatError::new(start_line, "the history's opening bracket is never closed"));
+        }
+        Ok(())
+    }
+
+    /// Consumes the opening bracket of a vector or list. Returns `false` if there is none.
+    pub(crate) fn enter_vector(&mut self) -> Result<bool, FormatError> {
+        self.skip_whitespace(0)?;
+        let enters = matches!(self.text.get(self.offset), Some(b'[' | b'('));
+        self.offset += usize::from(enters);
+        Ok(enters)
+    }
+
+    /// Reads the next value. The end of the input is an error.
+    pub(crate) fn read_value(&mut self) -> Result<Edn, FormatError> {
+        self.value(0)
+    }
+
+    fn error<T>(&self, reason: impl Into<String>) -> Result<T, FormatError> {
+        Err(FormatError::new(self.line, reason))
+    }
+
+    fn next_byte(&mut self) -> Option<u8> {
+        let byte = *self.text.get(self.offset)?;
+        self.offset += 1;
+        self.line += usize::from(byte == b'\n');
+        Some(byte)
+    }
+
+    /// Skips whitespace, commas, comments and discarded values.
+    fn skip_whitespace(&mut self, depth: usize) -> Result<(), FormatError> {
+        loop {
+            match self.text.get(self.offset) {
+                Some(byte) if byte.is_ascii_whitespace() || *byte == b',' || *byte == b':' && self.is_json => {
+                    self.next_byte();
+                }
+                Some(b';') if !self.is_json => {
+                    while self.text.get(self.offset).is_some_and(|byte| *byte != b'\n') {
+                        self.offset += 1;
+                    }
+                }
+                Some(b'#') if self.text.get(self.offset + 1) == Some(&b'_') => {
+                    self.offset += 2;
+                    self.value(depth + 1)?;
+                }
+                _ => return Ok(()),
+            }
+        }
+    }
+
+    fn value(&mut self, depth: usize) -> Result<Edn, FormatError> {
+        if depth > MAX_DEPTH {
+            return self.error("values are nested too deeply");
+        }
+        self.skip_whitespace(depth)?;
+        match self.text.get(self.offset) {
+            None => self.error("unexpected end of input in the middle of a value"),
+            Some(b'"') => self.string(),
+            Some(b'[' | b'(') => self.sequence(depth).map(Edn::Vector),
+            Some(b'{') => {
+                let entries = self.sequence(depth)?;
+                if entries.len() % 2 == 1 {
+                    return self.error("a map has a key without a value");
+                }
+                let mut entries = entries.into_iter();
+                let pair = || Some((entries.next()?, entries.next()?));
+                let mut entries: Vec<(Edn, Edn)> = std::iter::from_fn(pair).collect();
+                entries.cold_sort();
+                Ok(Edn::Map(entries))
+            }
+            Some(b'#') if self.text.get(self.offset + 1) == Some(&b'{') => {
+                self.offset += 1;
+                let mut elements = self.sequence(depth)?;
+                elements.cold_sort();
+                Ok(Edn::Set(elements))
+            }
+            // `##NaN`, or a var such as `#'name`.
+            Some(b'#') if matches!(self.text.get(self.offset + 1), Some(b'#' | b'\'')) => {
+                Ok(Edn::Other(String::from_utf8_lossy(self.token()).into_owned()))
+            }
+            // Old versions of Clojure print unreadable objects such as
+            // `#<Exception java.net.ConnectException: refused>`.
+            Some(b'#') if self.text.get(self.offset + 1) == Some(&b'<') => {
+                let length = self.rest().iter().take_while(|byte| !matches!(byte, b'>' | b'\n')).count();
+                let object = String::from_utf8_lossy(&self.rest()[..length]).into_owned();
+                self.offset += length + usize::from(self.text.get(self.offset + length) == Some(&b'>'));
+                Ok(Edn::Other(object))
+            }
+            Some(b'#') => {
+                self.offset += 1;
+                let tag = String::from_utf8_lossy(self.token()).into_owned();
+                Ok(match self.value(depth + 1)? {
+                    // Ignore the tag of a record.
+                    record @ (Edn::Vector(_) | Edn::Set(_) | Edn::Map(_)) => record,
+                    value => Edn::Other(format!("#{tag} {}", value.to_edn_string())),
+                })
+            }
+            // A character literal, which may be a bracket.
+            Some(b'\\') => {
+                let start = self.offset;
+                self.offset = (start + 2).min(self.text.len());
+                self.token();
+                Ok(Edn::Other(String::from_utf8_lossy(&self.text[start..self.offset]).into_owned()))
+            }
+            Some(b']' | b')' | b'}') => self.error("unmatched closing bracket"),
+            Some(b';') => self.error("expected a value, found `;`"),
+            Some(_) => self.atom(),
+        }
+    }
+
+    fn sequence(&mut self, depth: usize) -> Result<Vec<Edn>, FormatError> {
+        let (opened, line) = (self.next_byte(), self.line);
+        let closing = match opened {
+            Some(b'[') => b']',
+            Some(b'(') => b')',
+            _ => b'}',
+        };
+        // Most sequences are pairs, and a long history has millions of them.
+        let mut values = Vec::with_capacity(2);
+        loop {
+            self.skip_whitespace(depth)?;
+            match self.text.get(self.offset) {
+                Some(byte) if *byte == closing => {
+                    self.offset += 1;
+                    return Ok(values);
+                }
+                None => return Err(FormatError::new(line, "the bracket opened on this line is never closed")),
+                Some(_) => values.push(self.value(depth + 1)?),
+            }
+        }
+    }
+
+    fn string(&mut self) -> Result<Edn, FormatError> {
+        let line = self.line;
+        self.next_byte();
+        let mut bytes = Vec::new();
+        loop {
+            match self.next_byte() {
+                Some(b'"') => break,
+                Some(b'\\') => match self.next_byte() {
+                    Some(b'n') => bytes.push(b'\n'),
+                    Some(b't') => bytes.push(b'\t'),
+                    Some(b'r') => bytes.push(b'\r'),
+                    Some(byte @ (b'"' | b'\\' | b'/')) => bytes.push(byte),
+                    Some(b'u') => {
+                        let character = self.unicode_escape().ok_or_else(|| {
+                            FormatError::new(line, "invalid `\\u` escape: expected four digits in hexadecimal")
+                        })?;
+                        bytes.extend(character.encode_utf8(&mut [0; 4]).as_bytes());
+                    }
+                    // Other escapes only need to stay distinct from each other.
+                    Some(byte) => bytes.extend([b'\\', byte]),
+                    None => return Err(FormatError::new(line, "the string opened on this line is never closed")),
+                },
+                Some(byte) => bytes.push(byte),
+                None => return Err(FormatError::new(line, "the string opened on this line is never closed")),
+            }
+        }
+        match String::from_utf8(bytes) {
+            Ok(text) => Ok(Edn::Text(text)),
+            Err(_) => Err(FormatError::new(line, "a string is not valid UTF-8")),
+        }
+    }
+
+    /// Decodes an escape such as `\u00e9` after its `\u` prefix. Characters beyond 16 bits are UTF-16 surrogate pairs.
+    fn unicode_escape(&mut self) -> Option<char> {
+        let digits = |text: &[u8]| {
+            let digits = text.get(..4).filter(|digits| digits.iter().all(u8::is_ascii_hexdigit))?;
+            u16::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok()
+        };
+        let first = digits(self.rest())?;
+        self.offset += 4;
+        let second = self.rest().strip_prefix(b"\\u").and_then(digits);
+        let second = second.filter(|_| (0xd800..0xdc00).contains(&first));
+        self.offset += if second.is_some() { 6 } else { 0 };
+        char::decode_utf16([first].into_iter().chain(second)).next()?.ok()
+    }
+
+    fn token(&mut self) -> &'a [u8] {
+        let start = self.offset;
+        let ends =
+            |byte: &u8| byte.is_ascii_whitespace() || b",;\"[](){}".contains(byte) || self.is_json && *byte == b':';
+        while self.text.get(self.offset).is_some_and(|byte| !ends(byte)) {
+            self.offset += 1;
+        }
+        &self.text[start..self.offset]
+    }
+
+    fn atom(&mut self) -> Result<Edn, FormatError> {
+        let Ok(token) = std::str::from_utf8(self.token()) else {
+            return self.error("a token is not valid UTF-8");
+        };
+        let number = token.strip_prefix('+').unwrap_or(token);
+        let numeric = number.trim_start_matches('-').starts_with(|first: char| first.is_ascii_digit());
+        Ok(match token {
+            "nil" => Edn::Nil,
+            "null" if self.is_json => Edn::Nil,
+            "true" => Edn::Bool(true),
+            "false" => Edn::Bool(false),
+            _ if numeric => {
+                let number = number.strip_suffix('N').unwrap_or(number);
+                number.parse().map_or_else(|_| self.decimal(number), Edn::Integer)
+            }
+            _ => match token.strip_prefix(':') {
+                Some(name) => Edn::Keyword(name.to_owned()),
+                None => Edn::Other(token.to_owned()),
+            },
+        })
+    }
+
+    /// Normalizes a number that is not an `i64` literal: `0.10` becomes `0.1`, and in JSON `1.0` becomes `1`.
+    fn decimal(&self, number: &str) -> Edn {
+        let digits = number.split(['e', 'E']).next().unwrap_or(number).trim_end_matches('0');
+        let is_exact = digits.bytes().filter(u8::is_ascii_digit).count() <= MAX_EXACT_DIGITS;
+        let is_decimal = number.contains(['.', 'e', 'E']) && is_exact;
+        match number.parse::<f64>() {
+            Ok(value) if is_decimal && self.is_json && value.fract() == 0.0 && value.abs() < MAX_EXACT_INTEGER => {
+                Edn::Integer(value as i64)
+            }
+            Ok(value) if is_decimal && value.is_finite() => Edn::Other(format!("{value:?}")),
+            _ => Edn::Other(number.to_owned()),
+        }
+    }
+}

@@ -1,0 +1,365 @@
+//! schism's JSON Lines format, with one operation per line:
+//! `{"id":0,"client":2,"key":12,"op":"put","val":1,"start":0,"end":9,"status":"ok"}`.
+//!
+//! Each `op` has its own fields:
+//!
+//! * `get`: `out` (a value or null).
+//! * `put`: `val`.
+//! * `del`: optionally `found` (true or false).
+//! * `cas`: `old` (a value or null) and `val`. If acknowledged, also `ok`; if it did not match, also `seen` (a value or
+//!   null).
+//! * `append`: `val` (a string).
+//!
+//! Keys and values are integers, strings, booleans, or `{"edn": ":a"}` for EDN-only values. A string never equals the
+//! number that it spells. `start` and `end` are in nanoseconds. `end` is null if the outcome is indeterminate
+//! (`"status":"info"`), and `"status":"fail"` means that the operation did not take effect. Fields may appear in any
+//! order, and unknown fields are ignored.
+
+use super::edn_parser::{Edn, EdnReader};
+use super::{FormatError, Interner, check_time, sort_by_invocation};
+use crate::history::ColumnarHistory;
+use crate::history::columnar::{CompletionType, InternTable, InternedValue, NEVER_NS, OperationRow, RegisterCall};
+use serde::Deserialize;
+use serde::de::{self, Deserializer, MapAccess, Visitor};
+use std::borrow::Cow;
+use std::fmt::{self, Write};
+
+/// The schema of a JSON history.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum JsonSchema {
+    /// schism's operations.
+    Operations,
+    /// Jepsen-style events, each with a `type`.
+    Events,
+    /// Porcupine operations.
+    Porcupine,
+}
+
+impl JsonSchema {
+    /// Detects the schema from the fields of the first object. Returns `None` if no field is recognized.
+    pub(crate) fn detect(text: &[u8]) -> Option<JsonSchema> {
+        let mut reader = EdnReader::json(text);
+        if let (Ok(_), Ok(true)) = (reader.enter_vector(), reader.enter_map()) {
+            let mut schema = None;
+            while let Ok(Some(field)) = reader.read_key() {
+                match &*field {
+                    "op" | "status" => return Some(JsonSchema::Operations),
+                    "ClientId" | "Call" | "Return" => return Some(JsonSchema::Porcupine),
+                    "type" | "f" => schema = Some(JsonSchema::Events),
+                    _ => {}
+                }
+                if reader.read_value().is_err() {
+                    return Some(schema.unwrap_or(JsonSchema::Operations));
+                }
+            }
+            return schema;
+        }
+        Some(JsonSchema::Events)
+    }
+}
+
+/// Parses a JSON Lines history.
+pub(super) fn read(text: &[u8]) -> Result<ColumnarHistory, FormatError> {
+    let mut interner = Interner::default();
+    let mut columns = ColumnarHistory::with_capacity(text.len() / 80);
+    for (at, line) in text.split(|byte| *byte == b'\n').enumerate() {
+        if line.trim_ascii().is_empty() {
+            continue;
+        }
+        let row = JsonOperation::parse(line).and_then(|line| line.row(columns.len() as u64, &mut interner));
+        let row = row.map_err(|reason| FormatError::new(at + 1, reason))?;
+        check_time(at + 1, row.start_ns)?;
+        if row.end_ns != NEVER_NS {
+            check_time(at + 1, row.end_ns)?;
+        }
+        columns.push(row);
+    }
+    columns.interned = interner.into_table();
+    if let Some(id) = find_duplicate(&columns.ids) {
+        return Err(FormatError::new(last_line_of(text, id), format!("the id {id} is used twice")));
+    }
+    Ok(sort_by_invocation(columns))
+}
+
+/// Returns a duplicate ID, if there is one.
+fn find_duplicate(ids: &[u32]) -> Option<u32> {
+    // Fast path: IDs are usually row numbers.
+    if ids.windows(2).all(|pair| pair[0] < pair[1]) {
+        return None;
+    }
+    let mut sorted = ids.to_vec();
+    sorted.sort_unstable();
+    sorted.windows(2).find(|pair| pair[0] == pair[1]).map(|pair| pair[0])
+}
+
+/// Returns the number of the last line whose operation has the given ID.
+fn last_line_of(text: &[u8], id: u32) -> usize {
+    let has_id = |line: &[u8]| JsonOperation::parse(line).is_ok_and(|line| line.id == FieldValue::Number(id.into()));
+    let lines = (1..).zip(text.split(|byte| *byte == b'\n'));
+    lines.filter(|(_, line)| has_id(line)).last().map_or(1, |(number, _)| number)
+}
+
+/// The fields of one line. Types are checked after parsing so that errors can name the field.
+#[derive(Default, Deserialize)]
+#[serde(default, bound(deserialize = "'de: 'a"))]
+struct JsonOperation<'a> {
+    id: FieldValue<'a>,
+    client: FieldValue<'a>,
+    /// Jepsen's name for `client`.
+    process: FieldValue<'a>,
+    key: FieldValue<'a>,
+    op: FieldValue<'a>,
+    status: FieldValue<'a>,
+    start: FieldValue<'a>,
+    end: FieldValue<'a>,
+    out: FieldValue<'a>,
+    val: FieldValue<'a>,
+    old: FieldValue<'a>,
+    seen: FieldValue<'a>,
+    ok: FieldValue<'a>,
+    found: FieldValue<'a>,
+}
+
+impl<'a> JsonOperation<'a> {
+    fn parse(line: &'a [u8]) -> Result<JsonOperation<'a>, String> {
+        let line = std::str::from_utf8(line).map_err(|error| error.to_string())?;
+        // Without this check, serde would accept an array of the fields in declaration order.
+        if line.trim_ascii_start().starts_with('[') {
+            return Err(
+                "expected one operation per line, found an array; convert the file with `jq -c '.[]'`".to_owned()
+            );
+        }
+        serde_json::from_str(line).map_err(|error| {
+            // Each line is parsed alone, so serde_json's own line number is always 1.
+            let message = error.to_string();
+            let reason = message.rsplit_once(" at line ").map_or(&*message, |(reason, _)| reason);
+            let remedy = if error.is_eof() {
+                "; each operation must be on one line: convert the file with `jq -c .`"
+            } else {
+                ""
+            };
+            format!("column {}: {reason}{remedy}", error.column())
+        })
+    }
+
+    fn row(&self, next_id: u64, interner: &mut Interner) -> Result<OperationRow, String> {
+        let completion = match self.status.text("status")? {
+            "ok" => CompletionType::Ok,
+            "info" => CompletionType::Info,
+            "fail" => CompletionType::Fail,
+            other => return Err(format!("`status` is \"{other}\", expected ok, info or fail")),
+        };
+        let start_ns = self.start.number("start")?.ok_or_else(|| missing("start"))?;
+        let end_ns = match (completion, self.end.number("end")?) {
+            (CompletionType::Info, _) => NEVER_NS,
+            (_, Some(end)) if end < start_ns => return Err(format!("`end` {end} is before `start` {start_ns}")),
+            (_, Some(end)) => end,
+            (CompletionType::Ok, None) => return Err("an acknowledged operation needs an `end`".to_owned()),
+            (CompletionType::Fail, None) => start_ns,
+        };
+        let call = self.call(completion, interner)?;
+        let key = self.key.index("key", |interned| interner.key(interned))?.ok_or_else(|| missing("key"))?;
+        let client = if self.client == FieldValue::Missing { &self.process } else { &self.client };
+        let client = client.index("client", |interned| interner.client(interned))?.unwrap_or(0);
+        let id = self.id.number("id")?.unwrap_or(next_id);
+        let id = u32::try_from(id).map_err(|_| format!("`id` {id} is too large"))?;
+        Ok(OperationRow { id, client, key, call, start_ns, end_ns, completion })
+    }
+
+    fn call(&self, completion: CompletionType, interner: &mut Interner) -> Result<RegisterCall, String> {
+        let [out, old, val, seen] = [&self.out, &self.old, &self.val, &self.seen].map(|field| field.value(interner));
+        let value = || val.flatten().ok_or_else(|| missing("val"));
+        let (ok, found) = (self.ok.flag("ok")?, self.found.flag("found")?);
+        Ok(match self.op.text("op")? {
+            "get" if out.is_none() && completion == CompletionType::Ok => return Err(missing("out")),
+            "get" => RegisterCall::Get(out.flatten()),
+            "put" => RegisterCall::Put(value()?),
+            "append" => match (value()?, &self.val) {
+                (text, FieldValue::Text(_)) => RegisterCall::Append(text),
+                _ => return Err("an appended value must be a string".to_owned()),
+            },
+            "del" => found.map_or(RegisterCall::Delete, |found| RegisterCall::DeleteWithResult { found }),
+            "cas" => {
+                let (expected, new) = (old.ok_or_else(|| missing("old"))?, value()?);
+                match (ok, completion) {
+                    (Some(false), CompletionType::Ok) => RegisterCall::CasMismatch { expected, new, found: seen },
+                    (None, CompletionType::Ok) => return Err(missing("ok")),
+                    _ => RegisterCall::Cas { expected, new },
+                }
+            }
+            other => return Err(format!("`op` is \"{other}\", expected get, put, del, cas or append")),
+        })
+    }
+}
+
+fn missing(name: &str) -> String {
+    format!("`{name}` is missing")
+}
+
+/// The value of a field. Unlike `serde_json::Value`, this borrows strings and distinguishes a missing field from null.
+#[derive(Default, PartialEq)]
+enum FieldValue<'a> {
+    #[default]
+    Missing,
+    Null,
+    Bool(bool),
+    Number(u64),
+    Text(Cow<'a, str>),
+    /// A negative number or an EDN-only value.
+    Other(InternedValue),
+}
+
+impl FieldValue<'_> {
+    fn number(&self, name: &str) -> Result<Option<u64>, String> {
+        match self {
+            FieldValue::Missing | FieldValue::Null => Ok(None),
+            FieldValue::Number(number) => Ok(Some(*number)),
+            _ => Err(format!("`{name}`: expected a non-negative integer")),
+        }
+    }
+
+    fn text(&self, name: &str) -> Result<&str, String> {
+        match self {
+            FieldValue::Missing => Err(missing(name)),
+            FieldValue::Text(text) => Ok(text),
+            _ => Err(format!("`{name}` must be a string")),
+        }
+    }
+
+    fn flag(&self, name: &str) -> Result<Option<bool>, String> {
+        match self {
+            FieldValue::Missing => Ok(None),
+            FieldValue::Bool(flag) => Ok(Some(*flag)),
+            _ => Err(format!("`{name}` must be true or false")),
+        }
+    }
+
+    /// Returns the ID of a key or client, calling `intern` for anything other than a small non-negative integer.
+    fn index(&self, name: &str, intern: impl FnOnce(InternedValue) -> u32) -> Result<Option<u32>, String> {
+        match self {
+            FieldValue::Null => Err(format!("`{name}` is null")),
+            FieldValue::Number(number) if *number < 1 << 31 => Ok(Some(*number as u32)),
+            other => Ok(other.to_interned().map(intern)),
+        }
+    }
+
+    /// Returns the ID of a stored value, `None` if the field is missing, or `Some(None)` if it is null.
+    fn value(&self, interner: &mut Interner) -> Option<Option<u64>> {
+        match self {
+            FieldValue::Missing => None,
+            FieldValue::Number(number) if *number < InternTable::FIRST_ID => Some(Some(*number)),
+            other => Some(other.to_interned().map(|interned| interner.value(interned))),
+        }
+    }
+
+    fn to_interned(&self) -> Option<InternedValue> {
+        match self {
+            FieldValue::Missing | FieldValue::Null => None,
+            FieldValue::Bool(flag) => Some(InternedValue::Other(flag.to_string())),
+            FieldValue::Number(number) => Some(InternedValue::Other(number.to_string())),
+            FieldValue::Text(text) => Some(InternedValue::Text(text.to_string())),
+            FieldValue::Other(interned) => Some(interned.clone()),
+        }
+    }
+}
+
+impl<'de: 'a, 'a> Deserialize<'de> for FieldValue<'a> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<FieldValue<'a>, D::Error> {
+        deserializer.deserialize_any(FieldVisitor)
+    }
+}
+
+struct FieldVisitor;
+
+impl<'de> Visitor<'de> for FieldVisitor {
+    type Value = FieldValue<'de>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an integer below 2^64, a string, true, false or null")
+    }
+
+    fn visit_unit<E>(self) -> Result<FieldValue<'de>, E> {
+        Ok(FieldValue::Null)
+    }
+
+    fn visit_bool<E>(self, flag: bool) -> Result<FieldValue<'de>, E> {
+        Ok(FieldValue::Bool(flag))
+    }
+
+    fn visit_u64<E>(self, number: u64) -> Result<FieldValue<'de>, E> {
+        Ok(FieldValue::Number(number))
+    }
+
+    fn visit_i64<E>(self, negative: i64) -> Result<FieldValue<'de>, E> {
+        Ok(FieldValue::Other(InternedValue::Other(negative.to_string())))
+    }
+
+    fn visit_borrowed_str<E>(self, text: &'de str) -> Result<FieldValue<'de>, E> {
+        Ok(FieldValue::Text(text.into()))
+    }
+
+    fn visit_str<E>(self, text: &str) -> Result<FieldValue<'de>, E> {
+        Ok(FieldValue::Text(text.to_owned().into()))
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<FieldValue<'de>, A::Error> {
+        let invalid = || de::Error::custom(r#"expected {"edn": "..."} with one value in EDN"#);
+        let (_, text) = map.next_entry::<String, String>()?.filter(|(name, _)| name == "edn").ok_or_else(invalid)?;
+        let mut reader = EdnReader::new(text.as_bytes());
+        match (reader.next(), reader.next()) {
+            (Ok(Some(Edn::Nil)), Ok(None)) => Ok(FieldValue::Null),
+            (Ok(Some(value)), Ok(None)) => Ok(FieldValue::Other(value.to_interned())),
+            _ => Err(invalid()),
+        }
+    }
+}
+
+/// Formats a history as JSON Lines.
+pub fn write(columns: &ColumnarHistory) -> String {
+    let mut text = String::with_capacity(100 * columns.len());
+    let quoted = |text: &str| serde_json::Value::from(text).to_string();
+    let format_interned = |interned: &InternedValue| match interned {
+        InternedValue::Text(text) => quoted(text),
+        InternedValue::Other(other) if matches!(other.as_str(), "true" | "false") || other.parse::<i64>().is_ok() => {
+            other.clone()
+        }
+        InternedValue::Other(other) if other.parse::<u64>().is_ok() => other.clone(),
+        InternedValue::Other(other) => format!("{{\"edn\":{}}}", quoted(other)),
+    };
+    let value = |value: Option<u64>| match value {
+        None => "null".to_owned(),
+        Some(value) => columns.interned.values.get(&value).map_or(value.to_string(), format_interned),
+    };
+    for row in columns.rows() {
+        let key = columns.interned.keys.get(&row.key).map_or(row.key.to_string(), format_interned);
+        let call = match row.call {
+            RegisterCall::Get(_) if row.completion != CompletionType::Ok => "\"get\"".to_owned(),
+            RegisterCall::Get(out) => format!("\"get\",\"out\":{}", value(out)),
+            RegisterCall::Put(new) => format!("\"put\",\"val\":{}", value(Some(new))),
+            RegisterCall::Delete => "\"del\"".to_owned(),
+            RegisterCall::DeleteWithResult { found } => format!("\"del\",\"found\":{found}"),
+            RegisterCall::Cas { expected, new } => {
+                let ok = if row.completion == CompletionType::Ok { ",\"ok\":true" } else { "" };
+                format!("\"cas\",\"old\":{},\"val\":{}{ok}", value(expected), value(Some(new)))
+            }
+            RegisterCall::CasMismatch { expected, new, found } => {
+                let seen = found.map_or(String::new(), |found| format!(",\"seen\":{}", value(found)));
+                format!("\"cas\",\"old\":{},\"val\":{},\"ok\":false{seen}", value(expected), value(Some(new)))
+            }
+            RegisterCall::Append(new) => format!("\"append\",\"val\":{}", value(Some(new))),
+        };
+        let end = if row.end_ns == NEVER_NS { "null".to_owned() } else { row.end_ns.to_string() };
+        let status = match row.completion {
+            CompletionType::Ok => "ok",
+            CompletionType::Fail => "fail",
+            CompletionType::Info => "info",
+        };
+        let OperationRow { id, start_ns, .. } = row;
+        let client = columns.interned.clients.get(&row.client).map_or(row.client.to_string(), format_interned);
+        let _ = writeln!(
+            text,
+            "{{\"id\":{id},\"client\":{client},\"key\":{key},\"op\":{call},\"start\":{start_ns},\"end\":{end},\"status\":\"{status}\"}}"
+        );
+    }
+    text
+}

@@ -1,0 +1,434 @@
+//! Tests of the input variants seen in practice, and of histories that must not be mistaken for register histories.
+
+use super::{
+    ColumnarHistory, CompletionType, HistoryFormat, InternedValue, NEVER_NS, ParsedHistory, RegisterCall,
+    assert_rejected, detect_format, parse_history, parse_register_history, verdict,
+};
+use super::{register, write_jepsen, write_json, write_porcupine};
+use crate::history::formats::{Edn, RawHistory};
+
+/// A write of 1 and a read that returns 7.
+const EVENTS: [&str; 4] = ["0 :invoke :write 1", "0 :ok :write 1", "1 :invoke :read nil", "1 :ok :read 7"];
+
+fn lines(prefix: &str, separator: &str) -> String {
+    EVENTS.map(|event| format!("{prefix}{}\n", event.replace(' ', separator))).concat()
+}
+
+fn raw(text: &str) -> RawHistory {
+    let Ok(ParsedHistory::Events(history)) = parse_history(text.as_bytes(), None) else {
+        panic!("expected events: {text}")
+    };
+    history
+}
+
+/// The read of an unwritten value is detected in every format that Jepsen and Maelstrom print.
+#[test]
+fn logs_are_parsed_with_any_line_prefix() {
+    let formats = [
+        lines("INFO  jepsen.util - ", "\t"),
+        lines("INFO [2024-01-05 10:11:12,345] jepsen worker 0 - jepsen.util ", "\t"),
+        lines("2024-01-05 10:11:12,345{GMT}\tINFO\t[jepsen worker 0] jepsen.util: ", "\t"),
+        lines("2024-01-05T10:11:12.345Z INFO [2024-01-05 10:11:12,345] jepsen worker 0 - jepsen.util ", "  "),
+        lines("", "\t"),
+        lines("", "   "),
+        lines("", "\t").replace('\n', "\r\n"),
+        lines("    17\t", " "),
+        format!("\u{feff}{}", lines("", "\t")),
+        format!("Testing etcd\n\n{{:perf 3}}\nINFO jepsen.core - Begins\n{}", lines("INFO jepsen.util - ", "\t")),
+    ];
+    for text in formats {
+        assert_eq!(detect_format(text.as_bytes()), Some(HistoryFormat::Log), "{text}");
+        let columns = parse_register_history(text.as_bytes(), None).unwrap();
+        let calls: Vec<RegisterCall> = columns.rows().map(|row| row.call).collect();
+        assert_eq!(calls, [RegisterCall::Put(1), RegisterCall::Get(Some(7))], "{text}");
+        assert_eq!(verdict(&columns), Some(false));
+    }
+}
+
+/// The colon of `:nemesis` must not be taken for the colon after the logger name.
+#[test]
+fn nemesis_events_are_parsed_from_logs() {
+    for logger in ["jepsen.util ", "jepsen.util: ", "jepsen.util - "] {
+        let nemesis = format!("INFO {logger}:nemesis\t:info\t:start\tnil\n");
+        let columns =
+            parse_register_history((nemesis + &lines(&format!("INFO {logger}"), "\t")).as_bytes(), None).unwrap();
+        assert_eq!((columns.len(), columns.nemesis_events.len(), verdict(&columns)), (2, 1, Some(false)), "{logger}");
+    }
+}
+
+/// A trailing `1` may be a truncated `12`.
+#[test]
+fn possibly_truncated_result_is_rejected() {
+    let log = lines("", "\t");
+    assert_rejected(log.trim_end(), 4, "may be truncated");
+    for complete in ["nil", "[7]", "\"7\"", "7\t:late"] {
+        let log = log.replace("read\t7", &format!("read\t{complete}"));
+        let history = parse_history(log.trim_end().as_bytes(), None);
+        assert!(history.is_ok(), "{complete}: {history:?}");
+    }
+}
+
+/// A valid log is followed by a read of the unwritten value 7. Skipping that line would hide the violation.
+#[test]
+fn possible_event_is_never_skipped() {
+    let log = lines("INFO [2024-01-05 10:11:12,345] jepsen worker 0 - jepsen.util ", "\t").replace('7', "1");
+    let entry = "INFO [2024-01-05 10:11:12,345] jepsen worker 0 - jepsen.";
+    assert_rejected(&format!("{log}INFO jepsen.util 1\t:begin\t:read\tnil\n"), 5, "expected :invoke");
+    assert_rejected(&format!("{log}INFO jepsen.util 1\t:invoke\t:read\t[\n"), 5, "never closed");
+    assert_rejected(&format!("{log}INFO jepsen.util 1\t:invoke\n"), 5, "operation's name");
+    assert_rejected(&format!("{log}1 invoke read nil\n"), 5, "expected :invoke");
+    let read = "{:process 1, :type :ok, :f :read, :value 7}";
+    let json = r#"{"process": 1, "type": "ok", "f": "read", "value": 7}"#;
+    let json_line = r#"{"client":1,"key":0,"op":"get","out":7,"start":5,"end":6,"status":"ok"}"#;
+    let porcupine =
+        r#"[{"ClientId":0,"Input":{"op":0,"key":"x"},"Call":0,"Output":{"value":"7","ok":true},"Return":1}]"#;
+    for event in [
+        read.to_owned(),
+        format!("  {read}"),
+        format!("\t{read}"),
+        format!("({read})"),
+        format!("[ {read}"),
+        format!("#knossos.op.Op{read}"),
+        read.replace(", ", ",\n "),
+        read.replace('}', ""),
+        format!("{entry}util {read}"),
+        format!("{entry}core {read}"),
+        format!("  {json},"),
+        json.replace("process", "Process").replace("type", "Type"),
+        format!(" {json_line}"),
+        porcupine.to_owned(),
+        format!("{entry}util 1, :ok, :read, 7"),
+        "1,:ok,:read,7".to_owned(),
+        "1;ok;read;7".to_owned(),
+        "1 read ok 7".to_owned(),
+        "[1 :ok :read 7]".to_owned(),
+        "[1, \"ok\", \"read\", 7]".to_owned(),
+        "alice :ok :read 7".to_owned(),
+        "alice, :okay, :read, 7".to_owned(),
+        format!("{entry}util alice\t:okay\t:read\t7"),
+        format!("{entry}util 2 :okay :read 7"),
+        "process=1 status=ok op=read value=7".to_owned(),
+        "2024/01/05 10:11:12 client=1 status=ok op=read value=7".to_owned(),
+        "[2024-01-05 10:11:12] 1 ok read 7".to_owned(),
+        "Jan  5 10:11:12 host app[12]: 1 ok read 7".to_owned(),
+        "time=2024-01-05T10:11:12Z level=INFO msg=done client=1 status=ok op=read value=7".to_owned(),
+        "{'process': 1, 'type': 'ok', 'f': 'read', 'value': 7}".to_owned(),
+        "('ok', 'read', 1, 7)".to_owned(),
+        "Event { process: 1, kind: Ok, f: Read, value: 7 }".to_owned(),
+        r#"{"message":"1\t:ok\t:read\t7","logger_name":"jepsen.util"}"#.to_owned(),
+        r#"{"message":"1 :ok :read 7","logger_name":"jepsen.util"}"#.to_owned(),
+        r#"{"log":{"message":"client=1 status=ok op=read value=7"}}"#.to_owned(),
+        r#"node1 | {"message":"1 :ok :read 7"}"#.to_owned(),
+        format!("{{:valid? true}} {read}"),
+        format!("{{:valid?\n true}}\n{read}"),
+        format!("# what follows\n{read}"),
+    ] {
+        let text = format!("{log}{event}\n");
+        let error = parse_history(text.as_bytes(), None).expect_err(&text);
+        assert!(error.line > 4 && error.reason.contains("a different format"), "{text}{error}");
+    }
+    assert_rejected(&format!("{}hello\n", lines("", "\t")), 5, "expected an event");
+    let logstash = |event: &str| format!("{{\"message\":\"{event}\",\"logger_name\":\"jepsen.util\"}}\n");
+    assert_rejected(&EVENTS.map(|event| logstash(&event.replace(' ', "\\t"))).concat(), 1, "jq -r");
+    assert_rejected(&format!("{{:process 1, :type :invoke, :f :read, :value 7}}\n{log}"), 2, "expected an event map");
+    assert_rejected("[{\"type\":\"invoke\",\"f\":\"read\",\"process\":0},", 1, "never closed");
+    assert_rejected("{\"traceEvents\": []}", 1, "neither events nor operations");
+    assert_rejected("[[{:type :invoke}]]", 1, "expected an event map");
+}
+
+/// Covers the other output of Jepsen, Maelstrom and their nodes, including results that quote events.
+#[test]
+fn non_event_log_lines_are_skipped() {
+    let log = lines("INFO [2024-01-05 10:11:12,345] jepsen worker 0 - jepsen.util ", "\t");
+    let others = "Testing etcd
+INFO [2024-01-05 10:11:12,345] jepsen test runner - jepsen.core Running test:
+ {:concurrency 5, :generator [{:f :read, :value nil} #object[jepsen.core$r 0x1 \"r\"]],
+  :nodes [\"n1\" \"n2\"]}
+2024-01-05 10:11:12,345{GMT}\tINFO\t[n1 stderr] maelstrom.process: Received {\"type\": \"read\", \"msg_id\": 3}
+WARN [2024-01-05 10:11:12,345] jepsen worker 3 - jepsen.core Process 3 crashed
+java.net.SocketTimeoutException: Read timed out
+\tat java.net.SocketInputStream.read(SocketInputStream.java:171)
+INFO [2024-01-05 10:11:12,345] main - jepsen.core (an open bracket
+2024/01/05 10:11:12 INFO read timeout on client 3
+";
+    let results =
+        "INFO [2024-01-05 10:11:12,345] jepsen test runner - jepsen.core {:stats {:valid? true, :ok-count 28},
+ :linear
+ {:valid? false,
+  :configs
+  ({:model {:value 0},
+    :last-op
+    {:process 0,
+     :type :ok,
+     :f :write,
+     :value 0}
+    :pending [{:process 0, :type :invoke, :f :write, :value 0}]}),
+  :final-paths ()},
+ :valid? false}
+
+
+{\"message\": \"Everything looks good\", \"logger_name\": \"jepsen.core\", \"level\": \"INFO\"}
+Analysis invalid! (\u{ff89}\u{ca5}\u{76ca}\u{ca5}\u{ff09}\u{ff89} \u{253b}\u{2501}\u{253b}
+";
+    let columns = parse_register_history(format!("{others}{log}{results}").as_bytes(), None).unwrap();
+    assert_eq!((columns.len(), verdict(&columns)), (2, Some(false)));
+}
+
+/// A missing value is not the same as nil, because a log may end in the middle of a line.
+#[test]
+fn completion_without_value_is_rejected() {
+    let event = |kind: &str, f: &str, rest: &str| format!("{{:process 1, :type :{kind}, :f :{f}{rest}}}\n");
+    let write = event("invoke", "write", ", :value 1") + &event("ok", "write", "");
+    assert_rejected(&(write.clone() + &event("invoke", "read", "") + &event("ok", "read", "")), 4, "has no value");
+    assert_rejected(&(event("invoke", "read", "") + &event("ok", "read", ", :val 7") + &write), 2, "has no value");
+    assert_rejected(
+        &(event("invoke", "write", ", :val 1") + &event("ok", "write", ", :val 1")),
+        1,
+        "has no value in either",
+    );
+    assert_rejected(&(event("invoke", "dequeue", "") + &event("ok", "dequeue", "")), 2, "has no value");
+    assert_eq!(parse_register_history((write + &event("invoke", "read", "")).as_bytes(), None).unwrap().len(), 2);
+    let json = r#"{"process":0,"type":"invoke","f":"read"} {"process":0,"type":"ok","f":"read","output":7}"#;
+    assert_rejected(json, 1, "has no value");
+    for prefix in ["", "INFO jepsen.util ", "INFO jepsen.util - "] {
+        let log = lines(prefix, "\t");
+        assert_rejected(log.trim_end().strip_suffix("\t7").unwrap(), 4, "has no value");
+        assert_rejected(log.trim_end().strip_suffix('7').unwrap(), 4, "has no value");
+    }
+    let porcupine = |op: u32, output: &str| {
+        format!(
+            "[{{\"ClientId\":0,\"Input\":{{\"op\":{op},\"key\":\"x\",\"value\":\"1\",\"expected\":null}},\"Call\":0,\"Output\":{output},\
+             \"Return\":1}}]"
+        )
+    };
+    for output in ["{\"Value\":\"7\"}", "null", "{}"] {
+        assert_rejected(&porcupine(0, output), 1, "`value` is missing");
+        assert_rejected(&porcupine(2, output), 1, "`ok` is missing");
+    }
+    assert!(parse_register_history(porcupine(0, "{\"unknown\":true}").as_bytes(), None).is_ok());
+    assert!(parse_register_history(porcupine(1, "{}").as_bytes(), None).is_ok());
+}
+
+/// The order of the elements of a set or map is irrelevant.
+#[test]
+fn sets_and_maps_are_equal_in_any_order() {
+    for (written, read) in [("#{1 2}", "#{2 1}"), ("{:a 1 :b 2}", "{:b 2, :a 1}"), ("[{:a #{1 2}}]", "({:a #{2 1}})")] {
+        let event =
+            |kind: &str, f: &str, value: &str| format!("{{:process 1, :type :{kind}, :f :{f}, :value {value}}}");
+        let text = event("invoke", "write", written)
+            + &event("ok", "write", written)
+            + &event("invoke", "read", "nil")
+            + &event("ok", "read", read);
+        assert_eq!(verdict(&register(&text)), Some(true), "{text}");
+    }
+}
+
+/// Errors and nemesis values can be anything that Clojure prints.
+#[test]
+fn unreadable_clojure_objects_are_skipped() {
+    let log = "jepsen.util - :nemesis\t:info\t:start\t#<Exception java.io.IOException: no [route>\n\
+               jepsen.util - :nemesis\t:info\t:start\t{:a\n\
+               jepsen.util - 0\t:invoke\t:write\t1\n\
+               jepsen.util - 0\t:info\t:write\t1\t#<Exception refused {>\n";
+    let columns = parse_register_history(log.as_bytes(), None).unwrap();
+    assert_eq!((columns.len(), columns.nemesis_events.len()), (1, 1));
+    let event =
+        "{:type :invoke, :f :write, :value 1, :process 0, :error #<Exception no [route>, :cause ##NaN, :at \\]}";
+    assert_eq!(parse_register_history(event.as_bytes(), None).unwrap().len(), 1);
+}
+
+/// elle-cli reads JSON events, either in an array or one per line.
+#[test]
+fn json_events_are_parsed_as_json() {
+    let events = r#"{"process":0,"type":"invoke","f":"write","value":1,"time":-1},
+        {"process":0,"type":"ok","f":"write","value":1},
+        {"process":"nemesis","type":"info","f":"crash","value":null},
+        {"process":1,"type":"invoke","f":"read","value":null},
+        {"process":1,"type":"ok","f":"read","value":"\u0031\ud83d\ude00"}"#;
+    for text in [format!("[{events}]"), format!("[\n  {events}\n]\n"), events.replace("},", "}")] {
+        assert_eq!(detect_format(text.as_bytes()), Some(HistoryFormat::Json));
+        let columns = parse_register_history(text.as_bytes(), None).unwrap();
+        assert_eq!((columns.len(), columns.nemesis_events[0].name.as_str()), (2, "crash"));
+        assert_eq!(columns.interned.values.values().next(), Some(&InternedValue::Text("1\u{1f600}".to_owned())));
+    }
+}
+
+#[test]
+fn any_process_other_than_nemesis_is_a_client() {
+    let event = |process: &str, rest: &str| format!("{{:process {process}, {rest}}}\n");
+    let mut text = event("\"alice\"", ":type :invoke, :f :write, :value 1");
+    text += &event(":nemesis", ":type :info, :f :start, :value :majority");
+    text += &event(":bob", ":type :invoke, :f :read, :value nil");
+    text += &event("-1", ":type :invoke, :f :read");
+    text += &event("\"alice\"", ":type :ok, :f :write, :value 1");
+    text += &event(":nemesis", ":type :info, :f :start, :value [:cut {\"n1\" #{\"n2\"}}]");
+    text += &event(":bob", ":type :ok, :f :read, :value 2");
+    let columns = parse_register_history(text.as_bytes(), None).unwrap();
+    let clients: Vec<String> = columns.clients.iter().map(|client| columns.format_client(*client)).collect();
+    assert_eq!(clients, ["client alice", "client :bob", "client -1"]);
+    assert_eq!(columns.nemesis_events.iter().map(|mark| mark.name.as_str()).collect::<Vec<_>>(), ["start :majority"]);
+    assert_eq!(verdict(&columns), Some(false));
+    // Client names and nemesis events survive a round trip.
+    assert_eq!(
+        parse_register_history(write_json(&columns).as_bytes(), None).unwrap().interned.clients,
+        columns.interned.clients
+    );
+    let reparsed = parse_register_history(write_jepsen(&columns).as_bytes(), None).unwrap();
+    assert_eq!((reparsed.interned.clients, reparsed.nemesis_events.len()), (columns.interned.clients, 1));
+}
+
+#[test]
+fn ambiguous_history_is_not_checked_as_a_register() {
+    let events = |f: &str, argument: &str, result: &str| {
+        format!(
+            "{{:process 0, :type :invoke, :f {f}, :value {argument}}}\n{{:process 0, :type :ok, :f {f}, :value {result}}}\n"
+        )
+    };
+    let write = events(":write", "1", "1");
+    for (text, line, model) in [
+        (events(":enqueue", "1", "1"), 1, "--model queue"),
+        (write.clone() + &events(":add", "1", "1"), 3, "--model set or --model counter"),
+        (events(":txn", "[[:r 1 nil]]", "[[:r 1 [2]]]"), 1, "--model list-append"),
+        (events(":read", "nil", "{:alice 10, :bob 10}"), 1, "bank"),
+        (write.clone() + &events(":read", "nil", "#{1 2}"), 3, "set"),
+        (events(":read", "nil", "5"), 1, "counter"),
+        (events(":write", "[7 [nil 3]]", "[7 [1 3]]"), 1, "versioned-register"),
+        (events(":write", "3", "17"), 1, "returned 17"),
+        (events(":put", "3", "3"), 1, "queue"),
+        (events(":append", "3", "3"), 1, "a string"),
+    ] {
+        let error = parse_register_history(text.as_bytes(), None).expect_err(&text);
+        assert!(
+            error.line == line && error.reason.contains("--model") && error.reason.contains(model),
+            "{text}{error}"
+        );
+    }
+    // An explicit choice of the register model is trusted.
+    assert_eq!(verdict(&register(&events(":read", "nil", "5"))), Some(false));
+    assert_eq!(verdict(&register(&(write + &events(":write", "3", "17")))), Some(true));
+    // For an unknown operation, the error suggests renaming it instead of choosing a model.
+    assert_rejected(&events(":push", "3", "3"), 1, "rename it");
+    assert_rejected(&events(":cas", "[\"k\" nil \"a\"]", "[\"k\" nil \"a\"]"), 1, "[key [old new]]");
+}
+
+/// Treating such a history as a single register would merge all keys.
+#[test]
+fn operation_without_key_is_reported() {
+    let event = |kind: &str, f: &str, value: &str| format!("{{:process 1, :type :{kind}, :f :{f}, :value {value}}}\n");
+    let keyed = event("invoke", "write", "[7 1]")
+        + &event("ok", "write", "[7 1]")
+        + &event("invoke", "read", "[7 nil]")
+        + &event("ok", "read", "[7 1]");
+    assert_eq!(raw(&keyed).operations[1].result, Edn::Integer(1));
+    for plain in ["nil", "5"] {
+        let f = if plain == "nil" { "read" } else { "write" };
+        let text = keyed.clone() + &event("invoke", f, plain) + &event("fail", f, plain);
+        assert_rejected(&text, 5, "has no key, but the read at line 3 has one: [7 nil]");
+    }
+    assert_rejected(&keyed.replace("[7 nil]", "nil"), 1, "if 7 is a key, every operation needs one");
+}
+
+#[test]
+fn write_value_may_come_from_the_completion() {
+    let event = |process: u32, kind: &str, f: &str, value: &str| {
+        format!("{{:process {process}, :type :{kind}, :f :{f}, :value {value}}}\n")
+    };
+    let chosen = event(0, "invoke", "write", "nil") + &event(0, "ok", "write", "17");
+    let read = event(2, "invoke", "read", "nil") + &event(2, "ok", "read", "17");
+    assert_eq!(verdict(&register(&(chosen.clone() + &read))), Some(true));
+    // The completion that would report the value is missing.
+    let lost = event(1, "invoke", "write", "nil") + &event(1, "info", "write", "nil");
+    assert_rejected(&(chosen + &lost + &read), 3, "this indeterminate write is unknown");
+    assert_eq!(register(&lost).row(0).call, RegisterCall::Delete);
+}
+
+#[test]
+fn update_that_returns_false_is_rejected() {
+    for (f, argument) in [("acquire", "nil"), ("cas", "[1 2]"), ("add", "1")] {
+        let event = |kind: &str, value: &str| format!("{{:process 0, :type :{kind}, :f :{f}, :value {value}}}\n");
+        let text = event("invoke", argument) + &event("ok", "false");
+        let error = parse_history(text.as_bytes(), None).expect_err(&text);
+        assert!(error.line == 1 && error.reason.contains("use :fail"), "{text}{error}");
+    }
+}
+
+/// Events of any data type are preserved, with keys separated from values.
+#[test]
+fn raw_history_keeps_arguments_and_results() {
+    let text = "{:process 3, :type :invoke, :f :dequeue, :value [:q nil], :time 5}
+        {:process 4, :type :invoke, :f :enqueue, :value [:q 8], :time 6}
+        {:process 3, :type :ok, :f :dequeue, :value [:q 8], :time 9}
+        {:process 4, :type :info, :f :enqueue, :value [:q 8], :error :timeout}";
+    let history = raw(text);
+    let [dequeue, enqueue] = &history.operations[..] else { panic!("{history:?}") };
+    assert_eq!((&*dequeue.f, dequeue.line, dequeue.process), ("dequeue", 1, 3));
+    assert_eq!((dequeue.key.as_ref(), &dequeue.argument), (Some(&Edn::Keyword("q".to_owned())), &Edn::Nil));
+    assert_eq!((&dequeue.result, dequeue.start_ns, dequeue.end_ns), (&Edn::Integer(8), 5, 9));
+    assert_eq!(
+        (&enqueue.argument, enqueue.completion, enqueue.end_ns),
+        (&Edn::Integer(8), CompletionType::Info, NEVER_NS)
+    );
+    // A transaction with two micro-operations is not a key-value pair.
+    let txn = "{:process 3, :type :invoke, :value [[:r 1 nil] [:append 2 3]]}";
+    let history = raw(txn);
+    assert_eq!((&*history.operations[0].f, history.operations[0].key.as_ref()), ("txn", None));
+}
+
+#[test]
+fn porcupine_round_trip_preserves_calls_and_verdict() {
+    for seed in 0..8 {
+        let config = super::GeneratorConfig { stale: seed % 2 == 1, ..super::CONFIG };
+        let columns = super::generate_history(config, seed);
+        let reparsed = parse_register_history(write_porcupine(&columns).as_bytes(), None).unwrap();
+        let calls =
+            |columns: &ColumnarHistory| columns.rows().map(|row| (row.client, row.key, row.call)).collect::<Vec<_>>();
+        assert_eq!(calls(&reparsed), calls(&columns));
+        assert_eq!(verdict(&reparsed), Some(seed % 2 == 0), "seed {seed}");
+    }
+}
+
+/// 0.10 equals 0.1, and JSON does not distinguish 1.0 from 1.
+#[test]
+fn equal_numbers_are_the_same_value() {
+    let events = |written: &str, result: &str| {
+        format!(
+            "{{\"process\":0,\"type\":\"invoke\",\"f\":\"write\",\"value\":{written}}}\n\
+             {{\"process\":0,\"type\":\"ok\",\"f\":\"write\",\"value\":{written}}}\n\
+             {{\"process\":0,\"type\":\"invoke\",\"f\":\"read\",\"value\":null}}\n\
+             {{\"process\":0,\"type\":\"ok\",\"f\":\"read\",\"value\":{result}}}\n"
+        )
+    };
+    for (written, result, is_same) in [
+        ("0.10", "0.1", true),
+        ("1.0", "1", true),
+        ("2e3", "2000", true),
+        ("0.1", "0.2", false),
+        ("1766611234.123456789", "1766611234.123456790", false),
+        ("9223372036854775808", "9223372036854775809", false),
+    ] {
+        assert_eq!(verdict(&register(&events(written, result))), Some(is_same), "{written} {result}");
+    }
+    // EDN distinguishes 1.0 from 1.
+    assert_ne!(raw("{:process 0, :type :invoke, :f :write, :value 1.0}").operations[0].argument, Edn::Integer(1));
+}
+
+/// `:timed-out` is not a value in any format, and the write may have taken effect.
+#[test]
+fn timed_out_value_is_indeterminate() {
+    let text = "{:process 0, :type :invoke, :f :write, :value [7 5]}
+        {:process 0, :type :fail, :f :write, :value [7 :timed-out]}
+        {:process 1, :type :invoke, :f :read, :value [7 nil]}
+        {:process 1, :type :ok, :f :read, :value [7 5]}";
+    assert_eq!(verdict(&register(text)), Some(true));
+}
+
+/// Two locks with different vector keys are distinct.
+#[test]
+fn keys_may_be_vectors() {
+    let acquire = |process: u32, key: &str| {
+        let event = |kind: &str| format!("{{:process {process}, :type :{kind}, :f :acquire, :value [{key} nil]}}\n");
+        event("invoke") + &event("ok")
+    };
+    let history = raw(&(acquire(0, "[:l 1]") + &acquire(1, "[:l 2]")));
+    assert_ne!(history.operations[0].key, history.operations[1].key);
+}

@@ -1,0 +1,351 @@
+//! Leadership intervals: which node acted as leader for which keys, and when. Used by the split-brain check and for
+//! comparing systems.
+//!
+//! A node acts as leader from its `Role` event until its next `Role` event for the same scope, or until it crashes.
+//! This reflects only the node's own belief. Two nodes that both believe they are leader do not by themselves
+//! constitute split-brain, since a deposed leader legitimately does so for a while.
+
+use crate::cold_sort::ColdSort;
+use crate::history::{History, Operation};
+use schism_trace::{EventKind, HostId, HostSet, KeyScope, Role, Trace};
+use std::collections::BTreeMap;
+
+/// An interval in which one node acted as leader of one scope in one term.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct LeaderTenure {
+    /// The node that acted as leader.
+    pub node: HostId,
+    /// The keys for which the node was leader.
+    pub scope: KeyScope,
+    /// The node's term or epoch.
+    pub term: u64,
+    /// The start of the tenure, in nanoseconds.
+    pub from_ns: u64,
+    /// The end of the tenure in nanoseconds, or the end of the trace if the node was still leader.
+    pub until_ns: u64,
+}
+
+/// Returns all leader tenures in a sorted trace, ordered by end time.
+pub fn tenures(trace: &Trace) -> Vec<LeaderTenure> {
+    let mut open: BTreeMap<(HostId, KeyScope), LeaderTenure> = BTreeMap::new();
+    let mut tenures = Vec::new();
+    let end_ns = trace.events.last().map_or(0, |event| event.t_ns);
+    for event in &trace.events {
+        let node = event.host;
+        match event.kind {
+            EventKind::Role { role, scope, term } => {
+                if let Some(tenure) = open.remove(&(node, scope)) {
+                    tenures.push(LeaderTenure { until_ns: event.t_ns, ..tenure });
+                }
+                if role == Role::Leader {
+                    let tenure = LeaderTenure { node, scope, term, from_ns: event.t_ns, until_ns: end_ns };
+                    open.insert((node, scope), tenure);
+                }
+            }
+            EventKind::Crash => {
+                let ended: Vec<_> = open.keys().filter(|(host, _)| *host == node).copied().collect();
+                let ended = ended.iter().filter_map(|key| open.remove(key));
+                tenures.extend(ended.map(|tenure| LeaderTenure { until_ns: event.t_ns, ..tenure }));
+            }
+            _ => {}
+        }
+    }
+    tenures.extend(open.into_values());
+    tenures
+}
+
+/// An interval in which two or more nodes acted as leader for the same keys.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct LeaderOverlap {
+    /// The start of the overlap, in nanoseconds.
+    pub from_ns: u64,
+    /// The end of the overlap, in nanoseconds.
+    pub until_ns: u64,
+    /// The nodes that acted as leader.
+    pub nodes: HostSet,
+}
+
+/// Returns all overlaps between leader tenures in a sorted trace, in chronological order. A new overlap starts whenever
+/// the set of nodes changes.
+pub fn overlaps(trace: &Trace) -> Vec<LeaderOverlap> {
+    tenure_overlaps(tenures(trace))
+}
+
+fn tenure_overlaps(tenures: impl IntoIterator<Item = LeaderTenure>) -> Vec<LeaderOverlap> {
+    // Each edge is (time, scope, node, +1 or -1). Count per node, because a new term may open before or after the old
+    // one closes.
+    let mut edges: Vec<(u64, KeyScope, HostId, i32)> = Vec::new();
+    for LeaderTenure { node, scope, from_ns, until_ns, .. } in tenures {
+        edges.push((from_ns, scope, node, 1));
+        edges.push((until_ns, scope, node, -1));
+    }
+    edges.cold_sort();
+    let mut acting: BTreeMap<KeyScope, BTreeMap<HostId, i32>> = BTreeMap::new();
+    let mut overlaps: Vec<LeaderOverlap> = Vec::new();
+    let mut last_ns = 0;
+    for (t_ns, scope, node, change) in edges {
+        let nodes = concurrent_leaders(&acting);
+        if !nodes.is_empty() && t_ns > last_ns {
+            match overlaps.last_mut().filter(|last| last.until_ns == last_ns && last.nodes == nodes) {
+                Some(last) => last.until_ns = t_ns,
+                None => overlaps.push(LeaderOverlap { from_ns: last_ns, until_ns: t_ns, nodes }),
+            }
+        }
+        last_ns = t_ns;
+        *acting.entry(scope).or_default().entry(node).or_default() += change;
+    }
+    overlaps
+}
+
+/// Returns the nodes that share leadership of some scope with another node.
+fn concurrent_leaders(acting: &BTreeMap<KeyScope, BTreeMap<HostId, i32>>) -> HostSet {
+    let active_nodes = |counts: &BTreeMap<HostId, i32>| -> HostSet {
+        counts.iter().filter(|(_, count)| **count > 0).map(|(node, _)| *node).collect()
+    };
+    acting.values().map(active_nodes).filter(|nodes| nodes.len() > 1).fold(HostSet::EMPTY, HostSet::union)
+}
+
+/// Returns the total duration of `overlaps`, in nanoseconds.
+pub fn total_duration_ns(overlaps: &[LeaderOverlap]) -> u64 {
+    overlaps.iter().map(|overlap| overlap.until_ns - overlap.from_ns).sum()
+}
+
+/// Counts the operations that each node acknowledged during the overlaps in which it took part.
+///
+/// Third-party nodes do not record acknowledgements. For them, this counts the responses that clients received, at the
+/// time of receipt.
+pub fn acks_during_overlaps(overlaps: &[LeaderOverlap], history: &History, trace: &Trace) -> BTreeMap<HostId, u64> {
+    let mut acknowledged: BTreeMap<HostId, u64> =
+        overlaps.iter().flat_map(|overlap| overlap.nodes.iter()).map(|node| (node, 0)).collect();
+    let recorded = trace.events.iter().filter(|event| matches!(event.kind, EventKind::Acknowledge { .. }));
+    let mut acks: Vec<(HostId, u64)> = recorded.map(|event| (event.host, event.t_ns)).collect();
+    if acks.is_empty() {
+        let response = |operation: &Operation| Some((operation.acknowledger()?.node, operation.end_ns));
+        acks = history.operations.iter().filter_map(response).collect();
+    }
+    for (node, t_ns) in acks {
+        if overlap_at(overlaps, node, t_ns).is_some() {
+            *acknowledged.entry(node).or_insert(0) += 1;
+        }
+    }
+    acknowledged
+}
+
+/// Returns the time during which two nodes both acknowledged writes as leaders for the same keys, in nanoseconds.
+///
+/// Within a [`LeaderOverlap`], a node counts from the response to its first acknowledged write until the invocation of
+/// its last. A deposed Raft leader therefore never counts: it may still respond to an old write, but it cannot commit a
+/// write that was invoked after its successor's first acknowledgement.
+pub fn concurrent_writers_ns(overlaps: &[LeaderOverlap], history: &History) -> u64 {
+    // The first response and the last invocation for each overlap, node and term.
+    let mut spans: BTreeMap<(usize, HostId, u64), (u64, u64)> = BTreeMap::new();
+    for write in history.operations.iter().filter(|operation| operation.is_acknowledged_write()) {
+        let Some(by) = write.acknowledger() else { continue };
+        if let Some(overlap) = overlap_at(overlaps, by.node, write.end_ns) {
+            let (from_ns, until_ns) = spans.entry((overlap, by.node, by.term)).or_insert((u64::MAX, 0));
+            (*from_ns, *until_ns) = (write.end_ns.min(*from_ns), write.start_ns.max(*until_ns));
+        }
+    }
+    let spans = spans.into_iter().filter(|(_, (from_ns, until_ns))| from_ns < until_ns);
+    let writing = spans.map(|((_, node, term), (from_ns, until_ns))| LeaderTenure {
+        node,
+        scope: KeyScope::All,
+        term,
+        from_ns,
+        until_ns,
+    });
+    total_duration_ns(&tenure_overlaps(writing))
+}
+
+/// Returns the index of the overlap that involves `node` at `t_ns`.
+fn overlap_at(overlaps: &[LeaderOverlap], node: HostId, t_ns: u64) -> Option<usize> {
+    let index = overlaps.partition_point(|overlap| overlap.until_ns <= t_ns);
+    overlaps.get(index).filter(|overlap| overlap.from_ns <= t_ns && overlap.nodes.contains(node)).map(|_| index)
+}
+
+/// Counts how often leadership of a scope moved to a different node. The first leader of a scope does not count.
+pub fn count_leader_changes(trace: &Trace) -> u64 {
+    let mut last: BTreeMap<KeyScope, HostId> = BTreeMap::new();
+    let mut changes = 0;
+    for event in &trace.events {
+        if let EventKind::Role { role: Role::Leader, scope, .. } = event.kind {
+            let previous = last.insert(scope, event.host);
+            changes += u64::from(previous.is_some_and(|previous| previous != event.host));
+        }
+    }
+    changes
+}
+
+/// Returns the number of operations that each node acknowledged, keyed by node name. Includes nodes with none.
+pub fn acks_by_node(history: &History, trace: &Trace) -> BTreeMap<String, u64> {
+    let mut acks: BTreeMap<String, u64> = trace.node_ids().map(|node| (trace.name(node).to_owned(), 0)).collect();
+    for by in history.operations.iter().filter_map(|operation| operation.acknowledger()) {
+        *acks.entry(trace.name(by.node).to_owned()).or_default() += 1;
+    }
+    acks
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use schism_trace::Event;
+
+    fn trace(steps: &[(u64, u16, EventKind)]) -> Trace {
+        let event = |(seq, (t_ns, host, kind)): (usize, &(u64, u16, EventKind))| Event {
+            t_ns: *t_ns,
+            host: HostId(*host),
+            seq: seq as u32,
+            kind: *kind,
+        };
+        let names = ["world", "n1", "n2", "n3"].map(str::to_owned).to_vec();
+        Trace { names, nodes: 3, events: steps.iter().enumerate().map(event).collect(), ..Trace::default() }
+    }
+
+    fn overlap_ns(trace: &Trace) -> u64 {
+        total_duration_ns(&overlaps(trace))
+    }
+
+    fn role(role: Role, shard: u16, term: u64) -> EventKind {
+        EventKind::Role { role, scope: KeyScope::Shard(shard), term }
+    }
+
+    #[test]
+    fn overlap_requires_same_scope_and_ends_on_crash() {
+        use Role::{Follower, Leader};
+        let overlapping = trace(&[
+            (10, 1, role(Leader, 0, 1)),
+            (20, 2, role(Leader, 1, 1)), // another shard
+            (30, 2, role(Leader, 0, 2)),
+            (40, 1, role(Follower, 0, 1)),
+            (50, 1, role(Leader, 0, 3)),
+            (55, 2, EventKind::Crash),
+            (90, 1, EventKind::Crash),
+        ]);
+        assert_eq!(overlap_ns(&overlapping), 10 + 5);
+        assert_eq!(count_leader_changes(&overlapping), 2, "shard 0 moves from n1 to n2 and back; shard 1 never moves");
+        let new_term = trace(&[(10, 1, role(Leader, 0, 1)), (20, 1, role(Leader, 0, 2)), (30, 1, EventKind::Crash)]);
+        assert_eq!(overlap_ns(&new_term), 0, "a node does not overlap with itself");
+        assert_eq!(count_leader_changes(&new_term), 0);
+        let handed_over =
+            trace(&[(10, 1, role(Leader, 0, 1)), (20, 1, role(Follower, 0, 1)), (20, 2, role(Leader, 0, 2))]);
+        assert_eq!(overlap_ns(&handed_over), 0);
+        let handed_back = trace(&[
+            (10, 2, role(Leader, 0, 1)),
+            (20, 2, role(Follower, 0, 1)),
+            (20, 1, role(Leader, 0, 2)),
+            (30, 1, EventKind::Crash),
+        ]);
+        assert_eq!(overlaps(&handed_back), [], "zero-length overlaps are ignored");
+    }
+
+    #[test]
+    fn acks_by_node_lists_every_node() {
+        use crate::history::{Acknowledger, OperationStatus};
+        let acked_by = |node| Operation {
+            id: 0,
+            client: 0,
+            request_id: schism_trace::kv::RequestId { session: 1, sequence: 1 },
+            op: schism_trace::kv::Op::Get { key: schism_trace::kv::Key(1) },
+            planned_ns: 0,
+            start_ns: 0,
+            end_ns: 1,
+            status: OperationStatus::Ok {
+                outcome: schism_trace::kv::Response::Value(None),
+                by: Some(Acknowledger { node: HostId(node), term: 1 }),
+            },
+            attempts: 1,
+        };
+        let history = History { operations: vec![acked_by(3), acked_by(1), acked_by(3)] };
+        let acks = BTreeMap::from([("n1".to_owned(), 1), ("n2".to_owned(), 0), ("n3".to_owned(), 2)]);
+        assert_eq!(acks_by_node(&history, &trace(&[])), acks);
+    }
+
+    #[test]
+    fn acknowledgements_count_only_during_overlap() {
+        use Role::{Follower, Leader};
+        let request_id = schism_trace::kv::RequestId { session: 1, sequence: 1 };
+        let ack = EventKind::Acknowledge { request_id, key: schism_trace::kv::Key(1), term: 1 };
+        let trace = trace(&[
+            (10, 1, role(Leader, 0, 1)),
+            (15, 1, ack),
+            (20, 2, role(Leader, 0, 1)),
+            (25, 1, ack),
+            (26, 2, ack),
+            (27, 2, ack),
+            (30, 1, role(Follower, 0, 1)),
+            (35, 2, ack),
+        ]);
+        let nodes = [HostId(1), HostId(2)].into_iter().collect();
+        assert_eq!(overlaps(&trace), [LeaderOverlap { from_ns: 20, until_ns: 30, nodes }]);
+        let acknowledged = acks_during_overlaps(&overlaps(&trace), &History::default(), &trace);
+        assert_eq!(acknowledged, BTreeMap::from([(HostId(1), 1), (HostId(2), 2)]));
+    }
+
+    #[test]
+    fn concurrent_writers_count_only_while_both_accept_new_writes() {
+        use crate::history::{Acknowledger, OperationStatus};
+        use schism_trace::kv::{Key, Op, RequestId, Response};
+        let put = |node: u16, start_ns: u64, end_ns: u64| Operation {
+            id: 0,
+            client: 0,
+            request_id: RequestId { session: 1, sequence: 1 },
+            op: Op::Put { key: Key(1), value: start_ns },
+            planned_ns: start_ns,
+            start_ns,
+            end_ns,
+            status: OperationStatus::Ok {
+                outcome: Response::Done,
+                by: Some(Acknowledger { node: HostId(node), term: u64::from(node) }),
+            },
+            attempts: 1,
+        };
+        let measure = |shard: u16, operations: &[Operation]| {
+            let roles =
+                [(10, 1, role(Role::Leader, 0, 1)), (20, 2, role(Role::Leader, shard, 2)), (99, 1, EventKind::Crash)];
+            concurrent_writers_ns(&overlaps(&trace(&roles)), &History { operations: operations.to_vec() })
+        };
+        let both = [put(1, 21, 22), put(2, 29, 30), put(1, 70, 71), put(2, 80, 81)];
+        assert_eq!(measure(0, &both), 40);
+        assert_eq!(measure(1, &both), 0, "the nodes lead different shards");
+        let late_response = [put(1, 21, 22), put(2, 29, 30), put(1, 25, 71), put(2, 80, 81)];
+        assert_eq!(measure(0, &late_response), 0, "n1 only responds late to an old write");
+        assert_eq!(measure(0, &[put(2, 29, 30), put(2, 80, 81)]), 0, "n1 acknowledges no writes");
+    }
+
+    #[test]
+    fn overlap_ends_when_node_set_changes() {
+        use Role::{Follower, Leader};
+        let trace = trace(&[
+            (10, 1, role(Leader, 0, 1)),
+            (20, 2, role(Leader, 0, 1)),
+            // Another shard and another term, but the same two nodes.
+            (25, 1, role(Leader, 1, 1)),
+            (25, 2, role(Leader, 1, 1)),
+            (28, 2, role(Leader, 0, 2)),
+            (30, 3, role(Leader, 0, 3)),
+            (40, 1, role(Follower, 0, 1)),
+            (40, 1, role(Follower, 1, 1)),
+            (50, 2, EventKind::Crash),
+        ]);
+        let spans: Vec<_> = overlaps(&trace)
+            .iter()
+            .map(|overlap| (overlap.from_ns, overlap.until_ns, overlap.nodes.to_string()))
+            .collect();
+        let expected = [(20, 30, "n1, n2"), (30, 40, "n1, n2, n3"), (40, 50, "n2, n3")];
+        assert_eq!(spans, expected.map(|(from_ns, until_ns, nodes)| (from_ns, until_ns, nodes.to_owned())));
+    }
+
+    #[test]
+    fn crash_ends_overlap_but_pause_does_not() {
+        let after = |stop, start| {
+            trace(&[
+                (10, 1, role(Role::Leader, 0, 1)),
+                (20, 1, stop),
+                (30, 2, role(Role::Leader, 0, 1)),
+                (40, 1, start),
+            ])
+        };
+        assert_eq!(overlap_ns(&after(EventKind::Crash, EventKind::Start)), 0);
+        assert_eq!(overlap_ns(&after(EventKind::Pause, EventKind::Resume)), 10);
+    }
+}

@@ -1,0 +1,178 @@
+//! Generates seeded histories for testing checkers: either linearizable, or with a single stale read.
+//!
+//! Each client runs one operation at a time, and each operation takes effect at one instant between its invocation and
+//! its response, so the history is linearizable by construction. A stale read is injected by making a read return a
+//! value that was overwritten before the read was invoked.
+
+use crate::history::ColumnarHistory;
+use crate::history::columnar::{CompletionType, NEVER_NS, OperationRow, RegisterCall};
+use rand::RngExt;
+use schism_trace::rng::{self, RngStream};
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+
+/// The parameters of a generated history.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct GeneratorConfig {
+    /// The number of operations.
+    pub operations: usize,
+    /// The number of clients. Almost all are busy at any time.
+    pub clients: usize,
+    /// The number of keys. Each operation chooses one uniformly at random.
+    pub keys: usize,
+    /// The fraction of indeterminate operations, in parts per million.
+    pub unknown_ppm: u32,
+    /// The mix of operation kinds.
+    pub mix: OperationMix,
+    /// The number of distinct values to write, or `None` to make every value unique.
+    pub values: Option<u64>,
+    /// Whether to inject one stale read. This guarantees a violation only if values are unique.
+    pub stale: bool,
+}
+
+/// The mix of operation kinds in a generated history.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum OperationMix {
+    /// 50% gets and 50% puts.
+    ReadWrite,
+    /// 45% gets, 30% puts and 25% cas.
+    Cas,
+    /// 45% gets, 30% puts, 10% cas and 15% blind deletes. No cas expects absence.
+    Deletes,
+    /// Like [`OperationMix::Deletes`], but a cas on an absent key expects absence.
+    Creates,
+}
+
+/// Generates a history. The same arguments produce the same history on every platform.
+pub fn generate_history(config: GeneratorConfig, seed: u64) -> ColumnarHistory {
+    let mut generator = rng::stream(seed, "linearizability/generate");
+    let mut store = Store { values: vec![None; config.keys], in_flight: BinaryHeap::new() };
+    let mut rows: Vec<OperationRow> = Vec::with_capacity(config.operations);
+    let mut free: Vec<u32> = (0..config.clients as u32).collect();
+    let mut busy = BinaryHeap::new();
+    let (mut now_ns, mut next_value) = (0u64, 1u64);
+    while rows.len() < config.operations {
+        now_ns += 1;
+        while let Some(Reverse((end_ns, client))) = busy.peek().copied()
+            && end_ns < now_ns
+        {
+            busy.pop();
+            free.push(client);
+        }
+        store.advance_to(now_ns, &mut rows);
+        if free.is_empty() {
+            continue;
+        }
+        let client = free.swap_remove(generator.random_range(0..free.len()));
+        let length = generator.random_range(2..=2 * config.clients as u64 + 2);
+        let key = generator.random_range(0..config.keys);
+        let unknown = generator.random_range(0..1_000_000) < config.unknown_ppm;
+        let row = OperationRow {
+            id: rows.len() as u32,
+            client,
+            key: key as u32,
+            call: random_call(config, &mut generator, &mut next_value, store.values[key]),
+            start_ns: now_ns,
+            end_ns: if unknown { NEVER_NS } else { now_ns + length },
+            completion: if unknown { CompletionType::Info } else { CompletionType::Ok },
+        };
+        // Half of the indeterminate operations never take effect.
+        if !unknown || generator.random_bool(0.5) {
+            store.in_flight.push(Reverse((now_ns + generator.random_range(0..=length), row.id)));
+        }
+        busy.push(Reverse((now_ns + length, client)));
+        rows.push(row);
+    }
+    store.advance_to(u64::MAX, &mut rows);
+    if config.stale {
+        inject_stale_read(&mut rows);
+    }
+    rows.into_iter().collect()
+}
+
+/// A simulated store: the value of each key, and the in-flight operations as `(effect time, row)`.
+struct Store {
+    values: Vec<Option<u64>>,
+    in_flight: BinaryHeap<Reverse<(u64, u32)>>,
+}
+
+impl Store {
+    /// Applies every operation that takes effect before `now_ns`.
+    fn advance_to(&mut self, now_ns: u64, rows: &mut [OperationRow]) {
+        while let Some(Reverse((effect_ns, at))) = self.in_flight.peek().copied()
+            && effect_ns < now_ns
+        {
+            self.in_flight.pop();
+            let row = &mut rows[at as usize];
+            let current = &mut self.values[row.key as usize];
+            let (call, value) = apply_call(row.call, *current);
+            *current = value;
+            // The result of an indeterminate operation never reaches the client.
+            if row.completion == CompletionType::Ok {
+                row.call = call;
+            }
+        }
+    }
+}
+
+/// Makes one read in the second half of the history return a value that an acknowledged put overwrote before the read
+/// was invoked.
+fn inject_stale_read(rows: &mut [OperationRow]) {
+    let put = |row: &OperationRow| matches!(row.call, RegisterCall::Put(_)) && row.completion == CompletionType::Ok;
+    for at in rows.len() / 2..rows.len() {
+        let read = rows[at];
+        if !matches!(read.call, RegisterCall::Get(_)) || read.completion != CompletionType::Ok {
+            continue;
+        }
+        let puts = || rows[..at].iter().rev().filter(|row| row.key == read.key && put(row));
+        let replaced = puts().find(|row| row.end_ns < read.start_ns);
+        let stale = replaced.and_then(|newer| puts().find(|row| row.end_ns < newer.start_ns));
+        if let Some(OperationRow { call: RegisterCall::Put(value), .. }) = stale {
+            rows[at].call = RegisterCall::Get(Some(*value));
+            return;
+        }
+    }
+}
+
+fn random_call(
+    config: GeneratorConfig,
+    random: &mut RngStream,
+    next_value: &mut u64,
+    current: Option<u64>,
+) -> RegisterCall {
+    let roll = random.random_range(0..100);
+    let mut value = || match config.values {
+        Some(values) => random.random_range(0..values),
+        None => {
+            *next_value += 1;
+            *next_value - 1
+        }
+    };
+    let (gets, puts, cas) = match config.mix {
+        OperationMix::ReadWrite => (50, 100, 100),
+        OperationMix::Cas => (45, 75, 100),
+        OperationMix::Deletes | OperationMix::Creates => (45, 75, 85),
+    };
+    match roll {
+        roll if roll < gets => RegisterCall::Get(None),
+        roll if roll < puts => RegisterCall::Put(value()),
+        roll if roll < cas => match (config.mix, current) {
+            (OperationMix::Deletes, None) => RegisterCall::Put(value()),
+            (_, expected) => RegisterCall::Cas { expected, new: value() },
+        },
+        _ => RegisterCall::Delete,
+    }
+}
+
+/// Applies `call` and returns it with its result, together with the key's new value.
+fn apply_call(call: RegisterCall, current: Option<u64>) -> (RegisterCall, Option<u64>) {
+    match call {
+        RegisterCall::Get(_) => (RegisterCall::Get(current), current),
+        RegisterCall::Put(value) => (call, Some(value)),
+        RegisterCall::Cas { expected, new } if expected == current => (call, Some(new)),
+        RegisterCall::Cas { expected, new } => {
+            (RegisterCall::CasMismatch { expected, new, found: Some(current) }, current)
+        }
+        _ => (call, None),
+    }
+}

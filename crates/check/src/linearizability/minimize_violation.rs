@@ -1,0 +1,277 @@
+//! Minimizes a set of operations that has no linearization.
+//!
+//! Four reductions are sound, because a linearization of the full set would yield one of the reduced set:
+//! * Keep a prefix in time. Operations still in flight at its end become indeterminate.
+//! * Keep the suffix from a read. The key held the returned value at the read's linearization point, so operations that
+//!   completed before its invocation are irrelevant, and concurrent operations may have preceded it.
+//! * Remove a read.
+//! * Remove a value: first every operation that observed it, then any writes of values that no remaining operation
+//!   observed. All writes of each remaining observed value are kept, so every remaining operation keeps its last
+//!   preceding write.
+//!
+//! Removing a write whose value is still observed would create a false violation.
+
+use super::partition_by_key::{EventTime, PackedOp};
+use super::zone_algorithm::{self, Conflict, ZoneResult};
+use crate::cold_sort::ColdSort;
+use std::collections::BTreeSet;
+
+/// A value, or `None` for absence.
+type Value = Option<u64>;
+
+/// Operations paired with their indices within the key.
+type IndexedOps = Vec<(u32, PackedOp)>;
+
+fn observed_value(operation: &PackedOp) -> Option<Value> {
+    let effect = operation.effect;
+    effect.observes().then(|| (!effect.observes_absent()).then_some(operation.observed))
+}
+
+fn written_value(operation: &PackedOp) -> Option<Value> {
+    let effect = operation.effect;
+    effect.writes().then(|| (!effect.writes_absent()).then_some(operation.written))
+}
+
+/// A function that returns whether operations have no linearization, or `None` if it is inconclusive.
+pub(super) trait ViolationOracle: FnMut(&[PackedOp]) -> Option<bool> {}
+
+impl<F: FnMut(&[PackedOp]) -> Option<bool>> ViolationOracle for F {}
+
+fn is_known_violation(retained: &[(u32, PackedOp)], is_violation: &mut impl ViolationOracle) -> bool {
+    let operations: Vec<PackedOp> = retained.iter().map(|(_, operation)| *operation).collect();
+    is_violation(&operations) == Some(true)
+}
+
+/// Minimizes the non-linearizable operations `all`, using `is_violation` to check subsets. The conflict refers to
+/// indices into `all`.
+pub(super) fn minimize(all: &[PackedOp], mut is_violation: impl ViolationOracle) -> Conflict {
+    let indexed: IndexedOps = all.iter().enumerate().map(|(at, operation)| (at as u32, *operation)).collect();
+    let Prefix { mut retained, mut until, mut is_minimal } = shortest_prefix(&indexed, &mut is_violation);
+    // A result that only excludes a state depends on every write, and so does an append.
+    let by_value = all.iter().all(|operation| !operation.effect.is_negated() && !operation.effect.is_special());
+    if by_value {
+        drop_values(&mut retained, &mut is_violation);
+        if let Some(conflict) = zone_conflict(all, &retained) {
+            return conflict;
+        }
+    }
+    let since = shortest_suffix(&mut retained, until, &mut is_violation);
+    if by_value {
+        drop_values(&mut retained, &mut is_violation);
+        // With fewer values, an earlier response may now be the first that cannot be linearized.
+        let shorter = shortest_prefix(&retained, &mut is_violation);
+        if is_known_violation(&shorter.retained, &mut is_violation) {
+            Prefix { retained, until, is_minimal } = shorter;
+        }
+    }
+    drop_reads(&mut retained, since, &mut is_violation);
+    if by_value {
+        drop_values(&mut retained, &mut is_violation);
+    }
+    let breaking_operation = breaking_response(&retained, until, is_minimal, &mut is_violation);
+    let mut operations: Vec<u32> = retained.into_iter().map(|(at, _)| at).collect();
+    operations.extend(since.filter(|since| !operations.contains(since)));
+    Conflict::NoLinearization { operations, since, breaking_operation, until }
+}
+
+/// A prefix in time that has no linearization.
+struct Prefix {
+    retained: IndexedOps,
+    until: EventTime,
+    /// Whether the prefix is known to be minimal, meaning that the responses before its last instant are linearizable.
+    is_minimal: bool,
+}
+
+/// Returns the shortest prefix that is known to have no linearization.
+fn shortest_prefix(all: &[(u32, PackedOp)], is_violation: &mut impl ViolationOracle) -> Prefix {
+    let mut ends: Vec<EventTime> = all.iter().map(|(_, operation)| operation.end).collect();
+    ends.sort_unstable();
+    // There is nothing to explain before the first response.
+    let (mut low, mut high, mut is_minimal) = (0, ends.len().saturating_sub(1), true);
+    while low < high {
+        let middle = (low + high) / 2;
+        let operations: Vec<PackedOp> =
+            truncated(all, ends[middle]).into_iter().map(|(_, operation)| operation).collect();
+        match is_violation(&operations) {
+            Some(true) => high = middle,
+            // When the loop ends, this describes the prefix just shorter than the returned one.
+            decided => (low, is_minimal) = (middle + 1, decided == Some(false)),
+        }
+    }
+    let until = ends.get(high).copied().unwrap_or(0);
+    Prefix { retained: truncated(all, until), until, is_minimal }
+}
+
+fn truncated(all: &[(u32, PackedOp)], until: EventTime) -> IndexedOps {
+    let started = all.iter().filter(|(_, operation)| operation.start < until);
+    let prefix = started.filter_map(|(at, operation)| match operation.end <= until {
+        true => Some((*at, *operation)),
+        // A read that is still in flight constrains nothing.
+        false => operation.effect.writes().then(|| (*at, operation.to_optional())),
+    });
+    prefix.collect()
+}
+
+/// Finds the latest read from which the operations still have no linearization, removes the operations before that
+/// read, and returns the read's index.
+fn shortest_suffix(
+    retained: &mut IndexedOps,
+    until: EventTime,
+    is_violation: &mut impl ViolationOracle,
+) -> Option<u32> {
+    let reveals_state = |operation: &PackedOp| {
+        let effect = operation.effect;
+        effect.observes() && !effect.is_negated() && !effect.is_special() && !effect.writes() && operation.end < until
+    };
+    let mut reads: IndexedOps = retained.iter().filter(|(_, operation)| reveals_state(operation)).copied().collect();
+    reads.cold_sort_by_key(|(at, operation)| (operation.end, *at));
+    // Binary search is valid: if the suffix from a read has no linearization, neither does the suffix from an earlier
+    // read.
+    let (mut low, mut high) = (0, reads.len());
+    while low < high {
+        let middle = (low + high) / 2;
+        if is_known_violation(&suffix_from(retained, reads[middle]), is_violation) {
+            low = middle + 1
+        } else {
+            high = middle
+        }
+    }
+    let read = reads[low.checked_sub(1)?];
+    *retained = suffix_from(retained, read);
+    Some(read.0)
+}
+
+/// Returns the suffix that starts at a read. The read becomes a write of the value that it returned.
+fn suffix_from(retained: &[(u32, PackedOp)], (read, since): (u32, PackedOp)) -> IndexedOps {
+    let remaining = retained.iter().filter(|(_, operation)| operation.end > since.start);
+    let remaining = remaining.filter_map(|(at, operation)| match operation.start > since.end {
+        _ if *at == read => Some((*at, operation.to_write())),
+        true => Some((*at, *operation)),
+        false => operation.effect.writes().then(|| (*at, operation.to_optional())),
+    });
+    remaining.collect()
+}
+
+/// Removes values in chunks of decreasing size (Zeller and Hildebrandt's ddmin, testing complements only).
+fn drop_values(retained: &mut IndexedOps, is_violation: &mut impl ViolationOracle) {
+    let mut values: Vec<Value> = retained.iter().filter_map(|(_, operation)| observed_value(operation)).collect();
+    values.sort_unstable();
+    values.dedup();
+    in_chunks(values, |dropped| {
+        let rest = without_values(retained, dropped);
+        let is_violation = is_known_violation(&rest, is_violation);
+        if is_violation {
+            *retained = rest;
+        }
+        is_violation
+    });
+    // An unobserved write may be needed because it overwrites a value that is observed later, but usually not all of
+    // them are.
+    let seen: BTreeSet<Value> = retained.iter().filter_map(|(_, operation)| observed_value(operation)).collect();
+    let unseen = |operation: &PackedOp| {
+        observed_value(operation).is_none() && written_value(operation).is_some_and(|value| !seen.contains(&value))
+    };
+    let writes: Vec<u32> = retained.iter().filter(|(_, operation)| unseen(operation)).map(|(at, _)| *at).collect();
+    drop_each(retained, writes, is_violation);
+}
+
+/// Removes reads in chunks of decreasing size.
+fn drop_reads(retained: &mut IndexedOps, since: Option<u32>, is_violation: &mut impl ViolationOracle) {
+    let is_read = |(at, operation): &&(u32, PackedOp)| !operation.effect.writes() && Some(*at) != since;
+    let reads: Vec<u32> = retained.iter().filter(is_read).map(|(at, _)| *at).collect();
+    drop_each(retained, reads, is_violation);
+}
+
+fn drop_each(retained: &mut IndexedOps, positions: Vec<u32>, is_violation: &mut impl ViolationOracle) {
+    in_chunks(positions, |dropped| {
+        let dropped: BTreeSet<u32> = dropped.iter().copied().collect();
+        let rest: IndexedOps = retained.iter().filter(|(at, _)| !dropped.contains(at)).copied().collect();
+        let is_violation = is_known_violation(&rest, is_violation);
+        if is_violation {
+            *retained = rest;
+        }
+        is_violation
+    });
+}
+
+/// Passes `items` to `try_remove` in chunks of decreasing size. Removed chunks are not offered again.
+fn in_chunks<T>(mut items: Vec<T>, mut try_remove: impl FnMut(&[T]) -> bool) {
+    let mut chunk = items.len().div_ceil(2);
+    while chunk > 0 {
+        let mut at = 0;
+        while at < items.len() {
+            let end = (at + chunk).min(items.len());
+            if try_remove(&items[at..end]) {
+                items.drain(at..end);
+            } else {
+                at = end;
+            }
+        }
+        chunk /= 2;
+    }
+}
+
+/// Removes every operation that observed one of `values`, and then every write that no remaining operation observed.
+fn without_values(retained: &[(u32, PackedOp)], values: &[Value]) -> IndexedOps {
+    let mut dropped: BTreeSet<Value> = values.iter().copied().collect();
+    // Removing a cas removes its write, and therefore every operation that observed that write.
+    loop {
+        let follows = |operation: &PackedOp| {
+            let is_removed = observed_value(operation).is_some_and(|value| dropped.contains(&value));
+            written_value(operation).filter(|value| is_removed && !dropped.contains(value))
+        };
+        let more: Vec<Value> = retained.iter().filter_map(|(_, operation)| follows(operation)).collect();
+        if more.is_empty() {
+            break;
+        }
+        dropped.extend(more);
+    }
+    let unseen = |operation: &PackedOp| observed_value(operation).is_some_and(|value| dropped.contains(&value));
+    let mut rest: IndexedOps = retained.iter().filter(|(_, operation)| !unseen(operation)).copied().collect();
+    loop {
+        let seen: BTreeSet<Value> = rest.iter().filter_map(|(_, operation)| observed_value(operation)).collect();
+        let before = rest.len();
+        rest.retain(|(_, operation)| written_value(operation).is_none_or(|value| seen.contains(&value)));
+        if rest.len() == before {
+            return rest;
+        }
+    }
+}
+
+/// Returns the zone conflict among the remaining operations, if it also holds for the full history.
+///
+/// This requires that no write of an observed value was removed, and that no delete was removed if absence was
+/// observed.
+fn zone_conflict(all: &[PackedOp], retained: &[(u32, PackedOp)]) -> Option<Conflict> {
+    let subset: Vec<PackedOp> = retained.iter().map(|(_, operation)| *operation).collect();
+    let ZoneResult::Conflict(conflict) = zone_algorithm::decide::<0>(&subset) else { return None };
+    let observed: BTreeSet<Value> = subset.iter().filter_map(observed_value).collect();
+    let writes = |operations: &[PackedOp], value: Value| {
+        operations.iter().filter(|operation| written_value(operation) == Some(value)).count()
+    };
+    let is_complete = observed.into_iter().all(|value| writes(all, value) == writes(&subset, value));
+    is_complete.then(|| conflict.map_operations(&|at| retained[at as usize].0))
+}
+
+/// Returns the operation whose response ends the prefix, if the prefix is linearizable without that response.
+///
+/// That is the case if the prefix is minimal and no other response has the same time. This test needs no search, so it
+/// works even if the budget ran out during minimization.
+fn breaking_response(
+    retained: &[(u32, PackedOp)],
+    until: EventTime,
+    is_minimal: bool,
+    is_violation: &mut impl ViolationOracle,
+) -> Option<u32> {
+    let mut ended = retained.iter().filter(|(_, operation)| operation.end == until && !operation.effect.is_optional());
+    let last = ended.next()?;
+    if is_minimal && ended.next().is_none() {
+        return Some(last.0);
+    }
+    let others = retained.iter().filter_map(|(at, operation)| match *at == last.0 {
+        true => operation.effect.writes().then(|| operation.to_optional()),
+        false => Some(*operation),
+    });
+    let others: Vec<PackedOp> = others.collect();
+    (is_violation(&others) == Some(false)).then_some(last.0)
+}

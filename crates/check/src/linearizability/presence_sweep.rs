@@ -1,0 +1,258 @@
+//! Checks keys that have both deletes and cas operations that expect absence, by tracking only whether the key is
+//! present.
+//!
+//! Zones still determine where each chain of values lies, but not where deletes must go to restore absence for the
+//! operations that need it. Each chain is therefore treated as one operation that makes the key present. A chain that
+//! starts with a cas expecting absence can only be placed where the key is absent. With forward zones reduced to points
+//! and all other intervals clamped to lie outside them (see [`super::blind_delete_placement`]), four kinds of item
+//! remain: fills (chains that start with a put), creates (chains that start with such a cas), deletes, and reads of
+//! absence.
+//!
+//! One sweep over time places them in O(n log n), deferring every change of state as long as possible:
+//! * A read of absence is placed as soon as the key is absent, and a fill as soon as it is present. Neither changes the
+//!   state.
+//! * A create that reaches its deadline consumes a delete unless the key is already absent. A read of absence that
+//!   reaches its deadline consumes a delete.
+//! * If a delete or fill reaches its deadline while the key is absent, an open create is placed before it. This
+//!   consumes no delete and leaves the same state.
+//!
+//! The sweep always picks the open create or delete with the earliest deadline. Each step is optimal by an exchange
+//! argument: any linearization that chose differently can be rearranged to match. This algorithm is original to this
+//! crate and is fuzzed against a brute-force checker.
+
+use super::build_linearization::ClusterReads;
+use super::minimize_violation;
+use super::partition_by_key::{EventTime, NEVER, PackedOp};
+use super::zone_algorithm::{self, Conflict, ZoneLayout, ZoneResult};
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+
+/// The kind of an item, on a key for which only presence matters.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum PresenceItemKind {
+    /// A chain that starts with a put.
+    Fill,
+    /// A chain that starts with a cas expecting absence.
+    Create,
+    Delete,
+    ReadAbsent,
+}
+
+/// A chain or operation to be placed in the linearization.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct PresenceItem {
+    pub kind: PresenceItemKind,
+    pub low: EventTime,
+    pub high: EventTime,
+    /// Whether the item is a forward zone, which is placed at a single point just before `high`.
+    pub is_point: bool,
+    pub optional: bool,
+    /// The head of the chain, or the index of the operation.
+    pub index: u32,
+}
+
+impl PresenceItem {
+    /// Returns the earliest and latest positions of the item. A point lies just before the end of its zone.
+    fn span(&self) -> [(EventTime, u8); 2] {
+        if self.is_point { [(self.high, 0); 2] } else { [(self.low, 1), (self.high, 1)] }
+    }
+}
+
+/// Checks a key whose zones are compatible, and returns a linearization or a conflict.
+pub(super) fn decide(operations: &[PackedOp], layout: &ZoneLayout) -> Result<Vec<u32>, Conflict> {
+    if let Some(placed) = place(&collect_items(operations, layout)?) {
+        return Ok(expand_items(operations, layout, &placed));
+    }
+    // Allow the explanation to cost several times as much as the verdict.
+    let mut remaining = 40 * operations.len().max(10_000);
+    Err(minimize_violation::minimize(operations, |subset| {
+        remaining = remaining.checked_sub(subset.len())?;
+        is_non_linearizable(subset)
+    }))
+}
+
+/// Returns whether `subset` has no linearization, or `None` if the zone algorithm does not apply.
+fn is_non_linearizable(subset: &[PackedOp]) -> Option<bool> {
+    let layout = match zone_algorithm::decide::<0>(subset) {
+        ZoneResult::NotApplicable => return None,
+        ZoneResult::Conflict(_) => return Some(true),
+        ZoneResult::Compatible(layout) if !layout.has_deletes => return Some(false),
+        ZoneResult::Compatible(layout) => layout,
+    };
+    Some(collect_items(subset, &layout).map_or(true, |items| place(&items).is_none()))
+}
+
+/// Orders the items, or returns `None` if that is impossible. Unneeded optional items are omitted.
+pub(super) fn place(items: &[PresenceItem]) -> Option<Vec<PresenceItem>> {
+    let mut opens: Vec<usize> = (0..items.len()).collect();
+    let mut closes: Vec<usize> = (0..items.len()).filter(|at| !items[*at].optional).collect();
+    opens.sort_by_key(|at| items[*at].span()[0]);
+    closes.sort_by_key(|at| items[*at].span()[1]);
+    let mut sweep = PresenceSweep {
+        items,
+        placed: Vec::with_capacity(items.len()),
+        done: vec![false; items.len()],
+        present: false,
+        waiting: Vec::new(),
+        creates: BinaryHeap::new(),
+        deletes: BinaryHeap::new(),
+    };
+    let mut opened = 0;
+    for group in closes.chunk_by(|left, right| items[*left].span()[1] == items[*right].span()[1]) {
+        let now = items[group[0]].span()[1];
+        while let Some(at) = opens.get(opened).filter(|at| items[**at].span()[0] <= now) {
+            sweep.open(*at);
+            opened += 1;
+        }
+        sweep.close(group)?;
+    }
+    Some(sweep.placed)
+}
+
+/// The open items, earliest deadline first.
+type DeadlineQueue = BinaryHeap<Reverse<((EventTime, u8), usize)>>;
+
+struct PresenceSweep<'a> {
+    items: &'a [PresenceItem],
+    placed: Vec<PresenceItem>,
+    done: Vec<bool>,
+    present: bool,
+    /// The open fills while the key is absent, or the open reads of absence while it is present.
+    waiting: Vec<usize>,
+    creates: DeadlineQueue,
+    deletes: DeadlineQueue,
+}
+
+impl PresenceSweep<'_> {
+    fn place(&mut self, at: usize) {
+        self.done[at] = true;
+        self.placed.push(self.items[at]);
+    }
+
+    /// Sets whether the key is present, and places all items that were waiting for that state.
+    fn set_present(&mut self, present: bool) {
+        self.present = present;
+        std::mem::take(&mut self.waiting).into_iter().for_each(|at| self.place(at));
+    }
+
+    fn open(&mut self, at: usize) {
+        let entry = Reverse((self.items[at].span()[1], at));
+        match self.items[at].kind {
+            PresenceItemKind::Create => self.creates.push(entry),
+            PresenceItemKind::Delete => self.deletes.push(entry),
+            kind if (kind == PresenceItemKind::Fill) == self.present => self.place(at),
+            _ => self.waiting.push(at),
+        }
+    }
+
+    fn take_delete(&mut self) -> Option<()> {
+        let Reverse((_, at)) = self.deletes.pop()?;
+        self.place(at);
+        self.set_present(false);
+        Some(())
+    }
+
+    /// Makes the key present without consuming a delete, using an open create or the waiting fills.
+    fn fill(&mut self) {
+        if let Some(Reverse((_, at))) = self.creates.pop() {
+            self.place(at);
+        }
+        self.set_present(true);
+    }
+
+    /// Places all remaining items of `group`, which have reached their deadline.
+    fn close(&mut self, group: &[usize]) -> Option<()> {
+        let items = self.items;
+        let items_of_kind = |kind: PresenceItemKind| group.iter().copied().filter(move |at| items[*at].kind == kind);
+        // The heaps yield this group's items first, in arbitrary order.
+        for at in items_of_kind(PresenceItemKind::Create) {
+            if self.done[at] {
+                continue;
+            }
+            if self.present {
+                self.take_delete()?;
+            }
+            self.fill();
+        }
+        if items_of_kind(PresenceItemKind::ReadAbsent).any(|at| !self.done[at]) {
+            self.take_delete()?;
+        }
+        for at in items_of_kind(PresenceItemKind::Delete) {
+            if self.done[at] {
+                continue;
+            }
+            if !self.present {
+                self.fill();
+            }
+            self.take_delete()?;
+        }
+        if items_of_kind(PresenceItemKind::Fill).any(|at| !self.done[at]) {
+            self.fill();
+        }
+        Some(())
+    }
+}
+
+/// Returns the items to place, with each interval clamped to lie outside the forward zones.
+fn collect_items(operations: &[PackedOp], layout: &ZoneLayout) -> Result<Vec<PresenceItem>, Conflict> {
+    let kind = |head: u32| {
+        let writer = layout.clusters[head as usize].writer;
+        if operations[writer as usize].effect.observes_absent() {
+            PresenceItemKind::Create
+        } else {
+            PresenceItemKind::Fill
+        }
+    };
+    let outside = |low, high| {
+        let low = layout.forward_zone_at(low).map_or(low, |forward_zone| forward_zone.high);
+        (low, layout.forward_zone_at(high).map_or(high, |forward_zone| forward_zone.low))
+    };
+    let mut items = Vec::new();
+    for zone in &layout.forward {
+        let (kind, index) = (kind(zone.head), zone.head);
+        items.push(PresenceItem { kind, low: zone.low, high: zone.high, is_point: true, optional: false, index });
+    }
+    for zone in &layout.backward {
+        let (low, high) = outside(zone.low, zone.high);
+        items.push(PresenceItem {
+            kind: kind(zone.head),
+            low,
+            high,
+            is_point: false,
+            optional: false,
+            index: zone.head,
+        });
+    }
+    for (at, operation) in operations.iter().enumerate() {
+        let effect = operation.effect;
+        let kind = match (effect.writes_absent(), effect.observes_absent() && !effect.writes()) {
+            (true, _) => PresenceItemKind::Delete,
+            (_, true) => PresenceItemKind::ReadAbsent,
+            _ => continue,
+        };
+        let (low, high) = outside(operation.start, operation.end);
+        if low > high {
+            let zone = layout
+                .forward_zone_at(operation.start)
+                .expect("an interval is empty only if a zone covers both of its ends");
+            return Err(Conflict::WithinLifetime { lifetime: layout.bounds(operations, zone), operation: at as u32 });
+        }
+        let optional = operation.end == NEVER;
+        items.push(PresenceItem { kind, low, high, is_point: false, optional, index: at as u32 });
+    }
+    Ok(items)
+}
+
+fn expand_items(operations: &[PackedOp], layout: &ZoneLayout, items: &[PresenceItem]) -> Vec<u32> {
+    let readers = ClusterReads::new(operations, layout);
+    let mut order = Vec::with_capacity(operations.len());
+    for item in items {
+        match item.kind {
+            PresenceItemKind::Delete | PresenceItemKind::ReadAbsent => order.push(item.index),
+            PresenceItemKind::Fill | PresenceItemKind::Create => {
+                readers.append_chain(operations, layout, item.index, &mut order)
+            }
+        }
+    }
+    order
+}

@@ -1,0 +1,155 @@
+//! Random single-key histories that are small enough for brute force, usually up to eight operations.
+
+use super::*;
+
+/// The parameters of a small random history.
+#[derive(Debug, Clone, Copy)]
+struct SmallHistoryConfig {
+    operations: usize,
+    /// Whether values may repeat.
+    repeats: bool,
+    deletes: bool,
+    cas: bool,
+    /// Whether a cas may expect absence.
+    creates: bool,
+    /// Whether to include deletes that report a result and failed cas operations that do not.
+    unusual_results: bool,
+    unknown: bool,
+    /// Whether responses come from a simulated store, with one occasionally corrupted.
+    plausible: bool,
+}
+
+/// Generates a small single-key history with many tied times.
+pub(super) fn small_history(seed: u64) -> ColumnarHistory {
+    small_history_with(seed, false)
+}
+
+/// Like [`small_history`]. If `creates` is set, the history targets the presence algorithm: unique values, deletes, and
+/// cas operations that expect absence.
+pub(super) fn small_history_with(seed: u64, creates: bool) -> ColumnarHistory {
+    let mut random = rng::stream(seed, "linearizability/small");
+    let mut flag = |chance| random.random_bool(chance);
+    let config = SmallHistoryConfig {
+        operations: 0,
+        repeats: flag(0.25),
+        deletes: flag(0.5),
+        cas: flag(0.6),
+        creates: flag(0.4),
+        unusual_results: flag(0.1),
+        unknown: flag(0.5),
+        plausible: flag(0.7),
+    };
+    let config = match creates {
+        true => SmallHistoryConfig {
+            repeats: false,
+            deletes: true,
+            cas: true,
+            creates: true,
+            unusual_results: false,
+            ..config
+        },
+        false => config,
+    };
+    let config = SmallHistoryConfig { operations: random.random_range(1..=8), ..config };
+    let span = random.random_range(2..=3 * config.operations as u64);
+    let mut rows: Vec<OperationRow> = Vec::new();
+    let mut effects: Vec<(u64, usize)> = Vec::new();
+    for at in 0..config.operations {
+        let start_ns = random.random_range(0..span);
+        let end_ns = start_ns + random.random_range(0..=span / 2 + 1);
+        let unknown = config.unknown && random.random_bool(0.25);
+        let own = if config.repeats { random.random_range(0..3) } else { at as u64 + 1 };
+        let any = random.random_range(0..=config.operations as u64 + 1);
+        let other = if config.repeats { any % 3 } else { any };
+        let seen = if random.random_bool(0.2) { None } else { Some(other) };
+        let expected = if config.creates { seen } else { Some(other) };
+        let call = match random.random_range(0..12) {
+            0..4 => RegisterCall::Get(seen),
+            4..7 => RegisterCall::Put(own),
+            7..9 if config.deletes => RegisterCall::Delete,
+            9 if config.unusual_results => RegisterCall::DeleteWithResult { found: random.random_bool(0.5) },
+            9..12 if config.cas => match random.random_range(0..4) {
+                0 => RegisterCall::CasMismatch { expected, new: own, found: Some(seen) },
+                1 if config.unusual_results => RegisterCall::CasMismatch { expected, new: own, found: None },
+                _ => RegisterCall::Cas { expected, new: own },
+            },
+            _ => RegisterCall::Put(own),
+        };
+        effects.push((random.random_range(start_ns..=end_ns), at));
+        rows.push(OperationRow {
+            id: at as u32,
+            client: at as u32,
+            key: 3,
+            call,
+            start_ns,
+            end_ns: if unknown { NEVER_NS } else { end_ns },
+            completion: if unknown { CompletionType::Info } else { CompletionType::Ok },
+        });
+    }
+    if config.plausible {
+        simulate_responses(config, &mut random, &mut rows, effects);
+    }
+    rows.into_iter().collect()
+}
+
+/// Generates a history that is often not linearizable. It has more reads of absence than deletes or, with `repeats`,
+/// reads of values that are written more than once.
+pub(super) fn contradictory_history(seed: u64, repeats: bool) -> ColumnarHistory {
+    let mut random = rng::stream(seed, "linearizability/contradictory");
+    let operation = |id: u32| {
+        let start_ns = 2 * u64::from(id) + random.random_range(0..3);
+        let end_ns = if random.random_bool(0.1) { NEVER_NS } else { start_ns + random.random_range(0..6) };
+        let written = u64::from(if repeats { id % 3 } else { id });
+        let call = match random.random_range(0..8) {
+            0..3 => RegisterCall::Put(written),
+            3..5 => RegisterCall::Delete,
+            5 => RegisterCall::Cas { expected: Some(random.random_range(0..7)), new: written },
+            _ => RegisterCall::Get(repeats.then(|| random.random_range(0..3))),
+        };
+        row(id, id, call, start_ns, end_ns)
+    };
+    (0..7).map(operation).collect()
+}
+
+/// Fills in responses from a simulated store that applies each operation at its time in `effects`. One response may be
+/// left corrupted.
+fn simulate_responses(
+    config: SmallHistoryConfig,
+    random: &mut impl RngExt,
+    rows: &mut [OperationRow],
+    mut effects: Vec<(u64, usize)>,
+) {
+    effects.sort_unstable();
+    let corrupted = random.random_range(0..2 * config.operations);
+    let mut current = None;
+    for (_, at) in effects {
+        let lost = rows[at].completion == CompletionType::Info && random.random_bool(0.3);
+        if at == corrupted || lost {
+            continue;
+        }
+        let call = match rows[at].call {
+            RegisterCall::Get(_) => RegisterCall::Get(current),
+            RegisterCall::Cas { new, expected } => {
+                // Usually expect the current value, or few cas operations would succeed.
+                let expected =
+                    if random.random_bool(0.7) && (config.creates || current.is_some()) { current } else { expected };
+                match current == expected || rows[at].completion == CompletionType::Info {
+                    true => RegisterCall::Cas { expected, new },
+                    false => RegisterCall::CasMismatch { expected, new, found: Some(current) },
+                }
+            }
+            RegisterCall::CasMismatch { expected, new, found } if current != expected => {
+                RegisterCall::CasMismatch { expected, new, found: found.map(|_| current) }
+            }
+            RegisterCall::DeleteWithResult { .. } => RegisterCall::DeleteWithResult { found: current.is_some() },
+            call => call,
+        };
+        rows[at].call = call;
+        match call {
+            RegisterCall::Put(value) => current = Some(value),
+            RegisterCall::Cas { expected, new } if current == expected => current = Some(new),
+            RegisterCall::Delete | RegisterCall::DeleteWithResult { .. } => current = None,
+            _ => {}
+        }
+    }
+}

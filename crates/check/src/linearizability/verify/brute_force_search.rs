@@ -1,0 +1,130 @@
+//! Brute-force search over all orders. Serves as the oracle for fuzz tests and verifies the witnesses of the main
+//! search.
+
+use super::{ReferenceRegister, VerifyError, may_write, observed_state, precedes, written_state};
+use crate::history::ColumnarHistory;
+use crate::history::columnar::{CompletionType, InternTable, NEVER_NS, OperationRow, RegisterCall};
+use std::collections::BTreeSet;
+
+/// The work limit for verification, in search states examined times operations.
+const MAX_WORK: u64 = 20_000_000;
+
+/// The maximum number of operations to verify, since the recursion depth equals the number of operations.
+const MAX_OPERATIONS: usize = 5_000;
+
+/// Returns whether `rows`, the operations on one key, are linearizable.
+///
+/// Returns `None` if the work exceeds `limit`, measured in search states examined times operations.
+pub(crate) fn is_linearizable(rows: &[OperationRow], intern_table: &InternTable, limit: u64) -> Option<bool> {
+    let mut search = BruteForce { rows, remaining_work: limit, dead_ends: BTreeSet::new() };
+    // The intern table is cloned at every step, and only appends need it.
+    let appends = rows.iter().any(|row| matches!(row.call, RegisterCall::Append(_)));
+    let intern_table = if appends { intern_table.clone() } else { InternTable::default() };
+    search.search(&mut vec![false; rows.len()], &ReferenceRegister::new(intern_table))
+}
+
+struct BruteForce<'a> {
+    rows: &'a [OperationRow],
+    remaining_work: u64,
+    /// The `(linearized operations, state)` pairs that are known to be dead ends.
+    dead_ends: BTreeSet<(Vec<bool>, Option<u64>)>,
+}
+
+impl BruteForce<'_> {
+    fn search(&mut self, done: &mut Vec<bool>, register: &ReferenceRegister) -> Option<bool> {
+        let missing = |at: &usize| !done[*at] && self.rows[*at].completion == CompletionType::Ok;
+        // An operation cannot go next if it was invoked after a remaining operation completed.
+        let first_end_ns = (0..self.rows.len()).filter(missing).map(|at| self.rows[at].end_ns).min();
+        let Some(first_end_ns) = first_end_ns else { return Some(true) };
+        self.remaining_work = self.remaining_work.checked_sub(self.rows.len() as u64)?;
+        if self.dead_ends.contains(&(done.clone(), register.state)) {
+            return Some(false);
+        }
+        for at in 0..self.rows.len() {
+            let mut after = register.clone();
+            if done[at] || self.rows[at].start_ns > first_end_ns || !after.apply(self.rows[at].call) {
+                continue;
+            }
+            done[at] = true;
+            let possible = self.search(done, &after)?;
+            done[at] = false;
+            if possible {
+                return Some(true);
+            }
+        }
+        self.dead_ends.insert((done.clone(), register.state));
+        Some(false)
+    }
+}
+
+/// Verifies that `rows` are not linearizable, even if operations in flight at `until_ns` are indeterminate, and that
+/// they include every relevant operation of `all`.
+///
+/// If the read `since` is given, the key held the returned value at that read's linearization point. Earlier operations
+/// are then irrelevant, and concurrent ones may have preceded the read.
+pub(super) fn verify_no_linearization(
+    columns: &ColumnarHistory,
+    rows: &[OperationRow],
+    all: &[OperationRow],
+    since: Option<u32>,
+    until_ns: u64,
+) -> Result<(), VerifyError> {
+    let since = match since.map(|id| rows.iter().find(|row| row.id == id)) {
+        None => None,
+        Some(Some(row)) if row.completion == CompletionType::Ok && row.end_ns <= until_ns && !may_write(row) => {
+            Some(*row)
+        }
+        Some(_) => return Err("the witness starts at an operation that is not one of its reads".to_owned().into()),
+    };
+    let start_state = match since.map(|row| observed_state(&row)) {
+        Some(None) => return Err("the read at which the witness starts does not report a value".to_owned().into()),
+        Some(Some(start_state)) => start_state,
+        None => None,
+    };
+    let is_before_start = |row: &OperationRow| since.is_some_and(|since| precedes(row, &since));
+    let is_concurrent = |row: &OperationRow| since.is_some_and(|since| !precedes(&since, row));
+    let rows: Vec<OperationRow> = rows.iter().filter(|row| !is_before_start(row)).copied().collect();
+    // An operation that observed a value depends on every write of that value. One that only excludes a value depends
+    // on every write.
+    let is_ambiguous = |row: &OperationRow| {
+        let excludes_only = matches!(
+            row.call,
+            RegisterCall::CasMismatch { found: None, .. } | RegisterCall::DeleteWithResult { found: true }
+        );
+        excludes_only || matches!(row.call, RegisterCall::Append(_))
+    };
+    let all_matter = all.iter().any(is_ambiguous);
+    let sees = |witness_row: &OperationRow, row: &OperationRow| {
+        since.is_none_or(|since| since.id != witness_row.id) && observed_state(witness_row) == written_state(row)
+    };
+    let matters =
+        |row: &OperationRow| may_write(row) && (all_matter || rows.iter().any(|witness_row| sees(witness_row, row)));
+    // An operation invoked at `until_ns` may precede a response at the same time.
+    let relevant = all.iter().filter(|row| row.start_ns <= until_ns && !is_before_start(row) && matters(row));
+    if let Some(row) = relevant.into_iter().find(|row| !rows.iter().any(|witness_row| witness_row.id == row.id)) {
+        return Err(format!("operation {} writes an observed value but is missing from the witness", row.id).into());
+    }
+    // Operations that were still in flight, or concurrent with the starting read, become indeterminate. Such reads
+    // constrain nothing.
+    let prefix: Vec<OperationRow> = rows
+        .iter()
+        .map(|row| match row.end_ns <= until_ns && row.end_ns != NEVER_NS {
+            // The starting read becomes a write of the value that it returned.
+            true if since.is_some_and(|since| since.id == row.id) => {
+                OperationRow { call: start_state.map_or(RegisterCall::Delete, RegisterCall::Put), ..*row }
+            }
+            true if !is_concurrent(row) => *row,
+            _ => OperationRow { completion: CompletionType::Info, ..*row },
+        })
+        .collect();
+    let result =
+        if prefix.len() > MAX_OPERATIONS { None } else { is_linearizable(&prefix, &columns.interned, MAX_WORK) };
+    match result {
+        Some(false) => Ok(()),
+        Some(true) => Err("the operations of the witness are linearizable".to_owned().into()),
+        None => Err(VerifyError::BudgetExhausted(format!(
+            "{} operations have too many orders to verify exhaustively",
+            prefix.len()
+        ))),
+    }
+}

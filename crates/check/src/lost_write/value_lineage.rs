@@ -1,0 +1,248 @@
+//! The lineage of one key's values.
+//!
+//! Values form families: trees whose root is a put (or a cas that expects absence) and whose edges are cas operations.
+//! The parent module explains how they prove that a write was lost.
+
+use crate::cold_sort::ColdSort;
+use crate::history::{Operation, OperationStatus};
+use schism_trace::kv::{Op, Value};
+use std::collections::BTreeMap;
+
+/// The completion time of an indeterminate write, later than any time in a history.
+const NEVER: u64 = u64::MAX;
+
+/// A written value.
+struct ValueNode<'a> {
+    writer: &'a Operation,
+    /// The index of the node whose value this node's cas replaced.
+    parent: Option<usize>,
+    /// The index of the root of this node's family.
+    root: usize,
+    /// The earliest completion among the writes and reads of the values in this node's lineage.
+    lineage_end: u64,
+    /// The operations that observed this value, in order of invocation.
+    observers: Vec<&'a Operation>,
+    /// The latest completion of an operation that observed this value or a descendant.
+    last_seen: u64,
+}
+
+/// The value families of one key, indexed for finding lost writes.
+pub(crate) struct ValueFamilies<'a> {
+    nodes: Vec<ValueNode<'a>>,
+    by_value: BTreeMap<Value, usize>,
+    /// The operations that observed absence, in order of invocation.
+    absent: Vec<&'a Operation>,
+    /// The deletes that may have taken effect, as sorted `(start, effective_end_ns)` pairs.
+    deletes: Vec<(u64, u64)>,
+    /// The observed nodes sorted by `lineage_end`, with the running maximum of their last observer's invocation time.
+    by_lineage_end: Vec<(u64, u64)>,
+    /// The latest invocation of an observer of each family, by root index.
+    family_seen: BTreeMap<usize, u64>,
+    /// The roots of observed families that start with a cas expecting absence.
+    from_absence: Vec<usize>,
+}
+
+fn effective_end_ns(operation: &Operation) -> u64 {
+    if operation.status == OperationStatus::Info { NEVER } else { operation.end_ns }
+}
+
+impl<'a> ValueFamilies<'a> {
+    /// Builds the families from one key's operations, which must be sorted by invocation.
+    ///
+    /// Returns `None` if a value was written twice or descends from itself, in which case nothing can be concluded.
+    pub(crate) fn new(operations: &[&'a Operation]) -> Option<Self> {
+        let mut families = ValueFamilies {
+            nodes: Vec::new(),
+            by_value: BTreeMap::new(),
+            absent: Vec::new(),
+            deletes: Vec::new(),
+            by_lineage_end: Vec::new(),
+            family_seen: BTreeMap::new(),
+            from_absence: Vec::new(),
+        };
+        families.collect(operations)?;
+        families.link()?;
+        families.index();
+        Some(families)
+    }
+
+    fn collect(&mut self, operations: &[&'a Operation]) -> Option<()> {
+        for &operation in operations {
+            let may_write = operation.is_acknowledged_write() || operation.status == OperationStatus::Info;
+            if let (true, Some(value)) = (may_write, operation.op.written_value()) {
+                let index = self.nodes.len();
+                if self.by_value.insert(value, index).is_some() {
+                    return None;
+                }
+                self.nodes.push(ValueNode {
+                    writer: operation,
+                    parent: None,
+                    root: index,
+                    lineage_end: effective_end_ns(operation),
+                    observers: Vec::new(),
+                    last_seen: 0,
+                });
+            }
+            if may_write && matches!(operation.op, Op::Delete { .. }) {
+                self.deletes.push((operation.start_ns, effective_end_ns(operation)));
+            }
+        }
+        for &operation in operations {
+            match operation.observed_value() {
+                None => {}
+                Some(None) => self.absent.push(operation),
+                Some(Some(value)) => {
+                    if let Some(&index) = self.by_value.get(&value) {
+                        let node = &mut self.nodes[index];
+                        node.observers.push(operation);
+                        node.lineage_end = node.lineage_end.min(operation.end_ns);
+                        node.last_seen = node.last_seen.max(operation.end_ns);
+                    }
+                }
+            }
+        }
+        Some(())
+    }
+
+    /// Links every cas to its parent and propagates lineage data. Returns `None` if there is a cycle.
+    fn link(&mut self) -> Option<()> {
+        let mut children: Vec<Vec<usize>> = vec![Vec::new(); self.nodes.len()];
+        let mut order = Vec::with_capacity(self.nodes.len());
+        for index in 0..self.nodes.len() {
+            let expected = match self.nodes[index].writer.op {
+                Op::Cas { expected: Some(expected), .. } => expected,
+                _ => {
+                    order.push(index);
+                    continue;
+                }
+            };
+            match self.by_value.get(&expected) {
+                Some(&parent) => {
+                    self.nodes[index].parent = Some(parent);
+                    children[parent].push(index);
+                }
+                // The expected value was never written. Treat the cas as a root, which only shortens its lineage.
+                None => order.push(index),
+            }
+        }
+        let mut next = 0;
+        while let Some(&index) = order.get(next) {
+            next += 1;
+            let (root, lineage_end) = (self.nodes[index].root, self.nodes[index].lineage_end);
+            for &child in &children[index] {
+                self.nodes[child].root = root;
+                self.nodes[child].lineage_end = self.nodes[child].lineage_end.min(lineage_end);
+                order.push(child);
+            }
+        }
+        if order.len() < self.nodes.len() {
+            return None;
+        }
+        for &index in order.iter().rev() {
+            if let Some(parent) = self.nodes[index].parent {
+                self.nodes[parent].last_seen = self.nodes[parent].last_seen.max(self.nodes[index].last_seen);
+            }
+        }
+        Some(())
+    }
+
+    fn index(&mut self) {
+        for node in &self.nodes {
+            let Some(last) = node.observers.last() else { continue };
+            self.by_lineage_end.push((node.lineage_end, last.start_ns));
+            let seen = self.family_seen.entry(node.root).or_default();
+            *seen = (*seen).max(last.start_ns);
+        }
+        let from_absence = |root: &usize| matches!(self.nodes[*root].writer.op, Op::Cas { expected: None, .. });
+        self.from_absence = self.family_seen.keys().copied().filter(from_absence).collect();
+        self.by_lineage_end.cold_sort();
+        let mut latest = 0;
+        for (_, start) in &mut self.by_lineage_end {
+            latest = latest.max(*start);
+            *start = latest;
+        }
+        self.deletes.cold_sort();
+        // Replace each end with the running maximum of the ends.
+        let mut latest = 0;
+        for (_, end) in &mut self.deletes {
+            latest = latest.max(*end);
+            *end = latest;
+        }
+    }
+
+    /// Returns `true` if a delete can take effect between an operation invoked at `after` and one that completes at
+    /// `before`.
+    fn delete_fits(&self, after: u64, before: u64) -> bool {
+        let candidates = self.deletes.partition_point(|(start, _)| *start <= before);
+        candidates > 0 && self.deletes[candidates - 1].1 >= after
+    }
+
+    /// Returns the earliest operation that proves that the acknowledged `write` was lost.
+    pub(crate) fn proof_of_loss(&self, write: &Operation) -> Option<&'a Operation> {
+        let own = write.op.written_value().and_then(|value| self.by_value.get(&value)).copied();
+        let visible_until = write.end_ns.max(match own {
+            Some(own) => self.nodes[own].last_seen,
+            None => self.absence_seen_after(write),
+        });
+        if !self.may_be_lost(write, own, visible_until) {
+            return None;
+        }
+        let value_observers = self.nodes.iter().enumerate().flat_map(|(index, node)| {
+            let after = node.observers.partition_point(|observer| observer.start_ns <= visible_until);
+            node.observers[after..].iter().take(1).map(move |observer| (index, *observer))
+        });
+        let value_observers =
+            value_observers.filter(|(index, _)| self.proves(write, own, *index)).map(|(_, observer)| observer);
+        let absence_observers = self.absences_after(visible_until).iter().copied();
+        let absence_observers =
+            absence_observers.filter(|observer| own.is_some() && !self.delete_fits(write.start_ns, observer.end_ns));
+        value_observers.chain(absence_observers).min_by_key(|observer| (observer.start_ns, observer.id))
+    }
+
+    /// Tests a cheap necessary condition, so that a write that is not lost costs only O(log n).
+    fn may_be_lost(&self, write: &Operation, own: Option<usize>, visible_until: u64) -> bool {
+        let older = self.by_lineage_end.partition_point(|(lineage_end, _)| *lineage_end < write.start_ns);
+        if older > 0 && self.by_lineage_end[older - 1].1 > visible_until {
+            return true;
+        }
+        if let Some(own) = own {
+            let root = self.nodes[own].root;
+            if root != own && self.family_seen.get(&root).is_some_and(|seen| *seen > visible_until) {
+                return true;
+            }
+            if !self.absences_after(visible_until).is_empty() {
+                return true;
+            }
+        }
+        own.is_some() && self.from_absence.iter().any(|root| self.family_seen[root] > visible_until)
+    }
+
+    /// Returns `true` if an observation of node `seen`, invoked after `write` was last visible, proves that `write` was
+    /// lost.
+    fn proves(&self, write: &Operation, own: Option<usize>, seen: usize) -> bool {
+        let node = &self.nodes[seen];
+        if node.lineage_end < write.start_ns {
+            return true;
+        }
+        let Some(own) = own else { return false };
+        if self.nodes[own].root == node.root {
+            // Within one family, the root is in every lineage and thus still visible. Any other write is on a fork.
+            return own != node.root;
+        }
+        let root = &self.nodes[node.root].writer;
+        matches!(root.op, Op::Cas { expected: None, .. }) && !self.delete_fits(write.start_ns, node.lineage_end)
+    }
+
+    fn absences_after(&self, after: u64) -> &[&'a Operation] {
+        &self.absent[self.absent.partition_point(|observer| observer.start_ns <= after)..]
+    }
+
+    /// Returns the latest completion of a read of absence that is attributable to `delete` rather than to a later
+    /// delete.
+    fn absence_seen_after(&self, delete: &Operation) -> u64 {
+        let next = self.deletes.partition_point(|(start, _)| *start <= delete.start_ns);
+        let until = self.deletes.get(next).map_or(NEVER, |(start, _)| *start);
+        let seen = self.absent.iter().filter(|observer| observer.start_ns < until);
+        seen.map(|observer| observer.end_ns).max().unwrap_or(0)
+    }
+}

@@ -1,0 +1,118 @@
+//! The fallback search for histories that no specialized algorithm handles, and identification of the operation that
+//! breaks linearizability.
+
+use super::operation_timeline::OperationTimeline;
+use crate::cold_sort::ColdSort;
+use crate::history::columnar::NEVER_NS;
+use crate::linearizability::SearchBudget;
+use crate::linearizability::sequential_model::{
+    Invocation, Model, ModelVerdict, SearchVerdict, ViolationEvidence, search_linearizations,
+};
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+/// The reason given for an inconclusive search.
+pub(super) const BUDGET_EXHAUSTED: &str = "the search budget ran out (raise --check-steps or --check-memory)";
+
+/// The number of preceding operations to show as context for the breaking operation.
+const CONTEXT_OPERATIONS: usize = 8;
+
+/// An operation for the search, with the index of the history operation that it came from.
+pub(super) struct IndexedCall<Op, Ret> {
+    pub at: usize,
+    pub op: Op,
+    /// The response, or `None` if the outcome is indeterminate.
+    pub ret: Option<Ret>,
+}
+
+/// Returns whether the operations on one key are linearizable, or `None` if the budget ran out.
+pub(super) fn is_linearizable<M: Model>(
+    model: &M,
+    history: &[Invocation<M::Op, M::Ret>],
+    budget: SearchBudget,
+) -> Option<bool> {
+    match search_linearizations(model, history, budget).first() {
+        None | Some((_, SearchVerdict::Linearizable(_))) => Some(true),
+        Some((_, SearchVerdict::Violation)) => Some(false),
+        Some((_, SearchVerdict::Unknown)) => None,
+    }
+}
+
+/// Returns whether the history as known at `instant_ns` is linearizable, or `None` if the budget ran out. Later
+/// invocations and responses are ignored.
+fn is_linearizable_until<M>(
+    model: &M,
+    timeline: &OperationTimeline,
+    calls: &[IndexedCall<M::Op, M::Ret>],
+    instant_ns: u64,
+    budget: SearchBudget,
+) -> Option<bool>
+where
+    M: Model<Op: Clone, Ret: Clone>,
+{
+    let to_invocation = |call: &IndexedCall<M::Op, M::Ret>| {
+        let operation = &timeline.spans[call.at];
+        let ret = call.ret.clone().filter(|_| operation.end_ns <= instant_ns);
+        Invocation {
+            client: operation.client,
+            op: call.op.clone(),
+            ret,
+            start_ns: operation.start_ns,
+            end_ns: operation.end_ns,
+        }
+    };
+    let invoked = calls.iter().filter(|call| timeline.spans[call.at].start_ns <= instant_ns);
+    is_linearizable(model, &invoked.map(to_invocation).collect::<Vec<_>>(), budget)
+}
+
+/// Checks `calls` by search. The evidence for a violation is the first response that cannot be linearized.
+pub(super) fn check_calls<M>(
+    model: &M,
+    timeline: &OperationTimeline,
+    calls: &[IndexedCall<M::Op, M::Ret>],
+    budget: SearchBudget,
+) -> ModelVerdict
+where
+    M: Model<Op: Clone, Ret: Clone>,
+{
+    match is_linearizable_until(model, timeline, calls, u64::MAX, budget) {
+        Some(true) => return ModelVerdict::Valid,
+        Some(false) => {}
+        None => return ModelVerdict::Inconclusive(BUDGET_EXHAUSTED.to_owned()),
+    }
+    let involved = calls.iter().map(|call| call.at).collect();
+    let is_prefix_valid = |instant_ns| is_linearizable_until(model, timeline, calls, instant_ns, budget) != Some(false);
+    let (breaking, operations) = find_breaking_response(timeline, involved, is_prefix_valid);
+    let message = format!(
+        "{} received a response that no linearization explains; the history before that response is linearizable \
+         (every order was tried)",
+        timeline.describe(breaking)
+    );
+    ModelVerdict::Invalid(vec![ViolationEvidence::new(message, &operations)])
+}
+
+/// Returns the first response that cannot be linearized, and the operations shortly before it.
+///
+/// `involved` lists the relevant operations. `is_prefix_valid` reports whether the history up to a given time is
+/// linearizable.
+pub(super) fn find_breaking_response(
+    timeline: &OperationTimeline,
+    mut involved: Vec<usize>,
+    is_prefix_valid: impl Fn(u64) -> bool,
+) -> (usize, Vec<usize>) {
+    involved.sort_unstable();
+    involved.dedup();
+    let end_ns = |at: usize| timeline.spans[at].end_ns;
+    let is_acknowledged = |at: &usize| timeline.is_ok(*at);
+    let mut responses: Vec<usize> = involved.iter().copied().filter(is_acknowledged).collect();
+    responses.cold_sort_by_key(|at| end_ns(*at));
+    let breaking = responses.partition_point(|at| is_prefix_valid(end_ns(*at))).min(responses.len() - 1);
+    let breaking = responses[breaking];
+    let mut near: Vec<usize> =
+        involved.into_iter().filter(|at| timeline.spans[*at].start_ns <= end_ns(breaking)).collect();
+    // Indeterminate operations never complete, so rank them by invocation time.
+    let last_ns = |at: usize| if end_ns(at) == NEVER_NS { timeline.spans[at].start_ns } else { end_ns(at) };
+    near.cold_sort_by_key(|at| Reverse((*at == breaking, last_ns(*at))));
+    let operations: BTreeSet<usize> = near.into_iter().take(1 + CONTEXT_OPERATIONS).collect();
+    (breaking, operations.into_iter().collect())
+}

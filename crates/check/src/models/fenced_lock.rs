@@ -1,0 +1,117 @@
+//! A lock model with fencing tokens and an optional lease. It is checked by search.
+
+use crate::linearizability::sequential_model::{Model, OperationTimes};
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// A model of a lock with fencing tokens. Each acquisition returns a token greater than all earlier ones, which the
+/// holder uses to release the lock.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Lock {
+    /// The time after which an unreleased lock becomes free, or `None` if it never does. The lock is held for at least
+    /// this long after the acquire was invoked.
+    pub lease: Option<Duration>,
+}
+
+/// A request to a [`Lock`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LockOp {
+    /// Acquires the lock if it is free.
+    Acquire,
+    /// Releases the lock.
+    Release {
+        /// The token that was returned on acquisition.
+        token: u64,
+    },
+}
+
+/// A response from a [`Lock`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LockResponse {
+    /// The client acquired the lock.
+    Granted {
+        /// The fencing token, which is greater than all earlier tokens.
+        token: u64,
+    },
+    /// Another client holds the lock.
+    Busy,
+    /// The lock was released.
+    Released,
+    /// The token does not belong to the current holder, for example because the lease expired.
+    NotHeld,
+}
+
+/// The state of a [`Lock`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub struct LockState {
+    /// The greatest token known to have been issued.
+    pub(super) max_token: Option<u64>,
+    holder: Holder,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+enum Holder {
+    Free,
+    /// The holder's token, unless the response was lost, and the earliest time at which the lease may expire, in
+    /// nanoseconds.
+    Held {
+        token: Option<u64>,
+        until_ns: u64,
+    },
+}
+
+impl Model for Lock {
+    type State = LockState;
+    type Op = LockOp;
+    type Ret = LockResponse;
+
+    fn initial(&self) -> LockState {
+        LockState { max_token: None, holder: Holder::Free }
+    }
+
+    fn step(&self, state: &LockState, op: &LockOp, ret: Option<&LockResponse>) -> Option<LockState> {
+        self.steps(state, op, ret, OperationTimes { called_ns: 0, returned_ns: Some(0) }).pop()
+    }
+
+    fn steps(
+        &self,
+        state: &LockState,
+        op: &LockOp,
+        ret: Option<&LockResponse>,
+        times: OperationTimes,
+    ) -> Vec<LockState> {
+        let (is_held, token, until_ns) = match state.holder {
+            Holder::Free => (false, None, 0),
+            Holder::Held { token, until_ns } => (true, token, until_ns),
+        };
+        let may_have_expired = self.lease.is_some() && times.returned_ns.is_none_or(|at_ns| at_ns >= until_ns);
+        let may_be_free = !is_held || may_have_expired;
+        let lease_ns = self.lease.map_or(u64::MAX, |lease| lease.as_nanos() as u64);
+        let held = |token| Holder::Held { token, until_ns: times.called_ns.saturating_add(lease_ns) };
+        let after = match (op, ret) {
+            (LockOp::Acquire, Some(LockResponse::Granted { token }))
+                if may_be_free && Some(*token) > state.max_token =>
+            {
+                Some(LockState { max_token: Some(*token), holder: held(Some(*token)) })
+            }
+            (LockOp::Acquire, Some(LockResponse::Busy)) if is_held => Some(*state),
+            (LockOp::Acquire, None) if may_be_free => Some(LockState { holder: held(None), ..*state }),
+            (LockOp::Release { token: presented }, None | Some(LockResponse::Released))
+                if is_held && token == Some(*presented) =>
+            {
+                Some(LockState { holder: Holder::Free, ..*state })
+            }
+            (LockOp::Release { token: presented }, Some(LockResponse::NotHeld))
+                if !is_held || token != Some(*presented) || may_have_expired =>
+            {
+                Some(*state)
+            }
+            _ => None,
+        };
+        after.into_iter().collect()
+    }
+
+    fn is_permanently_illegal(&self, state: &LockState, _: &LockOp, ret: &LockResponse) -> bool {
+        matches!(ret, LockResponse::Granted { token } if Some(*token) <= state.max_token)
+    }
+}

@@ -1,0 +1,117 @@
+//! Times, clients and values: the input shared by all specialized checkers, for both typed histories and files.
+
+use crate::format_seconds;
+use crate::history::columnar::{CompletionType, MAX_TIME_NS, NEVER_NS};
+use crate::history::formats::{Edn, RawHistory, RawOperation};
+use crate::linearizability::sequential_model::Invocation;
+use std::collections::BTreeMap;
+
+/// The client and the times of one operation.
+pub(super) struct OperationSpan {
+    pub client: u32,
+    pub is_ok: bool,
+    pub start_ns: u64,
+    /// The completion time, or [`NEVER_NS`] if the outcome is indeterminate.
+    pub end_ns: u64,
+    /// The line in the file, starting at 1, or 0 if the history is not from a file.
+    line: usize,
+}
+
+/// The operations on one object, in order of invocation, without their requests and responses.
+pub(super) struct OperationTimeline<'a> {
+    pub spans: Vec<OperationSpan>,
+    /// The source history, which holds the client names.
+    source: Option<&'a RawHistory>,
+}
+
+impl<'a> OperationTimeline<'a> {
+    pub(crate) fn new<Op, Ret>(history: &[Invocation<Op, Ret>]) -> OperationTimeline<'a> {
+        let span = |call: &Invocation<Op, Ret>| {
+            let (is_ok, start_ns) = (call.ret.is_some(), call.start_ns.min(MAX_TIME_NS));
+            let end_ns = if is_ok { call.end_ns.clamp(start_ns, MAX_TIME_NS) } else { NEVER_NS };
+            OperationSpan { client: call.client, is_ok, start_ns, end_ns, line: 0 }
+        };
+        OperationTimeline { spans: history.iter().map(span).collect(), source: None }
+    }
+
+    pub(crate) fn from_events(operations: &[&RawOperation], source: &'a RawHistory) -> OperationTimeline<'a> {
+        let span = |&&RawOperation { line, process, completion, start_ns, end_ns, .. }: &&RawOperation| OperationSpan {
+            client: process,
+            is_ok: completion == CompletionType::Ok,
+            start_ns,
+            end_ns,
+            line,
+        };
+        OperationTimeline { spans: operations.iter().map(span).collect(), source: Some(source) }
+    }
+
+    /// Describes an operation as `client 3 (line 12)`, or as `client 3 (at 1.207 s)` if the history is not from a file.
+    pub(crate) fn describe(&self, at: usize) -> String {
+        let client = self.spans[at].client;
+        match self.source.and_then(|source| source.processes.get(&client)) {
+            Some(name) => format!("client {name} ({})", self.location(at)),
+            None => format!("client {client} ({})", self.location(at)),
+        }
+    }
+
+    /// Returns an operation's location: its line (`line 12`) or its invocation time (`at 1.207 s`).
+    pub(crate) fn location(&self, at: usize) -> String {
+        match (self.source, &self.spans[at]) {
+            (Some(source), OperationSpan { line: line @ 1.., .. }) => format!("{} {line}", source.location_unit()),
+            (_, span) => format!("at {}", format_seconds(span.start_ns)),
+        }
+    }
+
+    /// Describes an operation by its client and response time, for example `client 3 at 1.209 s`.
+    pub(crate) fn describe_response(&self, at: usize) -> String {
+        format!("client {} at {}", self.spans[at].client, format_seconds(self.spans[at].end_ns))
+    }
+
+    pub(crate) fn is_ok(&self, at: usize) -> bool {
+        self.spans[at].is_ok
+    }
+
+    /// Returns the earliest instant at which an operation may take effect.
+    ///
+    /// Instants have twice the resolution of nanoseconds, with completions after invocations, so operations that only
+    /// touch are concurrent.
+    pub(crate) fn start(&self, at: usize) -> u64 {
+        2 * self.spans[at].start_ns
+    }
+
+    /// Returns the latest instant at which an operation may take effect, or [`u64::MAX`] if it is indeterminate.
+    pub(crate) fn end(&self, at: usize) -> u64 {
+        let span = &self.spans[at];
+        if span.is_ok && span.end_ns != NEVER_NS { 2 * span.end_ns + 1 } else { u64::MAX }
+    }
+}
+
+/// Assigns IDs to values in order of first appearance, starting at 0.
+#[derive(Default)]
+pub(super) struct ValueInterner {
+    numbers: BTreeMap<String, u32>,
+    pub names: Vec<String>,
+}
+
+impl ValueInterner {
+    /// Returns the ID of a value from a file.
+    pub(crate) fn intern_edn(&mut self, value: &Edn) -> u32 {
+        self.intern(value.to_edn_string())
+    }
+
+    /// Returns the ID of a value from a typed history.
+    pub(crate) fn intern_u64(&mut self, value: u64) -> u32 {
+        self.intern(value.to_string())
+    }
+
+    fn intern(&mut self, name: String) -> u32 {
+        *self.numbers.entry(name).or_insert_with_key(|name| {
+            self.names.push(name.clone());
+            self.names.len() as u32 - 1
+        })
+    }
+
+    pub(crate) fn name(&self, number: u32) -> &str {
+        &self.names[number as usize]
+    }
+}

@@ -1,0 +1,108 @@
+//! Convergence check: after the final quiet period, every member holds the same state.
+//!
+//! Compares the `Final` events, one per node. A node without one did not respond and so has not converged. If no node
+//! has one, the system does not expose its state and there is nothing to compare.
+//!
+//! A delayed or duplicated membership request may remove a node after a newer request added it back. Such a node is not
+//! required to converge.
+
+use super::{Certificate, CheckName, Violation, members_at};
+use schism_trace::{EventKind, HostId, MessageKind, Trace};
+use std::collections::BTreeMap;
+
+/// Returns a violation if a node's final state is missing or differs from that of another node.
+pub fn check(trace: &Trace) -> Option<Violation> {
+    let mut states: BTreeMap<HostId, u64> = BTreeMap::new();
+    for event in &trace.events {
+        if let EventKind::Final { state } = event.kind {
+            states.insert(event.host, state);
+        }
+    }
+    let required: Vec<HostId> = if has_stale_membership_request(trace) {
+        members_at(trace, u64::MAX).collect()
+    } else {
+        trace.node_ids().collect()
+    };
+    let first = *required.first().filter(|_| !states.is_empty())?;
+    let (explanation, nodes) = match required.iter().copied().find(|node| !states.contains_key(node)) {
+        Some(unresponsive) => (format!("{unresponsive} could not be read at the end of the run"), vec![unresponsive]),
+        None => {
+            let diverged = required.into_iter().find(|node| states[node] != states[&first])?;
+            (format!("{first} and {diverged} hold different states at the end of the run"), vec![first, diverged])
+        }
+    };
+    let at_ns = trace.events.last().map(|event| event.t_ns);
+    Some(Violation {
+        check: CheckName::Convergence,
+        certificate: Certificate { explanation, nodes, at_ns, ..Default::default() },
+    })
+}
+
+/// Returns `true` if a membership request was delivered twice or after a newer one.
+fn has_stale_membership_request(trace: &Trace) -> bool {
+    let requests = trace.events.iter().filter_map(|event| match event.kind {
+        EventKind::Deliver { message, class: MessageKind::Members, .. } => Some(message),
+        _ => None,
+    });
+    !requests.is_sorted_by(|previous, next| previous < next)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use schism_trace::{Event, HostSet, LogPosition, MessageId};
+
+    fn certificate(states: &[(u16, u64)]) -> Option<Certificate> {
+        let event = |(seq, (host, state)): (usize, &(u16, u64))| Event {
+            t_ns: 1,
+            host: HostId(*host),
+            seq: seq as u32,
+            kind: EventKind::Final { state: *state },
+        };
+        let trace = Trace {
+            names: Vec::new(),
+            nodes: 3,
+            events: states.iter().enumerate().map(event).collect(),
+            ..Trace::default()
+        };
+        check(&trace).map(|violation| violation.certificate)
+    }
+
+    #[test]
+    fn node_removed_by_stale_request_need_not_converge() {
+        let members = EventKind::Members {
+            at: LogPosition { term: 1, leader: HostId(1), index: 2 },
+            voters: [1, 2].map(HostId).into_iter().collect(),
+            joint: HostSet::EMPTY,
+            learners: HostSet::EMPTY,
+        };
+        let finals = [1, 2, 3].map(|node| (node, EventKind::Final { state: u64::from(node / 3) }));
+        let is_violated = |requests: [u32; 2]| {
+            let deliveries = requests.map(|number| {
+                let message = MessageId { host: HostId(4), number };
+                (1, EventKind::Deliver { from: HostId(4), message, class: MessageKind::Members })
+            });
+            let event = |(host, kind)| Event { t_ns: 1, host: HostId(host), seq: 0, kind };
+            let events = deliveries.into_iter().chain([(1, members)]).chain(finals).map(event).collect();
+            check(&Trace { nodes: 3, events, ..Trace::default() }).is_some()
+        };
+        assert!(is_violated([1, 2]), "the removal was not caused by a stale request");
+        assert!(!is_violated([2, 1]) && !is_violated([1, 1]));
+    }
+
+    /// Returns the nodes named in the violation.
+    fn reported_nodes(states: &[(u16, u64)]) -> Option<Vec<u16>> {
+        certificate(states).map(|certificate| certificate.nodes.iter().map(|node| node.0).collect())
+    }
+
+    #[test]
+    fn every_node_must_report_the_same_state() {
+        assert_eq!(reported_nodes(&[(1, 7), (2, 7), (3, 7)]), None);
+        assert_eq!(reported_nodes(&[(1, 7), (2, 8), (3, 7), (2, 7)]), None, "the last report counts");
+        assert_eq!(reported_nodes(&[(1, 7), (2, 7), (3, 8)]), Some(vec![1, 3]));
+        assert_eq!(reported_nodes(&[(1, 7), (3, 7)]), Some(vec![2]), "a missing state is a violation");
+        assert_eq!(reported_nodes(&[]), None, "the system does not expose its state");
+        let Certificate { explanation, at_ns, .. } = certificate(&[(1, 7), (2, 7), (3, 8)]).unwrap();
+        assert_eq!((explanation.as_str(), at_ns), ("n1 and n3 hold different states at the end of the run", Some(1)));
+    }
+}

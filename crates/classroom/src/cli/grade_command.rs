@@ -1,0 +1,320 @@
+//! `cargo classroom lesson grade`: verifies and scores a class's submissions by rerunning them.
+
+use super::submission_file::read_submission;
+use super::terminal_io::with_progress;
+use crate::lessons::lesson_text::{grade_answers, score, student_seed};
+use crate::lessons::question::GradedAnswer;
+use crate::lessons::{self, LessonFile};
+use crate::report::class_report;
+use crate::report::student_submission::Submission;
+use clap::Args;
+use schism::history::text_escaping::escape_spreadsheet_cell;
+use schism::report::json_lines;
+use schism::trace::digest::Digest;
+use schism_cli::recording_files;
+use schism_cli::write_errors::DeferredWriteErrors;
+use schism_cli::{CliError, CommandStatus, Terminal};
+use schism_viewer::Program;
+use serde::Serialize;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+/// Arguments of `cargo classroom lesson grade`.
+#[derive(Args)]
+pub(crate) struct GradeArgs {
+    /// Directory to search recursively for submissions.
+    directory: PathBuf,
+    /// Print the results as CSV.
+    #[arg(long)]
+    csv: bool,
+    /// Write the distribution of the class's predictions to FILE as a standalone HTML page.
+    #[arg(long, value_name = "FILE")]
+    html: Option<PathBuf>,
+}
+
+/// The status of a submission file.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, strum::IntoStaticStr)]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+enum SubmissionStatus {
+    /// The submission was verified and scored.
+    Ok,
+    /// The file was modified after it was written.
+    Edited,
+    /// The directory contains another submission by the same student for the same lesson.
+    Duplicate,
+    /// The submission is for a different version of the lesson.
+    WrongVersion,
+    /// The file is not a valid submission.
+    #[default]
+    Unreadable,
+}
+
+impl SubmissionStatus {
+    fn name(self) -> &'static str {
+        self.into()
+    }
+}
+
+/// The graded answers of a valid submission, or the status and reason of an invalid one.
+type VerificationResult = Result<Vec<GradedAnswer>, (SubmissionStatus, String)>;
+
+/// The grading result for one file.
+#[derive(Debug, Clone, Default, PartialEq, Serialize)]
+struct GradeRow {
+    file: String,
+    student: Option<String>,
+    lesson: Option<String>,
+    state: SubmissionStatus,
+    score: Option<usize>,
+    of: Option<usize>,
+    answer: Option<String>,
+    reason: Option<String>,
+    #[serde(skip)]
+    graded_answers: Vec<GradedAnswer>,
+}
+
+impl GradeArgs {
+    /// Grades every file. The exit code is 0 if all files were scored, and 1 otherwise.
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
+        let files = find_submissions(&self.directory)?;
+        if files.is_empty() {
+            let dir = self.directory.display();
+            return Err(CliError::input(format!(
+                "no .json files found in {dir}; create a submission with `{} lesson NAME --student ID`",
+                Program::CLASSROOM
+            )));
+        }
+        let lessons: BTreeMap<String, LessonFile> =
+            lessons::builtin_lessons().into_iter().map(|lesson_file| (lesson_file.name.clone(), lesson_file)).collect();
+        let submissions: Vec<(PathBuf, Result<Submission, String>)> =
+            files.into_iter().map(|file| (file.clone(), read_submission(&file))).collect();
+        let rows = with_progress(terminal, submissions.len(), |on_progress| {
+            let grade = |(file, submission): &(PathBuf, _)| {
+                self.grade(file, submission, &submissions, &lessons).inspect(|_| on_progress())
+            };
+            submissions.iter().map(grade).collect::<Result<Vec<GradeRow>, CliError>>()
+        })?;
+        self.print(&rows, terminal)?;
+        let mut write_errors = DeferredWriteErrors::default();
+        if let Some(path) = &self.html {
+            let page = self.render_html(&rows, &lessons);
+            write_errors.warn_on_error(
+                recording_files::write_html_report(&page, path, terminal),
+                "choose another path with --html",
+            )?;
+        }
+        Ok(write_errors.final_status(if rows.iter().all(|row| row.state == SubmissionStatus::Ok) {
+            CommandStatus::Expected
+        } else {
+            CommandStatus::Violation
+        }))
+    }
+
+    /// Renders the class's predictions as an HTML page.
+    fn render_html(&self, rows: &[GradeRow], lessons: &BTreeMap<String, LessonFile>) -> String {
+        let to_submission = |row: &GradeRow| {
+            let GradeRow { student, lesson, graded_answers: grades, reason, file, .. } = row.clone();
+            class_report::GradedSubmission { student, lesson, grades, reason, file }
+        };
+        let submissions: Vec<class_report::GradedSubmission> = rows.iter().map(to_submission).collect();
+        let dir = recording_files::portable_scenario_arg(&self.directory.display().to_string());
+        let in_order: Vec<&LessonFile> =
+            lessons::lesson_registry::lesson_names().iter().filter_map(|name| lessons.get(*name)).collect();
+        class_report::render_class_report(
+            &in_order,
+            &submissions,
+            &format!("{} lesson grade {dir} --html FILE", Program::CLASSROOM),
+        )
+    }
+
+    fn display_path(&self, file: &Path) -> String {
+        file.strip_prefix(&self.directory).unwrap_or(file).display().to_string()
+    }
+
+    fn grade(
+        &self,
+        file: &Path,
+        submission: &Result<Submission, String>,
+        all_submissions: &[(PathBuf, Result<Submission, String>)],
+        lessons: &BTreeMap<String, LessonFile>,
+    ) -> Result<GradeRow, CliError> {
+        let display_path = self.display_path(file);
+        let submission = match submission {
+            Ok(submission) => submission,
+            Err(reason) => {
+                return Ok(GradeRow {
+                    file: display_path,
+                    state: SubmissionStatus::Unreadable,
+                    reason: Some(reason.clone()),
+                    ..GradeRow::default()
+                });
+            }
+        };
+        let has_expected_name =
+            |file: &Path| file.file_name().and_then(|name| name.to_str()) == Some(&submission.file_name());
+        // Of several files with the same content, the first counts as the original.
+        let index = all_submissions.iter().position(|(other, _)| other == file);
+        let duplicate = all_submissions.iter().enumerate().find(|(other, (path, candidate))| {
+            let is_same_student_and_lesson = |candidate: &Submission| {
+                candidate.student == submission.student && candidate.lesson == submission.lesson
+            };
+            let is_copy = |candidate: &Submission| candidate == submission && index.is_some_and(|index| index < *other);
+            path != file
+                && has_expected_name(path)
+                && candidate
+                    .as_ref()
+                    .is_ok_and(|candidate| is_same_student_and_lesson(candidate) && !is_copy(candidate))
+        });
+        let (state, grades, reason) = match duplicate {
+            Some((_, (other, _))) => (
+                SubmissionStatus::Duplicate,
+                None,
+                Some(format!("{} is by the same student", self.display_path(other))),
+            ),
+            None if !has_expected_name(file) => (
+                SubmissionStatus::Edited,
+                None,
+                Some(format!("expected the file to be named {}", submission.file_name())),
+            ),
+            None => match self.verify(submission, lessons)? {
+                Ok(grades) => (SubmissionStatus::Ok, Some(grades), None),
+                Err((state, reason)) => (state, None, Some(reason)),
+            },
+        };
+        Ok(GradeRow {
+            file: display_path,
+            student: Some(submission.student.clone()),
+            lesson: Some(submission.lesson.clone()),
+            state,
+            score: grades.as_deref().map(score),
+            of: grades.as_ref().map(Vec::len),
+            answer: Some(submission.answer.join(",")),
+            reason,
+            graded_answers: grades.unwrap_or_default(),
+        })
+    }
+
+    /// Verifies a submission by rerunning its lesson, and grades it.
+    fn verify(
+        &self,
+        submission: &Submission,
+        lessons: &BTreeMap<String, LessonFile>,
+    ) -> Result<VerificationResult, CliError> {
+        let Some(lesson_file) = lessons.get(&submission.lesson) else {
+            return Ok(Err((SubmissionStatus::Unreadable, format!("unknown lesson `{}`", submission.lesson))));
+        };
+        if submission.lesson_version != lesson_file.lesson.version {
+            let (submitted, current) = (submission.lesson_version, lesson_file.lesson.version);
+            return Ok(Err((
+                SubmissionStatus::WrongVersion,
+                format!("submitted for lesson version {submitted}, but this build has version {current}"),
+            )));
+        }
+        let edited = |reason: &str| Ok(Err((SubmissionStatus::Edited, reason.to_string())));
+        if submission.checksum != submission.compute_checksum() {
+            return edited("the checksum does not match the file's contents");
+        }
+        if submission.seed != student_seed(&submission.student, &submission.lesson) {
+            return edited("the seed does not match the student ID");
+        }
+        let lesson_file = lesson_file.with_shuffled_choices(submission.seed);
+        if lesson_file.lesson.parse_answers(&submission.answer.join(",")).as_ref() != Ok(&submission.answer) {
+            return edited("the answers do not match the questions");
+        }
+        let comparison = lessons::compare_variants(&*lesson_file.model, lesson_file.model.variants(), submission.seed)?;
+        if comparison.digest() != submission.digest {
+            return edited(&digest_mismatch(comparison.digest()));
+        }
+        Ok(Ok(grade_answers(&lesson_file.lesson, &submission.answer, &comparison.claims)))
+    }
+
+    fn print(&self, rows: &[GradeRow], terminal: &mut Terminal) -> Result<(), CliError> {
+        let count = |state: SubmissionStatus| rows.iter().filter(|row| row.state == state).count();
+        if self.csv {
+            return terminal.print(&to_csv(rows)?);
+        }
+        if terminal.json {
+            for row in rows {
+                terminal.line(&json_lines::to_json_line("grade", row))?;
+            }
+            let states = [
+                SubmissionStatus::Ok,
+                SubmissionStatus::Edited,
+                SubmissionStatus::Duplicate,
+                SubmissionStatus::WrongVersion,
+                SubmissionStatus::Unreadable,
+            ];
+            let mut summary = BTreeMap::from(states.map(|state| (state.name(), count(state))));
+            summary.insert("files", rows.len());
+            return terminal.line(&json_lines::to_json_line("grades", summary));
+        }
+        let width = rows.iter().map(|row| row.file.chars().count()).max().unwrap_or(0) + 2;
+        for row in rows {
+            let score = row
+                .score
+                .zip(row.of)
+                .map_or(row.state.name().to_string(), |(score, total)| format!("{score} of {total}"));
+            let reason = row.reason.as_ref().map_or(String::new(), |reason| format!(": {reason}"));
+            terminal.line(&format!("{:width$}{score}{reason}", row.file))?;
+        }
+        let ok = count(SubmissionStatus::Ok);
+        terminal.line(&format!("{} files, {ok} scored, {} rejected", rows.len(), rows.len() - ok))
+    }
+}
+
+/// Describes a digest mismatch, which is caused by a different build or by an edit with a recomputed checksum.
+fn digest_mismatch(expected: Digest) -> String {
+    format!("expected digest {expected}; the file was edited or created by a different build")
+}
+
+/// Returns every JSON file under `dir`, listing a directory's files before those of its subdirectories.
+///
+/// Symbolic links to directories are not followed, because they can form cycles. The reader later rejects non-regular
+/// files, because reading a pipe can block forever.
+fn find_submissions(dir: &Path) -> Result<Vec<PathBuf>, CliError> {
+    let read_error = |error| CliError::input(format!("cannot read {}: {error}", dir.display()));
+    let (mut files, mut dirs) = (Vec::new(), Vec::new());
+    for entry in std::fs::read_dir(dir).map_err(read_error)? {
+        let entry = entry.map_err(read_error)?;
+        let path = entry.path();
+        if entry.file_type().map_err(read_error)?.is_dir() {
+            dirs.push(path);
+        } else if path.extension().is_some_and(|extension| extension == "json") {
+            files.push(path);
+        }
+    }
+    files.sort();
+    dirs.sort();
+    for dir in dirs {
+        files.extend(find_submissions(&dir)?);
+    }
+    Ok(files)
+}
+
+fn to_csv(rows: &[GradeRow]) -> Result<String, CliError> {
+    let csv_error = |error: &dyn std::fmt::Display| CliError::Harness(error.to_string());
+    let mut writer = csv::Writer::from_writer(Vec::new());
+    writer
+        .write_record(["student", "lesson", "score", "of", "answer", "state", "reason", "file"])
+        .map_err(|error| csv_error(&error))?;
+    for row in rows {
+        let number = |number: Option<usize>| number.map_or(String::new(), |number| number.to_string());
+        let text = |text: &Option<String>| text.clone().unwrap_or_default();
+        let cells = [
+            text(&row.student),
+            text(&row.lesson),
+            number(row.score),
+            number(row.of),
+            text(&row.answer),
+            row.state.name().into(),
+            text(&row.reason),
+            row.file.clone(),
+        ];
+        writer
+            .write_record(cells.map(|text: String| escape_spreadsheet_cell(&text)))
+            .map_err(|error| csv_error(&error))?;
+    }
+    let bytes = writer.into_inner().map_err(|error| csv_error(&error))?;
+    String::from_utf8(bytes).map_err(|error| csv_error(&error))
+}

@@ -1,0 +1,100 @@
+//! `cargo classroom playground`: serves the playground on localhost.
+
+use crate::class;
+use crate::playground::http_server::{serve, serve_with_limits};
+use axum::Router;
+use clap::Args;
+use schism::report::json_lines;
+use schism_cli::{CliError, CommandStatus, JobsArg, Terminal};
+use serde::Serialize;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use tokio::net::{TcpListener, UdpSocket};
+
+/// Arguments of `playground`.
+#[derive(Args)]
+pub struct PlaygroundArgs {
+    /// Port to listen on at 127.0.0.1, or 0 for any free port.
+    #[arg(long, default_value_t = 7878)]
+    port: u16,
+    /// Host a game in which students buy seats from a simulated store. Phones on the local network connect to PORT + 1.
+    #[arg(long)]
+    class: bool,
+    /// Duration of a sale, in seconds.
+    #[arg(long, value_name = "SECONDS", requires = "class", default_value_t = 60,
+        value_parser = clap::value_parser!(u64).range(5..=120))]
+    sale: u64,
+    /// IP address at which phones can reach this machine, if it has several.
+    #[arg(long, value_name = "ADDRESS", requires = "class")]
+    address: Option<IpAddr>,
+    #[command(flatten)]
+    jobs: JobsArg,
+}
+
+#[derive(Serialize)]
+struct ServerAddresses {
+    address: String,
+    /// The join URL for phones.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    phones: Option<String>,
+}
+
+impl PlaygroundArgs {
+    /// Serves until the process is terminated.
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
+        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
+        let jobs = self.jobs.count();
+        runtime.block_on(async {
+            let listener = bind(Ipv4Addr::LOCALHOST, self.port).await?;
+            let port = listener.local_addr()?.port();
+            let address = format!("http://{}", listener.local_addr()?);
+            let phones = if self.class { Some(self.open_class(port).await?) } else { None };
+            if terminal.json {
+                let phones = phones.as_ref().map(|(_, class)| class.join_url.clone());
+                terminal.line(&json_lines::to_json_line("playground", ServerAddresses { address, phones }))?;
+            } else {
+                terminal.line(&format!("playground: {address} (press Ctrl-C to stop)"))?;
+                if let Some((_, class)) = &phones {
+                    terminal.line(&format!(
+                        "class:      {address}/class (project this page); phones: {}",
+                        class.join_url
+                    ))?;
+                }
+            }
+            let Some((phone_listener, class)) = phones else { match serve(listener, jobs, Router::new()).await {} };
+            tokio::select! {
+                never = serve(listener, jobs, class.teacher) => match never {},
+                never = serve_with_limits(phone_listener, class.phones, &class::CONNECTION_LIMITS) => match never {},
+            }
+        })
+    }
+
+    /// Binds the port for phones: the one after the playground's, or any free port if `--port` is 0.
+    async fn open_class(&self, port: u16) -> Result<(TcpListener, class::ClassSession), CliError> {
+        let phone_port = if self.port == 0 { 0 } else { port.checked_add(1).unwrap_or(0) };
+        let phone_listener = bind(Ipv4Addr::UNSPECIFIED, phone_port).await?;
+        let host = match self.address {
+            Some(address) => address,
+            None => local_address().await.ok_or_else(|| {
+                CliError::Usage(
+                    "cannot determine this machine's network address; connect to a network or pass --address".into(),
+                )
+            })?,
+        };
+        let address = SocketAddr::new(host, phone_listener.local_addr()?.port());
+        Ok((phone_listener, class::create_session(address, self.sale * 1000)))
+    }
+}
+
+async fn bind(address: Ipv4Addr, port: u16) -> Result<TcpListener, CliError> {
+    TcpListener::bind((address, port))
+        .await
+        .map_err(|error| CliError::Usage(format!("cannot listen on port {port}: {error}; choose another with --port")))
+}
+
+/// Returns the source address of this machine's default route. Sends no packets.
+async fn local_address() -> Option<IpAddr> {
+    let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).await.ok()?;
+    // This address is reserved for documentation (RFC 5737).
+    socket.connect((Ipv4Addr::new(192, 0, 2, 1), 9)).await.ok()?;
+    socket.local_addr().ok().map(|address| address.ip())
+}

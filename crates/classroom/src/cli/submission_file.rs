@@ -1,0 +1,41 @@
+//! Submission files, written by `cargo classroom lesson` and read by `cargo classroom lesson grade`.
+
+use crate::report::student_submission::Submission;
+use schism_cli::CliError;
+use std::io::Read;
+use std::path::Path;
+
+/// Writes a submission to a new file.
+///
+/// # Errors
+/// Returns an error if the file already exists or cannot be written.
+pub(crate) fn write_submission(submission: &Submission, path: &Path) -> Result<(), CliError> {
+    let write_error = |error| CliError::Harness(format!("cannot write {}: {error}", path.display()));
+    if let Some(dir) = path.parent() {
+        std::fs::create_dir_all(dir).map_err(write_error)?;
+    }
+    let mut file = std::fs::File::create_new(path).map_err(write_error)?;
+    std::io::Write::write_all(&mut file, submission.to_json().as_bytes()).map_err(write_error)
+}
+
+/// The maximum size of a submission. Genuine submissions are smaller than 1,000 bytes.
+const MAX_SUBMISSION_BYTES: u64 = 64 << 10;
+
+/// Reads a submission from `file`.
+///
+/// # Errors
+/// Returns an error message if the file cannot be read, is not a regular file, is too large, or is not a valid
+/// submission.
+pub(crate) fn read_submission(file: &Path) -> Result<Submission, String> {
+    let metadata = file.metadata().map_err(|error| error.to_string())?;
+    if !metadata.is_file() {
+        return Err("not a regular file".to_owned());
+    }
+    let mut text = String::new();
+    let opened = std::fs::File::open(file).map_err(|error| error.to_string())?;
+    let length = opened.take(MAX_SUBMISSION_BYTES + 1).read_to_string(&mut text).map_err(|error| error.to_string())?;
+    if length as u64 > MAX_SUBMISSION_BYTES {
+        return Err(format!("exceeds the size limit for submissions ({} KiB)", MAX_SUBMISSION_BYTES >> 10));
+    }
+    serde_json::from_str(&text).map_err(|error| format!("invalid submission: {error}"))
+}

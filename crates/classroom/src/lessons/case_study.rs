@@ -1,0 +1,396 @@
+//! Case studies: incidents that a student diagnoses from evidence.
+//!
+//! A case is a hidden run of a lesson. The student sees a symptom, spends a time budget on further evidence, and then
+//! chooses a cause and a fix, which is simulated. Every number in the evidence is measured in the run: a test checks
+//! that evidence without a measurement contains no digits.
+//!
+//! Each wrong cause is consistent with the symptom. It names a run of another lesson that shows the same symptom, and
+//! the evidence that rules it out.
+
+use super::choice_simulation::{self, CriterionResult};
+use super::lesson_file::find_lesson;
+use super::lesson_model::{LessonModel, ValidationError};
+use super::predictions::format_quantity;
+use super::question::{ChoiceSimulation, Question, SuccessCriterion, shuffle};
+use super::variant_comparison::run_variant;
+use schism::rng;
+use schism::run::RunError;
+use schism::run::request_spans::RequestTimeline;
+use schism::scenario::name_suggestions::allowed_names_help;
+use schism::trace::digest::Digest;
+use serde::Deserialize;
+use std::sync::Arc;
+
+/// The name and contents of each file in `cases/`.
+const CASES: &[(&str, &str)] = &[
+    ("service-is-slow", include_str!("../../cases/service-is-slow.toml")),
+    ("dns-is-slow", include_str!("../../cases/dns-is-slow.toml")),
+    ("sites-are-cut-apart", include_str!("../../cases/sites-are-cut-apart.toml")),
+];
+
+/// A case study, as defined by a file in `cases/`.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct CaseStudy {
+    /// The name used on the command line.
+    pub name: String,
+    /// A one-line title.
+    pub title: String,
+    /// The introduction shown to the student.
+    pub background: String,
+    /// The time budget for inquiries, in minutes.
+    pub minutes: u32,
+    /// The name of the lesson whose model is run.
+    pub lesson: String,
+    /// The variant and parameters that produce the incident.
+    pub incident: ChoiceSimulation,
+    /// The evidence shown at the start.
+    pub symptom: EvidenceTemplate,
+    /// The evidence that the student can request.
+    pub inquiries: Vec<Inquiry>,
+    /// The possible causes, exactly one of which is correct.
+    pub causes: Vec<CandidateCause>,
+    /// The question that asks for a fix.
+    pub fix: Question,
+    /// The conclusion shown at the end.
+    pub takeaway: String,
+}
+
+/// A statement about the case's run that may include a measurement.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct EvidenceTemplate {
+    /// The statement. `{}` is replaced by the measured value.
+    pub text: String,
+    /// The name of the claim whose measurement is inserted.
+    pub claim: Option<String>,
+}
+
+/// A piece of evidence that the student can request.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Inquiry {
+    /// The question shown to the student.
+    pub prompt: String,
+    /// The cost of the inquiry, in minutes.
+    pub minutes: u32,
+    /// The result of the inquiry.
+    pub finding: EvidenceTemplate,
+    /// Whether the result includes the timelines of individual requests.
+    #[serde(default)]
+    pub shows_traces: bool,
+}
+
+/// A possible cause of the incident.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct CandidateCause {
+    /// A description of the cause.
+    pub text: String,
+    /// The reason why this cause is correct or incorrect.
+    pub explanation: String,
+    /// Whether this is the actual cause.
+    #[serde(default)]
+    pub correct: bool,
+    /// The 1-based numbers of the inquiries that confirm or rule out this cause.
+    pub decided_by: Vec<usize>,
+    /// For an incorrect cause, a run of another lesson in which it produces the same symptom.
+    pub lookalike: Option<LookalikeRun>,
+}
+
+/// A run that shows the same symptom as the case, but for a different cause.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct LookalikeRun {
+    /// The name of the lesson to run.
+    pub lesson: String,
+    /// The variant and parameters to run.
+    pub simulation: ChoiceSimulation,
+    /// The condition under which the run shows the symptom.
+    pub symptom: SuccessCriterion,
+}
+
+/// An evidence statement with its measured value.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct MeasuredEvidence {
+    /// The statement. `{}` is replaced by the value.
+    pub text: String,
+    /// The value and its unit.
+    pub value: Option<(f64, &'static str)>,
+}
+
+/// The evidence gathered from a case's run.
+#[derive(Debug, Clone)]
+pub(crate) struct CaseRun {
+    /// The evidence shown at the start.
+    pub symptom: MeasuredEvidence,
+    /// The finding of each inquiry, in order.
+    pub findings: Vec<MeasuredEvidence>,
+    /// The timeline of each request.
+    pub timelines: Vec<RequestTimeline>,
+    /// The duration of the run, in simulated seconds.
+    pub simulated_s: f64,
+    /// The digest of the run.
+    pub digest: Digest,
+}
+
+/// Returns all case studies, in teaching order.
+///
+/// # Panics
+/// Panics if an embedded file is invalid. The test suite parses every file.
+pub fn all_cases() -> Vec<CaseStudy> {
+    CASES.iter().map(|(name, text)| parse_embedded(name, text)).collect()
+}
+
+/// Returns the case study called `name`, if there is one.
+///
+/// # Panics
+/// Panics if the embedded file is invalid.
+pub fn find_case(name: &str) -> Option<CaseStudy> {
+    CASES.iter().find(|(known, _)| *known == name).map(|(name, text)| parse_embedded(name, text))
+}
+
+/// Returns the names of all case studies.
+pub(crate) fn case_names() -> Vec<&'static str> {
+    CASES.iter().map(|(name, _)| *name).collect()
+}
+
+fn parse_embedded(name: &str, text: &str) -> CaseStudy {
+    let case: CaseStudy = toml::from_str(text).unwrap_or_else(|error| panic!("cases/{name}.toml: {error}"));
+    assert_eq!(case.name, name, "a case must be named after its file");
+    case
+}
+
+impl MeasuredEvidence {
+    /// Returns the statement with the value inserted.
+    pub(crate) fn to_text(&self) -> String {
+        let value = self.value.map_or(String::new(), |(value, unit)| format_quantity(value, unit));
+        self.text.replace("{}", value.trim_end())
+    }
+}
+
+impl CaseRun {
+    /// Returns the slowest failed request and the median successful one.
+    pub(crate) fn representative_requests(&self) -> Vec<&RequestTimeline> {
+        let ended = self.timelines.iter().filter(|request| request.ended_ns.is_some());
+        let (mut served, mut unserved): (Vec<&RequestTimeline>, Vec<&RequestTimeline>) =
+            ended.partition(|request| request.served == Some(true));
+        served.sort_by_key(|request| (request.latency_ns(), request.at_ns));
+        unserved.sort_by_key(|request| (request.latency_ns(), request.at_ns));
+        unserved.last().into_iter().chain(served.get(served.len() / 2)).copied().collect()
+    }
+}
+
+impl CaseStudy {
+    /// Shuffles the causes and fixes using `seed`.
+    ///
+    /// The case's name is mixed into the seed, so that the correct letter differs between cases.
+    pub fn shuffled(mut self, seed: u64) -> CaseStudy {
+        let seed = rng::hash_bytes(seed, self.name.as_bytes());
+        shuffle(&mut self.causes, seed, 0);
+        shuffle(&mut self.fix.choices, seed, 1);
+        self
+    }
+
+    /// Checks that the student has requested evidence, without which choosing a cause is a guess.
+    ///
+    /// # Errors
+    /// Returns an error if `requested` is empty.
+    pub(crate) fn require_evidence(&self, requested: &[usize]) -> Result<(), ValidationError> {
+        if requested.is_empty() {
+            return Err(ValidationError::new("no evidence was requested", "request evidence before choosing a cause"));
+        }
+        Ok(())
+    }
+
+    /// Returns the lesson's model with this case's parameters.
+    fn model(&self) -> Arc<dyn LessonModel> {
+        model_with_parameters(&self.lesson, &self.incident)
+    }
+
+    /// Returns the unit of `claim`, or an empty string if the lesson has no such claim.
+    ///
+    /// # Panics
+    /// Panics if the case names an unknown lesson or invalid parameters.
+    pub fn claim_unit(&self, claim: &str) -> &'static str {
+        self.model()
+            .predict()
+            .iter()
+            .find(|prediction| prediction.claim == claim)
+            .map_or("", |prediction| prediction.unit)
+    }
+
+    /// Runs the incident and measures the evidence.
+    ///
+    /// # Errors
+    /// Returns an error if the run fails.
+    ///
+    /// # Panics
+    /// Panics if the lesson's code panics, or if the case refers to an unknown variant or claim.
+    pub(crate) fn run_incident(&self, seed: u64) -> Result<CaseRun, RunError> {
+        let model = self.model();
+        let variant = model.variant(&self.incident.variant).expect("the case names a variant of its lesson");
+        let run = run_variant(&*model, model.setup(variant, seed))?;
+        let predictions = model.predict();
+        let measure = |template: &EvidenceTemplate| {
+            let value = template.claim.as_ref().map(|claim| {
+                let measured = run.results.measured.iter().find(|measured| measured.claim == claim);
+                let unit = predictions.iter().find(|measure| measure.claim == claim).map(|measure| measure.unit);
+                measured.map(|measured| measured.value).zip(unit).expect("the case refers only to measured claims")
+            });
+            MeasuredEvidence { text: template.text.trim().to_string(), value }
+        };
+        Ok(CaseRun {
+            symptom: measure(&self.symptom),
+            findings: self.inquiries.iter().map(|inquiry| measure(&inquiry.finding)).collect(),
+            timelines: run.results.timelines,
+            simulated_s: run.results.simulated_s,
+            digest: run.digest,
+        })
+    }
+
+    /// Simulates the fix at index `choice`. Returns `None` if it cannot be simulated.
+    ///
+    /// # Errors
+    /// Returns an error if the run fails.
+    ///
+    /// # Panics
+    /// Panics if the lesson's code panics, or if the case does not match its lesson.
+    pub(crate) fn simulate_fix(&self, choice: usize, seed: u64) -> Result<Option<Vec<CriterionResult>>, RunError> {
+        choice_simulation::simulate_choice(&*self.model(), &self.fix, &self.fix.choices[choice], seed)
+    }
+
+    /// Returns the total cost in minutes of the inquiries with these 1-based numbers.
+    ///
+    /// # Errors
+    /// Returns an error if an inquiry does not exist or the total exceeds the time budget.
+    pub(crate) fn minutes_for(&self, requested: &[usize]) -> Result<u32, ValidationError> {
+        let mut minutes = 0;
+        for number in requested {
+            let inquiry = number.checked_sub(1).and_then(|index| self.inquiries.get(index));
+            let unknown = || {
+                ValidationError::new(
+                    format!("unknown inquiry {number}"),
+                    format!("allowed: 1 to {}", self.inquiries.len()),
+                )
+            };
+            minutes += inquiry.ok_or_else(unknown)?.minutes;
+        }
+        if minutes > self.minutes {
+            let help = format!("only {} are available, so request less evidence", self.minutes);
+            return Err(ValidationError::new(format!("the requested evidence takes {minutes} minutes"), help));
+        }
+        Ok(minutes)
+    }
+}
+
+/// Returns the model of a lesson with overridden parameters.
+fn model_with_parameters(lesson: &str, simulation: &ChoiceSimulation) -> Arc<dyn LessonModel> {
+    let file = find_lesson(lesson).unwrap_or_else(|| {
+        panic!("unknown lesson `{lesson}`; {}", allowed_names_help(lesson, super::lesson_registry::lesson_names()))
+    });
+    file.model.with_parameters(&simulation.parameters).unwrap_or_else(|error| panic!("{lesson}: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::question::{find_choice_letter, parse_choice};
+    use super::*;
+
+    const SEED: u64 = 3;
+
+    #[test]
+    fn correct_letters_differ_between_cases() {
+        let correct_letters = |case: &CaseStudy| {
+            [
+                find_choice_letter(&case.causes, |cause| cause.correct),
+                find_choice_letter(&case.fix.choices, |choice| choice.correct),
+            ]
+        };
+        // For each case, the correct letters of its cause and of its fix under ten seeds.
+        let letters: Vec<Vec<String>> = all_cases()
+            .into_iter()
+            .flat_map(|case| {
+                let per_seed: Vec<_> = (0..10).map(|seed| correct_letters(&case.clone().shuffled(seed))).collect();
+                [0, 1].map(|index| per_seed.iter().map(|letters| letters[index].clone()).collect())
+            })
+            .collect();
+        for (number, sequence) in letters.iter().enumerate() {
+            assert!(
+                ["a", "b", "c"].iter().all(|letter| sequence.iter().any(|correct_letters| correct_letters == letter)),
+                "{letters:?}"
+            );
+            assert!(!letters[..number].contains(sequence), "{letters:?}");
+        }
+    }
+
+    #[test]
+    fn every_number_in_the_evidence_is_measured() {
+        for case in all_cases() {
+            let run_result = case.run_incident(SEED).unwrap();
+            for evidence in run_result.findings.iter().chain([&run_result.symptom]) {
+                let context = format!("{}: {}", case.name, evidence.text);
+                assert_eq!(evidence.text.matches("{}").count(), usize::from(evidence.value.is_some()), "{context}");
+                let unmeasured = if evidence.value.is_none() { evidence.text.as_str() } else { "" };
+                assert!(!unmeasured.contains(|c: char| c.is_ascii_digit()), "unmeasured number: {context}");
+            }
+            assert_eq!(case.run_incident(SEED).unwrap().digest, run_result.digest, "{}", case.name);
+            if case.inquiries.iter().any(|inquiry| inquiry.shows_traces) {
+                let served: Vec<_> =
+                    run_result.representative_requests().iter().map(|request| request.served).collect();
+                assert_eq!(
+                    served,
+                    [Some(false), Some(true)],
+                    "{}: expected one failed and one successful request",
+                    case.name
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn every_cause_fits_the_symptom_and_is_decided_by_evidence() {
+        for case in all_cases() {
+            assert_eq!(case.causes.iter().filter(|cause| cause.correct).count(), 1, "{}", case.name);
+            for cause in &case.causes {
+                let context = format!("{}: {}", case.name, cause.text);
+                assert!(!cause.decided_by.is_empty(), "{context}: no inquiry decides this cause");
+                let exists = |number: &usize| (1..=case.inquiries.len()).contains(number);
+                assert!(cause.decided_by.iter().all(exists), "{context}");
+                assert_eq!(
+                    cause.correct,
+                    cause.lookalike.is_none(),
+                    "{context}: exactly the incorrect causes need a lookalike run"
+                );
+                let Some(lookalike) = &cause.lookalike else { continue };
+                assert_ne!(lookalike.lesson, case.lesson, "{context}");
+                let model = model_with_parameters(&lookalike.lesson, &lookalike.simulation);
+                let variant = model.variant(&lookalike.simulation.variant).unwrap();
+                let run = run_variant(&*model, model.setup(variant, SEED)).unwrap();
+                let measured = run.results.measured.iter().find(|measured| measured.claim == lookalike.symptom.claim);
+                let value =
+                    measured.unwrap_or_else(|| panic!("{context}: {} is not measured", lookalike.symptom.claim)).value;
+                assert!(lookalike.symptom.is_met(value), "{context}: {} is {value}", lookalike.symptom.claim);
+            }
+        }
+    }
+
+    #[test]
+    fn only_correct_fix_works_and_budget_excludes_some_evidence() {
+        for case in all_cases() {
+            choice_simulation::validate_simulations(&*case.model(), &case.fix).unwrap();
+            for (index, choice) in case.fix.choices.iter().enumerate() {
+                let Some(results) = case.simulate_fix(index, SEED).unwrap() else { continue };
+                let is_fixed = results.iter().all(|results| results.met);
+                assert_eq!(is_fixed, choice.correct, "{}: {}: {results:?}", case.name, choice.text);
+            }
+            let all: Vec<usize> = (1..=case.inquiries.len()).collect();
+            assert!(case.minutes_for(&all).is_err(), "{}", case.name);
+            let needed = &case.causes.iter().find(|cause| cause.correct).unwrap().decided_by;
+            assert!(case.minutes_for(needed).is_ok(), "{}", case.name);
+            assert!(case.minutes_for(&[0]).is_err() && case.minutes_for(&[99]).is_err());
+        }
+        assert_eq!(parse_choice(" B", 2), Ok(1));
+        assert!(parse_choice("c", 2).unwrap_err().help.contains("a, b"));
+    }
+}

@@ -1,0 +1,198 @@
+//! Server selection and health checks.
+
+use super::super::http::get_ok;
+use super::super::simulation_helpers::sleep_until;
+use schism::host::Host;
+use schism::rng;
+use std::cell::Cell;
+use std::rc::Rc;
+use std::time::Duration;
+
+/// The number of virtual nodes per server on the consistent hashing ring.
+const VIRTUAL_NODES: u64 = 100;
+/// The domain separators for hashing client addresses and ring points.
+const ADDRESS_DOMAIN: u64 = 1;
+const RING_DOMAIN: u64 = 2;
+
+/// A load-balancing policy.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum BalancingPolicy {
+    /// Each server in turn.
+    RoundRobin,
+    /// The server with the fewest requests in flight. Ties are broken round-robin.
+    LeastConnections,
+    /// The hash of the client's address, modulo the number of servers.
+    IpHash,
+    /// The first server on the ring after the hash of the client's address.
+    ConsistentHash,
+}
+
+impl BalancingPolicy {
+    /// Picks a server by hashing the client's address, or returns `None` if the policy does not hash. `candidates` must
+    /// not be empty.
+    pub(crate) fn pick_by_address(self, client: u32, candidates: &[usize]) -> Option<usize> {
+        let address = rng::hash(ADDRESS_DOMAIN, &[u64::from(client)]);
+        match self {
+            BalancingPolicy::RoundRobin | BalancingPolicy::LeastConnections => None,
+            BalancingPolicy::IpHash => Some(candidates[(address % candidates.len() as u64) as usize]),
+            BalancingPolicy::ConsistentHash => {
+                let points = candidates.iter().flat_map(|server| {
+                    (0..VIRTUAL_NODES).map(|point| (rng::hash(RING_DOMAIN, &[*server as u64, point]), *server))
+                });
+                // Minimize the clockwise distance from the address to the point.
+                points.min_by_key(|(point, _)| point.wrapping_sub(address)).map(|(_, server)| server)
+            }
+        }
+    }
+}
+
+/// Returns the host name of the server with the given index.
+pub(crate) fn server_name(index: usize) -> String {
+    format!("server-{}", index + 1)
+}
+
+/// Returns the host name of the load balancer with the given index.
+pub(crate) fn balancer_name(index: usize) -> String {
+    format!("balancer-{}", index + 1)
+}
+
+/// A periodic request that decides whether a server is used.
+#[derive(Clone, Copy)]
+pub(crate) struct HealthCheck {
+    pub path: &'static str,
+    /// The time between two checks, which is also their timeout.
+    pub interval_s: f64,
+    /// The number of consecutive failures after which the server is excluded.
+    pub failures: u32,
+}
+
+/// The server selection state of a load balancer or a client.
+pub(crate) struct ServerPicker {
+    policy: BalancingPolicy,
+    /// The next server in round-robin order.
+    next: Cell<usize>,
+    in_flight: Vec<Cell<u32>>,
+    excluded_until_ns: Vec<Cell<u64>>,
+}
+
+impl ServerPicker {
+    /// Creates a picker whose round-robin order starts at `first`.
+    pub(crate) fn new(policy: BalancingPolicy, servers: usize, first: usize) -> ServerPicker {
+        let (in_flight, excluded_until_ns) = (vec![Cell::new(0); servers], vec![Cell::new(0); servers]);
+        ServerPicker { policy, next: Cell::new(first), in_flight, excluded_until_ns }
+    }
+
+    /// Returns the servers that are not currently excluded.
+    pub(crate) fn available(&self, host: &Host) -> Vec<usize> {
+        (0..self.in_flight.len()).filter(|server| self.excluded_until_ns[*server].get() <= host.now_ns()).collect()
+    }
+
+    pub(crate) fn exclude(&self, server: usize, until_ns: u64) {
+        self.excluded_until_ns[server].set(until_ns);
+    }
+
+    /// Picks one of `candidates` for a client. The request counts as in flight until [`ServerPicker::finish_request`]. If there
+    /// are no candidates, a non-hashing policy picks the next server in round-robin order.
+    pub(crate) fn pick(&self, client: u32, candidates: &[usize]) -> usize {
+        let load = |server: &usize| {
+            if self.policy == BalancingPolicy::LeastConnections { self.in_flight[*server].get() } else { 0 }
+        };
+        let picked = self
+            .policy
+            .pick_by_address(client, candidates)
+            .or_else(|| self.round_robin_order(candidates).min_by_key(load));
+        self.start(picked.unwrap_or(self.next.get()))
+    }
+
+    /// Picks the next server in round-robin order, regardless of policy and exclusions.
+    pub(crate) fn next(&self) -> usize {
+        self.start(self.next.get())
+    }
+
+    /// Samples two of `candidates` and picks the one with fewer requests in flight (the power of two choices).
+    pub(crate) fn pick_of_two(&self, host: &Host, candidates: &[usize]) -> usize {
+        if candidates.len() < 2 {
+            return self.pick(0, candidates);
+        }
+        let candidates: Vec<usize> = self.round_robin_order(candidates).collect();
+        let first = host.random_below(candidates.len() as u64) as usize;
+        let second = (first + 1 + host.random_below(candidates.len() as u64 - 1) as usize) % candidates.len();
+        self.start(std::cmp::min_by_key(candidates[first], candidates[second], |server| self.in_flight[*server].get()))
+    }
+
+    fn round_robin_order(&self, candidates: &[usize]) -> impl Iterator<Item = usize> {
+        let (next, count) = (self.next.get(), self.in_flight.len());
+        (0..count).map(move |turn| (next + turn) % count).filter(|server| candidates.contains(server))
+    }
+
+    fn start(&self, server: usize) -> usize {
+        self.next.set((server + 1) % self.in_flight.len());
+        self.in_flight[server].update(|requests| requests + 1);
+        server
+    }
+
+    /// Records that a request to `server` has completed or was abandoned.
+    pub(crate) fn finish_request(&self, server: usize) {
+        self.in_flight[server].update(|requests| requests - 1);
+    }
+
+    /// Health-checks every server until the run ends, starting each at a random offset within the first interval.
+    pub(crate) fn start_checks(self: &Rc<Self>, host: &Host, check: HealthCheck) {
+        for server in 0..self.in_flight.len() {
+            host.spawn(self.clone().check(host.clone(), server, check));
+        }
+    }
+
+    async fn check(self: Rc<Self>, host: Host, server: usize, check: HealthCheck) {
+        let interval_ns = Duration::from_secs_f64(check.interval_s).as_nanos() as u64;
+        let mut next_ns = host.random_below(interval_ns);
+        let mut failures = 0;
+        loop {
+            sleep_until(&host, next_ns).await;
+            next_ns += interval_ns;
+            let reply = get_ok(&host, &server_name(server), check.path, check.interval_s).await;
+            failures = if reply.is_some() { 0 } else { failures + 1 };
+            self.exclude(server, if failures >= check.failures { u64::MAX } else { 0 });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ALL: [usize; 4] = [0, 1, 2, 3];
+
+    #[test]
+    fn round_robin_cycles_and_skips_unavailable_servers() {
+        let picker = ServerPicker::new(BalancingPolicy::RoundRobin, 4, 0);
+        let picked: Vec<_> = (0..5).map(|client| picker.pick(client, &ALL)).collect();
+        assert_eq!(picked, [0, 1, 2, 3, 0]);
+        assert_eq!([0, 1, 2].map(|client| picker.pick(client, &[0, 2])), [2, 0, 2]);
+    }
+
+    #[test]
+    fn least_connections_picks_fewest_in_flight() {
+        let picker = ServerPicker::new(BalancingPolicy::LeastConnections, 4, 0);
+        let picked: Vec<_> = (0..8).map(|client| picker.pick(client, &ALL)).collect();
+        assert_eq!(picked, [ALL, ALL].concat());
+        picker.finish_request(2);
+        picker.finish_request(2);
+        assert_eq!([8, 9].map(|client| picker.pick(client, &ALL)), [2, 2]);
+    }
+
+    #[test]
+    fn removing_a_server_remaps_few_clients_only_with_consistent_hashing() {
+        let moved = |policy: BalancingPolicy| {
+            let stays = (0..1000)
+                .filter(|client| policy.pick_by_address(*client, &ALL) == policy.pick_by_address(*client, &ALL[..3]));
+            1000 - stays.count()
+        };
+        assert!((700..800).contains(&moved(BalancingPolicy::IpHash)), "{}", moved(BalancingPolicy::IpHash));
+        let on_removed = (0..1000)
+            .filter(|client| BalancingPolicy::ConsistentHash.pick_by_address(*client, &ALL) == Some(3))
+            .count();
+        assert_eq!(moved(BalancingPolicy::ConsistentHash), on_removed);
+        assert!((200..300).contains(&on_removed), "{on_removed}");
+    }
+}

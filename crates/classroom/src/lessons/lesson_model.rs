@@ -1,0 +1,218 @@
+//! The trait that each lesson's model implements, and its inputs and outputs.
+
+use super::evidence_tables::EvidenceTable;
+use super::model_description::{LessonVariant, ModelDescription, as_number, fill_placeholders};
+use super::predictions::{Measurement, Prediction, Predictions};
+use schism::fault::schedule::Fault;
+use schism::run::RunError;
+use schism::run::request_spans::RequestTimeline;
+use schism::scenario::{ScenarioError, TomlDocument};
+use schism::trace::digest::Digest;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+use toml::Spanned;
+use toml::de::DeValue;
+
+/// An error in parameters, a lesson or an answer.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{problem}; {help}")]
+pub struct ValidationError {
+    /// A description of the problem.
+    pub problem: String,
+    /// The remedy, or the allowed values.
+    pub help: String,
+}
+
+impl ValidationError {
+    pub(crate) fn new(problem: impl Into<String>, help: impl Into<String>) -> ValidationError {
+        ValidationError { problem: problem.into(), help: help.into() }
+    }
+}
+
+/// A request of the workload. Arrivals are generated before the run and are the same for every variant.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+pub struct RequestArrival {
+    /// The arrival time, in simulated microseconds since the start.
+    pub at_us: u64,
+    /// The kind of request, if the lesson distinguishes kinds.
+    pub kind: u32,
+}
+
+/// The input of one variant's run.
+#[derive(Debug, Clone, PartialEq)]
+pub struct VariantSetup {
+    /// The name of the variant.
+    pub variant: &'static str,
+    /// The seed of the run.
+    pub seed: u64,
+    /// The requests, ordered by arrival time.
+    pub load: Vec<RequestArrival>,
+    /// The faults to inject.
+    pub faults: Vec<Fault>,
+}
+
+/// The results of one variant's run.
+#[derive(Debug, Clone)]
+pub struct VariantResults {
+    /// The measurements.
+    pub measured: Vec<Measurement>,
+    /// The tables that an on-call engineer would have seen.
+    pub evidence: Vec<EvidenceTable>,
+    /// The timeline of each request.
+    pub timelines: Vec<RequestTimeline>,
+    /// The digest of the trace.
+    pub trace_digest: Digest,
+    /// The duration of the run, in simulated seconds.
+    pub simulated_s: f64,
+}
+
+/// The name of a parameter and its allowed range.
+pub(crate) type ParameterBound = (&'static str, RangeInclusive<f64>);
+
+/// The name and value of a derived quantity that a lesson's description refers to.
+pub(crate) type DerivedValue = (&'static str, f64);
+
+/// The predictions, workload and simulation of a lesson, implemented on the struct that holds its parameters.
+///
+/// The struct is plain data that is read from the lesson file. It uses serde's `deny_unknown_fields`, and its field
+/// names end with their units. Predictions depend only on this struct, so they cannot observe a run.
+pub trait LessonModel: ModelParameters + HasModelDescription + Send + Sync {
+    /// Returns the ranges that depend on other parameters. Constant ranges are in the description and are checked
+    /// first.
+    fn bounds(&self) -> Vec<ParameterBound> {
+        Vec::new()
+    }
+    /// Returns the values of the description's placeholders that are not parameters.
+    fn derived_values(&self) -> Vec<DerivedValue> {
+        Vec::new()
+    }
+    /// Adds the predictions, which follow from the parameters alone.
+    fn add_predictions(&self, claims: &mut Predictions);
+    /// Generates the requests for a seed. Lessons that use a scenario's script return none.
+    fn generate_load(&self, _seed: u64) -> Vec<RequestArrival> {
+        Vec::new()
+    }
+    /// Returns the faults to inject.
+    fn faults(&self) -> Vec<Fault> {
+        Vec::new()
+    }
+    /// Runs one variant.
+    ///
+    /// # Errors
+    /// Returns an error if the simulation cannot be run; see [`schism::run::run`].
+    fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError>;
+}
+
+/// Access to a lesson's file in `lessons/models/`. The registry implements this trait for every model.
+pub trait HasModelDescription {
+    /// Returns the parsed file.
+    fn description(&self) -> &'static ModelDescription;
+
+    /// Returns the variants, naive ones first.
+    fn variants(&self) -> &'static [LessonVariant] {
+        &self.description().variants
+    }
+}
+
+impl dyn LessonModel + '_ {
+    /// Returns the predictions for all variants.
+    pub fn predict(&self) -> Vec<Prediction> {
+        let mut claims = Predictions::default();
+        self.add_predictions(&mut claims);
+        claims.0
+    }
+
+    /// Returns a variant's one-line description, with its placeholders filled in.
+    pub(crate) fn describe_variant(&self, variant: &LessonVariant) -> String {
+        self.render(&variant.description)
+    }
+
+    /// Returns the conditions under which the predictions apply, with units.
+    pub(crate) fn assumptions(&self) -> Vec<String> {
+        self.description().assumptions.iter().map(|text| self.render(text)).collect()
+    }
+
+    /// Returns the effects that are modelled by a constant instead of being simulated.
+    pub(crate) fn modelled_effects(&self) -> &'static [String] {
+        &self.description().modelled
+    }
+
+    fn render(&self, text: &str) -> String {
+        let mut values = self.parameters();
+        values.extend(self.derived_values().into_iter().map(|(name, value)| (name.into(), value.into())));
+        fill_placeholders(text, &values)
+    }
+
+    /// Returns the variant with the given name.
+    pub fn variant(&self, name: &str) -> Option<&'static LessonVariant> {
+        self.variants().iter().find(|variant| variant.name == name)
+    }
+
+    /// Returns the names of the variants.
+    pub(crate) fn variant_names(&self) -> Vec<&'static str> {
+        self.variants().iter().map(|variant| variant.name).collect()
+    }
+
+    /// Builds the input of a variant's run for a seed.
+    pub(crate) fn setup(&self, variant: &LessonVariant, seed: u64) -> VariantSetup {
+        VariantSetup { variant: variant.name, seed, load: self.generate_load(seed), faults: self.faults() }
+    }
+}
+
+/// Access to a [`LessonModel`]'s parameters as a TOML table. Implemented for every serializable model.
+pub trait ModelParameters {
+    /// Returns the parameters as they appear in a lesson file.
+    fn parameters(&self) -> toml::Table;
+    /// Returns a copy of the model with some parameters replaced.
+    ///
+    /// # Errors
+    /// Returns an error if a parameter is unknown, has the wrong type, or is out of range.
+    fn with_parameters(&self, changes: &toml::Table) -> Result<Arc<dyn LessonModel>, ValidationError>;
+}
+
+impl<M: LessonModel + Serialize + DeserializeOwned + 'static> ModelParameters for M {
+    fn parameters(&self) -> toml::Table {
+        toml::Table::try_from(self).expect("parameters serialize to TOML")
+    }
+
+    fn with_parameters(&self, changes: &toml::Table) -> Result<Arc<dyn LessonModel>, ValidationError> {
+        let merged: toml::Table = self.parameters().into_iter().chain(changes.clone()).collect();
+        let changed: M = merged.try_into().map_err(|error: toml::de::Error| {
+            ValidationError::new(error.message(), "use the names and types of `[parameters]`")
+        })?;
+        match find_out_of_range(&changed) {
+            Some((_, error)) => Err(error),
+            None => Ok(Arc::new(changed)),
+        }
+    }
+}
+
+/// Parses and validates a lesson's parameters.
+pub(super) fn parse_model<M: LessonModel + DeserializeOwned + 'static>(
+    document: TomlDocument<'_>,
+    value: &Spanned<DeValue<'_>>,
+) -> Result<Arc<dyn LessonModel>, ScenarioError> {
+    let model: M = document.deserialize(value)?;
+    // Rejects integers that fit a `u64` field but not a TOML table, on which `parameters` would panic.
+    document.deserialize::<toml::Table>(value)?;
+    if let Some((field, ValidationError { problem, help })) = find_out_of_range(&model) {
+        let table = value.get_ref().as_table();
+        let span = table.and_then(|table| table.get(field)).map_or(value.span(), Spanned::span);
+        return Err(document.error(span, problem, help));
+    }
+    Ok(Arc::new(model))
+}
+
+/// Returns the first parameter that is out of range, and the corresponding error.
+fn find_out_of_range(model: &impl LessonModel) -> Option<(&'static str, ValidationError)> {
+    let parameters = model.parameters();
+    let check = |(field, allowed): ParameterBound| {
+        let value = as_number(&parameters[field]).expect("only numbers have bounds");
+        let help = format!("allowed: {} to {}", allowed.start(), allowed.end());
+        (!allowed.contains(&value)).then(|| (field, ValidationError::new(format!("`{field}` is {value}"), help)))
+    };
+    let mut constant = model.description().bounds.iter().map(|(field, (min, max))| (*field, *min..=*max));
+    constant.find_map(check).or_else(|| model.bounds().into_iter().find_map(check))
+}

@@ -1,0 +1,70 @@
+//! The registry of built-in lessons, which maps each name to its model and its file.
+
+use super::lesson_model::{HasModelDescription, LessonModel, parse_model};
+use super::model_description::ModelDescription;
+use schism::scenario::{ScenarioError, TomlDocument};
+use std::sync::{Arc, LazyLock};
+use toml::Spanned;
+use toml::de::DeValue;
+
+/// A function that parses and validates a lesson's parameters.
+type ParseModel = fn(TomlDocument<'_>, &Spanned<DeValue<'_>>) -> Result<Arc<dyn LessonModel>, ScenarioError>;
+
+/// An entry of the lesson registry.
+#[derive(Debug)]
+pub struct BuiltinLesson {
+    /// The name used on the command line, as the file stem, and as the value of `lesson_model` in lesson files.
+    pub name: &'static str,
+    /// The contents of the lesson's file in `lessons/`.
+    pub text: &'static str,
+    pub(super) parse_model: ParseModel,
+}
+
+macro_rules! lessons {
+    ($($name:literal: $module:ident :: $model:ident;)*) => {
+        $(impl HasModelDescription for super::$module::$model {
+            fn description(&self) -> &'static ModelDescription {
+                const TEXT: &str = include_str!(concat!("../../lessons/models/", $name, ".toml"));
+                static PARSED: LazyLock<ModelDescription> = LazyLock::new(|| toml::from_str(TEXT).expect($name));
+                &PARSED
+            }
+        })*
+
+        /// All built-in lessons, in teaching order.
+        pub static LESSONS: &[BuiltinLesson] = &[$(BuiltinLesson {
+            name: $name,
+            text: include_str!(concat!("../../lessons/", $name, ".toml")),
+            parse_model: parse_model::<super::$module::$model>,
+        }),*];
+    };
+}
+
+lessons! {
+    "split-brain": split_brain::SplitBrain;
+    "consistency-or-availability": consistency_or_availability::ConsistencyOrAvailability;
+    "five-data-centres": five_data_centres::FiveDataCentres;
+    "latency-not-bandwidth": latency_not_bandwidth::LatencyNotBandwidth;
+    "tcp-states": tcp_states::TcpStates;
+    "connection-storm": connection_storm::ConnectionStorm;
+    "tcp-or-udp": tcp_or_udp::TcpOrUdp;
+    "head-of-line": head_of_line::HeadOfLine;
+    "tls-handshake-storm": tls_handshake_storm::TlsHandshakeStorm;
+    "retry-storm": retry_storm::RetryStorm;
+    "pool-exhaustion": pool_exhaustion::PoolExhaustion;
+    "load-balancer": load_balancer::LoadBalancer;
+    "central-or-peer": central_or_peer::CentralOrPeer;
+    "million-connections": million_connections::MillionConnections;
+    "one-region": one_region::OneRegion;
+    "dns-failover": dns_failover::DnsFailover;
+    "dns-outage": dns_outage::DnsOutage;
+}
+
+/// Returns the built-in lesson with the given name.
+pub fn find_builtin_lesson(name: &str) -> Option<&'static BuiltinLesson> {
+    LESSONS.iter().find(|lesson| lesson.name == name)
+}
+
+/// Returns the names of all built-in lessons.
+pub(crate) fn lesson_names() -> Vec<&'static str> {
+    LESSONS.iter().map(|lesson| lesson.name).collect()
+}

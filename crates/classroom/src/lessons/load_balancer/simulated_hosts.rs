@@ -1,0 +1,192 @@
+//! The clients, load balancers and servers of the `load-balancer` lesson, and their measurements.
+
+use super::super::components::{
+    self, BalancingPolicy, FifoQueue, HealthCheck, ServerPicker, balancer_name, server_name,
+};
+use super::super::evidence_tables::{EvidenceTable, ns_to_secs_or_nan, percent};
+use super::super::http::{HttpConnection, HttpResponse, get, parse_numbers, serve};
+use super::super::predictions::Measurement;
+use super::super::simulation_helpers::{period_ns, secs_to_ns, with_timeout};
+use super::{
+    CLIENTS_AFFECTED, CLIENTS_REMAPPED, DEEP_CHECK_PATH, ERROR_RATE, ERRORS_UNTIL_EJECTED, FAILING_SERVER,
+    FIRST_TIMEOUT, LoadBalancer, MAINTENANCE_S, SENT_TO_SLOW, SERVED_BALANCER_DOWN, SERVED_IN_SURGE, SERVED_WHILE_SLOW,
+    SHALLOW_CHECK_PATH, SLOW_AT_S, SLOW_SERVER, WINDOW_S, variant_config,
+};
+use hyper::StatusCode;
+use schism::host::Host;
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::time::Duration;
+use tokio::sync::Semaphore;
+
+pub(super) type Sim = components::LessonSim<LoadBalancer, (), RoutingOutcome>;
+
+/// The routing outcome of a request.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct RoutingOutcome {
+    /// The server that the load balancer picked.
+    server: Option<usize>,
+    /// Whether the server responded with an error.
+    is_error: bool,
+}
+
+/// A guard that counts a request as in flight at a server until it completes or is abandoned.
+struct InFlight<'a>(&'a ServerPicker, usize);
+
+impl Drop for InFlight<'_> {
+    fn drop(&mut self) {
+        self.0.finish_request(self.1);
+    }
+}
+
+fn is_during(host: &Host, from_s: f64, for_s: f64) -> bool {
+    period_ns((from_s, from_s + for_s)).contains(&host.now_ns())
+}
+
+impl Sim {
+    /// Runs a server with a fixed number of workers behind one queue.
+    pub(super) async fn server(self: Rc<Self>, host: Host, index: usize) {
+        let workers = Rc::new(Semaphore::new(self.params.workers as usize));
+        serve(host, async move |host, path| {
+            if path != SHALLOW_CHECK_PATH
+                && index == FAILING_SERVER
+                && is_during(host, self.params.fails_at_s(), self.params.failing_s)
+            {
+                host.sleep(Duration::from_secs_f64(self.params.fails_in_s)).await;
+                return HttpResponse::from_status(StatusCode::INTERNAL_SERVER_ERROR);
+            }
+            if path == SHALLOW_CHECK_PATH || path == DEEP_CHECK_PATH {
+                return HttpResponse::ok();
+            }
+            // Spawn a task, so that the work is done even if the client stops waiting.
+            let work = host.spawn(self.clone().work(host.clone(), index, workers.clone()));
+            work.await.map_or(HttpResponse::from_status(StatusCode::INTERNAL_SERVER_ERROR), |()| HttpResponse::ok())
+        })
+        .await;
+    }
+
+    async fn work(self: Rc<Self>, host: Host, index: usize, workers: Rc<Semaphore>) {
+        let _permit = workers.acquire().await;
+        let is_slow = index == SLOW_SERVER && is_during(&host, SLOW_AT_S, self.params.slow_s);
+        let factor = if is_slow { self.params.slow_factor } else { 1.0 };
+        let tls_s = if variant_config(self.variant).tls_at_servers { self.params.tls_s } else { 0.0 };
+        host.sleep(Duration::from_secs_f64(factor * self.params.work_s + tls_s)).await;
+    }
+
+    /// Returns the servers that pass their health checks and are not in maintenance. If there are none, fails open and
+    /// returns every server that is not in maintenance, because the fault is then more likely in the load balancer's
+    /// own connectivity.
+    fn candidates(&self, host: &Host, picker: &ServerPicker) -> Vec<usize> {
+        let present =
+            self.params.servers as usize - usize::from(is_during(host, self.params.leaves_at_s(), MAINTENANCE_S));
+        let passed: Vec<usize> = picker.available(host).into_iter().filter(|server| *server < present).collect();
+        if passed.is_empty() { (0..present).collect() } else { passed }
+    }
+
+    /// Runs a load balancer, which spends CPU time on each request for `/number/client`, picks a server, and relays the
+    /// response.
+    pub(super) async fn balancer(self: Rc<Self>, host: Host) {
+        let (config, queue) = (variant_config(self.variant), FifoQueue::default());
+        let picker = Rc::new(ServerPicker::new(config.policy, self.params.servers as usize, 0));
+        let path = if config.has_deep_checks { DEEP_CHECK_PATH } else { SHALLOW_CHECK_PATH };
+        picker.start_checks(
+            &host,
+            HealthCheck { path, interval_s: self.params.check_interval_s, failures: self.params.failed_checks },
+        );
+        serve(host, async move |host, path| {
+            let [number, client] = parse_numbers(&path);
+            queue.work(host, secs_to_ns(self.params.balancer_work_s(&config))).await;
+            let picked = picker.pick(client as u32, &self.candidates(host, &picker));
+            let _in_flight = InFlight(&picker, picked);
+            self.detail(number as usize).server = Some(picked);
+            let response = with_timeout(self.params.timeout_s, get(host, &server_name(picked), "/work")).await;
+            response.and_then(Result::ok).unwrap_or(HttpResponse::from_status(StatusCode::GATEWAY_TIMEOUT))
+        })
+        .await;
+    }
+
+    pub(super) async fn clients(self: Rc<Self>, host: Host) {
+        let balancers = ServerPicker::new(BalancingPolicy::RoundRobin, variant_config(self.variant).balancers, 0);
+        self.offer(host, async move |sim, host, number| {
+            let path = format!("/{number}/{}", sim.load[number].kind);
+            let reply = with_timeout(sim.params.timeout_s, sim.request(host, &balancers, &path)).await.flatten();
+            let status = reply.map(|reply| reply.status);
+            sim.detail(number).is_error = status == Some(StatusCode::INTERNAL_SERVER_ERROR);
+            status == Some(StatusCode::OK)
+        })
+        .await;
+    }
+
+    /// Sends a request to the next load balancer. A load balancer that does not accept the connection in time is
+    /// excluded for the length of an outage.
+    async fn request(&self, host: &Host, balancers: &ServerPicker, path: &str) -> Option<HttpResponse> {
+        for _ in 0..variant_config(self.variant).balancers {
+            let chosen = balancers.pick(0, &balancers.available(host));
+            match with_timeout(self.params.connect_s, HttpConnection::open(host, &balancer_name(chosen))).await {
+                Some(Ok(mut connection)) => return connection.get(path).await.ok(),
+                _ => balancers.exclude(chosen, host.now_ns() + secs_to_ns(self.params.down_s)),
+            }
+        }
+        None
+    }
+
+    pub(super) fn measure(&self) -> Vec<Measurement> {
+        let (p, requests) = (&self.params, self.requests());
+        let (slow, failing) = (requests.offered_in(p.slow_window_s()), requests.offered_in(p.failing_window_s()));
+        let affected: BTreeSet<u32> = slow.unserved().iter().map(|request| request.kind).collect();
+        let incident = requests.offered_in((p.fails_at_s(), p.fails_at_s() + p.failing_s + p.timeout_s));
+        let surge = requests.offered_in((p.surge_at_s(), p.surge_ends_s()));
+        let first_timeout_ns = surge.unserved().iter().filter_map(|request| request.ended_ns).min();
+        vec![
+            Measurement::new(SENT_TO_SLOW, slow.percent(|request| request.detail.server == Some(SLOW_SERVER))),
+            Measurement::new(SERVED_WHILE_SLOW, slow.percent_served()),
+            Measurement::new(CLIENTS_AFFECTED, percent(affected.len(), p.clients as usize)),
+            Measurement::new(ERROR_RATE, failing.percent(|request| request.detail.is_error)),
+            Measurement::new(ERRORS_UNTIL_EJECTED, incident.filter(|request| request.detail.is_error).count() as f64),
+            Measurement::new(CLIENTS_REMAPPED, self.percent_remapped()),
+            Measurement::new(SERVED_BALANCER_DOWN, requests.offered_in(p.down_window_s()).percent_served()),
+            Measurement::new(
+                FIRST_TIMEOUT,
+                ns_to_secs_or_nan(first_timeout_ns.map(|ended_ns| ended_ns - secs_to_ns(p.surge_at_s()))),
+            ),
+            Measurement::new(
+                SERVED_IN_SURGE,
+                surge.offered_in((p.surge_ends_s() - WINDOW_S, p.surge_ends_s())).percent_served(),
+            ),
+        ]
+    }
+
+    /// Returns the percentage of clients whose server changes when a server is removed.
+    fn percent_remapped(&self) -> f64 {
+        let (p, served) = (&self.params, self.requests().served());
+        let before = served.offered_in((p.fails_at_s() + p.failing_s + p.ejection_s(), p.leaves_at_s()));
+        let after = served.offered_in((p.leaves_at_s(), p.leaves_at_s() + MAINTENANCE_S));
+        let has_moved = |client| {
+            let last = before.iter().rfind(|request| request.kind == client)?;
+            Some(last.detail.server != after.iter().find(|request| request.kind == client)?.detail.server)
+        };
+        let moves: Vec<bool> = (0..p.clients).filter_map(has_moved).collect();
+        percent(moves.iter().filter(|has_moved| **has_moved).count(), moves.len())
+    }
+
+    /// Builds a per-server table from the load balancer's log while one server is slow.
+    pub(super) fn evidence(&self) -> Vec<EvidenceTable> {
+        let (from_s, until_s) = self.params.slow_window_s();
+        let header = ["server", "checks", "requests", "served in time", "client timeouts", "median ms"];
+        let mut table = EvidenceTable::new(format!("load balancer log, seconds {from_s:.0} to {until_s:.0}"), &header);
+        for index in self.params.all_servers() {
+            let sent =
+                self.requests().offered_in((from_s, until_s)).filter(|request| request.detail.server == Some(index));
+            let (served, unserved) = (sent.served().count(), sent.unserved().count());
+            table.push_cells(&[
+                &server_name(index),
+                &"passed",
+                &sent.count(),
+                &served,
+                &unserved,
+                &sent.latency_ms(0.5),
+            ]);
+        }
+        vec![table]
+    }
+}

@@ -1,0 +1,251 @@
+//! Page loads over HTTP/1.1 and HTTP/2 (hyper) and HTTP/3 (h3 on `quinn-proto`), all with TLS 1.3 (rustls). Provides a
+//! server, and a browser that records when each resource was requested and received.
+
+mod http3;
+mod http_over_tcp;
+mod packetized_stream;
+
+use super::request_tracing::{self, CallGuard, CallKey};
+use hyper::Request;
+use hyper::body::Bytes;
+use schism::host::Host;
+use schism::trace::HostId;
+use std::cell::{Cell, RefCell};
+use std::future::Future;
+use std::io;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::sync::Arc;
+
+/// The port of every server.
+const PORT: u16 = 443;
+/// An upper bound on the bytes per packet that headers and authentication tags take, for all three protocols.
+pub(crate) const PACKET_OVERHEAD_BYTES: u16 = 40;
+
+/// The HTTP version that a browser and a server use.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum HttpVersion {
+    /// HTTP/1.1 over the given number of connections, each with one request at a time.
+    Http1(u32),
+    /// HTTP/2: all requests are multiplexed over one TCP connection.
+    Http2,
+    /// HTTP/3: all requests are multiplexed over independent streams of one QUIC connection.
+    Http3,
+}
+
+/// A callback that receives the length of each packet that a server sends.
+pub(crate) type PacketCallback = Arc<dyn Fn(usize) + Send + Sync>;
+
+/// The settings that a server and a browser share.
+#[derive(Clone)]
+pub(crate) struct PageConfig {
+    pub protocol: HttpVersion,
+    /// The maximum packet size in bytes, excluding IP, TCP and UDP headers.
+    pub max_packet_bytes: u16,
+    /// The number of packets that a resource fills.
+    pub packets_per_resource: u32,
+    /// The callback for each packet that the server sends.
+    pub on_packet_sent: PacketCallback,
+}
+
+impl PageConfig {
+    /// Returns one packet's worth of a resource.
+    fn chunk(&self) -> Bytes {
+        vec![b'.'; usize::from(self.max_packet_bytes - PACKET_OVERHEAD_BYTES)].into()
+    }
+
+    /// Returns the size of a resource in bytes.
+    fn resource_bytes(&self) -> usize {
+        self.chunk().len() * self.packets_per_resource as usize
+    }
+}
+
+/// Serves resources forever. A resource is sent when the future that `ready` returns for its path completes.
+pub(crate) async fn serve<F>(host: Host, config: PageConfig, ready: impl Fn(String) -> F + Clone + 'static)
+where
+    F: Future<Output = ()> + 'static,
+{
+    match config.protocol {
+        HttpVersion::Http1(_) | HttpVersion::Http2 => http_over_tcp::serve(host, config, ready).await,
+        HttpVersion::Http3 => http3::serve(host, config, ready).await,
+    }
+}
+
+/// Prepares the requested resource in the caller's trace context.
+fn prepare_resource<B, F>(
+    host: &Host,
+    request: &Request<B>,
+    ready: &impl Fn(String) -> F,
+) -> Pin<Box<dyn Future<Output = ()>>>
+where
+    F: Future<Output = ()> + 'static,
+{
+    let path = request.uri().path().to_string();
+    request_tracing::handle_in_context(host, &CallKey::Path(host.id(), path.clone()), || ready(path))
+}
+
+/// The timing of one resource, as seen by the browser.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct ResourceTiming {
+    /// The time at which the resource was requested.
+    pub requested_ns: u64,
+    /// The time at which its last byte arrived.
+    pub received_ns: u64,
+}
+
+/// A browser with its connections to one server.
+pub(crate) struct Browser {
+    host: Host,
+    server: HostId,
+    config: PageConfig,
+    connections: Vec<PageConnection>,
+}
+
+impl Browser {
+    /// Opens all connections to a server concurrently.
+    ///
+    /// # Errors
+    /// Returns an error if the server is unreachable.
+    pub(crate) async fn open(host: &Host, server: &str, config: PageConfig) -> io::Result<Browser> {
+        let server_id = host.sim_state().host_by_name(server).ok_or(io::ErrorKind::NotFound)?;
+        let count = if let HttpVersion::Http1(connections) = config.protocol { connections } else { 1 };
+        let mut opening = Vec::new();
+        for _ in 0..count {
+            let (task_host, server, config) = (host.clone(), server.to_string(), config.clone());
+            opening.push(host.spawn(async move { PageConnection::open(&task_host, &server, &config).await }));
+        }
+        let mut opened = Vec::new();
+        for connection in opening {
+            opened.push(connection.await.map_err(io::Error::other)??);
+        }
+        Ok(Browser { host: host.clone(), server: server_id, config, connections: opened })
+    }
+
+    /// Loads resources, starting them in order as connections become available.
+    ///
+    /// # Errors
+    /// Returns an error if a resource is not received in full.
+    pub(crate) async fn load(&mut self, paths: Rc<[String]>) -> io::Result<Vec<ResourceTiming>> {
+        let loaded = Rc::new(RefCell::new(vec![ResourceTiming::default(); paths.len()]));
+        let next = Rc::new(Cell::new(0));
+        let workers = match &self.connections[..] {
+            [PageConnection::Http1(_), ..] => std::mem::take(&mut self.connections),
+            shared => paths.iter().filter_map(|_| shared[0].try_clone()).collect(),
+        };
+        let mut tasks = Vec::new();
+        for mut connection in workers {
+            let (host, paths, loaded, next) = (self.host.clone(), paths.clone(), loaded.clone(), next.clone());
+            let (length, server) = (self.config.resource_bytes(), self.server);
+            tasks.push(self.host.spawn(async move {
+                while next.get() < paths.len() {
+                    let number = next.replace(next.get() + 1);
+                    let requested_ns = host.now_ns();
+                    let request = async {
+                        let one_way_ns = host.sim_state().one_way_latency(host.id(), server).as_nanos() as u64;
+                        let key = CallKey::Path(server, paths[number].clone());
+                        let call = CallGuard::begin(&host, Some(key), "request to the server", one_way_ns);
+                        connection.get(&paths[number]).await.inspect(|_| call.complete())
+                    };
+                    if request_tracing::trace_request(host.clone(), request).await? != length {
+                        return Err(io::Error::from(io::ErrorKind::UnexpectedEof));
+                    }
+                    loaded.borrow_mut()[number] = ResourceTiming { requested_ns, received_ns: host.now_ns() };
+                }
+                Ok(connection)
+            }));
+        }
+        for worker in tasks {
+            let connection = worker.await.map_err(io::Error::other)??;
+            if matches!(connection, PageConnection::Http1(_)) {
+                self.connections.push(connection);
+            }
+        }
+        Ok(loaded.take())
+    }
+}
+
+/// A handle for sending requests: an HTTP/1.1 connection, or a clone of a multiplexed one.
+enum PageConnection {
+    Http1(http_over_tcp::Http1Connection),
+    Http2(http_over_tcp::Http2Connection),
+    Http3(http3::Http3Connection),
+}
+
+impl PageConnection {
+    async fn open(host: &Host, server: &str, config: &PageConfig) -> io::Result<PageConnection> {
+        match config.protocol {
+            HttpVersion::Http1(_) => {
+                Ok(PageConnection::Http1(http_over_tcp::Http1Connection::open(host, server, config).await?))
+            }
+            HttpVersion::Http2 => {
+                Ok(PageConnection::Http2(http_over_tcp::Http2Connection::open(host, server, config).await?))
+            }
+            HttpVersion::Http3 => Ok(PageConnection::Http3(http3::Http3Connection::open(host, server, config).await?)),
+        }
+    }
+
+    /// Returns another handle to the same connection, if the protocol supports multiplexing.
+    fn try_clone(&self) -> Option<PageConnection> {
+        match self {
+            PageConnection::Http1(_) => None,
+            PageConnection::Http2(http2) => Some(PageConnection::Http2(http2.clone())),
+            PageConnection::Http3(http3) => Some(PageConnection::Http3(http3.clone())),
+        }
+    }
+
+    /// Fetches a resource and returns its length.
+    async fn get(&mut self, path: &str) -> io::Result<usize> {
+        match self {
+            PageConnection::Http1(http1) => http1.get(path).await,
+            PageConnection::Http2(http2) => http2.get(path).await,
+            PageConnection::Http3(http3) => http3.get(path).await,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::simulation_helpers::{SharedValue, SimulationBuilder};
+    use super::*;
+    use std::collections::BTreeSet;
+
+    /// Loads four resources. Returns their timings and the number of packets that were more than half full.
+    fn load(protocol: HttpVersion, packets_per_resource: u32) -> (Vec<ResourceTiming>, u32) {
+        let log = SharedValue::new((Vec::new(), 0));
+        let (server_log, browser_log) = (log.clone(), log.clone());
+        let count = move |length| {
+            server_log.with(|(_, count): &mut (Vec<ResourceTiming>, u32)| *count += u32::from(length > 600))
+        };
+        let config =
+            PageConfig { protocol, max_packet_bytes: 1200, packets_per_resource, on_packet_sent: Arc::new(count) };
+        let server_config = config.clone();
+        let sim = SimulationBuilder::new(5, 1, 5.0, 10)
+            .with_host("server", move |host| serve(host, server_config.clone(), |_| std::future::ready(())))
+            .with_host("browser", move |host| {
+                let (config, log) = (config.clone(), browser_log.clone());
+                async move {
+                    let mut browser = Browser::open(&host, "server", config).await.unwrap();
+                    log.with(|(_, count)| *count = 0);
+                    let paths = (0..4).map(|number| format!("/{number}")).collect();
+                    let loaded = browser.load(paths).await.unwrap();
+                    log.with(|(all, _)| *all = loaded);
+                    std::future::pending().await
+                }
+            });
+        sim.run().unwrap();
+        log.take()
+    }
+
+    #[test]
+    fn resource_fills_configured_packets_on_every_protocol() {
+        for protocol in [HttpVersion::Http1(2), HttpVersion::Http2, HttpVersion::Http3] {
+            for packets in 2..=4 {
+                let (loaded, sent) = load(protocol, packets);
+                assert_eq!((loaded.len(), sent), (4, 4 * packets), "{protocol:?}");
+                let requested: BTreeSet<u64> = loaded.iter().map(|timing| timing.requested_ns).collect();
+                let rounds = if protocol == HttpVersion::Http1(2) { 2 } else { 1 };
+                assert_eq!(requested.len(), rounds, "{protocol:?}: {loaded:?}");
+            }
+        }
+    }
+}

@@ -1,0 +1,127 @@
+//! A byte stream that splits its data into packets, as a kernel does: a full packet is sent immediately, and a partial
+//! one on flush. Without this, every write would be one segment, whatever its size.
+
+use super::PacketCallback;
+use schism::host::stream::Stream;
+use std::io;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+/// A stream that buffers writes into packets.
+pub(crate) struct PacketizedStream {
+    stream: Stream,
+    max_packet_bytes: usize,
+    buffer: Vec<u8>,
+    on_sent: PacketCallback,
+}
+
+impl PacketizedStream {
+    /// Wraps `stream` in packets of at most `max_packet_bytes` bytes, and calls `on_sent` for each.
+    pub(crate) fn new(stream: Stream, max_packet_bytes: u16, on_sent: PacketCallback) -> PacketizedStream {
+        PacketizedStream { stream, max_packet_bytes: usize::from(max_packet_bytes), buffer: Vec::new(), on_sent }
+    }
+
+    /// Sends buffered data until fewer than `threshold` bytes remain.
+    fn poll_send(&mut self, context: &mut Context<'_>, threshold: usize) -> Poll<io::Result<()>> {
+        while self.buffer.len() >= threshold {
+            let packet = &self.buffer[..self.buffer.len().min(self.max_packet_bytes)];
+            let written = ready!(Pin::new(&mut self.stream).poll_write(context, packet))?;
+            (self.on_sent)(written);
+            self.buffer.drain(..written);
+        }
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl AsyncRead for PacketizedStream {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_read(context, buffer)
+    }
+}
+
+impl AsyncWrite for PacketizedStream {
+    fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        let max_packet_bytes = self.max_packet_bytes;
+        ready!(self.poll_send(context, max_packet_bytes))?;
+        let room = max_packet_bytes - self.buffer.len();
+        let taken = &bytes[..bytes.len().min(room)];
+        self.buffer.extend_from_slice(taken);
+        // If the window is full, the packet stays buffered and blocks the next write.
+        if let Poll::Ready(sent) = self.poll_send(context, max_packet_bytes) {
+            sent?;
+        }
+        Poll::Ready(Ok(taken.len()))
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        ready!(self.poll_send(context, 1))?;
+        Pin::new(&mut self.stream).poll_flush(context)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        ready!(self.as_mut().poll_flush(context))?;
+        Pin::new(&mut self.stream).poll_shutdown(context)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::super::simulation_helpers::{SharedValue, SimulationBuilder};
+    use super::*;
+    use std::sync::Arc;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+    /// Performs writes, each given as a length and whether to flush. Returns the packet lengths and the number of bytes
+    /// received.
+    fn packetize(writes: &'static [(usize, bool)]) -> (Vec<usize>, usize) {
+        let log = SharedValue::new((Vec::new(), 0));
+        let (sender, receiver) = (log.clone(), log.clone());
+        let sim = SimulationBuilder::new(1, 1, 5.0, 2).with_host("from", move |host| {
+            let log = sender.clone();
+            async move {
+                let stream = host.connect("to", 1).await.unwrap();
+                let sent =
+                    Arc::new(move |length| log.with(|(lengths, _): &mut (Vec<usize>, usize)| lengths.push(length)));
+                let mut packets = PacketizedStream::new(stream, 1000, sent);
+                for (length, is_flushed) in writes {
+                    packets.write_all(&vec![7; *length]).await.unwrap();
+                    if *is_flushed {
+                        packets.flush().await.unwrap();
+                    }
+                }
+                packets.shutdown().await.unwrap();
+                std::future::pending().await
+            }
+        });
+        let sim = sim.with_host("to", move |host| {
+            let log = receiver.clone();
+            async move {
+                let mut all = Vec::new();
+                host.listen(1).unwrap().accept().await.read_to_end(&mut all).await.unwrap();
+                log.with(|(_, arrived)| *arrived = all.len());
+                std::future::pending().await
+            }
+        });
+        sim.run().unwrap();
+        log.take()
+    }
+
+    #[test]
+    fn partial_packets_are_sent_on_flush() {
+        assert_eq!(packetize(&[(10, false), (20, false), (5, true)]), (vec![35], 35));
+        assert_eq!(packetize(&[(2500, false), (10, true), (10, true)]), (vec![1000, 1000, 510, 10], 2520));
+        assert_eq!(packetize(&[(999, false), (1, false), (1, false)]), (vec![1000, 1], 1001), "shutdown must flush");
+    }
+
+    #[test]
+    fn all_data_arrives_when_the_window_fills() {
+        let (lengths, arrived) = packetize(&[(200_000, true)]);
+        assert_eq!((lengths.iter().sum::<usize>(), arrived), (200_000, 200_000));
+        assert!(lengths.iter().all(|length| *length <= 1000));
+    }
+}

@@ -1,0 +1,213 @@
+//! Predictions, measurements and their comparison.
+//!
+//! A prediction is a function of the lesson's parameters alone and never sees a run. It is matched with a measurement
+//! by name. A prediction without a measurement does not hold, so a claim cannot pass merely because nothing checked it.
+
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+
+/// The allowed difference between a measurement and its prediction.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub enum Tolerance {
+    /// A fraction of the predicted value: 0.15 is 15 %.
+    Relative(f64),
+    /// An absolute difference, in the claim's unit.
+    Absolute(f64),
+}
+
+impl Tolerance {
+    /// Returns the tolerance, in percentage points, for a proportion (0 to 1) measured in a random sample of the given
+    /// size: 15 % of the proportion or 3.3 standard errors, whichever is larger.
+    pub(super) fn for_proportion(proportion: f64, sample_size: f64) -> Tolerance {
+        Tolerance::Absolute(
+            100.0 * (0.15 * proportion).max(3.3 * (proportion * (1.0 - proportion) / sample_size).sqrt()),
+        )
+    }
+}
+
+/// A value that a lesson predicts for one variant before it runs.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Prediction {
+    /// The name of the predicted quantity, shared by all variants.
+    pub claim: &'static str,
+    /// The name of the variant.
+    pub variant: &'static str,
+    /// The predicted value.
+    pub value: f64,
+    /// The unit of the value; `%` for proportions.
+    pub unit: &'static str,
+    /// The allowed difference between the measurement and the value.
+    pub tolerance: Tolerance,
+    /// The formula or reasoning, as shown to students.
+    pub rationale: String,
+}
+
+/// A measured value, which is matched with the prediction for the same claim and variant.
+#[derive(Debug, Clone, PartialEq, Serialize)]
+pub struct Measurement {
+    /// The name of the measured quantity.
+    pub claim: &'static str,
+    /// The value, in the unit of the prediction.
+    pub value: f64,
+}
+
+impl Measurement {
+    pub(crate) fn new(claim: &'static str, value: f64) -> Measurement {
+        Measurement { claim, value }
+    }
+}
+
+/// A prediction paired with its measurement.
+#[derive(Debug, Clone, PartialEq, Serialize)]
+pub struct CheckedClaim {
+    /// The name of the quantity.
+    pub name: String,
+    /// The statement of a yes/no claim, or `None` for a numeric claim.
+    pub statement: Option<String>,
+    /// The name of the variant.
+    pub variant: String,
+    /// The value predicted from the parameters.
+    pub predicted: f64,
+    /// The measured value. If it is `None`, the claim does not hold.
+    pub measured: Option<f64>,
+    /// The unit of both values; `%` for proportions.
+    pub unit: String,
+    /// The allowed difference between the values, in that unit.
+    pub tolerance: f64,
+    /// Whether the measurement is within the tolerance of the prediction.
+    pub holds: bool,
+    /// The formula or reasoning behind the prediction.
+    pub rationale: String,
+}
+
+/// The claim that separates a lesson's naive variants from the fixed ones.
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct DecidingClaim {
+    /// The name of the claim. Every naive variant scores worse on it than any other variant that measures it.
+    pub claim: String,
+    /// Whether a higher value is better.
+    pub more_is_better: bool,
+}
+
+/// Checks the predictions for `variant` against the measurements of its run.
+pub fn check_predictions(predictions: &[Prediction], variant: &str, measured: &[Measurement]) -> Vec<CheckedClaim> {
+    let for_variant = predictions.iter().filter(|prediction| prediction.variant == variant);
+    let value_of = |claim| measured.iter().find(|measured| measured.claim == claim).map(|measured| measured.value);
+    for_variant.map(|prediction| prediction.check(value_of(prediction.claim))).collect()
+}
+
+/// Returns whether any variant has a prediction for `claim`.
+pub(crate) fn is_predicted(predictions: &[Prediction], claim: &str) -> bool {
+    predictions.iter().any(|prediction| prediction.claim == claim)
+}
+
+/// Returns the statement of a yes/no claim, or `None` for a numeric claim.
+pub(crate) fn boolean_statement(claim: &str) -> Option<&str> {
+    Some(claim.strip_suffix(" (1: yes)")?.trim_end_matches(" certified"))
+}
+
+/// Formats a value and its unit, showing three significant digits but at most two decimal places.
+pub(crate) fn format_quantity(value: f64, unit: &str) -> String {
+    let decimals = match value.abs() {
+        size if size >= 99.95 => 0,
+        size if size >= 9.995 => 1,
+        _ => 2,
+    };
+    // Percentages always have one decimal.
+    let decimals = if unit == "%" { 1 } else { decimals };
+    format!("{value:.decimals$} {unit}")
+}
+
+/// Returns the sorted, distinct names of the predicted claims.
+pub fn claim_names(predictions: &[Prediction]) -> Vec<&'static str> {
+    let names: BTreeSet<_> = predictions.iter().map(|prediction| prediction.claim).collect();
+    names.into_iter().collect()
+}
+
+/// A lesson's predictions, in display order.
+#[derive(Debug, Default)]
+pub struct Predictions(pub(super) Vec<Prediction>);
+
+impl Predictions {
+    /// Appends a prediction.
+    pub(super) fn add(
+        &mut self,
+        claim: &'static str,
+        variant: &'static str,
+        (value, unit): (f64, &'static str),
+        tolerance: Tolerance,
+        rationale: impl Into<String>,
+    ) {
+        self.0.push(Prediction { claim, variant, value, unit, tolerance, rationale: rationale.into() });
+    }
+}
+
+impl Prediction {
+    /// Returns the tolerance as an absolute difference, in the prediction's unit.
+    pub(crate) fn absolute_tolerance(&self) -> f64 {
+        match self.tolerance {
+            Tolerance::Relative(fraction) => fraction * self.value.abs(),
+            Tolerance::Absolute(width) => width,
+        }
+    }
+
+    fn check(&self, measured: Option<f64>) -> CheckedClaim {
+        let tolerance = self.absolute_tolerance();
+        CheckedClaim {
+            name: self.claim.to_string(),
+            statement: boolean_statement(self.claim).map(String::from),
+            variant: self.variant.to_string(),
+            predicted: self.value,
+            measured,
+            unit: self.unit.to_string(),
+            tolerance,
+            // Comparisons with NaN are false, so the mean of an empty sample never holds.
+            holds: measured.is_some_and(|measured| (measured - self.value).abs() <= tolerance),
+            rationale: self.rationale.clone(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn prediction(value: f64, tolerance: Tolerance) -> Prediction {
+        Prediction { claim: "served", variant: "naive", value, unit: "%", tolerance, rationale: String::new() }
+    }
+
+    fn holds(prediction: &Prediction, measured: f64) -> bool {
+        check_predictions(std::slice::from_ref(prediction), "naive", &[Measurement::new("served", measured)])[0].holds
+    }
+
+    #[test]
+    fn tolerance_is_relative_or_absolute() {
+        let relative = prediction(200.0, Tolerance::Relative(0.15));
+        assert!(
+            holds(&relative, 230.0) && holds(&relative, 170.0) && !holds(&relative, 231.0) && !holds(&relative, 169.0)
+        );
+        let absolute = prediction(0.0, Tolerance::Absolute(5.0));
+        assert!(holds(&absolute, 5.0) && !holds(&absolute, 5.1));
+        assert!(!holds(&absolute, f64::NAN), "the mean of an empty sample must not hold");
+    }
+
+    #[test]
+    fn unmeasured_claim_does_not_hold() {
+        let claims = check_predictions(&[prediction(1.0, Tolerance::Absolute(9.0))], "naive", &[]);
+        assert_eq!((claims.len(), claims[0].holds, claims[0].measured), (1, false, None));
+    }
+
+    #[test]
+    fn quantities_have_three_digits() {
+        let shown = [0.0, 0.1234, 9.996, 12.34, 123.4].map(|value| format_quantity(value, "s"));
+        assert_eq!(shown, ["0.00 s", "0.12 s", "10.0 s", "12.3 s", "123 s"]);
+        assert_eq!(format_quantity(97.62, "%"), "97.6 %");
+    }
+
+    #[test]
+    fn claim_applies_only_to_its_variant() {
+        let fixed = Prediction { variant: "fixed", ..prediction(1.0, Tolerance::Absolute(1.0)) };
+        assert!(check_predictions(&[fixed], "naive", &[Measurement::new("served", 1.0)]).is_empty());
+    }
+}

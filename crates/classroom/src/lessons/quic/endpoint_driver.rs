@@ -1,0 +1,349 @@
+//! Drives the sans-I/O state machines of `quinn-proto` with a simulated host's datagrams, tasks and clock.
+//!
+//! Each endpoint has one task, which feeds it incoming datagrams and timer events, sends its outgoing datagrams, and
+//! wakes the tasks that are waiting for its events.
+
+use bytes::BytesMut;
+use quinn_proto::{
+    ClientConfig, ConnectionError, ConnectionHandle, DatagramEvent, Dir, Event, StreamEvent, StreamId, Transmit,
+};
+use schism::host::Host;
+use schism::host::datagram_socket::{Datagram, DatagramSocket};
+use schism::trace::HostId;
+use std::cell::{RefCell, RefMut};
+use std::collections::{BTreeMap, VecDeque};
+use std::future::{pending, poll_fn};
+use std::io;
+use std::net::SocketAddr;
+use std::rc::Rc;
+use std::task::{Context, Poll, Waker};
+use std::time::Instant;
+use tokio::sync::Notify;
+
+/// A QUIC endpoint: one socket and all of its connections. It lives until its process exits.
+#[derive(Clone)]
+pub(crate) struct QuicEndpoint(Rc<SharedEndpoint>);
+
+struct SharedEndpoint {
+    socket: DatagramSocket,
+    /// The callback for each datagram that is sent.
+    on_sent: super::DatagramCallback,
+    state: RefCell<EndpointState>,
+    /// Notified when a task writes to a stream or otherwise produces data to send.
+    changed: Notify,
+}
+
+struct EndpointState {
+    proto: quinn_proto::Endpoint,
+    connections: BTreeMap<usize, Rc<RefCell<ConnectionState>>>,
+    /// The incoming connections that have not been accepted yet.
+    incoming: VecDeque<Rc<RefCell<ConnectionState>>>,
+    accepting: Option<Waker>,
+}
+
+/// The state of one connection.
+struct ConnectionState {
+    proto: quinn_proto::Connection,
+    is_established: bool,
+    lost: Option<ConnectionError>,
+    waiting: BTreeMap<Interest, Vec<Waker>>,
+}
+
+/// The event that a task is waiting for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Interest {
+    /// The handshake has completed.
+    Established,
+    /// The peer has opened a stream.
+    Accept(Dir),
+    /// The peer allows another stream to be opened.
+    Open(Dir),
+    /// The stream is readable.
+    Read(StreamId),
+    /// The stream is writable.
+    Write(StreamId),
+}
+
+/// Returns the simulated time. tokio's clock is paused and is advanced only by the simulator.
+fn now() -> Instant {
+    tokio::time::Instant::now().into_std()
+}
+
+/// Maps a host and port to a socket address, for libraries that need one.
+pub(super) fn to_socket_addr(host: HostId, port: u16) -> SocketAddr {
+    let [high, low] = host.0.to_be_bytes();
+    SocketAddr::from(([10, 0, high, low], port))
+}
+
+/// Maps a socket address back to a host and port.
+pub(super) fn from_socket_addr(address: SocketAddr) -> io::Result<(HostId, u16)> {
+    match address {
+        SocketAddr::V4(v4) => {
+            let [.., high, low] = v4.ip().octets();
+            Ok((HostId(u16::from_be_bytes([high, low])), v4.port()))
+        }
+        SocketAddr::V6(_) => Err(io::ErrorKind::AddrNotAvailable.into()),
+    }
+}
+
+impl QuicEndpoint {
+    /// Binds an endpoint to a port of a host, or to any free port if `port` is `None`.
+    ///
+    /// # Errors
+    /// Returns an error if the socket cannot be bound; see [`Host::bind_datagram_socket`].
+    pub(super) fn bind(
+        host: &Host,
+        port: Option<u16>,
+        proto: quinn_proto::Endpoint,
+        on_sent: super::DatagramCallback,
+    ) -> io::Result<QuicEndpoint> {
+        let state = EndpointState { proto, connections: BTreeMap::new(), incoming: VecDeque::new(), accepting: None };
+        let socket = host.bind_datagram_socket(port)?;
+        let shared = Rc::new(SharedEndpoint { socket, on_sent, state: RefCell::new(state), changed: Notify::new() });
+        host.spawn(drive(shared.clone()));
+        Ok(QuicEndpoint(shared))
+    }
+
+    /// Connects to a server whose certificate is for `name`.
+    ///
+    /// # Errors
+    /// Returns an error if the handshake fails.
+    pub(super) async fn connect(
+        &self,
+        config: ClientConfig,
+        to: (HostId, u16),
+        name: &str,
+    ) -> io::Result<QuicConnection> {
+        let connection_state = {
+            let mut state = self.0.state.borrow_mut();
+            let to = to_socket_addr(to.0, to.1);
+            let connected = state.proto.connect(now(), config, to, name).map_err(io::Error::other)?;
+            state.add(connected)
+        };
+        self.0.changed.notify_one();
+        let connection = QuicConnection { shared: self.0.clone(), state: connection_state };
+        connection.established().await?;
+        Ok(connection)
+    }
+
+    /// Accepts the next incoming connection, whose handshake has not completed yet.
+    pub(crate) async fn accept(&self) -> QuicConnection {
+        let connection_state = poll_fn(|context| {
+            let mut state = self.0.state.borrow_mut();
+            if let Some(connection_state) = state.incoming.pop_front() {
+                return Poll::Ready(connection_state);
+            }
+            state.accepting = Some(context.waker().clone());
+            Poll::Pending
+        });
+        QuicConnection { shared: self.0.clone(), state: connection_state.await }
+    }
+}
+
+impl EndpointState {
+    fn add(&mut self, (handle, proto): (ConnectionHandle, quinn_proto::Connection)) -> Rc<RefCell<ConnectionState>> {
+        let connection_state = ConnectionState { proto, is_established: false, lost: None, waiting: BTreeMap::new() };
+        let connection_state = Rc::new(RefCell::new(connection_state));
+        self.connections.insert(handle.0, connection_state.clone());
+        connection_state
+    }
+}
+
+async fn drive(shared: Rc<SharedEndpoint>) {
+    loop {
+        let deadline = shared.poll_connections();
+        let timer = async {
+            match deadline {
+                Some(at) => tokio::time::sleep_until(at.into()).await,
+                None => pending().await,
+            }
+        };
+        tokio::select! {
+            // Poll in a fixed order to keep runs deterministic.
+            biased;
+            datagram = shared.socket.receive() => shared.handle_datagram(&datagram),
+            () = shared.changed.notified() => {}
+            () = timer => {}
+        }
+    }
+}
+
+impl SharedEndpoint {
+    /// Passes an incoming datagram to the endpoint.
+    fn handle_datagram(&self, Datagram { from, bytes }: &Datagram) {
+        let (mut state, mut buffer) = (self.state.borrow_mut(), Vec::new());
+        let from = to_socket_addr(from.0, from.1);
+        match state.proto.handle(now(), from, None, None, BytesMut::from(&bytes[..]), &mut buffer) {
+            Some(DatagramEvent::ConnectionEvent(handle, event)) => {
+                if let Some(connection_state) = state.connections.get(&handle.0) {
+                    connection_state.borrow_mut().proto.handle_event(event);
+                }
+            }
+            Some(DatagramEvent::NewConnection(incoming)) => {
+                match state.proto.accept(incoming, now(), &mut buffer, None) {
+                    Ok(accepted) => {
+                        let connection_state = state.add(accepted);
+                        state.incoming.push_back(connection_state);
+                        state.accepting.take().into_iter().for_each(Waker::wake);
+                    }
+                    Err(refused) => refused.response.iter().for_each(|response| self.send(response, &buffer)),
+                }
+            }
+            Some(DatagramEvent::Response(response)) => self.send(&response, &buffer),
+            None => {}
+        }
+    }
+
+    fn send(&self, transmit: &Transmit, bytes: &[u8]) {
+        (self.on_sent)(transmit.size);
+        let to = from_socket_addr(transmit.destination).expect("quinn only sends to addresses that it was given");
+        self.socket.send(&bytes[..transmit.size], to);
+    }
+
+    /// Processes the pending work of every connection, and returns the next timer deadline.
+    fn poll_connections(&self) -> Option<Instant> {
+        let state = &mut *self.state.borrow_mut();
+        let mut next_deadline: Option<Instant> = None;
+        let EndpointState { proto, connections, .. } = state;
+        connections.retain(|handle, connection_state| {
+            let connection_state = &mut *connection_state.borrow_mut();
+            if connection_state.proto.poll_timeout().is_some_and(|at| at <= now()) {
+                connection_state.proto.handle_timeout(now());
+            }
+            self.flush_connection(ConnectionHandle(*handle), proto, connection_state);
+            next_deadline = next_deadline.into_iter().chain(connection_state.proto.poll_timeout()).min();
+            !connection_state.proto.is_drained()
+        });
+        next_deadline
+    }
+
+    /// Sends a connection's pending datagrams and dispatches its events to the endpoint and to waiting tasks, until
+    /// there are none left.
+    fn flush_connection(
+        &self,
+        handle: ConnectionHandle,
+        endpoint: &mut quinn_proto::Endpoint,
+        connection_state: &mut ConnectionState,
+    ) {
+        let mut packet = Vec::new();
+        let mut made_progress = true;
+        while made_progress {
+            made_progress = false;
+            while let Some(transmit) = connection_state.proto.poll_transmit(now(), 1, &mut packet) {
+                self.send(&transmit, &packet);
+                packet.clear();
+            }
+            while let Some(event) = connection_state.proto.poll_endpoint_events() {
+                if let Some(reply) = endpoint.handle_event(handle, event) {
+                    connection_state.proto.handle_event(reply);
+                    made_progress = true;
+                }
+            }
+            while let Some(event) = connection_state.proto.poll() {
+                connection_state.dispatch(event);
+            }
+        }
+    }
+}
+
+impl ConnectionState {
+    fn dispatch(&mut self, event: Event) {
+        match event {
+            Event::Connected => {
+                self.is_established = true;
+                self.wake(Interest::Established);
+            }
+            Event::ConnectionLost { reason } => self.mark_lost(reason),
+            Event::Stream(StreamEvent::Opened { dir }) => self.wake(Interest::Accept(dir)),
+            Event::Stream(StreamEvent::Available { dir }) => self.wake(Interest::Open(dir)),
+            Event::Stream(StreamEvent::Readable { id }) => self.wake(Interest::Read(id)),
+            Event::Stream(StreamEvent::Writable { id } | StreamEvent::Stopped { id, .. }) => {
+                self.wake(Interest::Write(id));
+            }
+            Event::Stream(StreamEvent::Finished { .. })
+            | Event::HandshakeDataReady
+            | Event::DatagramReceived
+            | Event::DatagramsUnblocked => {}
+        }
+    }
+
+    fn wake(&mut self, interest: Interest) {
+        self.waiting.remove(&interest).into_iter().flatten().for_each(Waker::wake);
+    }
+
+    /// Marks the connection as lost and wakes all waiting tasks.
+    fn mark_lost(&mut self, reason: ConnectionError) {
+        self.lost.get_or_insert(reason);
+        std::mem::take(&mut self.waiting).into_values().flatten().for_each(Waker::wake);
+    }
+}
+
+/// A cloneable handle to one end of a QUIC connection.
+#[derive(Clone)]
+pub(crate) struct QuicConnection {
+    shared: Rc<SharedEndpoint>,
+    state: Rc<RefCell<ConnectionState>>,
+}
+
+impl QuicConnection {
+    /// Waits for the handshake to complete.
+    ///
+    /// # Errors
+    /// Returns an error if the handshake fails.
+    pub(crate) async fn established(&self) -> Result<(), ConnectionError> {
+        poll_fn(|context| {
+            let is_established = self.state.borrow().is_established;
+            self.poll(context, Interest::Established, |_| is_established.then_some(()))
+        })
+        .await
+    }
+
+    /// Calls `get` on the connection, and registers the task for `interest` if it returns `None`. Data that arrived
+    /// before the connection was lost is still returned.
+    pub(super) fn poll<T>(
+        &self,
+        context: &Context<'_>,
+        interest: Interest,
+        get: impl FnOnce(&mut quinn_proto::Connection) -> Option<T>,
+    ) -> Poll<Result<T, ConnectionError>> {
+        let connection_state = &mut *self.state.borrow_mut();
+        if let Some(value) = get(&mut connection_state.proto) {
+            self.shared.changed.notify_one();
+            return Poll::Ready(Ok(value));
+        }
+        if let Some(lost) = &connection_state.lost {
+            return Poll::Ready(Err(lost.clone()));
+        }
+        let waiting = connection_state.waiting.entry(interest).or_default();
+        if !waiting.iter().any(|waker| waker.will_wake(context.waker())) {
+            waiting.push(context.waker().clone());
+        }
+        Poll::Pending
+    }
+
+    /// Borrows the connection's state machine. Any resulting data is sent when the task yields.
+    pub(super) fn proto(&self) -> RefMut<'_, quinn_proto::Connection> {
+        self.shared.changed.notify_one();
+        RefMut::map(self.state.borrow_mut(), |connection_state| &mut connection_state.proto)
+    }
+
+    /// Closes the connection.
+    pub(super) fn close(&self, code: u64, reason: &[u8]) {
+        let code = super::error_code(code);
+        self.proto().close(now(), code, reason.to_vec().into());
+        self.state.borrow_mut().mark_lost(ConnectionError::LocallyClosed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn socket_addresses_round_trip() {
+        for (host, port) in [(HostId(1), 443), (HostId(300), 40_000)] {
+            assert_eq!(from_socket_addr(to_socket_addr(host, port)).unwrap(), (host, port));
+        }
+        assert!(from_socket_addr(SocketAddr::from(([0_u16; 8], 1))).is_err());
+    }
+}

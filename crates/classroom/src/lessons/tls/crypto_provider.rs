@@ -1,0 +1,329 @@
+//! A pure-Rust rustls provider for TLS 1.3 with AES-128-GCM, X25519 and Ed25519. All randomness comes from the current
+//! task's host, so a handshake is byte-for-byte identical in every run of a seed.
+//!
+//! The built-in providers of rustls use the operating system's entropy and need a C compiler, which the WebAssembly
+//! build lacks.
+
+use super::{TAG_LEN, cipher, quic_packet_protection};
+use aes_gcm::Aes128Gcm;
+use aes_gcm::aead::{AeadInOut, Buffer, Error as AeadError};
+use ed25519_dalek::{Signer as _, VerifyingKey};
+use hmac::{Hmac, KeyInit, Mac};
+use rustls::crypto::cipher::{
+    AeadKey, BorrowedPayload, InboundOpaqueMessage, InboundPlainMessage, Iv, MessageDecrypter, MessageEncrypter, Nonce,
+    OutboundOpaqueMessage, OutboundPlainMessage, PrefixedPayload, Tls13AeadAlgorithm, UnsupportedOperationError,
+    make_tls13_aad,
+};
+use rustls::crypto::tls13::HkdfUsingHmac;
+use rustls::crypto::{
+    ActiveKeyExchange, CipherSuiteCommon, CryptoProvider, GetRandomFailed, KeyProvider, SecureRandom, SharedSecret,
+    SupportedKxGroup, WebPkiSupportedAlgorithms, hash, hmac as rustls_hmac,
+};
+use rustls::pki_types::{AlgorithmIdentifier, InvalidSignature, PrivateKeyDer, SignatureVerificationAlgorithm, alg_id};
+use rustls::sign::{Signer, SigningKey};
+use rustls::{
+    CipherSuite, ConnectionTrafficSecrets, ContentType, Error, NamedGroup, PeerMisbehaved, ProtocolVersion,
+    SignatureAlgorithm, SignatureScheme, SupportedCipherSuite, Tls13CipherSuite,
+};
+use schism::host::host_task;
+use sha2::{Digest, Sha256};
+use std::sync::Arc;
+
+/// Returns the provider that clients and servers use.
+pub(crate) fn provider() -> CryptoProvider {
+    CryptoProvider {
+        cipher_suites: vec![SupportedCipherSuite::Tls13(&SUITE)],
+        kx_groups: vec![&X25519],
+        signature_verification_algorithms: WebPkiSupportedAlgorithms {
+            all: &[&Ed25519],
+            mapping: &[(SignatureScheme::ED25519, &[&Ed25519])],
+        },
+        secure_random: &HostRandom,
+        key_provider: &NoKeyLoading,
+    }
+}
+
+static SUITE: Tls13CipherSuite = Tls13CipherSuite {
+    common: CipherSuiteCommon {
+        suite: CipherSuite::TLS13_AES_128_GCM_SHA256,
+        hash_provider: &Sha,
+        confidentiality_limit: 1 << 24,
+    },
+    hkdf_provider: &HkdfUsingHmac(&HmacSha),
+    aead_alg: &Aes,
+    quic: Some(&quic_packet_protection::QuicAes128Gcm),
+};
+
+/// A random source that uses the current task's host.
+#[derive(Debug)]
+struct HostRandom;
+
+impl SecureRandom for HostRandom {
+    fn fill(&self, bytes: &mut [u8]) -> Result<(), GetRandomFailed> {
+        host_task::current_host().random_bytes(bytes);
+        Ok(())
+    }
+}
+
+/// A key provider that rejects all keys, because the only key is generated in code.
+#[derive(Debug)]
+struct NoKeyLoading;
+
+impl KeyProvider for NoKeyLoading {
+    fn load_private_key(&self, _: PrivateKeyDer<'static>) -> Result<Arc<dyn SigningKey>, Error> {
+        Err(Error::General("loading private keys is not supported".into()))
+    }
+}
+
+struct Sha;
+
+impl hash::Hash for Sha {
+    fn start(&self) -> Box<dyn hash::Context> {
+        Box::new(ShaContext(Sha256::new()))
+    }
+
+    fn hash(&self, data: &[u8]) -> hash::Output {
+        hash::Output::new(&Sha256::digest(data))
+    }
+
+    fn output_len(&self) -> usize {
+        Sha256::output_size()
+    }
+
+    fn algorithm(&self) -> hash::HashAlgorithm {
+        hash::HashAlgorithm::SHA256
+    }
+}
+
+struct ShaContext(Sha256);
+
+impl hash::Context for ShaContext {
+    fn fork_finish(&self) -> hash::Output {
+        hash::Output::new(&self.0.clone().finalize())
+    }
+
+    fn fork(&self) -> Box<dyn hash::Context> {
+        Box::new(ShaContext(self.0.clone()))
+    }
+
+    fn finish(self: Box<Self>) -> hash::Output {
+        hash::Output::new(&self.0.finalize())
+    }
+
+    fn update(&mut self, data: &[u8]) {
+        self.0.update(data);
+    }
+}
+
+struct HmacSha;
+
+impl rustls_hmac::Hmac for HmacSha {
+    fn with_key(&self, key: &[u8]) -> Box<dyn rustls_hmac::Key> {
+        Box::new(HmacKey(Hmac::<Sha256>::new_from_slice(key).expect("HMAC accepts keys of any length")))
+    }
+
+    fn hash_output_len(&self) -> usize {
+        Sha256::output_size()
+    }
+}
+
+struct HmacKey(Hmac<Sha256>);
+
+impl rustls_hmac::Key for HmacKey {
+    fn sign_concat(&self, first: &[u8], middle: &[&[u8]], last: &[u8]) -> rustls_hmac::Tag {
+        let mut mac = self.0.clone();
+        [first].iter().chain(middle).chain(&[last]).for_each(|part| mac.update(part));
+        rustls_hmac::Tag::new(&mac.finalize().into_bytes())
+    }
+
+    fn tag_len(&self) -> usize {
+        Sha256::output_size()
+    }
+}
+
+#[derive(Debug)]
+struct X25519;
+
+impl SupportedKxGroup for X25519 {
+    fn start(&self) -> Result<Box<dyn ActiveKeyExchange>, Error> {
+        let mut secret = [0; 32];
+        HostRandom.fill(&mut secret)?;
+        let public = x25519_dalek::x25519(secret, x25519_dalek::X25519_BASEPOINT_BYTES);
+        Ok(Box::new(X25519Exchange { secret, public }))
+    }
+
+    fn name(&self) -> NamedGroup {
+        NamedGroup::X25519
+    }
+}
+
+struct X25519Exchange {
+    secret: [u8; 32],
+    public: [u8; 32],
+}
+
+impl ActiveKeyExchange for X25519Exchange {
+    fn complete(self: Box<Self>, peer: &[u8]) -> Result<SharedSecret, Error> {
+        let peer: [u8; 32] = peer.try_into().map_err(|_| PeerMisbehaved::InvalidKeyShare)?;
+        let shared = x25519_dalek::x25519(self.secret, peer);
+        // An all-zero secret means that the peer's point has small order (RFC 7748, section 6.1).
+        if shared == [0; 32] { Err(PeerMisbehaved::InvalidKeyShare.into()) } else { Ok(shared.as_slice().into()) }
+    }
+
+    fn pub_key(&self) -> &[u8] {
+        &self.public
+    }
+
+    fn group(&self) -> NamedGroup {
+        NamedGroup::X25519
+    }
+}
+
+#[derive(Debug)]
+struct Ed25519;
+
+impl SignatureVerificationAlgorithm for Ed25519 {
+    fn verify_signature(&self, key: &[u8], message: &[u8], signature: &[u8]) -> Result<(), InvalidSignature> {
+        let key = VerifyingKey::from_bytes(key.try_into().map_err(|_| InvalidSignature)?);
+        let signature = ed25519_dalek::Signature::from_slice(signature).map_err(|_| InvalidSignature)?;
+        key.and_then(|key| key.verify_strict(message, &signature)).map_err(|_| InvalidSignature)
+    }
+
+    fn public_key_alg_id(&self) -> AlgorithmIdentifier {
+        alg_id::ED25519
+    }
+
+    fn signature_alg_id(&self) -> AlgorithmIdentifier {
+        alg_id::ED25519
+    }
+}
+
+/// A server's private key.
+#[derive(Debug, Clone)]
+pub(crate) struct PrivateKey(pub ed25519_dalek::SigningKey);
+
+impl SigningKey for PrivateKey {
+    fn choose_scheme(&self, offered: &[SignatureScheme]) -> Option<Box<dyn Signer>> {
+        offered.contains(&SignatureScheme::ED25519).then(|| Box::new(self.clone()) as Box<dyn Signer>)
+    }
+
+    fn algorithm(&self) -> SignatureAlgorithm {
+        SignatureAlgorithm::ED25519
+    }
+}
+
+impl Signer for PrivateKey {
+    fn sign(&self, message: &[u8]) -> Result<Vec<u8>, Error> {
+        Ok(self.0.sign(message).to_bytes().to_vec())
+    }
+
+    fn scheme(&self) -> SignatureScheme {
+        SignatureScheme::ED25519
+    }
+}
+
+struct Aes;
+
+impl Tls13AeadAlgorithm for Aes {
+    fn encrypter(&self, key: AeadKey, iv: Iv) -> Box<dyn MessageEncrypter> {
+        Box::new(RecordCipher(cipher(&key), iv))
+    }
+
+    fn decrypter(&self, key: AeadKey, iv: Iv) -> Box<dyn MessageDecrypter> {
+        Box::new(RecordCipher(cipher(&key), iv))
+    }
+
+    fn key_len(&self) -> usize {
+        16
+    }
+
+    fn extract_keys(&self, key: AeadKey, iv: Iv) -> Result<ConnectionTrafficSecrets, UnsupportedOperationError> {
+        Ok(ConnectionTrafficSecrets::Aes128Gcm { key, iv })
+    }
+}
+
+/// The record protection of one direction.
+struct RecordCipher(Aes128Gcm, Iv);
+
+impl MessageEncrypter for RecordCipher {
+    fn encrypt(&mut self, message: OutboundPlainMessage<'_>, number: u64) -> Result<OutboundOpaqueMessage, Error> {
+        let length = self.encrypted_payload_len(message.payload.len());
+        let mut payload = PrefixedPayload::with_capacity(length);
+        payload.extend_from_chunks(&message.payload);
+        payload.extend_from_slice(&message.typ.to_array());
+        let nonce = Nonce::new(&self.1, number).0.into();
+        let sealed = self.0.encrypt_in_place(&nonce, &make_tls13_aad(length), &mut OutgoingRecord(&mut payload));
+        sealed.map_err(|_| Error::EncryptError)?;
+        Ok(OutboundOpaqueMessage::new(ContentType::ApplicationData, ProtocolVersion::TLSv1_2, payload))
+    }
+
+    fn encrypted_payload_len(&self, length: usize) -> usize {
+        length + 1 + TAG_LEN
+    }
+}
+
+impl MessageDecrypter for RecordCipher {
+    fn decrypt<'a>(
+        &mut self,
+        mut message: InboundOpaqueMessage<'a>,
+        number: u64,
+    ) -> Result<InboundPlainMessage<'a>, Error> {
+        let nonce = Nonce::new(&self.1, number).0.into();
+        let aad = make_tls13_aad(message.payload.len());
+        let opened = self.0.decrypt_in_place(&nonce, &aad, &mut IncomingRecord(&mut message.payload));
+        opened.map_err(|_| Error::DecryptError)?;
+        message.into_tls13_unpadded_message()
+    }
+}
+
+/// An adapter from an outgoing record to the cipher's buffer trait.
+struct OutgoingRecord<'a>(&'a mut PrefixedPayload);
+
+impl AsRef<[u8]> for OutgoingRecord<'_> {
+    fn as_ref(&self) -> &[u8] {
+        self.0.as_ref()
+    }
+}
+
+impl AsMut<[u8]> for OutgoingRecord<'_> {
+    fn as_mut(&mut self) -> &mut [u8] {
+        self.0.as_mut()
+    }
+}
+
+impl Buffer for OutgoingRecord<'_> {
+    fn extend_from_slice(&mut self, more: &[u8]) -> Result<(), AeadError> {
+        self.0.extend_from_slice(more);
+        Ok(())
+    }
+
+    fn truncate(&mut self, length: usize) {
+        self.0.truncate(length);
+    }
+}
+
+/// An adapter from an incoming record to the cipher's buffer trait.
+struct IncomingRecord<'a, 'b>(&'a mut BorrowedPayload<'b>);
+
+impl AsRef<[u8]> for IncomingRecord<'_, '_> {
+    fn as_ref(&self) -> &[u8] {
+        self.0
+    }
+}
+
+impl AsMut<[u8]> for IncomingRecord<'_, '_> {
+    fn as_mut(&mut self) -> &mut [u8] {
+        self.0
+    }
+}
+
+impl Buffer for IncomingRecord<'_, '_> {
+    fn extend_from_slice(&mut self, _: &[u8]) -> Result<(), AeadError> {
+        // Decryption only shrinks the buffer.
+        Err(AeadError)
+    }
+
+    fn truncate(&mut self, length: usize) {
+        self.0.truncate(length);
+    }
+}

@@ -1,0 +1,133 @@
+//! Runs a lesson's variants and compares the measurements with the predictions.
+
+use super::lesson_model::{LessonModel, VariantResults, VariantSetup};
+use super::model_description::LessonVariant;
+use super::predictions::{CheckedClaim, check_predictions};
+use schism::run::RunError;
+use schism::sim::SimulationError;
+use schism::trace::digest::{Digest, DigestHasher, compute};
+
+/// The run of one variant.
+#[derive(Debug, Clone)]
+pub struct VariantRun {
+    /// The input of the run.
+    pub setup: VariantSetup,
+    /// The results of the run.
+    pub results: VariantResults,
+    /// The digest of the events, load, faults and measurements.
+    pub digest: Digest,
+}
+
+/// The runs of a lesson's variants under the same load and faults.
+#[derive(Debug, Clone)]
+pub struct VariantComparison {
+    /// The seed of all runs.
+    pub seed: u64,
+    /// One run per variant.
+    pub runs: Vec<VariantRun>,
+    /// The predictions, paired with their measurements.
+    pub claims: Vec<CheckedClaim>,
+}
+
+impl VariantComparison {
+    /// Returns whether there is at least one claim and every claim holds.
+    pub fn all_claims_hold(&self) -> bool {
+        !self.claims.is_empty() && self.claims.iter().all(|claim| claim.holds)
+    }
+
+    /// Returns the combined digest of all runs.
+    pub fn digest(&self) -> Digest {
+        compute(&self.runs.iter().map(|run| run.digest).collect::<Vec<_>>())
+    }
+}
+
+/// Runs each variant on its own thread and compares the measurements with the predictions.
+///
+/// # Errors
+/// Returns the error of the first variant that cannot be run; see [`schism::run::run`].
+///
+/// # Panics
+/// Panics if the lesson's code panics.
+pub fn compare_variants(
+    model: &dyn LessonModel,
+    variants: impl IntoIterator<Item = &'static LessonVariant>,
+    seed: u64,
+) -> Result<VariantComparison, RunError> {
+    compare_with_progress(model, variants, seed, &|| ())
+}
+
+/// Runs the variants like [`compare_variants`], and calls `on_done` after each run.
+///
+/// # Errors
+/// Returns the error of the first variant that cannot be run.
+///
+/// # Panics
+/// Panics if the lesson's code panics.
+pub fn compare_with_progress(
+    model: &dyn LessonModel,
+    variants: impl IntoIterator<Item = &'static LessonVariant>,
+    seed: u64,
+    on_done: &(dyn Fn() + Sync),
+) -> Result<VariantComparison, RunError> {
+    let runs: Vec<_> = std::thread::scope(|scope| {
+        let run = move |variant| {
+            let run = run_variant(model, model.setup(variant, seed));
+            on_done();
+            run
+        };
+        let start = |variant| scope.spawn(move || run(variant));
+        let threads: Vec<_> = variants.into_iter().map(start).collect();
+        threads
+            .into_iter()
+            .map(|thread| thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+            .collect()
+    });
+    Ok(build_comparison(model, seed, runs.into_iter().collect::<Result<Vec<_>, _>>()?))
+}
+
+/// Runs the variants like [`compare_variants`], but sequentially, because the WebAssembly build has no threads. Calls
+/// `should_continue` before each run.
+///
+/// # Errors
+/// Returns an error if a variant cannot be run or if `should_continue` returns `false`.
+pub fn compare_sequentially(
+    model: &dyn LessonModel,
+    variants: impl IntoIterator<Item = &'static LessonVariant>,
+    seed: u64,
+    should_continue: &dyn Fn() -> bool,
+) -> Result<VariantComparison, RunError> {
+    let mut runs = Vec::new();
+    for variant in variants {
+        if !should_continue() {
+            return Err(SimulationError::Stopped.into());
+        }
+        runs.push(run_variant(model, model.setup(variant, seed))?);
+    }
+    Ok(build_comparison(model, seed, runs))
+}
+
+fn build_comparison(model: &dyn LessonModel, seed: u64, runs: Vec<VariantRun>) -> VariantComparison {
+    let predictions = model.predict();
+    let claims =
+        runs.iter().flat_map(|run| check_predictions(&predictions, run.setup.variant, &run.results.measured)).collect();
+    VariantComparison { seed, runs, claims }
+}
+
+/// Runs one variant with the given setup.
+///
+/// # Errors
+/// Returns an error if the simulation cannot be run; see [`schism::run::run`].
+///
+/// # Panics
+/// Panics if the lesson's code panics.
+pub(crate) fn run_variant(model: &dyn LessonModel, setup: VariantSetup) -> Result<VariantRun, RunError> {
+    let results = model.run(&setup)?;
+    let mut hasher = DigestHasher::default();
+    hasher.add(setup.variant);
+    hasher.add(&setup.load);
+    // Use JSON, because postcard cannot encode the flattened representation of faults.
+    hasher.add(&serde_json::to_string(&setup.faults).expect("faults serialize to JSON"));
+    hasher.add(&results.trace_digest);
+    hasher.add(&results.measured);
+    Ok(VariantRun { setup, digest: hasher.finish(), results })
+}

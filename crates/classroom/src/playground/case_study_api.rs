@@ -1,0 +1,122 @@
+//! Case studies for the browser, as JSON for the page to render.
+//!
+//! The engine is stateless: each request repeats all previous steps, and the deterministic run gives the same results.
+
+use super::lesson_api::{DEFAULT_SEED, build_response};
+use super::run_config::JsonSeed;
+use crate::lessons::case_study::{case_names, find_case};
+use crate::report::case_study_view::{CaseStudySteps, CaseStudyView};
+use schism::report::request_span_table::RequestSpanTable;
+use schism::scenario::name_suggestions::allowed_names_help;
+use serde_json::json;
+use std::error::Error;
+
+/// Returns the state of a case study after `steps`, as JSON.
+///
+/// # Errors
+/// Returns an error if the name, the seed or a step is invalid, or if a run fails.
+pub(super) fn case_study_state(
+    name: &str,
+    seed: Option<&JsonSeed>,
+    steps: &CaseStudySteps,
+) -> Result<String, Box<dyn Error>> {
+    let seed = seed.map_or(Ok(DEFAULT_SEED), JsonSeed::to_u64)?;
+    let case = find_case(name)
+        .ok_or_else(|| format!("unknown case `{name}`; {}", allowed_names_help(name, case_names())))?
+        .shuffled(seed);
+    let (cause, fix) = steps.validate(&case)?;
+    let mut view = CaseStudyView::new(&case, seed)?;
+    view.reveal_findings(&steps.requested_evidence)?;
+    if let Some(cause) = cause {
+        view.choose_cause(cause);
+    }
+    if let Some(fix) = fix {
+        view.choose_fix(fix)?;
+    }
+    let until_us = (view.run.simulated_s * 1e6) as u64;
+    let requests = view
+        .shows_traces
+        .then(|| json!({"lives": RequestSpanTable::from_requests(&view.run.timelines), "until_us": until_us}));
+    Ok(build_response("case", seed, view, json!({"requests": requests, "command": steps.to_command(name, seed)})))
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::lessons::case_study::{all_cases, find_case};
+    use crate::lessons::question::find_choice_letter;
+    use crate::playground::handle_request;
+    use serde_json::{Value, json};
+
+    fn send(request: &Value) -> Value {
+        serde_json::from_str(&handle_request(&request.to_string())).expect("the response is valid JSON")
+    }
+
+    #[test]
+    fn unrequested_information_is_not_revealed() {
+        for case in all_cases() {
+            let response = send(&json!({"ask": "case", "case": case.name}));
+            assert_eq!((&response["kind"], &response["used"]), (&json!("case"), &json!(0)), "{response}");
+            let text = response.to_string();
+            let reasons = case.causes.iter().map(|cause| &cause.explanation);
+            let fixes = case.fix.choices.iter().flat_map(|choice| [&choice.explanation, &choice.text]);
+            let findings = case.inquiries.iter().filter(|inquiry| inquiry.finding.claim.is_none());
+            let secrets =
+                reasons.chain(fixes).chain(findings.map(|inquiry| &inquiry.finding.text)).chain([&case.lesson]);
+            for secret in secrets {
+                let secret = json!(secret.trim()).to_string();
+                assert!(!text.contains(secret.trim_matches('"')), "{}: {secret}", case.name);
+            }
+            for field in ["requests", "cause", "fix", "outcome"] {
+                assert_eq!(response[field], Value::Null, "{}: {field}", case.name);
+            }
+        }
+    }
+
+    #[test]
+    fn case_is_solved_step_by_step() {
+        let mut request = json!({"ask": "case", "case": "service-is-slow", "seed": "7", "asked": [6]});
+        let response = send(&request);
+        assert_eq!(response["used"], 10);
+        assert!(
+            response["requests"]["lives"]["rows"].as_array().unwrap().len() > 1000,
+            "the response includes request traces"
+        );
+        assert!(response["inquiries"][5]["finds"].is_string() && response["inquiries"][0]["finds"].is_null());
+        let case = find_case("service-is-slow").unwrap().shuffled(7);
+        let (wrong, right) = (
+            find_choice_letter(&case.causes, |cause| !cause.correct),
+            find_choice_letter(&case.causes, |cause| cause.correct),
+        );
+        let fix = find_choice_letter(&case.fix.choices, |choice| choice.correct);
+        request["cause"] = json!(wrong);
+        let response = send(&request);
+        assert_eq!((&response["cause"]["right"], &response["cause"]["solution"]), (&json!(false), &json!(right)));
+        assert_eq!((response["fix"]["choices"].as_array().unwrap().len(), &response["outcome"]), (4, &Value::Null));
+        request["fix"] = json!(fix);
+        let response = send(&request);
+        assert_eq!(response["outcome"]["verdict"]["right"], true, "{response}");
+        assert!(response["outcome"]["ran"].as_str().unwrap().contains("served in time: 100.0 %. Good."), "{response}");
+        let command = format!("cargo classroom lesson service-is-slow --seed 7 --ask 6 --cause {wrong} --fix {fix}");
+        assert_eq!(response["command"], command);
+    }
+
+    #[test]
+    fn invalid_case_requests_return_error_messages() {
+        for (fields, expected) in [
+            (json!({"case": "dns-is-slo"}), "did you mean `dns-is-slow`?"),
+            (json!({"case": "dns-is-slow", "asked": [9]}), "unknown inquiry 9"),
+            (json!({"case": "dns-is-slow", "asked": [1, 2, 3, 4, 5]}), "minutes"),
+            (json!({"case": "dns-is-slow", "cause": "z"}), "allowed: a, b, c"),
+            (json!({"case": "dns-is-slow", "cause": "a"}), "request evidence before"),
+            (json!({"case": "dns-is-slow", "fix": "a"}), "choose a cause"),
+        ] {
+            let mut request = json!({"ask": "case"});
+            request.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
+            let response = send(&request);
+            assert!(
+                response["kind"] == "refused" && response["message"].as_str().unwrap().contains(expected),
+                "{response}"
+            );
+        }
+    }
+}

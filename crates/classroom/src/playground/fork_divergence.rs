@@ -1,0 +1,32 @@
+//! Finds the point at which a forked run diverges from the original.
+
+use schism::run::CompletedRun;
+use schism_viewer::event_format;
+use serde::Serialize;
+
+/// The point at which one system's forked run diverges from the original.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub(crate) struct Divergence {
+    /// The name of the system.
+    pub system: String,
+    /// The length of the common prefix of both traces, in events.
+    pub shared_events: usize,
+    /// The simulated time of the first differing event, in nanoseconds, or `None` if the traces are identical.
+    pub at_ns: Option<u64>,
+}
+
+/// Returns the divergence of each pair of runs.
+pub(crate) fn find_divergences(base: &[CompletedRun], fork: &[CompletedRun]) -> Vec<Divergence> {
+    base.iter().zip(fork).map(|(base, fork)| find_divergence(base, fork)).collect()
+}
+
+fn find_divergence(base: &CompletedRun, fork: &CompletedRun) -> Divergence {
+    let system = fork.outcome.system.clone();
+    match event_format::first_difference(&base.trace, &fork.trace) {
+        Some(index) => {
+            let times = [base, fork].into_iter().filter_map(|run| run.trace.events.get(index)).map(|event| event.t_ns);
+            Divergence { system, shared_events: index, at_ns: times.min() }
+        }
+        None => Divergence { system, shared_events: fork.trace.events.len(), at_ns: None },
+    }
+}

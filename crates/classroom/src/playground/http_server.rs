@@ -1,0 +1,454 @@
+//! The HTTP server for the native playground engine.
+//!
+//! The server listens on loopback and accepts only requests with a loopback `Host` header, which prevents DNS
+//! rebinding. Requiring JSON prevents cross-site form submissions.
+//!
+//! Runs are limited in size (see [`run_config`](super::run_config)) and concurrency. A few more are queued and the rest
+//! are rejected. A run is cancelled at the next simulation step once its client disconnects. Requests that need no run
+//! bypass the queue. Connections, headers and bodies are limited in number, size and duration, with one request per
+//! connection.
+
+use super::run_config::MAX_REQUEST_BYTES;
+use super::{EngineRequest, error_response, handle_cancellable, parse_request};
+use axum::Router;
+use axum::body::{Body, to_bytes};
+use axum::extract::{Request, State};
+use axum::http::{HeaderValue, StatusCode, header};
+use axum::middleware::{self, Next};
+use axum::response::{IntoResponse, Response};
+use axum::routing::{get, post};
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::service::TowerToHyperService;
+use schism_viewer::html_page;
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Semaphore;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+use tower::ServiceExt;
+
+/// The number of requests that may be queued per job.
+const QUEUED_PER_JOB: usize = 4;
+/// The largest request that is read without a permit. Larger ones carry a scenario file.
+const MAX_SMALL_REQUEST_BYTES: usize = 16 << 10;
+const MAX_CONCURRENT_LARGE_READS: usize = 4;
+/// The maximum number of concurrent requests that need no simulation.
+const MAX_CONCURRENT_CHEAP_REQUESTS: usize = 2;
+/// The timeout for reading a request's headers, and again for its body.
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
+const MAX_HEADER_BYTES: usize = 64 << 10;
+/// The maximum time spent computing a response.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// Limits on a server's connections.
+pub(crate) struct ConnectionLimits {
+    /// The maximum number of open connections. Further clients wait to be accepted.
+    pub max_total: usize,
+    /// The maximum number of connections per IP address. Further connections are closed.
+    pub max_per_address: usize,
+    /// The maximum lifetime of a connection, including reading, queueing, running and responding.
+    pub max_lifetime: Duration,
+}
+
+/// The playground's limits. All of its clients share the loopback address.
+const PLAYGROUND_LIMITS: ConnectionLimits =
+    ConnectionLimits { max_total: 64, max_per_address: 64, max_lifetime: Duration::from_secs(300) };
+
+/// The path, contents and media type of each static file.
+const STATIC_FILES: [(&str, &str, &str); 20] = [
+    ("/playground.css", include_str!("page/playground.css"), "text/css"),
+    ("/main.mjs", include_str!("page/main.mjs"), "text/javascript"),
+    ("/engine.mjs", include_str!("page/engine.mjs"), "text/javascript"),
+    ("/network_diagram.mjs", include_str!("page/network_diagram.mjs"), "text/javascript"),
+    ("/run_config.mjs", include_str!("page/run_config.mjs"), "text/javascript"),
+    ("/fault_actions.mjs", include_str!("page/fault_actions.mjs"), "text/javascript"),
+    ("/share_link.mjs", include_str!("page/share_link.mjs"), "text/javascript"),
+    ("/ring_player.mjs", include_str!("page/ring_player.mjs"), "text/javascript"),
+    ("/headline.mjs", include_str!("page/headline.mjs"), "text/javascript"),
+    // The HTML viewer's styles. Its modules are added in `router`.
+    ("/page/ring.css", html_page::RING_CSS, "text/css"),
+    ("/page/waterfall.css", html_page::WATERFALL_CSS, "text/css"),
+    ("/lesson_url.mjs", include_str!("page/lesson_url.mjs"), "text/javascript"),
+    ("/case.mjs", include_str!("page/case.mjs"), "text/javascript"),
+    ("/lesson_text.mjs", include_str!("page/lesson_text.mjs"), "text/javascript"),
+    ("/lesson.mjs", include_str!("page/lesson.mjs"), "text/javascript"),
+    ("/lesson.css", include_str!("page/lesson.css"), "text/css"),
+    ("/report/evidence_charts.mjs", include_str!("../report/evidence_charts.mjs"), "text/javascript"),
+    ("/report/request_chart.mjs", include_str!("../report/request_chart.mjs"), "text/javascript"),
+    ("/report/charts.css", include_str!("../report/charts.css"), "text/css"),
+    ("/favicon.ico", "", "image/x-icon"),
+];
+const INDEX: &str = include_str!("page/index.html");
+
+/// The semaphores that limit concurrent requests.
+struct RequestQueue {
+    running: Arc<Semaphore>,
+    /// Permits for requests that are running or queued.
+    admitted: Arc<Semaphore>,
+    cheap: Arc<Semaphore>,
+    large: Semaphore,
+    jobs: usize,
+}
+
+impl RequestQueue {
+    fn new(jobs: usize) -> Arc<RequestQueue> {
+        let permits = |number| Arc::new(Semaphore::new(number));
+        let (running, admitted) = (permits(jobs), permits(jobs * (1 + QUEUED_PER_JOB)));
+        Arc::new(RequestQueue {
+            running,
+            admitted,
+            cheap: permits(MAX_CONCURRENT_CHEAP_REQUESTS),
+            large: Semaphore::new(MAX_CONCURRENT_LARGE_READS),
+            jobs,
+        })
+    }
+}
+
+/// Serves the playground and the routes in `extra_routes` to local clients, with up to `jobs` concurrent runs. Never
+/// returns.
+pub(crate) async fn serve(listener: TcpListener, jobs: usize, extra_routes: Router) -> Infallible {
+    serve_with_limits(listener, router(RequestQueue::new(jobs), extra_routes), &PLAYGROUND_LIMITS).await
+}
+
+/// Serves `router` on `listener` within `limits`, with one request per connection. Adds the client's [`IpAddr`] to each
+/// request's extensions. Never returns.
+pub(crate) async fn serve_with_limits(listener: TcpListener, router: Router, limits: &ConnectionLimits) -> Infallible {
+    let permits = Arc::new(Semaphore::new(limits.max_total));
+    let mut connections = JoinSet::new();
+    let mut open: BTreeMap<IpAddr, usize> = BTreeMap::new();
+    loop {
+        let permit = Arc::clone(&permits).acquire_owned().await.expect("the semaphore is never closed");
+        let accepted = listener.accept().await;
+        while let Some(ended) = connections.try_join_next() {
+            if let Some(count) = ended.ok().and_then(|peer| open.get_mut(&peer)) {
+                *count -= 1;
+            }
+        }
+        open.retain(|_, count| *count > 0);
+        match accepted {
+            Ok((stream, peer)) => {
+                let (peer, router, max_lifetime) = (peer.ip(), router.clone(), limits.max_lifetime);
+                let count = open.entry(peer).or_default();
+                if *count >= limits.max_per_address {
+                    continue;
+                }
+                *count += 1;
+                connections.spawn(async move {
+                    let _permit = permit;
+                    // The client observes connection errors itself.
+                    let _ = timeout(max_lifetime, serve_connection(stream, peer, router)).await;
+                    peer
+                });
+            }
+            // The client disconnected or file descriptors ran out. Retry after a short delay.
+            Err(_) => sleep(Duration::from_millis(100)).await,
+        }
+    }
+}
+
+async fn serve_connection(stream: TcpStream, peer: IpAddr, router: Router) -> hyper::Result<()> {
+    // Without this, Nagle's algorithm and delayed ACKs stall a two-part response for 40 ms.
+    let _ = stream.set_nodelay(true);
+    let router = router.map_request(move |mut request: hyper::Request<Incoming>| {
+        request.extensions_mut().insert(peer);
+        request
+    });
+    http1::Builder::new()
+        .timer(TokioTimer::new())
+        .header_read_timeout(READ_TIMEOUT)
+        .max_buf_size(MAX_HEADER_BYTES)
+        .keep_alive(false)
+        .serve_connection(TokioIo::new(stream), TowerToHyperService::new(router))
+        .await
+}
+
+fn router(queue: Arc<RequestQueue>, extra_routes: Router) -> Router {
+    let index = INDEX.replacen("data-engine=\"wasm\"", "data-engine=\"native\"", 1);
+    let index = index.replacen("{{page-script}}", &html_page::csp_script_source(), 1);
+    let index = index.replacen("{{page-style}}", &html_page::csp_style_source(), 1);
+    let policy = HeaderValue::from_str(&content_security_policy(&index)).expect("the policy is ASCII");
+    let page = move || async move { text_response("text/html", index) };
+    let mut router = Router::new().route("/", get(page)).route("/ask", post(handle_post));
+    let modules = html_page::SCRIPT_MODULES.map(|(name, text)| (format!("/page/{name}"), text, "text/javascript"));
+    for (path, text, media_type) in
+        STATIC_FILES.map(|(path, text, media_type)| (path.to_owned(), text, media_type)).into_iter().chain(modules)
+    {
+        router = router.route(&path, get(move || async move { text_response(media_type, text) }));
+    }
+    let with_policy = move |request, next: Next| {
+        let policy = policy.clone();
+        async move {
+            let mut response = next.run(request).await;
+            response.headers_mut().insert(header::CONTENT_SECURITY_POLICY, policy);
+            response.headers_mut().insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+            response
+        }
+    };
+    let router = router.with_state(queue).merge(extra_routes);
+    router.layer(middleware::from_fn(require_loopback_host)).layer(middleware::from_fn(with_policy))
+}
+
+/// Returns the page's content security policy with `frame-ancestors` added, which is valid only in a header.
+fn content_security_policy(index: &str) -> String {
+    let declared = index.split_once("Content-Security-Policy\" content=\"").and_then(|(_, rest)| rest.split_once('"'));
+    format!("{}; frame-ancestors 'none'", declared.expect("the page declares a policy").0)
+}
+
+/// Returns an uncacheable UTF-8 response with the given media type.
+pub(crate) fn text_response(media_type: &'static str, text: impl Into<Body>) -> Response {
+    let media_type = format!("{media_type}; charset=utf-8");
+    ([(header::CONTENT_TYPE, media_type), (header::CACHE_CONTROL, "no-store".to_owned())], text.into()).into_response()
+}
+
+/// Returns a JSON error response.
+pub(crate) fn json_error_response(status: StatusCode, message: &str) -> Response {
+    (status, text_response("application/json", error_response(message))).into_response()
+}
+
+/// Rejects requests whose `Host` header is not a loopback name.
+async fn require_loopback_host(request: Request, next: Next) -> Response {
+    if request.headers().get(header::HOST).is_some_and(is_loopback) {
+        next.run(request).await
+    } else {
+        json_error_response(
+            StatusCode::FORBIDDEN,
+            "the playground accepts only local requests; open http://127.0.0.1 or http://localhost",
+        )
+    }
+}
+
+fn is_loopback(host: &HeaderValue) -> bool {
+    let Ok(host) = host.to_str() else { return false };
+    let is_port =
+        |port: &str| port.is_empty() || port.strip_prefix(':').is_some_and(|digits| digits.parse::<u16>().is_ok());
+    ["127.0.0.1", "localhost", "[::1]"].iter().any(|name| host.strip_prefix(name).is_some_and(is_port))
+}
+
+async fn handle_post(State(queue): State<Arc<RequestQueue>>, request: Request) -> Response {
+    let engine_request = match read_engine_request(&queue, request).await {
+        Ok(engine_request) => engine_request,
+        Err((status, message)) => return json_error_response(status, &message),
+    };
+    if !engine_request.needs_simulation() {
+        let permit = Arc::clone(&queue.cheap).acquire_owned().await.expect("the semaphore is never closed");
+        return run_blocking(engine_request, permit).await;
+    }
+    let Ok(admitted) = Arc::clone(&queue.admitted).try_acquire_owned() else {
+        let message =
+            format!("the server is busy with {} requests; try again shortly", queue.jobs * (1 + QUEUED_PER_JOB));
+        return json_error_response(StatusCode::SERVICE_UNAVAILABLE, &message);
+    };
+    let running = Arc::clone(&queue.running).acquire_owned().await.expect("the semaphore is never closed");
+    run_blocking(engine_request, (running, admitted)).await
+}
+
+async fn read_engine_request(queue: &RequestQueue, request: Request) -> Result<EngineRequest, (StatusCode, String)> {
+    let text = read_json_body(request, MAX_REQUEST_BYTES, Some(&queue.large)).await?;
+    // An invalid request gets a normal error response, not an HTTP error.
+    parse_request(&text).map_err(|message| (StatusCode::OK, message))
+}
+
+/// Reads a JSON body of at most `max_bytes`. Nothing is buffered until the length is known and, for a large body, a
+/// permit from `large` has been acquired.
+///
+/// # Errors
+/// Returns a status code and a message if the content type or length is invalid, if the body is too large or not UTF-8,
+/// or if reading fails or times out.
+pub(crate) async fn read_json_body(
+    request: Request,
+    max_bytes: usize,
+    large: Option<&Semaphore>,
+) -> Result<String, (StatusCode, String)> {
+    let (parts, body) = request.into_parts();
+    let text = |name| parts.headers.get(name).and_then(|value| value.to_str().ok());
+    if text(header::CONTENT_TYPE).is_none_or(|media| !media.starts_with("application/json")) {
+        return Err((StatusCode::UNSUPPORTED_MEDIA_TYPE, "expected Content-Type application/json".into()));
+    }
+    let Some(bytes) = text(header::CONTENT_LENGTH).and_then(|bytes| bytes.parse::<usize>().ok()) else {
+        return Err((StatusCode::LENGTH_REQUIRED, "missing or invalid Content-Length header".into()));
+    };
+    if bytes > max_bytes {
+        let message = format!("request of {bytes} bytes exceeds the limit of {max_bytes}");
+        return Err((StatusCode::PAYLOAD_TOO_LARGE, message));
+    }
+    let _permit = match large.filter(|_| bytes > MAX_SMALL_REQUEST_BYTES) {
+        Some(large) => large.acquire().await.ok(),
+        None => None,
+    };
+    let body = match timeout(READ_TIMEOUT, to_bytes(body, max_bytes)).await {
+        Ok(Ok(body)) => body,
+        Ok(Err(error)) => return Err((StatusCode::BAD_REQUEST, format!("cannot read request body: {error}"))),
+        Err(_) => return Err((StatusCode::REQUEST_TIMEOUT, "timed out reading request body".into())),
+    };
+    String::from_utf8(body.into()).map_err(|_| (StatusCode::BAD_REQUEST, "request body is not valid UTF-8".into()))
+}
+
+/// A guard that clears its flag on drop. hyper drops the handler future when the client disconnects.
+struct CancelOnDrop(Arc<AtomicBool>);
+
+impl Drop for CancelOnDrop {
+    fn drop(&mut self) {
+        self.0.store(false, Ordering::Relaxed);
+    }
+}
+
+/// Handles `request` on a blocking thread. Holds `permits` until that work ends, which is shortly after a cancellation.
+async fn run_blocking(request: EngineRequest, permits: impl Send + 'static) -> Response {
+    let guard = CancelOnDrop(Arc::new(AtomicBool::new(true)));
+    let should_continue = Arc::clone(&guard.0);
+    let work = tokio::task::spawn_blocking(move || {
+        let _permits = permits;
+        handle_cancellable(&request, &|| should_continue.load(Ordering::Relaxed))
+    });
+    match timeout(RESPONSE_TIMEOUT, work).await {
+        Ok(Ok(text)) => text_response("application/json", text),
+        Ok(Err(_)) => json_error_response(
+            StatusCode::INTERNAL_SERVER_ERROR,
+            "the engine panicked; see the server's terminal for details",
+        ),
+        Err(_) => json_error_response(StatusCode::GATEWAY_TIMEOUT, "the run timed out; make it shorter or smaller"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::{Value, json};
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+    #[test]
+    fn only_loopback_hosts_are_accepted() {
+        let accepts = |host: &str| is_loopback(&HeaderValue::from_str(host).unwrap());
+        assert!(accepts("127.0.0.1:8080") && accepts("localhost") && accepts("[::1]:9") && accepts("localhost:65535"));
+        assert!(
+            !accepts("127.0.0.1.example.com") && !accepts("example.com:80") && !accepts("localhost:x") && !accepts("")
+        );
+    }
+
+    #[test]
+    fn policy_extends_page_policy_and_allows_viewer_script() {
+        let index = INDEX.replacen("{{page-script}}", &html_page::csp_script_source(), 1);
+        let policy = content_security_policy(&index);
+        assert!(policy.starts_with("default-src 'none'; ") && policy.ends_with("frame-ancestors 'none'"), "{policy}");
+        assert!(policy.contains(&html_page::csp_script_source()) && !policy.contains("'unsafe-inline'"), "{policy}");
+    }
+
+    /// Runs `client` against a server that uses `queue`, with a one-minute timeout.
+    fn with_server<F: Future>(queue: &Arc<RequestQueue>, client: impl FnOnce(u16) -> F) -> F::Output {
+        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
+        runtime.block_on(async {
+            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let port = listener.local_addr().unwrap().port();
+            tokio::select! {
+                never = serve_with_limits(listener, router(Arc::clone(queue), Router::new()), &PLAYGROUND_LIMITS) => match never {},
+                result = timeout(Duration::from_secs(60), client(port)) => result.expect("the server responds within a minute"),
+            }
+        })
+    }
+
+    async fn send(port: u16, headers: &str, body: &str) -> TcpStream {
+        let mut stream = TcpStream::connect(("127.0.0.1", port)).await.unwrap();
+        let head = format!("POST /ask HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\n{headers}\r\n");
+        stream.write_all((head + body).as_bytes()).await.unwrap();
+        stream
+    }
+
+    async fn post_json(port: u16, request: &Value) -> TcpStream {
+        let body = request.to_string();
+        send(port, &format!("content-length: {}\r\n", body.len()), &body).await
+    }
+
+    async fn status(mut stream: TcpStream) -> u16 {
+        let mut response = Vec::new();
+        stream.read_to_end(&mut response).await.unwrap();
+        String::from_utf8_lossy(&response).split(' ').nth(1).map_or(0, |status| status.parse().unwrap())
+    }
+
+    /// Returns a request that takes minutes to run.
+    fn long_run_request() -> Value {
+        let text = schism::scenario::built_in_sources().iter().find(|(name, _)| *name == "chaos").unwrap().1;
+        let long = |line: &str| match line.split(" = ").next() {
+            Some("duration_ms") => "duration_ms = 120000\n".to_owned(),
+            Some("operations") => "operations = 10000\n".to_owned(),
+            _ => format!("{line}\n"),
+        };
+        let toml: String = text.lines().map(long).collect();
+        let systems = ["raft", "dual-primary", "raft", "raft", "raft", "raft", "raft"];
+        json!({"ask": "run", "setting": {"toml": toml, "seed": 1}, "systems": systems})
+    }
+
+    #[test]
+    fn disconnect_cancels_run_and_frees_queue() {
+        let queue = RequestQueue::new(1);
+        with_server(&queue, async |port| {
+            let mut waiting = Vec::new();
+            for _ in 0..=QUEUED_PER_JOB {
+                waiting.push(post_json(port, &long_run_request()).await);
+            }
+            while queue.admitted.available_permits() > 0 {
+                sleep(Duration::from_millis(5)).await;
+            }
+            // The queue is full, so another run is rejected, but requests that need no run still succeed.
+            assert_eq!(status(post_json(port, &long_run_request()).await).await, 503);
+            assert_eq!(status(post_json(port, &json!({"ask": "catalogue"})).await).await, 200);
+            let plan = json!({"ask": "plan", "setting": {"scenario": "chaos", "seed": 1}});
+            assert_eq!(status(post_json(port, &plan).await).await, 200);
+            drop(waiting);
+            while queue.admitted.available_permits() < 1 + QUEUED_PER_JOB {
+                sleep(Duration::from_millis(5)).await;
+            }
+            assert_eq!(queue.running.available_permits(), 1);
+        });
+    }
+
+    #[test]
+    fn connections_are_limited_per_address() {
+        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
+        runtime.block_on(async {
+            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let address = listener.local_addr().unwrap();
+            let limits = ConnectionLimits { max_total: 9, max_per_address: 2, max_lifetime: Duration::from_secs(60) };
+            let router = Router::new().route("/", get(async || "here"));
+            let client = async {
+                // These connections stay idle.
+                let idle = [TcpStream::connect(address).await.unwrap(), TcpStream::connect(address).await.unwrap()];
+                let fetch = async || {
+                    let mut stream = TcpStream::connect(address).await?;
+                    stream.write_all(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n").await?;
+                    let mut response = String::new();
+                    stream.read_to_string(&mut response).await.map(|_| response)
+                };
+                assert!(fetch().await.unwrap_or_default().is_empty(), "the third connection must be closed");
+                drop(idle);
+                while !fetch().await.unwrap_or_default().ends_with("here") {}
+            };
+            tokio::select! {
+                never = serve_with_limits(listener, router, &limits) => match never {},
+                result = timeout(Duration::from_secs(60), client) => result.expect("the server responds within a minute"),
+            }
+        });
+    }
+
+    #[test]
+    fn oversized_or_unsized_bodies_are_rejected() {
+        with_server(&RequestQueue::new(1), async |port| {
+            let length = |bytes: usize| format!("content-length: {bytes}\r\n");
+            // The bodies are never sent.
+            assert_eq!(status(send(port, &length(MAX_REQUEST_BYTES + 1), "").await).await, 413);
+            assert_eq!(status(send(port, "transfer-encoding: chunked\r\n", "").await).await, 411);
+            // Clients that stall a large body block only other large requests.
+            let mut slow = Vec::new();
+            for _ in 0..2 * MAX_CONCURRENT_LARGE_READS {
+                slow.push(send(port, &length(MAX_REQUEST_BYTES), "{").await);
+            }
+            assert_eq!(status(post_json(port, &json!({"ask": "catalogue"})).await).await, 200);
+        });
+    }
+}

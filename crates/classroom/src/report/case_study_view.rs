@@ -1,0 +1,311 @@
+//! The view model of a case study in progress. The playground's script reads its serialized form.
+
+use super::terminal_text::{format_choices, format_grade, split_paragraphs};
+use crate::lessons::case_study::{CaseRun, CaseStudy};
+use crate::lessons::choice_simulation::CriterionResult;
+use crate::lessons::lesson_model::ValidationError;
+use crate::lessons::question::{choice_letter, parse_choice};
+use schism::report::json_lines::to_json_line;
+use schism::run::RunError;
+use schism::run::request_spans::{RequestSpan, RequestTimeline};
+use schism::trace::digest::Digest;
+use schism_viewer::terminal_style::{Highlight, LINE_WIDTH, TerminalStyle, pluralize, wrap_text, wrap_with_prefix};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+/// The choices that a student has made in a case study.
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+#[cfg_attr(feature = "cli", derive(clap::Args))]
+#[serde(default)]
+pub struct CaseStudySteps {
+    /// Comma-separated numbers of the evidence to request. Each item costs time, and the budget does not cover them
+    /// all.
+    #[cfg_attr(feature = "cli", arg(long = "ask", value_name = "NUMBERS", value_delimiter = ','))]
+    #[serde(rename = "asked")]
+    pub requested_evidence: Vec<usize>,
+    /// Letter of the suspected cause. Shows whether it is correct, and lists the possible fixes.
+    #[cfg_attr(feature = "cli", arg(long, value_name = "LETTER"))]
+    pub cause: Option<String>,
+    /// Letter of the fix to simulate.
+    #[cfg_attr(feature = "cli", arg(long, value_name = "LETTER", requires = "cause"))]
+    pub fix: Option<String>,
+}
+
+impl CaseStudySteps {
+    /// Validates the steps and returns the indices of the chosen cause and fix.
+    ///
+    /// # Errors
+    /// Returns an error if an inquiry or letter does not exist, the inquiries exceed the time budget, or a step was
+    /// skipped.
+    pub(crate) fn validate(&self, case: &CaseStudy) -> Result<(Option<usize>, Option<usize>), ValidationError> {
+        case.minutes_for(&self.requested_evidence)?;
+        let index =
+            |text: &Option<String>, choices| text.as_deref().map(|text| parse_choice(text, choices)).transpose();
+        let (cause, fix) = (index(&self.cause, case.causes.len())?, index(&self.fix, case.fix.choices.len())?);
+        if cause.is_some() {
+            case.require_evidence(&self.requested_evidence)?;
+        } else if fix.is_some() {
+            return Err(ValidationError::new("no cause was chosen", "choose a cause before choosing a fix"));
+        }
+        Ok((cause, fix))
+    }
+
+    /// Returns the command line that repeats these steps.
+    pub(crate) fn to_command(&self, case: &str, seed: u64) -> String {
+        let requested =
+            self.requested_evidence.iter().map(usize::to_string).reduce(|list, number| format!("{list},{number}"));
+        let options = [("ask", &requested), ("cause", &self.cause), ("fix", &self.fix)];
+        let given = options.into_iter().filter_map(|(name, value)| Some(format!(" --{name} {}", value.as_ref()?)));
+        format!("{} lesson {case} --seed {seed}{}", schism_viewer::Program::CLASSROOM, given.collect::<String>())
+    }
+}
+
+/// The parts of a case study that have been revealed to the student.
+#[derive(Debug, Serialize)]
+pub(crate) struct CaseStudyView<'a> {
+    #[serde(skip)]
+    case: &'a CaseStudy,
+    #[serde(skip)]
+    seed: u64,
+    /// The run from which the evidence is taken.
+    #[serde(skip)]
+    pub run: CaseRun,
+    /// Whether the student has requested the request traces.
+    #[serde(skip)]
+    pub shows_traces: bool,
+    name: &'a str,
+    title: &'a str,
+    minutes: u32,
+    /// The minutes spent on inquiries.
+    pub used: u32,
+    situation: Vec<String>,
+    symptom: String,
+    inquiries: Vec<InquiryView<'a>>,
+    causes: Vec<&'a str>,
+    cause: Option<GradedChoice<'a>>,
+    /// The possible fixes, once a cause has been chosen.
+    fix: Option<FixOptions<'a>>,
+    outcome: Option<FixOutcome<'a>>,
+}
+
+#[derive(Debug, Serialize)]
+struct InquiryView<'a> {
+    ask: &'a str,
+    minutes: u32,
+    finds: Option<String>,
+}
+
+#[derive(Debug, Serialize)]
+struct FixOptions<'a> {
+    ask: &'a str,
+    choices: Vec<&'a str>,
+}
+
+/// A choice with its grade.
+#[derive(Debug, Serialize)]
+struct GradedChoice<'a> {
+    chosen: char,
+    right: bool,
+    solution: char,
+    /// The explanation of the chosen option.
+    because: &'a str,
+}
+
+/// The result of the chosen fix.
+#[derive(Debug, Serialize)]
+struct FixOutcome<'a> {
+    verdict: GradedChoice<'a>,
+    /// The measurements of the fix's run, or `None` if it cannot be simulated.
+    #[serde(skip)]
+    tried: Option<Vec<CriterionResult>>,
+    ran: String,
+    moral: Vec<String>,
+    digest: Digest,
+}
+
+impl<'a> GradedChoice<'a> {
+    fn new(chosen: usize, is_correct: impl Iterator<Item = bool>, because: &'a str) -> GradedChoice<'a> {
+        let solution = is_correct.take_while(|is_correct| !is_correct).count();
+        GradedChoice {
+            chosen: choice_letter(chosen),
+            right: chosen == solution,
+            solution: choice_letter(solution),
+            because,
+        }
+    }
+
+    fn to_text(&self, style: TerminalStyle) -> String {
+        let summary = format_grade(&self.chosen.to_string(), self.right, &self.solution.to_string(), style);
+        format!("{summary}\n{}\n", wrap_with_prefix("   ", self.because, 3))
+    }
+}
+
+impl<'a> CaseStudyView<'a> {
+    /// Runs `case` and returns a view in which nothing has been revealed.
+    ///
+    /// # Errors
+    /// Returns an error if the run fails.
+    pub(crate) fn new(case: &'a CaseStudy, seed: u64) -> Result<CaseStudyView<'a>, RunError> {
+        let run_result = case.run_incident(seed)?;
+        let inquiries = case.inquiries.iter();
+        Ok(CaseStudyView {
+            case,
+            seed,
+            shows_traces: false,
+            name: &case.name,
+            title: &case.title,
+            minutes: case.minutes,
+            used: 0,
+            situation: split_paragraphs(&case.background),
+            symptom: run_result.symptom.to_text(),
+            inquiries: inquiries
+                .map(|inquiry| InquiryView { ask: &inquiry.prompt, minutes: inquiry.minutes, finds: None })
+                .collect(),
+            causes: case.causes.iter().map(|cause| cause.text.as_str()).collect(),
+            cause: None,
+            fix: None,
+            outcome: None,
+            run: run_result,
+        })
+    }
+
+    /// Reveals the findings of inquiries. `requested` holds the 1-based numbers of all inquiries so far.
+    ///
+    /// # Errors
+    /// Returns an error if an inquiry does not exist or the time budget is exceeded.
+    pub(crate) fn reveal_findings(&mut self, requested: &[usize]) -> Result<(), ValidationError> {
+        self.used = self.case.minutes_for(requested)?;
+        for index in requested.iter().map(|number| number - 1) {
+            self.inquiries[index].finds = Some(self.run.findings[index].to_text());
+            self.shows_traces |= self.case.inquiries[index].shows_traces;
+        }
+        Ok(())
+    }
+
+    /// Grades the cause at `index` and reveals the possible fixes.
+    pub(crate) fn choose_cause(&mut self, index: usize) {
+        let causes = &self.case.causes;
+        self.cause =
+            Some(GradedChoice::new(index, causes.iter().map(|cause| cause.correct), &causes[index].explanation));
+        let choices = self.case.fix.choices.iter().map(|choice| choice.text.as_str()).collect();
+        self.fix = Some(FixOptions { ask: &self.case.fix.prompt, choices });
+    }
+
+    /// Simulates and grades the fix at `index`.
+    ///
+    /// # Errors
+    /// Returns an error if the run fails.
+    pub(crate) fn choose_fix(&mut self, index: usize) -> Result<(), RunError> {
+        let (case, fixes) = (self.case, &self.case.fix.choices);
+        let results = case.simulate_fix(index, self.seed)?;
+        let summaries: Vec<String> =
+            results.iter().flatten().map(|results| results.describe(case.claim_unit(&results.claim))).collect();
+        let ran = match &fixes[index].not_simulated {
+            Some(reason) => format!("Not simulated: {reason}"),
+            None => format!("Simulation result: {}", summaries.join(" ")),
+        };
+        let verdict = GradedChoice::new(index, fixes.iter().map(|fix| fix.correct), &fixes[index].explanation);
+        self.outcome = Some(FixOutcome {
+            verdict,
+            tried: results,
+            ran,
+            moral: split_paragraphs(&case.takeaway),
+            digest: self.run.digest,
+        });
+        Ok(())
+    }
+
+    /// Returns the latest step (the evidence, the graded cause or the fix's outcome) as a JSON line.
+    pub(crate) fn to_json(&self) -> String {
+        let CaseStudyView { case, seed, name, title, minutes, used, symptom, inquiries, causes, cause, .. } = self;
+        match (&self.outcome, &self.fix) {
+            (Some(FixOutcome { verdict, tried, digest, .. }), _) => to_json_line(
+                "fix",
+                json!({
+                    "name": name, "seed": seed, "fix": verdict, "tried": tried, "moral": case.takeaway, "digest": digest,
+                }),
+            ),
+            (None, Some(fix)) => to_json_line(
+                "cause",
+                json!({
+                    "name": name, "seed": seed, "minutes": used, "cause": cause, "fix": fix.ask, "fixes": fix.choices,
+                }),
+            ),
+            (None, None) => to_json_line(
+                "case",
+                json!({
+                    "name": name, "title": title, "seed": seed, "minutes": minutes, "situation": case.background,
+                    "symptom": symptom, "inquiries": inquiries, "causes": causes,
+                    "followed": if self.shows_traces { self.run.representative_requests() } else { Vec::new() },
+                }),
+            ),
+        }
+    }
+
+    /// Returns the latest step as text for the terminal.
+    pub(crate) fn to_text(&self, style: TerminalStyle) -> String {
+        if let Some(FixOutcome { verdict, ran, moral, digest, .. }) = &self.outcome {
+            let footer = style.paint(Highlight::Dim, &format!("seed {}, digest {digest}", self.seed));
+            let (ran, moral) = (wrap_with_prefix("   ", ran, 3), wrap_text(&moral.join(" "), LINE_WIDTH, 0));
+            return format!("\nFix {}{ran}\n\n{moral}\n\n{footer}\n", verdict.to_text(style));
+        }
+        if let (Some(cause), Some(fix)) = (&self.cause, &self.fix) {
+            let (prompt, fixes) = (wrap_text(fix.ask, LINE_WIDTH, 0), format_choices(&fix.choices, ""));
+            let used = format!("{} of {} minutes used.", self.used, self.minutes);
+            return format!("\nCause {}\n{used}\n\n{prompt}\n{fixes}", cause.to_text(style));
+        }
+        let mut text = format!(
+            "\n{}\n\nYou have {} minutes to gather evidence:\n",
+            wrap_text(&self.symptom, LINE_WIDTH, 0),
+            self.minutes
+        );
+        for (number, InquiryView { ask: prompt, minutes, .. }) in (1..).zip(&self.inquiries) {
+            let entry = wrap_with_prefix(&format!("{number:>4}. "), &format!("{prompt} ({minutes} minutes)"), 6);
+            text += &format!("{entry}\n{}", self.format_finding(number));
+        }
+        text + "\nWhat is the cause?\n" + &format_choices(&self.causes, "")
+    }
+
+    /// Formats the finding of the inquiry with this 1-based number. Returns an empty string if it was not requested.
+    pub(crate) fn format_finding(&self, number: usize) -> String {
+        let Some(finding) = &self.inquiries[number - 1].finds else { return String::new() };
+        let requests =
+            if self.case.inquiries[number - 1].shows_traces { self.run.representative_requests() } else { Vec::new() };
+        let waterfalls: String = requests.into_iter().map(|request| format_waterfall(request, 8) + "\n").collect();
+        format!("{}\n{waterfalls}", wrap_with_prefix("      > ", finding, 8))
+    }
+}
+
+/// The maximum number of spans listed per request.
+const MAX_LISTED_SPANS: usize = 12;
+
+fn format_waterfall(request: &RequestTimeline, indent: usize) -> String {
+    let label = match request.served {
+        Some(false) => "Slowest failed request",
+        _ => "Median successful request",
+    };
+    let head =
+        format!("{label}, started at {:.2} s: {}.", request.at_ns as f64 / 1e9, format_duration(request.latency_ns()));
+    let mut lines = vec![wrap_with_prefix(&" ".repeat(indent), &head, indent)];
+    let line = |kind: &str, ns: u64, description: &str| {
+        let prefix = format!("{:indent$}{:>9}  {kind:<10}  ", "", format_duration(ns));
+        wrap_with_prefix(&prefix, description, prefix.len())
+    };
+    let length = |span: &RequestSpan| span.until_ns - span.from_ns;
+    lines.extend(
+        request.spans.iter().take(MAX_LISTED_SPANS).map(|span| line(span.kind.into(), length(span), &span.label)),
+    );
+    if let Some(rest) = request.spans.get(MAX_LISTED_SPANS..).filter(|rest| !rest.is_empty()) {
+        let steps = pluralize(rest.len() as u64, "more step");
+        lines.push(line("", rest.iter().map(length).sum(), &format!("in {steps}")));
+    }
+    lines.join("\n")
+}
+
+/// Formats a duration in seconds or milliseconds.
+fn format_duration(ns: u64) -> String {
+    match ns {
+        1_000_000_000.. => format!("{:.2} s", ns as f64 / 1e9),
+        _ => format!("{:.2} ms", ns as f64 / 1e6),
+    }
+}

@@ -1,0 +1,184 @@
+//! View models of a lesson before and after it is answered. The pages' scripts read their serialized forms.
+
+use super::evidence_chart::EvidenceChart;
+use super::terminal_text::{format_choices, format_grade, format_table, split_paragraphs, wrap_paragraphs};
+use crate::lessons::lesson_text::{grade_answers, score};
+use crate::lessons::predictions::CheckedClaim;
+use crate::lessons::question::{GradedAnswer, Question};
+use crate::lessons::{LessonFile, VariantComparison, VariantRun};
+use schism::report::request_span_table::RequestSpanTable;
+use schism::trace::digest::Digest;
+use schism_viewer::terminal_style::{LINE_WIDTH, TerminalStyle, wrap_text, wrap_with_prefix};
+use serde::Serialize;
+
+/// The introduction, evidence and questions of a lesson, without claims or solutions.
+#[derive(Debug, Serialize)]
+pub(crate) struct LessonPrompt<'a> {
+    name: &'a str,
+    title: &'a str,
+    version: u32,
+    setting: Vec<String>,
+    /// The evidence that an on-call engineer would see.
+    pub evidence: Vec<EvidenceChart>,
+    /// The questions, in order.
+    pub questions: Vec<OpenQuestion<'a>>,
+}
+
+/// A question without its solution.
+#[derive(Debug, Serialize)]
+pub(crate) struct OpenQuestion<'a> {
+    ask: &'a str,
+    /// The unit of a numeric answer. Empty for a multiple-choice question.
+    unit: &'static str,
+    /// The choices. Empty for a numeric question.
+    choices: Vec<&'a str>,
+}
+
+impl OpenQuestion<'_> {
+    fn new(question: &Question) -> OpenQuestion<'_> {
+        let choices = question.choices.iter().map(|choice| choice.text.as_str()).collect();
+        OpenQuestion { ask: &question.prompt, unit: question.unit(), choices }
+    }
+}
+
+impl<'a> LessonPrompt<'a> {
+    /// Creates the prompt for a lesson. `comparison` must include the variant that provides the evidence.
+    pub(crate) fn new(lesson_file: &'a LessonFile, comparison: &VariantComparison) -> LessonPrompt<'a> {
+        let shown = comparison.runs.iter().filter(|run| run.setup.variant == lesson_file.lesson.evidence);
+        LessonPrompt {
+            name: &lesson_file.name,
+            title: &lesson_file.title,
+            version: lesson_file.lesson.version,
+            setting: split_paragraphs(&lesson_file.lesson.background),
+            evidence: shown.flat_map(|run| &run.results.evidence).map(EvidenceChart::from_table).collect(),
+            questions: lesson_file.lesson.questions.iter().map(OpenQuestion::new).collect(),
+        }
+    }
+
+    /// Formats the evidence and questions for the terminal. The introduction is printed earlier, before the runs.
+    pub(crate) fn to_text(&self) -> String {
+        let tables = self.evidence.iter().map(|chart| format!("\n{}\n", format_table(&chart.table)));
+        let questions = (1..).zip(&self.questions).map(|(number, OpenQuestion { ask, choices, .. })| {
+            format!("\n{}\n{}", wrap_text(&format!("{number}. {ask}"), LINE_WIDTH, 3), format_choices(choices, ""))
+        });
+        tables.chain(questions).collect()
+    }
+}
+
+/// The graded answers to a lesson, with the solutions and the takeaway.
+#[derive(Debug, Serialize)]
+pub(crate) struct LessonReview<'a> {
+    #[serde(skip)]
+    questions: &'a [Question],
+    name: &'a str,
+    /// The grade of each question.
+    #[serde(rename = "judged")]
+    pub grades: Vec<GradedAnswer>,
+    /// The number of correct answers.
+    pub score: usize,
+    /// For each question, the explanation of each choice.
+    reasons: Vec<Vec<&'a str>>,
+    /// For each numeric question, the claim and variant that it refers to.
+    asked_about: Vec<Option<(&'a str, &'a str)>>,
+    assumptions: Vec<String>,
+    modelled: &'a [String],
+    moral: Vec<String>,
+    /// The scenario whose run is shown as an animation.
+    film: Option<&'a str>,
+    /// The digest of all runs.
+    pub digest: Digest,
+}
+
+impl<'a> LessonReview<'a> {
+    /// Grades one answer per question against the runs of all variants. If `answer` is `None`, the review contains only
+    /// the solutions.
+    pub(crate) fn new(
+        lesson_file: &'a LessonFile,
+        comparison: &VariantComparison,
+        answer: Option<&[String]>,
+    ) -> LessonReview<'a> {
+        let questions = &lesson_file.lesson.questions;
+        let grades = grade_answers(
+            &lesson_file.lesson,
+            answer.unwrap_or(&vec![String::new(); questions.len()]),
+            &comparison.claims,
+        );
+        let reasons =
+            |question: &'a Question| question.choices.iter().map(|choice| choice.explanation.as_str()).collect();
+        let about = |question: &'a Question| question.as_numeric().map(|(claim, variant, _)| (claim, variant));
+        LessonReview {
+            questions,
+            name: &lesson_file.name,
+            score: score(&grades),
+            grades,
+            reasons: questions.iter().map(reasons).collect(),
+            asked_about: questions.iter().map(about).collect(),
+            assumptions: lesson_file.model.assumptions(),
+            modelled: lesson_file.model.modelled_effects(),
+            moral: split_paragraphs(&lesson_file.lesson.takeaway),
+            film: lesson_file.lesson.animation.as_deref(),
+            digest: comparison.digest(),
+        }
+    }
+
+    /// Formats the grades, explanations and takeaway for the terminal.
+    pub(crate) fn to_text(&self, style: TerminalStyle) -> String {
+        let mut text = String::new();
+        for (index, GradedAnswer { answer, is_correct, solution, explanation, .. }) in self.grades.iter().enumerate() {
+            let given = format!("{answer} {}", self.questions[index].unit());
+            let summary = if answer.is_empty() {
+                format!("The answer is {solution}.")
+            } else {
+                format_grade(given.trim(), *is_correct, solution, style)
+            };
+            text += &format!("\n{}. {summary}\n", index + 1);
+            if !explanation.is_empty() {
+                text += &format!("{}\n", wrap_with_prefix("   ", explanation, 3));
+            }
+            text += &format_choices(&self.reasons[index], answer);
+        }
+        text + &wrap_paragraphs(&self.moral)
+    }
+}
+
+/// The claims and runs of all variants, as rendered by the pages.
+#[derive(Debug, Serialize)]
+pub(crate) struct LessonRunsView<'a> {
+    claims: &'a [CheckedClaim],
+    variants: Vec<VariantRunView>,
+    /// The end of the longest run, in simulated microseconds.
+    until_us: u64,
+}
+
+#[derive(Debug, Serialize)]
+struct VariantRunView {
+    name: &'static str,
+    what: String,
+    naive: bool,
+    evidence: Vec<EvidenceChart>,
+    lives: RequestSpanTable,
+}
+
+impl<'a> LessonRunsView<'a> {
+    /// Creates the view of `comparison`.
+    ///
+    /// # Panics
+    /// Panics if `comparison` contains a variant that the lesson does not have.
+    pub(crate) fn new(lesson_file: &LessonFile, comparison: &'a VariantComparison) -> LessonRunsView<'a> {
+        let to_view = |run: &VariantRun| {
+            let variant = lesson_file.model.variant(run.setup.variant).expect("the variant belongs to this lesson");
+            let evidence = run.results.evidence.iter().map(EvidenceChart::from_table).collect();
+            let requests = RequestSpanTable::from_requests(&run.results.timelines);
+            VariantRunView {
+                name: variant.name,
+                what: lesson_file.model.describe_variant(variant),
+                naive: variant.naive,
+                evidence,
+                lives: requests,
+            }
+        };
+        let until_s = comparison.runs.iter().map(|run| run.results.simulated_s).fold(0.0, f64::max);
+        let variants = comparison.runs.iter().map(to_view).collect();
+        LessonRunsView { claims: &comparison.claims, variants, until_us: (until_s * 1e6) as u64 }
+    }
+}

@@ -1,0 +1,122 @@
+//! A student's submission. `cargo classroom lesson` and the playground produce identical files, and
+//! `cargo classroom lesson grade` reads them.
+
+use crate::lessons::LessonFile;
+use schism::report::json_lines;
+use schism::trace::digest::{self, Digest};
+use serde::{Deserialize, Serialize};
+
+/// A student's answers to one lesson.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Submission {
+    schema: u32,
+    kind: String,
+    /// The name of the lesson.
+    pub lesson: String,
+    /// The version of the lesson.
+    pub lesson_version: u32,
+    /// The student ID.
+    pub student: String,
+    /// The seed derived from the student ID.
+    pub seed: u64,
+    /// One answer per question.
+    pub answer: Vec<String>,
+    /// The digest of the runs.
+    pub digest: Digest,
+    /// A checksum of the other fields that detects manual edits. It is not a signature.
+    pub checksum: Digest,
+}
+
+impl Submission {
+    /// Creates a submission with a valid checksum.
+    pub(crate) fn new(
+        lesson_file: &LessonFile,
+        student: &str,
+        seed: u64,
+        answer: Vec<String>,
+        digest: Digest,
+    ) -> Submission {
+        let mut submission = Submission {
+            schema: json_lines::SCHEMA_VERSION,
+            kind: "answer".into(),
+            lesson: lesson_file.name.clone(),
+            lesson_version: lesson_file.lesson.version,
+            student: student.into(),
+            seed,
+            answer,
+            digest,
+            checksum: digest::compute(""),
+        };
+        submission.checksum = submission.compute_checksum();
+        submission
+    }
+
+    /// Computes the checksum of the current contents.
+    pub(crate) fn compute_checksum(&self) -> Digest {
+        let content = (&self.lesson, self.lesson_version, &self.student, self.seed, &self.answer, self.digest);
+        digest::compute(&("schism answer", self.schema, &self.kind, content))
+    }
+
+    /// Returns the name of the submission's file.
+    pub(crate) fn file_name(&self) -> String {
+        submission_file_name(&self.student, &self.lesson)
+    }
+
+    /// Returns the contents of the submission's file.
+    pub(crate) fn to_json(&self) -> String {
+        serde_json::to_string_pretty(self).expect("a submission serializes to JSON") + "\n"
+    }
+}
+
+/// Parses a student ID, which must be safe to use in a file name.
+///
+/// # Errors
+/// Returns an error that describes the allowed format if the ID is invalid.
+pub(crate) fn parse_student_id(text: &str) -> Result<String, String> {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
+    let is_valid = (1..=64).contains(&text.len()) && text.chars().all(is_plain) && !text.starts_with(['.', '-']);
+    let allowed = "expected 1 to 64 ASCII letters, digits, `.`, `_` or `-`, not starting with `.` or `-`";
+    if is_valid { Ok(text.to_string()) } else { Err(allowed.into()) }
+}
+
+/// Returns the file name of a student's submission for a lesson.
+pub(crate) fn submission_file_name(student: &str, lesson: &str) -> String {
+    format!("{student}-{lesson}.json")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn student_id_must_be_safe_in_file_names() {
+        for id in ["ada", "s.1234_5-6", "7"] {
+            assert_eq!(parse_student_id(id).as_deref(), Ok(id));
+        }
+        for id in ["", "../ada", "a/b", "ada lovelace", "-x", ".ada", &"x".repeat(65)] {
+            assert!(parse_student_id(id).is_err(), "{id}");
+        }
+    }
+    use crate::lessons;
+
+    #[test]
+    fn checksum_covers_every_field() {
+        let lesson_file = lessons::find_lesson("retry-storm").unwrap();
+        let submission = Submission::new(&lesson_file, "ada", 7, vec!["0".into(), "c".into()], digest::compute("runs"));
+        assert_eq!(submission.checksum, submission.compute_checksum());
+        let changes: [fn(&mut Submission); 6] = [
+            |a| a.lesson.push('x'),
+            |a| a.lesson_version += 1,
+            |a| a.student.push('x'),
+            |a| a.seed += 1,
+            |a| a.answer[1] = "b".into(),
+            |a| a.digest = digest::compute("other runs"),
+        ];
+        for change in changes {
+            let mut edited = submission.clone();
+            change(&mut edited);
+            assert_ne!(edited.compute_checksum(), submission.checksum);
+        }
+    }
+}

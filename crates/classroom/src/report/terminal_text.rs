@@ -1,0 +1,189 @@
+//! Formats claims, tables and choices as 80-column text.
+
+use crate::lessons::evidence_tables::EvidenceTable;
+use crate::lessons::predictions::{CheckedClaim, format_quantity};
+use crate::lessons::{LessonFile, VariantComparison};
+use schism_viewer::terminal_style::{Highlight, LINE_WIDTH, TerminalStyle, wrap_text, wrap_with_prefix};
+
+/// The width of the claim names, in columns.
+const LABEL_WIDTH: usize = 34;
+
+/// Formats the full results of a lesson: the claims, their assumptions and derivations, and the evidence of every
+/// variant.
+pub(crate) fn format_details(file: &LessonFile, comparison: &VariantComparison) -> String {
+    let title = format!("{}, seed {}: {}", file.name, comparison.seed, file.title);
+    let mut text = vec![
+        wrap_text(&title, LINE_WIDTH, 2),
+        format_claims(file, &comparison.claims, TerminalStyle::PLAIN),
+        String::new(),
+        format_assumptions(file),
+    ];
+    text.push(String::new());
+    let format_rationale = |claim: &CheckedClaim| {
+        let name = claim.statement.as_ref().unwrap_or(&claim.name);
+        wrap_text(&format!("{}, {name}: {}", claim.variant, claim.rationale), LINE_WIDTH, 2)
+    };
+    text.extend(comparison.claims.iter().map(format_rationale));
+    for run in &comparison.runs {
+        text.push(format!("\n{}, digest {}", run.setup.variant, run.digest));
+        text.extend(run.results.evidence.iter().map(format_table));
+    }
+    text.push(format!("\nseed {}, digest {}\n", comparison.seed, comparison.digest()));
+    TerminalStyle::PLAIN.replace_unsupported_chars(&text.join("\n"))
+}
+
+/// Formats the assumptions behind a lesson's predictions, and the parts that are modelled instead of run.
+pub(crate) fn format_assumptions(file: &LessonFile) -> String {
+    let bulleted = |text: &str| wrap_with_prefix("  * ", text, 4);
+    let mut text = vec!["Assumptions:".to_owned()];
+    text.extend(file.model.assumptions().iter().map(|assumption| bulleted(assumption)));
+    text.push("Modelled, not run:".into());
+    text.extend(file.model.modelled_effects().iter().map(|item| bulleted(item)));
+    text.join("\n")
+}
+
+/// Formats the claims as a table grouped by variant, followed by the number that hold.
+pub fn format_claims(file: &LessonFile, claims: &[CheckedClaim], style: TerminalStyle) -> String {
+    let mut text = vec![style.paint(
+        Highlight::Strong,
+        &format!("{:LABEL_WIDTH$}{:>13}{:>13}{:>13}  {}", "", "predicted", "measured", "tolerance", "holds"),
+    )];
+    for variant in
+        file.model.variants().iter().filter(|variant| claims.iter().any(|claim| claim.variant == variant.name))
+    {
+        text.push(style.paint(
+            Highlight::Strong,
+            &wrap_text(&format!("{}: {}", variant.name, file.model.describe_variant(variant)), LINE_WIDTH, 2),
+        ));
+        for claim in claims.iter().filter(|claim| claim.variant == variant.name) {
+            text.push(format_claim(claim, style));
+        }
+    }
+    let holding = claims.iter().filter(|claim| claim.holds).count();
+    let tone = if holding == claims.len() { Highlight::Good } else { Highlight::Bad };
+    text.push(style.paint(tone, &format!("{holding} of {} claims hold", claims.len())));
+    text.join("\n")
+}
+
+fn format_claim(claim: &CheckedClaim, style: TerminalStyle) -> String {
+    let unit = &claim.unit;
+    let statement = claim.statement.as_deref();
+    let format_value = |value| match statement {
+        Some(_) if value == 0.0 => "no".into(),
+        Some(_) => "yes".into(),
+        None => format_quantity(value, unit),
+    };
+    let measured = claim.measured.map_or("none".into(), format_value);
+    let holds = if claim.holds { style.paint(Highlight::Good, "yes") } else { style.paint(Highlight::Bad, "NO") };
+    let tolerance = if statement.is_some() { String::new() } else { format_quantity(claim.tolerance, unit) };
+    let predicted = format_value(claim.predicted);
+    let name = wrap_text(statement.unwrap_or(&claim.name), LABEL_WIDTH - 4, 4);
+    let last = name.lines().last().unwrap_or_default();
+    let first = &name[..name.len() - last.len()];
+    let indent = if first.is_empty() { "" } else { "  " };
+    let width = LABEL_WIDTH - 2 - indent.len();
+    format!(
+        "  {first}{indent}{:width$}{predicted:>13}{measured:>13}{tolerance:>13}  {holds}",
+        last.strip_prefix("  ").filter(|_| !first.is_empty()).unwrap_or(last)
+    )
+}
+
+/// Splits `text` into paragraphs and joins the lines of each.
+pub(crate) fn split_paragraphs(text: &str) -> Vec<String> {
+    let one_line = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
+    text.split("\n\n").map(one_line).filter(|text| !text.is_empty()).collect()
+}
+
+/// Wraps each paragraph and puts an empty line before it.
+pub(super) fn wrap_paragraphs(paragraphs: &[String]) -> String {
+    paragraphs.iter().map(|paragraph| format!("\n{}\n", wrap_text(paragraph, LINE_WIDTH, 0))).collect()
+}
+
+/// Formats the title and opening paragraphs of a lesson or case study.
+pub(crate) fn format_introduction(name: &str, title: &str, text: &[String], style: TerminalStyle) -> String {
+    format!(
+        "{}\n{}",
+        style.paint(Highlight::Strong, &wrap_text(&format!("{name}: {title}"), LINE_WIDTH, 2)),
+        wrap_paragraphs(text)
+    )
+}
+
+/// Formats the grade of an answer, such as `50 s: incorrect. The answer is 2.1 s.`
+pub(super) fn format_grade(chosen: &str, is_correct: bool, solution: &str, style: TerminalStyle) -> String {
+    let (tone, verdict) = if is_correct { (Highlight::Good, "correct") } else { (Highlight::Bad, "incorrect") };
+    let summary = format!("{chosen}: {}.", style.paint(tone, verdict));
+    // Omit the solution if it is identical. A correct number may still differ from the measured value.
+    if chosen == solution { summary } else { format!("{summary} The answer is {solution}.") }
+}
+
+/// Formats `choices` as a lettered list, omitting the choice with the letter `skipped`.
+pub(super) fn format_choices(choices: &[&str], skipped: &str) -> String {
+    let shown = ('a'..).zip(choices).filter(|(letter, _)| letter.to_string() != skipped);
+    shown.map(|(letter, text)| wrap_with_prefix(&format!("   {letter}) "), text, 6) + "\n").collect()
+}
+
+/// Formats an evidence table with aligned columns.
+pub(crate) fn format_table(table: &EvidenceTable) -> String {
+    let cells = |index: usize| table.rows.iter().map(move |row| row[index].as_str());
+    let widths: Vec<usize> = (0..table.header.len())
+        .map(|index| {
+            cells(index).map(|cell| cell.chars().count()).max().unwrap_or(0).max(table.header[index].chars().count())
+        })
+        .collect();
+    let format_row = |row: &[String]| {
+        let cells = row.iter().zip(&widths).enumerate().map(|(index, (cell, width))| {
+            // Left-align the names and right-align the numbers.
+            if index == 0 { format!("{cell:width$}") } else { format!("{cell:>width$}") }
+        });
+        format!("  {}", cells.collect::<Vec<_>>().join("  ")).trim_end().to_string()
+    };
+    let mut text = vec![wrap_text(&format!("{}:", table.title), LINE_WIDTH, 2), format_row(&table.header)];
+    text.extend(table.rows.iter().map(|row| format_row(row)));
+    text.join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn claim(name: &str, measured: Option<f64>, holds: bool) -> CheckedClaim {
+        CheckedClaim {
+            name: name.into(),
+            statement: None,
+            variant: "immediate".into(),
+            predicted: 210.0,
+            measured,
+            unit: "tries".into(),
+            tolerance: 31.5,
+            holds,
+            rationale: String::new(),
+        }
+    }
+
+    #[test]
+    fn claims_fit_terminal_and_mark_failures() {
+        let file = crate::lessons::find_lesson("retry-storm").unwrap();
+        let long = "a claim whose name is so long that it does not fit into its column at all";
+        let all =
+            [claim("queue", Some(209.6), true), claim(long, Some(1.234), false), claim("never seen", None, false)];
+        let text = format_claims(&file, &all, TerminalStyle::PLAIN);
+        for expected in
+            ["210 tries    210 tries   31.5 tries  yes", "1.23 tries   31.5 tries  NO", "none", "1 of 3 claims hold"]
+        {
+            assert!(text.contains(expected), "{expected} in:\n{text}");
+        }
+        assert!(text.lines().all(|line| line.len() <= LINE_WIDTH && line == line.trim_end()), "{text}");
+        let boolean =
+            CheckedClaim { predicted: 0.0, statement: Some("split-brain".into()), ..claim("", Some(1.0), false) };
+        let line = format_claim(&boolean, TerminalStyle::PLAIN);
+        assert_eq!(line.split_whitespace().collect::<Vec<_>>(), ["split-brain", "no", "yes", "NO"], "{line}");
+    }
+
+    #[test]
+    fn table_columns_are_aligned() {
+        let mut shown = EvidenceTable::new("sockets", &["state", "count"]);
+        shown.push_row(["ESTABLISHED".into(), "7".into()]);
+        shown.push_row(["TIME_WAIT".into(), "1234".into()]);
+        assert_eq!(format_table(&shown), "sockets:\n  state        count\n  ESTABLISHED      7\n  TIME_WAIT     1234");
+    }
+}

@@ -1,0 +1,88 @@
+//! Checks that the parameter changes that each chapter proposes under "Change one thing" are valid as written and
+//! affect the results.
+
+use super::lessons::{failed_claims, run_lesson, selected_lessons};
+use schism_classroom::lessons::lesson_registry::find_builtin_lesson;
+use schism_classroom::lessons::{LessonFile, VariantComparison, builtin_lessons};
+use std::collections::BTreeMap;
+use std::path::Path;
+
+/// A set of parameter overrides, with the values as TOML text.
+type ParameterChange = BTreeMap<String, String>;
+
+/// Parses a chapter's proposals. Each list item is one change, and a repeated parameter within an item starts another.
+fn parse_proposed_changes(lesson: &LessonFile) -> Vec<ParameterChange> {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../../docs/lessons/{}.md", lesson.name));
+    let text = std::fs::read_to_string(path).unwrap();
+    let (_, section) = text
+        .split_once("\n## Change one thing\n")
+        .unwrap_or_else(|| panic!("{} has no \"Change one thing\" section", lesson.name));
+    let section = section.split("\n## ").next().unwrap();
+    let mut changes = Vec::new();
+    for item in section.split("\n* ").skip(1) {
+        let mut change = ParameterChange::new();
+        let code = item.split('`').skip(1).step_by(2);
+        for (name, value) in code.filter_map(|code| code.split_once(" = ")) {
+            if change.contains_key(name) {
+                changes.push(std::mem::take(&mut change));
+            }
+            change.insert(name.into(), value.into());
+        }
+        changes.extend((!change.is_empty()).then_some(change));
+    }
+    assert!(!changes.is_empty(), "{} proposes no change", lesson.name);
+    changes
+}
+
+/// Applies a change as a student would, by editing only those lines in a copy of the lesson file.
+fn apply_change(lesson: &LessonFile, change: &ParameterChange) -> LessonFile {
+    let text = find_builtin_lesson(&lesson.name).unwrap().text;
+    let edit_line = |edit_line: &str| {
+        let value = edit_line.split_once(" = ").and_then(|(name, _)| change.get(name).map(|value| (name, value)));
+        value.map_or(format!("{edit_line}\n"), |(name, value)| format!("{name} = {value}\n"))
+    };
+    let (parameters, rest) = text.split_once("[perturbed]").unwrap();
+    let modified: String = parameters.lines().map(edit_line).collect();
+    let modified = LessonFile::parse("yours.toml", &format!("{modified}[perturbed]{rest}"));
+    let modified = modified.unwrap_or_else(|error| panic!("{}, {change:?}: {}", lesson.name, error.to_plain_text()));
+    let parameters = modified.model.parameters();
+    for (name, value) in change {
+        let found = parameters.get(name).unwrap_or_else(|| panic!("{} has no `{name}`", lesson.name));
+        assert_eq!(found.to_string(), *value, "{}: {name}", lesson.name);
+    }
+    modified
+}
+
+#[test]
+fn proposed_changes_are_valid() {
+    for lesson in builtin_lessons() {
+        for change in parse_proposed_changes(&lesson) {
+            let modified = apply_change(&lesson, &change);
+            assert!(!modified.lesson.questions.is_empty(), "{}, {change:?}: no questions remain", lesson.name);
+        }
+    }
+}
+
+/// The slow lessons are included only if `SCHISM_SEEDS` is set.
+#[test]
+fn proposed_changes_affect_the_measurements() {
+    let mut failures = Vec::new();
+    for lesson in selected_lessons() {
+        let measured = |comparison: &VariantComparison| {
+            let claims = comparison.claims.iter();
+            // Compare as text, because NaN is not equal to itself.
+            claims.map(|claim| format!("{} {} {:?}", claim.variant, claim.name, claim.measured)).collect::<Vec<_>>()
+        };
+        let unchanged = measured(&run_lesson(&lesson, 0));
+        for change in parse_proposed_changes(&lesson) {
+            let comparison = run_lesson(&apply_change(&lesson, &change), 0);
+            if !comparison.all_claims_hold() {
+                failures.push(format!("{}, {change:?}: {:?}", lesson.name, failed_claims(&comparison.claims)));
+            }
+            if measured(&comparison) == unchanged {
+                failures.push(format!("{}, {change:?} changes nothing", lesson.name));
+            }
+        }
+    }
+    assert!(failures.is_empty(), "{failures:#?}");
+}

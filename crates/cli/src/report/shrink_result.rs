@@ -1,0 +1,140 @@
+//! The report of `schism shrink`: the size of the run before and after shrinking, and what remains of it.
+
+use super::report_trait::{Report, TextBuilder};
+use crate::recording_files::format_replay_command;
+use schism::fault::format;
+use schism::kv::Op;
+use schism::scenario::{ExplicitRun, Scenario, ScriptedOp};
+use schism::shrink::{FaultNecessity, ShrinkResult};
+use schism_viewer::terminal_style::{Highlight, pluralize};
+use serde::{Serialize, Serializer};
+use serde_json::json;
+use std::path::Path;
+
+/// The maximum number of items to print per list. The recording contains all of them.
+const MAX_LISTED_ITEMS: usize = 20;
+
+/// The report of a shrunk run.
+pub(crate) struct ShrinkReport<'a> {
+    /// The check that still fails.
+    pub check: &'a str,
+    pub shrunk: &'a ShrinkResult,
+    /// The wall-clock duration of shrinking, in seconds.
+    pub elapsed_s: f64,
+    /// The wall-clock duration of one replay in seconds, or `None` if the run panics.
+    pub replay_s: Option<f64>,
+    pub file: &'a Path,
+}
+
+/// Returns the explicit run, which every shrunk scenario has.
+pub(crate) fn explicit_run(scenario: &Scenario) -> &ExplicitRun {
+    scenario.explicit.as_ref().expect("a shrunk scenario should have an explicit run")
+}
+
+impl ShrinkReport<'_> {
+    /// Returns each count's name and its value before and after shrinking.
+    fn counts(&self) -> [(&'static str, usize, usize); 6] {
+        let ShrinkResult { before, after, .. } = self.shrunk;
+        [
+            ("faults", before.faults, after.faults),
+            ("message_faults", before.message_faults, after.message_faults),
+            ("operations", before.operations, after.operations),
+            ("nodes", before.nodes, after.nodes),
+            ("clients", before.clients, after.clients),
+            ("keys", before.keys, after.keys),
+        ]
+    }
+}
+
+impl Serialize for ShrinkReport<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let ShrinkResult { scenario, before, after, explanation, necessity, trials, finished } = self.shrunk;
+        let mut line = json!({
+            "scenario": scenario.name, "system": explicit_run(scenario).system, "seed": explicit_run(scenario).seed, "check": self.check,
+            "duration_before_ms": before.duration_ms, "duration_after_ms": after.duration_ms,
+            "trials": trials, "finished": finished, "elapsed_s": self.elapsed_s, "replay_s": self.replay_s,
+            "certificate": explanation, "necessity": necessity, "file": self.file.display().to_string(),
+        });
+        for (name, before, after) in self.counts() {
+            line[format!("{name}_before")] = before.into();
+            line[format!("{name}_after")] = after.into();
+        }
+        line.serialize(serializer)
+    }
+}
+
+impl Report for ShrinkReport<'_> {
+    const KIND: &'static str = "shrink";
+
+    fn write_text(&self, text: &mut TextBuilder) {
+        let ShrinkReport { check, shrunk, .. } = self;
+        let (scenario, explicit) = (&shrunk.scenario, explicit_run(&shrunk.scenario));
+        let ExplicitRun { system, seed, .. } = explicit;
+        text.paragraph(
+            Highlight::Strong,
+            format!("{} under {system}, seed {seed}: {check} still fails", scenario.name),
+        );
+        text.line(format!("  {:<14}{:>8}{:>10}", "", "before", "after"));
+        for (name, before, after) in self.counts() {
+            text.line(format!("  {:<14}{before:>8}{after:>10}", name.replace('_', " ")));
+        }
+        let [before, after] = [shrunk.before, shrunk.after].map(|size| size.duration_ms as f64 / 1000.0);
+        text.line(format!("  {:<12}{before:>10.3}{after:>10.3}", "seconds"));
+        if !shrunk.finished {
+            text.line("the budget ran out before the run was minimal; raise --budget");
+        }
+        let sites = scenario.sites.iter().map(|site| {
+            format!(
+                "{}, {} and {}",
+                site.name,
+                pluralize(site.nodes.into(), "node"),
+                pluralize(site.clients.into(), "client")
+            )
+        });
+        text.prefixed_paragraph(None, "sites: ", sites.collect::<Vec<_>>().join("; "), 2);
+        write_list(text, "faults", explicit.schedule.iter().map(ToString::to_string).collect());
+        let (topology, message_faults) = (scenario.topology(), explicit.message_faults.iter().flatten());
+        write_list(
+            text,
+            "message faults",
+            message_faults.map(|fault| format::format_message_fault(fault, &topology)).collect(),
+        );
+        write_list(text, "operations", explicit.script.iter().map(|op| describe_operation(op, scenario)).collect());
+        if explicit.script.is_empty() {
+            let closing =
+                "none from the script; each client's closing get and put and the final reads show the violation";
+            text.prefixed_paragraph(None, "operations: ", closing, 2);
+        }
+        if let Some(explanation) = &shrunk.explanation {
+            text.paragraph(Highlight::Bad, format!("{check}: {explanation}"));
+        }
+        if !shrunk.necessity.is_empty() {
+            text.line("result of removing each one:");
+        }
+        for FaultNecessity { description, verdict_without, needed } in &shrunk.necessity {
+            let (highlight, note) = if *needed { (Highlight::Good, "") } else { (Highlight::Warn, " (not needed)") };
+            text.list_item(highlight, format!("{description}: {verdict_without}{note}"));
+        }
+        text.line(format!("reproduce: {}", format_replay_command(self.file)));
+    }
+}
+
+fn write_list(text: &mut TextBuilder, name: &str, items: Vec<String>) {
+    if !items.is_empty() {
+        text.line(format!("{name}:"));
+    }
+    items.iter().take(MAX_LISTED_ITEMS).for_each(|item| text.list_item(None, item));
+    if items.len() > MAX_LISTED_ITEMS {
+        text.list_item(None, format!("and {} more", items.len() - MAX_LISTED_ITEMS));
+    }
+}
+
+fn describe_operation(op: &ScriptedOp, scenario: &Scenario) -> String {
+    let site = scenario.client_sites().get(op.client as usize).map_or("?", |site| &scenario.sites[*site].name);
+    let (s, ms) = (op.at_us / 1_000_000, op.at_us / 1000 % 1000);
+    let description = match op.op {
+        Op::Cas { key, new, .. } if !op.fixed_expectation => format!("cas {key} from the last value seen to {new}"),
+        op => op.to_string(),
+    };
+    format!("#{} of client {} ({site}): {description}, at {s}.{ms:03} s", op.id, op.client)
+}

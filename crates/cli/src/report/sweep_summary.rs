@@ -1,0 +1,111 @@
+//! Formats the summary of a sweep as text.
+
+use super::report_trait::{Report, TextBuilder, simulator_suffix};
+use super::run_outcome::{format_fault_counters, format_message_counters};
+use crate::sweep_results::SweepSummary;
+use schism::history::text_escaping::escape_control_chars;
+use schism_viewer::terminal_style::{Highlight, pluralize};
+
+/// Returns one line per kind of result. Safety, liveness and availability are reported separately.
+pub(crate) fn verdict_lines(summary: &SweepSummary) -> Vec<(String, Highlight)> {
+    let mut lines = Vec::new();
+    let mut is_limitation_seen = false;
+    for (label, seeds, tolerated) in summary.verdict_counts() {
+        let is_known = seeds > 0 && tolerated > 0;
+        is_limitation_seen |= is_known;
+        let limit = if is_known { format!(" (the scenario tolerates {tolerated})") } else { String::new() };
+        let highlight = match seeds {
+            0 => Highlight::Good,
+            _ if seeds <= tolerated => Highlight::Warn,
+            _ => Highlight::Bad,
+        };
+        lines.push((format!("{label}: {seeds}{limit}"), highlight));
+    }
+    if let Some(tolerance) = summary.tolerate.as_ref().filter(|_| is_limitation_seen) {
+        lines.push((format!("known limitation: {}", escape_control_chars(&tolerance.because)), Highlight::Warn));
+    }
+    let mut errors = Vec::new();
+    if summary.panics + summary.hangs > 0 {
+        errors.push(format!("{}, {}", pluralize(summary.panics, "panic"), pluralize(summary.hangs, "hang")));
+    }
+    if summary.worker_crashes > 0 {
+        errors.push(format!("{} crashed a worker", pluralize(summary.worker_crashes, "seed")));
+    }
+    if !summary.differing.is_empty() {
+        errors.push(format!("{} not deterministic", pluralize(summary.differing.len() as u64, "seed")));
+    }
+    if !errors.is_empty() {
+        lines.push((format!("harness errors: {}", errors.join(", ")), Highlight::Bad));
+    }
+    lines
+}
+
+impl Report for SweepSummary {
+    const KIND: &str = "sweep";
+
+    fn write_text(&self, text: &mut TextBuilder) {
+        let seeds = |number| pluralize(number, "seed");
+        text.paragraph(
+            None,
+            format!("{} under {}, {}{}", self.scenario, self.system, seeds(self.seeds), simulator_suffix(self.sim)),
+        );
+        verdict_lines(self).iter().for_each(|(line, highlight)| text.list_item(*highlight, line));
+        let mut metric = |name: &str, value: String| {
+            if !value.is_empty() {
+                text.row(15, &format!("  {name}"), value);
+            }
+        };
+        metric(
+            "failed",
+            format_list("", self.checks.iter().map(|(check, n)| format!("{} in {}", check.name(), seeds(*n)))),
+        );
+        let SweepSummary { operations, acked, failed, unknown, conflicting_acks, lost_acked_writes, .. } = self;
+        let anomalies = format!("{conflicting_acks} conflicting, {lost_acked_writes} lost");
+        metric(
+            "operations",
+            format!("{operations}: {acked} acknowledged, {failed} failed, {unknown} unknown, {anomalies}"),
+        );
+        metric("messages", format_message_counters(&self.counters));
+        metric(
+            "faults",
+            format!("{}; {}", format_fault_counters(&self.counters), pluralize(self.leader_changes, "leader change")),
+        );
+        let (covered, uncovered): (Vec<_>, Vec<_>) = self.coverage.iter().partition(|(_, seeds)| **seeds > 0);
+        let covered = covered.iter().map(|(point, seeds)| format!("{} {seeds}", point.name()));
+        metric("covered", format_list("(number of seeds) ", covered));
+        metric("not covered", format_list("", uncovered.iter().map(|(point, _)| point.name().into())));
+        let pairs = self.fault_pairs_not_covered.iter().map(|pair| pair.join(" + "));
+        metric("fault pairs", format_list("not covered: ", pairs));
+        if self.resumed > 0 {
+            metric("resumed", format!("{} read from the log", seeds(self.resumed)));
+        }
+        let skipped = (self.not_run > 0).then(|| format!("{} did not run", seeds(self.not_run)));
+        metric(
+            "stopped",
+            self.stopped.iter().map(|reason| format!("by {reason}")).chain(skipped).collect::<Vec<_>>().join("; "),
+        );
+        if self.compared > 0 && self.differing.is_empty() {
+            let compared = seeds(self.compared);
+            metric("determinism", format!("{compared} repeated in another process with the same digest"));
+        }
+        if self.seeds == 0 {
+            metric("result", "inconclusive: no seed ran".into());
+        }
+        // A merged log has no wall-clock time.
+        if self.wall_s > 0.0 {
+            let SweepSummary { wall_s, seeds_per_minute, jobs, nodes, hosts, profile, .. } = self;
+            let time = format!("{:.0} simulated s in {wall_s:.1} s", self.simulated_since_resume_s());
+            let setup = format!("{jobs} jobs, {nodes} nodes, {hosts} hosts, {profile}");
+            metric("speed", format!("{time}, {seeds_per_minute:.0} seeds per minute ({setup})"));
+        }
+        if let Some(command) = &self.resume {
+            text.line(format!("resume: {command}"));
+        }
+    }
+}
+
+/// Returns `prefix` followed by the comma-separated items, or an empty string if there are none.
+fn format_list(prefix: &str, items: impl Iterator<Item = String>) -> String {
+    let items: Vec<String> = items.collect();
+    if items.is_empty() { String::new() } else { format!("{prefix}{}", items.join(", ")) }
+}

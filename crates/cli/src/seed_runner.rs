@@ -1,0 +1,238 @@
+//! Runs the seeds of a sweep in worker processes and checks that sharing a process does not affect their results.
+//!
+//! Several seeds share a worker. If a worker crashes, only the current seed is lost, and it is reported. Leaked memory
+//! is freed when a worker exits. A sample of the seeds also runs alone in a fresh process, so that state that persists
+//! between runs shows up as a different digest.
+
+use super::warn::warn;
+use super::worker_process::{self, SeedRequest, SeedResponse, WorkerSetup};
+use schism::rng::seed_range::SeedRange;
+use schism::run::{RunOptions, RunOutcome, System};
+use schism::scenario::Scenario;
+use schism::sweep::worker_pool::WorkerPool;
+use schism::sweep::worker_process::WorkerError;
+use schism::trace::digest::Digest;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+/// The maximum number of failures to record. Each recording holds a full script, so later failures are reported by seed
+/// only.
+pub(crate) const MAX_RECORDINGS: usize = 100;
+
+/// The choice of process in which seeds run.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum IsolationMode {
+    /// Worker processes, each of which runs this many seeds in sequence.
+    Workers(u64),
+    /// The current process.
+    InProcess,
+}
+
+/// The result of one seed.
+pub(crate) struct CompletedSeed {
+    /// The outcome of the run.
+    pub outcome: RunOutcome,
+    /// The outcome serialized as a log line.
+    pub line: String,
+    /// The recording of the run, if it may be needed.
+    pub recording: Option<String>,
+    /// For a sampled seed, the result of the determinism check, with a description of any difference.
+    pub determinism: Option<Result<(), String>>,
+}
+
+/// The reason why a seed produced no outcome.
+pub(crate) enum SeedError {
+    /// The harness returned an error or panicked.
+    Harness(String),
+    /// The worker process crashed.
+    Crashed(String),
+    /// The seed exceeded its wall-clock timeout.
+    TimedOut,
+}
+
+/// A runner for the seeds of one sweep.
+pub(crate) struct SeedRunner {
+    scenario: Scenario,
+    system: System,
+    options: RunOptions,
+    /// Whether violations are recorded.
+    record_violations: bool,
+    mode: IsolationMode,
+    /// The seeds that are run twice.
+    sample: DeterminismSample,
+    /// The number of recordings written so far.
+    pub recordings_written: AtomicUsize,
+    workers: WorkerPool,
+}
+
+/// The seeds that are run twice to check determinism. The sample is spread evenly and includes the last seed, which is
+/// the most likely to see state left by earlier seeds.
+#[derive(Clone, Copy)]
+pub(crate) enum DeterminismSample {
+    /// A fixed number of the given seeds.
+    Count(SeedRange, u64),
+    /// Every nth seed, for an unbounded sweep.
+    Every(u64),
+}
+
+impl DeterminismSample {
+    /// The default for an unbounded sweep.
+    pub(crate) const EVERY_FIFTIETH: DeterminismSample = DeterminismSample::Every(50);
+
+    /// Creates a sample of `count` of the given seeds. By default, `count` is one plus one per 50 seeds, up to five.
+    pub(crate) fn new(seeds: SeedRange, count: Option<u64>) -> DeterminismSample {
+        let default_count = || (1 + seeds.count() / 50).min(5);
+        DeterminismSample::Count(seeds, count.unwrap_or_else(default_count).min(seeds.count()))
+    }
+
+    fn contains(&self, seed: u64) -> bool {
+        let (seeds, count) = match self {
+            DeterminismSample::Count(seeds, count) => (seeds, count),
+            DeterminismSample::Every(period) => return seed % period == period - 1,
+        };
+        let index = u128::from(seed - seeds.iter().start);
+        let (total, count) = (u128::from(seeds.count()), u128::from(*count));
+        (index + 1) * count / total > index * count / total
+    }
+}
+
+impl SeedRunner {
+    /// Creates a runner whose workers have a memory limit and a timeout per seed.
+    pub(crate) fn new(
+        scenario: &Scenario,
+        (system, options): (System, RunOptions),
+        (mode, sample): (IsolationMode, DeterminismSample),
+        record_violations: bool,
+        (seed_timeout, memory_mb): (Duration, u64),
+    ) -> SeedRunner {
+        let setup = WorkerSetup::new(scenario, system, &options, Some(memory_mb));
+        let spawn = move || setup.spawn(worker_process::command(), |line| warn(line.trim_end()));
+        let workers =
+            WorkerPool::new(spawn, if let IsolationMode::Workers(seeds) = mode { seeds } else { 1 }, seed_timeout);
+        let recordings_written = AtomicUsize::new(0);
+        SeedRunner {
+            scenario: scenario.clone(),
+            system,
+            options,
+            record_violations,
+            mode,
+            sample,
+            recordings_written,
+            workers,
+        }
+    }
+
+    /// Runs a seed, and repeats it if it is in the determinism sample.
+    pub(crate) fn run(&self, seed: u64) -> Result<CompletedSeed, SeedError> {
+        let record = self.record_violations && self.recordings_written.load(Ordering::Relaxed) < MAX_RECORDINGS;
+        let request = |seed| SeedRequest { seed, ..SeedRequest::default() };
+        let first = SeedRequest { record, ..request(seed) };
+        let mut completed = parse_reply(match self.mode {
+            IsolationMode::InProcess => Ok(first.run(&self.scenario, self.system, &self.options)),
+            IsolationMode::Workers(_) => self.workers.call(&first),
+        })?;
+        if self.sample.contains(seed) {
+            // One of the two runs must be alone in its process, and the other must not.
+            let warm_up = (self.mode == IsolationMode::Workers(1)).then(|| request(seed.wrapping_add(1)));
+            let rerun = parse_reply(self.workers.call_in_new_worker(warm_up.as_ref(), &request(seed)));
+            completed.determinism = Some(self.compare_digests(completed.outcome.digest, rerun));
+        }
+        Ok(completed)
+    }
+
+    /// Returns an error that describes the difference if the rerun of a seed does not reproduce `digest`.
+    fn compare_digests(&self, digest: Digest, other: Result<CompletedSeed, SeedError>) -> Result<(), String> {
+        let other = match other {
+            Ok(other) if other.outcome.digest == digest => return Ok(()),
+            Ok(other) => format!("digest {}", other.outcome.digest),
+            Err(SeedError::Harness(reason) | SeedError::Crashed(reason)) => reason,
+            Err(SeedError::TimedOut) => "timed out".into(),
+        };
+        let digest = format!("digest {digest}");
+        let (alone, after) = if self.mode == IsolationMode::Workers(1) { (digest, other) } else { (other, digest) };
+        Err(format!(
+            "not deterministic: alone in a process: {alone}; after other seeds in one process: {after}. State \
+             persists between runs: look for a static, a thread-local or a process-wide counter"
+        ))
+    }
+}
+
+fn parse_reply(reply: Result<Result<SeedResponse, String>, WorkerError>) -> Result<CompletedSeed, SeedError> {
+    let seed_error = |error| match error {
+        WorkerError::TimedOut => SeedError::TimedOut,
+        WorkerError::Exited { .. } => SeedError::Crashed(error.to_string()),
+        _ => SeedError::Harness(error.to_string()),
+    };
+    let SeedResponse { outcome: line, recording, .. } = reply.map_err(seed_error)?.map_err(SeedError::Harness)?;
+    let outcome = serde_json::from_str(&line).map_err(|error| seed_error(error.into()))?;
+    Ok(CompletedSeed { outcome, line, recording, determinism: None })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sample_is_evenly_spread_and_includes_last_seed() {
+        let chosen = |seeds: &str, count| -> Vec<u64> {
+            let seeds: SeedRange = seeds.parse().unwrap();
+            let sample = DeterminismSample::new(seeds, count);
+            seeds.iter().filter(|seed| sample.contains(*seed)).collect()
+        };
+        assert_eq!(chosen("10..16", None), [15]);
+        assert_eq!(chosen("100", None), [33, 66, 99]);
+        assert_eq!(chosen("1000", None).len(), 5);
+        assert_eq!(chosen("4", Some(9)), [0, 1, 2, 3]);
+        assert_eq!(chosen("4", Some(0)), [0; 0]);
+    }
+
+    /// Returns a runner with a fake worker. If `leaks` is set, the worker's digest is the number of runs so far in its
+    /// process.
+    #[cfg(unix)]
+    fn fake_runner(mode: IsolationMode, leaks: bool) -> SeedRunner {
+        let scenario = schism::scenario::load("split-brain").unwrap();
+        let mut outcome = schism::run::run(&scenario, System::RAFT, 0, &RunOptions::default()).unwrap().outcome;
+        outcome.digest = Digest(0);
+        let reply = SeedResponse {
+            outcome: schism::report::json_lines::outcome_to_json_line(&outcome),
+            recording: None,
+            trace: None,
+        };
+        let reply = serde_json::to_string(&Ok::<_, String>(reply)).unwrap();
+        let digest = Digest(0).to_string();
+        let (before, after) = reply.split_once(&digest).unwrap();
+        let count = if leaks { "$((n+1))" } else { "1" };
+        let script =
+            format!("n=0; while read seed; do n={count}; printf '%s%032d%s\\n' \"$BEFORE\" $n \"$AFTER\"; done");
+        let (before, after) = (before.to_string(), after.to_string());
+        let spawn = move || {
+            let mut command = std::process::Command::new("sh");
+            command.args(["-c", &script]).env("BEFORE", &before).env("AFTER", &after);
+            schism::sweep::worker_process::WorkerProcess::spawn(command, |_| ())
+        };
+        let sample = DeterminismSample::new(SeedRange::with_count(6), None);
+        let limits = (Duration::from_secs(60), 4096);
+        let runner = SeedRunner::new(&scenario, (System::RAFT, RunOptions::default()), (mode, sample), false, limits);
+        let IsolationMode::Workers(seeds) = mode else { panic!("only workers can be replaced by a script") };
+        SeedRunner { workers: WorkerPool::new(spawn, seeds, limits.0), ..runner }
+    }
+
+    #[cfg(unix)]
+    #[test]
+    fn leaked_counter_is_detected_for_any_worker_size() {
+        for mode in [IsolationMode::Workers(1), IsolationMode::Workers(50)] {
+            for leaks in [false, true] {
+                let runner = fake_runner(mode, leaks);
+                let comparison = (0..6)
+                    .filter_map(|seed| runner.run(seed).unwrap_or_else(|_| panic!("the seed should run")).determinism);
+                let comparison: Vec<_> = comparison.collect();
+                assert_eq!(comparison.len(), 1);
+                assert_eq!(comparison[0].is_err(), leaks);
+                if let Err(message) = &comparison[0] {
+                    let alone = "alone in a process: digest 00000000000000000000000000000001; after other";
+                    assert!(message.contains(alone) && message.matches("digest 0").count() == 2, "{message}");
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,202 @@
+//! Writes the log of `sweep --out`. Each seed is appended as it finishes, and the file is sorted by seed at the end.
+
+use super::exit_status::CliError;
+use super::warn::warn;
+use crate::sweep_results::log::{AbortedSeed, LogHeader, MAX_LINE_BYTES, ParsedLog};
+use schism::report::atomic_file::{add_path_to_error, write_atomic};
+use schism::report::json_lines;
+use serde::Deserialize;
+use std::fs::{File, Metadata, OpenOptions, TryLockError};
+use std::io::{self, BufRead, BufReader, Read, Seek, Write};
+use std::path::{Path, PathBuf};
+
+/// The size above which a log is left unsorted. Readers sort the entries themselves.
+const MAX_SORT_BYTES: u64 = 256 << 20;
+
+/// A writer for a sweep log.
+pub(crate) struct LogWriter {
+    path: PathBuf,
+    file: File,
+    /// Whether the last line may be incomplete.
+    is_torn: bool,
+    /// The last seed that was added.
+    last_seed: Option<u64>,
+    is_in_order: bool,
+    has_failed: bool,
+}
+
+impl LogWriter {
+    /// Creates a log, renaming any existing file to a backup. Returns an error if another sweep is writing to the file.
+    pub(crate) fn create(path: &Path, header: &LogHeader) -> Result<LogWriter, CliError> {
+        let to_write_error = |error: io::Error| CliError::from(add_path_to_error(path, &error));
+        if let Some(dir) = path.parent().filter(|dir| !dir.as_os_str().is_empty()) {
+            std::fs::create_dir_all(dir).map_err(to_write_error)?;
+        }
+        let open = || OpenOptions::new().append(true).create(true).open(path);
+        let mut file = open().map_err(to_write_error)?;
+        lock(&file, path)?;
+        let metadata = file.metadata().map_err(to_write_error)?;
+        if metadata.is_file() && metadata.len() > 0 {
+            let backup = backup_path(path);
+            std::fs::rename(path, &backup).map_err(to_write_error)?;
+            warn(&format!("{} already exists; moved it to {}", path.display(), backup.display()));
+            file = open().map_err(to_write_error)?;
+            lock(&file, path)?;
+        }
+        let mut log = LogWriter::from_file(path, file, None);
+        // Write the header now, so that a full disk is reported before the work starts.
+        log.write(&json_lines::to_json_line("log", header)).map_err(to_write_error)?;
+        Ok(log)
+    }
+
+    /// Reopens the log of an interrupted sweep and returns its contents, or creates the log if it does not exist. A
+    /// truncated last line is removed.
+    pub(crate) fn resume(path: &Path, header: &LogHeader) -> Result<(LogWriter, ParsedLog), CliError> {
+        if !path.exists() {
+            return Ok((LogWriter::create(path, header)?, ParsedLog::default()));
+        }
+        let to_write_error = |error: io::Error| CliError::from(add_path_to_error(path, &error));
+        let file = OpenOptions::new().read(true).append(true).open(path).map_err(to_write_error)?;
+        lock(&file, path)?;
+        let metadata = file.metadata().map_err(to_write_error)?;
+        if !metadata.is_file() {
+            return Err(CliError::Usage(format!("{}: --resume requires a regular file", path.display())));
+        }
+        drop_torn_line(&file, metadata.len()).map_err(to_write_error)?;
+        let mut parsed_log = ParsedLog::default();
+        if file.metadata().map_err(to_write_error)?.len() > 0 {
+            let invalid = |error| {
+                CliError::input(format!(
+                    "{}: {error}; omit --resume to keep this file as a backup and start again",
+                    path.display()
+                ))
+            };
+            parsed_log.read(BufReader::new(&file)).map_err(invalid)?;
+        }
+        let mut log = LogWriter::from_file(path, file, parsed_log.entries.keys().next_back().copied());
+        if !parsed_log.headers.contains(header) {
+            if parsed_log.headers.first().is_some_and(|first| !first.is_same_sweep(header)) {
+                return Err(mismatch_error(path, &parsed_log.headers[0], header));
+            }
+            log.write(&json_lines::to_json_line("log", header)).map_err(to_write_error)?;
+        }
+        Ok((log, parsed_log))
+    }
+
+    fn from_file(path: &Path, file: File, last_seed: Option<u64>) -> LogWriter {
+        let path = path.to_path_buf();
+        // Existing entries may be out of order.
+        LogWriter { path, file, is_torn: false, last_seed, is_in_order: last_seed.is_none(), has_failed: false }
+    }
+
+    /// Appends a seed's outcome line, or the reason why it has no outcome.
+    pub(crate) fn append(&mut self, seed: u64, line: Result<&str, &AbortedSeed>) {
+        self.is_in_order &= self.last_seed.is_none_or(|last| last < seed);
+        self.last_seed = Some(seed);
+        let written = match line {
+            Ok(line) => self.write(line),
+            Err(aborted) => self.write(&json_lines::to_json_line("no_outcome", aborted)),
+        };
+        if let Err(error) = written
+            && !std::mem::replace(&mut self.has_failed, true)
+        {
+            let error = add_path_to_error(&self.path, &error);
+            warn(&format!("warning: {error}; the sweep continues, but seed {seed} is missing from the log"));
+        }
+    }
+
+    /// Sorts the log by seed. Returns `true` if every line was written.
+    pub(crate) fn finish(self) -> bool {
+        if self.is_in_order || self.has_failed || !self.file.metadata().is_ok_and(is_sortable) {
+            return !self.has_failed;
+        }
+        if let Err(error) = sort(&self.path) {
+            // No data is lost, because readers sort the entries.
+            warn(&format!("warning: {error}; the log is left unsorted"));
+        }
+        true
+    }
+
+    /// Writes a line with a single call, so that the file holds only complete lines if the process is killed.
+    fn write(&mut self, line: &str) -> io::Result<()> {
+        let start = if self.is_torn { "\n" } else { "" };
+        self.is_torn = true;
+        self.file.write_all(format!("{start}{line}\n").as_bytes())?;
+        self.is_torn = false;
+        Ok(())
+    }
+}
+
+/// Truncates the file after its last line break.
+fn drop_torn_line(file: &File, length: u64) -> io::Result<()> {
+    let (mut reader, mut complete_length, mut line) = (BufReader::new(file), 0, Vec::new());
+    loop {
+        line.clear();
+        let read = reader.by_ref().take(MAX_LINE_BYTES).read_until(b'\n', &mut line)? as u64;
+        if !line.ends_with(b"\n") {
+            break;
+        }
+        complete_length += read;
+    }
+    if complete_length < length {
+        file.set_len(complete_length)?;
+    }
+    (&*file).rewind()
+}
+
+/// Returns an error that lists how the log's sweep differs from the requested one.
+fn mismatch_error(path: &Path, logged: &LogHeader, requested: &LogHeader) -> CliError {
+    let fields = [
+        ("scenario", logged.scenario_digest != requested.scenario_digest),
+        ("system", logged.system != requested.system),
+        ("--check-steps", logged.check_steps != requested.check_steps),
+        ("build", logged.build != requested.build),
+    ];
+    let differing: Vec<&str> = fields.into_iter().filter_map(|(name, differs)| differs.then_some(name)).collect();
+    CliError::input(format!(
+        "{}: this log belongs to a sweep with a different {}\nhelp: choose another file, or omit --resume to \
+         keep this file as a backup",
+        path.display(),
+        differing.join(", ")
+    ))
+}
+
+fn is_sortable(metadata: Metadata) -> bool {
+    metadata.is_file() && metadata.len() <= MAX_SORT_BYTES
+}
+
+/// Locks the file against other sweeps.
+fn lock(file: &File, path: &Path) -> Result<(), CliError> {
+    match file.try_lock() {
+        Err(TryLockError::WouldBlock) => {
+            let path = path.display();
+            Err(CliError::Usage(format!(
+                "{path}: another sweep is writing to this file; choose another file with --out"
+            )))
+        }
+        // Proceed without a lock if the file system does not support one or this is not a regular file.
+        Ok(()) | Err(TryLockError::Error(_)) => Ok(()),
+    }
+}
+
+/// Returns the first unused path of the form `PATH.1`, `PATH.2` and so on.
+fn backup_path(path: &Path) -> PathBuf {
+    let name = |number: u32| {
+        let mut name = path.file_name().unwrap_or_default().to_os_string();
+        name.push(format!(".{number}"));
+        path.with_file_name(name)
+    };
+    (1..).map(name).find(|path| !path.exists()).unwrap_or_else(|| path.to_path_buf())
+}
+
+fn sort(path: &Path) -> io::Result<()> {
+    #[derive(Deserialize)]
+    struct SeedField {
+        seed: Option<u64>,
+    }
+    let text = std::fs::read_to_string(path)?;
+    let seed = |line: &str| serde_json::from_str::<SeedField>(line).ok().and_then(|field| field.seed);
+    let mut lines: Vec<(Option<u64>, &str)> = text.split_inclusive('\n').map(|line| (seed(line), line)).collect();
+    lines.sort_by_key(|(seed, _)| *seed);
+    write_atomic(path, lines.into_iter().map(|(_, line)| line).collect::<String>())
+}

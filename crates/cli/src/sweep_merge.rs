@@ -1,0 +1,172 @@
+//! `schism sweep merge`: summarizes the logs of an interrupted or sharded sweep.
+
+use super::ci_reports::CiReportArgs;
+use super::exit_status::{CliError, CommandStatus};
+use super::recording_files::{format_run_command, shell_quote};
+use super::seed_results::{ExpectedVerdict, classify_log};
+use super::sweep::SweepArgs;
+use super::terminal::Terminal;
+use super::warn::warn;
+use super::write_errors::DeferredWriteErrors;
+use crate::sweep_results::SweepSummary;
+use crate::sweep_results::log::{LogHeader, SeedEntry};
+use crate::sweep_results::merge::{LogMerger, MissingShard};
+use clap::{ArgMatches, Args, Command, FromArgMatches};
+use schism::report::atomic_file::write_atomic;
+use schism::report::json_lines;
+use std::fs::File;
+use std::io::BufReader;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// The name of the `merge` subcommand.
+const MERGE: &str = "merge";
+
+/// The arguments of `schism sweep` or `schism sweep merge`.
+pub(crate) enum SweepOrMerge {
+    /// The arguments of `schism sweep`.
+    Sweep(Box<SweepArgs>),
+    /// The arguments of `schism sweep merge`.
+    Merge(MergeArgs),
+}
+
+/// Merge the logs of a sharded or interrupted sweep, summarize them, and report missing seeds. Files may be given in
+/// any order, and duplicate entries are ignored.
+#[derive(Args)]
+#[command(after_help = "Example:\n  schism sweep merge part-1.jsonl part-2.jsonl --out all.jsonl")]
+pub(crate) struct MergeArgs {
+    /// Logs of one sweep, written by `schism sweep --out` or by this command.
+    #[arg(required = true, value_name = "FILE")]
+    files: Vec<PathBuf>,
+    /// Write the merged log to this file.
+    #[arg(long, value_name = "FILE")]
+    out: Option<PathBuf>,
+    /// Verdict expected of every seed; determines the exit code.
+    #[arg(long, value_enum, default_value_t = ExpectedVerdict::Pass)]
+    expect: ExpectedVerdict,
+    #[command(flatten)]
+    reports: CiReportArgs,
+}
+
+impl SweepOrMerge {
+    /// Runs the sweep or the merge.
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
+        match self {
+            SweepOrMerge::Sweep(sweep) => sweep.run(terminal),
+            SweepOrMerge::Merge(merge) => merge.run(terminal),
+        }
+    }
+}
+
+// Implemented manually because a sweep requires a scenario and `merge` does not, which clap's derive cannot express.
+impl Args for SweepOrMerge {
+    fn augment_args(command: Command) -> Command {
+        let about = command.get_about().cloned();
+        let command = SweepArgs::augment_args(command).subcommand(MergeArgs::augment_args(Command::new(MERGE)));
+        let command = command.args_conflicts_with_subcommands(true).subcommand_negates_reqs(true);
+        command.about(about.unwrap_or_default())
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        Self::augment_args(command)
+    }
+}
+
+impl FromArgMatches for SweepOrMerge {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<SweepOrMerge, clap::Error> {
+        match matches.subcommand() {
+            Some((MERGE, matches)) => MergeArgs::from_arg_matches(matches).map(SweepOrMerge::Merge),
+            _ => Ok(SweepOrMerge::Sweep(Box::new(SweepArgs::from_arg_matches(matches)?))),
+        }
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        *self = Self::from_arg_matches(matches)?;
+        Ok(())
+    }
+}
+
+impl MergeArgs {
+    fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
+        let mut merge = LogMerger::default();
+        let mut unreadable_lines = 0;
+        for path in &self.files {
+            unreadable_lines += read_log(path, &mut merge)?;
+        }
+        merge.log.headers = merge.headers();
+        let missing = merge.missing_shards();
+        // In an unbounded sweep, the number of seeds in a missing shard is unknown.
+        let is_unbounded = merge.log.headers.iter().all(|header| header.is_unbounded);
+        let seeds_in_missing_shards = if is_unbounded {
+            missing.len() as u64
+        } else {
+            missing.iter().map(|shard| shard.end - shard.first_seed).sum()
+        };
+        // In an unbounded sweep, an unreadable line may be the only evidence that a seed is missing, so count each such
+        // line.
+        let status = self.report(
+            &merge,
+            (merge.log.missing_seed_count() + seeds_in_missing_shards).max(unreadable_lines),
+            terminal,
+        )?;
+        for MissingShard { shard, first_seed, end } in missing {
+            warn(&format!("missing: shard {shard}, seeds {first_seed}..{end}"));
+        }
+        for overlap in merge.overlaps() {
+            warn(&format!("two shards overlap in seeds {}..{}", overlap.start, overlap.end));
+        }
+        if let Some(path) = &self.out {
+            let headers = merge.log.headers.iter().map(|header| json_lines::to_json_line("log", header) + "\n");
+            write_atomic(path, headers.chain(merge.lines().map(|line| line.to_string() + "\n")).collect::<String>())?;
+        }
+        Ok(status)
+    }
+
+    /// Prints the seeds with unexpected results, then the summary.
+    fn report(
+        &self,
+        LogMerger { log, .. }: &LogMerger,
+        missing: u64,
+        terminal: &mut Terminal,
+    ) -> Result<CommandStatus, CliError> {
+        let Some(header) = log.headers.first() else { return Err(CliError::input("no log")) };
+        let mut summary = SweepSummary::from_header(header, 0);
+        let mut results = classify_log(log, self.expect, &mut summary, &|seed| reproduce_command(header, seed));
+        let mut failures = results.failures.iter().peekable();
+        for (seed, entry) in &log.entries {
+            if let (SeedEntry::Outcome(outcome), true) = (entry, terminal.json) {
+                terminal.print_report(&**outcome)?;
+            }
+            if let Some(failure) = failures.next_if(|failure| failure.seed == *seed) {
+                terminal.print_report(failure)?;
+            }
+        }
+        failures.try_for_each(|failure| terminal.print_report(failure))?;
+        summary.finish(Duration::ZERO, summary.seeds + missing);
+        results.extract_tolerated(&summary);
+        let mut write_errors = DeferredWriteErrors::default();
+        terminal.print_report(&summary)?;
+        self.reports.write(&summary, &results, &mut write_errors, terminal)?;
+        Ok(write_errors.final_status(self.expect.status(&summary)))
+    }
+}
+
+/// Reads one log into `merge` and warns about damaged lines. Returns the number of unreadable lines.
+fn read_log(path: &Path, merge: &mut LogMerger) -> Result<u64, CliError> {
+    let name = path.display();
+    let invalid = |error: &dyn std::fmt::Display| CliError::input(format!("{name}: {error}"));
+    let file = File::open(path).map_err(|error| invalid(&error))?;
+    merge.read(BufReader::new(file)).map_err(|error| invalid(&error))?;
+    if std::mem::take(&mut merge.log.is_truncated) {
+        warn(&format!("{name}: ignoring the truncated last line; the sweep may have been killed while writing"));
+    }
+    let unreadable_lines = std::mem::take(&mut merge.log.unparsable_lines);
+    if unreadable_lines > 0 {
+        warn(&format!("{name}: ignoring unreadable lines, possibly caused by a full disk: {unreadable_lines}"));
+    }
+    Ok(unreadable_lines)
+}
+
+fn reproduce_command(header: &LogHeader, seed: u64) -> String {
+    format_run_command(&shell_quote(&header.argument), &header.system, seed, header.sim)
+}

@@ -1,0 +1,420 @@
+//! The log of a sweep: a JSON lines file to which each seed is written as soon as it finishes.
+//!
+//! The first line, of kind `log`, identifies the sweep and the build. It is followed by one line per seed, in any
+//! order: an `passing_outcome`, or a `no_outcome` with a reason. Each line is written with a single call, so a sweep
+//! that is killed loses at most its last line; [`ParsedLog::read`] reports the truncation and uses the other lines.
+//! Several logs of the same sweep, whether concatenated or read one by one, count as one log.
+
+use schism::rng::seed_range::{SeedRange, SeedShard};
+use schism::run::{RunOutcome, SimulatorKind};
+use schism::scenario::SweepTolerance;
+use schism::trace::digest::Digest;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::io::{self, BufRead, Read};
+use std::ops::Range;
+
+/// The maximum line length in bytes. An outcome needs only a few thousand, so the limit guards against unbounded input
+/// that is not a log.
+pub(crate) const MAX_LINE_BYTES: u64 = 16 << 20;
+
+/// The first line of a log, which identifies the sweep.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct LogHeader {
+    /// The scenario's name.
+    pub scenario: String,
+    /// The scenario argument as given on the command line.
+    pub argument: String,
+    /// The digest of the entire scenario, including faults, clients and expectations.
+    pub scenario_digest: Digest,
+    /// The system's name.
+    pub system: String,
+    /// The simulator. Logs without this field were written when `default_simulator` was the only one.
+    #[serde(default = "default_simulator")]
+    pub sim: SimulatorKind,
+    /// The known limitations that the scenario declares for the system.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tolerate: Option<SweepTolerance>,
+    /// The first seed.
+    pub first_seed: u64,
+    /// The number of seeds, starting at `first_seed`.
+    pub seeds: u64,
+    /// The search checker's step limit.
+    pub check_steps: u64,
+    /// The version and hash of the executable.
+    pub build: String,
+    /// The shard that this log covers, if the sweep is sharded.
+    #[serde(rename = "part", default, skip_serializing_if = "Option::is_none")]
+    pub shard_info: Option<ShardInfo>,
+    /// Whether the sweep is unbounded. If so, `seeds` is only an upper limit, and seeds after the last logged one do
+    /// not count as missing.
+    #[serde(rename = "is_open", default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unbounded: bool,
+}
+
+fn default_simulator() -> SimulatorKind {
+    SimulatorKind::Fast
+}
+
+/// One shard of a sweep, with the seed range of the entire sweep.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct ShardInfo {
+    /// The shard's index and the number of shards.
+    pub shard: SeedShard,
+    /// The first seed of the whole sweep.
+    pub first_seed: u64,
+    /// The number of seeds in the entire sweep.
+    pub seeds: u64,
+}
+
+impl ShardInfo {
+    /// Returns the seeds of this shard, or `None` if it is empty because there are more shards than seeds.
+    pub(super) fn seed_range(&self) -> Option<Range<u64>> {
+        let all = SeedRange::new(self.first_seed, self.first_seed.saturating_add(self.seeds))?;
+        self.shard.select_seeds(all).map(|seeds| seeds.iter())
+    }
+}
+
+impl LogHeader {
+    /// Returns `true` if both headers describe the same sweep, ignoring the seeds and the scenario's path.
+    pub(crate) fn is_same_sweep(&self, other: &LogHeader) -> bool {
+        let normalized = |header: &LogHeader| LogHeader {
+            first_seed: 0,
+            seeds: 0,
+            argument: String::new(),
+            shard_info: None,
+            is_unbounded: false,
+            ..header.clone()
+        };
+        normalized(self) == normalized(other)
+    }
+
+    /// Returns the exclusive end of the seed range.
+    pub(super) fn end_seed(&self) -> u64 {
+        self.first_seed.saturating_add(self.seeds)
+    }
+
+    /// Returns `true` if `seed` is in the seed range.
+    pub(super) fn contains(&self, seed: u64) -> bool {
+        (self.first_seed..self.end_seed()).contains(&seed)
+    }
+}
+
+/// A seed that was aborted without an outcome.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct AbortedSeed {
+    /// The seed.
+    pub seed: u64,
+    /// The kind of abort.
+    pub cause: AbortReason,
+    /// A description of the abort.
+    pub reason: String,
+}
+
+/// The reason why a seed has no outcome.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum AbortReason {
+    /// The harness panicked or refused to run the seed.
+    HarnessError,
+    /// The worker process crashed.
+    Crashed,
+    /// The seed exceeded its wall-clock timeout.
+    TimedOut,
+}
+
+/// A line of a log.
+#[derive(Deserialize)]
+#[serde(tag = "kind", rename_all = "snake_case")]
+enum LogLine {
+    Log(LogHeader),
+    Outcome(Box<RunOutcome>),
+    NoOutcome(AbortedSeed),
+}
+
+/// The logged result of one seed.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum SeedEntry {
+    /// The seed ran to completion.
+    Outcome(Box<RunOutcome>),
+    /// The seed was aborted.
+    NoOutcome(AbortedSeed),
+}
+
+/// A parsed log, with its entries sorted by seed.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(crate) struct ParsedLog {
+    /// The headers. There is more than one if several logs were read.
+    pub headers: Vec<LogHeader>,
+    /// The entries, by seed.
+    pub entries: BTreeMap<u64, SeedEntry>,
+    /// The seeds that were logged with two different digests, which indicates nondeterminism.
+    pub nondeterministic_seeds: Vec<u64>,
+    /// The number of unparsable lines, not counting a truncated last line. A full disk or a second writer can produce
+    /// such lines.
+    pub unparsable_lines: u64,
+    /// Whether the last line is truncated, as when the sweep was killed while writing.
+    pub is_truncated: bool,
+}
+
+/// An error from reading a sweep log.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum LogError {
+    /// The file cannot be read.
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    /// The file does not start with a header.
+    #[error("not a sweep log: expected a first line of kind `log`, as written by `schism sweep --out FILE`")]
+    NoHeader,
+    /// A line is longer than any that a sweep writes.
+    #[error("line {line} exceeds the maximum length of {} MiB", MAX_LINE_BYTES >> 20)]
+    LongLine {
+        /// The line number, starting at 1.
+        line: u64,
+    },
+    /// The logs belong to different sweeps.
+    #[error("line {line} belongs to another sweep: the scenario, system, budget or build differs")]
+    DifferentSweep {
+        /// The line number, starting at 1.
+        line: u64,
+    },
+    /// A seed is outside the range of every header, so the missing seeds cannot be determined.
+    #[error("line {line}: seed {seed} belongs to a log whose header line (of kind `log`) is missing")]
+    SeedWithoutHeader {
+        /// The line number, starting at 1.
+        line: u64,
+        /// The seed on that line.
+        seed: u64,
+    },
+}
+
+impl ParsedLog {
+    /// Adds the entries of a file.
+    ///
+    /// # Errors
+    /// Returns an error if the file cannot be read or is not a log of the same sweep.
+    pub(crate) fn read(&mut self, file: impl BufRead) -> Result<(), LogError> {
+        self.read_lines(file, |_, _, _| {})
+    }
+
+    /// Like [`read`](ParsedLog::read), but also calls `on_entry` for each entry with its seed, whether it has an
+    /// outcome, and its raw line.
+    pub(super) fn read_lines(
+        &mut self,
+        mut file: impl BufRead,
+        mut on_entry: impl FnMut(u64, bool, &str),
+    ) -> Result<(), LogError> {
+        let (mut bytes, mut line_number) = (Vec::new(), 0);
+        let first_header = self.headers.len();
+        loop {
+            bytes.clear();
+            let length = file.by_ref().take(MAX_LINE_BYTES).read_until(b'\n', &mut bytes)? as u64;
+            if length == 0 {
+                return if line_number == 0 { Err(LogError::NoHeader) } else { Ok(()) };
+            }
+            line_number += 1;
+            if length == MAX_LINE_BYTES {
+                return Err(if line_number == 1 {
+                    LogError::NoHeader
+                } else {
+                    LogError::LongLine { line: line_number }
+                });
+            }
+            match serde_json::from_slice(&bytes) {
+                Ok(LogLine::Log(header)) => {
+                    if self.headers.first().is_some_and(|first| !first.is_same_sweep(&header)) {
+                        return Err(LogError::DifferentSweep { line: line_number });
+                    }
+                    self.headers.push(header);
+                }
+                _ if line_number == 1 => return Err(LogError::NoHeader),
+                Ok(LogLine::Outcome(outcome)) => {
+                    let current = &self.headers[first_header];
+                    if (&outcome.scenario, &outcome.system) != (&current.scenario, &current.system) {
+                        return Err(LogError::DifferentSweep { line: line_number });
+                    }
+                    self.ensure_covered(first_header, outcome.seed, line_number)?;
+                    on_entry(outcome.seed, true, line_as_str(&bytes));
+                    self.add(outcome.seed, SeedEntry::Outcome(outcome));
+                }
+                Ok(LogLine::NoOutcome(aborted)) => {
+                    self.ensure_covered(first_header, aborted.seed, line_number)?;
+                    on_entry(aborted.seed, false, line_as_str(&bytes));
+                    self.add(aborted.seed, SeedEntry::NoOutcome(aborted));
+                }
+                Err(_) if bytes.ends_with(b"\n") => self.unparsable_lines += u64::from(bytes != b"\n"),
+                Err(_) => self.is_truncated = true,
+            }
+        }
+    }
+
+    /// Returns an error unless one of this file's headers, which start at `first_header`, covers `seed`.
+    fn ensure_covered(&self, first_header: usize, seed: u64, line: u64) -> Result<(), LogError> {
+        let is_covered = self.headers[first_header..].iter().any(|header| header.contains(seed));
+        if is_covered { Ok(()) } else { Err(LogError::SeedWithoutHeader { line, seed }) }
+    }
+
+    fn add(&mut self, seed: u64, entry: SeedEntry) {
+        let (existing, new) = (self.entries.get(&seed), &entry);
+        match (existing, new) {
+            (Some(SeedEntry::Outcome(existing)), SeedEntry::Outcome(new)) => {
+                if existing.digest != new.digest {
+                    self.nondeterministic_seeds.push(seed);
+                }
+            }
+            // An outcome is never replaced by a timeout or crash of the same seed.
+            (Some(SeedEntry::Outcome(_)), SeedEntry::NoOutcome(_)) => {}
+            _ => {
+                self.entries.insert(seed, entry);
+            }
+        }
+    }
+
+    /// Returns the sorted ranges of seeds that the headers cover but that have no entry.
+    pub(crate) fn gaps(&self) -> Vec<Range<u64>> {
+        let covered = self.headers.iter().map(|header| {
+            let last =
+                |first| self.entries.range(first..header.end_seed()).next_back().map_or(first, |(seed, _)| seed + 1);
+            let end = if header.is_unbounded { last(header.first_seed) } else { header.end_seed() };
+            (header.first_seed, end)
+        });
+        let mut covered: Vec<(u64, u64)> = covered.collect();
+        covered.sort_unstable();
+        let (mut gaps, mut next) = (Vec::new(), 0);
+        for (first, end) in covered {
+            next = next.max(first);
+            if next >= end {
+                continue;
+            }
+            for seed in self.entries.range(next..end).map(|(seed, _)| *seed) {
+                if next < seed {
+                    gaps.push(next..seed);
+                }
+                next = seed + 1;
+            }
+            if next < end {
+                gaps.push(next..end);
+                next = end;
+            }
+        }
+        gaps
+    }
+
+    /// Returns the number of seeds that the headers cover but that have no entry.
+    pub(crate) fn missing_seed_count(&self) -> u64 {
+        self.gaps().into_iter().map(|gap| gap.end - gap.start).sum()
+    }
+}
+
+/// Returns a line of valid JSON as a string, without its line break.
+fn line_as_str(line: &[u8]) -> &str {
+    std::str::from_utf8(line).unwrap_or_default().trim_end_matches('\n')
+}
+
+/// Returns a header for tests.
+#[cfg(test)]
+pub(super) fn test_header(first_seed: u64, seeds: u64) -> LogHeader {
+    LogHeader {
+        scenario: "split-brain".into(),
+        argument: "split-brain".into(),
+        scenario_digest: schism::trace::digest::compute(&1),
+        system: "raft".into(),
+        sim: SimulatorKind::Turmoil,
+        tolerate: None,
+        first_seed,
+        seeds,
+        check_steps: 9,
+        build: "build 1".into(),
+        shard_info: None,
+        is_unbounded: false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::test_fixtures::passing_outcome;
+    use schism::report::json_lines;
+    use schism::trace::digest;
+
+    fn log(header: &LogHeader, seeds: &[u64]) -> String {
+        let lines = seeds.iter().map(|seed| json_lines::outcome_to_json_line(&passing_outcome(*seed)) + "\n");
+        json_lines::to_json_line("log", header) + "\n" + &lines.collect::<String>()
+    }
+
+    fn read(texts: &[&str]) -> Result<ParsedLog, LogError> {
+        let mut log = ParsedLog::default();
+        texts.iter().try_for_each(|text| log.read(text.as_bytes()))?;
+        Ok(log)
+    }
+
+    #[test]
+    fn entries_are_sorted_and_truncation_loses_only_last_line() {
+        let text = log(&test_header(0, 4), &[2, 0, 3]);
+        let complete = read(&[&text]).unwrap();
+        assert_eq!(complete.entries.keys().copied().collect::<Vec<_>>(), [0, 2, 3]);
+        assert_eq!(complete.entries[&2], SeedEntry::Outcome(Box::new(passing_outcome(2))));
+        assert_eq!((complete.missing_seed_count(), complete.is_truncated, complete.unparsable_lines), (1, false, 0));
+        // Truncate at various offsets in the last line.
+        let last = text.trim_end().rfind('\n').unwrap() + 1;
+        for end in [last + 1, last + 100, text.len() - 2] {
+            let truncated = read(&[&text[..end]]).unwrap();
+            assert_eq!((truncated.entries.len(), truncated.missing_seed_count(), truncated.is_truncated), (2, 2, true));
+        }
+        // A line that lacks only its line break is complete.
+        let truncated = read(&[text.trim_end()]).unwrap();
+        assert_eq!((truncated.entries.len(), truncated.is_truncated), (3, false));
+    }
+
+    #[test]
+    fn unparsable_line_is_counted() {
+        let text = log(&test_header(0, 2), &[0])
+            + "{\"schema\":1,\"kind\":\"outc\n\n"
+            + &json_lines::outcome_to_json_line(&passing_outcome(1))
+            + "\n";
+        let read = read(&[&text]).unwrap();
+        assert_eq!((read.entries.len(), read.unparsable_lines, read.missing_seed_count()), (2, 1, 0));
+    }
+
+    #[test]
+    fn logs_of_same_sweep_combine_and_others_are_rejected() {
+        let (first, second) = (log(&test_header(0, 3), &[0, 1]), log(&test_header(2, 3), &[4, 2]));
+        let both = read(&[&first, &second]).unwrap();
+        assert_eq!((both.entries.len(), both.missing_seed_count()), (4, 1));
+        assert_eq!(read(&[&(first.clone() + &second)]).unwrap(), both);
+        let other = log(&LogHeader { build: "build 2".into(), ..test_header(5, 1) }, &[5]);
+        assert!(matches!(read(&[&(first.clone() + &other)]), Err(LogError::DifferentSweep { line: 4 })));
+        assert!(matches!(read(&[&json_lines::outcome_to_json_line(&passing_outcome(1))]), Err(LogError::NoHeader)));
+        assert!(matches!(read(&[""]), Err(LogError::NoHeader)));
+        let endless = first + &" ".repeat(MAX_LINE_BYTES as usize);
+        assert!(matches!(read(&[&endless]), Err(LogError::LongLine { line: 4 })));
+    }
+
+    #[test]
+    fn gaps_list_missing_seeds_and_ignore_tail_of_unbounded_sweep() {
+        let gaps = |headers: &[LogHeader], seeds: &[u64]| {
+            let texts: Vec<String> =
+                headers.iter().map(|header| log(header, &[])).chain([log(&headers[0], seeds)]).collect();
+            read(&texts.iter().map(String::as_str).collect::<Vec<_>>()).unwrap().gaps()
+        };
+        assert_eq!(gaps(&[test_header(0, 9)], &[0, 1, 4, 8]), [2..4, 5..8]);
+        assert_eq!(gaps(&[test_header(5, 3), test_header(0, 6)], &[6]), [0..6, 7..8]);
+        let unbounded = LogHeader { is_unbounded: true, ..test_header(3, u64::MAX) };
+        assert_eq!(gaps(std::slice::from_ref(&unbounded), &[3, 4, 7]), vec![5..7; 1]);
+        assert_eq!(gaps(&[unbounded], &[]), []);
+    }
+
+    #[test]
+    fn differing_outcomes_of_one_seed_are_nondeterministic() {
+        let mut text = log(&test_header(0, 2), &[0, 1, 0]);
+        assert_eq!(read(&[&text]).unwrap().nondeterministic_seeds, Vec::<u64>::new());
+        text += &(json_lines::outcome_to_json_line(&RunOutcome { digest: digest::compute(&2), ..passing_outcome(1) })
+            + "\n");
+        assert_eq!(read(&[&text]).unwrap().nondeterministic_seeds, [1]);
+        text += &(json_lines::to_json_line(
+            "no_outcome",
+            AbortedSeed { seed: 0, cause: AbortReason::TimedOut, reason: "hung".into() },
+        ) + "\n");
+        assert_eq!(read(&[&text]).unwrap().entries[&0], SeedEntry::Outcome(Box::new(passing_outcome(0))));
+    }
+}

@@ -1,0 +1,347 @@
+//! Aggregate statistics of a sweep.
+
+use super::log::{AbortReason, LogHeader};
+use schism::check::CheckName;
+use schism::run::{LivenessResult, RunCounters, RunOutcome, SimulatorKind, Verdict};
+use schism::scenario::{CoveragePoint, SweepTolerance};
+use serde::Serialize;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// The build profile: `release` if the cargo profile inherits from `release`, and `debug` otherwise.
+const PROFILE: &str = env!("SCHISM_PROFILE");
+
+/// Totals over the seeds of a sweep. Field names are those of the JSON summary.
+#[derive(Debug, Clone, Default, PartialEq, Serialize)]
+pub(crate) struct SweepSummary {
+    /// The scenario's name.
+    pub scenario: String,
+    /// The system's name.
+    pub system: String,
+    /// The simulator.
+    pub sim: Option<SimulatorKind>,
+    /// The known limitations that the scenario declares for the system.
+    pub tolerate: Option<SweepTolerance>,
+    /// The number of seeds that were run.
+    pub seeds: u64,
+    /// The number of seeds in which a check failed.
+    pub violations: u64,
+    /// The number of seeds that violate a safety property.
+    pub safety_violations: u64,
+    /// The number of seeds in which the system was unavailable despite a connected majority.
+    pub unavailable: u64,
+    /// The number of inconclusive seeds.
+    pub inconclusive: u64,
+    /// The number of seeds in which the system did not recover in time after the faults ended.
+    pub liveness_failures: u64,
+    /// The number of seeds in which each check failed.
+    pub checks: BTreeMap<CheckName, u64>,
+    /// The number of seeds in which the harness panicked or returned an error.
+    pub panics: u64,
+    /// The number of seeds that exceeded their wall-clock timeout.
+    pub hangs: u64,
+    /// The number of seeds that crashed their worker process, for example through an abort, a stack overflow or memory
+    /// exhaustion.
+    pub worker_crashes: u64,
+    /// The number of seeds that were run twice to check determinism: alone in a process and after other seeds.
+    pub compared: u64,
+    /// The seeds whose two runs differ, which shows that state persists between runs.
+    pub differing: Vec<u64>,
+    /// The number of seeds that were requested but not run, because the sweep stopped early.
+    pub not_run: u64,
+    /// The number of seeds that ran before the sweep was resumed.
+    pub resumed: u64,
+    /// The reason why the sweep stopped before its last seed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stopped: Option<String>,
+    /// The command that resumes a stopped sweep.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub resume: Option<String>,
+    /// The number of acknowledged operations.
+    pub acked: u64,
+    /// The number of operations that definitely failed.
+    pub failed: u64,
+    /// The number of operations whose outcome is unknown.
+    pub unknown: u64,
+    /// The number of acknowledged writes that are provably lost.
+    pub lost_acked_writes: u64,
+    /// The number of operations in split-brain certificates.
+    pub conflicting_acks: u64,
+    /// Counts of message, link and process events.
+    #[serde(flatten)]
+    pub counters: RunCounters,
+    /// The number of seeds that reached each coverage point.
+    pub coverage: BTreeMap<CoveragePoint, u64>,
+    /// Pairs of fault kinds that each occurred in the sweep, but never in the same seed. The sweep cannot have found a
+    /// bug that requires both.
+    pub fault_pairs_not_covered: Vec<[String; 2]>,
+    /// The number of leader changes.
+    pub leader_changes: u64,
+    /// The total number of operations.
+    pub operations: u64,
+    /// The total simulated time, in seconds.
+    pub simulated_s: f64,
+    /// The elapsed wall-clock time, in seconds.
+    pub wall_s: f64,
+    /// Seeds per minute of wall-clock time.
+    pub seeds_per_minute: f64,
+    /// The simulator's tick, in milliseconds.
+    pub tick_ms: u64,
+    /// The number of seeds that ran in parallel.
+    pub jobs: usize,
+    /// The number of nodes.
+    pub nodes: usize,
+    /// The number of nodes and client hosts.
+    pub hosts: usize,
+    /// The profile of the build: `release` or `debug`.
+    pub profile: &'static str,
+    /// The distribution of each metric over the seeds. A total alone can hide that a fault occurred in only a few runs.
+    pub per_seed: BTreeMap<&'static str, SeedDistribution>,
+    /// The total simulated time, in nanoseconds. It is summed as an integer so that the result does not depend on the
+    /// order of the seeds.
+    #[serde(skip)]
+    simulated_ns: u128,
+    /// The part of `simulated_ns` from before the sweep was resumed.
+    #[serde(skip)]
+    resumed_ns: u128,
+    /// The distinct sets of fault kinds that occurred in one seed.
+    #[serde(skip)]
+    fault_kind_sets: BTreeSet<BTreeSet<String>>,
+    #[serde(skip)]
+    metric_values: BTreeMap<&'static str, Vec<u64>>,
+}
+
+/// The distribution of a count over the seeds.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
+pub(crate) struct SeedDistribution {
+    /// The minimum.
+    pub min: u64,
+    /// The median, or the lower of the two middle values.
+    pub median: u64,
+    /// The maximum.
+    pub max: u64,
+    /// The number of seeds in which the count is zero.
+    pub zero: u64,
+}
+
+impl SeedDistribution {
+    fn from_values(values: &mut [u64]) -> SeedDistribution {
+        values.sort_unstable();
+        let Some(last) = values.len().checked_sub(1) else { return SeedDistribution::default() };
+        let zero = values.iter().filter(|value| **value == 0).count() as u64;
+        SeedDistribution { min: values[0], median: values[last / 2], max: values[last], zero }
+    }
+}
+
+impl SweepSummary {
+    /// Creates an empty summary.
+    pub(crate) fn new(scenario: &str, system: &str, jobs: usize) -> SweepSummary {
+        SweepSummary {
+            scenario: scenario.into(),
+            system: system.into(),
+            jobs,
+            profile: PROFILE,
+            ..SweepSummary::default()
+        }
+    }
+
+    /// Creates an empty summary for the sweep that `header` describes.
+    pub(crate) fn from_header(header: &LogHeader, jobs: usize) -> SweepSummary {
+        let LogHeader { scenario, system, sim, tolerate, .. } = header;
+        SweepSummary { sim: Some(*sim), tolerate: tolerate.clone(), ..SweepSummary::new(scenario, system, jobs) }
+    }
+
+    /// Returns the number of seeds that may be unavailable despite a connected majority.
+    pub(crate) fn max_unavailable(&self) -> u64 {
+        self.tolerated_count(|tolerance| tolerance.unavailable_percent)
+    }
+
+    /// Returns the number of seeds that may be inconclusive. At least one seed must be conclusive.
+    pub(crate) fn max_inconclusive(&self) -> u64 {
+        self.tolerated_count(|tolerance| tolerance.inconclusive_percent).min(self.seeds.saturating_sub(1))
+    }
+
+    fn tolerated_count(&self, percent: fn(&SweepTolerance) -> u64) -> u64 {
+        self.seeds.saturating_mul(self.tolerate.as_ref().map_or(0, percent)).div_ceil(100)
+    }
+
+    /// Returns `true` if a check failed beyond what the scenario tolerates.
+    pub(crate) fn has_failures(&self) -> bool {
+        self.safety_violations + self.liveness_failures > 0 || self.unavailable > self.max_unavailable()
+    }
+
+    /// Returns the label, the count and the tolerated count for each kind of seed that did not pass.
+    pub(crate) fn verdict_counts(&self) -> [(&'static str, u64, u64); 4] {
+        [
+            ("safety violations", self.safety_violations, 0),
+            ("liveness violations", self.liveness_failures, 0),
+            ("unavailable despite a connected majority", self.unavailable, self.max_unavailable()),
+            ("inconclusive", self.inconclusive, self.max_inconclusive()),
+        ]
+    }
+
+    /// Adds the outcome of one seed to the totals.
+    pub(crate) fn add(&mut self, outcome: &RunOutcome) {
+        self.seeds += 1;
+        self.violations += u64::from(outcome.verdict == Verdict::Violation);
+        self.inconclusive += u64::from(outcome.verdict == Verdict::Inconclusive);
+        self.safety_violations += u64::from(outcome.safety_violations().next().is_some());
+        let is_live = outcome.liveness != LivenessResult::Failed && outcome.liveness_violations().next().is_none();
+        self.liveness_failures += u64::from(!is_live);
+        self.unavailable += u64::from(outcome.violates(CheckName::ConnectedMajority));
+        let failed: BTreeSet<CheckName> = outcome.violations.iter().map(|violation| violation.check).collect();
+        for check in failed {
+            *self.checks.entry(check).or_insert(0) += 1;
+        }
+        for (point, count) in &outcome.coverage {
+            *self.coverage.entry(*point).or_default() += u64::from(*count > 0);
+        }
+        self.fault_kind_sets.insert(outcome.fault_kinds.clone());
+        self.acked += outcome.acked;
+        self.failed += outcome.failed;
+        self.unknown += outcome.unknown;
+        self.operations += outcome.acked + outcome.failed + outcome.unknown;
+        self.lost_acked_writes += outcome.lost_acked_writes;
+        self.conflicting_acks += outcome.conflicting_acks;
+        self.leader_changes += outcome.leader_changes;
+        self.simulated_ns += (outcome.simulated_s * 1e9).round() as u128;
+        (self.tick_ms, self.nodes, self.hosts) = (outcome.tick_ms, outcome.nodes, outcome.hosts);
+        let counters = &outcome.counters;
+        self.counters += *counters;
+        for (name, value) in [
+            ("operations", outcome.acked + outcome.failed + outcome.unknown),
+            ("acked", outcome.acked),
+            ("dropped_ppm", counters.messages_dropped * 1_000_000 / counters.messages_sent.max(1)),
+            ("messages_reordered", counters.messages_reordered),
+            ("messages_duplicated", counters.messages_duplicated),
+            ("partitions", counters.partitions),
+            ("one_way_partitions", counters.one_way_partitions),
+            ("crashes", counters.crashes),
+            ("pauses", counters.pauses),
+            ("leader_changes", outcome.leader_changes),
+        ] {
+            self.metric_values.entry(name).or_default().push(value);
+        }
+    }
+
+    /// Adds a seed that was aborted without an outcome.
+    pub(crate) fn add_aborted(&mut self, cause: AbortReason) {
+        self.seeds += 1;
+        match cause {
+            AbortReason::HarnessError => self.panics += 1,
+            AbortReason::Crashed => self.worker_crashes += 1,
+            AbortReason::TimedOut => self.hangs += 1,
+        }
+    }
+
+    /// Adds the result of a seed's determinism check.
+    pub(crate) fn add_determinism_check(&mut self, seed: u64, is_same: bool) {
+        self.compared += 1;
+        if !is_same {
+            self.differing.push(seed);
+        }
+    }
+
+    /// Marks the seeds added so far as having run before the sweep was resumed, which excludes them from the throughput
+    /// figures.
+    pub(crate) fn mark_resumed(&mut self) {
+        (self.resumed, self.resumed_ns) = (self.seeds, self.simulated_ns);
+    }
+
+    /// Returns the simulated seconds since the sweep was started or resumed.
+    pub(crate) fn simulated_since_resume_s(&self) -> f64 {
+        (self.simulated_ns - self.resumed_ns) as f64 / 1e9
+    }
+
+    /// Returns the number of seeds that failed because of the harness. If this is nonzero, the other results are
+    /// unreliable.
+    pub(crate) fn harness_errors(&self) -> u64 {
+        self.panics + self.hangs + self.worker_crashes + self.differing.len() as u64
+    }
+
+    /// Computes the final statistics from the wall-clock time (zero if unknown) and the number of requested seeds.
+    pub(crate) fn finish(&mut self, wall: Duration, requested: u64) {
+        self.not_run = requested.saturating_sub(self.seeds);
+        self.differing.sort_unstable();
+        self.simulated_s = self.simulated_ns as f64 / 1e9;
+        self.wall_s = wall.as_secs_f64();
+        self.seeds_per_minute =
+            if wall.is_zero() { 0.0 } else { (self.seeds - self.resumed) as f64 * 60.0 / self.wall_s };
+        self.fault_pairs_not_covered = uncovered_pairs(&self.fault_kind_sets);
+        self.per_seed = self
+            .metric_values
+            .iter_mut()
+            .map(|(name, values)| (*name, SeedDistribution::from_values(values)))
+            .collect();
+    }
+}
+
+/// Returns the pairs of fault kinds that never occur in the same set.
+fn uncovered_pairs(sets: &BTreeSet<BTreeSet<String>>) -> Vec<[String; 2]> {
+    let kinds: BTreeSet<&String> = sets.iter().flatten().collect();
+    let pairs = kinds.iter().flat_map(|a| kinds.range::<&String, _>(a..).skip(1).map(move |b| (*a, *b)));
+    let uncovered = pairs.filter(|(a, b)| !sets.iter().any(|set| set.contains(*a) && set.contains(*b)));
+    uncovered.map(|(a, b)| [a.clone(), b.clone()]).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::test_fixtures;
+
+    #[test]
+    fn summary_counts_seeds_by_result() {
+        let mut summary = SweepSummary::new("split-brain", "dual-primary", 2);
+        let mut failing = RunOutcome { leader_changes: 0, ..test_fixtures::failing_run().outcome };
+        failing.violations.retain(|violation| violation.check == CheckName::SplitBrain);
+        (0..3).for_each(|_| summary.add(&failing));
+        let mut passing = RunOutcome { leader_changes: 1, ..test_fixtures::passing_outcome(3) };
+        passing.liveness = LivenessResult::Failed;
+        summary.add(&passing);
+        summary.add_aborted(AbortReason::HarnessError);
+        summary.add_aborted(AbortReason::TimedOut);
+        summary.add_aborted(AbortReason::Crashed);
+        summary.add_determinism_check(2, true);
+        summary.add_determinism_check(1, false);
+        summary.finish(Duration::from_secs(2), 9);
+        assert_eq!((summary.worker_crashes, summary.compared, summary.not_run), (1, 2, 2));
+        assert_eq!((summary.differing.as_slice(), summary.harness_errors()), ([1].as_slice(), 4));
+        assert_eq!((summary.seeds, summary.violations, summary.panics, summary.hangs), (7, 3, 1, 1));
+        assert_eq!(summary.liveness_failures, 1);
+        assert_eq!(summary.checks, BTreeMap::from([(CheckName::SplitBrain, 3)]));
+        let operations = |outcome: &RunOutcome| outcome.acked + outcome.failed + outcome.unknown;
+        assert_eq!(summary.operations, 3 * operations(&failing) + operations(&passing));
+        assert_eq!(summary.seeds_per_minute, 210.0);
+        assert_eq!(summary.per_seed["leader_changes"], SeedDistribution { min: 0, median: 0, max: 1, zero: 3 });
+    }
+
+    #[test]
+    fn speed_of_resumed_sweep_excludes_earlier_seeds() {
+        let mut summary = SweepSummary::new("split-brain", "raft", 2);
+        let outcome = test_fixtures::passing_outcome(3);
+        summary.add(&outcome);
+        summary.add_aborted(AbortReason::TimedOut);
+        summary.mark_resumed();
+        summary.add(&outcome);
+        summary.finish(Duration::from_secs(1), 3);
+        assert_eq!((summary.seeds, summary.resumed, summary.seeds_per_minute), (3, 2, 60.0));
+        assert_eq!(summary.simulated_since_resume_s() * 2.0, summary.simulated_s);
+    }
+
+    #[test]
+    fn median_is_lower_of_two_middle_values() {
+        assert_eq!(
+            SeedDistribution::from_values(&mut [9, 0, 4, 5]),
+            SeedDistribution { min: 0, median: 4, max: 9, zero: 1 }
+        );
+        assert_eq!(SeedDistribution::from_values(&mut []), SeedDistribution::default());
+    }
+
+    #[test]
+    fn summary_lists_uncovered_fault_pairs() {
+        let set = |kinds: &[&str]| kinds.iter().map(|kind| (*kind).to_owned()).collect::<BTreeSet<String>>();
+        let sets = BTreeSet::from([set(&["crash", "pause"]), set(&["clock", "crash"]), set(&[])]);
+        assert_eq!(uncovered_pairs(&sets), [["clock".to_owned(), "pause".to_owned()]]);
+        assert!(uncovered_pairs(&BTreeSet::from([set(&["clock", "crash", "pause"])])).is_empty());
+    }
+}

@@ -1,0 +1,127 @@
+//! Tests of `schism check` with models other than registers.
+
+use super::test_dir::TestDir;
+
+/// A queue history in which one value is lost.
+const LOST: &str = "{:type :invoke, :process 0, :f :enqueue, :value 1}
+{:type :ok, :process 0, :f :enqueue, :value 1}
+{:type :invoke, :process 1, :f :drain}
+{:type :ok, :process 1, :f :drain, :value []}
+";
+
+#[test]
+fn model_is_inferred_or_given() {
+    let dir = TestDir::new();
+    dir.write("lost.edn", LOST);
+    dir.write("sound.edn", &LOST.replace("[]", "[1]"));
+    let output = dir.run("check lost.edn");
+    let text = output.out.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert_eq!(output.code, 1, "{}{}", output.out, output.err);
+    assert!(text.contains("NOT linearizable, as a first-in, first-out queue"), "{text}");
+    assert!(text.contains("1, which client 0 (line 1) had enqueued, was in it and was never dequeued"), "{text}");
+    assert!(text.contains("line 3 client 1 drain -> []"), "{text}");
+    assert!(output.out.lines().all(|line| line.len() <= 80), "{}", output.out);
+    assert_eq!(dir.run("check sound.edn --model queue").code, 0);
+    assert_eq!(dir.run("check sound.edn --model set").code, 65);
+}
+
+/// Other models have the same operations but weaker guarantees. A passing history satisfies all of those models, but a
+/// violation is reported only if the user names the model.
+#[test]
+fn ambiguous_violation_requires_model_option() {
+    let dir = TestDir::new();
+    let completed = |process: u32, f: &str, value: &str| {
+        ["invoke", "ok"].map(|kind| format!("{{:type :{kind}, :process {process}, :f :{f}{value}}}\n")).concat()
+    };
+    let returned = |f: &str, value: &str| {
+        format!("{{:type :invoke, :process 1, :f :{f}}}\n{{:type :ok, :process 1, :f :{f}, :value {value}}}\n")
+    };
+    let [acquire, release] = ["acquire", "release"].map(|f| move |process| completed(process, f, ""));
+    let fenced = |process, fence: u32| completed(process, "acquire", &format!(", :value {{:fence {fence}}}"));
+    let enqueued = completed(0, "enqueue", ", :value 1") + &completed(0, "enqueue", ", :value 2");
+    let added = completed(0, "add", ", :value 1") + &completed(0, "add", ", :value 1");
+    let cases = [
+        ("mutex", acquire(0) + &acquire(0) + &release(0) + &release(0)),
+        ("mutex", acquire(0) + &acquire(1) + &release(0) + &release(1)),
+        ("queue", enqueued.clone() + &returned("dequeue", "2") + &returned("dequeue", "1")),
+        ("queue", enqueued.clone() + &returned("dequeue", "2")),
+        ("queue", enqueued.clone() + &returned("dequeue", "1") + &returned("dequeue", "1")),
+        ("set", added + &returned("read", "[1 1]")),
+        ("bank", returned("read", "{0 -5, 1 25}")),
+        // Maelstrom's counter may show additions late.
+        ("counter", completed(0, "add", ", :value 1") + &returned("read", "0") + &returned("read", "1")),
+        ("mutex", fenced(0, 4) + &release(0) + &fenced(1, 3)),
+    ];
+    for (model, text) in cases {
+        dir.write("doubt.edn", &text);
+        let output = dir.run("check doubt.edn");
+        let stderr = output.err.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(output.code == 65 && stderr.contains(&format!("--model {model}")), "{text}{}{stderr}", output.out);
+        assert_eq!(dir.run(&format!("check doubt.edn --model {model}")).code, 1, "{text}");
+    }
+    // A history that no kind of queue allows is a violation even without `--model`.
+    dir.write("never.edn", &(enqueued + &returned("dequeue", "3")));
+    assert_eq!(dir.run("check never.edn").code, 1);
+}
+
+/// If the history is one long line, as written by `jq -c`, operations are located by event number.
+#[test]
+fn mutex_violation_shows_offending_operation() {
+    let dir = TestDir::new();
+    let event = |kind: &str, process: u32, f: &str| format!("{{:type :{kind}, :process {process}, :f :{f}}}\n");
+    let completed = |process: u32, f: &str| event("invoke", process, f) + &event("ok", process, f);
+    let mut text = (completed(5, "acquire") + &completed(5, "release")).repeat(15) + &completed(1, "acquire");
+    text += &(event("invoke", 3, "acquire") + &event("invoke", 1, "release") + &event("ok", 3, "acquire"));
+    text += &(event("ok", 1, "release") + &completed(0, "acquire"));
+    for (text, unit) in [(text.clone(), "line"), (text.replace('\n', " "), "event")] {
+        dir.write("held.edn", &text);
+        let output = dir.run("check held.edn --model mutex");
+        let stdout = output.out.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(
+            output.code == 1 && stdout.contains(&format!("client 0 ({unit} 67) acquired the lock, but")),
+            "{stdout}"
+        );
+        for shown in ["63 client 3 acquire", "67 client 0 acquire"] {
+            assert!(stdout.contains(&format!("{unit} {shown}")), "{stdout}");
+        }
+        assert!(!stdout.contains(&format!("{unit} 1 ")), "{stdout}");
+    }
+}
+
+#[test]
+fn other_models_have_json_output_and_reject_register_options() {
+    let dir = TestDir::new();
+    dir.write("lost.edn", LOST);
+    let output = dir.run("check lost.edn --format json");
+    let line = output.last();
+    assert_eq!((line["kind"].as_str(), line["verdict"].as_str()), (Some("check"), Some("violation")));
+    assert_eq!(line["model"].as_str(), Some("queue"));
+    assert_eq!(
+        line["violations"][0]["lines"],
+        serde_json::json!([3, 1]),
+        "lines should be in the order of the description"
+    );
+    let output = dir.run("check lost.edn --initial 0");
+    assert!(output.code == 64 && output.err.contains("--initial"), "{} {}", output.code, output.err);
+}
+
+#[test]
+fn unsupported_workload_suggests_another_checker() {
+    let dir = TestDir::new();
+    for (model, f, value, checker) in
+        [("rw-register", "txn", "[[:w :x 1]]", "Elle"), ("kafka", "send", "[[:send 1 7]]", "Maelstrom")]
+    {
+        let event = |kind| format!("{{:type :{kind}, :process 0, :f :{f}, :value {value}}}\n");
+        dir.write("other.edn", &(event("invoke") + &event("ok")));
+        let named = format!("--model {model}");
+        for (option, code) in [("", 65), ("--model list-append", 65), ("--model register", 65), (&named, 64)] {
+            let output = dir.run(&format!("check other.edn {option}"));
+            assert!(
+                output.code == code && output.err.contains(checker),
+                "{model} {option}: {} {}",
+                output.code,
+                output.err
+            );
+        }
+    }
+}

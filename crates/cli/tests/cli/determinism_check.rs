@@ -1,0 +1,18 @@
+//! Tests that `--check-determinism` repeats a run under every condition.
+
+use super::test_dir::TestDir;
+
+#[test]
+fn systems_are_deterministic_under_every_condition() {
+    let dir = TestDir::new();
+    for (system, code) in [("raft", 0), ("dual-primary", 1)] {
+        let output =
+            dir.run(&format!("run brief.toml --system {system} --check-determinism --no-record --format json"));
+        assert_eq!(output.code, code, "{}{}", output.out, output.err);
+        let lines = output.lines();
+        let conditions = lines.iter().filter(|line| line["kind"] == "determinism");
+        let conditions: Vec<_> = conditions.map(|line| (line["circumstance"].as_str(), &line["identical"])).collect();
+        assert!(conditions.iter().any(|(name, _)| *name == Some("in a fresh process")), "{conditions:?}");
+        assert!(conditions.len() >= 4 && conditions.iter().all(|(_, same)| **same == true), "{conditions:?}");
+    }
+}

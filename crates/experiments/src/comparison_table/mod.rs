@@ -1,0 +1,153 @@
+//! Comparison tables: every system listed in a file is run under every listed scenario.
+//!
+//! * [`metrics`]: extracts metrics from runs and aggregates them into cells.
+//! * `formatting`: formats a table for the terminal and as Markdown.
+
+mod formatting;
+pub(crate) mod metrics;
+
+use metrics::{Metric, RunMetrics, TableCell};
+use schism::run::System;
+use schism::scenario::{self, Scenario, ScenarioError};
+use serde::Deserialize;
+use std::path::Path;
+
+/// The definition of a table, as read from a file in `sims/tables/`.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct TableSpec {
+    /// The heading.
+    pub title: String,
+    /// An introduction printed above the table.
+    pub text: String,
+    /// The default number of seeds per cell.
+    pub seeds: u64,
+    /// The metrics to show, each in its own table.
+    pub metrics: Vec<Metric>,
+    /// The systems to compare.
+    pub systems: Vec<SystemRow>,
+    /// The scenarios to run.
+    pub scenarios: Vec<ScenarioColumn>,
+}
+
+/// A system listed in a table file.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct SystemRow {
+    pub name: System,
+    /// A note on the system for the reader.
+    pub note: Option<String>,
+}
+
+/// A scenario listed in a table file.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ScenarioColumn {
+    /// A scenario name, or a path relative to the table file.
+    pub name: String,
+    /// A note on the scenario for the reader.
+    pub note: Option<String>,
+    /// Restricts the nemesis to this fault kind and disables random message faults.
+    pub only: Option<String>,
+    /// Replaces compare-and-set operations with plain writes. Otherwise, a store without compare-and-set fails every
+    /// column for the same reason.
+    #[serde(default)]
+    pub plain_writes: bool,
+}
+
+/// An error in a table file.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum TableSpecError {
+    #[error(transparent)]
+    Io(#[from] std::io::Error),
+    #[error(transparent)]
+    Syntax(#[from] toml::de::Error),
+    #[error("{}", .0.to_plain_text())]
+    Scenario(#[from] ScenarioError),
+    #[error("`systems`, `scenarios` and `metrics` must not be empty")]
+    Empty,
+    #[error("cannot use `only` with {0}: the scenario has no nemesis")]
+    NoNemesis(String),
+}
+
+impl ScenarioColumn {
+    /// Loads the scenario and applies this column's options.
+    fn load_scenario(&self, dir: &Path) -> Result<Scenario, TableSpecError> {
+        let file = dir.join(&self.name);
+        let name = if file.is_file() { file.display().to_string() } else { self.name.clone() };
+        let mut scenario = scenario::load(&name)?.prefer_fast();
+        if self.plain_writes {
+            let workload = &mut scenario.workload;
+            workload.put += std::mem::take(&mut workload.cas);
+        }
+        if let Some(kind) = &self.only {
+            let nemesis = scenario.nemesis.as_mut().ok_or(TableSpecError::NoNemesis(name))?;
+            nemesis.kinds = vec![kind.clone()];
+            scenario.messages = Default::default();
+            scenario.coverage.clear();
+            scenario.name = format!("{}-{}", scenario.name, kind.replace('_', "-"));
+        }
+        scenario.validate()?;
+        Ok(scenario)
+    }
+
+    /// Returns the label shown in the table.
+    fn label(&self) -> &str {
+        let name = self.only.as_deref().unwrap_or(&self.name);
+        name.strip_suffix(".toml").unwrap_or(name)
+    }
+}
+
+impl TableSpec {
+    /// Reads a table file and loads the scenarios that it lists.
+    ///
+    /// # Errors
+    /// Returns an error if the file cannot be read, is invalid, or names an unknown system or scenario.
+    pub(crate) fn read(file: &Path) -> Result<(TableSpec, Vec<Scenario>), TableSpecError> {
+        let spec: TableSpec = toml::from_str(&std::fs::read_to_string(file)?)?;
+        if spec.systems.is_empty() || spec.scenarios.is_empty() || spec.metrics.is_empty() {
+            return Err(TableSpecError::Empty);
+        }
+        let dir = file.parent().unwrap_or(Path::new(""));
+        let scenarios = spec.scenarios.iter().map(|column| column.load_scenario(dir)).collect::<Result<_, _>>()?;
+        Ok((spec, scenarios))
+    }
+}
+
+/// A comparison table that accumulates run results.
+pub(crate) struct ComparisonTable {
+    spec: TableSpec,
+    seeds: u64,
+    /// The cells, ordered by system and then by scenario.
+    cells: Vec<TableCell>,
+}
+
+impl ComparisonTable {
+    /// Creates an empty table that expects `seeds` runs per cell.
+    pub(crate) fn new(spec: TableSpec, scenarios: &[Scenario], seeds: u64) -> ComparisonTable {
+        let cell = |system: System, scenario: &Scenario, column: &ScenarioColumn| {
+            TableCell::new(system, scenario, column.label())
+        };
+        let row = |row: &SystemRow| {
+            let columns = scenarios.iter().zip(&spec.scenarios);
+            columns.map(|(scenario, column)| cell(row.name, scenario, column)).collect::<Vec<TableCell>>()
+        };
+        let cells = spec.systems.iter().flat_map(row).collect();
+        ComparisonTable { spec, seeds, cells }
+    }
+
+    /// Adds a run to the cell at the given system and scenario indices.
+    pub(crate) fn add(&mut self, system: usize, scenario: usize, metrics: RunMetrics) {
+        self.cells[system * self.spec.scenarios.len() + scenario].add(metrics);
+    }
+
+    /// Returns all cells, ordered by system and then by scenario.
+    pub(crate) fn cells(&self) -> &[TableCell] {
+        &self.cells
+    }
+
+    /// Returns `true` if no system has a safety anomaly in a scenario that expects it to be safe.
+    pub(crate) fn is_as_expected(&self) -> bool {
+        self.cells.iter().all(TableCell::is_as_expected)
+    }
+}

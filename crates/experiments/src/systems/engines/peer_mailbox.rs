@@ -1,0 +1,155 @@
+//! Carries an engine's one-way messages over the host's request-response transport.
+//!
+//! A message that starts an exchange is sent as a request. The response carries whatever the receiving engine sends
+//! back before it processes its next batch of input. A node therefore sends as many frames as an RPC-based one, and the
+//! transport can detect a dead connection from a missing response.
+
+use schism::host::Host;
+use schism::host::rpc_transport::RpcRequest;
+use schism::systems::wire_codec::{decode, encode};
+use schism::trace::{HostId, MessageKind};
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+use tokio::sync::{Notify, oneshot};
+
+/// A message from the engine to a peer.
+pub(crate) struct OutgoingMessage {
+    /// The destination node.
+    pub to: HostId,
+    /// The message kind recorded in the trace.
+    pub kind: MessageKind,
+    /// Whether this message responds to one from the destination node.
+    pub is_response: bool,
+    /// The encoded message.
+    pub bytes: Vec<u8>,
+}
+
+/// A network input for the engine.
+pub(crate) enum NetworkInput {
+    /// A message from a peer.
+    Message {
+        /// The sender.
+        from: HostId,
+        /// The encoded message.
+        bytes: Vec<u8>,
+    },
+    /// The completion of an outgoing call.
+    CallCompleted {
+        /// The node that was called.
+        peer: HostId,
+        /// The kind of the request.
+        kind: MessageKind,
+        /// Whether the peer responded.
+        has_response: bool,
+    },
+}
+
+/// A peer that is waiting for a response.
+struct Caller {
+    peer: HostId,
+    reply: oneshot::Sender<Vec<u8>>,
+}
+
+/// The message queues between a node's network tasks and its engine.
+pub(crate) struct Mailbox {
+    host: Host,
+    /// The timeout for outgoing calls.
+    call_timeout: Duration,
+    inputs: RefCell<Vec<NetworkInput>>,
+    callers: RefCell<Vec<Caller>>,
+    /// Notified when the engine has work to do.
+    wake: Notify,
+    is_closed: Cell<bool>,
+}
+
+impl Mailbox {
+    /// Creates the mailbox for a process on `host`.
+    pub(crate) fn new(host: Host, call_timeout: Duration) -> Rc<Mailbox> {
+        let (inputs, callers) = Default::default();
+        Rc::new(Mailbox { host, call_timeout, inputs, callers, wake: Notify::new(), is_closed: Cell::new(false) })
+    }
+
+    /// Waits until the engine has work to do.
+    pub(crate) async fn wait_for_work(&self) {
+        self.wake.notified().await;
+    }
+
+    /// Signals that the engine has work to do.
+    pub(crate) fn wake(&self) {
+        self.wake.notify_one();
+    }
+
+    /// Discards queued messages and rejects new ones. Called when the process fails.
+    pub(crate) fn close(&self) {
+        self.is_closed.set(true);
+        self.inputs.take();
+        self.callers.take();
+    }
+
+    /// Returns `true` if the process has failed.
+    pub(crate) fn is_closed(&self) -> bool {
+        self.is_closed.get()
+    }
+
+    /// Queues a peer's request and waits until the engine has processed it. Returns the response, or `None` if the
+    /// mailbox is closed.
+    pub(crate) async fn receive(&self, incoming: RpcRequest) -> Option<Vec<u8>> {
+        if self.is_closed() {
+            return None;
+        }
+        let (reply, response) = oneshot::channel();
+        self.callers.borrow_mut().push(Caller { peer: incoming.from, reply });
+        self.inputs.borrow_mut().push(NetworkInput::Message { from: incoming.from, bytes: incoming.payload });
+        self.wake();
+        response.await.ok()
+    }
+
+    /// Takes the queued inputs, together with the calls that await a response.
+    pub(crate) fn take_batch(&self) -> (Vec<NetworkInput>, ResponseBatch) {
+        (self.inputs.take(), ResponseBatch { callers: self.callers.take(), responses: BTreeMap::new() })
+    }
+
+    /// Sends `message` as a request and queues the response as input.
+    fn call(self: &Rc<Self>, message: OutgoingMessage) {
+        let (this, OutgoingMessage { to, kind, bytes, .. }) = (self.clone(), message);
+        self.host.spawn(async move {
+            let reply = this.host.transport().call(to, kind, bytes, this.call_timeout, None).await;
+            if this.is_closed() {
+                return;
+            }
+            let messages: Option<Vec<Vec<u8>>> = reply.ok().and_then(|reply| decode(&reply));
+            let mut inputs = this.inputs.borrow_mut();
+            inputs.push(NetworkInput::CallCompleted { peer: to, kind, has_response: messages.is_some() });
+            inputs.extend(messages.into_iter().flatten().map(|bytes| NetworkInput::Message { from: to, bytes }));
+            this.wake();
+        });
+    }
+}
+
+/// The responses being collected for one batch of input.
+pub(crate) struct ResponseBatch {
+    callers: Vec<Caller>,
+    responses: BTreeMap<HostId, Vec<Vec<u8>>>,
+}
+
+impl ResponseBatch {
+    /// Adds `message` to the response if its destination is waiting for one, and otherwise sends it as a request.
+    pub(crate) fn send(&mut self, mailbox: &Rc<Mailbox>, message: OutgoingMessage) {
+        if message.is_response && self.callers.iter().any(|caller| caller.peer == message.to) {
+            self.responses.entry(message.to).or_default().push(message.bytes);
+        } else {
+            mailbox.call(message);
+        }
+    }
+
+    /// Responds to every call. All messages for a peer go into the response to its first call.
+    pub(crate) fn reply(mut self) {
+        for Caller { peer, reply } in self.callers {
+            let responses = self.responses.remove(&peer).unwrap_or_default();
+            // The receiver is gone if the process has stopped.
+            let _ = reply.send(encode(&responses));
+        }
+    }
+}

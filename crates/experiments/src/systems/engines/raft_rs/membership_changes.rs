@@ -1,0 +1,89 @@
+//! Membership changes by joint consensus. The leader leaves the joint configuration automatically.
+//!
+//! A node that rejoins becomes a voter immediately: raft-rs supports learners but has no rule for promoting them.
+
+use super::replica::Replica;
+use super::trace_recorder::host_id;
+use crate::systems::engines::pending_requests::ResponseSender;
+use raft::eraftpb::{ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2};
+use schism::systems::ReconfigureResult;
+use schism::systems::wire_codec::encode;
+use schism::trace::HostSet;
+
+/// A membership change in progress.
+struct PendingChange {
+    id: u64,
+    voters: HostSet,
+    is_applied: bool,
+    reply_to: ResponseSender,
+}
+
+/// The membership changes that this node has proposed and that have not yet taken effect.
+#[derive(Default)]
+pub(crate) struct MembershipChanges {
+    last_id: u64,
+    pending: Vec<PendingChange>,
+}
+
+impl MembershipChanges {
+    /// Proposes `voters` as the new voter set. Commits an entry even if the set is unchanged, which proves that this
+    /// node is still leader.
+    pub(crate) fn propose(&mut self, replica: &mut Replica, voters: HostSet, reply_to: ResponseSender) {
+        if !replica.is_leader() || replica.raw.raft.has_pending_conf() {
+            return reply(reply_to, ReconfigureResult::Refused { hint: replica.leader_hint() });
+        }
+        let mut current: Vec<u64> = replica.raw.raft.prs().conf().voters().ids().iter().collect();
+        current.sort_unstable();
+        // Like TiKV, refuse to remove the leader, which raft-rs does not handle (see
+        // `Replica::apply_membership_change`). Transfer leadership instead.
+        if !voters.contains(replica.host_id()) {
+            let successor = current.into_iter().find(|node| voters.contains(host_id(*node)));
+            successor.into_iter().for_each(|node| replica.raw.transfer_leader(node));
+            return reply(reply_to, ReconfigureResult::Refused { hint: successor.map(host_id) });
+        }
+        self.last_id += 1;
+        let removed = current.into_iter().filter(|node| !voters.contains(host_id(*node)));
+        let added = voters.iter().map(|node| (u64::from(node.0), ConfChangeType::AddNode));
+        let changes = added.chain(removed.map(|node| (node, ConfChangeType::RemoveNode)));
+        let change = ConfChangeV2 {
+            transition: ConfChangeTransition::Auto,
+            changes: changes
+                .map(|(node_id, change_type)| ConfChangeSingle { node_id, change_type, ..ConfChangeSingle::default() })
+                .collect::<Vec<_>>()
+                .into(),
+            context: encode(&self.last_id).into(),
+            ..ConfChangeV2::default()
+        };
+        match replica.raw.propose_conf_change(Vec::new(), change) {
+            Ok(()) => {
+                let id = self.last_id;
+                self.pending.push(PendingChange { id, voters, is_applied: false, reply_to });
+            }
+            Err(_) => reply(reply_to, ReconfigureResult::Refused { hint: replica.leader_hint() }),
+        }
+    }
+
+    /// Handles an applied configuration entry. `id` is `None` for the entry that leaves the joint configuration.
+    pub(crate) fn on_applied(&mut self, replica: &Replica, id: Option<u64>) {
+        for change in &mut self.pending {
+            change.is_applied |= id == Some(change.id);
+        }
+        let conf = replica.raw.raft.prs().conf().to_conf_state();
+        let is_joint = !conf.voters_outgoing.is_empty();
+        let voters: HostSet = conf.voters.iter().map(|node| host_id(*node)).collect();
+        let is_in_effect = |change: &mut PendingChange| change.is_applied && !is_joint && change.voters == voters;
+        for change in self.pending.extract_if(.., is_in_effect) {
+            reply(change.reply_to, ReconfigureResult::Done);
+        }
+    }
+
+    /// Responds to all pending changes with an unknown outcome. Called when the node loses leadership.
+    pub(crate) fn abandon(&mut self) {
+        self.pending.drain(..).for_each(|change| reply(change.reply_to, ReconfigureResult::Unknown));
+    }
+}
+
+fn reply(reply_to: ResponseSender, response: ReconfigureResult) {
+    // The administrator may have stopped waiting.
+    let _ = reply_to.send(encode(&response));
+}

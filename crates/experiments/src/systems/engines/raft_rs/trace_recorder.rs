@@ -1,0 +1,128 @@
+//! Records the decisions of raft-rs as trace events for the Raft invariant checkers.
+
+use super::storage::{Members, StoredEntry};
+use raft::StateRole;
+use schism::host::Host;
+use schism::kv::ApplyResult;
+use schism::rng;
+use schism::trace::postcard_encoding::hash;
+use schism::trace::{EventKind, HostId, HostSet, KeyScope, LogPosition, Role};
+
+/// The trace recorder for one raft-rs process.
+pub(crate) struct TraceRecorder {
+    host: Host,
+    role: Option<(Role, u64)>,
+    /// The last recorded vote: the term, the candidate, and whether the candidate is known to be leader.
+    vote: (u64, HostId, bool),
+    commit: u64,
+}
+
+/// Converts a raft-rs node ID to a host ID.
+pub(crate) fn host_id(node: u64) -> HostId {
+    HostId(node as u16)
+}
+
+impl TraceRecorder {
+    /// Creates a recorder for a process that recovered the given vote from disk.
+    pub(crate) fn new(host: Host, term: u64, candidate: u64) -> TraceRecorder {
+        TraceRecorder { host, role: None, vote: (term, host_id(candidate), false), commit: 0 }
+    }
+
+    /// Records the state recovered at startup.
+    pub(crate) fn record_startup(
+        &self,
+        initial_members: &Members,
+        log: Option<LogPosition>,
+        applied: Option<LogPosition>,
+    ) {
+        // The initial configuration has no log entry, so record it at index 0.
+        self.record_members(LogPosition { term: 0, leader: HostId(0), index: 0 }, initial_members);
+        self.host.record(EventKind::FoundLog { last: log });
+        self.host.record(EventKind::Restored { upto: applied });
+    }
+
+    /// Records the node's role if the role or term has changed.
+    pub(crate) fn record_role(&mut self, state: StateRole, term: u64) {
+        let role = match state {
+            StateRole::Leader => Role::Leader,
+            StateRole::Candidate | StateRole::PreCandidate => Role::Candidate,
+            StateRole::Follower => Role::Follower,
+        };
+        if self.role == Some((role, term)) {
+            return;
+        }
+        self.role = Some((role, term));
+        if role == Role::Leader {
+            self.record_vote(term, self.host.id(), true);
+        }
+        self.host.record_role(role, KeyScope::All, term);
+    }
+
+    /// Records that a vote is durable or, if `committed` is set, that its candidate is known to be leader. A raft-rs
+    /// node can enter a term in either way. A vote that is not greater than the last recorded one is ignored.
+    pub(crate) fn record_vote(&mut self, term: u64, candidate: HostId, committed: bool) {
+        let vote = (term, candidate, committed);
+        if vote > self.vote {
+            self.vote = vote;
+            self.host.record(EventKind::Vote { term, candidate, committed });
+        }
+    }
+
+    /// Records that the entries from index `from` onwards were removed.
+    pub(crate) fn record_truncate(&self, from: u64) {
+        self.host.record(EventKind::Truncate { from });
+    }
+
+    /// Records that `entries` are durable.
+    pub(crate) fn record_append(&self, entries: &[StoredEntry]) {
+        for entry in entries {
+            let command = entry.command().map(|command| command.request_id);
+            self.host.record(EventKind::Append { at: entry.at, payload: hash(entry), command });
+        }
+    }
+
+    /// Records the commit index if it has advanced.
+    pub(crate) fn record_commit(&mut self, upto: LogPosition) {
+        if upto.index > self.commit {
+            self.commit = upto.index;
+            self.host.record(EventKind::Commit { upto });
+        }
+    }
+
+    /// Records that `entry` was applied.
+    pub(crate) fn record_apply(&self, entry: &StoredEntry, applied: Option<ApplyResult>) {
+        let command = entry.command();
+        let (at, request_id) = (entry.at, command.map(|command| command.request_id));
+        self.host.record(EventKind::ApplyEntry { at, payload: hash(entry), command: request_id });
+        if let (Some(command), Some(ApplyResult::Fresh(_))) = (command, applied) {
+            self.host.record(EventKind::Apply {
+                request_id: command.request_id,
+                key: command.op.key(),
+                entry: Some(at),
+            });
+        }
+    }
+
+    /// Records a new configuration. raft-rs adopts a configuration when its entry is applied, not when it is appended.
+    pub(crate) fn record_members(&self, at: LogPosition, members: &Members) {
+        let set = |nodes: &[u64]| -> HostSet { nodes.iter().map(|node| host_id(*node)).collect() };
+        let (voters, joint, learners) = (set(&members.voters), set(&members.outgoing), set(&members.learners));
+        self.host.record(EventKind::Members { at, voters, joint, learners });
+    }
+
+    /// Records that a snapshot was built and is durable.
+    pub(crate) fn record_snapshot_built(&self, upto: Option<LogPosition>, data: &[u8]) {
+        self.host.record(EventKind::SnapshotBuilt { upto, payload: Some(rng::hash_bytes(0, data)) });
+    }
+
+    /// Records that a snapshot replaced the state.
+    pub(crate) fn record_snapshot_installed(&mut self, upto: Option<LogPosition>, data: &[u8]) {
+        self.host.record(EventKind::SnapshotInstalled { upto, payload: rng::hash_bytes(0, data) });
+        self.commit = self.commit.max(upto.map_or(0, |upto| upto.index));
+    }
+
+    /// Records that the log was purged up to `upto`.
+    pub(crate) fn record_purge(&self, upto: LogPosition) {
+        self.host.record(EventKind::Purge { upto });
+    }
+}

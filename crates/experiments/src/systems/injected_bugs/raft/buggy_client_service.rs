@@ -1,0 +1,237 @@
+//! Injected bugs in client request handling.
+
+use crate::systems::injected_bugs::Bug;
+use crate::systems::injected_bugs::raft::stale_caches::ValueCache;
+use openraft::EntryPayload;
+use schism::host::{Host, lock};
+use schism::kv::{Command, Key, Op, Response};
+use schism::systems::client_protocol::{ClientReply, ClientRequest};
+use schism::systems::raft::appended_commands::AppendedCommands;
+use schism::systems::raft::client_requests::RaftClientService;
+use schism::systems::raft::node::RaftClusterConfig;
+use schism::systems::raft::state_types::{RaftAppliedState, RaftDurableLog};
+use schism::systems::raft::type_config::{Entry, Raft, host_id};
+use schism::systems::wire_codec::{decode, encode};
+use schism::trace::HostId;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+/// The lifetime of the cached leadership status, for [`Bug::StaleLeaderCache`].
+const LEADER_CACHE_TTL: Duration = Duration::from_secs(2);
+
+/// A client request handler with an injected bug.
+pub(crate) struct BuggyService {
+    inner: RaftClientService,
+    host: Host,
+    raft: Raft,
+    disk: Arc<Mutex<RaftDurableLog>>,
+    machine: Arc<Mutex<RaftAppliedState>>,
+    values: ValueCache,
+    /// Per-key write locks, for [`Bug::CasUnderLeadersLock`].
+    locks: RefCell<BTreeMap<Key, Rc<tokio::sync::Mutex<()>>>>,
+    appended: AppendedCommands,
+    /// The time for which a follower elects no other leader after hearing from the current one.
+    lease: Duration,
+    /// The cached leadership status: its expiry on the local clock, in nanoseconds, and the term in which this node is
+    /// leader, if any.
+    cached_leadership: Cell<(u64, Option<u64>)>,
+    bug: Bug,
+}
+
+impl BuggyService {
+    /// Wraps the service `inner` of the node `raft` and injects `bug`.
+    pub(crate) fn new(
+        inner: RaftClientService,
+        host: Host,
+        raft: Raft,
+        (disk, machine, values): (Arc<Mutex<RaftDurableLog>>, Arc<Mutex<RaftAppliedState>>, ValueCache),
+        appended: AppendedCommands,
+        config: &RaftClusterConfig,
+        bug: Bug,
+    ) -> BuggyService {
+        let lease = Duration::from_millis(config.config.election_timeout_max);
+        let (locks, cached_leadership) = Default::default();
+        BuggyService { inner, host, raft, disk, machine, values, locks, appended, lease, cached_leadership, bug }
+    }
+
+    /// Handles an encoded [`ClientRequest`]. Returns `None` if the payload cannot be decoded.
+    pub(crate) async fn handle_request(&self, payload: &[u8]) -> Option<Vec<u8>> {
+        let ClientRequest { command } = decode(payload)?;
+        let reply = match command.op {
+            Op::Get { key } => self.read(&command, key).await,
+            _ if self.bug == Bug::CasUnderLeadersLock => self.write_with_lock(command).await,
+            _ => self.write(command).await,
+        };
+        Some(encode(&reply))
+    }
+
+    /// Writes while holding the key's local lock. A compare-and-set that matches is proposed as an unconditional write.
+    async fn write_with_lock(&self, command: Command) -> ClientReply {
+        let key = command.op.key();
+        let key_lock = self.locks.borrow_mut().entry(key).or_default().clone();
+        let _guard = key_lock.lock().await;
+        let op = match command.op {
+            // Bug: after an election, the previous leader's writes may be logged but not yet applied.
+            Op::Cas { expected, new, .. } if lock(&self.machine).store.get(key) == expected => {
+                Op::Put { key, value: new }
+            }
+            op => op,
+        };
+        let reply = self.write(Command { op, ..command }).await;
+        // A retry that is proposed unchanged may still get the stored result of the earlier unconditional write.
+        if matches!(command.op, Op::Cas { .. }) { to_cas_reply(reply) } else { reply }
+    }
+
+    async fn write(&self, command: Command) -> ClientReply {
+        match command.op {
+            Op::Cas { key, expected, new } if self.bug == Bug::CasOutsideLog => {
+                let found = lock(&self.machine).store.get(key);
+                match self.leader_term() {
+                    Some(term) if found != expected => {
+                        return self.inner.acknowledge(&command, Response::Mismatch { found }, term);
+                    }
+                    _ => {}
+                }
+                let put = Command { op: Op::Put { key, value: new }, ..command };
+                to_cas_reply(self.inner.write(put).await)
+            }
+            Op::Cas { .. } if self.bug == Bug::UnknownCasAcknowledged => match self.inner.write(command).await {
+                ClientReply::Unknown => {
+                    let term = self.raft.metrics().borrow().current_term;
+                    self.inner.acknowledge(&command, Response::Swapped, term)
+                }
+                known => known,
+            },
+            Op::Put { .. } | Op::Delete { .. } if self.bug == Bug::AcknowledgedBeforeCommit => {
+                tokio::select! {
+                    biased;
+                    reply = self.inner.write(command) => reply,
+                    term = self.wait_for_append(command) => self.inner.acknowledge(&command, Response::Done, term),
+                }
+            }
+            Op::Put { .. } | Op::Delete { .. } if self.bug == Bug::AcknowledgedByIndex => {
+                tokio::select! {
+                    biased;
+                    // The correct service reports a replaced entry as `Unknown`, which this pattern ignores.
+                    reply @ (ClientReply::Ok { .. } | ClientReply::Refused { .. }) = self.inner.write(command) => reply,
+                    Some(term) = self.wait_for_index_applied(command) => self.inner.acknowledge(&command, Response::Done, term),
+                    else => ClientReply::Unknown,
+                }
+            }
+            _ => self.inner.write(command).await,
+        }
+    }
+
+    /// Waits until `command` is appended and any entry at its index is applied. Returns the term in which this node
+    /// appended it.
+    async fn wait_for_index_applied(&self, command: Command) -> Option<u64> {
+        let term = self.wait_for_append(command).await;
+        let is_command = |entry: &&Entry| matches!(&entry.payload, EntryPayload::Normal(found) if found.request_id == command.request_id);
+        let index = lock(&self.disk).log.values().rev().find(is_command)?.log_id.index;
+        // Bug: another leader's entry may have replaced the command.
+        self.raft.wait(None).applied_index_at_least(Some(index), "write").await.ok()?;
+        Some(term)
+    }
+
+    /// Waits until this node is leader and has appended `command`. Returns the term.
+    async fn wait_for_append(&self, command: Command) -> u64 {
+        loop {
+            match self.leader_term() {
+                Some(term) if self.appended.contains(command.request_id) => return term,
+                _ => self.host.sleep(Duration::from_millis(1)).await,
+            }
+        }
+    }
+
+    /// Returns the current term if this node believes that it is leader.
+    fn leader_term(&self) -> Option<u64> {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow();
+        metrics.state.is_leader().then_some(metrics.current_term)
+    }
+
+    async fn read(&self, command: &Command, key: Key) -> ClientReply {
+        if self.bug == Bug::StaleLeaderCache {
+            return self.read_unconfirmed(self.cached_leader_term(), command, key);
+        }
+        if self.bug == Bug::ReadWithoutReadIndex {
+            return self.read_unconfirmed(self.leader_term(), command, key);
+        }
+        let uses_lease = self.bug == Bug::LeaseRead || self.bug == Bug::LeaseFromAnswer;
+        let requested_ns = self.host.local_ns();
+        let (until_ns, cached_term) = self.cached_leadership.get();
+        if uses_lease && requested_ns < until_ns && cached_term == self.leader_term() {
+            return self.inner.read_applied(command, key);
+        }
+        if let Err(hint) = self.confirm_leadership().await {
+            return ClientReply::Refused { hint };
+        }
+        if uses_lease {
+            // Bug: a lease that starts when the response arrives outlasts the followers' promise, which started when
+            // they received the request.
+            let from_ns = if self.bug == Bug::LeaseFromAnswer { self.host.local_ns() } else { requested_ns };
+            self.cached_leadership.set((from_ns + self.lease.as_nanos() as u64, self.leader_term()));
+        }
+        match self.values.get(key) {
+            Some(value) if self.bug == Bug::ValueCacheKept => {
+                let term = self.raft.metrics().borrow().current_term;
+                self.inner.acknowledge(command, Response::Value(value), term)
+            }
+            _ => self.inner.read_applied(command, key),
+        }
+    }
+
+    /// Confirms leadership with a majority and waits for the read index to be applied, unless the injected bug skips a
+    /// step. On failure, returns the leader hint as the error.
+    async fn confirm_leadership(&self) -> Result<(), Option<HostId>> {
+        let (waits_for_apply, waits_for_noop) = (self.bug != Bug::ReadNotAwaited, self.bug != Bug::ReadBeforeNoop);
+        if waits_for_apply && waits_for_noop {
+            return self.inner.confirm_leadership().await;
+        }
+        // Bug: at the start of its term, a leader may not know its predecessor's commit index.
+        let committed = lock(&self.disk).committed;
+        self.raft.get_read_log_id().await.map_err(|_| None)?;
+        if waits_for_apply {
+            self.raft
+                .wait(None)
+                .applied_index_at_least(committed.map(|committed| committed.index), "read")
+                .await
+                .map_err(|_| None)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the cached leader term, which may be up to two seconds old.
+    fn cached_leader_term(&self) -> Option<u64> {
+        let now_ns = self.host.local_ns();
+        let (until_ns, cached_term) = self.cached_leadership.get();
+        if now_ns < until_ns {
+            return cached_term;
+        }
+        let term = self.leader_term();
+        self.cached_leadership.set((now_ns + LEADER_CACHE_TTL.as_nanos() as u64, term));
+        term
+    }
+
+    /// Serves a read without confirmation if this node believes that it is leader.
+    fn read_unconfirmed(&self, leader_term: Option<u64>, command: &Command, key: Key) -> ClientReply {
+        if leader_term.is_some() {
+            return self.inner.read_applied(command, key);
+        }
+        let leader = self.raft.metrics().borrow().current_leader.map(host_id);
+        ClientReply::Refused { hint: leader.filter(|node| *node != self.host.id()) }
+    }
+}
+
+/// Converts the reply to an unconditional write into a successful compare-and-set reply.
+fn to_cas_reply(reply: ClientReply) -> ClientReply {
+    match reply {
+        ClientReply::Ok { outcome: Response::Done, acknowledged_by, term } => {
+            ClientReply::Ok { outcome: Response::Swapped, acknowledged_by, term }
+        }
+        other => other,
+    }
+}

@@ -1,0 +1,197 @@
+//! Injected bugs in the log storage.
+
+use crate::systems::injected_bugs::Bug;
+use crate::systems::injected_bugs::raft::stale_caches::{CachingLogReader, EntryCache, read_contiguous};
+use openraft::storage::{LogFlushed, LogState, RaftLogStorage};
+use openraft::{EntryPayload, LogId, Membership, OptionalSend, RaftLogReader, StorageIOError, Vote};
+use schism::host::{Host, lock};
+use schism::systems::raft::log_store::LogStore;
+use schism::systems::raft::state_types::{RaftDurableLog, RaftStateChange};
+use schism::systems::raft::type_config::{Entry, NodeId, StorageError, TypeConfig};
+use schism::systems::storage::state_types::LOGS_KEPT_AFTER_SNAPSHOT;
+use schism::systems::storage::write_queue::WriteQueue;
+use std::fmt::Debug;
+use std::ops::RangeBounds;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+/// The delay before an unsynced vote is written back, for [`Bug::VoteNotSynced`].
+const WRITEBACK_DELAY: Duration = Duration::from_secs(5);
+/// The flush timeout of an append, for [`Bug::FlushTimeoutIgnored`].
+const APPEND_FLUSH_TIMEOUT: Duration = Duration::from_millis(250);
+/// The flush timeout of a vote, for [`Bug::VoteTimeoutIgnored`].
+const VOTE_FLUSH_TIMEOUT: Duration = Duration::from_millis(150);
+/// The number of entries per log segment, for [`Bug::ClosedSegmentNotSynced`].
+const SEGMENT_ENTRIES: u64 = 64;
+/// The number of extra entries purged, for [`Bug::PurgePastSnapshot`].
+const EXTRA_PURGED_ENTRIES: u64 = 2 * LOGS_KEPT_AFTER_SNAPSHOT;
+
+/// Replaces a joint configuration with the new configuration alone, for [`Bug::OldMembersDropped`].
+fn leave_joint(entry: &mut Entry) {
+    if let EntryPayload::Membership(members) = &mut entry.payload
+        && let [_, new] = members.get_joint_config().as_slice()
+    {
+        // Bug: until a majority of the old members has this entry, they can elect their own leader.
+        *members = Membership::new(vec![new.clone()], ());
+    }
+}
+
+/// A log store with an injected bug.
+pub(crate) struct BuggyLogStore {
+    inner: LogStore,
+    host: Host,
+    disk: Arc<Mutex<RaftDurableLog>>,
+    queue: WriteQueue<RaftStateChange>,
+    cache: Option<EntryCache>,
+    /// Whether openraft is still recovering, which is the case until its first commit after startup.
+    is_starting: bool,
+    bug: Bug,
+}
+
+impl BuggyLogStore {
+    /// Wraps `inner`, which uses `disk` and `queue`, and injects `bug`.
+    pub(crate) fn new(
+        inner: LogStore,
+        host: Host,
+        disk: Arc<Mutex<RaftDurableLog>>,
+        queue: WriteQueue<RaftStateChange>,
+        bug: Bug,
+    ) -> BuggyLogStore {
+        let cache = (bug == Bug::LogCacheKept).then(EntryCache::default);
+        BuggyLogStore { inner, host, disk, queue, cache, is_starting: true, bug }
+    }
+}
+
+impl BuggyLogStore {
+    async fn save_vote_and_wait(&mut self, vote: &Vote<NodeId>) -> Result<(), StorageError> {
+        if self.bug == Bug::VoteRewrittenInPlace {
+            // Bug: the disk holds no vote until the next commit.
+            self.queue.push(RaftStateChange::Vote(Vote::default()));
+            self.queue.flushed().await.map_err(|error| StorageIOError::write_vote(&error))?;
+        }
+        self.inner.save_vote(vote).await
+    }
+
+    /// Returns `true` if the bug reports this append as durable before it is synced.
+    fn skips_sync(&self, entries: &[Entry]) -> bool {
+        let closes_segment = |entry: &Entry| entry.log_id.index % SEGMENT_ENTRIES == SEGMENT_ENTRIES - 1;
+        self.bug == Bug::AcknowledgedBeforeSync
+            || (self.bug == Bug::ClosedSegmentNotSynced && entries.iter().any(closes_segment))
+    }
+}
+
+impl RaftLogReader<TypeConfig> for BuggyLogStore {
+    async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
+        &mut self,
+        range: RB,
+    ) -> Result<Vec<Entry>, StorageError> {
+        let mut entries = read_contiguous(&mut self.inner, range).await?;
+        if self.is_starting && self.bug == Bug::AppendedMembersForgotten {
+            // Bug: a membership entry is in effect even if it is not known to be committed.
+            let changes = entries.iter_mut().filter(|entry| matches!(entry.payload, EntryPayload::Membership(_)));
+            changes.for_each(|entry| entry.payload = EntryPayload::Blank);
+        }
+        if self.is_starting && self.bug == Bug::OldMembersDropped {
+            let committed = lock(&self.disk).committed;
+            entries.iter_mut().filter(|entry| Some(entry.log_id) > committed).for_each(leave_joint);
+        }
+        Ok(entries)
+    }
+}
+
+impl RaftLogStorage<TypeConfig> for BuggyLogStore {
+    type LogReader = CachingLogReader;
+
+    async fn get_log_state(&mut self) -> Result<LogState<TypeConfig>, StorageError> {
+        self.inner.get_log_state().await
+    }
+
+    async fn get_log_reader(&mut self) -> CachingLogReader {
+        CachingLogReader::new(self.inner.get_log_reader().await, self.cache.clone())
+    }
+
+    async fn save_vote(&mut self, vote: &Vote<NodeId>) -> Result<(), StorageError> {
+        if self.bug == Bug::VoteNotSynced {
+            lock(&self.disk).vote = Some(*vote);
+            let (host, queue, vote) = (self.host.clone(), self.queue.clone(), *vote);
+            self.host.spawn(async move {
+                host.sleep(WRITEBACK_DELAY).await;
+                queue.push(RaftStateChange::Vote(vote));
+            });
+            return Ok(());
+        }
+        if self.bug != Bug::VoteTimeoutIgnored {
+            return self.save_vote_and_wait(vote).await;
+        }
+        // Bug: a timeout is treated as success, although the vote is only queued.
+        let host = self.host.clone();
+        tokio::select! {
+            biased;
+            saved = self.save_vote_and_wait(vote) => saved,
+            () = host.sleep(VOTE_FLUSH_TIMEOUT) => Ok(()),
+        }
+    }
+
+    async fn read_vote(&mut self) -> Result<Option<Vote<NodeId>>, StorageError> {
+        self.inner.read_vote().await
+    }
+
+    async fn save_committed(&mut self, committed: Option<LogId<NodeId>>) -> Result<(), StorageError> {
+        self.is_starting = false;
+        self.inner.save_committed(committed).await
+    }
+
+    async fn read_committed(&mut self) -> Result<Option<LogId<NodeId>>, StorageError> {
+        self.inner.read_committed().await
+    }
+
+    async fn append<I>(&mut self, entries: I, callback: LogFlushed<TypeConfig>) -> Result<(), StorageError>
+    where
+        I: IntoIterator<Item = Entry> + OptionalSend,
+        I::IntoIter: OptionalSend,
+    {
+        let entries: Vec<Entry> = entries.into_iter().collect();
+        let skips_sync = self.skips_sync(&entries);
+        if !skips_sync && self.bug != Bug::FlushTimeoutIgnored {
+            return self.inner.append(entries, callback).await;
+        }
+        self.queue.push(RaftStateChange::Append(entries.clone()));
+        lock(&self.disk).log.extend(entries.into_iter().map(|entry| (entry.log_id.index, entry)));
+        if !skips_sync {
+            let (host, queue) = (self.host.clone(), self.queue.clone());
+            self.host.spawn(async move {
+                // Bug: a timeout is treated as success.
+                let result = tokio::select! {
+                    biased;
+                    flushed = queue.flushed() => flushed,
+                    () = host.sleep(APPEND_FLUSH_TIMEOUT) => Ok(()),
+                };
+                callback.log_io_completed(result);
+            });
+            return Ok(());
+        }
+        // Bug: the entries are reported as durable before the flush completes, or without any flush.
+        if self.bug == Bug::AcknowledgedBeforeSync {
+            self.queue.flush(|_| ());
+        }
+        callback.log_io_completed(Ok(()));
+        Ok(())
+    }
+
+    async fn truncate(&mut self, log_id: LogId<NodeId>) -> Result<(), StorageError> {
+        if self.bug != Bug::TruncationLost {
+            return self.inner.truncate(log_id).await;
+        }
+        lock(&self.disk).log.split_off(&log_id.index);
+        Ok(())
+    }
+
+    async fn purge(&mut self, log_id: LogId<NodeId>) -> Result<(), StorageError> {
+        self.inner.purge(log_id).await?;
+        if self.bug == Bug::PurgePastSnapshot {
+            let mut disk = lock(&self.disk);
+            disk.log = disk.log.split_off(&(log_id.index + 1 + EXTRA_PURGED_ENTRIES));
+        }
+        Ok(())
+    }
+}

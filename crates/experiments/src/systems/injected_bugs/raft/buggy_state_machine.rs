@@ -1,0 +1,338 @@
+//! Injected bugs in the state machine and its snapshots.
+
+use crate::systems::injected_bugs::Bug;
+use crate::systems::injected_bugs::raft::stale_caches::ValueCache;
+use openraft::storage::RaftStateMachine;
+use openraft::{
+    EmptyNode, EntryPayload, LogId, Membership, OptionalSend, RaftSnapshotBuilder, Snapshot, SnapshotMeta,
+    StorageIOError, StoredMembership, Vote,
+};
+use schism::host::{Host, lock};
+use schism::kv::{ApplyResult, Command, Key, KvStore, Op, Response, Value};
+use schism::systems::raft::node::RaftClusterConfig;
+use schism::systems::raft::state_machine::KvStateMachine;
+use schism::systems::raft::state_types::{
+    RaftAppliedState, RaftApplyEffects, RaftDurableLog, RaftStateChange, StoredSnapshot,
+};
+use schism::systems::raft::type_config::{Entry, NodeId, StorageError, TypeConfig};
+use schism::systems::storage::write_queue::WriteQueue;
+use std::collections::BTreeMap;
+use std::io::Cursor;
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll};
+
+/// The idle time after which a replica expires a session, for [`Bug::SessionsExpireByClock`].
+const SESSION_IDLE_TIMEOUT_NS: u64 = 1_000_000_000;
+/// The maximum number of sessions, for [`Bug::SessionsCapped`].
+const MAX_SESSIONS: usize = 8;
+
+/// A state machine with an injected bug.
+#[derive(Clone)]
+pub(crate) struct BuggyStateMachine {
+    inner: KvStateMachine,
+    host: Host,
+    disk: Arc<Mutex<RaftDurableLog>>,
+    queue: WriteQueue<RaftStateChange>,
+    initial_membership: StoredMembership<NodeId, EmptyNode>,
+    /// The time at which each session was last used, by this node's clock.
+    last_used_ns: Arc<Mutex<BTreeMap<u64, u64>>>,
+    value_cache: ValueCache,
+    bug: Bug,
+}
+
+fn initial_membership(cluster_config: &RaftClusterConfig) -> StoredMembership<NodeId, EmptyNode> {
+    let voters = cluster_config.members.keys().copied().collect();
+    StoredMembership::new(None, Membership::new(vec![voters], None))
+}
+
+/// Applies recovery bugs to the state loaded from disk.
+///
+/// * [`Bug::OldSnapshotRestored`] restores the data of the last snapshot.
+/// * [`Bug::AppliedFromCommit`] marks unapplied entries as applied.
+/// * [`Bug::MembershipNotSaved`] restores the initial membership.
+/// * [`Bug::SessionsLostAtRestart`] drops the sessions.
+pub(crate) fn recover(
+    mut machine: RaftAppliedState,
+    disk: &RaftDurableLog,
+    cluster_config: &RaftClusterConfig,
+    bug: Bug,
+) -> RaftAppliedState {
+    if bug == Bug::OldSnapshotRestored
+        && let Some(Ok(restored)) = disk.snapshot.as_ref().map(StoredSnapshot::decode_state)
+    {
+        machine.store = restored.store;
+    }
+    if bug == Bug::AppliedFromCommit {
+        machine.applied = machine.applied.max(disk.committed);
+    }
+    if bug == Bug::MembershipNotSaved && machine.applied.is_some() {
+        machine.membership = initial_membership(cluster_config);
+    }
+    if bug == Bug::SessionsLostAtRestart {
+        machine.store = KvStore::from_parts(machine.store.values().clone(), BTreeMap::new());
+    }
+    machine
+}
+
+/// Applies an entry, evaluating a compare-and-set against the values in `before`, for [`Bug::BatchComparesBefore`].
+fn apply_with_stale_compare(
+    machine: &mut RaftAppliedState,
+    entry: Entry,
+    before: &BTreeMap<Key, Value>,
+    effects: &mut RaftApplyEffects,
+) -> Option<ApplyResult> {
+    let EntryPayload::Normal(Command { op: Op::Cas { key, .. }, .. }) = entry.payload else {
+        return machine.apply(entry, effects);
+    };
+    let current = machine.store.get(key);
+    set_value(&mut machine.store, key, before.get(&key).copied());
+    let applied = machine.apply(entry, effects);
+    if applied != Some(ApplyResult::Fresh(Response::Swapped)) {
+        set_value(&mut machine.store, key, current);
+        effects.values.push((key, current));
+    }
+    applied
+}
+
+fn set_value(store: &mut KvStore, key: Key, value: Option<Value>) {
+    let mut values = store.values().clone();
+    match value {
+        Some(value) => values.insert(key, value),
+        None => values.remove(&key),
+    };
+    *store = KvStore::from_parts(values, store.sessions().clone());
+}
+
+impl BuggyStateMachine {
+    /// Wraps `inner`, which uses `disk` and `queue`, and injects `bug`.
+    pub(crate) fn new(
+        inner: KvStateMachine,
+        host: Host,
+        (disk, queue): (Arc<Mutex<RaftDurableLog>>, WriteQueue<RaftStateChange>),
+        cluster_config: &RaftClusterConfig,
+        bug: Bug,
+    ) -> BuggyStateMachine {
+        let (last_used_ns, value_cache) = (Arc::default(), ValueCache::default());
+        BuggyStateMachine {
+            inner,
+            host,
+            disk,
+            queue,
+            initial_membership: initial_membership(cluster_config),
+            last_used_ns,
+            value_cache,
+            bug,
+        }
+    }
+
+    /// Returns a handle to the value cache.
+    pub(crate) fn value_cache(&self) -> ValueCache {
+        self.value_cache.clone()
+    }
+
+    /// Returns `true` if the injected bug drops `session` before its next command is applied.
+    fn should_drop_session(&self, session: u64) -> bool {
+        if self.bug != Bug::SessionsExpireByClock {
+            return self.bug == Bug::RetryAppliedAgain;
+        }
+        let now_ns = self.host.local_ns();
+        let used_ns = lock(&self.last_used_ns).insert(session, now_ns);
+        let is_expired = used_ns.is_some_and(|used_ns| now_ns.saturating_sub(used_ns) > SESSION_IDLE_TIMEOUT_NS);
+        is_expired || self.bug == Bug::RetryAppliedAgain
+    }
+
+    /// Applies committed entries, injecting the session and compare-and-set bugs.
+    fn apply_committed(&self, entries: impl IntoIterator<Item = Entry>) -> Vec<Option<ApplyResult>> {
+        let machine = self.inner.shared_state();
+        let mut machine = lock(&machine);
+        let mut effects = RaftApplyEffects::default();
+        let before = (self.bug == Bug::BatchComparesBefore).then(|| machine.store.values().clone());
+        let apply = |entry: Entry| {
+            if let EntryPayload::Normal(command) = &entry.payload
+                && self.should_drop_session(command.request_id.session)
+            {
+                let mut sessions = machine.store.sessions().clone();
+                sessions.remove(&command.request_id.session);
+                machine.store = KvStore::from_parts(machine.store.values().clone(), sessions);
+            }
+            let applied = match &before {
+                Some(before) => apply_with_stale_compare(&mut machine, entry, before, &mut effects),
+                None => machine.apply(entry, &mut effects),
+            };
+            let oldest = |sessions: &BTreeMap<u64, _>| sessions.keys().next().copied();
+            if self.bug == Bug::SessionsCapped && machine.store.sessions().len() > MAX_SESSIONS {
+                let mut sessions = machine.store.sessions().clone();
+                oldest(&sessions).map(|session| sessions.remove(&session));
+                machine.store = KvStore::from_parts(machine.store.values().clone(), sessions);
+            }
+            match applied {
+                // Bug: a duplicate is reported as successful regardless of its stored result.
+                Some(ApplyResult::Repeated(Response::Mismatch { .. })) if self.bug == Bug::FailedRetrySucceeds => {
+                    Some(ApplyResult::Repeated(Response::Swapped))
+                }
+                applied => applied,
+            }
+        };
+        let results = entries.into_iter().map(apply).collect();
+        self.value_cache.update(&effects.values);
+        self.inner.buffer_effects(effects);
+        results
+    }
+
+    /// Builds a snapshot, injecting the bugs that omit or alter part of the state.
+    fn snapshot(&self) -> Result<StoredSnapshot, postcard::Error> {
+        let mut machine = lock(&self.inner.shared_state()).clone();
+        if self.bug == Bug::SnapshotWithoutSessions {
+            machine.store = KvStore::from_parts(machine.store.values().clone(), BTreeMap::new());
+        }
+        if self.bug == Bug::MembershipNotSaved && machine.applied.is_some() {
+            machine.membership = self.initial_membership.clone();
+        }
+        if self.bug == Bug::SnapshotOfNewestMembers {
+            let members = |entry: &Entry| match &entry.payload {
+                EntryPayload::Membership(members) => Some(StoredMembership::new(Some(entry.log_id), members.clone())),
+                _ => None,
+            };
+            let newest = lock(&self.disk).log.values().rev().find_map(members);
+            machine.membership = newest.unwrap_or(machine.membership);
+        }
+        machine.snapshot()
+    }
+}
+
+impl BuggyStateMachine {
+    /// Erases the disk, for [`Bug::InstallClearsFirst`]. A crash before the next commit, which writes the snapshot,
+    /// loses all state.
+    async fn clear(&self, meta: &SnapshotMeta<NodeId, EmptyNode>) -> Result<(), StorageError> {
+        let start = LogId::default();
+        let blank = RaftAppliedState {
+            applied: Some(start),
+            membership: self.initial_membership.clone(),
+            ..RaftAppliedState::default()
+        };
+        let empty_snapshot = blank.snapshot().map_err(|error| StorageIOError::write_snapshot(None, &error))?;
+        let log = [
+            RaftStateChange::Truncate(0),
+            RaftStateChange::Purge(start),
+            RaftStateChange::Committed(None),
+            RaftStateChange::Vote(Vote::default()),
+        ];
+        let state = [RaftStateChange::ReplaceState(Box::new(blank)), RaftStateChange::Snapshot(empty_snapshot)];
+        self.inner.write_snapshot_changes(meta, log.into_iter().chain(state)).await?;
+        // Queue the vote and log again for the next commit.
+        let disk = lock(&self.disk);
+        disk.vote.into_iter().for_each(|vote| self.queue.push(RaftStateChange::Vote(vote)));
+        disk.purged.into_iter().for_each(|purged| self.queue.push(RaftStateChange::Purge(purged)));
+        self.queue.push(RaftStateChange::Committed(disk.committed));
+        self.queue.push(RaftStateChange::Append(disk.log.values().cloned().collect()));
+        Ok(())
+    }
+
+    /// Replaces the state with a snapshot. With [`Bug::SnapshotMerged`], keys missing from the snapshot keep their old
+    /// values.
+    async fn install(
+        &self,
+        meta: &SnapshotMeta<NodeId, EmptyNode>,
+        snapshot: Box<Cursor<Vec<u8>>>,
+    ) -> Result<(), StorageError> {
+        let snapshot = StoredSnapshot { meta: meta.clone(), data: snapshot.into_inner() };
+        let machine = snapshot.decode_state();
+        let mut machine = machine.map_err(|error| StorageIOError::read_snapshot(Some(meta.signature()), &error))?;
+        if self.bug == Bug::SnapshotMerged {
+            let mut values = lock(&self.inner.shared_state()).store.values().clone();
+            values.extend(machine.store.values());
+            machine.store = KvStore::from_parts(values, machine.store.sessions().clone());
+        }
+        self.inner.replace_state(machine, snapshot).await
+    }
+}
+
+impl RaftSnapshotBuilder<TypeConfig> for BuggyStateMachine {
+    async fn build_snapshot(&mut self) -> Result<Snapshot<TypeConfig>, StorageError> {
+        let snapshot = self.snapshot();
+        let mut snapshot = snapshot.map_err(|error| StorageIOError::write_snapshot(None, &error))?;
+        if self.bug == Bug::SnapshotBehindItsLabel {
+            let meta = snapshot.meta.clone();
+            self.inner.write_snapshot_changes(&meta, [RaftStateChange::Snapshot(snapshot.clone())]).await?;
+            let machine = self.inner.shared_state();
+            let machine = lock(&machine);
+            snapshot.meta.last_log_id = machine.applied;
+            snapshot.meta.last_membership = machine.membership.clone();
+        }
+        if self.bug == Bug::OlderSnapshotKept {
+            // Bug: after this write, the snapshot becomes current even if a newer one was installed meanwhile.
+            self.inner.write_snapshot_changes(&snapshot.meta, []).await?;
+        }
+        self.inner.save_snapshot(snapshot.clone()).await?;
+        Ok(snapshot.into())
+    }
+}
+
+impl RaftStateMachine<TypeConfig> for BuggyStateMachine {
+    type SnapshotBuilder = BuggyStateMachine;
+
+    async fn applied_state(
+        &mut self,
+    ) -> Result<(Option<LogId<NodeId>>, StoredMembership<NodeId, EmptyNode>), StorageError> {
+        self.inner.applied_state().await
+    }
+
+    async fn apply<I>(&mut self, entries: I) -> Result<Vec<Option<ApplyResult>>, StorageError>
+    where
+        I: IntoIterator<Item = Entry> + OptionalSend,
+        I::IntoIter: OptionalSend,
+    {
+        let entries: Vec<Entry> = entries.into_iter().collect();
+        if self.bug == Bug::AppliedIndexFirst {
+            // Bug: the applied index is committed to disk before the changes that it covers.
+            let last_applied = entries.last().map(|entry| entry.log_id);
+            self.queue.push(RaftStateChange::Apply(RaftApplyEffects { last_applied, ..RaftApplyEffects::default() }));
+        }
+        Ok(self.apply_committed(entries))
+    }
+
+    async fn get_snapshot_builder(&mut self) -> BuggyStateMachine {
+        self.clone()
+    }
+
+    async fn begin_receiving_snapshot(&mut self) -> Result<Box<Cursor<Vec<u8>>>, StorageError> {
+        self.inner.begin_receiving_snapshot().await
+    }
+
+    async fn install_snapshot(
+        &mut self,
+        meta: &SnapshotMeta<NodeId, EmptyNode>,
+        snapshot: Box<Cursor<Vec<u8>>>,
+    ) -> Result<(), StorageError> {
+        if self.bug == Bug::InstallClearsFirst {
+            self.clear(meta).await?;
+        }
+        if self.bug == Bug::FailedInstallTaken {
+            if let Err(error) = self.install(meta, snapshot).await {
+                tracing::warn!("cannot install snapshot: {error}");
+            }
+            return Ok(());
+        }
+        if self.bug == Bug::OldWritesOverSnapshot {
+            let older = self.inner.take_effects();
+            self.install(meta, snapshot).await?;
+            // Bug: these changes are written with the next entries and overwrite the snapshot's newer values.
+            self.inner.buffer_effects(RaftApplyEffects { last_applied: None, ..older });
+            return Ok(());
+        }
+        let mut install = std::pin::pin!(self.install(meta, snapshot));
+        if self.bug != Bug::InstallNotSynced {
+            return install.await;
+        }
+        // Bug: the write is not awaited. A single poll replaces the in-memory state but does not wait for the disk.
+        let poll_once = |context: &mut Context<'_>| match install.as_mut().poll(context) {
+            Poll::Ready(done) => Poll::Ready(done),
+            Poll::Pending => Poll::Ready(Ok(())),
+        };
+        std::future::poll_fn(poll_once).await
+    }
+
+    async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<TypeConfig>>, StorageError> {
+        self.inner.get_current_snapshot().await
+    }
+}

@@ -1,0 +1,205 @@
+//! The wire format of the FUSE protocol, version 7 (`include/uapi/linux/fuse.h`).
+//!
+//! The `fuser` crate cannot replace this module, because a simulation's disk is served inside the process that uses it.
+//! As of 0.21, `fuser`'s event loop logs every request through the global `log` logger, which belongs to the service
+//! under test. A service that logs to its own disk at debug level holds the logger's lock while it waits for that loop,
+//! and both threads block forever.
+
+use crate::file_system::{FileStat, InodeId};
+use schism_disk::sparse_content::PAGE_SIZE;
+
+/// The size of a request header, in bytes.
+const REQUEST_HEADER_LEN: usize = 40;
+/// The size of the header that precedes the data in a write request's body, in bytes.
+pub(crate) const WRITE_HEADER_LEN: u32 = 40;
+/// The size of a reply header, in bytes.
+const REPLY_HEADER_LEN: usize = 16;
+/// The time for which the kernel may cache a reply, in seconds. Effectively infinite, since all changes go through the
+/// kernel.
+const CACHE_TTL_S: u64 = 1 << 30;
+
+macro_rules! operations {
+    ($($name:ident = $code:literal),* $(,)?) => {
+        /// A FUSE opcode.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+        pub(crate) enum Operation { $($name),*, Unknown }
+
+        impl From<u32> for Operation {
+            fn from(code: u32) -> Operation {
+                match code { $($code => Operation::$name,)* _ => Operation::Unknown }
+            }
+        }
+    };
+}
+
+operations! {
+    Lookup = 1, Forget = 2, GetAttr = 3, SetAttr = 4, ReadLink = 5, SymLink = 6, MkNod = 8, MkDir = 9, Unlink = 10, RmDir = 11,
+    Rename = 12, Link = 13, Open = 14, Read = 15, Write = 16, StatFs = 17, Release = 18, FSync = 20, Init = 26, OpenDir = 27,
+    ReadDir = 28, ReleaseDir = 29, FSyncDir = 30, Create = 35, Interrupt = 36, Destroy = 38, BatchForget = 42, FAllocate = 43,
+    Rename2 = 45, LSeek = 46,
+}
+
+impl Operation {
+    /// Returns `true` if the operation may modify the file system.
+    pub(crate) fn may_modify(self) -> bool {
+        use Operation::{BatchForget, Forget, GetAttr, LSeek, Lookup, Open, OpenDir, Read, ReadDir, ReadLink};
+        use Operation::{ReleaseDir, StatFs};
+        !matches!(
+            self,
+            BatchForget
+                | Forget
+                | GetAttr
+                | LSeek
+                | Lookup
+                | Open
+                | OpenDir
+                | Read
+                | ReadDir
+                | ReadLink
+                | ReleaseDir
+                | StatFs
+        )
+    }
+}
+
+/// A FUSE request, with a cursor into its body.
+pub(crate) struct FuseRequest<'a> {
+    /// The opcode.
+    pub operation: Operation,
+    /// The request's unique ID.
+    pub unique: u64,
+    /// The inode that the request refers to.
+    pub id: InodeId,
+    /// The caller's user ID.
+    pub user: u32,
+    /// The caller's group ID.
+    pub group: u32,
+    /// The caller's thread ID, or 0 for the kernel.
+    pub thread: u32,
+    rest: &'a [u8],
+}
+
+impl<'a> FuseRequest<'a> {
+    /// Parses the header of a request.
+    ///
+    /// # Panics
+    /// Panics if `bytes` is truncated, as do the methods that read the body.
+    pub(crate) fn new(bytes: &'a [u8]) -> FuseRequest<'a> {
+        let (header, rest) = bytes.split_at(REQUEST_HEADER_LEN);
+        let unknown = Operation::Unknown;
+        let mut header =
+            FuseRequest { operation: unknown, unique: 0, id: 0, user: 0, group: 0, thread: 0, rest: &header[4..] };
+        let operation = header.read_u32().into();
+        let (unique, id, user, group, thread) =
+            (header.read_u64(), header.read_u64(), header.read_u32(), header.read_u32(), header.read_u32());
+        FuseRequest { operation, unique, id, user, group, thread, rest }
+    }
+
+    fn take<const N: usize>(&mut self) -> [u8; N] {
+        let (first, rest) = self.rest.split_first_chunk().expect("the kernel should send complete requests");
+        self.rest = rest;
+        *first
+    }
+
+    /// Reads a `read_u32`.
+    pub(crate) fn read_u32(&mut self) -> u32 {
+        u32::from_ne_bytes(self.take())
+    }
+
+    /// Reads a `read_u64`.
+    pub(crate) fn read_u64(&mut self) -> u64 {
+        u64::from_ne_bytes(self.take())
+    }
+
+    /// Reads a NUL-terminated name.
+    pub(crate) fn read_name(&mut self) -> &'a [u8] {
+        let end = self.rest.iter().position(|byte| *byte == 0).expect("names should be NUL-terminated");
+        let name = &self.rest[..end];
+        self.rest = &self.rest[end + 1..];
+        name
+    }
+
+    /// Returns `true` if this is a write-back of a shared memory mapping.
+    pub(crate) fn is_write_back(&self) -> bool {
+        self.operation == Operation::Write && self.rest[20] & 1 != 0
+    }
+
+    /// Returns the unread part of the body.
+    pub(crate) fn rest(&self) -> &'a [u8] {
+        self.rest
+    }
+}
+
+/// A buffer for building a FUSE reply.
+pub(crate) struct FuseReply(pub Vec<u8>);
+
+impl FuseReply {
+    /// Starts a new reply with an empty body.
+    pub(crate) fn reset(&mut self) {
+        self.0.clear();
+        self.0.resize(REPLY_HEADER_LEN, 0);
+    }
+
+    /// Fills in the header and returns the reply to request `unique`. `error` is an `errno` value, or 0 for success. An
+    /// error reply has no body.
+    pub(crate) fn finish(&mut self, unique: u64, error: i32) -> &[u8] {
+        if error != 0 {
+            self.0.truncate(REPLY_HEADER_LEN);
+        }
+        let length = self.0.len() as u32;
+        self.0[..4].copy_from_slice(&length.to_ne_bytes());
+        self.0[4..8].copy_from_slice(&(-error).to_ne_bytes());
+        self.0[8..REPLY_HEADER_LEN].copy_from_slice(&unique.to_ne_bytes());
+        &self.0
+    }
+
+    /// Appends `read_u64` values.
+    pub(crate) fn push_u64s(&mut self, numbers: &[u64]) {
+        numbers.iter().for_each(|number| self.0.extend(number.to_ne_bytes()));
+    }
+
+    /// Appends `read_u32` values.
+    pub(crate) fn push_u32s(&mut self, numbers: &[u32]) {
+        numbers.iter().for_each(|number| self.0.extend(number.to_ne_bytes()));
+    }
+
+    /// Appends a file's attributes and their cache lifetime.
+    pub(crate) fn push_stat(&mut self, stat: &FileStat) {
+        self.push_u64s(&[CACHE_TTL_S, 0]);
+        self.push_attributes(stat);
+    }
+
+    /// Appends the result of a lookup and its cache lifetime. `None` is a negative entry.
+    pub(crate) fn push_entry(&mut self, stat: Option<&FileStat>) {
+        self.push_u64s(&[stat.map_or(0, |stat| stat.id), 0, CACHE_TTL_S, CACHE_TTL_S, 0]);
+        match stat {
+            Some(stat) => self.push_attributes(stat),
+            None => self.0.resize(self.0.len() + 88, 0),
+        }
+    }
+
+    fn push_attributes(&mut self, stat: &FileStat) {
+        let FileStat { id, meta, length, pages, links } = stat;
+        let times = [meta.accessed, meta.modified, meta.changed];
+        let [seconds, nanoseconds] = [times.map(|t| t / 1_000_000_000), times.map(|t| t % 1_000_000_000)];
+        self.push_u64s(&[*id, *length, pages * PAGE_SIZE / 512]);
+        self.push_u64s(&seconds);
+        self.push_u32s(&nanoseconds.map(|t| t as u32));
+        self.push_u32s(&[meta.mode, *links, meta.user, meta.group, meta.device, PAGE_SIZE as u32, 0]);
+    }
+
+    /// Appends a directory entry and returns `true`, unless the body would exceed `max_bytes`. `next` is the offset of
+    /// the following entry.
+    pub(crate) fn push_dir_entry(&mut self, id: InodeId, next: u64, mode: u32, name: &[u8], max_bytes: usize) -> bool {
+        let length = (24 + name.len()).next_multiple_of(8);
+        if self.0.len() + length > REPLY_HEADER_LEN + max_bytes {
+            return false;
+        }
+        let end = self.0.len() + length;
+        self.push_u64s(&[id, next]);
+        self.push_u32s(&[name.len() as u32, mode >> 12]);
+        self.0.extend(name);
+        self.0.resize(end, 0);
+        true
+    }
+}

@@ -1,0 +1,108 @@
+//! A directory that can roll back to its durable entries.
+
+use schism_disk::crash_model::DurableHorizon;
+use schism_disk::keyed_random::keyed_random;
+use std::collections::{BTreeMap, VecDeque};
+
+/// An inode number. The root is 1, and numbers are never reused.
+pub type InodeId = u64;
+/// The name of a directory entry, in any encoding.
+pub type FileName = Vec<u8>;
+
+/// The entries of a directory, with an undo log of unsynced changes.
+#[derive(Default)]
+pub struct SimDirectory {
+    entries: BTreeMap<FileName, InodeId>,
+    unsynced: VecDeque<EntryChange>,
+    /// The parent directory.
+    pub parent: InodeId,
+}
+
+/// An unsynced change to one entry.
+struct EntryChange {
+    name: FileName,
+    before: Option<InodeId>,
+    time: u64,
+    journal_time: u64,
+}
+
+impl SimDirectory {
+    /// Creates an empty directory with the given parent.
+    pub fn new(parent: InodeId) -> SimDirectory {
+        SimDirectory { parent, ..SimDirectory::default() }
+    }
+
+    /// Returns the inode that `name` refers to.
+    pub fn get(&self, name: &[u8]) -> Option<InodeId> {
+        self.entries.get(name).copied()
+    }
+
+    /// Returns all entries, sorted by name.
+    pub fn entries(&self) -> impl Iterator<Item = (&FileName, InodeId)> {
+        self.entries.iter().map(|(name, id)| (name, *id))
+    }
+
+    /// Returns `true` if the directory has no entries.
+    pub fn is_empty(&self) -> bool {
+        self.entries.is_empty()
+    }
+
+    /// Returns `true` if a power loss now would lose changes.
+    pub fn is_dirty(&self, durable_up_to: &DurableHorizon) -> bool {
+        self.unsynced.iter().any(|change| !durable_up_to.is_durable(change.time, change.journal_time))
+    }
+
+    /// Points `name` at an inode, or removes the entry, and records the change as unsynced.
+    pub fn set_entry(&mut self, name: &[u8], to: Option<InodeId>, time: u64, journal_time: u64) {
+        let before = self.replace_entry(name, to);
+        self.unsynced.push_back(EntryChange { name: name.to_vec(), before, time, journal_time });
+    }
+
+    fn replace_entry(&mut self, name: &[u8], to: Option<InodeId>) -> Option<InodeId> {
+        match to {
+            Some(id) => self.entries.insert(name.to_vec(), id),
+            None => self.entries.remove(name),
+        }
+    }
+
+    /// Removes the entry of a subdirectory that is also linked elsewhere, without recording a change.
+    pub fn remove_duplicate(&mut self, name: &[u8]) {
+        self.entries.remove(name);
+    }
+
+    /// Discards the undo records of changes that have become durable. Returns the inodes that those changes unlinked.
+    pub fn discard_durable_undo(&mut self, durable_up_to: &DurableHorizon) -> Vec<InodeId> {
+        let durable = self
+            .unsynced
+            .iter()
+            .take_while(|change| durable_up_to.is_durable(change.time, change.journal_time))
+            .count();
+        self.unsynced.drain(..durable).filter_map(|change| change.before).collect()
+    }
+
+    /// Makes all changes durable. Returns the inodes that those changes unlinked.
+    pub fn sync(&mut self) -> Vec<InodeId> {
+        self.unsynced.drain(..).filter_map(|change| change.before).collect()
+    }
+
+    /// Simulates a power loss and returns the number of lost changes. If writes tear, `torn` is the seed that selects
+    /// the surviving changes.
+    pub fn lose_power(&mut self, durable_up_to: &DurableHorizon, torn: Option<u64>) -> u64 {
+        let mut surviving = Vec::new();
+        let mut lost = 0;
+        while let Some(EntryChange { name, before, time, journal_time }) = self.unsynced.pop_back() {
+            let current = self.replace_entry(&name, before);
+            // Key the choice by time, so that both halves of a rename survive or are lost together.
+            let survives_by_chance =
+                !durable_up_to.is_ordered && torn.is_some_and(|seed| keyed_random(seed, time) & 1 == 0);
+            match survives_by_chance || durable_up_to.is_durable(time, journal_time) {
+                true => surviving.push((name, current)),
+                false => lost += 1,
+            }
+        }
+        for (name, to) in surviving.into_iter().rev() {
+            self.replace_entry(&name, to);
+        }
+        lost
+    }
+}

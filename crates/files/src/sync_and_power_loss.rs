@@ -1,0 +1,206 @@
+//! Syncs and simulated power loss for the in-memory file system.
+
+use super::file_system::{Inode, InodeId, InodeKind, ROOT_INODE, SimFileSystem};
+use nix::errno::Errno;
+use schism_disk::crash_model::{CrashModel, DurableHorizon};
+use schism_disk::faults::IoOutcome;
+use schism_disk::keyed_random::{keyed_random, scale_below};
+use std::collections::BTreeSet;
+
+/// The number of changes that a power loss discarded.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct LostChanges {
+    /// The number of writes and other file changes that were lost completely or partially.
+    pub writes: u64,
+    /// The number of directory entry changes that were lost.
+    pub dir_entries: u64,
+}
+
+impl SimFileSystem {
+    pub(super) fn durable_horizon(&self) -> DurableHorizon {
+        self.crash_model.durable_horizon(self.journal_committed, self.now)
+    }
+
+    /// Makes a file or directory durable. With `data_only`, behaves like `fdatasync` and may skip metadata that reads
+    /// do not need.
+    ///
+    /// # Errors
+    /// Returns an error, without syncing, if the inode does not exist or if the disk fails or loses power.
+    pub fn sync(&mut self, id: InodeId, data_only: bool) -> Result<(), Errno> {
+        self.check_writable()?;
+        self.syncs += 1;
+        match self.counter.record(None) {
+            IoOutcome::PowerLost => return Err(self.power_off()),
+            IoOutcome::Failed => return Err(self.inject_failure(Errno::EIO)),
+            IoOutcome::Done if self.faults.loses_syncs => return Ok(()),
+            IoOutcome::Done => {}
+        }
+        let (committed, crash_model) = (self.journal_committed, self.crash_model);
+        let node = self.inode(id)?;
+        let mut needs_journal = node.last_change > committed;
+        let mut released = Vec::new();
+        match &mut node.kind {
+            InodeKind::File(file) => {
+                needs_journal &= !data_only || file.resized_at > committed;
+                let before = file.page_count();
+                let synced = file.sync();
+                let freed = before - file.page_count();
+                self.synced_changes += synced;
+                self.pages -= freed;
+            }
+            InodeKind::Directory(dir) if crash_model == CrashModel::Posix => {
+                released = dir.sync();
+                self.dirty_dirs.remove(&id);
+            }
+            _ => {}
+        }
+        released.into_iter().for_each(|id| self.release_inode(id, 1));
+        if needs_journal && crash_model == CrashModel::Ext4 {
+            self.journal_committed = self.now;
+            self.discard_durable_undo();
+        }
+        Ok(())
+    }
+
+    /// Makes everything durable, regardless of active faults.
+    pub fn sync_all(&mut self) {
+        self.sync_directories();
+        for node in self.inodes.values_mut() {
+            if let InodeKind::File(file) = &mut node.kind {
+                let pages = file.page_count();
+                file.sync();
+                self.pages -= pages - file.page_count();
+            }
+        }
+    }
+
+    /// Makes all directory entries durable, which frees the space of unlinked files. A kernel does the same before it
+    /// reports a full disk.
+    pub(super) fn sync_directories(&mut self) {
+        self.journal_committed = self.now;
+        for id in std::mem::take(&mut self.dirty_dirs) {
+            if let Some(InodeKind::Directory(dir)) = self.inodes.get_mut(&id).map(|node| &mut node.kind) {
+                dir.sync().into_iter().for_each(|id| self.release_inode(id, 1));
+            }
+        }
+    }
+
+    /// Discards the directories' undo records for changes that the journal has committed.
+    fn discard_durable_undo(&mut self) {
+        let durable_up_to = self.durable_horizon();
+        for id in std::mem::take(&mut self.dirty_dirs) {
+            let Some(InodeKind::Directory(dir)) = self.inodes.get_mut(&id).map(|node| &mut node.kind) else { continue };
+            let released = dir.discard_durable_undo(&durable_up_to);
+            if dir.is_dirty(&durable_up_to) {
+                self.dirty_dirs.insert(id);
+            }
+            released.into_iter().for_each(|id| self.release_inode(id, 1));
+        }
+    }
+
+    /// Returns `true` if the disk is powered off.
+    pub fn is_powered_off(&self) -> bool {
+        self.is_off
+    }
+
+    /// Returns `true` if a power loss now would lose any change.
+    pub fn is_dirty(&self) -> bool {
+        let durable_up_to = self.durable_horizon();
+        let is_dirty = |node: &Inode| match &node.kind {
+            InodeKind::File(file) => file.is_dirty(&durable_up_to),
+            InodeKind::Directory(dir) => dir.is_dirty(&durable_up_to),
+            _ => false,
+        };
+        self.inodes.values().any(is_dirty)
+    }
+
+    /// Switches the power on or off without discarding data. All changes fail while the power is off.
+    pub fn set_power(&mut self, is_on: bool) {
+        self.is_off = !is_on;
+    }
+
+    pub(super) fn power_off(&mut self) -> Errno {
+        self.is_off = true;
+        Errno::EIO
+    }
+
+    /// Simulates a power loss, if one is not already in progress, and restores the power. Only durable data remains,
+    /// and all open files are closed. If writes tear, `seed` selects the unsynced data that survives.
+    pub fn lose_power(&mut self, seed: u64) -> LostChanges {
+        let torn = self.faults.torn.then_some(seed);
+        let mut durable_up_to = self.durable_horizon();
+        if let (Some(seed), CrashModel::Ext4) = (torn, self.crash_model) {
+            durable_up_to = durable_up_to.with_torn_journal(seed, self.now);
+        }
+        let mut lost = LostChanges::default();
+        for (id, node) in &mut self.inodes {
+            match &mut node.kind {
+                InodeKind::File(file) => {
+                    lost.writes += file.lose_power(&durable_up_to, torn.map(|seed| keyed_random(seed, *id)))
+                }
+                InodeKind::Directory(dir) => lost.dir_entries += dir.lose_power(&durable_up_to, torn),
+                _ => {}
+            }
+            (node.link_count, node.subdir_count, node.ref_count) = (0, 0, 0);
+        }
+        self.rebuild_link_counts();
+        self.is_off = false;
+        self.counter.reset_write_position();
+        self.journal_committed = self.now;
+        lost
+    }
+
+    /// Walks the tree from the root, like fsck: recounts the links and removes unreachable inodes.
+    fn rebuild_link_counts(&mut self) {
+        let (mut visited, mut pending) = (BTreeSet::from([ROOT_INODE]), vec![ROOT_INODE]);
+        self.inodes.get_mut(&ROOT_INODE).expect("the root always exists").link_count = 1;
+        while let Some(parent) = pending.pop() {
+            let Some(InodeKind::Directory(dir)) = self.inodes.get(&parent).map(|node| &node.kind) else { continue };
+            let names: Vec<_> = dir.entries().map(|(name, id)| (name.clone(), id)).collect();
+            for (name, id) in names {
+                let is_new = visited.insert(id);
+                let node = self.inodes.get_mut(&id).expect("directory entries refer to existing inodes");
+                let is_dir = if let InodeKind::Directory(inner) = &mut node.kind {
+                    inner.parent = if is_new { parent } else { inner.parent };
+                    true
+                } else {
+                    false
+                };
+                // A moved directory may now have two entries. Keep the first one found.
+                if is_new || !is_dir {
+                    node.link_count += 1;
+                }
+                let Some(InodeKind::Directory(dir)) = self.inodes.get_mut(&parent).map(|node| &mut node.kind) else {
+                    continue;
+                };
+                if is_dir && !is_new {
+                    dir.remove_duplicate(&name);
+                } else if is_dir {
+                    pending.push(id);
+                    self.inodes.get_mut(&parent).expect("the directory exists").subdir_count += 1;
+                }
+            }
+        }
+        self.inodes.retain(|id, _| visited.contains(id));
+        self.dirty_dirs.clear();
+        self.pages = self
+            .inodes
+            .values()
+            .map(|node| if let InodeKind::File(file) = &node.kind { file.page_count() } else { 0 })
+            .sum();
+    }
+
+    /// Flips a random bit of the data read, with the probability set by the active faults.
+    pub(super) fn maybe_corrupt(&mut self, bytes: &mut [u8]) {
+        self.reads += 1;
+        if self.faults.corrupt_ppm == 0 || bytes.is_empty() {
+            return;
+        }
+        let random = keyed_random(self.reads, 0x6269_7473);
+        if scale_below(random, 1_000_000) < u64::from(self.faults.corrupt_ppm) {
+            let bit = scale_below(keyed_random(random, 1), bytes.len() as u64 * 8) as usize;
+            bytes[bit / 8] ^= 1 << (bit % 8);
+            self.inject_failure(Errno::EIO);
+        }
+    }
+}

@@ -1,0 +1,187 @@
+//! The functions that override libc's. The linker prefers these definitions because they are part of the program.
+//!
+//! These functions may be called at any time, including before `main` and from inside an allocator, so they must not
+//! allocate or lock.
+
+use super::{Clock, SIMULATED, read_clock, with_state};
+use libc::{c_int, c_long, c_uint, c_void, clockid_t, pthread_attr_t, pthread_t, size_t, ssize_t, timespec, timeval};
+use std::ffi::CStr;
+use std::mem::transmute;
+use std::ptr::null_mut;
+use std::sync::atomic::{AtomicPtr, Ordering};
+
+/// A lazily resolved libc function.
+struct LibcFunction {
+    name: &'static CStr,
+    resolved: AtomicPtr<c_void>,
+}
+
+impl LibcFunction {
+    const fn new(name: &'static CStr) -> LibcFunction {
+        LibcFunction { name, resolved: AtomicPtr::new(null_mut()) }
+    }
+
+    /// Returns the address of libc's implementation.
+    fn address(&self) -> *mut c_void {
+        let known = self.resolved.load(Ordering::Relaxed);
+        if !known.is_null() {
+            return known;
+        }
+        // SAFETY: `name` is NUL-terminated.
+        let found = unsafe { libc::dlsym(libc::RTLD_NEXT, self.name.as_ptr()) };
+        if found.is_null() {
+            // There is no fallback, and a panic could call back into these functions.
+            std::process::abort();
+        }
+        self.resolved.store(found, Ordering::Relaxed);
+        found
+    }
+}
+
+static CLOCK_GETTIME: LibcFunction = LibcFunction::new(c"clock_gettime");
+static GETTIMEOFDAY: LibcFunction = LibcFunction::new(c"gettimeofday");
+static TIME: LibcFunction = LibcFunction::new(c"time");
+static GETRANDOM: LibcFunction = LibcFunction::new(c"getrandom");
+static GETENTROPY: LibcFunction = LibcFunction::new(c"getentropy");
+static SYSCALL: LibcFunction = LibcFunction::new(c"syscall");
+static PTHREAD_CREATE: LibcFunction = LibcFunction::new(c"pthread_create");
+
+/// Fills a buffer with simulated random bytes. Returns `false` if this thread is not in a simulation.
+///
+/// # Safety
+/// `buffer` must be valid for writes of `length` bytes.
+unsafe fn fill_random(buffer: *mut c_void, length: size_t) -> bool {
+    with_state(|state| {
+        for at in 0..length {
+            // SAFETY: `at` is below the buffer's length.
+            unsafe { buffer.cast::<u8>().add(at).write(state.random() as u8) };
+        }
+    })
+    .is_some()
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn getrandom(buffer: *mut c_void, length: size_t, flags: c_uint) -> ssize_t {
+    // SAFETY: the caller upholds the libc function's contract. The same applies to the functions below.
+    if unsafe { fill_random(buffer, length) } {
+        return length as ssize_t;
+    }
+    type Function = unsafe extern "C" fn(*mut c_void, size_t, c_uint) -> ssize_t;
+    // SAFETY: `Function` is the signature of the libc function. The same applies to the functions below.
+    unsafe { transmute::<*mut c_void, Function>(GETRANDOM.address())(buffer, length, flags) }
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn getentropy(buffer: *mut c_void, length: size_t) -> c_int {
+    // SAFETY: as above.
+    if unsafe { fill_random(buffer, length) } {
+        return 0;
+    }
+    type Function = unsafe extern "C" fn(*mut c_void, size_t) -> c_int;
+    // SAFETY: as above.
+    unsafe { transmute::<*mut c_void, Function>(GETENTROPY.address())(buffer, length) }
+}
+
+/// Intercepts `SYS_getrandom`, which some crates call directly. The function is variadic in C: any extra arguments that
+/// are read here are forwarded and ignored.
+#[unsafe(no_mangle)]
+unsafe extern "C" fn syscall(n: c_long, a: c_long, b: c_long, c: c_long, d: c_long, e: c_long, f: c_long) -> c_long {
+    // SAFETY: as above.
+    if n == libc::SYS_getrandom && unsafe { fill_random(a as *mut c_void, b as size_t) } {
+        return b;
+    }
+    type Function = unsafe extern "C" fn(c_long, ...) -> c_long;
+    // SAFETY: as above.
+    unsafe { transmute::<*mut c_void, Function>(SYSCALL.address())(n, a, b, c, d, e, f) }
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn clock_gettime(id: clockid_t, to: *mut timespec) -> c_int {
+    let simulated = match id {
+        libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE => read_clock(Clock::Realtime),
+        libc::CLOCK_MONOTONIC | libc::CLOCK_MONOTONIC_RAW | libc::CLOCK_MONOTONIC_COARSE | libc::CLOCK_BOOTTIME => {
+            read_clock(Clock::Uptime)
+        }
+        // CPU-time clocks are not simulated.
+        _ => None,
+    };
+    if let Some(now) = simulated {
+        // SAFETY: as above.
+        unsafe { to.write(timespec { tv_sec: now.as_secs() as _, tv_nsec: now.subsec_nanos().into() }) };
+        return 0;
+    }
+    type Function = unsafe extern "C" fn(clockid_t, *mut timespec) -> c_int;
+    // SAFETY: as above.
+    unsafe { transmute::<*mut c_void, Function>(CLOCK_GETTIME.address())(id, to) }
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn gettimeofday(to: *mut timeval, zone: *mut c_void) -> c_int {
+    if let Some(now) = read_clock(Clock::Realtime) {
+        // SAFETY: as above.
+        unsafe { to.write(timeval { tv_sec: now.as_secs() as _, tv_usec: now.subsec_micros().into() }) };
+        return 0;
+    }
+    type Function = unsafe extern "C" fn(*mut timeval, *mut c_void) -> c_int;
+    // SAFETY: as above.
+    unsafe { transmute::<*mut c_void, Function>(GETTIMEOFDAY.address())(to, zone) }
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn time(to: *mut libc::time_t) -> libc::time_t {
+    if let Some(now) = read_clock(Clock::Realtime) {
+        let now = now.as_secs() as libc::time_t;
+        if !to.is_null() {
+            // SAFETY: as above.
+            unsafe { to.write(now) };
+        }
+        return now;
+    }
+    type Function = unsafe extern "C" fn(*mut libc::time_t) -> libc::time_t;
+    // SAFETY: as above.
+    unsafe { transmute::<*mut c_void, Function>(TIME.address())(to) }
+}
+
+/// Counts the threads that simulated code spawns.
+#[unsafe(no_mangle)]
+unsafe extern "C" fn pthread_create(
+    thread: *mut pthread_t,
+    attributes: *const pthread_attr_t,
+    start: extern "C" fn(*mut c_void) -> *mut c_void,
+    argument: *mut c_void,
+) -> c_int {
+    if SIMULATED.get().is_some() {
+        with_state(|state| state.spawned_threads += 1);
+    }
+    type Start = extern "C" fn(*mut c_void) -> *mut c_void;
+    type Function = unsafe extern "C" fn(*mut pthread_t, *const pthread_attr_t, Start, *mut c_void) -> c_int;
+    // SAFETY: as above.
+    unsafe { transmute::<*mut c_void, Function>(PTHREAD_CREATE.address())(thread, attributes, start, argument) }
+}
+
+/// Forces the linker to include the overrides. The linker takes only referenced objects from a library, and may already
+/// have resolved these symbols to libc.
+pub fn force_link() {
+    let functions = [
+        getrandom as *const (),
+        getentropy as _,
+        syscall as _,
+        clock_gettime as _,
+        gettimeofday as _,
+        time as _,
+        pthread_create as _,
+    ];
+    std::hint::black_box(functions);
+}
+
+/// See [`super::disable_aslr_for_children`].
+pub fn disable_aslr_for_children() {
+    /// The argument that queries the current personality without changing it.
+    const QUERY: libc::c_ulong = 0xffff_ffff;
+    // SAFETY: this affects only later `exec` calls, not the current process.
+    unsafe {
+        if let current @ 0.. = libc::personality(QUERY) {
+            libc::personality(current as libc::c_ulong | libc::ADDR_NO_RANDOMIZE as libc::c_ulong);
+        }
+    }
+}

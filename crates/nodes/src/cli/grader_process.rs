@@ -1,0 +1,265 @@
+//! The process that grades one student's submission. Each student gets a separate process, so that a crash cannot
+//! affect other students' grades. Where possible, the grader runs in a sandbox that also isolates the node processes
+//! from each other.
+//!
+//! The grader is a [`WorkerProcess`] that reads a [`GraderSetup`] and then [`GraderRequest`]s from standard input. It
+//! receives the seeds, but never the salt.
+
+use crate::cluster::lockstep_process::response_timeout;
+use crate::course::trial_runner::{SeedSetResult, run_seed};
+use schism::host::lock;
+use schism::run::System;
+use schism::scenario::Scenario;
+use schism::sweep::worker_process::{self, WorkerError, WorkerProcess};
+#[cfg(target_os = "linux")]
+use schism_cli::limit_memory;
+use schism_cli::warn::warn;
+use schism_cli::{CliError, CommandStatus, ensure_program_starts};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::io;
+use std::path::PathBuf;
+use std::process::Command;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
+
+/// The hidden subcommand that runs a grader.
+pub(crate) const GRADER_SUBCOMMAND: &str = "course-grader";
+/// The hidden subcommand that starts a node process in the sandbox.
+#[cfg(target_os = "linux")]
+pub(crate) const ISOLATED_NODE_SUBCOMMAND: &str = "course-cell";
+/// The maximum memory that a grader may map per concurrent run, in MiB.
+#[cfg(target_os = "linux")]
+const MAX_MEMORY_MB: u64 = 4096;
+/// The time allowed for the grader's own work, in addition to the programs' time limits.
+const OVERHEAD_TIMEOUT: Duration = Duration::from_secs(120);
+/// The environment variables that are passed into the sandbox. All others stay private to the teacher.
+#[cfg(target_os = "linux")]
+const ALLOWED_ENV_VARS: [&str; 8] =
+    ["JAVA_HOME", "LANG", "LC_ALL", "LD_LIBRARY_PATH", "PATH", "SCHISM_LOG", "SCHISM_NODES_TIMEOUT", "TZ"];
+
+/// The first message that a grader receives.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(crate) struct GraderSetup {
+    /// The submission's directory, or `None` when only probing for sandbox support.
+    pub submission: Option<PathBuf>,
+    /// The paths to hide from the programs.
+    pub hidden: Vec<PathBuf>,
+    /// The teacher's home directory.
+    pub home: Option<PathBuf>,
+    /// Whether to enter a sandbox.
+    pub use_sandbox: bool,
+    /// The number of concurrent runs.
+    pub jobs: usize,
+}
+
+/// A request to a grader.
+#[derive(Serialize, Deserialize)]
+enum GraderRequest {
+    /// Checks whether the program starts.
+    CheckStart { system: String },
+    /// Runs the program with the given seeds, stopping at the first failure.
+    RunSeeds { system: String, scenario: String, seeds: Vec<u64>, limit: Duration },
+}
+
+/// The response to the setup message and to a start check: success, or the reason for the failure.
+type StartResponse = Result<(), String>;
+/// A response to [`GraderRequest::RunSeeds`]. The grader sends `None` after each seed, and finally the result or the
+/// reason why the scenario cannot be run.
+type RunSeedsResponse = Option<Result<SeedSetResult, String>>;
+
+/// A handle to a grader process. Dropping it terminates the process and its descendants.
+pub(crate) struct Grader {
+    worker: WorkerProcess,
+    /// The wall-clock time that one run may take.
+    limit: Duration,
+}
+
+/// A grader failure, as the `state` of the grade row and an error message.
+pub(crate) type GraderFailure = (&'static str, String);
+
+impl Grader {
+    /// Returns an error if the process cannot be started or cannot enter the submission's directory.
+    pub(crate) fn start(setup: &GraderSetup, limit: Duration) -> Result<Grader, GraderFailure> {
+        let command = grader_process_command(setup.use_sandbox).map_err(|error| ("grader_ended", error.to_string()))?;
+        let worker = WorkerProcess::spawn(command, |line| warn(line.trim_end()));
+        let mut grader = Grader { worker: worker.map_err(|error| ("grader_ended", error.to_string()))?, limit };
+        grader.worker.send(setup);
+        grader.receive::<StartResponse>()?.map_err(|reason| ("unreadable", reason))?;
+        Ok(grader)
+    }
+
+    /// Checks whether a program starts.
+    pub(crate) fn check_starts(&mut self, system: System) -> Result<StartResponse, GraderFailure> {
+        self.worker.send(&GraderRequest::CheckStart { system: system.name().to_owned() });
+        self.receive()
+    }
+
+    /// Runs a program with the given seeds, stopping at the first failure. Calls `on_seed_done` after each seed.
+    pub(crate) fn run_seeds(
+        &mut self,
+        system: System,
+        scenario: &Scenario,
+        seeds: &[u64],
+        on_seed_done: impl Fn(),
+    ) -> Result<Result<SeedSetResult, String>, GraderFailure> {
+        let (system, scenario) = (system.name().to_owned(), scenario.to_toml());
+        self.worker.send(&GraderRequest::RunSeeds { system, scenario, seeds: seeds.to_vec(), limit: self.limit });
+        loop {
+            match self.receive::<RunSeedsResponse>()? {
+                Some(result) => return Ok(result),
+                None => on_seed_done(),
+            }
+        }
+    }
+
+    fn receive<T: DeserializeOwned>(&mut self) -> Result<T, GraderFailure> {
+        // Allow for a run and for the replay of one of its nodes.
+        let timeout =
+            2 * (self.limit + response_timeout().map_err(|reason| ("grader_ended", reason))?) + OVERHEAD_TIMEOUT;
+        self.worker.receive(timeout).map_err(|error| match error {
+            WorkerError::TimedOut => {
+                ("too_slow", format!("the grader did not respond for {} s and was terminated", timeout.as_secs()))
+            }
+            _ => {
+                // Students see this message, so omit the grader's standard error, which may reveal a held-out seed.
+                let (status, _) = self.worker.kill();
+                ("grader_ended", format!("the grader process exited ({status}); it may have run out of memory"))
+            }
+        })
+    }
+}
+
+/// Checks whether a sandbox can be created on this machine, and returns the reason if not.
+pub(crate) fn check_sandbox() -> Result<(), String> {
+    let worker = WorkerProcess::spawn(grader_process_command(true).map_err(|error| error.to_string())?, |_| ());
+    let mut worker = worker.map_err(|error| format!("cannot run `setpriv` (from util-linux): {error}"))?;
+    worker.send(&GraderSetup { use_sandbox: true, jobs: 1, ..GraderSetup::default() });
+    match worker.receive::<StartResponse>(OVERHEAD_TIMEOUT) {
+        Ok(ready) => ready.map_err(|reason| format!("{reason} {}", worker.kill().1).trim().to_owned()),
+        Err(_) => Err(explain_sandbox_error(&worker.kill().1)),
+    }
+}
+
+#[cfg(target_os = "linux")]
+fn explain_sandbox_error(stderr: &str) -> String {
+    schism::host::linux_namespaces::format_namespace_error(stderr)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn explain_sandbox_error(stderr: &str) -> String {
+    stderr.to_owned()
+}
+
+/// Builds the command that starts a grader.
+fn grader_process_command(use_sandbox: bool) -> io::Result<Command> {
+    let program = std::env::current_exe()?;
+    if !use_sandbox {
+        let mut command = Command::new(program);
+        command.arg(GRADER_SUBCOMMAND);
+        return Ok(command);
+    }
+    #[cfg(target_os = "linux")]
+    {
+        let mut command = crate::sandbox::grader_command(&program, GRADER_SUBCOMMAND);
+        command.env_clear().env("HOME", "/tmp");
+        command.envs(ALLOWED_ENV_VARS.into_iter().filter_map(|name| Some((name, std::env::var_os(name)?))));
+        Ok(command)
+    }
+    #[cfg(not(target_os = "linux"))]
+    Err(io::Error::other("the sandbox requires Linux"))
+}
+
+/// Runs as a grader until standard input is closed.
+pub(crate) fn serve() -> Result<CommandStatus, CliError> {
+    let setup: GraderSetup = worker_process::read_setup_message().map_err(CliError::input)?;
+    let entered: StartResponse = enter_submission_dir(&setup).map_err(|error| error.to_string());
+    worker_process::send_reply(&entered)?;
+    if entered.is_err() {
+        return Ok(CommandStatus::Expected);
+    }
+    for request in worker_process::read_requests() {
+        match request.map_err(CliError::input)? {
+            GraderRequest::CheckStart { system } => {
+                let response: StartResponse = System::from_trusted_name(&system)
+                    .map_err(CliError::input)
+                    .and_then(ensure_program_starts)
+                    .map(drop)
+                    .map_err(CliError::into_message);
+                worker_process::send_reply(&response)?;
+            }
+            GraderRequest::RunSeeds { system, scenario, seeds, limit } => {
+                let system = System::from_trusted_name(&system).map_err(CliError::input)?;
+                let scenario = Scenario::parse("the scenario of a trial", &scenario)?;
+                worker_process::send_reply(&Some(run_seeds(&scenario, system, &seeds, limit, setup.jobs)))?;
+            }
+        }
+    }
+    Ok(CommandStatus::Expected)
+}
+
+/// Enters the submission's directory, inside a sandbox if one was requested.
+fn enter_submission_dir(setup: &GraderSetup) -> io::Result<()> {
+    if !setup.use_sandbox {
+        return setup.submission.as_ref().map_or(Ok(()), std::env::set_current_dir);
+    }
+    #[cfg(target_os = "linux")]
+    {
+        use crate::cluster::process_group::{SandboxLauncher, set_launcher};
+        use crate::sandbox::{FileSystemView, spawn};
+        let path_dirs =
+            std::env::var_os("PATH").map_or_else(Vec::new, |path_dirs| std::env::split_paths(&path_dirs).collect());
+        FileSystemView {
+            submission: setup.submission.as_deref(),
+            path_dirs,
+            home: setup.home.clone(),
+            hidden: &setup.hidden,
+        }
+        .enter()?;
+        limit_memory(Some(MAX_MEMORY_MB * setup.jobs as u64))
+            .map_err(|error| io::Error::other(error.into_message()))?;
+        let prefix = [crate::sandbox::SELF_EXE, ISOLATED_NODE_SUBCOMMAND].map(str::to_owned).to_vec();
+        let probe = spawn(std::process::Command::new(&prefix[0]).arg(&prefix[1]))?.wait()?;
+        set_launcher(SandboxLauncher { prefix, spawn });
+        if !probe.success() {
+            return Err(io::Error::other("cannot start an isolated process:"));
+        }
+    }
+    Ok(())
+}
+
+/// Runs the seeds on `jobs` threads, starting them in order. Stops at the first failure, because the seed set can then
+/// no longer earn points. Results of later seeds that had already started are discarded, so the outcome does not depend
+/// on `jobs`.
+fn run_seeds(
+    scenario: &Scenario,
+    system: System,
+    seeds: &[u64],
+    limit: Duration,
+    jobs: usize,
+) -> Result<SeedSetResult, String> {
+    let (next, has_failed, results) = (AtomicUsize::new(0), AtomicBool::new(false), Mutex::new(BTreeMap::new()));
+    let work = || {
+        while !has_failed.load(Ordering::Relaxed) {
+            let index = next.fetch_add(1, Ordering::Relaxed);
+            let Some(seed) = seeds.get(index) else { return };
+            let started = Instant::now();
+            let outcome = run_seed(scenario, system, *seed, &|| started.elapsed() < limit);
+            has_failed.fetch_or(outcome.as_ref().map_or(true, Option::is_some), Ordering::Relaxed);
+            lock(&results).insert(index, outcome);
+            // If the parent has stopped reading, it is about to terminate this process.
+            let _ = worker_process::send_reply(&RunSeedsResponse::None);
+        }
+    };
+    std::thread::scope(|scope| (0..jobs.min(seeds.len())).for_each(|_| drop(scope.spawn(work))));
+    let mut run_count = 0;
+    for result in std::mem::take(&mut *lock(&results)).into_values() {
+        run_count += 1;
+        if let Some(failed) = result.map_err(|error| error.to_string())? {
+            return Ok(SeedSetResult { run: run_count, failed: Some(failed) });
+        }
+    }
+    Ok(SeedSetResult { run: run_count, failed: None })
+}

@@ -1,0 +1,224 @@
+//! The client side of the protocol: sends an operation to a node as a message and interprets the response. Error codes
+//! follow Maelstrom's `doc/protocol.md`.
+
+use super::ClusterState;
+use super::lockstep_process::abbreviate;
+use super::message_router::{NodeResponse, OutgoingEnvelope, PendingRequest};
+use super::output_parser::{BodyHeader, Envelope};
+use super::workload_trait::{ClientInvocation, NodeWorkload, RequestExchange, response_field};
+use schism::host::lock;
+use schism::kv::Response;
+use schism::systems::client_protocol::ClientReply;
+use schism::systems::{AttemptResult, OperationAttempt};
+use schism::trace::{AttemptId, HostId, MessageKind};
+use serde_json::Value;
+use serde_json::value::RawValue;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use tokio::sync::oneshot;
+
+/// The error codes that guarantee that the operation did not and will not take effect.
+const DEFINITE_ERROR_CODES: [u64; 9] = [1, 10, 11, 12, 14, 20, 21, 22, 30];
+/// The definite errors after which a retry, possibly at another node, may succeed.
+const RETRYABLE_ERROR_CODES: [u64; 4] = [1, 11, 14, 30];
+
+/// Sends the client requests of a run and records their responses.
+pub(crate) struct RequestTracker {
+    workload: Arc<dyn NodeWorkload>,
+    state: Mutex<TrackerState>,
+}
+
+#[derive(Default)]
+struct TrackerState {
+    /// The last message ID used by each client.
+    last_msg_ids: BTreeMap<u32, u64>,
+    /// Requests and responses by operation ID.
+    exchanges: BTreeMap<u32, RequestExchange>,
+}
+
+impl RequestTracker {
+    /// Creates a tracker with no requests.
+    pub(crate) fn new(workload: Arc<dyn NodeWorkload>) -> RequestTracker {
+        RequestTracker { workload, state: Mutex::default() }
+    }
+
+    /// Returns the workload that generates the requests.
+    pub(crate) fn workload(&self) -> &dyn NodeWorkload {
+        &*self.workload
+    }
+
+    /// Returns `true` if the operation is safe to execute twice.
+    pub(crate) fn is_idempotent(&self, operation: u32) -> bool {
+        lock(&self.state)
+            .exchanges
+            .get(&operation)
+            .is_some_and(|exchange| self.workload.is_idempotent(&exchange.request))
+    }
+
+    /// Returns the requests and responses so far, by operation ID in the history.
+    pub(crate) fn exchanges(&self) -> BTreeMap<u32, RequestExchange> {
+        lock(&self.state).exchanges.clone()
+    }
+
+    /// Sends one request to a node and waits for the response until the attempt times out.
+    pub(crate) async fn attempt(&self, cluster: &ClusterState, attempt: OperationAttempt<'_>) -> AttemptResult {
+        let OperationAttempt { client, node, command, client_id, operation, number, timeout } = attempt;
+        let invocation = ClientInvocation { client: client_id, operation, op: command.op };
+        let (msg_id, mut body) = self.register_attempt(invocation);
+        let sim_state = client.sim_state();
+        if sim_state.is_down(node)
+            && sim_state.is_link_open(client.id(), node)
+            && sim_state.is_link_open(node, client.id())
+        {
+            // No process is listening, so the connection is refused.
+            tokio::time::sleep(sim_state.round_trip_latency(client.id(), node).min(timeout)).await;
+            return ClientReply::Refused { hint: None }.into();
+        }
+        let (name, attempt_id) = (format!("c{client_id}"), AttemptId { operation, attempt: number });
+        let (response_tx, response_rx) = oneshot::channel();
+        let (request_id, key) = (command.request_id, command.op.key());
+        cluster.router.register_request(
+            &name,
+            msg_id,
+            PendingRequest {
+                attempt: attempt_id,
+                client: client.id(),
+                request_id,
+                key,
+                response_tx: Some(response_tx),
+            },
+        );
+        body["msg_id"] = msg_id.into();
+        body["op"] = operation.into();
+        let kind = body["type"].as_str().unwrap_or_default().to_owned();
+        let header = BodyHeader { kind, msg_id: Some(msg_id), in_reply_to: None };
+        let body = RawValue::from_string(body.to_string()).expect("a serialized `Value` is valid JSON");
+        let envelope = Envelope { src: name, dest: sim_state.host_name(node).to_owned(), body, header };
+        let class = MessageKind::Request;
+        let outgoing = OutgoingEnvelope {
+            envelope,
+            class,
+            cause: None,
+            attempt_key: Some(attempt_id.to_message_number()),
+            term: 0,
+        };
+        cluster.router.send(sim_state, client.id(), node, outgoing);
+        let Ok(Ok(NodeResponse { envelope, responder, term })) = tokio::time::timeout(timeout, response_rx).await
+        else {
+            return ClientReply::Unknown.into();
+        };
+        match self.interpret_response(invocation, responder, &envelope) {
+            Ok(AttemptOutcome::Completed(outcome)) => {
+                let hash = schism::rng::hash_bytes(0, envelope.body.get().as_bytes());
+                AttemptResult { reply: ClientReply::Ok { outcome, acknowledged_by: responder, term }, hash }
+            }
+            Ok(AttemptOutcome::Retry(hint)) => {
+                let hint = hint.and_then(|name| sim_state.host_by_name(&name)).filter(|host| sim_state.is_node(*host));
+                ClientReply::Refused { hint }.into()
+            }
+            Ok(AttemptOutcome::Failed) => ClientReply::Failed.into(),
+            Ok(AttemptOutcome::Indeterminate) => ClientReply::Unknown.into(),
+            Err(reason) => {
+                let message = format!(
+                    "`{}` responded to {}'s `{}` with a message that {reason}: `{}`",
+                    cluster.program.argv.join(" "),
+                    envelope.dest,
+                    command.op,
+                    abbreviate(envelope.body.get())
+                );
+                sim_state.report_panic(responder, message);
+                ClientReply::Unknown.into()
+            }
+        }
+    }
+
+    /// Registers an attempt and returns a fresh message ID and the request body, which is the same for all attempts of
+    /// an operation.
+    fn register_attempt(&self, invocation: ClientInvocation) -> (u64, Value) {
+        let mut state = lock(&self.state);
+        let msg_id = state.last_msg_ids.entry(invocation.client).or_default();
+        *msg_id += 1;
+        let msg_id = *msg_id;
+        let exchange = state.exchanges.entry(invocation.operation);
+        let exchange =
+            exchange.or_insert_with(|| RequestExchange { request: self.workload.request(invocation), response: None });
+        (msg_id, exchange.request.clone())
+    }
+
+    /// Interprets a response, or returns the reason why it is invalid.
+    fn interpret_response(
+        &self,
+        invocation: ClientInvocation,
+        responder: HostId,
+        envelope: &Envelope,
+    ) -> Result<AttemptOutcome, String> {
+        let (kind, text) = (envelope.header.kind.as_str(), envelope.body.get());
+        let body: Value = serde_json::from_str(text).map_err(|error| error.to_string())?;
+        let mut state = lock(&self.state);
+        let exchange = state.exchanges.get_mut(&invocation.operation).ok_or("does not match any request")?;
+        if kind == "error" {
+            let code: u64 = response_field(&body, "code")?;
+            return match self.workload.parse_error(invocation, code, &body)? {
+                Some(response) => Ok(AttemptOutcome::Completed(response)),
+                None if RETRYABLE_ERROR_CODES.contains(&code) => {
+                    Ok(AttemptOutcome::Retry(body["leader"].as_str().map(str::to_owned)))
+                }
+                None if DEFINITE_ERROR_CODES.contains(&code) => Ok(AttemptOutcome::Failed),
+                None => Ok(AttemptOutcome::Indeterminate),
+            };
+        }
+        let request_type = exchange.request["type"].as_str().unwrap_or_default();
+        if kind.strip_suffix("_ok") != Some(request_type) {
+            return Err(format!("is neither `{request_type}_ok` nor `error`"));
+        }
+        let response = self.workload.parse_response(invocation, &exchange.request, &body)?;
+        exchange.response = Some((responder, text.into()));
+        Ok(AttemptOutcome::Completed(response))
+    }
+}
+
+/// The outcome of an attempt, as indicated by the node's response.
+#[derive(Debug, PartialEq)]
+enum AttemptOutcome {
+    /// The operation completed with this response.
+    Completed(Response),
+    /// The operation did not take effect, but a retry may succeed. Carries an optional leader hint.
+    Retry(Option<String>),
+    /// The operation definitely failed and must not be retried.
+    Failed,
+    /// The operation may have taken effect, or may do so later.
+    Indeterminate,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::lin_kv_workload::LinKvWorkload;
+    use super::*;
+    use schism::kv::{Key, Op};
+
+    #[test]
+    fn error_codes_are_classified_as_in_maelstrom() {
+        let requests = RequestTracker::new(Arc::new(LinKvWorkload));
+        let invocation = ClientInvocation { client: 1, operation: 5, op: Op::Put { key: Key(3), value: 1 } };
+        assert_eq!(requests.register_attempt(invocation).0, 1);
+        let parse_reply = |body: &str| {
+            let header: BodyHeader = serde_json::from_str(body).unwrap();
+            let body = RawValue::from_string(body.to_owned()).unwrap();
+            requests.interpret_response(
+                invocation,
+                HostId(1),
+                &Envelope { src: "n1".into(), dest: "c1".into(), body, header },
+            )
+        };
+        let error = |code: u64| parse_reply(&format!(r#"{{"type":"error","code":{code}}}"#)).unwrap();
+        assert!([10, 12, 20, 21].iter().all(|code| error(*code) == AttemptOutcome::Failed));
+        assert!([1, 11, 14, 30].iter().all(|code| error(*code) == AttemptOutcome::Retry(None)));
+        assert!([0, 13, 1000].iter().all(|code| error(*code) == AttemptOutcome::Indeterminate));
+        let hint = parse_reply(r#"{"type":"error","code":11,"leader":"n2"}"#).unwrap();
+        assert_eq!(hint, AttemptOutcome::Retry(Some("n2".to_owned())));
+        assert!(parse_reply(r#"{"type":"error","text":"no"}"#).unwrap_err().contains("no `code`"));
+        assert!(parse_reply(r#"{"type":"read_ok","value":1}"#).unwrap_err().contains("neither `write_ok` nor `error`"));
+        assert_eq!(parse_reply(r#"{"type":"write_ok"}"#), Ok(AttemptOutcome::Completed(Response::Done)));
+        assert_eq!(requests.exchanges()[&5].response, Some((HostId(1), r#"{"type":"write_ok"}"#.into())));
+    }
+}

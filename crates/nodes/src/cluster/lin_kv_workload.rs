@@ -1,0 +1,116 @@
+//! Maelstrom's `lin-kv` workload for a linearizable key-value store.
+
+use super::workload_trait::{ClientInvocation, NodeWorkload, response_field};
+use schism::kv::{Op, Response};
+use serde_json::{Value, json};
+
+const KEY_DOES_NOT_EXIST: u64 = 20;
+const KEY_ALREADY_EXISTS: u64 = 21;
+const PRECONDITION_FAILED: u64 = 22;
+
+/// The `lin-kv` workload. It needs no checker of its own, because the standard history checkers apply.
+pub(crate) struct LinKvWorkload;
+
+impl NodeWorkload for LinKvWorkload {
+    fn request(&self, invocation: ClientInvocation) -> Value {
+        let key = invocation.op.key().0;
+        match invocation.op {
+            Op::Get { .. } => json!({ "type": "read", "key": key }),
+            Op::Put { value, .. } => json!({ "type": "write", "key": key, "value": value }),
+            // Maelstrom's workload has no delete, so write `null` instead.
+            Op::Delete { .. } => json!({ "type": "write", "key": key, "value": null }),
+            Op::Cas { expected, new, .. } => json!({ "type": "cas", "key": key, "from": expected, "to": new }),
+        }
+    }
+
+    fn is_idempotent(&self, request: &Value) -> bool {
+        request["type"] == "read"
+    }
+
+    fn parse_response(&self, invocation: ClientInvocation, _: &Value, response: &Value) -> Result<Response, String> {
+        Ok(match invocation.op {
+            Op::Get { .. } => Response::Value(response_field(response, "value")?),
+            Op::Put { .. } | Op::Delete { .. } => Response::Done,
+            Op::Cas { .. } => Response::Swapped,
+        })
+    }
+
+    fn parse_error(
+        &self,
+        invocation: ClientInvocation,
+        code: u64,
+        response: &Value,
+    ) -> Result<Option<Response>, String> {
+        match (invocation.op, code) {
+            (Op::Get { .. }, KEY_DOES_NOT_EXIST) => Ok(Some(Response::Value(None))),
+            (Op::Cas { expected: Some(_), .. }, KEY_DOES_NOT_EXIST) => Ok(Some(Response::Mismatch { found: None })),
+            // `found` is an extension to Maelstrom's error. A node that includes it allows stricter checks.
+            (Op::Cas { expected, .. }, PRECONDITION_FAILED) if response.get("found").is_some() => {
+                let found = response_field(response, "found")?;
+                let is_contradictory = found == expected;
+                if is_contradictory {
+                    Err("rejects a cas although `found` equals the expected value".into())
+                } else {
+                    Ok(Some(Response::Mismatch { found }))
+                }
+            }
+            // Maelstrom nodes do not support a cas that expects an absent key.
+            (Op::Cas { .. }, KEY_DOES_NOT_EXIST | KEY_ALREADY_EXISTS | PRECONDITION_FAILED) => {
+                Ok(Some(Response::Unmatched))
+            }
+            (_, PRECONDITION_FAILED) => Err("reports a failed precondition for a request that has none".into()),
+            _ => Ok(None),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use schism::kv::Key;
+
+    const KEY: Key = Key(3);
+    const CAS: Op = Op::Cas { key: KEY, expected: Some(1), new: 2 };
+
+    fn invoke(op: Op) -> ClientInvocation {
+        ClientInvocation { client: 0, operation: 7, op }
+    }
+
+    #[test]
+    fn operations_map_to_maelstrom_requests() {
+        let request = |op| LinKvWorkload.request(invoke(op)).to_string();
+        assert_eq!(request(Op::Get { key: KEY }), r#"{"key":3,"type":"read"}"#);
+        assert_eq!(request(CAS), r#"{"from":1,"key":3,"to":2,"type":"cas"}"#);
+        assert_eq!(request(Op::Delete { key: KEY }), r#"{"key":3,"type":"write","value":null}"#);
+    }
+
+    #[test]
+    fn read_responses_are_parsed() {
+        let read = |response| LinKvWorkload.parse_response(invoke(Op::Get { key: KEY }), &Value::Null, &response);
+        assert_eq!(read(json!({ "value": 4 })), Ok(Response::Value(Some(4))));
+        assert_eq!(read(json!({ "value": null })), Ok(Response::Value(None)));
+        assert!(read(json!({})).is_err());
+        assert!(read(json!({ "value": "4" })).unwrap_err().contains("invalid `value`"));
+    }
+
+    /// Error code 22 means that the cas was executed and its comparison failed.
+    #[test]
+    fn cas_mismatch_is_a_completed_operation() {
+        let error = |op, code, response: Value| LinKvWorkload.parse_error(invoke(op), code, &response);
+        let cas = |code, response| error(CAS, code, response);
+        assert_eq!(cas(20, json!({})), Ok(Some(Response::Mismatch { found: None })));
+        assert_eq!(cas(21, json!({})), Ok(Some(Response::Unmatched)));
+        assert_eq!(cas(22, json!({})), Ok(Some(Response::Unmatched)));
+        assert_eq!(cas(22, json!({ "found": 9 })), Ok(Some(Response::Mismatch { found: Some(9) })));
+        assert!(cas(22, json!({ "found": 1 })).is_err(), "`found` equals the expected value");
+        assert_eq!(cas(11, json!({})), Ok(None));
+        let cas_on_absent_key = Op::Cas { key: KEY, expected: None, new: 2 };
+        assert_eq!(
+            error(cas_on_absent_key, 20, json!({})),
+            Ok(Some(Response::Unmatched)),
+            "the node may not support a cas on an absent key"
+        );
+        assert_eq!(error(Op::Get { key: KEY }, 20, json!({})), Ok(Some(Response::Value(None))));
+        assert!(error(Op::Put { key: KEY, value: 1 }, 22, json!({})).is_err(), "a put has no precondition");
+    }
+}

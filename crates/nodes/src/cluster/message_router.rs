@@ -1,0 +1,192 @@
+//! Message delivery: the mailbox of each node and the pending requests of the clients.
+
+use super::maelstrom_services::BuiltinServices;
+use super::output_parser::Envelope;
+use schism::host::Host;
+use schism::host::link_model::DeliveryPolicy;
+use schism::host::lock;
+use schism::host::sim_network::{MessageBody, MessageMeta};
+use schism::host::sim_state::{OutgoingMessage, SimState};
+use schism::kv::{Key, RequestId};
+use schism::trace::{AttemptId, DropReason, HostId, MessageId, MessageKind};
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Mutex, Weak};
+use tokio::sync::{Notify, oneshot};
+
+/// A client request that has been sent to a node.
+pub(crate) struct PendingRequest {
+    /// The attempt, which identifies the request and its response on the network.
+    pub attempt: AttemptId,
+    /// The host of the client.
+    pub client: HostId,
+    /// The ID of the command.
+    pub request_id: RequestId,
+    /// The key that the request accesses.
+    pub key: Key,
+    /// The channel for the response, or `None` once a response has been delivered.
+    pub response_tx: Option<oneshot::Sender<NodeResponse>>,
+}
+
+/// A node's response to a client.
+pub(crate) struct NodeResponse {
+    /// The message.
+    pub envelope: Arc<Envelope>,
+    /// The responding node, which either received the request from the client or had it forwarded.
+    pub responder: HostId,
+    /// The last term that the node reported before responding.
+    pub term: u64,
+}
+
+/// The queue of incoming messages for one process.
+#[derive(Default)]
+pub(crate) struct Mailbox {
+    queue: Mutex<VecDeque<(Option<MessageMeta>, Arc<Envelope>)>>,
+    changed: Notify,
+}
+
+impl Mailbox {
+    /// Removes the oldest message. Its metadata is present if it arrived over the network.
+    pub(crate) fn pop(&self) -> Option<(Option<MessageMeta>, Arc<Envelope>)> {
+        lock(&self.queue).pop_front()
+    }
+
+    /// Appends a message that the node sent to itself.
+    pub(crate) fn push_local(&self, envelope: Envelope) {
+        lock(&self.queue).push_back((None, Arc::new(envelope)));
+        self.changed.notify_one();
+    }
+
+    /// Waits until a message arrives.
+    pub(crate) async fn wait_for_message(&self) {
+        self.changed.notified().await;
+    }
+}
+
+/// Delivers messages to node mailboxes, waiting clients and built-in services.
+#[derive(Default)]
+pub(crate) struct MessageRouter {
+    mailboxes: Mutex<BTreeMap<HostId, Arc<Mailbox>>>,
+    /// Client requests by client name and message ID.
+    requests: Mutex<BTreeMap<(String, u64), PendingRequest>>,
+    services: Mutex<BuiltinServices>,
+}
+
+/// The payload of a message on a simulated link.
+struct InFlightMessage {
+    router: Weak<MessageRouter>,
+    envelope: Arc<Envelope>,
+    /// For a response to a client, the term that the node last reported.
+    term: u64,
+}
+
+impl MessageRouter {
+    /// Creates an empty mailbox for a starting process. Messages left by the previous process are dropped.
+    pub(crate) fn open_mailbox(&self, node: &Host) -> Arc<Mailbox> {
+        let mailbox = Arc::<Mailbox>::default();
+        let previous = lock(&self.mailboxes).insert(node.id(), mailbox.clone());
+        let undelivered = previous.map(|previous| std::mem::take(&mut *lock(&previous.queue))).unwrap_or_default();
+        for meta in undelivered.into_iter().filter_map(|(meta, _)| meta) {
+            node.sim_state().recorder().record(meta.from, meta.drop_event(DropReason::Crash));
+        }
+        mailbox
+    }
+
+    /// Registers a client request. Must be called before the request is sent.
+    pub(crate) fn register_request(&self, client: &str, msg_id: u64, request: PendingRequest) {
+        lock(&self.requests).insert((client.to_owned(), msg_id), request);
+    }
+
+    /// Calls `f` on the registered request, if there is one.
+    pub(crate) fn with_request<T>(
+        &self,
+        client: &str,
+        msg_id: u64,
+        f: impl FnOnce(&mut PendingRequest) -> T,
+    ) -> Option<T> {
+        lock(&self.requests).get_mut(&(client.to_owned(), msg_id)).map(f)
+    }
+
+    /// Returns the host of the named client, if it has ever sent a request.
+    pub(crate) fn client_host(&self, name: &str) -> Option<HostId> {
+        let requests = lock(&self.requests);
+        requests.range((name.to_owned(), 0)..=(name.to_owned(), u64::MAX)).next().map(|(_, request)| request.client)
+    }
+
+    /// Sends a message as a datagram, which may be delayed, duplicated or lost. Messages to `HostId::WORLD` go to a
+    /// built-in service.
+    pub(crate) fn send(self: &Arc<Self>, sim_state: &SimState, from: HostId, to: HostId, outgoing: OutgoingEnvelope) {
+        let OutgoingEnvelope { envelope, class, cause, attempt_key: attempt_number, term } = outgoing;
+        let payload = envelope.body.get().as_bytes();
+        let sent = sim_state.record_send(OutgoingMessage { from, to, class, cause, payload, attempt_number });
+        sim_state.recorder().label_last_event(from, &envelope.header.kind);
+        let message = InFlightMessage { router: Arc::downgrade(self), envelope: Arc::new(envelope), term };
+        // No process runs on `HostId::WORLD` to receive a datagram.
+        let policy = if to == HostId::WORLD { DeliveryPolicy::AwaitedDatagram } else { DeliveryPolicy::Datagram };
+        sim_state.transmit(sent, policy, Arc::new(message));
+    }
+
+    /// Delivers a response to the client that awaits it. Returns `false` if no client does.
+    fn deliver_response(&self, responder: HostId, envelope: &Arc<Envelope>, term: u64) -> bool {
+        let Some(msg_id) = envelope.header.in_reply_to else { return false };
+        let response_tx = self.with_request(&envelope.dest, msg_id, |request| request.response_tx.take());
+        let reply = NodeResponse { envelope: envelope.clone(), responder, term };
+        response_tx.flatten().is_some_and(|response_tx| response_tx.send(reply).is_ok())
+    }
+
+    /// Passes a request to a built-in service and sends its response.
+    fn call_service(self: &Arc<Self>, sim_state: &SimState, meta: &MessageMeta, request: &Envelope) {
+        sim_state.recorder().record(HostId::WORLD, meta.deliver_event());
+        let Some(envelope) = lock(&self.services).handle(sim_state.seed(), request) else { return };
+        let node = sim_state.host_by_name(&envelope.dest).filter(|node| sim_state.is_node(*node));
+        let Some(to) = node.or_else(|| self.client_host(&envelope.dest)) else { return };
+        let (class, cause) = (meta.class.reply(), Some(meta.message));
+        self.send(
+            sim_state,
+            HostId::WORLD,
+            to,
+            OutgoingEnvelope { envelope, class, cause, attempt_key: None, term: 0 },
+        );
+    }
+}
+
+/// A message to send, with its routing metadata.
+pub(crate) struct OutgoingEnvelope {
+    /// The message.
+    pub envelope: Envelope,
+    /// The message kind, for faults that target specific kinds.
+    pub class: MessageKind,
+    /// The message whose handling caused this one.
+    pub cause: Option<MessageId>,
+    /// For a client request or its response, the number that identifies the attempt on the network.
+    pub attempt_key: Option<u64>,
+    /// For a response, the term that the sender last reported.
+    pub term: u64,
+}
+
+impl MessageBody for InFlightMessage {
+    fn on_delivery(self: Arc<Self>, host: &Host, meta: &MessageMeta) {
+        let Some(router) = self.router.upgrade() else { return };
+        let recorder = host.sim_state().recorder();
+        if meta.to == HostId::WORLD {
+            return router.call_service(host.sim_state(), meta, &self.envelope);
+        }
+        if !host.sim_state().is_node(host.id()) {
+            let event = match router.deliver_response(meta.from, &self.envelope, self.term) {
+                true => meta.deliver_event(),
+                false => {
+                    schism::trace::EventKind::Discard { from: meta.from, message: meta.message, class: meta.class }
+                }
+            };
+            recorder.record(meta.to, event);
+            return;
+        }
+        let mailbox = lock(&router.mailboxes).get(&host.id()).cloned();
+        match mailbox {
+            Some(mailbox) => {
+                lock(&mailbox.queue).push_back((Some(*meta), self.envelope.clone()));
+                mailbox.changed.notify_one();
+            }
+            None => recorder.record(meta.from, meta.drop_event(DropReason::Connection)),
+        }
+    }
+}

@@ -1,0 +1,39 @@
+//! Logs the standard error of a process and keeps its tail for crash reports.
+
+use schism::sweep::stderr_tail::StderrTail;
+use std::io::{self, Read};
+use std::process::ExitStatus;
+use std::time::Duration;
+
+const TAIL_LINES: usize = 8;
+/// The maximum number of characters kept per line.
+const MAX_LINE_CHARS: usize = 400;
+
+/// The most recent lines of a process's standard error.
+pub(crate) struct StderrCapture(StderrTail);
+
+impl StderrCapture {
+    /// Starts reading `stderr` in the background.
+    pub(crate) fn new(stderr: impl Read + Send + 'static) -> StderrCapture {
+        StderrCapture(StderrTail::spawn(stderr, TAIL_LINES, |line| {
+            tracing::info!(target: "schism::nodes", "{}", line.trim_end());
+            Some(line.trim().chars().take(MAX_LINE_CHARS).collect())
+        }))
+    }
+
+    /// Formats the exit status as a message that is platform-independent where possible. Waits up to `timeout` for
+    /// remaining stderr output.
+    pub(crate) fn describe_exit(&self, exit_status: io::Result<ExitStatus>, at: &str, timeout: Duration) -> String {
+        let exit = match exit_status {
+            Ok(status) => match status.code() {
+                Some(code) => format!("exited with status {code}"),
+                None => "was terminated by a signal".to_owned(),
+            },
+            Err(error) => format!("exited with an unknown status ({error})"),
+        };
+        match &self.0.wait_for_lines(timeout)[..] {
+            [] => format!("{exit} at {at}; stderr was empty"),
+            lines => format!("{exit} at {at}; stderr: {}", lines.join(" | ")),
+        }
+    }
+}

@@ -1,0 +1,77 @@
+//! The trait for workloads, which generate client requests and interpret the responses. Messages follow Maelstrom's
+//! `doc/workloads.md`: for example, the response to a `read` request has type `read_ok` or `error`.
+//!
+//! The key-value workload is in `lin_kv_workload`. The others are in `crate::workloads`, together with their checkers.
+
+use schism::kv::{Op, Response};
+use schism::trace::HostId;
+use serde::Deserialize;
+use serde_json::Value;
+
+/// An operation that a client invokes.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ClientInvocation {
+    /// The index of the client, unique across sites.
+    pub client: u32,
+    /// The ID of the operation in the history.
+    pub operation: u32,
+    /// The operation from the client's script.
+    pub op: Op,
+}
+
+/// Translates scripted operations into requests, and responses into history entries.
+pub(crate) trait NodeWorkload: Send + Sync {
+    /// Returns the request body for a scripted operation.
+    fn request(&self, invocation: ClientInvocation) -> Value;
+
+    /// Returns `true` if `request` is safe to execute twice, in which case it is retried when its outcome is unknown.
+    fn is_idempotent(&self, request: &Value) -> bool;
+
+    /// Converts a response of the expected type into the result recorded in the history.
+    ///
+    /// # Errors
+    /// Returns an error if the response is invalid. The message completes the phrase "a message that".
+    fn parse_response(
+        &self,
+        invocation: ClientInvocation,
+        request: &Value,
+        response: &Value,
+    ) -> Result<Response, String>;
+
+    /// Returns the result that an error response represents, or `None` if the error is a refusal to execute the
+    /// operation.
+    ///
+    /// # Errors
+    /// Returns an error if the response is invalid, as for [`Self::parse_response`].
+    fn parse_error(
+        &self,
+        _invocation: ClientInvocation,
+        _code: u64,
+        _response: &Value,
+    ) -> Result<Option<Response>, String> {
+        Ok(None)
+    }
+
+    /// Returns `true` if the service is only eventually consistent.
+    fn is_eventually_consistent(&self) -> bool {
+        false
+    }
+}
+
+/// The request of an operation and its response, if any.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct RequestExchange {
+    /// The request body.
+    pub request: Value,
+    /// The responding node and the response body.
+    pub response: Option<(HostId, Box<str>)>,
+}
+
+/// Deserializes a field of a response.
+///
+/// # Errors
+/// Returns an error if the field is missing or has the wrong type. The message completes the phrase "a message that".
+pub(crate) fn response_field<'a, T: Deserialize<'a>>(response: &'a Value, name: &str) -> Result<T, String> {
+    let value = response.get(name).ok_or_else(|| format!("has no `{name}`"))?;
+    T::deserialize(value).map_err(|error| format!("has an invalid `{name}` ({error})"))
+}

@@ -1,0 +1,155 @@
+//! Construction of systems that run an external program on each node, from a command line or a system name.
+
+use crate::cluster::NodesCluster;
+use crate::cluster::lin_kv_workload::LinKvWorkload;
+use crate::cluster::node_program::{ClockMode, NodeProgram, NodeService};
+use crate::workloads::{self, WorkloadChecker};
+use schism::host::lock;
+use schism::run::System;
+use schism::run::system_registry::{self, SystemDescriptor, SystemInstance};
+use schism::scenario::Scenario;
+use schism::systems::Deployment;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+/// The name prefix of systems that run in lockstep.
+const LOCKSTEP_PREFIX: &str = "nodes";
+/// The name prefix of systems that run in real time.
+const REAL_TIME_PREFIX: &str = "maelstrom";
+/// The maximum length of a command line, in bytes.
+const MAX_COMMAND_BYTES: usize = 1000;
+
+/// An error in a program's command line or system name.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ParseProgramError {
+    /// The name does not start with `nodes:` or `maelstrom:`.
+    #[error("expected a name that starts with `nodes:` or `maelstrom:`, such as `nodes:python3 raft.py`")]
+    MissingPrefix,
+    /// The service is unknown.
+    #[error("unknown service `{0}`; expected one of {names}", names = NodeService::names().join(", "))]
+    UnknownService(String),
+    /// The service is a Maelstrom workload that has no checker here.
+    #[error("unsupported workload `{0}`; run it with Maelstrom (github.com/jepsen-io/maelstrom)")]
+    UnsupportedWorkload(String),
+    /// The command line has unbalanced quotes.
+    #[error("unbalanced quotes in `{0}`")]
+    UnbalancedQuotes(String),
+    /// The command line is empty.
+    #[error("no command given; expected a command line such as `python3 raft.py`")]
+    EmptyCommand,
+    /// The command line is too long or contains control characters.
+    #[error(
+        "the command must have at most {MAX_COMMAND_BYTES} bytes and no line breaks or other control characters; move it into \
+     a script"
+    )]
+    InvalidCommand,
+}
+
+/// Returns a system whose nodes are processes of `command`. The command is split into words as by a shell, but no other
+/// shell syntax is supported.
+///
+/// # Errors
+/// Returns an error if the command is empty or too long, contains control characters, or has unbalanced quotes.
+pub fn from_command(command: &str, service: NodeService, clock_mode: ClockMode) -> Result<System, ParseProgramError> {
+    let command = command.trim();
+    if command.len() > MAX_COMMAND_BYTES || command.chars().any(char::is_control) {
+        return Err(ParseProgramError::InvalidCommand);
+    }
+    let argv = shlex::split(command).ok_or_else(|| ParseProgramError::UnbalancedQuotes(command.to_owned()))?;
+    if argv.first().is_none_or(String::is_empty) {
+        return Err(ParseProgramError::EmptyCommand);
+    }
+    let prefix = match clock_mode {
+        ClockMode::Lockstep => LOCKSTEP_PREFIX,
+        ClockMode::RealTime => REAL_TIME_PREFIX,
+    };
+    let service_suffix = match service {
+        NodeService::LinKv => String::new(),
+        other => format!("/{}", other.name()),
+    };
+    Ok(intern(NodeProgram { name: format!("{prefix}{service_suffix}:{command}"), argv, service, clock_mode }))
+}
+
+/// Returns the system with the given name, such as `nodes/echo:python3 echo.py`.
+///
+/// # Errors
+/// Returns an error if the prefix or service is unknown, or if the command line is invalid.
+pub fn from_name(name: &str) -> Result<System, ParseProgramError> {
+    let (kind, command) = name.split_once(':').ok_or(ParseProgramError::MissingPrefix)?;
+    let (prefix, service) = kind.split_once('/').map_or((kind, None), |(prefix, service)| (prefix, Some(service)));
+    let clock_mode = match prefix {
+        LOCKSTEP_PREFIX => ClockMode::Lockstep,
+        REAL_TIME_PREFIX => ClockMode::RealTime,
+        _ => return Err(ParseProgramError::MissingPrefix),
+    };
+    let unknown = |service: &str| match service {
+        "kafka" | "txn-rw-register" => ParseProgramError::UnsupportedWorkload(service.to_owned()),
+        _ => ParseProgramError::UnknownService(service.to_owned()),
+    };
+    let service = service.map(|name| name.parse().map_err(|_| unknown(name))).transpose()?;
+    from_command(command, service.unwrap_or_default(), clock_mode)
+}
+
+/// Returns the system for a program. Each name's descriptor is created once and leaked.
+fn intern(program: NodeProgram) -> System {
+    static KNOWN: Mutex<BTreeMap<&'static str, System>> = Mutex::new(BTreeMap::new());
+    let mut known = lock(&KNOWN);
+    if let Some(system) = known.get(program.name.as_str()) {
+        return *system;
+    }
+    let program: &'static NodeProgram = Box::leak(Box::new(program));
+    let factory = move |scenario: &Scenario, deployment: &Deployment| instantiate(program, scenario, deployment);
+    let check_startup = move || program.check_startup();
+    let is_deterministic = program.clock_mode == ClockMode::Lockstep;
+    let system = System::new(Box::leak(Box::new(SystemDescriptor {
+        name: &program.name,
+        factory: Box::leak(Box::new(factory)),
+        expectations_from: None,
+        program: Some(system_registry::ExternalProgram {
+            is_deterministic,
+            check_starts: Box::leak(Box::new(check_startup)),
+        }),
+    })));
+    known.insert(&program.name, system);
+    system
+}
+
+/// Creates a cluster and, for services other than the key-value store, its checker.
+fn instantiate(program: &'static NodeProgram, scenario: &Scenario, deployment: &Deployment) -> SystemInstance {
+    let Some(workload) = workloads::find_checked_workload(program.service) else {
+        return NodesCluster::new(program, Arc::new(LinKvWorkload), deployment).into();
+    };
+    let cluster = NodesCluster::new(program, workload.clone(), deployment);
+    let checker = WorkloadChecker { cluster: cluster.clone(), workload, consistency: scenario.workload.consistency };
+    SystemInstance { checker: Some(Arc::new(checker)), ..cluster.into() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn program_name_round_trips() {
+        for service in [NodeService::LinKv, NodeService::UniqueIds] {
+            let program = from_command(" python3 'my raft.py' -v ", service, ClockMode::Lockstep).unwrap();
+            assert_eq!(from_name(program.name()), Ok(program));
+        }
+        assert_eq!(from_command("echo", NodeService::Echo, ClockMode::Lockstep).unwrap().name(), "nodes/echo:echo");
+        assert_eq!(from_name("nodes/lin-kv:echo").unwrap().name(), "nodes:echo");
+        let real_time = from_command("./node", NodeService::Echo, ClockMode::RealTime).unwrap();
+        assert_eq!(real_time.name(), "maelstrom/echo:./node");
+        assert_eq!(from_name(real_time.name()), Ok(real_time));
+        assert!(!real_time.is_deterministic());
+    }
+
+    #[test]
+    fn invalid_names_are_explained() {
+        let error_message = |name| from_name(name).unwrap_err().to_string();
+        assert!(error_message("raft").contains("starts with `nodes:`"));
+        assert!(error_message("node:x").contains("starts with `nodes:`"));
+        assert!(error_message("nodes/list:x").contains("`list`; expected one of lin-kv, echo, unique-ids"));
+        assert!(error_message("nodes:python3 'raft.py").contains("quotes"));
+        assert!(error_message("nodes:  ").contains("no command"));
+        assert!(error_message("nodes:a\nb").contains("line breaks"));
+    }
+}

@@ -1,0 +1,231 @@
+//! The read-only file system that sandboxed programs see: the installed software and the submission.
+
+use nix::mount::{MntFlags, MsFlags, mount, umount2};
+use rustix::fs::{Mode, StatVfsMountFlags, statvfs};
+use rustix::process::{chdir, pivot_root, umask};
+use std::fs::{self, File, Permissions};
+use std::io;
+use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
+use std::path::{Path, PathBuf};
+
+/// The path of the submission inside the sandbox.
+pub(crate) const SUBMISSION_DIR: &str = "/submission";
+
+/// The mount point at which the new root is built. No program needs its original contents.
+const STAGING_ROOT: &str = "/sys";
+/// The directories with system-wide software.
+const SYSTEM_DIRS: [&str; 9] =
+    ["/usr", "/bin", "/sbin", "/lib", "/lib32", "/lib64", "/libx32", "/nix/store", "/gnu/store"];
+/// The directories and files next to a PATH directory that software installed under its own prefix needs.
+const PREFIX_ENTRIES: [&str; 10] =
+    ["bin", "conf", "lib", "lib64", "libexec", "pyvenv.cfg", "release", "shims", "version", "versions"];
+/// The entries of `/etc` that programs need. Java's configuration is copied as well.
+const ETC_ENTRIES: [&str; 10] = [
+    "alternatives",
+    "group",
+    "ld.so.cache",
+    "ld.so.conf",
+    "ld.so.conf.d",
+    "localtime",
+    "nsswitch.conf",
+    "os-release",
+    "passwd",
+    "timezone",
+];
+const DEVICES: [&str; 5] = ["full", "null", "random", "urandom", "zero"];
+/// The maximum size of a submission, for error messages.
+const MAX_SUBMISSION_SIZE: &str = "1 GiB";
+
+const NONE: Option<&str> = None;
+
+/// The specification of the file system visible in the sandbox.
+pub(crate) struct FileSystemView<'a> {
+    /// The submission directory.
+    pub submission: Option<&'a Path>,
+    /// The directories on PATH, which are also exposed.
+    pub path_dirs: Vec<PathBuf>,
+    /// The user's home directory, which is not treated as an installation prefix.
+    pub home: Option<PathBuf>,
+    /// The paths to hide if they are inside an exposed directory.
+    pub hidden: &'a [PathBuf],
+}
+
+impl FileSystemView<'_> {
+    /// Makes this view the root of the current process, which must be single-threaded and have its own mount namespace.
+    ///
+    /// # Errors
+    /// Returns an error if a path cannot be mounted or copied.
+    pub(crate) fn enter(&self) -> io::Result<()> {
+        umask(Mode::from_raw_mode(0o022));
+        let root = Path::new(STAGING_ROOT);
+        let base_flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
+        mount(Some("tmpfs"), root, Some("tmpfs"), base_flags, Some("mode=755,size=1g"))
+            .map_err(|error| with_context(STAGING_ROOT, &error))?;
+        for dir in SYSTEM_DIRS {
+            expose(Path::new(dir))?;
+        }
+        for dir in self.path_dirs.iter().filter(|dir| dir.is_absolute()) {
+            self.expose_installation(dir)?;
+        }
+        self.copy_etc()?;
+        for device in DEVICES {
+            expose(&Path::new("/dev").join(device))?;
+        }
+        for (name, target) in
+            [("fd", "/proc/self/fd"), ("shm", "/tmp"), ("stdin", "fd/0"), ("stdout", "fd/1"), ("stderr", "fd/2")]
+        {
+            symlink(target, root.join("dev").join(name))?;
+        }
+        // These may already exist if a PATH directory is below them.
+        fs::create_dir_all(root.join("var"))?;
+        fs::create_dir_all(root.join("tmp"))?;
+        if !root.join("var/tmp").exists() {
+            symlink("/tmp", root.join("var/tmp"))?;
+        }
+        let submission_dir = staged_path(Path::new(SUBMISSION_DIR));
+        match self.submission {
+            Some(dir) => copy_tree(dir, &submission_dir)?,
+            None => fs::create_dir(&submission_dir)?,
+        }
+        remount_read_only()?;
+        self.mask_hidden()?;
+        expose(Path::new("/proc"))?;
+        mount(NONE, root, NONE, MsFlags::MS_REMOUNT | MsFlags::MS_BIND | MsFlags::MS_RDONLY | base_flags, NONE)?;
+        chdir(root)?;
+        pivot_root(".", ".")?;
+        umount2(".", MntFlags::MNT_DETACH)?;
+        Ok(chdir("/")?)
+    }
+
+    /// Exposes a PATH directory and the sibling entries that its programs need.
+    fn expose_installation(&self, dir: &Path) -> io::Result<()> {
+        expose(dir)?;
+        match dir.parent() {
+            Some(prefix) if prefix != Path::new("/") && Some(prefix) != self.home.as_deref() => {
+                PREFIX_ENTRIES.iter().try_for_each(|name| expose(&prefix.join(name)))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn copy_etc(&self) -> io::Result<()> {
+        fs::create_dir_all(staged_path(Path::new("/etc")))?;
+        for entry in fs::read_dir("/etc")?.flatten() {
+            let name = entry.file_name();
+            if ETC_ENTRIES.iter().any(|known| *known == name) || name.to_string_lossy().starts_with("java") {
+                copy_tree(&entry.path(), &staged_path(&entry.path()))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Hides each path in `hidden` by mounting an empty directory or `/dev/null` over it.
+    fn mask_hidden(&self) -> io::Result<()> {
+        let root_device = fs::metadata(STAGING_ROOT)?.dev();
+        for path in self.hidden {
+            let target = staged_path(path);
+            // A path on the new root's own tmpfs was created here and holds nothing secret.
+            if target.metadata().is_ok_and(|target| target.dev() == root_device) {
+                continue;
+            }
+            let base_flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_RDONLY;
+            if target.is_dir() {
+                mount(Some("tmpfs"), &target, Some("tmpfs"), base_flags, NONE)
+                    .map_err(|error| with_context(&path_string(path), &error))?;
+            } else if target.exists() {
+                mount(Some("/dev/null"), &target, NONE, MsFlags::MS_BIND, NONE)
+                    .map_err(|error| with_context(&path_string(path), &error))?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns an I/O error that prefixes `error` with `context`.
+fn with_context(context: &str, error: &dyn std::fmt::Display) -> io::Error {
+    io::Error::other(format!("{context}: {error}"))
+}
+
+fn path_string(path: &Path) -> String {
+    path.display().to_string()
+}
+
+/// Returns the location of `path` below the new root.
+fn staged_path(path: &Path) -> PathBuf {
+    Path::new(STAGING_ROOT).join(path.strip_prefix("/").unwrap_or(path))
+}
+
+/// Bind-mounts a file or directory at the same path in the new root, unless it is missing or already exposed. A
+/// symbolic link directly under `/` is recreated instead.
+fn expose(path: &Path) -> io::Result<()> {
+    let staged = staged_path(path);
+    let (Ok(metadata), Some(parent)) = (path.symlink_metadata(), staged.parent()) else { return Ok(()) };
+    if staged.symlink_metadata().is_ok() {
+        return Ok(());
+    }
+    fs::create_dir_all(parent)?;
+    if metadata.is_symlink() && path.parent() == Some(Path::new("/")) {
+        return symlink(fs::read_link(path)?, staged);
+    }
+    match path.metadata() {
+        Ok(metadata) if metadata.is_dir() => fs::create_dir(&staged)?,
+        Ok(_) => drop(File::create(&staged)?),
+        Err(_) => return Ok(()),
+    }
+    mount(Some(path), &staged, NONE, MsFlags::MS_BIND | MsFlags::MS_REC, NONE)
+        .map_err(|error| with_context(&path_string(path), &error))
+}
+
+/// Copies a tree and makes it world-readable. Symbolic links are preserved, so they resolve inside the sandbox and
+/// never to another submission.
+fn copy_tree(from: &Path, to: &Path) -> io::Result<()> {
+    let to_error = |error: io::Error| match error.kind() {
+        io::ErrorKind::StorageFull => io::Error::other(format!("the submission is larger than {MAX_SUBMISSION_SIZE}")),
+        _ => with_context(&path_string(from), &error),
+    };
+    let metadata = from.symlink_metadata().map_err(to_error)?;
+    if metadata.is_symlink() {
+        return symlink(fs::read_link(from)?, to).map_err(to_error);
+    }
+    if metadata.is_dir() {
+        fs::create_dir(to).map_err(to_error)?;
+        for entry in fs::read_dir(from).map_err(to_error)? {
+            let entry = entry?;
+            copy_tree(&entry.path(), &to.join(entry.file_name()))?;
+        }
+    } else if metadata.is_file() {
+        fs::copy(from, to).map_err(to_error)?;
+        let is_executable = metadata.permissions().mode() & 0o100 != 0;
+        fs::set_permissions(to, Permissions::from_mode(if is_executable { 0o755 } else { 0o644 }))?;
+    }
+    // Skip devices, pipes and sockets.
+    Ok(())
+}
+
+/// Remounts everything below the new root as read-only, including mounts nested in exposed directories.
+fn remount_read_only() -> io::Result<()> {
+    for line in fs::read_to_string("/proc/self/mountinfo")?.lines() {
+        let Some(path) = line.split(' ').nth(4).map(|path| path.replace("\\040", " ")) else { continue };
+        if Path::new(&path).parent().is_none_or(|parent| !parent.starts_with(STAGING_ROOT)) {
+            continue;
+        }
+        // Mounts hidden by the new root are still listed.
+        if !Path::new(&path).exists() {
+            continue;
+        }
+        // An unprivileged user may not change these flags.
+        let preserved = [
+            (StatVfsMountFlags::NOSUID, MsFlags::MS_NOSUID),
+            (StatVfsMountFlags::NODEV, MsFlags::MS_NODEV),
+            (StatVfsMountFlags::NOEXEC, MsFlags::MS_NOEXEC),
+            (StatVfsMountFlags::NOATIME, MsFlags::MS_NOATIME),
+            (StatVfsMountFlags::NODIRATIME, MsFlags::MS_NODIRATIME),
+            (StatVfsMountFlags::RELATIME, MsFlags::MS_RELATIME),
+        ];
+        let current = statvfs(path.as_str())?.f_flag;
+        let preserved = preserved.into_iter().filter(|(flag, _)| current.contains(*flag)).map(|(_, flag)| flag);
+        let flags = preserved.fold(MsFlags::MS_REMOUNT | MsFlags::MS_BIND | MsFlags::MS_RDONLY, |all, flag| all | flag);
+        mount(NONE, path.as_str(), NONE, flags, NONE).map_err(|error| with_context(&path, &error))?;
+    }
+    Ok(())
+}

@@ -1,0 +1,63 @@
+//! The `broadcast` and `g-set` workloads. A read may contain only elements that were added, and each node's final read
+//! must contain all acknowledged elements.
+
+use super::{CheckContext, CheckedWorkload, RecordedCall, Violation, check_eventual_consistency};
+use crate::cluster::workload_trait::{ClientInvocation, NodeWorkload, response_field};
+use schism::check::models::{self, SetOp, SetResponse};
+use schism::kv::Response;
+use serde_json::{Value, json};
+
+/// A grow-only set workload, parameterized by its message field names.
+pub(crate) struct SetWorkload {
+    /// The type of the request that adds an element.
+    add_type: &'static str,
+    /// The request field that holds the element.
+    element_field: &'static str,
+    /// The field of a read response that holds all elements.
+    elements_field: &'static str,
+}
+
+/// The `broadcast` workload.
+pub(crate) const BROADCAST: SetWorkload =
+    SetWorkload { add_type: "broadcast", element_field: "message", elements_field: "messages" };
+/// The `g-set` workload.
+pub(crate) const G_SET: SetWorkload =
+    SetWorkload { add_type: "add", element_field: "element", elements_field: "value" };
+
+impl NodeWorkload for SetWorkload {
+    fn request(&self, invocation: ClientInvocation) -> Value {
+        match invocation.op.written_value() {
+            Some(value) => json!({ "type": self.add_type, self.element_field: value }),
+            None => json!({ "type": "read" }),
+        }
+    }
+
+    /// Adding an element is idempotent.
+    fn is_idempotent(&self, _: &Value) -> bool {
+        true
+    }
+
+    fn parse_response(&self, _: ClientInvocation, request: &Value, response: &Value) -> Result<Response, String> {
+        match request["type"] == "read" {
+            true => response_field::<Vec<u64>>(response, self.elements_field).map(|_| Response::Value(None)),
+            false => Ok(Response::Done),
+        }
+    }
+
+    fn is_eventually_consistent(&self) -> bool {
+        true
+    }
+}
+
+impl CheckedWorkload for SetWorkload {
+    fn check(&self, calls: &[RecordedCall], _: &CheckContext) -> Vec<Violation> {
+        // As in Maelstrom, an element may be read even if its add failed.
+        let parse_call = |call: &RecordedCall| match call.request_field(self.element_field).as_u64() {
+            Some(element) => Some((SetOp::Add(element), call.is_acknowledged().then_some(SetResponse::Added))),
+            None => Some((SetOp::Read, Some(SetResponse::Elements(call.response(self.elements_field)?)))),
+        };
+        check_eventual_consistency(calls, parse_call, |history, final_reads| {
+            models::Set.check_eventual(history, final_reads)
+        })
+    }
+}

@@ -1,0 +1,152 @@
+//! Tests of the service checkers on handwritten sequential histories.
+
+use super::*;
+use schism::kv::{Key, Op, RequestId, Response};
+use serde_json::json;
+
+/// Checks a history of calls from client 0 to n1 and returns the violation messages. Calls start a second apart and
+/// take half a second. A call without a response has an unknown outcome.
+fn violations(service: NodeService, calls: &[(Value, Option<Value>)]) -> Vec<String> {
+    let context = CheckContext { leaders: BTreeMap::new(), consistency: ConsistencyLevel::StrictSerializable };
+    violations_with(service, calls, &context)
+}
+
+fn violations_with(service: NodeService, calls: &[(Value, Option<Value>)], context: &CheckContext) -> Vec<String> {
+    let mut history = History::default();
+    let mut exchanges = BTreeMap::new();
+    for (id, (request, response)) in (0..).zip(calls) {
+        let start_ns = u64::from(id) * 1_000_000_000;
+        let (status, end_ns) = match response {
+            Some(_) => (OperationStatus::Ok { outcome: Response::Done, by: None }, start_ns + 500_000_000),
+            None => (OperationStatus::Info, u64::MAX),
+        };
+        let (request_id, op) = (RequestId { session: 0, sequence: 1 }, Op::Get { key: Key(0) });
+        let planned_ns = start_ns;
+        history.operations.push(Operation {
+            id,
+            client: 0,
+            request_id,
+            op,
+            planned_ns,
+            start_ns,
+            end_ns,
+            status,
+            attempts: 1,
+        });
+        let response = response.as_ref().map(|response| (HostId(1), response.to_string().into()));
+        exchanges.insert(id, RequestExchange { request: request.clone(), response });
+    }
+    let workload = find_checked_workload(service).expect("the service has its own checker");
+    workload
+        .check(&recorded_calls(&history, &exchanges), context)
+        .into_iter()
+        .map(|violation| violation.certificate.explanation)
+        .collect()
+}
+
+/// Asserts that some violation contains `expected`, or that there is none if `expected` is empty.
+#[track_caller]
+fn assert_violation(service: NodeService, calls: &[(Value, Option<Value>)], expected: &str) {
+    let found = violations(service, calls);
+    let is_as_expected =
+        if expected.is_empty() { found.is_empty() } else { found.iter().any(|message| message.contains(expected)) };
+    assert!(is_as_expected, "expected `{expected}`, found {found:?}");
+}
+
+#[test]
+fn echo_must_return_the_sent_value() {
+    let echo = |response| (json!({ "type": "echo", "echo": "Please echo 7" }), response);
+    assert_violation(NodeService::Echo, &[echo(Some(json!({ "echo": "Please echo 7" }))), echo(None)], "");
+    assert_violation(NodeService::Echo, &[echo(Some(json!({ "echo": "Please echo 8" })))], "but received");
+}
+
+#[test]
+fn generated_ids_must_be_unique() {
+    let id = |id: Value| (json!({ "type": "generate" }), Some(json!({ "id": id })));
+    assert_violation(
+        NodeService::UniqueIds,
+        &[id(json!(1)), id(json!("1")), (json!({ "type": "generate" }), None)],
+        "",
+    );
+    assert_violation(NodeService::UniqueIds, &[id(json!(1)), id(json!(1))], "had already received");
+}
+
+#[test]
+fn final_set_reads_contain_exactly_the_added_elements() {
+    let cases =
+        [(NodeService::Broadcast, "broadcast", "message", "messages"), (NodeService::GSet, "add", "element", "value")];
+    for (service, add, element, elements) in cases {
+        let request = |value: u64| json!({ "type": add, element: value });
+        let sent = |value| (request(value), Some(json!({})));
+        let read = |values: &[u64]| (json!({ "type": "read" }), Some(json!({ elements: values })));
+        assert_violation(service, &[sent(1), read(&[]), sent(2), read(&[2, 1])], "");
+        assert_violation(service, &[sent(1), (request(2), None), read(&[1])], "");
+        assert_violation(service, &[sent(1), (request(2), None), read(&[1, 2])], "");
+        assert_violation(service, &[sent(1), sent(2), read(&[2])], "is missing from the final read");
+        assert_violation(service, &[read(&[2]), sent(2), read(&[2])], "had not been added");
+        assert_violation(service, &[sent(1), read(&[1, 1])], "twice");
+    }
+}
+
+#[test]
+fn counter_reads_must_match_the_added_deltas() {
+    let request = |delta: i64| json!({ "type": "add", "delta": delta });
+    let add = |delta| (request(delta), Some(json!({})));
+    let read = |sum: i64| (json!({ "type": "read" }), Some(json!({ "value": sum })));
+    for service in [NodeService::GCounter, NodeService::PnCounter] {
+        assert_violation(service, &[add(2), read(0), (request(3), None), read(2)], "");
+        assert_violation(service, &[add(2), read(2), (request(3), None), read(5)], "");
+        assert_violation(service, &[add(2), read(3)], "at most 2");
+        assert_violation(service, &[add(2), add(1), read(2)], "3 had been acknowledged");
+        assert_violation(service, &[add(2), (request(3), None), read(4)], "does not explain");
+    }
+    assert_violation(NodeService::PnCounter, &[add(2), add(-3), read(-3), add(1), read(0)], "");
+    assert_violation(NodeService::PnCounter, &[add(2), add(-3), read(-4)], "at least -3");
+}
+
+#[test]
+fn each_term_has_at_most_one_leader() {
+    let context = |by_term: &[(u64, &[u16])]| CheckContext {
+        leaders: by_term.iter().map(|(term, nodes)| (*term, nodes.iter().copied().map(HostId).collect())).collect(),
+        consistency: ConsistencyLevel::StrictSerializable,
+    };
+    let calls = [(json!({ "type": "leader" }), Some(json!({ "term": 2 }))), (json!({ "type": "leader" }), None)];
+    let check = |by_term| violations_with(NodeService::Leader, &calls, &context(by_term));
+    assert!(check(&[(1, &[2]), (2, &[1])]).is_empty());
+    assert!(check(&[(1, &[2])])[0].contains("had not reported"));
+    assert!(check(&[(2, &[1, 3])])[0].contains("n1 and n3 were leaders in the same term (2)"));
+}
+
+#[test]
+fn transaction_responses_must_match_the_requested_steps() {
+    let put = crate::cluster::workload_trait::ClientInvocation {
+        client: 3,
+        operation: 7,
+        op: Op::Put { key: Key(3), value: 1 },
+    };
+    let (service, append, valid_result, invalid_result) = (NodeService::TxnListAppend, "append", json!([8]), json!(8));
+    let workload = find_checked_workload(service).unwrap();
+    let has_append = |request: Value| request["txn"].as_array().unwrap().iter().any(|step| step[0] == append);
+    assert!(has_append(workload.request(put)), "{service:?}");
+    let request = json!({ "type": "txn", "txn": [["r", 3, null], [append, 3, 8], ["r", 3, null]] });
+    assert!(!workload.is_idempotent(&request));
+    assert!(workload.is_idempotent(&json!({ "txn": [["r", 3, null]] })));
+    let parse = |txn: Value| workload.parse_response(put, &request, &json!({ "txn": txn }));
+    assert!(parse(json!([["r", 3, null], [append, 3, 8], ["r", 3, valid_result]])).is_ok());
+    let invalid = [
+        json!([["r", 3, valid_result], [append, 3, 8]]),
+        json!([["r", 4, valid_result], [append, 3, 8], ["r", 3, valid_result]]),
+        json!([["r", 3, valid_result], [append, 3, 9], ["r", 3, valid_result]]),
+        json!([["r", 3, invalid_result], [append, 3, 8], ["r", 3, valid_result]]),
+        json!([["r", 3], [append, 3, 8], ["r", 3, valid_result]]),
+        json!("done"),
+    ];
+    for txn in invalid {
+        assert!(parse(txn.clone()).is_err(), "{txn}");
+    }
+    let read_call =
+        |read: Value| (json!({ "type": "txn", "txn": [["r", 3, null]] }), Some(json!({ "txn": [["r", 3, read]] })));
+    let append_call = (json!({ "type": "txn", "txn": [[append, 3, 8]] }), Some(json!({ "txn": [[append, 3, 8]] })));
+    assert_violation(service, &[append_call.clone(), read_call(valid_result)], "");
+    assert_violation(service, &[append_call, read_call(json!(null))], "G-single-realtime");
+}

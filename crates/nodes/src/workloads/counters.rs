@@ -1,0 +1,53 @@
+//! The `g-counter` and `pn-counter` workloads. Every read must be a sum of deltas that may have been added, and each
+//! node's final read must include all acknowledged deltas.
+
+use super::{CheckContext, CheckedWorkload, RecordedCall, Violation, check_eventual_consistency};
+use crate::cluster::workload_trait::{ClientInvocation, NodeWorkload, response_field};
+use schism::check::models::{PnCounter, PnCounterOp};
+use schism::kv::Response;
+use serde_json::{Value, json};
+
+/// The workload for a replicated counter.
+pub(crate) struct CounterWorkload {
+    /// Whether deltas may be negative.
+    pub allows_decrement: bool,
+}
+
+impl NodeWorkload for CounterWorkload {
+    fn request(&self, invocation: ClientInvocation) -> Value {
+        match invocation.op.written_value() {
+            Some(value) if self.allows_decrement => json!({ "type": "add", "delta": (value % 11) as i64 - 5 }),
+            Some(value) => json!({ "type": "add", "delta": value % 5 }),
+            None => json!({ "type": "read" }),
+        }
+    }
+
+    fn is_idempotent(&self, request: &Value) -> bool {
+        request["type"] == "read"
+    }
+
+    fn parse_response(&self, _: ClientInvocation, request: &Value, response: &Value) -> Result<Response, String> {
+        match request["type"] == "read" {
+            true => response_field::<i64>(response, "value").map(|_| Response::Value(None)),
+            false => Ok(Response::Done),
+        }
+    }
+
+    fn is_eventually_consistent(&self) -> bool {
+        true
+    }
+}
+
+impl CheckedWorkload for CounterWorkload {
+    fn check(&self, calls: &[RecordedCall], _: &CheckContext) -> Vec<Violation> {
+        let parse_call = |call: &RecordedCall| match call.request_field("delta").as_i64() {
+            Some(delta) => {
+                call.may_have_taken_effect().then(|| (PnCounterOp::Add(delta), call.is_acknowledged().then_some(None)))
+            }
+            None => Some((PnCounterOp::Read, Some(Some(call.response("value")?)))),
+        };
+        check_eventual_consistency(calls, parse_call, |history, final_reads| {
+            PnCounter.check_eventual(history, final_reads)
+        })
+    }
+}

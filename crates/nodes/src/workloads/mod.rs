@@ -1,0 +1,158 @@
+//! The Maelstrom workloads other than `lin-kv`, each with a checker for its responses. A checker reports the first
+//! violation of each kind.
+//!
+//! Each file holds one workload, or two similar ones. [`find_checked_workload`] looks them up by service.
+
+mod broadcast_and_set;
+#[cfg(test)]
+mod checker_tests;
+mod counters;
+mod echo;
+mod leader_election;
+mod list_append_transactions;
+mod unique_ids;
+
+use crate::cluster::NodesCluster;
+use crate::cluster::node_program::NodeService;
+use crate::cluster::workload_trait::{NodeWorkload, RequestExchange};
+use schism::check::{Certificate, CheckName, Invocation, SearchBudget, Violation, ViolationEvidence, format_seconds};
+use schism::history::list_append::ConsistencyLevel;
+use schism::history::{History, Operation, OperationStatus};
+use schism::run::{ModelCheckResult, ModelChecker};
+use schism::trace::HostId;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use serde_json::value::RawValue;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// Returns the workload and checker for `service`, or `None` for `lin-kv`, which uses the standard key-value checks.
+pub(crate) fn find_checked_workload(service: NodeService) -> Option<Arc<dyn CheckedWorkload>> {
+    Some(match service {
+        NodeService::LinKv => return None,
+        NodeService::Echo => Arc::new(echo::EchoWorkload),
+        NodeService::UniqueIds => Arc::new(unique_ids::UniqueIdsWorkload),
+        NodeService::Broadcast => Arc::new(broadcast_and_set::BROADCAST),
+        NodeService::GSet => Arc::new(broadcast_and_set::G_SET),
+        NodeService::GCounter => Arc::new(counters::CounterWorkload { allows_decrement: false }),
+        NodeService::PnCounter => Arc::new(counters::CounterWorkload { allows_decrement: true }),
+        NodeService::TxnListAppend => Arc::new(list_append_transactions::ListAppendWorkload),
+        NodeService::Leader => Arc::new(leader_election::LeaderWorkload),
+    })
+}
+
+/// A workload that can check its own responses.
+pub(crate) trait CheckedWorkload: NodeWorkload {
+    /// Returns the first violation of each kind, in history order.
+    fn check(&self, calls: &[RecordedCall], context: &CheckContext) -> Vec<Violation>;
+}
+
+/// The information that a checker needs in addition to the responses.
+pub(crate) struct CheckContext {
+    /// The nodes that have reported being leader, by term.
+    pub leaders: BTreeMap<u64, BTreeSet<HostId>>,
+    /// The consistency model that transactions must satisfy.
+    pub consistency: ConsistencyLevel,
+}
+
+/// Checks the responses of a cluster's nodes against their workload.
+pub(crate) struct WorkloadChecker {
+    /// The cluster that recorded the requests and responses.
+    pub cluster: NodesCluster,
+    /// The workload that checks them.
+    pub workload: Arc<dyn CheckedWorkload>,
+    /// The consistency model that transactions must satisfy.
+    pub consistency: ConsistencyLevel,
+}
+
+impl ModelChecker for WorkloadChecker {
+    fn check(&self, history: &History, _budget: SearchBudget) -> ModelCheckResult {
+        let context = CheckContext { leaders: self.cluster.leaders(), consistency: self.consistency };
+        let violations = self.workload.check(&recorded_calls(history, &self.cluster.exchanges()), &context);
+        ModelCheckResult { linearizable: Some(violations.is_empty()), violations }
+    }
+}
+
+/// An operation of the history together with its request and response.
+pub(crate) struct RecordedCall<'a> {
+    /// The operation in the history.
+    pub operation: &'a Operation,
+    exchange: &'a RequestExchange,
+}
+
+fn recorded_calls<'a>(history: &'a History, exchanges: &'a BTreeMap<u32, RequestExchange>) -> Vec<RecordedCall<'a>> {
+    let to_call = |operation: &'a Operation| Some(RecordedCall { operation, exchange: exchanges.get(&operation.id)? });
+    history.operations.iter().filter_map(to_call).collect()
+}
+
+impl RecordedCall<'_> {
+    /// Returns the type of the request.
+    fn request_type(&self) -> &str {
+        self.exchange.request["type"].as_str().unwrap_or_default()
+    }
+
+    /// Returns a field of the request.
+    fn request_field(&self, field: &str) -> &Value {
+        &self.exchange.request[field]
+    }
+
+    /// Returns the node that responded.
+    fn node(&self) -> Option<HostId> {
+        Some(self.exchange.response.as_ref()?.0)
+    }
+
+    /// Returns a field of the response, if there was a response. The field's type was validated on receipt.
+    fn response<T: DeserializeOwned>(&self, field: &str) -> Option<T> {
+        let fields: BTreeMap<&str, &RawValue> = serde_json::from_str(&self.exchange.response.as_ref()?.1).ok()?;
+        serde_json::from_str(fields.get(field)?.get()).ok()
+    }
+
+    fn is_acknowledged(&self) -> bool {
+        matches!(self.operation.status, OperationStatus::Ok { .. })
+    }
+
+    /// Returns `true` unless the operation definitely failed.
+    fn may_have_taken_effect(&self) -> bool {
+        self.operation.status != OperationStatus::Fail
+    }
+
+    /// Describes the client and the time of the response.
+    fn describe_client(&self) -> String {
+        format!("client {} at {}", self.operation.client, format_seconds(self.operation.end_ns))
+    }
+}
+
+fn service_violation(message: String, calls: &[&RecordedCall]) -> Violation {
+    let end_times = calls.iter().map(|call| call.operation.end_ns).filter(|end_ns| *end_ns < u64::MAX);
+    let at_ns = end_times.max();
+    let operations = calls.iter().map(|call| call.operation.id).collect();
+    let certificate = Certificate { explanation: message, operations, at_ns, ..Certificate::default() };
+    Violation { check: CheckName::Service, certificate }
+}
+
+/// The eventual-consistency check of a model, given a history and its final reads.
+type EventualCheck<Op, Ret> = fn(&[Invocation<Op, Ret>], &[(usize, String)]) -> Vec<ViolationEvidence>;
+
+/// Checks `calls` for eventual consistency. `parse_call` returns the typed request and response of a call, or `None` to
+/// omit the call.
+fn check_eventual_consistency<Op, Ret>(
+    calls: &[RecordedCall],
+    parse_call: impl Fn(&RecordedCall) -> Option<(Op, Option<Ret>)>,
+    check: EventualCheck<Op, Ret>,
+) -> Vec<Violation> {
+    // A node's final read is the last read that the node served, provided that the read started after every update had
+    // started.
+    let updates = calls.iter().filter(|call| call.request_type() != "read");
+    let last_update_start_ns = updates.map(|call| call.operation.start_ns).max().unwrap_or(0);
+    let (mut operations, mut history, mut final_reads) = (Vec::new(), Vec::new(), BTreeMap::new());
+    for call in calls {
+        let Some((op, ret)) = parse_call(call) else { continue };
+        if let Some(node) = call.node().filter(|_| ret.is_some() && call.operation.start_ns > last_update_start_ns) {
+            final_reads.insert(node, (history.len(), node.to_string()));
+        }
+        operations.push(call.operation);
+        history.push(Invocation::from_operation(call.operation, op, ret));
+    }
+    let evidence = check(&history, &final_reads.into_values().collect::<Vec<_>>());
+    evidence.into_iter().map(|item| item.into_violation(CheckName::Service, &operations)).collect()
+}

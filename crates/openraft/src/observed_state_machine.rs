@@ -1,0 +1,129 @@
+//! A state machine wrapper that records calls in the trace.
+
+use crate::{SupportedTypeConfig, entry_position, membership_id, optional_position};
+use futures_util::{Stream, TryStreamExt};
+use openraft_0_10::entry::RaftEntry;
+use openraft_0_10::storage::{EntryResponder, RaftStateMachine};
+use openraft_0_10::type_config::alias::{LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf};
+use openraft_0_10::{OptionalSend, RaftSnapshotBuilder};
+use schism::host::Host;
+use schism::kv::RequestId;
+use schism::systems::storage_observer::StorageObserver;
+use schism::trace::postcard_encoding::hash;
+use std::io;
+
+/// A wrapper around a state machine or snapshot builder that records calls in the trace. `S` is the snapshot data type.
+pub struct ObservedStateMachine<C: SupportedTypeConfig, M, S> {
+    inner: M,
+    observer: StorageObserver,
+    has_started: bool,
+    request_id_of: fn(&C::Entry) -> Option<RequestId>,
+    hash_snapshot: fn(&S) -> Option<u64>,
+}
+
+impl<C: SupportedTypeConfig, M, S> ObservedStateMachine<C, M, S> {
+    /// Wraps `inner` and records its operations on `host`.
+    pub fn new(inner: M, host: Host) -> Self {
+        let observer = StorageObserver::new(host);
+        ObservedStateMachine { inner, observer, has_started: false, request_id_of: |_| None, hash_snapshot: |_| None }
+    }
+
+    /// Sets the function that extracts the client's request ID from a log entry.
+    pub fn with_request_ids(self, request_id_of: fn(&C::Entry) -> Option<RequestId>) -> Self {
+        ObservedStateMachine { request_id_of, ..self }
+    }
+
+    /// Sets the function that hashes a snapshot. Use this only if snapshots at the same log position are identical on
+    /// all nodes.
+    pub fn with_snapshot_hash(self, hash_snapshot: fn(&S) -> Option<u64>) -> Self {
+        ObservedStateMachine { hash_snapshot, ..self }
+    }
+
+    fn wrap_builder<B>(&self, inner: B) -> ObservedStateMachine<C, B, S> {
+        let (observer, request_id_of, hash_snapshot) = (self.observer.clone(), self.request_id_of, self.hash_snapshot);
+        ObservedStateMachine { inner, observer, has_started: true, request_id_of, hash_snapshot }
+    }
+}
+
+impl<C, M, S> RaftSnapshotBuilder<C> for ObservedStateMachine<C, M, S>
+where
+    C: SupportedTypeConfig,
+    M: RaftSnapshotBuilder<C, SnapshotData = S>,
+    S: OptionalSend + 'static,
+{
+    type SnapshotData = S;
+
+    async fn build_snapshot(&mut self) -> io::Result<SnapshotOf<C, S>> {
+        let snapshot = self.inner.build_snapshot().await?;
+        let upto = optional_position::<C>(&snapshot.meta.last_log_id);
+        self.observer.on_snapshot_read(upto, membership_id::<C>(&snapshot.meta.last_membership));
+        self.observer.on_snapshot_built(upto, (self.hash_snapshot)(&snapshot.snapshot));
+        Ok(snapshot)
+    }
+}
+
+impl<C, M, S> RaftStateMachine<C> for ObservedStateMachine<C, M, S>
+where
+    C: SupportedTypeConfig,
+    M: RaftStateMachine<C, SnapshotData = S>,
+    S: OptionalSend + 'static,
+{
+    type SnapshotData = S;
+    type SnapshotBuilder = ObservedStateMachine<C, M::SnapshotBuilder, S>;
+
+    async fn applied_state(&mut self) -> io::Result<(Option<LogIdOf<C>>, StoredMembershipOf<C>)> {
+        let state = self.inner.applied_state().await?;
+        let upto = optional_position::<C>(&state.0);
+        self.observer.on_membership_read(upto, membership_id::<C>(&state.1));
+        // openraft calls this several times during startup.
+        if !std::mem::replace(&mut self.has_started, true) {
+            self.observer.on_state_restored(upto);
+        }
+        Ok(state)
+    }
+
+    async fn apply<E>(&mut self, entries: E) -> io::Result<()>
+    where
+        E: Stream<Item = io::Result<EntryResponder<C>>> + Unpin + OptionalSend,
+    {
+        let (observer, request_id_of) = (self.observer.clone(), self.request_id_of);
+        // Record each entry when the state machine receives it, before the response is sent to the client.
+        let entries = entries.inspect_ok(move |(entry, _)| {
+            let position = entry_position::<C>(entry);
+            observer.on_entry_applied(position, hash(entry), request_id_of(entry));
+            entry.get_membership().iter().for_each(|members| observer.on_membership_applied((position, hash(members))));
+        });
+        self.inner.apply(entries).await
+    }
+
+    async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<Self::SnapshotBuilder> {
+        let inner = self.inner.try_create_snapshot_builder(force).await?;
+        Some(self.wrap_builder(inner))
+    }
+
+    async fn get_snapshot_builder(&mut self) -> Self::SnapshotBuilder {
+        let inner = self.inner.get_snapshot_builder().await;
+        self.wrap_builder(inner)
+    }
+
+    async fn install_snapshot(&mut self, meta: &SnapshotMetaOf<C>, snapshot: S) -> io::Result<()> {
+        let payload = (self.hash_snapshot)(&snapshot).unwrap_or_default();
+        self.inner.install_snapshot(meta, snapshot).await?;
+        membership_id::<C>(&meta.last_membership)
+            .into_iter()
+            .for_each(|members| self.observer.on_membership_applied(members));
+        self.observer.on_snapshot_installed(optional_position::<C>(&meta.last_log_id), payload);
+        Ok(())
+    }
+
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<SnapshotOf<C, S>>> {
+        let snapshot = self.inner.get_current_snapshot().await?;
+        if let Some(found) = &snapshot {
+            self.observer.on_snapshot_read(
+                optional_position::<C>(&found.meta.last_log_id),
+                membership_id::<C>(&found.meta.last_membership),
+            );
+        }
+        Ok(snapshot)
+    }
+}

@@ -1,0 +1,73 @@
+//! Maps the simulator's disk faults to faults of the nodes' file systems.
+
+use schism::fault::active_faults::{ActiveFaults, DiskState};
+use schism::trace::HostId;
+use schism_files::crash_model::CrashModel;
+use schism_files::faults::DiskFaults;
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// The duration of a sync on a healthy disk, as in the simulator.
+const SYNC_LATENCY: Duration = Duration::from_millis(1);
+
+/// The model of which unsynced data survives a power loss. Mirrors [`CrashModel`] for the command line.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum CrashModelArg {
+    /// The behaviour of ext4 with default options.
+    #[default]
+    Ext4,
+    /// Only the guarantees of POSIX.
+    Posix,
+}
+
+impl CrashModelArg {
+    /// Converts to the file system's crash model.
+    pub(crate) fn to_crash_model(self) -> CrashModel {
+        match self {
+            CrashModelArg::Ext4 => CrashModel::Ext4,
+            CrashModelArg::Posix => CrashModel::Posix,
+        }
+    }
+
+    /// Describes the model, completing the phrase "unsynced data is lost".
+    pub(crate) fn description(self) -> &'static str {
+        match self {
+            CrashModelArg::Ext4 => "as on ext4 with default options",
+            CrashModelArg::Posix => {
+                "in the worst way that POSIX allows, which loses more than ext4 with default options"
+            }
+        }
+    }
+}
+
+/// Statistics on the disk faults of a run.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct DiskFaultStats {
+    /// The model of which unsynced data a power loss discards.
+    pub crash_model: CrashModelArg,
+    /// The number of power losses, summed over all nodes.
+    pub power_losses: u32,
+    /// The number of unsynced writes that were lost completely or partially.
+    pub lost_writes: u64,
+    /// The number of unsynced directory entries that were lost.
+    pub lost_names: u64,
+    /// A description, including the last output, of each node that exited on its own and was restarted.
+    pub exits: Vec<String>,
+}
+
+/// Returns the file system faults that the active faults cause on `host`.
+pub(crate) fn active_disk_faults(active: &ActiveFaults, host: HostId) -> DiskFaults {
+    let DiskState { extra_ns, fails, full, loses_syncs, corrupt_ppm, torn, power_loss_at, has_single_errors: _ } =
+        active.disk_state(host);
+    DiskFaults {
+        sync_latency: SYNC_LATENCY + Duration::from_nanos(extra_ns),
+        fails,
+        full,
+        loses_syncs,
+        corrupt_ppm,
+        fails_at: active.disk_errors(host).collect(),
+        power_loss_at,
+        torn,
+    }
+}

@@ -1,0 +1,178 @@
+//! The checker for queues. Writes in the history are enqueues, and reads are dequeues.
+
+use schism::check::{Certificate, CheckName, Invocation, Model, ModelVerdict, SearchBudget, Violation};
+use schism::harness::WorkloadModel;
+use schism::harness::models::{Queue, QueueOp, QueueResponse};
+use schism::history::{History, Operation, OperationStatus};
+use schism::kv::{Response, Value};
+use schism::run::{ModelCheckResult, ModelChecker};
+use std::collections::BTreeSet;
+
+/// Checks a history against the model of `schism check --model queue`, but reports every lost item instead of only the
+/// first.
+pub(crate) struct QueueChecker;
+
+impl ModelChecker for QueueChecker {
+    fn check(&self, history: &History, budget: SearchBudget) -> ModelCheckResult {
+        let violations = lost_items(history);
+        if !violations.is_empty() {
+            return ModelCheckResult { linearizable: Some(false), violations };
+        }
+        let operations: Vec<&Operation> =
+            history.operations.iter().filter(|operation| operation.status != OperationStatus::Fail).collect();
+        let queue_calls: Vec<_> = operations.iter().map(|operation| to_queue_call(operation)).collect();
+        let calls = operations
+            .iter()
+            .zip(&queue_calls)
+            .map(|(operation, (op, ret))| Invocation::from_operation(operation, op, ret.as_ref()));
+        match Queue.fast_check(&calls.collect::<Vec<_>>(), budget) {
+            Some(ModelVerdict::Valid) => ModelCheckResult { linearizable: Some(true), violations },
+            Some(ModelVerdict::Invalid(evidence)) => {
+                let violations = evidence
+                    .into_iter()
+                    .map(|item| item.into_violation(CheckName::Linearizability, &operations))
+                    .collect();
+                ModelCheckResult { linearizable: Some(false), violations }
+            }
+            Some(ModelVerdict::Inconclusive(_)) | None => ModelCheckResult { linearizable: None, violations },
+        }
+    }
+}
+
+/// Converts an operation to a queue request and its response, if any.
+fn to_queue_call(operation: &Operation) -> (QueueOp, Option<QueueResponse>) {
+    let request = Queue.map_operation(&operation.op);
+    let to_response = |outcome| match (request, outcome) {
+        (QueueOp::Enqueue(_), _) => QueueResponse::Enqueued,
+        (QueueOp::Dequeue, Response::Value(Some(item))) => QueueResponse::Item(item),
+        (QueueOp::Dequeue, _) => QueueResponse::Empty,
+    };
+    (request, operation.outcome().map(to_response))
+}
+
+/// Reports the acknowledged items that were never dequeued although a later dequeue found the queue empty. Each dequeue
+/// with an unknown outcome may account for one item.
+fn lost_items(history: &History) -> Vec<Violation> {
+    let mut dequeued: BTreeSet<Value> = BTreeSet::new();
+    let (mut indeterminate, mut empty) = (0, None::<&Operation>);
+    for operation in history.operations.iter().filter(|operation| operation.status != OperationStatus::Fail) {
+        match to_queue_call(operation) {
+            (QueueOp::Dequeue, Some(QueueResponse::Item(item))) => drop(dequeued.insert(item)),
+            (QueueOp::Dequeue, Some(_)) => empty = Some(operation),
+            (QueueOp::Dequeue, None) => indeterminate += 1,
+            (QueueOp::Enqueue(_), _) => {}
+        }
+    }
+    let Some(empty) = empty else { return Vec::new() };
+    let missing = history.operations.iter().filter_map(|operation| match to_queue_call(operation) {
+        (QueueOp::Enqueue(item), Some(_)) if operation.end_ns < empty.start_ns && !dequeued.contains(&item) => {
+            Some((operation, item))
+        }
+        _ => None,
+    });
+    missing
+        .skip(indeterminate)
+        .map(|(enqueue, item)| lost_item_violation(enqueue, item, empty, indeterminate))
+        .collect()
+}
+
+fn lost_item_violation(enqueue: &Operation, item: Value, empty: &Operation, indeterminate: usize) -> Violation {
+    let by = |operation: &Operation, preposition: &str| {
+        operation.acknowledger().map_or(String::new(), |by| format!(" {preposition} {}", by.node))
+    };
+    let seconds = |t_ns: u64| format!("{:.3} s", t_ns as f64 / 1e9);
+    let others = match indeterminate {
+        0 => String::new(),
+        _ => format!(
+            "; {indeterminate} more are missing, but {indeterminate} dequeues with unknown outcomes may have removed them"
+        ),
+    };
+    let message = format!(
+        "client {}'s item {item}, acknowledged{} at {}, was lost: client {} found the queue empty{} at {} \
+         although the item was never dequeued{others}",
+        enqueue.client,
+        by(enqueue, "by"),
+        seconds(enqueue.end_ns),
+        empty.client,
+        by(empty, "at"),
+        seconds(empty.start_ns),
+    );
+    let nodes = [enqueue, empty].iter().filter_map(|operation| operation.acknowledger()).map(|by| by.node).collect();
+    let (operations, at_ns) = (vec![enqueue.id, empty.id], Some(empty.end_ns));
+    let certificate = Certificate { explanation: message, operations, nodes, at_ns, ..Certificate::default() };
+    Violation { check: CheckName::LostWrite, certificate }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use schism::history::Acknowledger;
+    use schism::kv::{Key, Op, RequestId};
+    use schism::trace::HostId;
+
+    /// Checks a sequential history. Each entry is the item to enqueue (`None` for a dequeue) and the response (`None`
+    /// if unknown).
+    fn check(operations: &[(Option<Value>, Option<Response>)]) -> ModelCheckResult {
+        let operation = |(id, (item, outcome)): (u32, &(Option<Value>, Option<Response>))| {
+            let (start_ns, key) = (u64::from(id) * 1_000_000_000, Key(id));
+            let by = Some(Acknowledger { node: HostId(1), term: 0 });
+            Operation {
+                id,
+                client: 0,
+                request_id: RequestId { session: 1, sequence: 1 },
+                op: item.map_or(Op::Get { key }, |value| Op::Put { key, value }),
+                planned_ns: start_ns,
+                start_ns,
+                end_ns: start_ns + 1000,
+                status: outcome.map_or(OperationStatus::Info, |outcome| OperationStatus::Ok { outcome, by }),
+                attempts: 1,
+            }
+        };
+        let operations = (0..).zip(operations).map(operation).collect();
+        QueueChecker.check(&History { operations }, SearchBudget::default())
+    }
+
+    const EMPTY: (Option<Value>, Option<Response>) = (None, Some(Response::Value(None)));
+
+    fn enqueued(item: Value) -> (Option<Value>, Option<Response>) {
+        (Some(item), Some(Response::Done))
+    }
+
+    fn dequeued(item: Value) -> (Option<Value>, Option<Response>) {
+        (None, Some(Response::Value(Some(item))))
+    }
+
+    #[test]
+    fn every_item_that_is_never_dequeued_is_lost() {
+        assert_eq!(check(&[enqueued(7), enqueued(8), dequeued(7), dequeued(8), EMPTY]).linearizable, Some(true));
+        let lost = check(&[enqueued(7), enqueued(8), enqueued(9), dequeued(8), EMPTY]).violations;
+        let messages: Vec<&str> = lost.iter().map(|lost| lost.certificate.explanation.as_str()).collect();
+        assert_eq!(messages.len(), 2);
+        assert_eq!(
+            messages[0],
+            "client 0's item 7, acknowledged by n1 at 0.000 s, was lost: client 0 found the queue empty at n1 at \
+             4.000 s although the item was never dequeued"
+        );
+    }
+
+    #[test]
+    fn indeterminate_dequeue_may_account_for_one_item() {
+        assert_eq!(check(&[enqueued(7), (None, None), EMPTY]).linearizable, Some(true));
+        assert_eq!(check(&[enqueued(7), enqueued(8), (None, None), EMPTY]).violations.len(), 1);
+        assert!(
+            check(&[enqueued(7), (Some(8), None), dequeued(7), EMPTY]).violations.is_empty(),
+            "item 8 was not acknowledged"
+        );
+    }
+
+    #[test]
+    fn duplicated_or_reordered_items_are_reported() {
+        let twice = check(&[enqueued(7), dequeued(7), dequeued(7)]);
+        assert!(twice.violations[0].certificate.explanation.contains("was dequeued twice"));
+        assert_eq!((twice.linearizable, twice.violations[0].certificate.operations.len()), (Some(false), 3));
+        assert_eq!(
+            check(&[enqueued(7), enqueued(8), dequeued(8), dequeued(7)]).violations[0].check,
+            CheckName::Linearizability
+        );
+    }
+}

@@ -1,0 +1,344 @@
+//! Drives a run in wall-clock time: waits for the nodes to become ready, then runs the clients and applies the faults.
+//!
+//! The driver is single-threaded. The router has its own thread so that packets are not delayed.
+
+use super::disk_faults::{self, DiskFaultStats};
+use super::error::RealRunError;
+use super::network_namespaces::NetworkNamespaces;
+use super::node_processes::{NodeFailure, NodePollResult, NodeProcesses};
+use super::packet_router::PacketRouter;
+use super::run_clock::RunClock;
+use super::store_clients::{NodeStatus, StoreClient};
+use schism::clients::ClientWorkload;
+use schism::fault::active_faults::{ActiveFaults, FaultTransition, ProcessState, TargetRole, TransitionKind};
+use schism::host::Host;
+use schism::host::process_table::NodePanic;
+use schism::host::sim_state::SimState;
+use schism::rng;
+use schism::sim::{SimWorkload, SimulationSpec};
+use schism::trace::{EventKind, HostId, KeyScope, MAX_EVENTS, Role};
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The interval between checks of the processes and clients.
+const STEP_INTERVAL: Duration = Duration::from_millis(2);
+/// The interval between status requests to each node.
+const STATUS_INTERVAL: Duration = Duration::from_millis(50);
+const STATUS_TIMEOUT: Duration = Duration::from_millis(300);
+/// The time that the nodes may take to become ready.
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// The state of a run on real processes.
+pub(crate) struct RunDriver<'a> {
+    /// The hosts, links and fault schedule.
+    pub spec: &'a SimulationSpec,
+    /// The state shared by all hosts.
+    pub fabric: Arc<SimState>,
+    /// The network namespace of each host.
+    pub networks: Arc<NetworkNamespaces>,
+    /// The packet router.
+    pub router: Arc<PacketRouter>,
+    /// The clock of the run.
+    pub clock: Arc<RunClock>,
+    /// The nodes, starting with `n1`.
+    pub nodes: RefCell<Vec<NodeProcesses>>,
+    /// The client for a third-party system. Built-in nodes report their own state instead.
+    pub store: Option<Rc<dyn StoreClient>>,
+    /// The last status reported by each node.
+    pub statuses: RefCell<BTreeMap<HostId, NodeStatus>>,
+    /// Statistics on disk faults.
+    pub disk_stats: RefCell<DiskFaultStats>,
+}
+
+impl RunDriver<'_> {
+    /// Starts the nodes and drives the run to its end. Returns the panics of built-in nodes.
+    ///
+    /// # Errors
+    /// Returns an error if a process cannot be started or exits unexpectedly, or if the nodes do not become ready.
+    pub(crate) async fn run(self: Rc<Self>, clients: &ClientWorkload) -> Result<Vec<NodePanic>, RealRunError> {
+        self.update_disk_faults();
+        self.start_nodes().await?;
+        for node in self.spec.topology.node_ids() {
+            self.fabric.recorder().record(node, EventKind::Start);
+        }
+        for (host, status) in self.statuses.borrow().iter() {
+            self.record_role(*host, *status);
+        }
+        let store = self.store.iter();
+        let monitors =
+            store.flat_map(|store| self.spec.topology.node_ids().map(|node| self.monitor_node(&**store, node)));
+        let hosts = self.spec.topology.client_hosts().map(|(_, id)| Host::new(id, self.fabric.clone()));
+        let client_tasks = hosts.map(|host| host.spawn(clients.client_process(host.clone())));
+        let tasks: Vec<_> = client_tasks.collect();
+        tokio::select! {
+            result = self.main_loop(clients, &tasks) => match result {
+                Err(RealRunError::Panicked(panic)) => Ok(vec![panic]),
+                result => result.map(|()| Vec::new()),
+            },
+            () = run_forever(monitors) => unreachable!("node monitors never finish"),
+        }
+    }
+
+    /// Starts the node processes. For a third-party system, waits until it is ready and then starts the clock. For a
+    /// built-in system, the clock is already running.
+    ///
+    /// # Errors
+    /// Returns an error if a process cannot be started or exits, or if the nodes do not become ready.
+    async fn start_nodes(&self) -> Result<(), RealRunError> {
+        self.nodes.borrow_mut().iter_mut().for_each(NodeProcesses::start);
+        if let Some(store) = &self.store {
+            self.wait_until_ready(&**store).await?;
+            // Sync the disks as if the store had been installed long ago. Stores do not sync the directory entry of
+            // their own data directory.
+            self.nodes.borrow().iter().for_each(NodeProcesses::sync_disk);
+            self.clock.start();
+        }
+        Ok(())
+    }
+
+    /// Waits until all nodes are ready and exactly one is the leader.
+    async fn wait_until_ready(&self, store: &dyn StoreClient) -> Result<(), RealRunError> {
+        let deadline = tokio::time::Instant::now() + STARTUP_TIMEOUT;
+        let mut last_error = "none".to_owned();
+        loop {
+            self.poll_nodes(false)?;
+            let mut statuses = BTreeMap::new();
+            for node in self.spec.topology.node_ids() {
+                match tokio::time::timeout(STATUS_TIMEOUT, store.status(node)).await {
+                    Ok(Ok(status)) => drop(statuses.insert(node, status)),
+                    Ok(Err(error)) => last_error = format!("{node}: {error}"),
+                    Err(_) => last_error = format!("{node}: no response"),
+                }
+            }
+            let leaders = statuses.values().filter(|status| status.role == Role::Leader).count();
+            let ready = statuses.values().filter(|status| status.is_ready).count();
+            if ready == self.spec.topology.node_count && leaders == 1 {
+                *self.statuses.borrow_mut() = statuses;
+                return Ok(());
+            }
+            if tokio::time::Instant::now() >= deadline {
+                return Err(RealRunError::NotReady {
+                    ready,
+                    nodes: self.spec.topology.node_count,
+                    leaders,
+                    last_error,
+                });
+            }
+            tokio::time::sleep(STATUS_INTERVAL).await;
+        }
+    }
+
+    /// Applies faults and checks the nodes until the clients finish or their drain timeout expires.
+    async fn main_loop(
+        &self,
+        clients: &ClientWorkload,
+        tasks: &[tokio::task::JoinHandle<()>],
+    ) -> Result<(), RealRunError> {
+        let mut transitions = self.spec.timeline().transitions.into_iter().peekable();
+        let quiet_ns = self.spec.quiet_period_start_ns();
+        let limit_ns = quiet_ns + clients.drain_timeout().as_nanos() as u64;
+        loop {
+            let now_ns = self.fabric.recorder().now_ns();
+            clients.begin_instant(Duration::from_nanos(now_ns), &self.fabric);
+            while let Some(transition) = transitions.next_if(|transition| transition.t_ns <= now_ns) {
+                self.apply_transition(&transition);
+            }
+            self.apply_triggered_power_losses();
+            self.poll_nodes(true)?;
+            if now_ns >= limit_ns || now_ns >= quiet_ns && clients.is_done(now_ns) {
+                return Ok(());
+            }
+            // A client task finishes this early only if it panicked. The panic message has already been printed.
+            if now_ns < quiet_ns && tasks.iter().any(tokio::task::JoinHandle::is_finished) {
+                return Err(RealRunError::Harness("a client panicked".to_owned()));
+            }
+            if self.fabric.recorder().event_count() > MAX_EVENTS {
+                return Err(RealRunError::Harness("the run exceeded the event limit; shorten the scenario".to_owned()));
+            }
+            let until_transition = transitions
+                .peek()
+                .map_or(STEP_INTERVAL, |transition| Duration::from_nanos(transition.t_ns.saturating_sub(now_ns)));
+            tokio::time::sleep(until_transition.min(STEP_INTERVAL)).await;
+        }
+    }
+
+    /// Starts the processes that are due and checks that all are still running. `has_started` is `false` during
+    /// startup.
+    ///
+    /// # Errors
+    /// Returns an error if a process cannot be started or has exited unexpectedly.
+    fn poll_nodes(&self, has_started: bool) -> Result<(), RealRunError> {
+        self.store.iter().try_for_each(|store| store.check_health())?;
+        let recorder = self.fabric.recorder();
+        for (node, host) in self.nodes.borrow_mut().iter_mut().zip(self.spec.topology.node_ids()) {
+            let result = node.poll(&self.networks, has_started);
+            if result.as_ref().is_ok_and(|result| result.has_disk_failed) {
+                self.fabric.report_disk_failure(host);
+            }
+            match result {
+                Err(NodeFailure { message: _, panic: Some(message) }) => {
+                    let t_ns = self.fabric.recorder().now_ns();
+                    return Err(RealRunError::Panicked(NodePanic { host, t_ns, message }));
+                }
+                Err(NodeFailure { message: reason, panic: None }) => return Err(RealRunError::Node(reason)),
+                Ok(NodePollResult { exit: Some(reason), .. }) => {
+                    self.disk_stats.borrow_mut().exits.push(reason);
+                    self.statuses.borrow_mut().remove(&host);
+                    recorder.record(host, EventKind::Crash);
+                    recorder.record(host, EventKind::Start);
+                }
+                Ok(NodePollResult { has_synced: true, .. }) if has_started => {
+                    recorder.record(host, EventKind::Sync { writes: 1 })
+                }
+                Ok(_) => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn apply_transition(&self, transition: &FaultTransition) {
+        let (sim_state, recorder) = (&self.fabric, self.fabric.recorder());
+        let resolved = match transition.kind {
+            TransitionKind::Start => sim_state
+                .with_active_faults(|active| active.target_role(transition.fault))
+                .and_then(|role| self.resolve_role(role)),
+            _ => None,
+        };
+        match transition.kind {
+            TransitionKind::Start => {
+                recorder.record(HostId::WORLD, EventKind::FaultStart { fault: transition.fault, resolved })
+            }
+            TransitionKind::End => recorder.record(HostId::WORLD, EventKind::FaultEnd { fault: transition.fault }),
+            TransitionKind::FlapUp | TransitionKind::FlapDown => {}
+        }
+        self.update_faults(|active| active.apply(transition, resolved));
+    }
+
+    /// Modifies the set of active faults and applies the consequences to the router, disks and processes.
+    fn update_faults(&self, change: impl FnOnce(&mut ActiveFaults)) {
+        let states = || -> Vec<ProcessState> {
+            let nodes = self.spec.topology.node_ids();
+            self.fabric.with_active_faults(|active| nodes.map(|node| active.process_state(node)).collect())
+        };
+        let before = states();
+        self.fabric.with_active_faults(change);
+        self.router.update_links();
+        self.update_disk_faults();
+        for (index, (old, new)) in before.into_iter().zip(states()).enumerate() {
+            self.change_process_state(index, old, new);
+        }
+    }
+
+    /// Applies the active disk faults to all disks.
+    fn update_disk_faults(&self) {
+        for (node, host) in self.nodes.borrow().iter().zip(self.spec.topology.node_ids()) {
+            node.set_faults(self.fabric.with_active_faults(|active| disk_faults::active_disk_faults(active, host)));
+        }
+    }
+
+    /// Applies the power losses that a disk operation has triggered.
+    fn apply_triggered_power_losses(&self) {
+        for (index, host) in self.spec.topology.node_ids().enumerate() {
+            if !self.nodes.borrow()[index].has_pending_power_loss() {
+                continue;
+            }
+            match self.fabric.with_active_faults(|active| active.disk_state(host).power_loss_at) {
+                Some(at) => self.update_faults(|active| active.apply_deferred_power_loss(at.fault_id)),
+                // The fault has ended in the meantime.
+                None => {
+                    let state = self.fabric.with_active_faults(|active| active.process_state(host));
+                    self.change_process_state(index, state, ProcessState::PoweredOff);
+                    self.change_process_state(index, ProcessState::PoweredOff, state);
+                }
+            }
+        }
+    }
+
+    /// Returns the host that currently has `role`. The follower is the first running node other than the leader.
+    fn resolve_role(&self, role: TargetRole) -> Option<HostId> {
+        let leader = self.fabric.recorder().leader();
+        match role {
+            TargetRole::Leader => leader,
+            TargetRole::Follower => {
+                self.spec.topology.node_ids().find(|node| Some(*node) != leader && !self.fabric.is_down(*node))
+            }
+            // Only triggered faults have this target, and real runs do not support them.
+            TargetRole::There => None,
+        }
+    }
+
+    /// Moves a node's processes from one state to another.
+    fn change_process_state(&self, index: usize, old: ProcessState, new: ProcessState) {
+        let host = HostId(index as u16 + 1);
+        let node = &mut self.nodes.borrow_mut()[index];
+        if old == new {
+            return;
+        }
+        if old == ProcessState::Paused {
+            node.resume();
+            self.fabric.recorder().record(host, EventKind::Resume);
+        }
+        if new == ProcessState::PoweredOff {
+            let mut disks = self.disk_stats.borrow_mut();
+            let seed = rng::hash(self.spec.seed, &[0x7465_6172, u64::from(host.0), u64::from(disks.power_losses)]);
+            let lost = node.power_off(seed);
+            disks.power_losses += 1;
+            (disks.lost_writes, disks.lost_names) =
+                (disks.lost_writes + lost.writes, disks.lost_names + lost.dir_entries);
+            let lost = (lost.writes + lost.dir_entries) as u32;
+            self.fabric.recorder().record(host, EventKind::PowerOff { lost });
+        }
+        match (old.is_down(), new.is_down()) {
+            (false, true) => {
+                node.kill();
+                self.statuses.borrow_mut().remove(&host);
+                self.fabric.recorder().record(host, EventKind::Crash);
+            }
+            (true, false) => {
+                node.start();
+                self.fabric.recorder().record(host, EventKind::Start);
+            }
+            _ => {}
+        }
+        if new == ProcessState::Paused {
+            node.pause();
+            self.fabric.recorder().record(host, EventKind::Pause);
+        }
+    }
+
+    /// Polls a node's status and records changes of role or term.
+    async fn monitor_node(&self, store: &dyn StoreClient, node: HostId) {
+        loop {
+            tokio::time::sleep(STATUS_INTERVAL).await;
+            let result = tokio::time::timeout(STATUS_TIMEOUT, store.status(node)).await;
+            // If the node does not respond, keep its last known status.
+            let Ok(Ok(status)) = result else { continue };
+            let is_running =
+                self.fabric.with_active_faults(|active| active.process_state(node)) == ProcessState::Running;
+            let previous = self.statuses.borrow().get(&node).copied();
+            let is_new = previous.is_none_or(|previous| (previous.role, previous.term) != (status.role, status.term));
+            if is_running && is_new {
+                self.statuses.borrow_mut().insert(node, status);
+                self.record_role(node, status);
+            }
+        }
+    }
+
+    fn record_role(&self, node: HostId, status: NodeStatus) {
+        let NodeStatus { role, term, .. } = status;
+        self.fabric.recorder().record(node, EventKind::Role { role, scope: KeyScope::All, term });
+    }
+}
+
+/// Polls all futures concurrently and never completes.
+async fn run_forever(futures: impl Iterator<Item = impl Future<Output = ()>>) {
+    let mut futures: Vec<_> = futures.map(Box::pin).collect();
+    std::future::poll_fn::<(), _>(|context| {
+        futures.retain_mut(|future| future.as_mut().poll(context).is_pending());
+        std::task::Poll::Pending
+    })
+    .await;
+}

@@ -1,0 +1,223 @@
+//! Starts the supervisor of a run in its own namespaces, without privileges, and checks the result.
+
+use super::disk_faults::{CrashModelArg, DiskFaultStats};
+use super::error::RealRunError;
+use super::packet_router::DeliveryLag;
+use super::queue_checker::QueueChecker;
+use super::supervisor::{self, RunRequest, SupervisorOutput, SystemUnderTest};
+use super::system_spec::{ClientProtocol, DataModel};
+use super::unsupported_faults;
+use schism::check::lease_exclusivity;
+use schism::check::linearizability::SearchBudget;
+use schism::fault::message_chaos::MessageFault;
+use schism::history::History;
+use schism::host::linux_namespaces::{format_namespace_error, sandboxed_command};
+use schism::run::verdict_checks::check_run;
+use schism::run::{self, CompletedRun, ModelCheckResult, ModelChecker, RunOptions, build_plan};
+use schism::scenario::Scenario;
+use schism::sim::SimOutput;
+use schism::systems::{AttemptFuture, Cluster, OperationAttempt, ProcessFuture, SystemCapabilities};
+use schism::trace::Trace;
+use std::io::{self, Read, Write};
+use std::process::{Child, Stdio};
+use std::sync::Arc;
+
+/// The result of a run on real processes.
+pub(crate) struct RealRun {
+    /// The checked run, in the same form as a simulated one.
+    pub run: CompletedRun,
+    /// The lag with which the router delivered packets.
+    pub delivery_lag: DeliveryLag,
+    /// Disk statistics, if the scenario has disk faults.
+    pub disks: Option<DiskFaultStats>,
+    /// The reason for each nemesis fault that was skipped.
+    pub skipped_faults: Vec<String>,
+}
+
+/// Runs a scenario on real processes in real time and checks the result.
+///
+/// # Errors
+/// Returns an error if the run cannot be set up or a process fails; see [`RealRunError`].
+pub(crate) fn run_on_real_processes(
+    scenario: &Scenario,
+    target: &SystemUnderTest,
+    seed: u64,
+    crash_model: CrashModelArg,
+    options: &RunOptions,
+) -> Result<RealRun, RealRunError> {
+    let scenario = target.with_expectations(scenario);
+    let nodes = scenario.topology().node_count;
+    if let SystemUnderTest::ThirdParty(spec) = target
+        && spec.single_node
+        && nodes > 1
+    {
+        let name = &spec.name;
+        return Err(RealRunError::Node(format!(
+            "{name} is a single server, but the scenario has {nodes} nodes; use a scenario with one node"
+        )));
+    }
+    let request = RunRequest { scenario: scenario.to_toml(), seed, system: target.clone(), crash_model };
+    let output = run_supervisor(&request).map_err(|error| with_remedy(error, target))?;
+    let plan = build_plan(&scenario, seed);
+    let topology = &plan.spec.topology;
+    let (names, nodes) = (topology.host_names.clone(), topology.node_count);
+    let mut trace = Trace { names, nodes, events: output.events, ..Trace::default() };
+    trace.sort();
+    let skipped =
+        unsupported_faults::classify_unsupported(&scenario, &plan.spec, matches!(target, SystemUnderTest::Builtin(_)))
+            .1;
+    let message_faults: Vec<MessageFault> =
+        serde_json::from_str(&output.message_faults).map_err(|error| RealRunError::Harness(error.to_string()))?;
+    let sim_output = SimOutput {
+        simulator: None,
+        trace,
+        schedule: plan.spec.schedule.clone(),
+        message_faults,
+        // Skipped nemesis faults are reported separately and do not make the run inconclusive.
+        ineffective: output
+            .ineffective
+            .into_iter()
+            .filter(|fault| !skipped.iter().any(|known| known.kind == fault.kind))
+            .collect(),
+        disk_failures: output.disk_failures,
+        panics: output.panics,
+        ended_ns: output.ended_ns,
+        bytes_between_nodes: output.bytes_between_nodes,
+    };
+    let capabilities = match target {
+        SystemUnderTest::Builtin(system) => run::create_target(&scenario, *system, seed).cluster.capabilities(),
+        SystemUnderTest::ThirdParty(_) => SystemCapabilities::ALL,
+    };
+    let checker = match target {
+        SystemUnderTest::ThirdParty(spec) => checker_for(&spec.protocol, &sim_output.trace),
+        SystemUnderTest::Builtin(_) => None,
+    };
+    let run_target =
+        run::RunTarget { name: target.name().to_owned(), cluster: Arc::new(FinishedCluster(capabilities)), checker };
+    let skipped = skipped.into_iter().map(|reason| reason.reason).collect();
+    let run = check_run(&scenario, &run_target, plan, sim_output, output.history, options);
+    Ok(RealRun { run, delivery_lag: output.delivery_lag, disks: output.disks, skipped_faults: skipped })
+}
+
+/// Returns the checker for a queue or a lock, or `None` for a key-value store.
+fn checker_for(protocol: &ClientProtocol, trace: &Trace) -> Option<Arc<dyn ModelChecker>> {
+    match protocol {
+        ClientProtocol::Adapter(config) if config.model == DataModel::Queue => Some(Arc::new(QueueChecker)),
+        _ if protocol.lock_session().is_some() => {
+            Some(Arc::new(LockChecker { is_exclusive: lease_exclusivity::check(trace, u64::MAX).is_none() }))
+        }
+        _ => None,
+    }
+}
+
+/// The checker for a lock. The responses alone are insufficient, because an expired session releases the lock. Instead,
+/// the intervals during which each client believed that it held the lock are checked like leases.
+struct LockChecker {
+    is_exclusive: bool,
+}
+
+impl ModelChecker for LockChecker {
+    fn check(&self, _: &History, _: SearchBudget) -> ModelCheckResult {
+        ModelCheckResult { linearizable: Some(self.is_exclusive), violations: Vec::new() }
+    }
+}
+
+/// A placeholder for the cluster of a finished run, which only reports its capabilities.
+struct FinishedCluster(SystemCapabilities);
+
+impl Cluster for FinishedCluster {
+    fn capabilities(&self) -> SystemCapabilities {
+        self.0
+    }
+
+    fn node_process(&self, _host: schism::host::Host) -> ProcessFuture {
+        unreachable!("the run is over")
+    }
+
+    fn attempt<'a>(&'a self, _attempt: OperationAttempt<'a>) -> AttemptFuture<'a> {
+        unreachable!("the run is over")
+    }
+}
+
+/// Adds a remedy to known errors.
+fn with_remedy(error: RealRunError, system: &SystemUnderTest) -> RealRunError {
+    match (error, system) {
+        (RealRunError::Node(reason), _) if reason.contains("/dev/net/tun: Permission denied") => {
+            RealRunError::NamespacesForbidden(format!(
+                "{reason}. Most distributions let all users open this device, since it only reaches the user's own \
+             networks. Run: sudo chmod 666 /dev/net/tun"
+            ))
+        }
+        (RealRunError::Node(reason), _) if reason.contains("/dev/fuse: Permission denied") => {
+            RealRunError::NamespacesForbidden(format!(
+                "{reason}. Most distributions let all users open this device, since its mounts are only visible to the \
+             user's own processes. Run: sudo chmod 666 /dev/fuse"
+            ))
+        }
+        (RealRunError::Node(reason), SystemUnderTest::ThirdParty(spec)) if reason.starts_with("program `") => {
+            RealRunError::Node(format!("{reason}; {} requires it: {}", spec.name, spec.install))
+        }
+        (error, _) => error,
+    }
+}
+
+/// Performs a run in a new supervisor process.
+fn run_supervisor(request: &RunRequest) -> Result<SupervisorOutput, RealRunError> {
+    let program = std::env::current_exe().map_err(|error| RealRunError::Harness(error.to_string()))?;
+    let mut child = sandboxed_command(&program, supervisor::SUBCOMMAND, true)
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .map_err(|error| RealRunError::Harness(format!("cannot start `setpriv` (part of util-linux): {error}")))?;
+    let result = communicate(&mut child, request);
+    // Kill the supervisor even if communication failed, so that it does not outlive this call.
+    let _ = child.kill();
+    let _ = child.wait();
+    let (stdout, stderr) = result.map_err(|error| RealRunError::Harness(error.to_string()))?;
+    match postcard::from_bytes::<Result<SupervisorOutput, String>>(&stdout) {
+        Ok(Ok(output)) => Ok(output),
+        Ok(Err(reason)) => Err(RealRunError::Node(reason)),
+        Err(_) => Err(supervisor_error(&stderr)),
+    }
+}
+
+/// Sends the request to the supervisor and returns its standard output and standard error.
+fn communicate(child: &mut Child, request: &RunRequest) -> io::Result<(Vec<u8>, String)> {
+    let missing = || io::Error::other("a pipe is missing");
+    // Keep this open: end of input tells the supervisor that this process has exited.
+    let mut input = child.stdin.take().ok_or_else(missing)?;
+    let mut errors = child.stderr.take().ok_or_else(missing)?;
+    let stderr_reader = std::thread::spawn(move || {
+        let mut text = Vec::new();
+        // On a read error, use the output collected so far.
+        let _ = errors.read_to_end(&mut text);
+        String::from_utf8_lossy(&text).trim().to_owned()
+    });
+    // The write fails if `unshare` was already denied, in which case stderr has the reason.
+    let _ = writeln!(input, "{}", serde_json::to_string(request)?).and_then(|()| input.flush());
+    let mut stdout = Vec::new();
+    child.stdout.take().ok_or_else(missing)?.read_to_end(&mut stdout)?;
+    Ok((stdout, stderr_reader.join().unwrap_or_default()))
+}
+
+/// Returns the error for a supervisor that exited without a result.
+fn supervisor_error(stderr: &str) -> RealRunError {
+    match stderr.contains("unshare") || stderr.contains("setpriv") {
+        true => RealRunError::NamespacesForbidden(format_namespace_error(stderr)),
+        false if stderr.is_empty() => RealRunError::Harness("the supervisor process was killed".to_owned()),
+        false => RealRunError::Harness(format!("the supervisor process failed: {stderr}")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn denied_namespaces_error_suggests_a_remedy() {
+        let forbidden = supervisor_error("unshare: unshare failed: Operation not permitted").to_string();
+        assert!(forbidden.contains("Operation not permitted") && forbidden.contains("sudo sysctl"), "{forbidden}");
+        assert!(matches!(supervisor_error(""), RealRunError::Harness(_)));
+    }
+}

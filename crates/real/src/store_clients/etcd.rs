@@ -1,0 +1,254 @@
+//! A client for the etcd v3 API, through each server's JSON gateway.
+
+use super::lock_workload::{LockRequest, LockResponse, LockSession};
+use super::{LocalBoxFuture, NetworkNamespaces, NodeStatus, StoreClient, StoreError, StoreInvocation, StoreResponse};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use http_body_util::{BodyExt, Full};
+use hyper::Request;
+use hyper::client::conn::http1::{SendRequest, handshake};
+use hyper_util::rt::TokioIo;
+use schism::kv::{Key, Op, Response, Value};
+use schism::trace::{HostId, Role};
+use serde_json::{Value as Json, json};
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+type Connection = SendRequest<Full<Bytes>>;
+
+/// The etcd connections of all clients.
+pub(crate) struct EtcdClient {
+    networks: Arc<NetworkNamespaces>,
+    port: u16,
+    local_reads: bool,
+    /// Connections without an outstanding request, by client and node.
+    idle_connections: RefCell<BTreeMap<(u32, HostId), Connection>>,
+}
+
+impl EtcdClient {
+    /// Creates a client without any connections.
+    pub(crate) fn new(networks: Arc<NetworkNamespaces>, port: u16, local_reads: bool) -> EtcdClient {
+        EtcdClient { networks, port, local_reads, idle_connections: RefCell::default() }
+    }
+
+    async fn connect(&self, from: HostId, to: HostId) -> io::Result<Connection> {
+        let stream = self.networks.connect(from, to, self.port).await?;
+        let (connection, driver) = handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
+        // The driver task ends when the connection closes. Its errors can be ignored, because requests report them too.
+        tokio::task::spawn_local(driver);
+        Ok(connection)
+    }
+
+    async fn execute(&self, invocation: &StoreInvocation) -> Result<StoreResponse, StoreError> {
+        let idle = self.idle_connections.borrow_mut().remove(&(invocation.client_index, invocation.node));
+        let mut connection = match idle.filter(|connection| !connection.is_closed()) {
+            Some(connection) => connection,
+            None => self.connect(invocation.client_host, invocation.node).await.map_err(|_| StoreError::Refused)?,
+        };
+        invocation.is_sent.set(true);
+        let (path, body) = build_request(&invocation.op, self.local_reads);
+        let response = post(&mut connection, path, &body).await.map_err(|_| StoreError::Indeterminate)?;
+        self.idle_connections.borrow_mut().insert((invocation.client_index, invocation.node), connection);
+        let (outcome, term) = parse_outcome(&invocation.op, &response).ok_or(StoreError::Indeterminate)?;
+        Ok(StoreResponse { outcome, responder: invocation.node, term })
+    }
+
+    async fn query_status(&self, node: HostId) -> io::Result<NodeStatus> {
+        let mut connection = self.connect(node, node).await?;
+        let response = post(&mut connection, "/v3/maintenance/status", &json!({})).await?;
+        parse_status(&response).ok_or_else(|| io::Error::other("invalid status response from etcd"))
+    }
+}
+
+impl StoreClient for EtcdClient {
+    fn perform<'a>(&'a self, invocation: &'a StoreInvocation) -> LocalBoxFuture<'a, Result<StoreResponse, StoreError>> {
+        Box::pin(self.execute(invocation))
+    }
+
+    fn status<'a>(&'a self, node: HostId) -> LocalBoxFuture<'a, io::Result<NodeStatus>> {
+        Box::pin(self.query_status(node))
+    }
+
+    fn open_session(
+        &self,
+        from: HostId,
+        to: HostId,
+        ttl: Duration,
+    ) -> LocalBoxFuture<'_, io::Result<(Box<dyn LockSession>, Instant)>> {
+        Box::pin(async move {
+            let mut connection = self.connect(from, to).await?;
+            let requested_at = Instant::now();
+            let granted = post(&mut connection, "/v3/lease/grant", &json!({ "TTL": ttl.as_secs() })).await?;
+            let ttl = parse_u64(&granted["TTL"]).filter(|seconds| *seconds > 0).ok_or(io::ErrorKind::InvalidData)?;
+            let ttl = Duration::from_secs(ttl);
+            let session: Box<dyn LockSession> = Box::new(EtcdSession { connection, id: granted["ID"].clone(), ttl });
+            Ok((session, requested_at + ttl))
+        })
+    }
+}
+
+/// Posts a JSON request and parses the response. Any non-success status is an error.
+async fn post(connection: &mut Connection, path: &str, body: &Json) -> io::Result<Json> {
+    let request = Request::post(path)
+        .header("host", "store")
+        .header("content-type", "application/json")
+        .body(Full::new(Bytes::from(body.to_string())))
+        .map_err(io::Error::other)?;
+    let response = connection.send_request(request).await.map_err(io::Error::other)?;
+    let status = response.status();
+    let body = response.into_body().collect().await.map_err(io::Error::other)?.to_bytes();
+    match status.is_success() {
+        true => Ok(serde_json::from_slice(&body)?),
+        false => Err(io::Error::other(format!("{status}: {}", String::from_utf8_lossy(&body)))),
+    }
+}
+
+fn encode_base64(text: impl ToString) -> String {
+    STANDARD.encode(text.to_string())
+}
+
+/// Returns the path and the body of the request for an operation.
+fn build_request(op: &Op, local_reads: bool) -> (&'static str, Json) {
+    let key = |key: Key| encode_base64(key);
+    match *op {
+        Op::Get { key: at } => ("/v3/kv/range", json!({ "key": key(at), "serializable": local_reads })),
+        Op::Put { key: at, value } => ("/v3/kv/put", json!({ "key": key(at), "value": encode_base64(value) })),
+        Op::Delete { key: at } => ("/v3/kv/deleterange", json!({ "key": key(at) })),
+        Op::Cas { key: at, expected, new } => {
+            let compare = match expected {
+                Some(value) => {
+                    json!({ "key": key(at), "target": "VALUE", "result": "EQUAL", "value": encode_base64(value) })
+                }
+                // A key that is absent has never been created.
+                None => json!({ "key": key(at), "target": "CREATE", "result": "EQUAL", "create_revision": "0" }),
+            };
+            let body = json!({
+                "compare": [compare],
+                "success": [{ "request_put": { "key": key(at), "value": encode_base64(new) } }],
+                "failure": [{ "request_range": { "key": key(at) } }],
+            });
+            ("/v3/kv/txn", body)
+        }
+    }
+}
+
+/// Parses the result of an operation and the Raft term from a response.
+fn parse_outcome(op: &Op, response: &Json) -> Option<(Response, u64)> {
+    let term = parse_u64(&response["header"]["raft_term"])?;
+    let outcome = match op {
+        Op::Get { .. } => Response::Value(parse_range_value(response)?),
+        Op::Put { .. } | Op::Delete { .. } => Response::Done,
+        Op::Cas { .. } if response["succeeded"] == true => Response::Swapped,
+        Op::Cas { .. } => Response::Mismatch { found: parse_range_value(&response["responses"][0]["response_range"])? },
+    };
+    Some((outcome, term))
+}
+
+/// Parses the value in a range response. Returns `None` if the value is not one that the workload writes.
+fn parse_range_value(range: &Json) -> Option<Option<Value>> {
+    let Some(first) = range["kvs"].get(0) else { return Some(None) };
+    let bytes = STANDARD.decode(first["value"].as_str()?).ok()?;
+    Some(Some(String::from_utf8(bytes).ok()?.parse().ok()?))
+}
+
+/// Parses a 64-bit number. The gateway encodes these as strings and omits zeros.
+fn parse_u64(json: &Json) -> Option<u64> {
+    match json {
+        Json::Null => Some(0),
+        Json::String(text) => text.parse().ok(),
+        json => json.as_u64(),
+    }
+}
+
+fn parse_status(status: &Json) -> Option<NodeStatus> {
+    let (member_id, leader) = (parse_u64(&status["header"]["member_id"])?, parse_u64(&status["leader"])?);
+    let role = if member_id == leader { Role::Leader } else { Role::Follower };
+    Some(NodeStatus { role, term: parse_u64(&status["raftTerm"])?, is_ready: leader != 0 })
+}
+
+/// A lock session, implemented as an etcd lease. The lock is a key attached to its holder's lease.
+struct EtcdSession {
+    connection: Connection,
+    id: Json,
+    ttl: Duration,
+}
+
+impl EtcdSession {
+    /// Renews the lease and returns its expiry time, measured from before the request.
+    async fn renew(&mut self) -> io::Result<Instant> {
+        let requested_at = Instant::now();
+        let response = post(&mut self.connection, "/v3/lease/keepalive", &json!({ "ID": self.id })).await?;
+        match parse_u64(&response["result"]["TTL"]) {
+            Some(1..) => Ok(requested_at + self.ttl),
+            _ => Err(io::Error::other("the lease has expired")),
+        }
+    }
+}
+
+impl LockSession for EtcdSession {
+    fn request(&mut self, request: LockRequest) -> LocalBoxFuture<'_, io::Result<LockResponse>> {
+        Box::pin(async move {
+            let key = encode_base64("lock");
+            let is_granted = match request {
+                LockRequest::Renew => {
+                    return Ok(LockResponse { is_granted: true, valid_until: Some(self.renew().await?) });
+                }
+                LockRequest::Acquire => {
+                    let is_free = json!({ "key": key, "target": "CREATE", "result": "EQUAL", "create_revision": "0" });
+                    let acquire =
+                        json!({ "request_put": { "key": key, "value": encode_base64(""), "lease": self.id } });
+                    let txn = json!({ "compare": [is_free], "success": [acquire] });
+                    post(&mut self.connection, "/v3/kv/txn", &txn).await?["succeeded"] == true
+                }
+                LockRequest::Release => {
+                    post(&mut self.connection, "/v3/kv/deleterange", &json!({ "key": key })).await?;
+                    true
+                }
+            };
+            Ok(LockResponse { is_granted, valid_until: None })
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const KEY: Key = Key(3);
+
+    #[test]
+    fn etcd_responses_are_parsed() {
+        let parse = |op: Op, response: &str| parse_outcome(&op, &serde_json::from_str(response).expect("valid JSON"));
+        let get = Op::Get { key: KEY };
+        let present =
+            r#"{"header":{"member_id":"17","raft_term":"4"},"kvs":[{"key":"azM=","value":"NDI="}],"count":"1"}"#;
+        assert_eq!(parse(get, present), Some((Response::Value(Some(42)), 4)));
+        assert_eq!(parse(get, r#"{"header":{"raft_term":"4"}}"#), Some((Response::Value(None), 4)));
+        assert_eq!(parse(Op::Put { key: KEY, value: 1 }, r#"{"header":{"raft_term":"4"}}"#), Some((Response::Done, 4)));
+        let cas = Op::Cas { key: KEY, expected: None, new: 9 };
+        assert_eq!(parse(cas, r#"{"header":{"raft_term":"4"},"succeeded":true}"#), Some((Response::Swapped, 4)));
+        let mismatch = r#"{"header":{"raft_term":"4"},"responses":[{"response_range":{"kvs":[{"value":"NDI="}]}}]}"#;
+        assert_eq!(parse(cas, mismatch), Some((Response::Mismatch { found: Some(42) }, 4)));
+        // A value that the workload cannot have written is rejected.
+        assert_eq!(parse(get, r#"{"header":{"raft_term":"4"},"kvs":[{"value":"aGk="}]}"#), None);
+    }
+
+    #[test]
+    fn member_is_leader_if_it_reports_its_own_id() {
+        let parse =
+            |status: &str| parse_status(&serde_json::from_str(status).expect("valid JSON")).expect("valid status");
+        let leader = parse(r#"{"header":{"member_id":"7"},"leader":"7","raftTerm":"3"}"#);
+        assert_eq!(leader, NodeStatus { role: Role::Leader, term: 3, is_ready: true });
+        let follower = parse(r#"{"header":{"member_id":"8"},"leader":"7","raftTerm":"3"}"#);
+        assert_eq!((follower.role, follower.is_ready), (Role::Follower, true));
+        assert!(
+            !parse(r#"{"header":{"member_id":"8"},"raftTerm":"3"}"#).is_ready,
+            "a member without a leader is not ready"
+        );
+    }
+}

@@ -1,0 +1,53 @@
+//! Detects faults that cannot be applied to real processes and therefore make a run inconclusive.
+
+use schism::fault::definition::FaultFamily;
+use schism::fault::schedule::{FaultKind, IneffectiveFault};
+use schism::scenario::Scenario;
+use schism::sim::SimulationSpec;
+use schism::trace::MessageKind;
+
+/// Returns a reason for each scheduled fault that cannot be applied to real processes. `is_builtin` is `true` for
+/// built-in systems.
+pub(crate) fn find_unsupported_faults(sim_spec: &SimulationSpec, is_builtin: bool) -> Vec<IneffectiveFault> {
+    let mut reasons = Vec::new();
+    for fault in &sim_spec.schedule.faults {
+        let name = fault.kind.name();
+        let reason = match fault.kind.descriptor().family {
+            _ if fault.when.is_some() => "trigger events are only observable in a simulated run",
+            FaultFamily::Clock => "real processes share the machine's clock",
+            FaultFamily::Members if is_builtin => continue,
+            FaultFamily::Members => "the membership of a third-party cluster can only be changed with its own tools",
+            FaultFamily::Messages if !targets_packets(&fault.kind) => {
+                "the router sees only packets, and the fault targets neither `segment` nor `other` messages"
+            }
+            FaultFamily::Partition
+            | FaultFamily::Delay
+            | FaultFamily::Messages
+            | FaultFamily::Process
+            | FaultFamily::Disk => continue,
+        };
+        reasons
+            .push(IneffectiveFault { reason: format!("{name} cannot take effect: {reason}"), kind: name.to_owned() });
+    }
+    reasons
+}
+
+/// Splits the results of [`find_unsupported_faults`] into the faults that make the run inconclusive and those that are
+/// tolerated. The nemesis is unaware of real processes, so its unsupported faults are tolerated if any other fault is
+/// supported. Faults that the scenario lists explicitly are never tolerated.
+pub(crate) fn classify_unsupported(
+    scenario: &Scenario,
+    sim_spec: &SimulationSpec,
+    is_builtin: bool,
+) -> (Vec<IneffectiveFault>, Vec<IneffectiveFault>) {
+    let reasons = find_unsupported_faults(sim_spec, is_builtin);
+    let is_any_supported = reasons.len() < sim_spec.schedule.faults.len();
+    let is_named = |reason: &IneffectiveFault| scenario.faults.iter().any(|fault| fault.kind.name() == reason.kind);
+    reasons.into_iter().partition(|reason| !is_any_supported || is_named(reason))
+}
+
+fn targets_packets(kind: &FaultKind) -> bool {
+    let FaultKind::Messages(messages) = kind else { return true };
+    let is_packet = |kind: &MessageKind| matches!(kind, MessageKind::Segment | MessageKind::Other);
+    messages.kinds.is_empty() || messages.kinds.iter().any(is_packet)
+}

@@ -1,0 +1,175 @@
+//! Generation of the client script from a workload and a seed.
+
+use super::{ScriptedOp, WorkloadConfig};
+use rand::Rng;
+use rand::seq::SliceRandom;
+use schism_trace::kv::{Key, Op};
+use schism_trace::rng;
+use std::collections::BTreeMap;
+
+/// Generates an open-loop client script that ends at `until_ms`. `client_sites` holds the site index of each client.
+///
+/// Operations are spread evenly, with jitter within each time slot. Clients take turns, in a new random order each
+/// round. Each client cycles through random permutations of all keys. Each write uses its operation ID as the value, so
+/// values are unique and never 0.
+///
+/// # Panics
+/// Panics if the workload has operations but there are no clients or no keys.
+pub fn generate_script(workload: &WorkloadConfig, client_sites: &[usize], until_ms: u64, seed: u64) -> Vec<ScriptedOp> {
+    let clients = client_sites.len() as u32;
+    let mut stream = rng::stream(seed, "script");
+    if workload.sale {
+        return generate_sale(workload, client_sites, until_ms, &mut stream);
+    }
+    let start_us = workload.start_ms * 1000;
+    let window_us = (until_ms * 1000).saturating_sub(start_us);
+    let operations = u64::from(workload.operations);
+    let slot_start = |index: u64| start_us + window_us * index / operations;
+    let mut turns: Vec<u32> = Vec::new();
+    let mut remaining_keys: Vec<Vec<u32>> = vec![Vec::new(); clients as usize];
+    let mut script = Vec::with_capacity(workload.operations as usize);
+    for index in 0..workload.operations {
+        if turns.is_empty() {
+            turns = (0..clients).collect();
+            turns.shuffle(&mut stream);
+        }
+        let client = turns.pop().expect("there is at least one client");
+        let keys = &mut remaining_keys[client as usize];
+        if keys.is_empty() {
+            keys.extend(0..workload.keys);
+            keys.shuffle(&mut stream);
+        }
+        let key = Key(keys.pop().expect("there is at least one key"));
+        let (from_us, to_us) = (slot_start(u64::from(index)), slot_start(u64::from(index) + 1));
+        let at_us = from_us + rng::scale_below(stream.next_u64(), to_us - from_us);
+        let id = index + 1;
+        let op = choose_operation(workload, key, u64::from(id), stream.next_u64());
+        script.push(ScriptedOp { id, client, at_us, op, fixed_expectation: false });
+    }
+    script
+}
+
+/// Generates the ticket sale. For each seat in turn, one client per site tries to buy that seat. The site that goes
+/// first rotates.
+fn generate_sale(
+    workload: &WorkloadConfig,
+    client_sites: &[usize],
+    until_ms: u64,
+    stream: &mut impl Rng,
+) -> Vec<ScriptedOp> {
+    let mut clients_by_site: BTreeMap<usize, Vec<u32>> = BTreeMap::new();
+    client_sites.iter().zip(0..).for_each(|(site, client)| clients_by_site.entry(*site).or_default().push(client));
+    let clients_by_site: Vec<Vec<u32>> = clients_by_site.into_values().collect();
+    let start_us = workload.start_ms * 1000;
+    let slot_us = (until_ms * 1000).saturating_sub(start_us) / u64::from(workload.keys);
+    // Send all requests in the first half of the seat's slot, leaving the second half for responses.
+    let turn_us = (slot_us / 2 / clients_by_site.len() as u64).max(1);
+    let mut script = Vec::new();
+    for seat in 0..workload.keys {
+        let from_first = clients_by_site.iter().cycle().skip(seat as usize % clients_by_site.len());
+        for (turn, clients) in (0..).zip(from_first.take(clients_by_site.len())) {
+            let client = clients[seat as usize % clients.len()];
+            let at_us =
+                start_us + u64::from(seat) * slot_us + turn * turn_us + rng::scale_below(stream.next_u64(), turn_us);
+            script.push(ScriptedOp::purchase(script.len() as u32 + 1, client, at_us, Key(seat)));
+        }
+    }
+    script
+}
+
+fn choose_operation(workload: &WorkloadConfig, key: Key, value: u64, random: u64) -> Op {
+    let WorkloadConfig { get, put, delete, cas, .. } = *workload;
+    let [get, put, delete, cas] = [get, put, delete, cas].map(u64::from);
+    let sample = rng::scale_below(random, get + put + delete + cas);
+    if sample < get {
+        Op::Get { key }
+    } else if sample < get + put {
+        Op::Put { key, value }
+    } else if sample < get + put + delete {
+        Op::Delete { key }
+    } else {
+        Op::Cas { key, expected: None, new: value }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use schism_check::history::list_append::ConsistencyLevel;
+    use std::collections::BTreeSet;
+
+    const WORKLOAD: WorkloadConfig = WorkloadConfig {
+        operations: 997,
+        start_ms: 2000,
+        keys: 7,
+        get: 4,
+        put: 3,
+        delete: 1,
+        cas: 2,
+        reads_at_leaders: false,
+        consistency: ConsistencyLevel::StrictSerializable,
+        sale: false,
+    };
+
+    #[test]
+    fn script_is_ordered_unique_and_fair() {
+        let script = generate_script(&WORKLOAD, &[0; 6], 30_000, 11);
+        assert_eq!(script.len(), 997);
+        assert!(script.windows(2).all(|pair| pair[0].id + 1 == pair[1].id && pair[0].at_us <= pair[1].at_us));
+        assert!(script.iter().all(|op| (2_000_000..30_000_000).contains(&op.at_us)));
+        let values: Vec<u64> = script.iter().filter_map(|op| op.op.written_value()).collect();
+        assert_eq!(values.iter().collect::<BTreeSet<_>>().len(), values.len());
+        assert!(!values.contains(&0));
+        let mut by_client: BTreeMap<u32, Vec<&ScriptedOp>> = BTreeMap::new();
+        script.iter().for_each(|op| by_client.entry(op.client).or_default().push(op));
+        assert_eq!(by_client.len(), 6);
+        for ops in by_client.values() {
+            assert!((166..=167).contains(&ops.len()), "round-robin is fair, got {}", ops.len());
+            assert_eq!(
+                ops.iter().map(|op| op.op.key()).collect::<BTreeSet<_>>().len(),
+                7,
+                "every client uses all keys"
+            );
+        }
+    }
+
+    #[test]
+    fn operation_mix_follows_weights() {
+        let script = generate_script(&WorkloadConfig { operations: 10_000, ..WORKLOAD }, &[0; 6], 30_000, 11);
+        let count = |wanted: fn(&Op) -> bool| script.iter().filter(|op| wanted(&op.op)).count();
+        assert!((3_800..4_200).contains(&count(|op| matches!(op, Op::Get { .. }))));
+        assert!((2_800..3_200).contains(&count(|op| matches!(op, Op::Put { .. }))));
+        assert!((900..1_100).contains(&count(|op| matches!(op, Op::Delete { .. }))));
+        assert!((1_850..2_150).contains(&count(|op| matches!(op, Op::Cas { .. }))));
+        let only = |get, put, delete, cas| WorkloadConfig { get, put, delete, cas, ..WORKLOAD };
+        let script = generate_script(&only(0, 0, 0, 1), &[0; 2], 30_000, 1);
+        assert!(script.iter().all(|op| matches!(op.op, Op::Cas { expected: None, .. }) && !op.fixed_expectation));
+    }
+
+    #[test]
+    fn scheduled_times_are_spread_evenly() {
+        let script = generate_script(&WorkloadConfig { operations: 1000, ..WORKLOAD }, &[0; 3], 12_000, 5);
+        for (second, expected) in (2..12).map(|second| (second, 100)) {
+            let scheduled = script.iter().filter(|op| op.at_us / 1_000_000 == second).count();
+            assert_eq!(scheduled, expected, "second {second}");
+        }
+    }
+
+    #[test]
+    fn sale_requests_each_seat_from_every_site_in_order() {
+        let script = generate_script(&WorkloadConfig { sale: true, keys: 5, ..WORKLOAD }, &[0, 0, 2], 12_000, 1);
+        let seats: Vec<u32> = script.iter().map(|op| op.op.key().0).collect();
+        assert_eq!(seats, [0, 0, 1, 1, 2, 2, 3, 3, 4, 4]);
+        assert!(script.windows(2).all(|pair| pair[0].id + 1 == pair[1].id && pair[0].at_us <= pair[1].at_us));
+        for pair in script.chunks(2) {
+            assert_eq!(pair.iter().filter(|op| op.client == 2).count(), 1, "one buyer at each site");
+            assert!(pair.iter().all(|op| matches!(op.op, Op::Cas { expected: None, .. }) && op.fixed_expectation));
+        }
+    }
+
+    #[test]
+    fn script_depends_only_on_seed() {
+        assert_eq!(generate_script(&WORKLOAD, &[0; 4], 9_000, 3), generate_script(&WORKLOAD, &[0; 4], 9_000, 3));
+        assert_ne!(generate_script(&WORKLOAD, &[0; 4], 9_000, 3), generate_script(&WORKLOAD, &[0; 4], 9_000, 4));
+    }
+}

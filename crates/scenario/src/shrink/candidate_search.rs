@@ -1,0 +1,254 @@
+//! The search for a smaller failing scenario. Candidates run in parallel, with the same result as a sequential search.
+//!
+//! Each step accepts the first candidate that still fails, and charges the budget only for the candidates up to and
+//! including that one. Results of later candidates that ran in parallel are cached but not charged. The result, and the
+//! point at which the budget runs out, are therefore independent of the number of threads.
+
+use super::oracle::{ShrinkOracle, TrialResult};
+use super::{NotReproducedError, ShrinkLimits};
+use crate::{ExplicitRun, Scenario};
+use schism_trace::rng;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The state of a search.
+pub(super) struct ShrinkSearch<'a> {
+    oracle: &'a dyn ShrinkOracle,
+    check: &'a str,
+    /// Whether the failure must depend only on scripted operations.
+    requires_scripted_evidence: bool,
+    limits: ShrinkLimits,
+    best: Scenario,
+    trial: TrialResult,
+    /// Results of other candidates, keyed by the hash of their serialized form.
+    cache: BTreeMap<u64, CachedTrial>,
+    spent_ms: u64,
+    trials: u64,
+    accepted: u64,
+}
+
+struct CachedTrial {
+    trial: TrialResult,
+    is_charged: bool,
+}
+
+impl<'a> ShrinkSearch<'a> {
+    /// Runs the recorded scenario and starts the search from its explicit form, including the message faults that
+    /// occurred.
+    pub(super) fn new(
+        recorded: &Scenario,
+        check: &'a str,
+        oracle: &'a dyn ShrinkOracle,
+        limits: &ShrinkLimits,
+    ) -> Result<ShrinkSearch<'a>, NotReproducedError> {
+        let trial = oracle.run(recorded);
+        if trial.failure(check).is_none() {
+            return Err(NotReproducedError { check: check.to_owned(), verdict: trial.verdict });
+        }
+        let best = trial.explicit.clone().unwrap_or_else(|| recorded.clone());
+        let spent_ms = trial.simulated_ms;
+        let requires_scripted_evidence = has_scripted_evidence(&trial, check, recorded);
+        let cache = BTreeMap::new();
+        Ok(ShrinkSearch {
+            oracle,
+            check,
+            requires_scripted_evidence,
+            limits: *limits,
+            best,
+            trial,
+            cache,
+            spent_ms,
+            trials: 1,
+            accepted: 0,
+        })
+    }
+
+    /// Returns the smallest failing scenario found so far.
+    pub(super) fn best(&self) -> &Scenario {
+        &self.best
+    }
+
+    /// Returns the result of running the best scenario.
+    pub(super) fn best_trial(&self) -> &TrialResult {
+        &self.trial
+    }
+
+    /// Returns the number of candidates charged to the budget.
+    pub(super) fn trial_count(&self) -> u64 {
+        self.trials
+    }
+
+    /// Returns the number of accepted candidates. Compare two values to detect progress.
+    pub(super) fn accepted_count(&self) -> u64 {
+        self.accepted
+    }
+
+    /// Returns `true` if the budget is exhausted. Only half of the budget is available while scripted evidence is
+    /// required.
+    pub(super) fn is_exhausted(&self) -> bool {
+        self.spent_ms >= self.limits.simulated_ms / if self.requires_scripted_evidence { 2 } else { 1 }
+    }
+
+    /// Allows the failure to depend on the final operations of a run. Returns `true` if this was not allowed before.
+    pub(super) fn allow_unscripted_evidence(&mut self) -> bool {
+        std::mem::replace(&mut self.requires_scripted_evidence, false)
+    }
+
+    /// Tries `candidates` in order, accepts the first that reproduces the failure, and returns its index.
+    ///
+    /// `None` entries, invalid scenarios and candidates equal to the current best are skipped at no cost.
+    pub(super) fn try_candidates(&mut self, candidates: impl IntoIterator<Item = Option<Scenario>>) -> Option<usize> {
+        let mut candidates = candidates.into_iter().enumerate();
+        let jobs = self.limits.jobs.max(1);
+        loop {
+            let mut batch: Vec<(usize, Scenario, u64)> = Vec::new();
+            while batch.len() < jobs {
+                let Some((index, candidate)) = candidates.next() else { break };
+                let valid = candidate.filter(|candidate| *candidate != self.best && candidate.validate().is_ok());
+                if let Some(candidate) = valid {
+                    let key = cache_key(&candidate);
+                    // Skip candidates that are known to pass, so that they do not occupy a thread.
+                    if self
+                        .cache
+                        .get(&key)
+                        .is_some_and(|known| known.is_charged && !self.reproduces_failure(&known.trial, &candidate))
+                    {
+                        continue;
+                    }
+                    batch.push((index, candidate, key));
+                }
+            }
+            if batch.is_empty() {
+                return None;
+            }
+            if self.is_exhausted() {
+                return None;
+            }
+            self.run(&batch);
+            for (index, candidate, key) in batch {
+                if self.is_exhausted() {
+                    return None;
+                }
+                self.charge(key);
+                if self.accept_if_failing(candidate, key) {
+                    return Some(index);
+                }
+            }
+        }
+    }
+
+    /// Accepts `candidate` if it reproduces the failure, even if the budget is exhausted. Use sparingly.
+    pub(super) fn try_ignoring_budget(&mut self, candidate: Scenario) {
+        if candidate == self.best || candidate.validate().is_err() {
+            return;
+        }
+        let key = cache_key(&candidate);
+        self.run(&[(0, candidate.clone(), key)]);
+        self.charge(key);
+        self.accept_if_failing(candidate, key);
+    }
+
+    /// Makes an already executed candidate the best one if it reproduces the failure.
+    fn accept_if_failing(&mut self, candidate: Scenario, key: u64) -> bool {
+        if !self.cache.get(&key).is_some_and(|known| self.reproduces_failure(&known.trial, &candidate)) {
+            return false;
+        }
+        let known = self.cache.remove(&key).expect("the cache entry was checked above");
+        self.best = known.trial.explicit.clone().unwrap_or(candidate);
+        self.trial = known.trial;
+        self.accepted += 1;
+        true
+    }
+
+    /// Returns each candidate's verdict and whether it reproduces the failure, even if the budget is exhausted. Use
+    /// sparingly.
+    pub(super) fn verdicts(&mut self, candidates: Vec<Scenario>) -> Vec<(String, bool)> {
+        let candidates: Vec<_> = candidates
+            .into_iter()
+            .map(|candidate| (0, cache_key(&candidate), candidate))
+            .map(|(a, k, c)| (a, c, k))
+            .collect();
+        let jobs = self.limits.jobs.max(1);
+        candidates.chunks(jobs).for_each(|batch| self.run(batch));
+        let verdict = |search: &mut Self, candidate: &Scenario, key: u64| {
+            search.charge(key);
+            let trial = &search.cache[&key].trial;
+            (trial.verdict.clone(), search.reproduces_failure(trial, candidate))
+        };
+        candidates.iter().map(|(_, candidate, key)| verdict(self, candidate, *key)).collect()
+    }
+
+    /// Returns `true` if a candidate reproduces the failure.
+    ///
+    /// Every run ends with unscripted operations that can also expose the failure. If the original evidence is in the
+    /// script, the evidence must stay in the script, because such a violation is easier to understand.
+    fn reproduces_failure(&self, trial: &TrialResult, candidate: &Scenario) -> bool {
+        if self.requires_scripted_evidence {
+            has_scripted_evidence(trial, self.check, candidate)
+        } else {
+            trial.failure(self.check).is_some()
+        }
+    }
+
+    fn charge(&mut self, key: u64) {
+        let known = self.cache.get_mut(&key).expect("a candidate should be run before it is charged");
+        if !std::mem::replace(&mut known.is_charged, true) {
+            self.spent_ms = self.spent_ms.saturating_add(known.trial.simulated_ms);
+            self.trials += 1;
+        }
+    }
+
+    /// Runs the uncached candidates of a batch, each on its own thread.
+    fn run(&mut self, batch: &[(usize, Scenario, u64)]) {
+        let unknown: Vec<_> = batch.iter().filter(|(_, _, key)| !self.cache.contains_key(key)).collect();
+        let (oracle, check) = (self.oracle, self.check);
+        let trials: Vec<(u64, TrialResult)> = match unknown.as_slice() {
+            [(_, candidate, key)] => vec![(*key, oracle.run(candidate))],
+            several => std::thread::scope(|scope| {
+                let running: Vec<_> = several
+                    .iter()
+                    .map(|(_, candidate, key)| (*key, scope.spawn(move || oracle.run(candidate))))
+                    .collect();
+                let join = |(key, thread): (u64, std::thread::ScopedJoinHandle<'_, TrialResult>)| {
+                    (key, thread.join().expect("the oracle should not panic"))
+                };
+                running.into_iter().map(join).collect()
+            }),
+        };
+        for (key, mut trial) in trials {
+            if trial.failure(check).is_none() {
+                // Only the verdict is needed, and the script is large.
+                trial.explicit = None;
+            }
+            self.cache.insert(key, CachedTrial { trial, is_charged: false });
+        }
+    }
+}
+
+/// Returns the explicit run of `scenario`. Panics if there is none.
+pub(super) fn explicit_run(scenario: &Scenario) -> &ExplicitRun {
+    scenario.explicit.as_ref().expect("the shrinker requires a scenario in explicit form")
+}
+
+/// Returns a copy of `scenario` with `change` applied to its explicit run.
+pub(super) fn with_explicit(scenario: &Scenario, change: impl FnOnce(&mut ExplicitRun)) -> Scenario {
+    let mut scenario = scenario.clone();
+    change(scenario.explicit.as_mut().expect("the shrinker requires a scenario in explicit form"));
+    scenario
+}
+
+/// Returns `true` if some certificate of the failure refers only to scripted operations.
+fn has_scripted_evidence(trial: &TrialResult, check: &str, scenario: &Scenario) -> bool {
+    let script: BTreeSet<u32> = explicit_run(scenario).script.iter().map(|op| op.id).collect();
+    let is_scripted = |operations: &Vec<u32>| !operations.is_empty() && operations.iter().all(|id| script.contains(id));
+    trial.failure(check).is_some_and(|failed| failed.operations.iter().any(is_scripted))
+}
+
+fn cache_key(scenario: &Scenario) -> u64 {
+    // Exclude the verdict, which the candidate inherited from another run.
+    let text = serde_json::to_string(&(
+        (&scenario.sites, &scenario.latency, &scenario.timing, &scenario.workload, &scenario.messages),
+        (&scenario.expect, &scenario.nemesis),
+        scenario.explicit.as_ref().map(|explicit| (&explicit.schedule, &explicit.script, &explicit.message_faults)),
+    ));
+    rng::hash_bytes(0, text.expect("a scenario should serialize to JSON").as_bytes())
+}

@@ -1,0 +1,46 @@
+//! Necessity analysis: reruns the minimized scenario with each remaining fault removed.
+
+use super::candidate_search::{ShrinkSearch, explicit_run};
+use super::{FaultNecessity, list_reductions};
+use schism_sim::fault::format;
+
+/// The maximum number of message faults that get a row each. If there are more, they are combined into one row to keep
+/// the table readable.
+const MAX_MESSAGE_FAULT_ROWS: usize = 24;
+
+/// Returns one row for each fault, each message fault, and the jitter.
+pub(super) fn necessity_table(search: &mut ShrinkSearch<'_>) -> Vec<FaultNecessity> {
+    let base = search.best().clone();
+    let run = explicit_run(&base);
+    let mut rows = Vec::new();
+    for (index, fault) in run.schedule.iter().enumerate() {
+        rows.push((fault.to_string(), list_reductions::without_faults(&base, index, index + 1)));
+    }
+    let topology = base.topology();
+    match run.message_faults.as_deref().unwrap_or_default() {
+        message_faults if message_faults.len() <= MAX_MESSAGE_FAULT_ROWS => {
+            for (index, message_fault) in message_faults.iter().enumerate() {
+                rows.push((
+                    format::format_message_fault(message_fault, &topology),
+                    list_reductions::without_message_fault_range(&base, index, index + 1),
+                ));
+            }
+        }
+        message_faults => rows.push((
+            format!("all {} message faults", message_faults.len()),
+            list_reductions::without_message_faults(&base),
+        )),
+    }
+    if base.messages.jitter_ms > 0 {
+        let description = format!("jitter of up to {} ms on every message", base.messages.jitter_ms);
+        rows.push((description, list_reductions::without_jitter(&base)));
+    }
+    let (descriptions, candidates): (Vec<String>, Vec<_>) = rows.into_iter().unzip();
+    let verdicts = search.verdicts(candidates);
+    let row = |(description, (verdict_without, fails)): (String, (String, bool))| FaultNecessity {
+        description,
+        verdict_without,
+        needed: !fails,
+    };
+    descriptions.into_iter().zip(verdicts).map(row).collect()
+}

@@ -1,0 +1,164 @@
+//! Snapshot test of the exact sequence of candidates that the shrinker tries for various failure conditions.
+//!
+//! The cost of shrinking is the number of runs, and almost any change to the shrinker affects that number. A change to
+//! the sequence fails this test, which prints the new table for review.
+
+use super::*;
+use std::fmt::Write;
+use std::sync::Mutex;
+
+/// The operation IDs in a run's certificates, and the time in milliseconds at which the violation became certain.
+struct Evidence(Vec<Vec<u32>>, Option<u64>);
+
+/// An oracle that reports evidence and keeps a running hash of all candidates.
+struct HashingOracle<F>(F, Mutex<u64>);
+
+impl<F: Fn(&Scenario) -> Option<Evidence> + Sync> ShrinkOracle for HashingOracle<F> {
+    fn run(&self, candidate: &Scenario) -> TrialResult {
+        let mut sequence_hash = self.1.lock().unwrap();
+        *sequence_hash = rng::hash_bytes(*sequence_hash, outline(candidate).as_bytes());
+        let evidence = (self.0)(candidate);
+        let trial = FakeOracle(|_: &Scenario| evidence.is_some()).run(candidate);
+        let Some(Evidence(operations, at_ms)) = evidence else { return trial };
+        let failed = vec![FailedCheck { operations, ..FailedCheck::new("broken", "it is") }];
+        TrialResult { failed, at_ns: at_ms.map(|ms| ms * 1_000_000), ..trial }
+    }
+}
+
+/// Formats the fields that shrinking changes, independently of the scenario file format.
+fn outline(scenario: &Scenario) -> String {
+    let run = explicit_run(scenario);
+    let mut text = format!("{:?} jitter {}", ScenarioSize::from_scenario(scenario), scenario.messages.jitter_ms);
+    for fault in &run.schedule {
+        write!(text, "\n{} {:?} {}", fault.at_ms, fault.for_ms, fault.kind).unwrap();
+    }
+    for op in &run.script {
+        write!(text, "\n{} {} {} {:?}", op.id, op.client, op.at_us, op.op).unwrap();
+    }
+    for message_fault in run.message_faults.iter().flatten() {
+        write!(text, "\n{:?}", message_fault.key).unwrap();
+    }
+    text
+}
+
+/// Shrinks one case and returns a summary line: the number of runs, the final size, and the hash of all candidates.
+fn summarize_case(name: &str, simulated_s: u64, fails: impl Fn(&Scenario) -> Option<Evidence> + Sync) -> String {
+    let oracle = HashingOracle(fails, Mutex::new(0));
+    let limits = ShrinkLimits { jobs: 1, simulated_ms: simulated_s * 1000 };
+    let shrunk = shrink(&recorded(3), "broken", &oracle, &limits).unwrap();
+    let sequence_hash = *oracle.1.lock().unwrap();
+    let parallel = shrink(&recorded(3), "broken", &oracle, &ShrinkLimits { jobs: 3, ..limits }).unwrap();
+    assert_eq!(shrunk, parallel, "{name}");
+    let ScenarioSize { faults, message_faults, operations, nodes, clients, keys, duration_ms } = shrunk.after;
+    let needed = shrunk.necessity.iter().filter(|row| row.needed).count();
+    format!(
+        "{name}: {} runs, {faults} faults, {message_faults} message faults, {operations} operations, {nodes} nodes, {clients} clients, {keys} keys, \
+         {duration_ms} ms, {needed} needed, {sequence_hash:016x}\n",
+        shrunk.trials
+    )
+}
+
+/// Requires a partition and two operations, which it reports as evidence.
+fn needs_reported_operations(scenario: &Scenario) -> Option<Evidence> {
+    let fails = has_kind(scenario, &Partition { groups: Vec::new() }.into())
+        && has_operation(scenario, 40)
+        && has_operation(scenario, 90);
+    fails.then(|| Evidence(vec![vec![40, 90], vec![7]], Some(21_000)))
+}
+
+/// Requires a fault and one operation. Without two further operations, only a final read exposes the failure.
+fn may_need_final_reads(scenario: &Scenario) -> Option<Evidence> {
+    let fails = ScenarioSize::from_scenario(scenario).faults > 0 && has_operation(scenario, 40);
+    let second = if has_operation(scenario, 90) && has_operation(scenario, 120) { 90 } else { 1_000_000 };
+    fails.then(|| Evidence(vec![vec![40, second]], Some(21_000)))
+}
+
+/// Always fails for a large run, and occasionally for a small one. Exercises random restarts.
+fn needs_race(scenario: &Scenario) -> Option<Evidence> {
+    let lucky = rng::hash_bytes(5, outline(scenario).as_bytes()).is_multiple_of(40);
+    let ScenarioSize { operations, faults, .. } = ScenarioSize::from_scenario(scenario);
+    (operations > 60 && faults > 2 || operations > 2 && lucky).then(|| Evidence(Vec::new(), None))
+}
+
+/// Requires jitter, the given number of message faults, and four operations.
+fn needs_message_faults(message_faults: usize) -> impl Fn(&Scenario) -> Option<Evidence> + Sync {
+    move |scenario| {
+        let size = ScenarioSize::from_scenario(scenario);
+        let fails = scenario.messages.jitter_ms > 0 && size.message_faults >= message_faults && size.operations > 3;
+        fails.then(|| Evidence(Vec::new(), Some(9_000)))
+    }
+}
+
+/// Requires one operation. While there are message faults, that operation exposes the failure; otherwise a final read
+/// exposes it.
+fn is_seen_later_without_message_faults(scenario: &Scenario) -> Option<Evidence> {
+    let exposed_by = if ScenarioSize::from_scenario(scenario).message_faults > 0 { 40 } else { 1_000_000 };
+    has_operation(scenario, 40).then(|| Evidence(vec![vec![exposed_by]], Some(21_000)))
+}
+
+/// Requires a fault while there are message faults.
+fn needs_fault_while_message_faults_remain(scenario: &Scenario) -> Option<Evidence> {
+    (ScenarioSize::from_scenario(scenario).message_faults == 0 || ScenarioSize::from_scenario(scenario).faults > 0)
+        .then(|| Evidence(Vec::new(), None))
+}
+
+/// Requires four operations, the second of which must remain a CAS.
+fn needs_cas() -> impl Fn(&Scenario) -> Option<Evidence> + Sync {
+    let cas = |scenario: &Scenario| -> Vec<u32> {
+        let script = explicit_run(scenario).script.iter();
+        script.filter(|op| matches!(op.op, Op::Cas { .. })).map(|op| op.id).collect()
+    };
+    let needed = cas(&recorded(3))[..4].to_vec();
+    move |scenario| {
+        let fails = needed.iter().all(|id| has_operation(scenario, *id)) && cas(scenario).contains(&needed[1]);
+        fails.then(|| Evidence(Vec::new(), None))
+    }
+}
+
+/// Requires a long, late fault, followed shortly by operations of two clients on different keys.
+fn needs_long_fault(scenario: &Scenario) -> Option<Evidence> {
+    let run = explicit_run(scenario);
+    let long_fault =
+        run.schedule.iter().find(|fault| fault.for_ms.is_some_and(|length| length > 700) && fault.at_ms >= 1500)?;
+    let soon = |op: &&ScriptedOp| op.at_us / 1000 >= long_fault.at_ms && op.at_us / 1000 < long_fault.at_ms + 2500;
+    let mut operations = run.script.iter().filter(soon);
+    let first = operations.next()?;
+    let other = operations.find(|op| op.client != first.client && op.op.key() != first.op.key())?;
+    (ScenarioSize::from_scenario(scenario).nodes > 2)
+        .then(|| Evidence(vec![vec![first.id, other.id]], Some(long_fault.at_ms + 2500)))
+}
+
+/// Requires elements chosen by `seed`, and reports no operations as evidence.
+fn needs_random_elements(seed: u64) -> impl Fn(&Scenario) -> Option<Evidence> + Sync {
+    let fails = random_condition(seed);
+    move |scenario| fails(scenario).then(|| Evidence(Vec::new(), (!seed.is_multiple_of(4)).then_some(3000 * seed)))
+}
+
+#[test]
+fn candidate_sequence_matches_snapshot() {
+    let unbounded = u64::MAX / 1000;
+    let actual = [
+        summarize_case("evidence", unbounded, needs_reported_operations),
+        summarize_case("evidence, small budget", 700, needs_reported_operations),
+        summarize_case("close", unbounded, may_need_final_reads),
+        summarize_case("close, small budget", 500, may_need_final_reads),
+        summarize_case("close, tiny budget", 150, may_need_final_reads),
+        summarize_case("race", unbounded, needs_race),
+        summarize_case("race, small budget", 3000, needs_race),
+        summarize_case("13 messages", unbounded, needs_message_faults(13)),
+        summarize_case("8 messages", unbounded, needs_message_faults(8)),
+        summarize_case("13 messages, no budget", 1, needs_message_faults(13)),
+        summarize_case("message faults", unbounded, is_seen_later_without_message_faults),
+        summarize_case("one until another, no budget", 1, needs_fault_while_message_faults_remain),
+        summarize_case("comparison", unbounded, needs_cas()),
+        summarize_case("time", unbounded, needs_long_fault),
+        summarize_case("time, small budget", 300, needs_long_fault),
+    ]
+    .into_iter()
+    .chain([190, 320].map(|budget| {
+        summarize_case(&format!("message faults, budget {budget}"), budget, is_seen_later_without_message_faults)
+    }))
+    .chain((0..16).map(|seed| summarize_case(&format!("whim {seed}"), unbounded, needs_random_elements(seed))))
+    .collect::<String>();
+    assert_eq!(actual, include_str!("candidate_sequence.txt"), "the new table:\n{actual}");
+}

@@ -1,0 +1,322 @@
+//! Swarm testing: each seed samples its own scenario, and then its faults.
+//!
+//! Using one nemesis for all seeds has two weaknesses. A fault that is never strong enough is never exercised, and
+//! faults that occur in every run mask each other: for example, a cluster that always loses messages never fills a
+//! queue. Each seed therefore samples the enabled fault kinds, their intensity and the cluster shape (Groce, Zhang,
+//! Eide, Chen and Regehr, "Swarm Testing", ISSTA 2012). Durations are sampled below, near and far above each timeout of
+//! the system under test.
+
+use super::{Scenario, SiteConfig};
+use schism_sim::fault::definition::NemesisPolicy;
+use schism_sim::fault::nemesis::Nemesis;
+use schism_sim::fault::nemesis_ranges::NemesisRanges;
+use schism_sim::fault::sampler::FaultSampler;
+use schism_sim::fault::schedule::{FaultKind, MessageChaos};
+use serde::{Deserialize, Serialize};
+
+/// The ranges from which each seed samples its scenario. Ranges are `[min, max]`, inclusive.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct SwarmConfig {
+    /// The total number of nodes.
+    pub nodes: [u16; 2],
+    /// The number of sites.
+    pub sites: [u16; 2],
+    /// The total number of clients.
+    pub clients: [u16; 2],
+    /// The number of keys.
+    pub keys: [u32; 2],
+    /// The number of log entries between snapshots.
+    pub snapshot_entries: [u64; 2],
+    /// The percentage of faults that are event-triggered. Applies to half of the seeds; the others have no triggered
+    /// faults.
+    pub triggered_percent: u64,
+    /// The maximum clock drift, in parts per million.
+    pub max_drift_ppm: u64,
+    /// The maximum clock offset, in milliseconds.
+    pub max_offset_ms: u64,
+    /// The maximum delay added to a disk operation, a link or a reordered message, in milliseconds.
+    pub max_stall_ms: u64,
+    /// The maximum duration of a fault, including pauses, in milliseconds.
+    pub max_fault_ms: u64,
+}
+
+impl Default for SwarmConfig {
+    fn default() -> Self {
+        SwarmConfig {
+            nodes: [3, 7],
+            sites: [1, 3],
+            clients: [3, 12],
+            keys: [2, 24],
+            snapshot_entries: [20, 400],
+            triggered_percent: 40,
+            max_drift_ppm: 100_000,
+            max_offset_ms: 2000,
+            max_stall_ms: 5000,
+            max_fault_ms: 8000,
+        }
+    }
+}
+
+impl SwarmConfig {
+    /// Validates the ranges.
+    ///
+    /// # Errors
+    /// Returns the field name, error message and help text for the first invalid range.
+    pub fn validate(&self) -> Result<(), (&'static str, String, String)> {
+        let ranges = [
+            ("nodes", self.nodes.map(u64::from), 3, 15),
+            ("sites", self.sites.map(u64::from), 1, 15),
+            ("clients", self.clients.map(u64::from), 1, 100),
+            ("keys", self.keys.map(u64::from), 1, 1000),
+            ("snapshot_entries", self.snapshot_entries, 1, 1_000_000),
+            ("triggered_percent", [0, self.triggered_percent], 0, 100),
+            ("max_drift_ppm", [0, self.max_drift_ppm], 0, 900_000),
+            ("max_offset_ms", [1, self.max_offset_ms], 1, 86_400_000),
+            ("max_stall_ms", [1, self.max_stall_ms], 1, 3_600_000),
+            ("max_fault_ms", [1, self.max_fault_ms], 1, 3_600_000),
+        ];
+        for (field, [min, max], from, to) in ranges {
+            if min > max || min < from || max > to {
+                let help = format!("allowed: {from} to {to}, with the minimum first");
+                return Err((field, format!("invalid range {min} to {max}"), help));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns a variant of `nemesis` with randomly chosen fault kinds and intensities.
+    pub fn sample_nemesis(&self, scenario: &Scenario, nemesis: &Nemesis, sampler: &mut FaultSampler) -> Nemesis {
+        let mut kinds = nemesis.enabled_kinds(&scenario.topology());
+        sampler.shuffle(&mut kinds);
+        let mut enabled = sampler.uniform_between(1, kinds.len() as u64) as usize;
+        // Some services have no disk or membership changes, so enable at least one kind that affects every service.
+        let is_universal = |kind: &&str| {
+            FaultKind::DESCRIPTORS
+                .iter()
+                .any(|known| known.name == *kind && known.nemesis_policy == NemesisPolicy::ByDefault)
+        };
+        if !kinds[..enabled].iter().any(is_universal)
+            && let Some(index) = kinds.iter().position(is_universal)
+        {
+            kinds.swap(enabled, index);
+            enabled += 1;
+        }
+        kinds.truncate(enabled);
+        kinds.sort_unstable();
+        let window = nemesis.until_ms - nemesis.start_ms;
+        let thresholds = scenario.timing_thresholds_ms();
+        let sample_duration =
+            |max: u64, sampler: &mut FaultSampler| sample_near_threshold(&thresholds, max.min(window), sampler);
+        let sample_range = |max: u64, sampler: &mut FaultSampler| {
+            let first = sample_duration(max, sampler);
+            // Use a single value for half of the ranges, because the larger of two samples is rarely small.
+            let second = if sampler.one_in(2) { first } else { sample_duration(max, sampler) };
+            [first.min(second), first.max(second)]
+        };
+        let [min_ms, max_ms] = sample_range(self.max_fault_ms, sampler);
+        let ppm = |sampler: &mut FaultSampler| {
+            let max = sample_log_uniform([1000, 600_000], sampler);
+            [max / 4 + 1, max]
+        };
+        let ranges = NemesisRanges {
+            drift_ppm: if self.max_drift_ppm == 0 {
+                0
+            } else {
+                sample_log_uniform([1.min(self.max_drift_ppm), self.max_drift_ppm], sampler)
+            },
+            offset_ms: sample_log_uniform([1, self.max_offset_ms], sampler),
+            latency_ms: sample_range(self.max_stall_ms, sampler),
+            flap_ms: sample_range(self.max_stall_ms, sampler),
+            pause_ms: Some(sample_range(self.max_fault_ms, sampler)),
+            restart_ms: None,
+            slow_disk_ms: sample_range(self.max_stall_ms, sampler),
+            loss_ppm: ppm(sampler),
+            reorder_ppm: ppm(sampler),
+            reorder_ms: sample_range(self.max_stall_ms, sampler),
+            duplicate_ppm: ppm(sampler),
+            jitter_ms: [0, sampler.uniform_between(0, thresholds[0])],
+            trigger_delay_ms: [0, sample_duration(self.max_stall_ms, sampler)],
+        };
+        let min = u64::from(nemesis.faults).div_ceil(4);
+        Nemesis {
+            faults: sampler.uniform_between(min, u64::from(nemesis.faults)) as u32,
+            min_ms,
+            max_ms,
+            kinds: kinds.into_iter().map(str::to_owned).collect(),
+            ranges,
+            triggered_percent: if sampler.one_in(2) { self.triggered_percent } else { 0 },
+            ..nemesis.clone()
+        }
+    }
+}
+
+impl Scenario {
+    /// Returns the scenario that `seed` samples from the swarm configuration.
+    ///
+    /// Returns the scenario unchanged if it has no swarm configuration or contains a recorded run.
+    #[must_use]
+    pub fn sample_for_seed(&self, seed: u64) -> Scenario {
+        let (Some(swarm), None) = (&self.swarm, &self.explicit) else { return self.clone() };
+        let topology = self.topology();
+        let ranges = NemesisRanges::default();
+        let mut sampler = FaultSampler::with_stream_name("swarm", &topology, &ranges, seed);
+        let mut sampled = Scenario { swarm: None, ..self.clone() };
+        sample_shape(&mut sampled, swarm, &mut sampler);
+        // Disable background message faults in half of the seeds, because some bugs appear only on a reliable network.
+        if sampler.one_in(2) {
+            sampled.messages = MessageChaos::NONE;
+        }
+        if let Some(nemesis) = &self.nemesis {
+            sampled.nemesis = Some(swarm.sample_nemesis(&sampled, nemesis, &mut sampler));
+        }
+        sampled
+    }
+
+    /// Returns the durations at which the behaviour of the system under test changes (its timeouts and heartbeat
+    /// interval), in milliseconds and in ascending order.
+    pub fn timing_thresholds_ms(&self) -> Vec<u64> {
+        let timing = &self.timing;
+        let mut thresholds = vec![
+            timing.heartbeat_ms,
+            timing.election_min_ms,
+            timing.election_max_ms,
+            self.takeover_timeout_ms(),
+            timing.attempt_timeout_ms,
+            timing.operation_timeout_ms,
+        ];
+        thresholds.sort_unstable();
+        thresholds.dedup();
+        thresholds
+    }
+}
+
+/// Samples the sites, nodes, clients, keys and snapshot policy.
+fn sample_shape(sampled: &mut Scenario, swarm: &SwarmConfig, sampler: &mut FaultSampler) {
+    let mut within = |[min, max]: [u16; 2]| sampler.uniform_between(u64::from(min), u64::from(max)) as u16;
+    let nodes = within(swarm.nodes);
+    let sites = within(swarm.sites).min(nodes);
+    let clients = within(swarm.clients).max(1);
+    let names = sampled.sites.iter().map(|site| site.name.clone());
+    let names: Vec<String> = names.chain((1..=sites).map(|n| format!("site-{n}"))).collect();
+    let per_site = |all: u16, site: u16| all / sites + u16::from(site < all % sites);
+    let site = |(index, name): (u16, &String)| SiteConfig {
+        name: name.clone(),
+        nodes: per_site(nodes, index),
+        clients: per_site(clients, index),
+        witness: false,
+        standby: false,
+    };
+    sampled.sites = (0..sites).zip(&names).map(site).collect();
+    let has = |name: &String| sampled.sites.iter().any(|site| site.name == *name);
+    sampled.latency.between.retain(|between| has(&between.a) && has(&between.b));
+    let [min, max] = swarm.keys.map(u64::from);
+    sampled.workload.keys = sampler.uniform_between(min, max) as u32;
+    sampled.snapshot_entries = Some(sample_log_uniform(swarm.snapshot_entries, sampler));
+}
+
+/// Samples a duration below, near or far above one of `thresholds`, clamped to `1..=max`.
+///
+/// # Panics
+/// Panics if `thresholds` is empty or `max` is 0.
+pub fn sample_near_threshold(thresholds: &[u64], max: u64, sampler: &mut FaultSampler) -> u64 {
+    let threshold = thresholds[sampler.uniform_between(0, thresholds.len() as u64 - 1) as usize];
+    let percent = match sampler.uniform_between(0, 2) {
+        0 => sampler.uniform_between(10, 90),
+        1 => sampler.uniform_between(90, 125),
+        _ => sampler.uniform_between(125, 500),
+    };
+    (threshold * percent / 100).clamp(1, max)
+}
+
+/// Samples a value in the range so that each power of two is equally likely.
+fn sample_log_uniform([min, max]: [u64; 2], sampler: &mut FaultSampler) -> u64 {
+    let doublings = u64::from((max / min.max(1)).max(1).ilog2());
+    let from = min << sampler.uniform_between(0, doublings);
+    sampler.uniform_between(from, (from * 2).min(max).max(from)).min(max)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::materialize;
+    use schism_sim::fault::schedule_validation::validate_schedule;
+    use std::collections::BTreeSet;
+
+    fn swarm_scenario() -> Scenario {
+        Scenario::parse("swarm", include_str!("../../../sims/swarm.toml")).unwrap()
+    }
+
+    #[test]
+    fn every_seed_samples_a_valid_scenario() {
+        let swarm = swarm_scenario();
+        let mut shapes = BTreeSet::new();
+        for seed in 0..300 {
+            let sampled = swarm.sample_for_seed(seed);
+            sampled.validate().unwrap();
+            assert_eq!(sampled, swarm.sample_for_seed(seed));
+            assert_eq!(sampled.sample_for_seed(seed), sampled, "sampling should be idempotent");
+            shapes.insert((sampled.topology().node_count, sampled.sites.len()));
+            let faults = materialize(&sampled, seed).schedule.faults;
+            assert!(!faults.is_empty() && faults.iter().all(|fault| fault.for_ms.is_some()));
+            validate_schedule(&faults, &sampled.topology(), sampled.timing.duration_ms).unwrap();
+            let kinds = sampled.nemesis.as_ref().unwrap().kinds.iter();
+            let optional_kinds = ["slow_disk", "disk_errors", "full_disk", "power_loss", "clock", "membership"];
+            assert!(
+                kinds.clone().any(|kind| !optional_kinds.contains(&&**kind)),
+                "none of {kinds:?} affects every service"
+            );
+        }
+        assert!((3..=7).all(|nodes| (1..=3).all(|sites| shapes.contains(&(nodes, sites)))), "{shapes:?}");
+        let plain = Scenario::parse("every-fault", include_str!("../../../sims/every-fault.toml")).unwrap();
+        assert_eq!(plain.sample_for_seed(5), plain, "a scenario without a swarm should be unchanged");
+    }
+
+    /// A nemesis with fixed ranges missed bugs mostly because no stall outlasted an election timeout.
+    #[test]
+    fn durations_are_sampled_below_near_and_above_every_threshold() {
+        let swarm = swarm_scenario();
+        type Magnitude = fn(&Nemesis) -> u64;
+        let magnitudes: [(&str, Magnitude); 6] = [
+            ("slow disk", |nemesis| nemesis.ranges.slow_disk_ms[1]),
+            ("latency", |nemesis| nemesis.ranges.latency_ms[1]),
+            ("pause", |nemesis| nemesis.ranges.pause_ms.unwrap()[1]),
+            ("late message", |nemesis| nemesis.ranges.reorder_ms[1]),
+            ("fault", |nemesis| nemesis.max_ms),
+            ("flap", |nemesis| nemesis.ranges.flap_ms[1]),
+        ];
+        let sampled: Vec<Nemesis> = (0..400).map(|seed| swarm.sample_for_seed(seed).nemesis.unwrap()).collect();
+        for (name, magnitude) in magnitudes {
+            for threshold in swarm.timing_thresholds_ms() {
+                let count = |is: &dyn Fn(u64) -> bool| sampled.iter().filter(|nemesis| is(magnitude(nemesis))).count();
+                assert!(count(&|ms| ms * 10 < threshold * 9) > 3, "{name} is never below {threshold} ms");
+                assert!(
+                    count(&|ms| ms * 10 >= threshold * 9 && ms * 4 <= threshold * 5) > 3,
+                    "{name} is never near {threshold} ms"
+                );
+                assert!(count(&|ms| ms > threshold * 3 / 2) > 3, "{name} is never far above {threshold} ms");
+            }
+        }
+    }
+
+    #[test]
+    fn swarm_limits_are_respected_and_validated() {
+        let mut swarm = swarm_scenario();
+        let bounds = SwarmConfig { max_drift_ppm: 900, max_stall_ms: 40, max_fault_ms: 700, ..SwarmConfig::default() };
+        swarm.swarm = Some(bounds);
+        for seed in 0..200 {
+            let Nemesis { ranges, max_ms, .. } = swarm.sample_for_seed(seed).nemesis.unwrap();
+            assert!(ranges.drift_ppm <= 900 && ranges.slow_disk_ms[1] <= 40 && ranges.reorder_ms[1] <= 40);
+            assert!(max_ms <= 700 && ranges.pause_ms.unwrap()[1] <= 700);
+        }
+        let invalid_field = |change: fn(&mut SwarmConfig)| {
+            let mut swarm = SwarmConfig::default();
+            change(&mut swarm);
+            swarm.validate().unwrap_err().0
+        };
+        assert_eq!(invalid_field(|swarm| swarm.nodes = [5, 3]), "nodes");
+        assert_eq!(invalid_field(|swarm| swarm.max_drift_ppm = 900_001), "max_drift_ppm");
+        assert_eq!(invalid_field(|swarm| swarm.triggered_percent = 101), "triggered_percent");
+        assert_eq!(SwarmConfig::default().validate(), Ok(()));
+    }
+}

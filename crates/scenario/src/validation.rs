@@ -1,0 +1,511 @@
+//! Scenario validation. Each error has a location, a message and help text.
+
+use super::name_suggestions::allowed_names_help;
+use super::{ExplicitRun, Scenario, SiteConfig, SwarmConfig, SystemExpectation, size_limits};
+use schism_sim::fault::nemesis::Nemesis;
+use schism_sim::fault::schedule::Fault;
+use schism_sim::fault::schedule_validation::{
+    ScheduleError, validate_message_chaos, validate_schedule as validate_faults,
+};
+use schism_sim::fault::timeline::max_flap_transitions;
+use schism_sim::fault::topology::Topology;
+use std::collections::BTreeSet;
+use std::fmt;
+
+/// A segment of the path to a value in a TOML file.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum PathSegment {
+    /// A field defined by the format.
+    Field(&'static str),
+    /// A user-defined key.
+    Key(String),
+    /// A list index.
+    Index(usize),
+}
+
+impl fmt::Display for PathSegment {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            PathSegment::Field(name) => f.write_str(name),
+            PathSegment::Key(name) => f.write_str(name),
+            PathSegment::Index(index) => write!(f, "{index}"),
+        }
+    }
+}
+
+/// A validation error, with the path to the invalid value.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct ValidationError {
+    pub(super) path: Vec<PathSegment>,
+    pub(super) problem: String,
+    pub(super) help: String,
+}
+
+type ValidationResult = Result<(), ValidationError>;
+
+/// The upper limit for any duration: one day. This limit keeps nanosecond values from overflowing.
+const DAY_MS: u64 = 86_400_000;
+
+/// The exclusive upper bound of scripted values. Larger values are reserved for the probes that follow the script.
+const SCRIPT_VALUES_END: u64 = 1 << 40;
+
+macro_rules! path {
+    ($($step:expr),*) => { vec![$(PathSegment::from($step)),*] };
+}
+
+impl From<&'static str> for PathSegment {
+    fn from(field: &'static str) -> PathSegment {
+        PathSegment::Field(field)
+    }
+}
+
+impl From<usize> for PathSegment {
+    fn from(index: usize) -> PathSegment {
+        PathSegment::Index(index)
+    }
+}
+
+impl From<String> for PathSegment {
+    fn from(key: String) -> PathSegment {
+        PathSegment::Key(key)
+    }
+}
+
+fn invalid<T>(
+    path: Vec<PathSegment>,
+    problem: impl Into<String>,
+    help: impl Into<String>,
+) -> Result<T, ValidationError> {
+    Err(ValidationError { path, problem: problem.into(), help: help.into() })
+}
+
+/// Validates `scenario` and returns the first error. If `systems` is given, the scenario may name only those systems.
+pub(super) fn validate(scenario: &Scenario, systems: Option<&[&str]>) -> ValidationResult {
+    if !is_name(&scenario.name) {
+        return invalid(path!["name"], format!("invalid scenario name `{}`", scenario.name), NAME_HELP);
+    }
+    if scenario.title.chars().count() > size_limits::MAX_TITLE_CHARS {
+        let problem = format!("title is too long ({} characters)", scenario.title.chars().count());
+        return invalid(
+            path!["title"],
+            problem,
+            format!("allowed: up to {} characters; put longer text in `description`", size_limits::MAX_TITLE_CHARS),
+        );
+    }
+    if scenario.title.trim().is_empty() || scenario.title.contains('\n') {
+        return invalid(
+            path!["title"],
+            "the title must be a single non-empty line",
+            "summarize the scenario in one line",
+        );
+    }
+    validate_sites(scenario)?;
+    let topology = scenario.topology();
+    validate_timing(scenario)?;
+    validate_latency(scenario)?;
+    validate_workload(scenario)?;
+    validate_message_chaos(&scenario.messages)
+        .or_else(|(field, problem, help)| invalid(path!["messages", field], problem, help))?;
+    let duration_ms = scenario.timing.duration_ms;
+    validate_schedule(&scenario.faults, &topology, duration_ms)
+        .or_else(|error| invalid(path!["faults", error.fault, error.field], error.problem, error.help))?;
+    if let Some(Err((field, problem, help))) = scenario.swarm.as_ref().map(SwarmConfig::validate) {
+        return invalid(path!["swarm", field], problem, help);
+    }
+    if scenario.snapshot_entries == Some(0) {
+        return invalid(path!["snapshot_entries"], "the snapshot interval must not be zero", "allowed: 1 or more");
+    }
+    if scenario.disk_bytes.is_some_and(|bytes| bytes < 512) {
+        return invalid(path!["disk_bytes"], "the disk is too small", "allowed: 512 or more");
+    }
+    if let Some(nemesis) = &scenario.nemesis {
+        validate_nemesis(nemesis, &topology, duration_ms)?;
+    }
+    for (system, expectation) in &scenario.expect {
+        validate_system_name(system, systems, || path!["expect", system.clone()])?;
+        validate_expectation(system, expectation, &scenario.sites)?;
+    }
+    match &scenario.explicit {
+        Some(recorded) => {
+            validate_system_name(&recorded.system, systems, || path!["explicit", "system"])?;
+            validate_explicit(recorded, scenario, &topology)
+        }
+        None => Ok(()),
+    }
+}
+
+const NAME_HELP: &str = "allowed: up to 64 lower-case letters, digits and hyphens, starting with a letter";
+
+fn is_name(name: &str) -> bool {
+    name.len() <= size_limits::MAX_NAME_CHARS
+        && name.starts_with(|first: char| first.is_ascii_lowercase())
+        && name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-')
+}
+
+/// Returns `true` if `name` refers to an external program, in which case any command line may follow the prefix.
+fn is_program(name: &str) -> bool {
+    ["nodes:", "nodes/", "maelstrom:", "maelstrom/"].iter().any(|prefix| name.starts_with(prefix))
+}
+
+fn validate_system_name(name: &str, systems: Option<&[&str]>, path: impl Fn() -> Vec<PathSegment>) -> ValidationResult {
+    match systems {
+        Some(systems) if !systems.contains(&name) && !is_program(name) => {
+            invalid(path(), format!("unknown system `{name}`"), allowed_names_help(name, systems.to_vec()))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Validates the size of a schedule and each of its faults.
+fn validate_schedule(schedule: &[Fault], topology: &Topology, duration_ms: u64) -> Result<(), ScheduleError> {
+    let limit_error = |fault: usize, problem: String, max: u64| {
+        let Fault { at_ms, kind, .. } = &schedule[fault];
+        Err(ScheduleError {
+            fault,
+            kind: kind.name(),
+            at_ms: *at_ms,
+            field: "fault",
+            problem,
+            help: format!("allowed: {max}"),
+        })
+    };
+    if schedule.len() > size_limits::MAX_FAULTS {
+        return limit_error(
+            size_limits::MAX_FAULTS,
+            format!("too many faults ({})", schedule.len()),
+            size_limits::MAX_FAULTS as u64,
+        );
+    }
+    let flaps = max_flap_transitions(schedule, duration_ms);
+    let first = schedule.iter().position(|fault| fault.kind.flap_intervals().is_some());
+    match first.filter(|_| flaps > size_limits::MAX_FLAPS) {
+        Some(first) => limit_error(first, format!("too many link state changes ({flaps})"), size_limits::MAX_FLAPS),
+        None => validate_faults(schedule, topology, duration_ms),
+    }
+}
+
+pub(super) fn validate_sites(scenario: &Scenario) -> ValidationResult {
+    let mut names = BTreeSet::new();
+    for (index, site) in scenario.sites.iter().enumerate() {
+        let field_path = |field| path!["sites", index, field];
+        let looks_like_a_node = site.name.strip_prefix('n').is_some_and(|rest| rest.parse::<u32>().is_ok());
+        if !is_name(&site.name) || looks_like_a_node || site.name == "world" {
+            let help = format!("{NAME_HELP}; `world` and node names such as `n1` are reserved");
+            return invalid(field_path("name"), format!("invalid site name `{}`", site.name), help);
+        }
+        if !names.insert(&site.name) {
+            return invalid(
+                field_path("name"),
+                format!("duplicate site name `{}`", site.name),
+                "give each site a unique name",
+            );
+        }
+        if site.nodes == 0 {
+            return invalid(field_path("nodes"), "site has no nodes", "allowed: 1 or more");
+        }
+        if site.witness && site.standby {
+            return invalid(
+                field_path("standby"),
+                "a witness site cannot be a standby",
+                "allowed: `witness` or `standby`, not both",
+            );
+        }
+        if site.witness && site.clients > 0 {
+            return invalid(
+                field_path("clients"),
+                "a witness site cannot have clients",
+                "allowed: 0, or `witness = false`",
+            );
+        }
+    }
+    if !scenario.sites.iter().any(|site| !site.witness && !site.standby) {
+        let help = "remove `standby` or `witness` from at least one site";
+        return invalid(path!["sites"], "every site is a witness or a standby", help);
+    }
+    let hosts: usize = scenario.sites.iter().map(|site| usize::from(site.nodes) + usize::from(site.clients > 0)).sum();
+    if hosts >= Topology::MAX_HOSTS {
+        let help = format!("allowed: {} nodes and client hosts in total", Topology::MAX_HOSTS - 1);
+        return invalid(path!["sites"], format!("too many hosts ({hosts})"), help);
+    }
+    let clients: usize = scenario.sites.iter().map(|site| usize::from(site.clients)).sum();
+    if clients > size_limits::MAX_CLIENTS {
+        let help = format!("allowed: {} in total", size_limits::MAX_CLIENTS);
+        return invalid(path!["sites"], format!("too many clients ({clients})"), help);
+    }
+    if !scenario.sites.iter().any(|site| site.clients > 0) {
+        return invalid(path!["sites"], "no site has clients", "set `clients = 1` on at least one site");
+    }
+    Ok(())
+}
+
+fn validate_timing(scenario: &Scenario) -> ValidationResult {
+    let timing = &scenario.timing;
+    let field_path = |field| path!["timing", field];
+    let durations = [
+        ("tick_ms", timing.tick_ms),
+        ("duration_ms", timing.duration_ms),
+        ("heartbeat_ms", timing.heartbeat_ms),
+        ("election_min_ms", timing.election_min_ms),
+        ("election_max_ms", timing.election_max_ms),
+        ("takeover_after_ms", timing.takeover_after_ms.unwrap_or(1)),
+        ("attempt_timeout_ms", timing.attempt_timeout_ms),
+        ("operation_timeout_ms", timing.operation_timeout_ms),
+    ];
+    for (field, ms) in durations {
+        if !(1..=DAY_MS).contains(&ms) {
+            return invalid(
+                field_path(field),
+                format!("{ms} ms is out of range"),
+                format!("allowed: 1 to {DAY_MS} (one day)"),
+            );
+        }
+    }
+    if timing.heartbeat_ms >= timing.election_min_ms {
+        let problem = format!(
+            "the heartbeat interval ({} ms) must be less than the minimum election timeout ({} ms)",
+            timing.heartbeat_ms, timing.election_min_ms
+        );
+        let help = "allowed: below `election_min_ms`, typically a third of it or less";
+        return invalid(field_path("heartbeat_ms"), problem, help);
+    }
+    if timing.election_min_ms >= timing.election_max_ms {
+        let problem =
+            format!("the maximum election timeout ({} ms) must be greater than the minimum", timing.election_max_ms);
+        let help = format!("allowed: above `election_min_ms`, which is {}", timing.election_min_ms);
+        return invalid(field_path("election_max_ms"), problem, help);
+    }
+    if timing.attempt_timeout_ms > timing.operation_timeout_ms {
+        let help = format!("allowed: up to `operation_timeout_ms`, which is {}", timing.operation_timeout_ms);
+        return invalid(field_path("attempt_timeout_ms"), "the attempt timeout exceeds the operation timeout", help);
+    }
+    Ok(())
+}
+
+fn validate_latency(scenario: &Scenario) -> ValidationResult {
+    let latency = &scenario.latency;
+    let mut latencies =
+        vec![(path!["latency", "local_ms"], latency.local_ms), (path!["latency", "wan_ms"], latency.wan_ms)];
+    let site_names = || scenario.sites.iter().map(|site| site.name.as_str()).collect::<Vec<_>>();
+    let mut pairs = BTreeSet::new();
+    for (index, between) in latency.between.iter().enumerate() {
+        for (field, name) in [("a", &between.a), ("b", &between.b)] {
+            if !site_names().contains(&name.as_str()) {
+                let help = allowed_names_help(name, site_names());
+                return invalid(path!["latency", "between", index, field], format!("unknown site `{name}`"), help);
+            }
+        }
+        if between.a == between.b {
+            let help = "allowed: two different sites; use `local_ms` for the latency within a site";
+            return invalid(path!["latency", "between", index, "b"], "`a` and `b` are the same site", help);
+        }
+        if !pairs.insert((between.a.clone().min(between.b.clone()), between.a.clone().max(between.b.clone()))) {
+            let problem = format!("duplicate latency between `{}` and `{}`", between.a, between.b);
+            return invalid(
+                path!["latency", "between", index],
+                problem,
+                "list each pair once; the latency applies in both directions",
+            );
+        }
+        latencies.push((path!["latency", "between", index, "ms"], between.ms));
+    }
+    for (value_path, ms) in &latencies {
+        if !(1..=DAY_MS).contains(ms) {
+            let help = format!("allowed: 1 to {DAY_MS}; a message cannot arrive in the step in which it is sent");
+            return invalid(value_path.clone(), format!("a latency of {ms} ms is out of range"), help);
+        }
+    }
+    Ok(())
+}
+
+fn validate_workload(scenario: &Scenario) -> ValidationResult {
+    let workload = &scenario.workload;
+    let field_path = |field| path!["workload", field];
+    for (field, count, max) in [
+        ("keys", workload.keys, size_limits::MAX_KEYS),
+        ("operations", workload.operations, size_limits::MAX_OPERATIONS),
+    ] {
+        if !(1..=max).contains(&count) {
+            return invalid(
+                field_path(field),
+                format!("number of {field} ({count}) is out of range"),
+                format!("allowed: 1 to {max}"),
+            );
+        }
+    }
+    let clients: u64 = scenario.sites.iter().map(|site| u64::from(site.clients)).sum();
+    if clients * u64::from(workload.keys) > size_limits::MAX_CLIENT_KEY_PAIRS {
+        let problem = format!("too many keys ({}) for {clients} clients", workload.keys);
+        return invalid(
+            field_path("keys"),
+            problem,
+            format!("allowed: 1 to {}", size_limits::MAX_CLIENT_KEY_PAIRS / clients),
+        );
+    }
+    if [workload.get, workload.put, workload.delete, workload.cas] == [0; 4] {
+        let help = "give at least one of `get`, `put`, `delete`, `cas` a weight above 0";
+        return invalid(path!["workload"], "all operation weights are zero", help);
+    }
+    for (field, names) in [("clients", &scenario.names.clients), ("keys", &scenario.names.keys)] {
+        let max = if field == "keys" { u64::from(workload.keys) } else { clients };
+        if names.len() as u64 > max {
+            let problem = format!("too many names ({}) for {max} {field}", names.len());
+            return invalid(path!["names", field], problem, format!("allowed: up to {max}"));
+        }
+        let is_bad =
+            |name: &String| name.trim().is_empty() || name.chars().count() > size_limits::MAX_DISPLAY_NAME_CHARS;
+        if let Some(index) = names.iter().position(is_bad) {
+            let help = format!("allowed: 1 to {} characters", size_limits::MAX_DISPLAY_NAME_CHARS);
+            return invalid(path!["names", field, index], "display name is empty or too long", help);
+        }
+    }
+    if workload.start_ms >= scenario.timing.duration_ms {
+        let help = format!("allowed: below `timing.duration_ms`, which is {}", scenario.timing.duration_ms);
+        return invalid(field_path("start_ms"), "the workload starts after the end of the run", help);
+    }
+    Ok(())
+}
+
+fn validate_nemesis(nemesis: &Nemesis, topology: &Topology, duration_ms: u64) -> ValidationResult {
+    let field_path = |field| path!["nemesis", field];
+    if !(1..=1000).contains(&nemesis.faults) {
+        let problem = format!("number of faults ({}) is out of range", nemesis.faults);
+        return invalid(field_path("faults"), problem, "allowed: 1 to 1000; omit `[nemesis]` to generate no faults");
+    }
+    if nemesis.until_ms > duration_ms {
+        let help = format!("allowed: up to `timing.duration_ms`, which is {duration_ms}");
+        return invalid(field_path("until_ms"), "faults would continue after the end of the run", help);
+    }
+    if nemesis.failover_ms > duration_ms - nemesis.until_ms {
+        let help =
+            format!("allowed: up to `timing.duration_ms` - `until_ms`, which is {}", duration_ms - nemesis.until_ms);
+        return invalid(field_path("failover_ms"), "the leader would remain isolated after the end of the run", help);
+    }
+    if nemesis.min_ms == 0 || nemesis.min_ms > nemesis.max_ms {
+        let help = format!("allowed: 1 to `max_ms`, which is {}", nemesis.max_ms);
+        return invalid(
+            field_path("min_ms"),
+            format!("minimum fault duration ({} ms) is out of range", nemesis.min_ms),
+            help,
+        );
+    }
+    let window = nemesis.until_ms.saturating_sub(nemesis.start_ms);
+    if nemesis.max_ms > window {
+        let problem = format!("maximum fault duration ({} ms) exceeds the fault window", nemesis.max_ms);
+        return invalid(
+            field_path("max_ms"),
+            problem,
+            format!("allowed: up to `until_ms` - `start_ms`, which is {window}"),
+        );
+    }
+    if let Err((field, problem, help)) = nemesis.ranges.validate(window) {
+        return invalid(path!["nemesis", "ranges", field], problem, help);
+    }
+    for (field, percent) in
+        [("triggered_percent", nemesis.triggered_percent), ("correlated_percent", nemesis.correlated_percent)]
+    {
+        if percent > 100 {
+            return invalid(field_path(field), format!("percentage ({percent}) is out of range"), "allowed: 0 to 100");
+        }
+    }
+    let possible = Nemesis::possible_kinds(topology);
+    for (index, kind) in nemesis.kinds.iter().enumerate() {
+        if !possible.contains(&kind.as_str()) {
+            let problem = format!("cannot generate fault `{kind}` for this topology");
+            return invalid(path!["nemesis", "kinds", index], problem, allowed_names_help(kind, possible));
+        }
+    }
+    if possible.is_empty() {
+        return invalid(path!["nemesis"], "cannot generate faults for a single node", "remove `[nemesis]`");
+    }
+    Ok(())
+}
+
+fn validate_expectation(system: &str, expectation: &SystemExpectation, sites: &[SiteConfig]) -> ValidationResult {
+    if let Some(tolerance) = &expectation.tolerate {
+        let field_path = |field: &'static str| path!["expect", system.to_string(), "tolerate", field];
+        let percentages = [
+            ("unavailable_percent", tolerance.unavailable_percent),
+            ("inconclusive_percent", tolerance.inconclusive_percent),
+        ];
+        if let Some((field, percent)) = percentages.into_iter().find(|(_, percent)| *percent > 100) {
+            return invalid(field_path(field), format!("percentage ({percent}) is out of range"), "allowed: 0 to 100");
+        }
+    }
+    for (index, bound) in expectation.availability.iter().enumerate() {
+        let field_path = |field: &'static str| path!["expect", system.to_string(), "availability", index, field];
+        let client_sites: Vec<&str> =
+            sites.iter().filter(|site| site.clients > 0).map(|site| site.name.as_str()).collect();
+        if !client_sites.contains(&bound.site.as_str()) {
+            let problem = format!("site `{}` does not exist or has no clients", bound.site);
+            return invalid(field_path("site"), problem, allowed_names_help(&bound.site, client_sites));
+        }
+        for (field, fraction) in [("at_least", bound.at_least), ("at_most", bound.at_most)] {
+            if fraction.is_some_and(|fraction| !(0.0..=1.0).contains(&fraction)) {
+                return invalid(field_path(field), "availability is out of range", "allowed: 0.0 to 1.0");
+            }
+        }
+        match (bound.at_least, bound.at_most) {
+            (None, None) => {
+                return invalid(
+                    field_path("site"),
+                    "availability bound has no limits",
+                    "set `at_least`, `at_most` or both",
+                );
+            }
+            (Some(min), Some(max)) if min > max => {
+                let help = format!("allowed: {min} (`at_least`) to 1.0");
+                return invalid(field_path("at_most"), "`at_most` is less than `at_least`", help);
+            }
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+fn validate_explicit(explicit: &ExplicitRun, scenario: &Scenario, topology: &Topology) -> ValidationResult {
+    let duration_ms = scenario.timing.duration_ms;
+    validate_schedule(&explicit.schedule, topology, duration_ms)
+        .or_else(|error| invalid(path!["explicit", "schedule", error.fault, error.field], error.problem, error.help))?;
+    let sizes = [
+        ("script", explicit.script.len(), size_limits::MAX_OPERATIONS as usize),
+        ("message_faults", explicit.message_faults.as_ref().map_or(0, Vec::len), size_limits::MAX_MESSAGE_FAULTS),
+    ];
+    for (field, size, max) in sizes {
+        if size > max {
+            return invalid(path!["explicit", field], format!("too many rows ({size})"), format!("allowed: {max}"));
+        }
+    }
+    let clients = scenario.client_sites().len();
+    let mut written = BTreeSet::new();
+    let mut last = None;
+    for (index, op) in explicit.script.iter().enumerate() {
+        let row_path = || path!["explicit", "script", index];
+        if op.client as usize >= clients {
+            let problem = format!("unknown client {}", op.client);
+            return invalid(row_path(), problem, format!("allowed: 0 to {}", clients - 1));
+        }
+        if op.at_us >= duration_ms * 1000 {
+            let help = format!("allowed: below {} microseconds", duration_ms * 1000);
+            return invalid(row_path(), "operation is scheduled after the end of the run", help);
+        }
+        if last.is_some_and(|(id, at_us)| op.id <= id || op.at_us < at_us) {
+            return invalid(row_path(), "operation is out of order", "IDs must increase and times must not decrease");
+        }
+        last = Some((op.id, op.at_us));
+        if let Some(value) = op.op.written_value().filter(|value| !(1..SCRIPT_VALUES_END).contains(value)) {
+            let help = format!("allowed: 1 to {}; larger values are reserved for probes", SCRIPT_VALUES_END - 1);
+            return invalid(row_path(), format!("the value {value} is out of range"), help);
+        }
+        if let Some(value) = op.op.written_value().filter(|value| !written.insert(*value)) {
+            let help = "written values must be unique so that each read identifies the write that it observed";
+            return invalid(row_path(), format!("the value {value} is written twice"), help);
+        }
+    }
+    let verdicts = ["pass", "violation", "inconclusive"];
+    let verdict = explicit.verdict.verdict.as_str();
+    if !verdicts.contains(&verdict) {
+        let help = allowed_names_help(verdict, verdicts.to_vec());
+        return invalid(path!["explicit", "verdict", "verdict"], format!("unknown verdict `{verdict}`"), help);
+    }
+    Ok(())
+}

@@ -1,0 +1,147 @@
+//! The ranges from which the nemesis samples fault parameters.
+
+use super::field_validation::FieldValidationError;
+use serde::{Deserialize, Serialize};
+
+/// The inclusive `[min, max]` ranges from which the nemesis samples fault parameters.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct NemesisRanges {
+    /// The maximum clock drift in either direction, in parts per million.
+    pub drift_ppm: u64,
+    /// The maximum clock offset in either direction, in milliseconds.
+    pub offset_ms: u64,
+    /// Extra one-way delay of a slow link, in milliseconds.
+    pub latency_ms: [u64; 2],
+    /// The down and up intervals of a flapping link, in milliseconds.
+    pub flap_ms: [u64; 2],
+    /// The duration of a pause, in milliseconds. Defaults to the range from `min_ms` to `max_ms`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pause_ms: Option<[u64; 2]>,
+    /// The downtime of a node that a supervisor restarts, in milliseconds.
+    ///
+    /// Applies to half of the crashes and power losses, but never to the first fault. All others last from `min_ms` to
+    /// `max_ms`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restart_ms: Option<[u64; 2]>,
+    /// Extra latency of each operation on a slow disk, in milliseconds.
+    pub slow_disk_ms: [u64; 2],
+    /// Probability that a message is lost, in parts per million.
+    pub loss_ppm: [u64; 2],
+    /// Probability that a message is reordered, in parts per million.
+    pub reorder_ppm: [u64; 2],
+    /// Maximum delay of a reordered message, in milliseconds.
+    pub reorder_ms: [u64; 2],
+    /// Probability that a message is duplicated, in parts per million.
+    pub duplicate_ppm: [u64; 2],
+    /// Maximum jitter of every message, in milliseconds.
+    pub jitter_ms: [u64; 2],
+    /// Delay between a trigger event and the start of the fault, in milliseconds.
+    #[serde(skip_serializing_if = "is_default_trigger_delay")]
+    pub trigger_delay_ms: [u64; 2],
+}
+
+const DEFAULT_TRIGGER_DELAY_MS: [u64; 2] = [0, 200];
+
+fn is_default_trigger_delay(range: &[u64; 2]) -> bool {
+    *range == DEFAULT_TRIGGER_DELAY_MS
+}
+
+impl Default for NemesisRanges {
+    fn default() -> Self {
+        NemesisRanges {
+            drift_ppm: 600_000,
+            offset_ms: 2000,
+            latency_ms: [20, 250],
+            flap_ms: [200, 1500],
+            pause_ms: None,
+            restart_ms: None,
+            slow_disk_ms: [5, 120],
+            loss_ppm: [20_000, 150_000],
+            reorder_ppm: [50_000, 300_000],
+            reorder_ms: [20, 200],
+            duplicate_ppm: [50_000, 200_000],
+            jitter_ms: [0, 5],
+            trigger_delay_ms: DEFAULT_TRIGGER_DELAY_MS,
+        }
+    }
+}
+
+impl NemesisRanges {
+    /// Returns whether these are the default ranges.
+    pub(crate) fn is_default(&self) -> bool {
+        *self == NemesisRanges::default()
+    }
+
+    /// Checks that any values sampled from these ranges form a valid fault. `window_ms` is the maximum duration of a
+    /// fault.
+    ///
+    /// # Errors
+    /// Returns an error for the first invalid range.
+    pub fn validate(&self, window_ms: u64) -> Result<(), FieldValidationError> {
+        const HOUR_MS: u64 = 3_600_000;
+        const MAX_PPM: u64 = 1_000_000;
+        if self.drift_ppm > 900_000 {
+            let problem = format!("a drift of {} ppm is out of range", self.drift_ppm);
+            return Err(("drift_ppm", problem, "allowed: 0 to 900000 (ten times slower)".into()));
+        }
+        if self.offset_ms > 86_400_000 || self.drift_ppm == 0 && self.offset_ms == 0 {
+            let help = "allowed: 0 to 86400000 (a day); must be positive if `drift_ppm` is 0";
+            return Err(("offset_ms", format!("an offset of {} ms is out of range", self.offset_ms), help.into()));
+        }
+        let ranges = [
+            ("latency_ms", self.latency_ms, 1, HOUR_MS),
+            ("flap_ms", self.flap_ms, 1, HOUR_MS),
+            ("pause_ms", self.pause_ms.unwrap_or([1, 1]), 1, window_ms),
+            ("restart_ms", self.restart_ms.unwrap_or([1, 1]), 1, window_ms),
+            ("slow_disk_ms", self.slow_disk_ms, 1, HOUR_MS),
+            ("loss_ppm", self.loss_ppm, 0, MAX_PPM),
+            ("reorder_ppm", self.reorder_ppm, 0, MAX_PPM),
+            ("reorder_ms", self.reorder_ms, 1, HOUR_MS),
+            ("duplicate_ppm", self.duplicate_ppm, 0, MAX_PPM),
+            ("jitter_ms", self.jitter_ms, 0, HOUR_MS),
+            ("trigger_delay_ms", self.trigger_delay_ms, 0, HOUR_MS),
+        ];
+        for (field, [min, max], from, to) in ranges {
+            if min > max || min < from || max > to {
+                let help = format!("allowed: [min, max] with min <= max, both from {from} to {to}");
+                return Err((field, format!("invalid range [{min}, {max}]"), help));
+            }
+        }
+        let message_ranges = [self.loss_ppm, self.reorder_ppm, self.duplicate_ppm, self.jitter_ms];
+        if message_ranges.iter().all(|[min, _]| *min == 0) {
+            let help = "allowed: a minimum of at least 1 for one of `loss_ppm`, `reorder_ppm`, `duplicate_ppm` and `jitter_ms`";
+            return Err((
+                "loss_ppm",
+                "a message fault sampled from these ranges might have no effect".into(),
+                help.into(),
+            ));
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn invalid_ranges_are_rejected() {
+        assert_eq!(NemesisRanges::default().validate(5000), Ok(()));
+        let invalid_field = |change: fn(&mut NemesisRanges)| {
+            let mut ranges = NemesisRanges::default();
+            change(&mut ranges);
+            ranges.validate(5000).unwrap_err().0
+        };
+        assert_eq!(invalid_field(|ranges| ranges.drift_ppm = 900_001), "drift_ppm");
+        assert_eq!(invalid_field(|ranges| (ranges.drift_ppm, ranges.offset_ms) = (0, 0)), "offset_ms");
+        assert_eq!(invalid_field(|ranges| ranges.latency_ms = [0, 5]), "latency_ms");
+        assert_eq!(invalid_field(|ranges| ranges.flap_ms = [5, 4]), "flap_ms");
+        assert_eq!(invalid_field(|ranges| ranges.pause_ms = Some([100, 5001])), "pause_ms");
+        assert_eq!(invalid_field(|ranges| ranges.duplicate_ppm = [0, 1_000_001]), "duplicate_ppm");
+        let no_effect = |ranges: &mut NemesisRanges| {
+            (ranges.loss_ppm, ranges.reorder_ppm, ranges.duplicate_ppm) = ([0, 1], [0, 1], [0, 1]);
+        };
+        assert_eq!(invalid_field(no_effect), "loss_ppm");
+    }
+}

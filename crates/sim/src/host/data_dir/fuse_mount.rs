@@ -1,0 +1,238 @@
+//! A data directory backed by an in-memory file system (`schism_files`) that is mounted only for the current process.
+//!
+//! Each system call blocks the node's thread until the file system's server thread responds, so operations happen in
+//! the node's order. The server thread is unaware of the simulation. It receives the time and the active faults before
+//! each step of the node, and is queried for activity afterwards.
+//!
+//! The destructors of a crashed process cannot write. The next process gets a new mount, so leftover handles cannot
+//! reach its files and the kernel retains no cached state.
+
+use super::{DataDirDiagnostics, NEEDS_PROCESS_ISOLATION};
+use crate::host::linux_namespaces::CONTAINER_HINT;
+use crate::host::sim_state::SimState;
+use crate::host::{Host, interpose, lock};
+use schism_files::crash_model::CrashModel;
+use schism_files::faults::DiskFaults;
+use schism_files::mount::{DiskClient, MountedDisk};
+use schism_trace::rng;
+use schism_trace::{EventKind, HostId};
+use std::cell::{Cell, RefCell};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
+
+/// The capacity of a node's file system.
+const CAPACITY_BYTES: u64 = 4 << 30;
+
+thread_local! {
+    /// The root of the data directories of this thread's run, if they are enabled, and their diagnostics.
+    static RUN_STATE: RefCell<(Option<PathBuf>, DataDirDiagnostics)> = RefCell::default();
+    /// Whether any host has run since the last check for activity by other threads.
+    static HOSTS_HAVE_RUN: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Initializes a run on this thread. The data directories are mounted under `root`, or are unavailable if it is `None`.
+pub fn init_run(root: Option<PathBuf>) {
+    RUN_STATE.set((root, DataDirDiagnostics::default()));
+}
+
+/// Returns the data directory diagnostics of this thread's run.
+pub fn diagnostics() -> DataDirDiagnostics {
+    RUN_STATE.with_borrow(|(_, diagnostics)| diagnostics.clone())
+}
+
+/// The data directory of a host, which outlives the host's processes.
+pub(crate) struct DataDir {
+    host: HostId,
+    sim_state: Arc<SimState>,
+    path: OnceLock<PathBuf>,
+    mount: Mutex<Option<Mount>>,
+}
+
+/// A mounted data directory.
+struct Mount {
+    disk: MountedDisk,
+    /// Whether the process has crashed and has not been restarted.
+    is_detached: bool,
+    /// The numbers of syncs, synced changes and injected failures after the last step.
+    last_counts: [u64; 3],
+}
+
+impl Mount {
+    fn counts(&self) -> [u64; 3] {
+        let files = self.disk.file_system();
+        let (syncs, failures) = files.sync_and_failure_counts();
+        [syncs, files.synced_changes(), failures]
+    }
+}
+
+impl DataDir {
+    /// Creates a data directory that is mounted on first use.
+    pub(crate) fn new(host: HostId, sim_state: Arc<SimState>) -> DataDir {
+        DataDir { host, sim_state, path: OnceLock::new(), mount: Mutex::default() }
+    }
+
+    /// Returns the active disk faults of the host.
+    fn faults(&self) -> DiskFaults {
+        self.sim_state.with_active_faults(|active| {
+            let state = active.disk_state(self.host);
+            DiskFaults {
+                sync_latency: Duration::from_nanos(state.extra_ns),
+                fails: state.fails,
+                full: state.full,
+                loses_syncs: state.loses_syncs,
+                corrupt_ppm: state.corrupt_ppm,
+                fails_at: active.disk_errors(self.host).collect(),
+                power_loss_at: state.power_loss_at,
+                torn: state.torn,
+            }
+        })
+    }
+
+    /// Passes the current time and the active faults to the file system.
+    fn update_file_system(&self, disk: &MountedDisk, now: Duration) {
+        let mut files = disk.file_system();
+        files.set_time((interpose::simulated_start_time() + now).as_nanos() as u64);
+        files.set_faults(self.faults());
+    }
+
+    fn mount(&self) -> Result<PathBuf, String> {
+        let Some(root) = RUN_STATE.with_borrow(|(root, _)| root.clone()) else {
+            return Err(NEEDS_PROCESS_ISOLATION.into());
+        };
+        let path = root.join(self.sim_state.host_name(self.host));
+        let disk = std::fs::create_dir_all(&path)
+            .and_then(|()| {
+                interpose::without_interposition(|| {
+                    MountedDisk::new(&path, CrashModel::default(), CAPACITY_BYTES, DiskClient::current_thread())
+                })
+            })
+            .map_err(|error| mount_error_message(&error))?;
+        self.update_file_system(&disk, Duration::from_nanos(self.sim_state.recorder().now_ns()));
+        *lock(&self.mount) = Some(Mount { disk, is_detached: false, last_counts: [0; 3] });
+        // The current step may also start threads, so the next check must run.
+        HOSTS_HAVE_RUN.set(true);
+        Ok(path)
+    }
+
+    /// Prepares the file system for a step of its host.
+    pub(crate) fn begin_step(&self, now: Duration) {
+        if let Some(mount) = &*lock(&self.mount) {
+            HOSTS_HAVE_RUN.set(true);
+            self.update_file_system(&mount.disk, now);
+        }
+    }
+
+    /// Records the activity of the last step. Returns the latency of the step's system calls, and the fault that caused
+    /// a power loss during one of those calls, if any.
+    pub(crate) fn end_step(&self) -> (Duration, Option<u32>) {
+        let mut mount = lock(&self.mount);
+        let Some(mount) = mount.as_mut().filter(|mount| !mount.is_detached) else { return (Duration::ZERO, None) };
+        if interpose::spawned_thread_count() > 0 {
+            // The check is slow, so run it only once for all hosts.
+            mount.disk.serve_pending_requests(HOSTS_HAVE_RUN.replace(false));
+        }
+        let counts = mount.counts();
+        let [syncs, synced, failures] = [0, 1, 2].map(|index| counts[index] - mount.last_counts[index]);
+        mount.last_counts = counts;
+        if syncs > 0 {
+            self.sim_state.recorder().record(self.host, EventKind::Sync { writes: synced as u32 });
+        }
+        if failures > 0 {
+            self.sim_state.report_disk_failure(self.host);
+        }
+        let other_threads = mount.disk.other_threads();
+        if !other_threads.is_empty() {
+            RUN_STATE.with_borrow_mut(|(_, diagnostics)| {
+                diagnostics.foreign_threads.extend(other_threads);
+                diagnostics.foreign_threads.sort();
+                diagnostics.foreign_threads.dedup();
+            });
+        }
+        let files = mount.disk.file_system();
+        let power_loss_fault =
+            files.is_powered_off().then(|| self.faults().power_loss_at.map(|index| index.fault_id)).flatten();
+        (files.sync_latency() * syncs as u32, power_loss_fault)
+    }
+
+    /// Returns whether a power loss would discard any change.
+    pub(crate) fn is_dirty(&self) -> bool {
+        lock(&self.mount).as_ref().is_some_and(|mount| mount.disk.file_system().is_dirty())
+    }
+
+    /// Simulates a power loss and returns the number of discarded changes.
+    pub(crate) fn power_off(&self) -> u32 {
+        let mut mount = lock(&self.mount);
+        let Some(mount) = &mut *mount else { return 0 };
+        mount.is_detached = true;
+        let now_ns = self.sim_state.recorder().now_ns();
+        self.update_file_system(&mount.disk, Duration::from_nanos(now_ns));
+        let mut files = mount.disk.file_system();
+        let lost = files.lose_power(rng::hash(self.sim_state.seed(), &[0x6669_6c65, u64::from(self.host.0), now_ns]));
+        files.set_power(false);
+        (lost.writes + lost.dir_entries) as u32
+    }
+
+    /// Detaches the directory from a crashed process. The writes of that process are kept.
+    pub(crate) fn detach(&self) {
+        if let Some(mount) = lock(&self.mount).as_mut().filter(|mount| !mount.is_detached) {
+            mount.is_detached = true;
+            mount.disk.flush();
+            mount.disk.file_system().set_power(false);
+        }
+    }
+
+    /// Remounts the directory for a new process.
+    pub(crate) fn power_on(&self) {
+        let mut mount = lock(&self.mount);
+        let Some(mount) = mount.as_mut().filter(|mount| mount.is_detached) else { return };
+        mount.is_detached = false;
+        mount.disk.unmount();
+        mount.disk.file_system().set_power(true);
+        if let Err(error) = interpose::without_interposition(|| mount.disk.power_on()) {
+            report_unavailable(mount_error_message(&error));
+        }
+        mount.last_counts = mount.counts();
+    }
+}
+
+/// Formats the error message for a failed mount.
+fn mount_error_message(error: &io::Error) -> String {
+    format!(
+        "host.data_dir() cannot mount a file system on this machine ({error}): if /dev/fuse is missing, run \
+         `sudo modprobe fuse`; {CONTAINER_HINT}"
+    )
+}
+
+/// Records that data directories are unavailable, which invalidates the run.
+fn report_unavailable(reason: String) {
+    RUN_STATE.with_borrow_mut(|(_, diagnostics)| {
+        diagnostics.unavailable_reason = Some(diagnostics.unavailable_reason.take().unwrap_or(reason))
+    });
+}
+
+impl Host {
+    /// Returns this host's data directory, for use with `std::fs` and file-based databases.
+    ///
+    /// The directory outlives the host's processes. A crash keeps all writes, and a power loss discards unsynced ones,
+    /// as on ext4 with default options. All disk faults apply. A slow disk delays the node at its next `await`.
+    ///
+    /// Access the directory only from the node's own thread, because the seed does not control other threads.
+    ///
+    /// # Panics
+    /// Panics if the file system cannot be mounted on this machine. The test then fails with the reason.
+    pub fn data_dir(&self) -> &Path {
+        let data_dir = &self.disk_device().data_dir;
+        if let Some(path) = data_dir.path.get() {
+            return path;
+        }
+        match data_dir.mount() {
+            Ok(path) => data_dir.path.get_or_init(|| path),
+            Err(reason) => {
+                report_unavailable(reason.clone());
+                panic!("{reason}")
+            }
+        }
+    }
+}

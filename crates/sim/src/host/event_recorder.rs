@@ -1,0 +1,342 @@
+//! The event log shared by all hosts of a run.
+//!
+//! Events are timestamped with simulated time or, if the hosts are real processes, with a [`RecorderClock`].
+
+use super::livelock_detection::LivelockDetector;
+use super::lock;
+use schism_trace::{Event, EventKind, HostId, KeyScope, MessageId, Role, Trace};
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU32, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use tokio::time::Instant;
+
+/// A source of time other than the simulator's.
+pub trait RecorderClock: Send + Sync {
+    /// Returns the nanoseconds since the start of the run, or `None` if the run has not started, in which case events
+    /// are discarded.
+    fn now_ns(&self) -> Option<u64>;
+}
+
+/// A guard that marks a task as being polled.
+pub(super) struct PollGuard<'a>(&'a EventRecorder);
+
+impl Drop for PollGuard<'_> {
+    fn drop(&mut self) {
+        self.0.polled.store(HostId::WORLD.0, Ordering::Relaxed);
+        self.0.polled_ns.store(UNKNOWN_TIME, Ordering::Relaxed);
+    }
+}
+
+/// A callback that receives each event as it is recorded.
+pub type EventListener = Box<dyn Fn(&Event) + Send + Sync>;
+
+/// The event log of a run, which assigns times and per-host sequence numbers to events.
+pub struct EventRecorder {
+    log: Mutex<Log>,
+    /// The number of messages sent by each host.
+    messages: Vec<AtomicU32>,
+    /// The start time of the next step, and whether that step is still pending. Between steps, host clocks are ignored:
+    /// crashes and starts happen outside any host's time, even though turmoil has a current host.
+    step_ns: AtomicU64,
+    is_between_steps: AtomicBool,
+    /// The cached time of the current poll, or [`UNKNOWN_TIME`] if no task is being polled or the time has not been read
+    /// yet.
+    polled_ns: AtomicU64,
+    /// The host whose task is being polled, or [`HostId::WORLD`] if there is none.
+    polled: AtomicU16,
+    /// The running host if it has its own runtime, and [`HostId::WORLD`] otherwise.
+    running: AtomicU16,
+    /// A reference instant, and for each host the simulated time at that instant on its runtime's clock.
+    epoch: Instant,
+    offsets_ns: Vec<AtomicU64>,
+    /// A clock that replaces simulated time.
+    clock: Option<Arc<dyn RecorderClock>>,
+    /// A listener that receives the events instead of the log.
+    listener: Option<EventListener>,
+}
+
+/// A sentinel for an unknown time.
+const UNKNOWN_TIME: u64 = u64::MAX;
+
+#[derive(Default)]
+struct Log {
+    trace: Trace,
+    livelock: LivelockDetector,
+    /// Next sequence number, by host.
+    seqs: Vec<u32>,
+    /// The latest role of each host, by scope.
+    roles: BTreeMap<(HostId, KeyScope), (Role, u64)>,
+    /// Whether any host has ever reported a role.
+    has_roles: bool,
+    /// The running node that last acknowledged a client's write.
+    last_writer: Option<HostId>,
+}
+
+impl Log {
+    fn push(&mut self, t_ns: u64, host: HostId, kind: EventKind) {
+        match kind {
+            EventKind::Role { role, scope, term } => {
+                self.roles.insert((host, scope), (role, term));
+                self.has_roles = true;
+            }
+            EventKind::Crash => {
+                self.roles.retain(|(holder, _), _| *holder != host);
+                self.last_writer.take_if(|writer| *writer == host);
+            }
+            _ => {}
+        }
+        let seq = self.seqs[host.index()];
+        self.seqs[host.index()] += 1;
+        self.trace.events.push(Event { t_ns, host, seq, kind });
+    }
+}
+
+impl EventRecorder {
+    /// Creates a recorder for the named hosts. Entry 0 is `world`, and the next `nodes` entries are nodes.
+    pub fn new(names: Vec<String>, nodes: usize) -> EventRecorder {
+        let hosts = names.len();
+        let log = Log {
+            seqs: vec![0; hosts],
+            trace: Trace { names, nodes, ..Trace::default() },
+            livelock: LivelockDetector::new(hosts, 0),
+            roles: BTreeMap::new(),
+            has_roles: false,
+            last_writer: None,
+        };
+        EventRecorder {
+            log: Mutex::new(log),
+            messages: (0..hosts).map(|_| AtomicU32::new(0)).collect(),
+            step_ns: AtomicU64::new(0),
+            is_between_steps: AtomicBool::new(true),
+            polled_ns: AtomicU64::new(UNKNOWN_TIME),
+            polled: AtomicU16::new(HostId::WORLD.0),
+            running: AtomicU16::new(HostId::WORLD.0),
+            epoch: Instant::now(),
+            offsets_ns: (0..hosts).map(|_| AtomicU64::new(0)).collect(),
+            clock: None,
+            listener: None,
+        }
+    }
+
+    /// Uses `clock` instead of simulated time.
+    pub fn with_clock(self, clock: Arc<dyn RecorderClock>) -> EventRecorder {
+        EventRecorder { clock: Some(clock), ..self }
+    }
+
+    /// Sends every event to `listener` instead of storing it. Use this if another process keeps the log.
+    pub fn with_listener(self, listener: EventListener) -> EventRecorder {
+        EventRecorder { listener: Some(listener), ..self }
+    }
+
+    /// Appends an event that another process recorded.
+    pub fn append_remote(&self, event: &Event) {
+        lock(&self.log).push(event.t_ns, event.host, event.kind);
+    }
+
+    /// Sets the expected number of client operations, which raises the livelock threshold.
+    pub fn with_expected_operations(self, operations: usize) -> EventRecorder {
+        let mut log = lock(&self.log);
+        log.livelock = LivelockDetector::new(log.seqs.len(), operations);
+        drop(log);
+        self
+    }
+
+    /// Returns the simulated nanoseconds since the start of the run. Between steps, returns the start time of the next
+    /// step.
+    pub fn now_ns(&self) -> u64 {
+        if let Some(clock) = &self.clock {
+            return clock.now_ns().unwrap_or(0);
+        }
+        if self.is_between_steps.load(Ordering::Relaxed) {
+            return self.step_ns.load(Ordering::Relaxed);
+        }
+        let polled_ns = self.polled_ns.load(Ordering::Relaxed);
+        if polled_ns != UNKNOWN_TIME {
+            return polled_ns;
+        }
+        let polled = HostId(self.polled.load(Ordering::Relaxed));
+        if polled == HostId::WORLD {
+            // The task was not started with `Host::spawn`, so the end of its poll is unknown and the time cannot be
+            // cached.
+            let running = HostId(self.running.load(Ordering::Relaxed));
+            return if running == HostId::WORLD { self.elapsed_ns() } else { self.now_at_ns(running) };
+        }
+        let now_ns = self.now_at_ns(polled);
+        self.polled_ns.store(now_ns, Ordering::Relaxed);
+        now_ns
+    }
+
+    /// Returns turmoil's time. This is slow because turmoil looks up the current host by address.
+    fn elapsed_ns(&self) -> u64 {
+        let elapsed = turmoil::sim_elapsed();
+        elapsed.map_or_else(|| self.step_ns.load(Ordering::Relaxed), |elapsed| elapsed.as_nanos() as u64)
+    }
+
+    /// Returns the simulated time of `host`, from its runtime's clock, which advances at the simulator's rate.
+    fn now_at_ns(&self, host: HostId) -> u64 {
+        self.since_epoch_ns().wrapping_add(self.offsets_ns[host.index()].load(Ordering::Relaxed))
+    }
+
+    /// Returns the current runtime's time since `epoch`, wrapping if it is negative. Each runtime has its own clock,
+    /// and the one that created the recorder may be ahead.
+    fn since_epoch_ns(&self) -> u64 {
+        let now = Instant::now();
+        match now.checked_duration_since(self.epoch) {
+            Some(elapsed) => elapsed.as_nanos() as u64,
+            None => 0u64.wrapping_sub(self.epoch.duration_since(now).as_nanos() as u64),
+        }
+    }
+
+    /// Synchronizes the time of `host` with the current runtime when a process starts.
+    pub(super) fn on_boot(&self, host: HostId) {
+        let offset_ns = self.step_ns.load(Ordering::Relaxed).wrapping_sub(self.since_epoch_ns());
+        self.offsets_ns[host.index()].store(offset_ns, Ordering::Relaxed);
+    }
+
+    /// Sets the running host if it has its own runtime. Pass [`HostId::WORLD`] for hosts on the shared runtime.
+    pub fn set_running_host(&self, host: HostId) {
+        self.running.store(host.0, Ordering::Relaxed);
+    }
+
+    /// Returns whether `host` is running on its own runtime.
+    pub(super) fn is_running_on_own_runtime(&self, host: HostId) -> bool {
+        self.running.load(Ordering::Relaxed) == host.0
+    }
+
+    /// Marks a task of `host` as being polled until the guard is dropped. Simulated time cannot advance during a poll,
+    /// so the time is read only once per poll.
+    pub(super) fn enter_poll(&self, host: HostId) -> PollGuard<'_> {
+        self.polled.store(host.0, Ordering::Relaxed);
+        PollGuard(self)
+    }
+
+    /// Ends the current step and sets the start time of the next.
+    pub(crate) fn set_step(&self, now_ns: u64) {
+        self.step_ns.store(now_ns, Ordering::Relaxed);
+        self.is_between_steps.store(true, Ordering::Relaxed);
+    }
+
+    /// Starts a step, during which each host uses its own runtime's clock.
+    pub(crate) fn start_step(&self) {
+        self.is_between_steps.store(false, Ordering::Relaxed);
+    }
+
+    /// Records an event on `host` at the current time.
+    ///
+    /// # Panics
+    /// Panics if the host records so many events at one instant that it must be in a livelock.
+    pub fn record(&self, host: HostId, kind: EventKind) {
+        let t_ns = match &self.clock {
+            Some(clock) => {
+                let Some(now_ns) = clock.now_ns() else { return };
+                now_ns
+            }
+            None => self.now_ns(),
+        };
+        // The simulator records only finitely many events between steps, such as drops caused by a partition, so those
+        // cannot be a livelock.
+        let by_process = !self.is_between_steps.load(Ordering::Relaxed);
+        if let Some(listener) = &self.listener {
+            return listener(&Event { t_ns, host, seq: 0, kind });
+        }
+        let mut log = lock(&self.log);
+        log.push(t_ns, host, kind);
+        if by_process && let Some(events) = log.livelock.count_event(host, t_ns, &kind) {
+            let name = log.trace.names.get(host.index()).cloned().unwrap_or_default();
+            drop(log);
+            panic!("livelock: {name} recorded {events} events at one instant, more than its inputs can account for");
+        }
+    }
+
+    /// Attaches an application-defined label, such as a message or role name, to the last event of `host`.
+    pub fn label_last_event(&self, host: HostId, label: &str) {
+        let mut log = lock(&self.log);
+        let last = log.seqs[host.index()].wrapping_sub(1);
+        log.trace.labels.add((host, last), label);
+    }
+
+    /// Calls `f` with the events from index `first` onwards, in recording order. Hosts take turns to run each step, so
+    /// the events are not sorted by time.
+    pub fn with_events_since<T>(&self, first: usize, f: impl FnOnce(&[Event]) -> T) -> T {
+        let log = lock(&self.log);
+        f(log.trace.events.get(first..).unwrap_or_default())
+    }
+
+    /// Returns the number of recorded events.
+    pub fn event_count(&self) -> usize {
+        lock(&self.log).trace.events.len()
+    }
+
+    /// Allocates an ID for a message sent by `host`.
+    pub(crate) fn next_message_id(&self, host: HostId) -> MessageId {
+        MessageId { host, number: self.messages[host.index()].fetch_add(1, Ordering::Relaxed) + 1 }
+    }
+
+    /// Returns whether `host` is leader of any key scope.
+    pub fn is_leader(&self, host: HostId) -> bool {
+        let log = lock(&self.log);
+        log.roles.iter().any(|((holder, _), (role, _))| *holder == host && *role == Role::Leader)
+    }
+
+    /// Records that `node` acknowledged a client's write. If the system never reports roles, this node is treated as
+    /// the leader.
+    pub fn record_write_ack(&self, node: HostId) {
+        lock(&self.log).last_writer = Some(node);
+    }
+
+    /// Returns the leader with the highest term for all keys or the first shard, breaking ties by lowest ID.
+    ///
+    /// If no host has ever reported a role, returns the node that last acknowledged a write.
+    pub fn leader(&self) -> Option<HostId> {
+        let log = lock(&self.log);
+        if !log.has_roles {
+            return log.last_writer;
+        }
+        log.roles
+            .iter()
+            .filter(|(_, (role, _))| *role == Role::Leader)
+            .max_by_key(|((host, scope), (_, term))| (std::cmp::Reverse(*scope), *term, std::cmp::Reverse(*host)))
+            .map(|((host, _), _)| *host)
+    }
+
+    /// Takes the trace, sorted into canonical order.
+    pub fn take_trace(&self) -> Trace {
+        let mut trace = std::mem::take(&mut lock(&self.log).trace);
+        trace.sort();
+        trace
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::time::Duration;
+    use tokio::runtime::{Builder, Runtime};
+
+    #[test]
+    fn time_advances_regardless_of_the_creating_runtime_clock() {
+        let paused = || -> Runtime { Builder::new_current_thread().enable_time().start_paused(true).build().unwrap() };
+        let recorder = paused().block_on(async {
+            tokio::time::advance(Duration::from_secs(3600)).await;
+            EventRecorder::new(vec!["world".into(), "n1".into()], 1)
+        });
+        let now_ns = || {
+            let _polling = recorder.enter_poll(HostId(1));
+            recorder.now_ns()
+        };
+        paused().block_on(async {
+            recorder.on_boot(HostId(1));
+            recorder.start_step();
+            assert_eq!(now_ns(), 0);
+            tokio::time::advance(Duration::from_millis(5)).await;
+            assert_eq!(now_ns(), 5_000_000);
+        });
+    }
+
+    #[test]
+    fn events_between_steps_are_never_a_livelock() {
+        let recorder = EventRecorder::new(vec!["world".into(), "n1".into()], 1);
+        (0..300_000).for_each(|_| recorder.record(HostId(1), EventKind::Pause));
+        assert_eq!(recorder.take_trace().events.len(), 300_000);
+    }
+}

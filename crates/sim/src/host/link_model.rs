@@ -1,0 +1,546 @@
+//! One direction of a link: the messages in flight, and the order in which network effects apply to them.
+//!
+//! 1. **Send**: the message gets an ID, is recorded, and receives a [`DeliveryDecision`], regardless of the link state.
+//! 2. **Message chaos**: the message is lost, or each of its one or two copies is delayed, so later messages may
+//!    overtake it.
+//! 3. **Departure**: a frame waits for its connection to open, and is lost if the connection is broken.
+//! 4. **Partition**: a departing message is lost. A lost frame breaks its connection.
+//! 5. **Hold**: the message departs again when the hold ends, or is lost if the link is partitioned.
+//! 6. **In flight**: the message travels for the link latency plus fault latency and jitter. It is lost if a partition
+//!    starts meanwhile.
+//! 7. **Arrival**.
+//!
+//! The [`DeliveryPolicy`] of a message determines how each step treats it:
+//!
+//! |                  | frame                       | segment                        | datagram  |
+//! |------------------|-----------------------------|--------------------------------|-----------|
+//! | random loss      | lost                        | retransmitted after a timeout  | lost      |
+//! | duplication      | delivered twice             | deduplicated by the kernel     | twice     |
+//! | partition        | lost; breaks its connection | sent at the next retransmission | lost     |
+//! | hold             | waits                       | waits                          | waits     |
+//! | sender crashes   | lost if not yet departed    | continues                      | continues |
+//! | receiver crashes | lost                        | continues                      | lost      |
+//!
+//! A frame with [`DeliveryPolicy::External`] travels on an external network (turmoil's), which performs step 4 and
+//! supplies the latency of step 6. The link hands the frame off (`DirectedLink::hand_off`) even during a partition, and
+//! is notified of its delivery ([`DirectedLink::record_external_delivery`]). The link never drops such a frame because
+//! of a partition, but detects that the frame was not delivered (`DirectedLink::expire`).
+//!
+//! This module is independent of simulators, clocks and tasks. The caller supplies the time, the link state and the
+//! delivery decision, so a link can also be driven in real time.
+
+use crate::fault::active_faults::{LinkState, LinkStatus};
+use crate::fault::message_chaos::DeliveryDecision;
+use schism_trace::DropReason;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+/// The initial retransmission timeout of a segment, in nanoseconds (Linux's minimum). It doubles with each attempt (RFC
+/// 6298, section 5.5).
+const RETRANSMISSION_TIMEOUT_NS: u64 = 200_000_000;
+
+/// The identifier of an RPC connection or a byte stream.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct ConnectionId(pub u64);
+
+/// The delivery semantics of a message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DeliveryPolicy {
+    /// A request or reply on the given connection. A lost frame silently breaks the connection, and later frames are
+    /// lost until the caller abandons it.
+    Frame(ConnectionId),
+    /// A frame carried by an external network. It is handed off after its jitter and any fault latency, and is lost if
+    /// the sender crashes before then.
+    External(ConnectionId),
+    /// A segment of the given byte stream, which the sender's kernel retransmits.
+    Segment(ConnectionId),
+    /// A datagram, which is never retransmitted.
+    Datagram,
+    /// A datagram whose sender waits for its delivery. It is handled at [`LinkEnd::Sender`] and is lost if the sender
+    /// crashes.
+    AwaitedDatagram,
+}
+
+impl DeliveryPolicy {
+    fn is_segment(self) -> bool {
+        matches!(self, DeliveryPolicy::Segment(_))
+    }
+
+    fn is_external(self) -> bool {
+        matches!(self, DeliveryPolicy::External(_))
+    }
+
+    fn frame_connection(self) -> Option<ConnectionId> {
+        match self {
+            DeliveryPolicy::Frame(connection) | DeliveryPolicy::External(connection) => Some(connection),
+            _ => None,
+        }
+    }
+}
+
+/// The end of a link that handles an arriving message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LinkEnd {
+    /// The receiver, which handles all messages except awaited datagrams.
+    Receiver,
+    /// The sender, which handles awaited datagrams.
+    Sender,
+}
+
+/// An effect of the link on a message, to be recorded in the trace.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum LinkEffect<M> {
+    /// This copy was dropped.
+    Lost(M, DropReason),
+    /// The message was delayed by the given number of nanoseconds.
+    Delayed(M, u64),
+    /// A second copy departs after the given number of nanoseconds.
+    Duplicated(M, u64),
+    /// The message waits until the link is open.
+    Held(M),
+}
+
+impl<M> LinkEffect<M> {
+    /// Returns the affected message.
+    pub fn message(&self) -> &M {
+        let (LinkEffect::Lost(message, _)
+        | LinkEffect::Delayed(message, _)
+        | LinkEffect::Duplicated(message, _)
+        | LinkEffect::Held(message)) = self;
+        message
+    }
+}
+
+/// One copy of a message.
+#[derive(Debug, Clone)]
+struct MessageCopy<M> {
+    message: M,
+    policy: DeliveryPolicy,
+    /// A sequence number that orders copies with equal times.
+    number: u64,
+    sent_ns: u64,
+    jitter_ns: u64,
+}
+
+/// Message copies, sorted by due time and then by sequence number.
+#[derive(Debug)]
+struct TimedQueue<M>(VecDeque<(u64, MessageCopy<M>)>);
+
+impl<M> Default for TimedQueue<M> {
+    fn default() -> TimedQueue<M> {
+        TimedQueue(VecDeque::new())
+    }
+}
+
+impl<M> TimedQueue<M> {
+    fn insert(&mut self, at_ns: u64, copy: MessageCopy<M>) {
+        let index = self.0.partition_point(|(other_ns, other)| (*other_ns, other.number) < (at_ns, copy.number));
+        self.0.insert(index, (at_ns, copy));
+    }
+
+    fn next_ns(&self) -> Option<u64> {
+        self.0.front().map(|(at_ns, _)| *at_ns)
+    }
+
+    /// Removes the first copy if it is due.
+    fn pop_due(&mut self, now_ns: u64) -> Option<(u64, MessageCopy<M>)> {
+        if self.next_ns()? <= now_ns { self.0.pop_front() } else { None }
+    }
+
+    fn copies(&self) -> impl Iterator<Item = &MessageCopy<M>> {
+        self.0.iter().map(|(_, copy)| copy)
+    }
+
+    /// Removes all copies for which `predicate` holds, given the copy and its due time.
+    fn extract(&mut self, predicate: impl Fn(&MessageCopy<M>, u64) -> bool) -> Vec<MessageCopy<M>> {
+        if !self.0.iter().any(|(at_ns, copy)| predicate(copy, *at_ns)) {
+            return Vec::new();
+        }
+        let (matching, others) =
+            std::mem::take(&mut self.0).into_iter().partition(|(at_ns, copy)| predicate(copy, *at_ns));
+        self.0 = others;
+        VecDeque::into_iter(matching).map(|(_, copy)| copy).collect()
+    }
+}
+
+/// The lifecycle stage of an RPC connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum ConnectionStage {
+    /// Frames wait for the connection to open.
+    Opening,
+    Open,
+    /// No more frames can be sent, but frames already sent are still delivered.
+    Closed,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Connection {
+    stage: ConnectionStage,
+    /// Whether the connection has lost a frame.
+    broken: bool,
+}
+
+/// One direction of a link between two hosts.
+#[derive(Debug)]
+pub struct DirectedLink<M> {
+    latency_ns: u64,
+    state: LinkState,
+    copy_count: u64,
+    connections: BTreeMap<ConnectionId, Connection>,
+    /// Copies that have not departed, by departure time.
+    departing: TimedQueue<M>,
+    /// Frames that wait for their connection.
+    unconnected: Vec<MessageCopy<M>>,
+    /// Held copies, and segments blocked by a partition.
+    blocked: Vec<MessageCopy<M>>,
+    /// Copies in flight, by arrival time.
+    in_flight: TimedQueue<M>,
+    awaited: TimedQueue<M>,
+    /// Departed external frames, by handoff time.
+    outbound: TimedQueue<M>,
+    /// Frames on the external network, by expected arrival time.
+    handed_off: TimedQueue<M>,
+    /// The time at which the last partition ended.
+    repaired_ns: u64,
+}
+
+impl<M: Clone> DirectedLink<M> {
+    /// Creates a fault-free link with the given latency.
+    pub fn new(latency_ns: u64) -> DirectedLink<M> {
+        DirectedLink {
+            latency_ns,
+            state: LinkState::default(),
+            copy_count: 0,
+            connections: BTreeMap::new(),
+            departing: TimedQueue::default(),
+            unconnected: Vec::new(),
+            blocked: Vec::new(),
+            in_flight: TimedQueue::default(),
+            awaited: TimedQueue::default(),
+            outbound: TimedQueue::default(),
+            handed_off: TimedQueue::default(),
+            repaired_ns: 0,
+        }
+    }
+
+    /// Sends a message according to its delivery decision. `jitter_ns` is added to the latency.
+    pub fn send(
+        &mut self,
+        now_ns: u64,
+        message: M,
+        policy: DeliveryPolicy,
+        decision: &DeliveryDecision,
+        jitter_ns: u64,
+    ) -> Vec<LinkEffect<M>> {
+        let mut effects = Vec::new();
+        let mut delay_ns = decision.delay_ns;
+        let mut second_ns = decision.duplicate_ns;
+        if policy.is_segment() {
+            delay_ns += if decision.lost { RETRANSMISSION_TIMEOUT_NS } else { 0 };
+            second_ns = None;
+        } else if decision.lost {
+            return vec![LinkEffect::Lost(message, DropReason::Loss)];
+        }
+        if policy.frame_connection().is_some_and(|connection_id| !self.accepts_frames(connection_id)) {
+            return vec![LinkEffect::Lost(message, DropReason::Connection)];
+        }
+        if delay_ns > 0 {
+            effects.push(LinkEffect::Delayed(message.clone(), delay_ns));
+        }
+        if let Some(second_ns) = second_ns {
+            effects.push(LinkEffect::Duplicated(message.clone(), second_ns));
+            let copy = self.new_copy(now_ns, message.clone(), policy, jitter_ns);
+            self.departing.insert(now_ns + second_ns, copy);
+        }
+        let copy = self.new_copy(now_ns, message, policy, jitter_ns);
+        self.departing.insert(now_ns + delay_ns, copy);
+        effects.extend(self.depart(now_ns));
+        effects
+    }
+
+    fn new_copy(&mut self, sent_ns: u64, message: M, policy: DeliveryPolicy, jitter_ns: u64) -> MessageCopy<M> {
+        self.copy_count += 1;
+        MessageCopy { message, policy, number: self.copy_count, sent_ns, jitter_ns }
+    }
+
+    fn accepts_frames(&self, connection_id: ConnectionId) -> bool {
+        self.connections.get(&connection_id).is_some_and(|connection| connection.stage != ConnectionStage::Closed)
+    }
+
+    /// Returns the time of the next departure.
+    pub fn next_departure_ns(&self) -> Option<u64> {
+        self.departing.next_ns()
+    }
+
+    /// Processes all departures that are due.
+    ///
+    /// Call this before the link changes, and at least once per latency interval, so that no copy is processed after
+    /// its arrival time.
+    pub fn depart(&mut self, now_ns: u64) -> Vec<LinkEffect<M>> {
+        let mut effects = Vec::new();
+        while let Some((at_ns, copy)) = self.departing.pop_due(now_ns) {
+            self.depart_copy(at_ns, copy, &mut effects);
+        }
+        effects
+    }
+
+    /// Performs steps 3 to 6 for one copy.
+    fn depart_copy(&mut self, at_ns: u64, copy: MessageCopy<M>, effects: &mut Vec<LinkEffect<M>>) {
+        let connection =
+            copy.policy.frame_connection().map(|connection_id| self.connections.get(&connection_id).copied());
+        let is_external = copy.policy.is_external();
+        match (connection, self.state.status()) {
+            (Some(Some(Connection { stage: ConnectionStage::Opening, .. })), _) => self.unconnected.push(copy),
+            (_, LinkStatus::Partitioned) if !copy.policy.is_segment() && !is_external => {
+                self.drop_copy(copy, DropReason::Partition, effects)
+            }
+            (Some(None | Some(Connection { broken: true, .. })), _) => {
+                self.drop_copy(copy, DropReason::Connection, effects)
+            }
+            (_, LinkStatus::Partitioned) if is_external => self.outbound.insert(at_ns, copy),
+            (_, LinkStatus::Open { extra_ns }) if is_external => {
+                self.outbound.insert(at_ns + extra_ns + copy.jitter_ns, copy)
+            }
+            (_, LinkStatus::Partitioned | LinkStatus::Held) => {
+                effects.push(LinkEffect::Held(copy.message.clone()));
+                self.blocked.push(copy);
+            }
+            (_, LinkStatus::Open { extra_ns }) => {
+                let arrives_ns = at_ns + self.latency_ns + extra_ns + copy.jitter_ns;
+                let arriving = if copy.policy == DeliveryPolicy::AwaitedDatagram {
+                    &mut self.awaited
+                } else {
+                    &mut self.in_flight
+                };
+                arriving.insert(arrives_ns, copy);
+            }
+        }
+    }
+
+    fn drop_copy(&mut self, copy: MessageCopy<M>, reason: DropReason, effects: &mut Vec<LinkEffect<M>>) {
+        if let Some(connection) =
+            copy.policy.frame_connection().and_then(|connection_id| self.connections.get_mut(&connection_id))
+        {
+            connection.broken |= reason == DropReason::Partition;
+        }
+        effects.push(LinkEffect::Lost(copy.message, reason));
+    }
+
+    fn arrival_queue(&mut self, end: LinkEnd) -> &mut TimedQueue<M> {
+        match end {
+            LinkEnd::Receiver => &mut self.in_flight,
+            LinkEnd::Sender => &mut self.awaited,
+        }
+    }
+
+    /// Returns the time of the next arrival at `end`.
+    pub fn next_arrival_ns(&mut self, end: LinkEnd) -> Option<u64> {
+        self.arrival_queue(end).next_ns()
+    }
+
+    /// Takes the earliest message that has arrived at `end`.
+    pub fn take_arrived(&mut self, now_ns: u64, end: LinkEnd) -> Option<M> {
+        self.arrival_queue(end).pop_due(now_ns).map(|(_, copy)| copy.message)
+    }
+
+    /// Returns the time of the next handoff to the external network.
+    pub(crate) fn next_handoff_ns(&self) -> Option<u64> {
+        self.outbound.next_ns()
+    }
+
+    /// Takes the next external frame whose handoff is due by `until_ns`, with the number by which [`DirectedLink::record_external_delivery`]
+    /// identifies it. The caller sends it on the external network.
+    pub(crate) fn hand_off(&mut self, now_ns: u64, until_ns: u64) -> Option<(u64, M)> {
+        let (at_ns, copy) = self.outbound.pop_due(until_ns)?;
+        let frame = (copy.number, copy.message.clone());
+        self.handed_off.insert(at_ns.max(now_ns) + self.latency_ns, copy);
+        Some(frame)
+    }
+
+    /// Records that the external network delivered frame `number`. `store` writes the received content into the
+    /// message.
+    ///
+    /// Does nothing if the frame has since been lost with its connection or receiver.
+    pub fn record_external_delivery(&mut self, number: u64, store: impl FnOnce(&mut M)) {
+        let index = self.handed_off.copies().position(|copy| copy.number == number);
+        if let Some((due_ns, mut copy)) = index.and_then(|index| self.handed_off.0.remove(index)) {
+            store(&mut copy.message);
+            self.in_flight.insert(due_ns, copy);
+        }
+    }
+
+    /// Returns whether [`DirectedLink::expire`] would drop a frame.
+    pub(crate) fn has_overdue(&self, now_ns: u64) -> bool {
+        self.handed_off.next_ns().is_some_and(|due_ns| due_ns < now_ns)
+    }
+
+    /// Reports as lost every frame that was due before `now_ns` and that the external network has not delivered.
+    pub(crate) fn expire(&mut self, now_ns: u64) -> Vec<LinkEffect<M>> {
+        let mut effects = Vec::new();
+        while let Some((due_ns, copy)) = now_ns.checked_sub(1).and_then(|before_ns| self.handed_off.pop_due(before_ns))
+        {
+            let hit_partition = self.state.partitioned || due_ns - self.latency_ns < self.repaired_ns;
+            // If no partition explains the loss, then no process was listening.
+            self.drop_copy(
+                copy,
+                if hit_partition { DropReason::Partition } else { DropReason::Connection },
+                &mut effects,
+            );
+        }
+        effects
+    }
+
+    /// Applies a new fault state. Copies that depart at `now_ns` are subject to the new state.
+    pub fn set_state(&mut self, now_ns: u64, state: LinkState) -> Vec<LinkEffect<M>> {
+        let mut effects = now_ns.checked_sub(1).map(|before_ns| self.depart(before_ns)).unwrap_or_default();
+        let previous = std::mem::replace(&mut self.state, state);
+        if state.partitioned && !previous.partitioned {
+            self.start_partition(now_ns, &mut effects);
+        }
+        if previous.partitioned && !state.partitioned {
+            self.repaired_ns = now_ns;
+        }
+        if (previous.partitioned || previous.hold) && matches!(state.status(), LinkStatus::Open { .. }) {
+            self.release(now_ns, previous.partitioned);
+        }
+        effects.extend(self.depart(now_ns));
+        effects
+    }
+
+    /// Starts a partition, dropping the copies that are in flight or held. Idle connections survive, as they do with
+    /// TCP.
+    fn start_partition(&mut self, now_ns: u64, effects: &mut Vec<LinkEffect<M>>) {
+        for copy in std::mem::take(&mut self.blocked) {
+            match copy.policy {
+                DeliveryPolicy::Segment(_) => self.blocked.push(copy),
+                DeliveryPolicy::External(_) => self.outbound.insert(now_ns, copy),
+                _ => self.drop_copy(copy, DropReason::Partition, effects),
+            }
+        }
+        for end in [LinkEnd::Receiver, LinkEnd::Sender] {
+            for copy in self.arrival_queue(end).extract(|_, at_ns| at_ns > now_ns) {
+                match copy.policy.is_segment() {
+                    true => {
+                        effects.push(LinkEffect::Held(copy.message.clone()));
+                        self.blocked.push(copy);
+                    }
+                    false => self.drop_copy(copy, DropReason::Partition, effects),
+                }
+            }
+        }
+    }
+
+    /// Releases the blocked copies. After a partition, segments depart at their next retransmission.
+    fn release(&mut self, now_ns: u64, after_partition: bool) {
+        let released = std::mem::take(&mut self.blocked);
+        let mut oldest_ns: BTreeMap<ConnectionId, u64> = BTreeMap::new();
+        for copy in &released {
+            if let DeliveryPolicy::Segment(stream) = copy.policy {
+                let oldest_ns = oldest_ns.entry(stream).or_insert(copy.sent_ns);
+                *oldest_ns = copy.sent_ns.min(*oldest_ns);
+            }
+        }
+        for copy in released {
+            let at_ns = match copy.policy {
+                DeliveryPolicy::Segment(stream) if after_partition => {
+                    next_retransmission_ns(oldest_ns[&stream], now_ns)
+                }
+                _ => now_ns,
+            };
+            self.departing.insert(at_ns, copy);
+        }
+    }
+
+    /// Starts opening a connection. Frames sent on it wait until it is open.
+    pub fn start_opening(&mut self, connection_id: ConnectionId) {
+        self.connections.insert(connection_id, Connection { stage: ConnectionStage::Opening, broken: false });
+    }
+
+    /// Marks a connection as open and sends the frames that were waiting for it.
+    pub fn open(&mut self, now_ns: u64, connection_id: ConnectionId) -> Vec<LinkEffect<M>> {
+        self.connections.insert(connection_id, Connection { stage: ConnectionStage::Open, broken: false });
+        for copy in self.unconnected.extract_if(.., |copy| copy.policy.frame_connection() == Some(connection_id)) {
+            self.departing.insert(now_ns, copy);
+        }
+        self.depart(now_ns)
+    }
+
+    /// Closes a connection at the sender. Frames already sent are still delivered.
+    pub fn close(&mut self, connection_id: ConnectionId) {
+        if let Some(connection) = self.connections.get_mut(&connection_id) {
+            connection.stage = ConnectionStage::Closed;
+        }
+        let waiting = self.departing.copies().chain(&self.blocked);
+        let used: BTreeSet<ConnectionId> = waiting.filter_map(|copy| copy.policy.frame_connection()).collect();
+        self.connections.retain(|connection_id, connection| {
+            connection.stage != ConnectionStage::Closed || used.contains(connection_id)
+        });
+    }
+
+    /// Drops a connection and its frames, because it could not be opened or the receiver closed it.
+    pub fn abandon(&mut self, connection_id: ConnectionId) -> Vec<LinkEffect<M>> {
+        self.connections.remove(&connection_id);
+        self.drop_matching(DropReason::Connection, |copy, _| copy.policy.frame_connection() == Some(connection_id))
+    }
+
+    /// Drops the messages that do not survive a crash of the sender.
+    pub(crate) fn on_sender_crash(&mut self) -> Vec<LinkEffect<M>> {
+        self.connections.retain(|_, connection| connection.stage != ConnectionStage::Opening);
+        self.drop_matching(DropReason::Crash, |copy, arrives_ns| match copy.policy {
+            DeliveryPolicy::Frame(_) | DeliveryPolicy::External(_) => arrives_ns.is_none(),
+            DeliveryPolicy::AwaitedDatagram => true,
+            DeliveryPolicy::Segment(_) | DeliveryPolicy::Datagram => false,
+        })
+    }
+
+    /// Drops the frames and datagrams in flight to a crashed receiver.
+    pub(crate) fn on_receiver_crash(&mut self) -> Vec<LinkEffect<M>> {
+        self.drop_matching(DropReason::Crash, |copy, arrives_ns| !copy.policy.is_segment() && arrives_ns.is_some())
+    }
+
+    /// Drops the messages that arrived while the receiver was down.
+    pub(crate) fn on_receiver_start(&mut self, now_ns: u64) -> Vec<LinkEffect<M>> {
+        self.drop_matching(DropReason::Connection, |copy, arrives_ns| {
+            matches!(copy.policy, DeliveryPolicy::Frame(_) | DeliveryPolicy::External(_) | DeliveryPolicy::Datagram)
+                && arrives_ns.is_some_and(|at_ns| at_ns <= now_ns)
+        })
+    }
+
+    /// At the end of a run, drops the undelivered frames and datagrams that were sent before `before_ns`.
+    pub fn drop_undelivered(&mut self, before_ns: u64) -> Vec<LinkEffect<M>> {
+        self.drop_matching(DropReason::Connection, |copy, _| !copy.policy.is_segment() && copy.sent_ns < before_ns)
+    }
+
+    /// Drops every copy for which `is_lost` holds. The second argument of `is_lost` is the arrival time, if the copy is
+    /// in flight.
+    fn drop_matching(
+        &mut self,
+        reason: DropReason,
+        is_lost: impl Fn(&MessageCopy<M>, Option<u64>) -> bool,
+    ) -> Vec<LinkEffect<M>> {
+        let mut lost: Vec<MessageCopy<M>> = Vec::new();
+        for waiting in [&mut self.departing, &mut self.outbound] {
+            lost.extend(waiting.extract(|copy, _| is_lost(copy, None)));
+        }
+        lost.extend(self.unconnected.extract_if(.., |copy| is_lost(copy, None)));
+        lost.extend(self.blocked.extract_if(.., |copy| is_lost(copy, None)));
+        for arriving in [&mut self.in_flight, &mut self.awaited, &mut self.handed_off] {
+            lost.extend(arriving.extract(|copy, at_ns| is_lost(copy, Some(at_ns))));
+        }
+        lost.sort_by_key(|copy| copy.number);
+        lost.into_iter().map(|copy| LinkEffect::Lost(copy.message, reason)).collect()
+    }
+}
+
+/// Returns the first retransmission time, at or after `now_ns`, of a segment first sent at `sent_ns`.
+fn next_retransmission_ns(sent_ns: u64, now_ns: u64) -> u64 {
+    let (mut at_ns, mut wait_ns) = (sent_ns, RETRANSMISSION_TIMEOUT_NS);
+    while at_ns < now_ns {
+        at_ns += wait_ns;
+        wait_ns *= 2;
+    }
+    at_ns
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,323 @@
+//! Tests of the order in which faults affect each kind of message, and of how a lost frame affects its connection.
+
+use super::*;
+
+const MS: u64 = 1_000_000;
+const LATENCY_MS: u64 = 10;
+const CONNECTION: ConnectionId = ConnectionId(1);
+const POLICIES: [DeliveryPolicy; 4] = [
+    DeliveryPolicy::Frame(CONNECTION),
+    DeliveryPolicy::Segment(CONNECTION),
+    DeliveryPolicy::Datagram,
+    DeliveryPolicy::AwaitedDatagram,
+];
+
+const OPEN: LinkState = LinkState { partitioned: false, hold: false, extra_ns: 0 };
+const PARTITIONED: LinkState = LinkState { partitioned: true, ..OPEN };
+const HELD: LinkState = LinkState { hold: true, ..OPEN };
+const BOTH: LinkState = LinkState { partitioned: true, hold: true, extra_ns: 0 };
+const SLOW: LinkState = LinkState { extra_ns: 7 * MS, ..OPEN };
+
+const NONE: DeliveryDecision = DeliveryDecision { lost: false, delay_ns: 0, duplicate_ns: None };
+const LOST: DeliveryDecision = DeliveryDecision { lost: true, ..NONE };
+const LATE: DeliveryDecision = DeliveryDecision { delay_ns: 30 * MS, ..NONE };
+const DUPLICATED: DeliveryDecision = DeliveryDecision { duplicate_ns: Some(5 * MS), ..NONE };
+
+#[derive(Clone, Copy)]
+enum Step {
+    Send(DeliveryDecision),
+    /// Sends a message with 3 ms of jitter.
+    SendJittered,
+    SetState(LinkState),
+    SenderCrashes,
+    ReceiverCrashes,
+}
+use Step::{ReceiverCrashes, Send, SendJittered, SenderCrashes, SetState};
+
+/// Returns a link with an open connection.
+fn link() -> DirectedLink<u32> {
+    let mut link = DirectedLink::new(LATENCY_MS * MS);
+    link.start_opening(CONNECTION);
+    assert!(link.open(0, CONNECTION).is_empty());
+    link
+}
+
+fn describe_effects(at_ms: u64, effects: Vec<LinkEffect<u32>>) -> Vec<String> {
+    let describe = |effect| match effect {
+        LinkEffect::Lost(_, reason) => format!("{reason:?} {at_ms}").to_lowercase(),
+        LinkEffect::Delayed(_, by_ns) => format!("late by {}", by_ns / MS),
+        LinkEffect::Duplicated(..) => "duplicated".into(),
+        LinkEffect::Held(_) => format!("held {at_ms}"),
+    };
+    effects.into_iter().map(describe).collect()
+}
+
+/// Runs each step at its time in milliseconds, and describes what happens to the messages.
+fn run(policy: DeliveryPolicy, steps: &[(u64, Step)]) -> String {
+    let mut link = link();
+    let mut log = Vec::new();
+    let mut sent = 0;
+    for at_ms in 0..1000 {
+        let now_ns = at_ms * MS;
+        for (_, step) in steps.iter().filter(|(step_ms, _)| *step_ms == at_ms) {
+            let effects = match step {
+                Send(_) | SendJittered => {
+                    let (decision, jitter_ns) = if let Send(decision) = step { (*decision, 0) } else { (NONE, 3 * MS) };
+                    sent += 1;
+                    link.send(now_ns, sent, policy, &decision, jitter_ns)
+                }
+                SetState(state) => link.set_state(now_ns, *state),
+                SenderCrashes => link.on_sender_crash(),
+                ReceiverCrashes => link.on_receiver_crash(),
+            };
+            log.extend(describe_effects(at_ms, effects));
+        }
+        log.extend(describe_effects(at_ms, link.depart(now_ns)));
+        for end in [LinkEnd::Receiver, LinkEnd::Sender] {
+            while link.take_arrived(now_ns, end).is_some() {
+                assert_eq!(
+                    end == LinkEnd::Sender,
+                    policy == DeliveryPolicy::AwaitedDatagram,
+                    "the message arrived at the wrong end"
+                );
+                log.push(format!("arrives {at_ms}"));
+            }
+        }
+    }
+    log.join(", ")
+}
+
+/// The steps and their expected effect on a frame, a segment and a datagram. An awaited datagram behaves like a
+/// datagram.
+type Row = (&'static [(u64, Step)], [&'static str; 3]);
+
+/// Returns a row with the same expectation for every kind.
+const fn same_for_all(steps: &'static [(u64, Step)], expected: &'static str) -> Row {
+    (steps, [expected; 3])
+}
+
+const TABLE: [Row; 22] = [
+    same_for_all(&[(0, Send(NONE))], "arrives 10"),
+    same_for_all(&[(0, SendJittered)], "arrives 13"),
+    // The extra latency at departure applies, even if it changes while the message is in flight.
+    same_for_all(&[(0, SetState(SLOW)), (0, Send(NONE)), (5, SetState(OPEN))], "arrives 17"),
+    same_for_all(&[(0, Send(NONE)), (5, SetState(SLOW))], "arrives 10"),
+    (&[(0, Send(LOST))], ["loss 0", "late by 200, arrives 210", "loss 0"]),
+    same_for_all(&[(0, Send(LATE))], "late by 30, arrives 40"),
+    same_for_all(&[(0, Send(LATE)), (1, Send(NONE))], "late by 30, arrives 11, arrives 40"),
+    (
+        &[(0, Send(DUPLICATED))],
+        ["duplicated, arrives 10, arrives 15", "arrives 10", "duplicated, arrives 10, arrives 15"],
+    ),
+    // Message faults apply before a partition.
+    (
+        &[(0, SetState(PARTITIONED)), (0, Send(LOST)), (100, SetState(OPEN))],
+        ["loss 0", "late by 200, arrives 210", "loss 0"],
+    ),
+    (
+        &[(20, SetState(PARTITIONED)), (0, Send(LATE)), (100, SetState(OPEN))],
+        ["late by 30, partition 30", "late by 30, held 30, arrives 210", "late by 30, partition 30"],
+    ),
+    same_for_all(&[(0, SetState(PARTITIONED)), (0, Send(LATE)), (20, SetState(OPEN))], "late by 30, arrives 40"),
+    // A partition before the send, and while the message is in flight. A segment is retransmitted 200 and 600 ms after
+    // it was sent.
+    (
+        &[(0, SetState(PARTITIONED)), (0, Send(NONE)), (300, SetState(OPEN))],
+        ["partition 0", "held 0, arrives 610", "partition 0"],
+    ),
+    (
+        &[(0, Send(NONE)), (5, SetState(PARTITIONED)), (100, SetState(OPEN))],
+        ["partition 5", "held 5, arrives 210", "partition 5"],
+    ),
+    // A message that arrives as the partition starts is not lost.
+    same_for_all(&[(0, Send(NONE)), (10, SetState(PARTITIONED))], "arrives 10"),
+    // A delay applies before a hold, and the link latency applies after the hold.
+    same_for_all(&[(0, SetState(HELD)), (0, Send(NONE)), (100, SetState(OPEN))], "held 0, arrives 110"),
+    same_for_all(&[(0, SetState(HELD)), (0, Send(LATE)), (100, SetState(SLOW))], "late by 30, held 30, arrives 117"),
+    same_for_all(&[(0, Send(NONE)), (5, SetState(HELD))], "arrives 10"),
+    // A copy that departs at the instant of a link change sees the new state.
+    same_for_all(&[(0, Send(LATE)), (30, SetState(HELD)), (100, SetState(OPEN))], "late by 30, held 30, arrives 110"),
+    // A partition overrides a hold, and a hold that outlasts the partition holds later messages.
+    (
+        &[(0, SetState(HELD)), (0, Send(NONE)), (50, SetState(BOTH)), (80, SetState(HELD)), (100, SetState(OPEN))],
+        ["held 0, partition 50", "held 0, arrives 110", "held 0, partition 50"],
+    ),
+    (
+        &[(0, SetState(BOTH)), (0, Send(NONE)), (80, SetState(HELD)), (90, SendJittered), (100, SetState(OPEN))],
+        [
+            "partition 0, connection 90",
+            "held 0, held 90, arrives 110, arrives 113",
+            "partition 0, held 90, arrives 113",
+        ],
+    ),
+    // Crashes. Awaited datagrams have a separate test.
+    (
+        &[(0, SetState(HELD)), (0, Send(NONE)), (50, ReceiverCrashes), (60, SenderCrashes), (100, SetState(OPEN))],
+        ["held 0, crash 60", "held 0, arrives 110", "held 0, arrives 110"],
+    ),
+    (&[(0, Send(NONE)), (5, ReceiverCrashes)], ["crash 5", "arrives 10", "crash 5"]),
+];
+
+#[test]
+fn effects_apply_in_order_for_every_message_kind() {
+    for (row, (steps, expected)) in TABLE.iter().enumerate() {
+        for (index, policy) in POLICIES.iter().enumerate() {
+            if *policy == DeliveryPolicy::AwaitedDatagram && steps.iter().any(|(_, step)| matches!(step, SenderCrashes))
+            {
+                continue;
+            }
+            assert_eq!(run(*policy, steps), expected[index.min(2)], "row {row}, {policy:?}");
+        }
+    }
+}
+
+#[test]
+fn sender_crash_drops_only_awaited_datagrams_in_flight() {
+    let steps = [(0, Send(NONE)), (5, SenderCrashes)];
+    assert_eq!(POLICIES.map(|policy| run(policy, &steps)), ["arrives 10", "arrives 10", "arrives 10", "crash 5"]);
+}
+
+#[test]
+fn frame_lost_to_partition_breaks_connection_but_idle_one_survives() {
+    let partition = [(10, SetState(PARTITIONED)), (20, SetState(OPEN)), (30, Send(NONE))];
+    assert_eq!(run(DeliveryPolicy::Frame(CONNECTION), &partition), "arrives 40");
+    let lost = [(15, Send(NONE)), partition[0], partition[1], partition[2]];
+    assert_eq!(run(DeliveryPolicy::Frame(CONNECTION), &lost), "partition 15, connection 30");
+    assert_eq!(run(DeliveryPolicy::Datagram, &lost), "partition 15, arrives 40");
+    // Random loss drops single frames without breaking the connection.
+    assert_eq!(run(DeliveryPolicy::Frame(CONNECTION), &[(0, Send(LOST)), (1, Send(NONE))]), "loss 0, arrives 11");
+    // Another connection on the same link is not affected.
+    let mut link = link();
+    link.open(0, ConnectionId(2));
+    assert!(link.set_state(0, PARTITIONED).is_empty());
+    assert_eq!(
+        link.send(0, 1, DeliveryPolicy::Frame(CONNECTION), &NONE, 0),
+        [LinkEffect::Lost(1, DropReason::Partition)]
+    );
+    assert!(link.set_state(1, OPEN).is_empty());
+    assert!(link.send(1, 2, DeliveryPolicy::Frame(ConnectionId(2)), &NONE, 0).is_empty());
+    assert_eq!(link.next_arrival_ns(LinkEnd::Receiver), Some(1 + LATENCY_MS * MS));
+}
+
+#[test]
+fn frames_wait_for_connection_and_are_lost_without_one() {
+    let mut link: DirectedLink<u32> = DirectedLink::new(LATENCY_MS * MS);
+    let frame = DeliveryPolicy::Frame(CONNECTION);
+    assert_eq!(
+        link.send(0, 1, frame, &NONE, 0),
+        [LinkEffect::Lost(1, DropReason::Connection)],
+        "there is no connection"
+    );
+    link.start_opening(CONNECTION);
+    assert_eq!(
+        link.send(0, 2, frame, &LOST, 0),
+        [LinkEffect::Lost(2, DropReason::Loss)],
+        "random loss applies immediately"
+    );
+    assert!(link.send(0, 3, frame, &NONE, 0).is_empty());
+    assert!(link.open(50 * MS, CONNECTION).is_empty());
+    assert_eq!(link.next_arrival_ns(LinkEnd::Receiver), Some((50 + LATENCY_MS) * MS));
+
+    link.start_opening(ConnectionId(2));
+    assert!(link.send(0, 4, DeliveryPolicy::Frame(ConnectionId(2)), &NONE, 0).is_empty());
+    assert_eq!(link.send(0, 5, DeliveryPolicy::Frame(ConnectionId(2)), &LATE, 0), [LinkEffect::Delayed(5, 30 * MS)]);
+    let both = [LinkEffect::Lost(4, DropReason::Connection), LinkEffect::Lost(5, DropReason::Connection)];
+    assert_eq!(link.abandon(ConnectionId(2)), both, "a refused connection loses its queued frames");
+
+    link.start_opening(ConnectionId(3));
+    assert!(link.send(0, 6, DeliveryPolicy::Frame(ConnectionId(3)), &NONE, 0).is_empty());
+    assert_eq!(link.on_sender_crash(), [LinkEffect::Lost(6, DropReason::Crash)]);
+    assert_eq!(
+        link.send(0, 7, DeliveryPolicy::Frame(ConnectionId(3)), &NONE, 0),
+        [LinkEffect::Lost(7, DropReason::Connection)]
+    );
+}
+
+#[test]
+fn frames_sent_before_close_arrive_unless_receiver_closed() {
+    let frame = DeliveryPolicy::Frame(CONNECTION);
+    let mut closed = link();
+    closed.set_state(0, HELD);
+    assert_eq!(closed.send(0, 1, frame, &NONE, 0), [LinkEffect::Held(1)]);
+    closed.close(CONNECTION);
+    assert_eq!(closed.send(1, 2, frame, &NONE, 0), [LinkEffect::Lost(2, DropReason::Connection)]);
+    assert!(closed.set_state(2, OPEN).is_empty());
+    assert_eq!(closed.take_arrived(2 + LATENCY_MS * MS, LinkEnd::Receiver), Some(1));
+
+    let mut abandoned = link();
+    assert!(abandoned.send(0, 1, frame, &NONE, 0).is_empty());
+    assert_eq!(abandoned.abandon(CONNECTION), [LinkEffect::Lost(1, DropReason::Connection)]);
+    assert_eq!(abandoned.send(1, 2, frame, &NONE, 0), [LinkEffect::Lost(2, DropReason::Connection)]);
+}
+
+#[test]
+fn stream_resumes_at_next_retransmission_of_oldest_segment() {
+    let mut link = link();
+    link.set_state(0, PARTITIONED);
+    for (number, stream) in [(1, 1), (2, 1), (3, 2)] {
+        let at_ns = u64::from(number) * 50 * MS;
+        assert_eq!(
+            link.send(at_ns, number, DeliveryPolicy::Segment(ConnectionId(stream)), &NONE, 0),
+            [LinkEffect::Held(number)]
+        );
+    }
+    assert!(link.set_state(240 * MS, OPEN).is_empty());
+    assert!(link.depart(1000 * MS).is_empty());
+    let mut arrivals = Vec::new();
+    while let Some(at_ns) = link.next_arrival_ns(LinkEnd::Receiver) {
+        arrivals.push((at_ns / MS, link.take_arrived(at_ns, LinkEnd::Receiver).unwrap()));
+    }
+    // The oldest segment of the first stream was sent at 50 ms, and the oldest of the second stream at 150 ms.
+    assert_eq!(arrivals, [(260, 1), (260, 2), (360, 3)]);
+}
+
+#[test]
+fn undeliverable_messages_are_reported_as_lost() {
+    let mut link = link();
+    for (number, policy) in (0..).zip(POLICIES) {
+        assert!(link.send(0, number, policy, &NONE, 0).is_empty());
+    }
+    let lost = |number| LinkEffect::Lost(number, DropReason::Connection);
+    assert_eq!(link.on_receiver_start(LATENCY_MS * MS), [lost(0), lost(2)]);
+    assert!(link.drop_undelivered(0).is_empty());
+    assert_eq!(link.drop_undelivered(1), [lost(3)], "segments never expire");
+}
+
+#[test]
+fn external_frame_in_partition_is_dropped_only_by_external_network() {
+    let mut link = link();
+    assert!(link.set_state(0, PARTITIONED).is_empty());
+    for frame in [1, 2] {
+        assert!(link.send(0, frame, DeliveryPolicy::External(CONNECTION), &NONE, 0).is_empty());
+    }
+    let (first, second) = (link.hand_off(0, 0).unwrap(), link.hand_off(0, 0).unwrap());
+    assert_eq!((first.1, second.1, link.next_arrival_ns(LinkEnd::Receiver)), (1, 2, None));
+    // The external network delivers the first frame despite the partition, and the receiver gets the payload that it
+    // carried.
+    link.record_external_delivery(first.0, |frame| *frame = 7);
+    assert_eq!(link.take_arrived(LATENCY_MS * MS - 1, LinkEnd::Receiver), None);
+    assert_eq!(link.take_arrived(LATENCY_MS * MS, LinkEnd::Receiver), Some(7));
+    assert!(link.expire(LATENCY_MS * MS).is_empty(), "the second frame may still arrive");
+    assert!(link.set_state(LATENCY_MS * MS + 1, OPEN).is_empty());
+    assert_eq!(link.expire(LATENCY_MS * MS + 1), [LinkEffect::Lost(2, DropReason::Partition)]);
+    let after = link.send(20 * MS, 3, DeliveryPolicy::External(CONNECTION), &NONE, 0);
+    assert_eq!(after, [LinkEffect::Lost(3, DropReason::Connection)], "the loss should break the connection");
+}
+
+#[test]
+fn external_frame_waits_for_extra_delay_and_never_reaches_restarted_process() {
+    let mut link = link();
+    link.set_state(0, SLOW);
+    link.send(0, 1, DeliveryPolicy::External(CONNECTION), &NONE, 3 * MS);
+    link.send(MS, 2, DeliveryPolicy::External(CONNECTION), &NONE, 3 * MS);
+    assert_eq!(link.hand_off(0, 10 * MS - 1), None);
+    let (number, _) = link.hand_off(10 * MS, 10 * MS).unwrap();
+    assert_eq!(
+        link.on_sender_crash(),
+        [LinkEffect::Lost(2, DropReason::Crash)],
+        "the first frame is already in flight and survives"
+    );
+    assert_eq!(link.on_receiver_crash(), [LinkEffect::Lost(1, DropReason::Crash)]);
+    link.record_external_delivery(number, |_| panic!("a frame addressed to the crashed process must not be delivered"));
+    assert_eq!(link.next_arrival_ns(LinkEnd::Receiver), None);
+}

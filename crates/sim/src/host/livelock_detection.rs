@@ -1,0 +1,110 @@
+//! Detection of livelocks, in which a process runs forever without letting time advance.
+//!
+//! A simulator step ends when all hosts are idle, so a process that keeps responding to its own messages would prevent
+//! the step from ending. Such a process differs from a busy one in that its work has no external cause. A frame takes
+//! at least one step to travel between hosts, so within a step a host can react only to earlier frames, timers and
+//! client operations. Each of these inputs adds to an event budget, and exceeding the budget is treated as a livelock.
+
+use schism_trace::{EventKind, HostId};
+
+/// The base budget of events per host and step, for timers, startup and elections.
+const BASE_EVENT_BUDGET: usize = 100_000;
+/// The additional budget per operation in the run. A node that catches up may append, commit and apply every entry in
+/// one step, and all clients may time out and retry together.
+const EVENTS_PER_OPERATION: usize = 8;
+/// The additional budget per frame from another host, which may be handled, answered and forwarded to every peer.
+const EVENTS_PER_FRAME: usize = 64;
+
+/// A counter of each host's events at the current instant.
+#[derive(Default)]
+pub(crate) struct LivelockDetector {
+    base_budget: usize,
+    hosts: Vec<HostActivity>,
+}
+
+/// The activity of a host at the last instant at which it recorded an event.
+#[derive(Clone)]
+struct HostActivity {
+    t_ns: u64,
+    events: usize,
+    budget: usize,
+}
+
+impl LivelockDetector {
+    /// Creates a detector for a run with the given numbers of hosts and client operations.
+    pub(crate) fn new(hosts: usize, operations: usize) -> LivelockDetector {
+        let budget = BASE_EVENT_BUDGET + EVENTS_PER_OPERATION * operations;
+        LivelockDetector { base_budget: budget, hosts: vec![HostActivity { t_ns: u64::MAX, events: 0, budget }; hosts] }
+    }
+
+    /// Counts an event. Returns the number of events at this instant if that number exceeds the budget.
+    pub(crate) fn count_event(&mut self, host: HostId, t_ns: u64, kind: &EventKind) -> Option<usize> {
+        let activity = &mut self.hosts[host.index()];
+        if activity.t_ns != t_ns {
+            *activity = HostActivity { t_ns, events: 0, budget: self.base_budget };
+        }
+        activity.events += 1;
+        match kind {
+            // Messages to self may take no time, so they add no budget.
+            EventKind::Deliver { from, .. } | EventKind::Discard { from, .. } if *from != host => {
+                activity.budget += EVENTS_PER_FRAME
+            }
+            _ => {}
+        }
+        let events = activity.events;
+        (events > activity.budget).then(|| {
+            // Reset the count so that the events which record the panic do not cause another panic.
+            activity.events = 0;
+            events
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use schism_trace::{MessageId, MessageKind};
+
+    const NODE: HostId = HostId(1);
+
+    fn delivery_from(host: HostId) -> EventKind {
+        EventKind::Deliver { from: host, message: MessageId { host, number: 1 }, class: MessageKind::Request }
+    }
+
+    /// Returns whether `events` events, every tenth of which is `tenth`, stay within the budget.
+    fn is_within_budget(livelock: &mut LivelockDetector, events: usize, tenth: EventKind) -> bool {
+        let t_ns = livelock.hosts[NODE.index()].t_ns.wrapping_add(1);
+        (0..events).all(|index| {
+            livelock
+                .count_event(NODE, t_ns, if index % 10 == 0 { &tenth } else { &EventKind::Sync { writes: 1 } })
+                .is_none()
+        })
+    }
+
+    #[test]
+    fn self_messages_exhaust_budget_but_remote_messages_do_not() {
+        let mut livelock = LivelockDetector::new(3, 0);
+        let many = 20 * BASE_EVENT_BUDGET;
+        assert!(
+            is_within_budget(&mut livelock, BASE_EVENT_BUDGET, EventKind::Start),
+            "the budget is reset in each step"
+        );
+        assert!(is_within_budget(&mut livelock, BASE_EVENT_BUDGET, EventKind::Start));
+        assert!(!is_within_budget(&mut livelock, BASE_EVENT_BUDGET + 1, EventKind::Start));
+        assert!(
+            livelock.count_event(NODE, 2, &EventKind::Panic).is_none(),
+            "the resulting panic is not another livelock"
+        );
+        assert!(!is_within_budget(&mut livelock, many, delivery_from(NODE)), "messages to self add no budget");
+        assert!(is_within_budget(&mut livelock, many, delivery_from(HostId(2))));
+    }
+
+    #[test]
+    fn simultaneous_timeouts_of_many_clients_are_not_a_livelock() {
+        let clients = 40_000;
+        let retry_events = EVENTS_PER_OPERATION * clients;
+        assert!(!is_within_budget(&mut LivelockDetector::new(3, 0), retry_events, EventKind::Start));
+        assert!(is_within_budget(&mut LivelockDetector::new(3, clients), retry_events, EventKind::Start));
+        assert!(!is_within_budget(&mut LivelockDetector::new(3, clients), 2 * retry_events, EventKind::Start));
+    }
+}

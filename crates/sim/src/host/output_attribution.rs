@@ -1,0 +1,122 @@
+//! Attribution of a program's output to a simulated host and time.
+//!
+//! A tag is written to stdout and stderr whenever a different host runs or time advances. The process that reads the
+//! streams attaches each tag to the lines that follow the tag.
+//!
+//! Output is not intercepted, so the program may print in any way (`println!`, `tracing` or a C library). Output from a
+//! task started with `tokio::spawn` is attributed to the host that ran last.
+
+use std::fmt;
+use std::io::Write;
+use std::str::FromStr;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, PoisonError};
+
+/// The tag delimiter (ASCII record separator), which does not occur in ordinary text.
+const DELIMITER: char = '\u{1e}';
+
+/// Whether this process writes tags. The flag does not affect the run.
+static IS_ENABLED: AtomicBool = AtomicBool::new(false);
+static LAST_TAG: Mutex<Option<OutputTag>> = Mutex::new(None);
+
+/// A tag that identifies the running host and the simulated time.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct OutputTag {
+    /// A sequence number that orders tags across both streams.
+    pub number: u64,
+    /// Simulated nanoseconds since the start of the run.
+    pub t_ns: u64,
+    /// The host name, or an empty string if no host is running.
+    pub host: String,
+}
+
+impl fmt::Display for OutputTag {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{DELIMITER}{} {} {}{DELIMITER}", self.number, self.t_ns, self.host)
+    }
+}
+
+impl FromStr for OutputTag {
+    type Err = ();
+
+    /// Parses the text between two delimiters.
+    fn from_str(text: &str) -> Result<OutputTag, ()> {
+        let mut parts = text.splitn(3, ' ');
+        let mut number = || parts.next().and_then(|part| part.parse().ok()).ok_or(());
+        let (number, t_ns) = (number()?, number()?);
+        Ok(OutputTag { number, t_ns, host: parts.next().ok_or(())?.to_owned() })
+    }
+}
+
+/// Enables output tags in this process.
+pub fn enable_output_tags() {
+    IS_ENABLED.store(true, Ordering::Relaxed);
+    write_tag("", 0);
+}
+
+/// Disables output tags. Later output is not attributed to any host.
+pub fn disable_output_tags() {
+    if IS_ENABLED.swap(false, Ordering::Relaxed) {
+        write_tag("", u64::MAX);
+    }
+}
+
+/// Returns whether output tags are enabled.
+pub fn is_enabled() -> bool {
+    IS_ENABLED.load(Ordering::Relaxed)
+}
+
+/// Writes a tag for `host` at time `t_ns`, unless it equals the last tag. Call this only if [`is_enabled`] returns
+/// `true`.
+pub fn write_tag(host: &str, t_ns: u64) {
+    let mut last = LAST_TAG.lock().unwrap_or_else(PoisonError::into_inner);
+    if last.as_ref().is_some_and(|last| last.t_ns == t_ns && last.host == host) {
+        return;
+    }
+    let number = last.as_ref().map_or(0, |last| last.number + 1);
+    let tag = OutputTag { number, t_ns, host: host.to_owned() };
+    // Ignore write errors: a closed stream has no reader.
+    let _ = write!(std::io::stdout(), "{tag}");
+    let _ = write!(std::io::stderr(), "{tag}");
+    *last = Some(tag);
+}
+
+/// Parses the output of a process into tagged lines, in the order in which they were printed. Output before the first
+/// tag or after the last is omitted.
+pub fn parse_tagged_output(stdout: &str, stderr: &str) -> Vec<(OutputTag, String)> {
+    let mut lines: Vec<(OutputTag, String)> = [stdout, stderr].into_iter().flat_map(tagged_lines).collect();
+    lines.sort_by_key(|(tag, _)| tag.number);
+    lines
+}
+
+fn tagged_lines(stream: &str) -> Vec<(OutputTag, String)> {
+    let mut lines = Vec::new();
+    let mut pieces = stream.split(DELIMITER);
+    // Text and tags alternate, starting with text.
+    pieces.next();
+    while let (Some(tag), Some(text)) = (pieces.next(), pieces.next()) {
+        let Ok(tag) = tag.parse::<OutputTag>() else { continue };
+        if tag.t_ns != u64::MAX {
+            lines.extend(text.lines().map(|line| (tag.clone(), line.to_owned())));
+        }
+    }
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn streams_are_merged_in_order_and_untagged_text_is_dropped() {
+        let tag = |number, t_ns, host: &str| OutputTag { number, t_ns, host: host.into() }.to_string();
+        let (start, a, b, end) = (tag(0, 0, ""), tag(1, 5, "n1"), tag(2, 7, "east.clients"), tag(3, u64::MAX, ""));
+        let out = format!("running 1 test\ntest x ... {start}made\n{a}one\ntwo{b}{end}ok\n");
+        let err = format!("warning{start}{a}{b}three\n{end}");
+        let parsed: Vec<(u64, String, String)> =
+            parse_tagged_output(&out, &err).into_iter().map(|(tag, line)| (tag.t_ns, tag.host, line)).collect();
+        let expected = [(0, "", "made"), (5, "n1", "one"), (5, "n1", "two"), (7, "east.clients", "three")]
+            .map(|(t_ns, host, line)| (t_ns, host.to_owned(), line.to_owned()));
+        assert_eq!(parsed, expected);
+    }
+}

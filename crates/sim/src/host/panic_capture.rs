@@ -1,0 +1,94 @@
+//! Capture of node panics.
+//!
+//! A panic ends the node's process, as an abort would, but not the run, so that the checkers see the state that the
+//! process left behind.
+
+use std::cell::{Cell, RefCell};
+use std::panic::{AssertUnwindSafe, PanicHookInfo, catch_unwind};
+use std::sync::Once;
+
+thread_local! {
+    /// Whether this thread is inside [`catch_panic`].
+    static IS_CATCHING: Cell<bool> = const { Cell::new(false) };
+    /// The location and message of the last panic.
+    static LAST_PANIC: RefCell<String> = const { RefCell::new(String::new()) };
+}
+
+/// A caught panic, formatted as `location: message`.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct CaughtPanic(pub String);
+
+/// Calls `f` and catches any panic without printing it.
+///
+/// # Errors
+/// Returns an error if `f` panics. Data borrowed by `f` may be left in an inconsistent state.
+pub fn catch_panic<T>(f: impl FnOnce() -> T) -> Result<T, CaughtPanic> {
+    static ONCE: Once = Once::new();
+    ONCE.call_once(|| {
+        let previous_hook = std::panic::take_hook();
+        std::panic::set_hook(Box::new(move |info| match IS_CATCHING.get() {
+            true => store_panic(describe(info)),
+            false => previous_hook(info),
+        }));
+    });
+    let was_catching = IS_CATCHING.replace(true);
+    let result = catch_unwind(AssertUnwindSafe(f));
+    IS_CATCHING.set(was_catching);
+    result.map_err(|_| CaughtPanic(LAST_PANIC.take()))
+}
+
+/// Like [`catch_panic`], but also reports panics that were caught inside `f`, such as those of tokio tasks.
+pub(crate) fn catch_panic_including_nested<T>(f: impl FnOnce() -> T) -> Result<T, CaughtPanic> {
+    LAST_PANIC.take();
+    let result = catch_panic(f)?;
+    match LAST_PANIC.take() {
+        message if message.is_empty() => Ok(result),
+        message => Err(CaughtPanic(message)),
+    }
+}
+
+/// Stores a panic message. A runtime's follow-up panic at shutdown does not replace the original cause.
+fn store_panic(panic: String) {
+    LAST_PANIC.with_borrow_mut(|message| {
+        if message.is_empty() || !panic.ends_with("on unhandled panic") {
+            *message = panic;
+        }
+    });
+}
+
+/// Formats a panic's location and message as one machine-independent line.
+fn describe(info: &PanicHookInfo<'_>) -> String {
+    let text = info.payload_as_str().unwrap_or("no message").replace('\n', " ");
+    info.location()
+        .map_or(text.clone(), |location| format!("{}:{}: {text}", portable_path(location.file()), location.line()))
+}
+
+/// Strips the machine-specific prefix from a source path.
+fn portable_path(file: &str) -> &str {
+    // `~/.cargo/registry/src/INDEX/CRATE-VERSION/src/...` and `/rustc/COMMIT/library/...`
+    let after =
+        |root: &str| file.split_once(root).and_then(|(_, rest)| rest.split_once(['/', '\\'])).map(|(_, rest)| rest);
+    after("/registry/src/").or_else(|| after("\\registry\\src\\")).or_else(|| after("/rustc/")).unwrap_or(file)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn panic_is_returned_as_its_message() {
+        assert_eq!(catch_panic(|| 7), Ok(7));
+        let message = catch_panic(|| panic!("sixty is\ntoo much")).unwrap_err().0;
+        assert!(message.starts_with(file!()) && message.ends_with(": sixty is too much"), "{message}");
+        assert!(catch_panic(|| Vec::<u8>::new()[1]).unwrap_err().0.contains("index out of bounds"));
+    }
+
+    #[test]
+    fn paths_are_the_same_on_every_machine() {
+        let crates = "/home/me/.cargo/registry/src/index.crates.io-1949/openraft-0.9.25/src/raft.rs";
+        assert_eq!(portable_path(crates), "openraft-0.9.25/src/raft.rs");
+        assert_eq!(portable_path("/rustc/59807616/library/alloc/src/vec.rs"), "library/alloc/src/vec.rs");
+        assert_eq!(portable_path("crates/sim/src/host/panic_capture.rs"), "crates/sim/src/host/panic_capture.rs");
+    }
+}

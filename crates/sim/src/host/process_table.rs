@@ -1,0 +1,115 @@
+//! Process state shared with the simulator: pauses, panics and pending power losses.
+
+use super::host_task::PauseGate;
+use super::lock;
+use crate::fault::component_state::ProcessState;
+use rand::Rng;
+use schism_trace::HostId;
+use schism_trace::rng::{self, RngStream};
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+use tokio::runtime::Handle;
+
+/// A record of a panic in a node's process.
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct NodePanic {
+    /// The node.
+    pub host: HostId,
+    /// The time of the panic, in nanoseconds since the start of the run.
+    pub t_ns: u64,
+    /// The source location and message.
+    pub message: String,
+}
+
+/// The states of all processes, indexed by host, before and after a fault change.
+pub type ProcessStateChange = [Vec<ProcessState>; 2];
+
+/// The state of all processes in a run.
+pub struct ProcessTable {
+    gates: Vec<PauseGate>,
+    runtimes: Mutex<BTreeMap<HostId, Handle>>,
+    /// The random stream of each host that orders its ready tasks.
+    task_order_rngs: Vec<Mutex<RngStream>>,
+    panics: Mutex<Vec<NodePanic>>,
+    /// Power losses whose disk operation has been reached.
+    due_power_losses: Mutex<Vec<u32>>,
+    /// Process state changes made by test code.
+    changes: Mutex<Vec<ProcessStateChange>>,
+    /// Whether `panics`, `due_power_losses` or `changes` has grown since the flag was last taken.
+    has_updates: AtomicBool,
+}
+
+impl ProcessTable {
+    /// Creates the table for a run with the given number of hosts and seed.
+    pub fn new(hosts: usize, seed: u64) -> ProcessTable {
+        ProcessTable {
+            gates: (0..hosts).map(|_| PauseGate::default()).collect(),
+            runtimes: Mutex::default(),
+            task_order_rngs: (0..hosts).map(|id| Mutex::new(rng::stream(seed, &format!("tasks {id}")))).collect(),
+            panics: Mutex::default(),
+            due_power_losses: Mutex::default(),
+            changes: Mutex::default(),
+            has_updates: AtomicBool::new(false),
+        }
+    }
+
+    /// Returns the gate that pauses the tasks of `host`.
+    pub fn pause_gate(&self, host: HostId) -> &PauseGate {
+        &self.gates[host.index()]
+    }
+
+    /// Sets the runtime on which a host's process runs.
+    pub(crate) fn set_runtime(&self, host: HostId, runtime: Handle) {
+        lock(&self.runtimes).insert(host, runtime);
+    }
+
+    /// Returns whether a panic, a manual change or a deferred power loss has occurred since the last call.
+    pub(crate) fn take_has_updates(&self) -> bool {
+        self.has_updates.swap(false, Ordering::Relaxed)
+    }
+
+    /// Samples a number that decides the order of a host's tasks.
+    pub(super) fn sample_task_order(&self, host: HostId) -> u64 {
+        lock(&self.task_order_rngs[host.index()]).next_u64()
+    }
+
+    /// Returns the runtime of the current or most recent process of `host`.
+    pub fn runtime(&self, host: HostId) -> Option<Handle> {
+        lock(&self.runtimes).get(&host).cloned()
+    }
+
+    /// Records a panic and stops the node's tasks until the simulator crashes the process.
+    pub(super) fn report_panic(&self, panic: NodePanic) {
+        self.pause_gate(panic.host).pause();
+        lock(&self.panics).push(panic);
+        self.has_updates.store(true, Ordering::Relaxed);
+    }
+
+    /// Takes the panics recorded since the last call.
+    pub fn take_panics(&self) -> Vec<NodePanic> {
+        std::mem::take(&mut lock(&self.panics))
+    }
+
+    /// Queues a state change made by test code, which the simulator applies after the current step.
+    pub(super) fn push_change(&self, change: ProcessStateChange) {
+        lock(&self.changes).push(change);
+        self.has_updates.store(true, Ordering::Relaxed);
+    }
+
+    /// Takes the queued state changes, in order.
+    pub(crate) fn take_changes(&self) -> Vec<ProcessStateChange> {
+        std::mem::take(&mut lock(&self.changes))
+    }
+
+    /// Queues a power loss whose disk operation has been reached. The simulator applies it in its next step.
+    pub(super) fn push_power_loss(&self, fault: u32) {
+        lock(&self.due_power_losses).push(fault);
+        self.has_updates.store(true, Ordering::Relaxed);
+    }
+
+    /// Takes the queued power losses.
+    pub(crate) fn take_power_losses(&self) -> Vec<u32> {
+        std::mem::take(&mut lock(&self.due_power_losses))
+    }
+}

@@ -1,0 +1,355 @@
+//! State shared by all hosts of a run: the active faults and the components that they affect.
+//!
+//! * [`super::sim_network`]: the links and the messages in flight.
+//! * `connection_table`, `stream_table` and `datagram_table`: open connections and listeners.
+//! * [`super::process_table`]: pauses, panics and pending power losses.
+//! * `local_clock`: drifting clocks.
+//! * [`super::event_recorder`]: the event log.
+
+use super::connection_table::ConnectionTable;
+use super::datagram_table::DatagramTable;
+use super::delivery_decisions::DeliveryDecider;
+use super::event_recorder::EventRecorder;
+use super::host_task::PauseGate;
+use super::link_model::{ConnectionId, DeliveryPolicy};
+use super::local_clock::Clocks;
+use super::lock;
+use super::process_table::{NodePanic, ProcessTable};
+use super::real_io::RealIo;
+use super::sim_network::{MessageBody, MessageMeta, Network, SentMessage};
+use super::stream_table::StreamTable;
+use crate::fault::active_faults::{ActiveFaults, LinkStatus};
+use crate::fault::message_chaos::{DeliveryDecision, MessageFault};
+use crate::fault::schedule::IneffectiveFault;
+use schism_trace::rng;
+use schism_trace::{EventKind, HostId, MessageId, MessageKind};
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+/// The configuration of a [`SimState`].
+pub struct SimStateConfig {
+    /// The run's seed.
+    pub seed: u64,
+    /// One-way latencies in nanoseconds, as a `hosts * hosts` matrix with one row per sender.
+    pub latency_ns: Vec<u64>,
+    /// The initial fault state, with no fault active.
+    pub active_faults: ActiveFaults,
+    /// Explicit message faults, which replace the hashed decisions on loss, reordering and duplication.
+    pub message_faults: Option<Vec<MessageFault>>,
+}
+
+/// The network, clocks, processes, faults and event log that all hosts of a run share.
+pub struct SimState {
+    seed: u64,
+    node_count: usize,
+    host_names: Vec<String>,
+    latency_ns: Vec<u64>,
+    recorder: Arc<EventRecorder>,
+    network: Network,
+    connections: ConnectionTable,
+    streams: StreamTable,
+    datagrams: DatagramTable,
+    processes: ProcessTable,
+    clocks: Clocks,
+    active_faults: Mutex<ActiveFaults>,
+    decider: Mutex<DeliveryDecider>,
+    /// The faults that could not take effect.
+    ineffective: Mutex<BTreeSet<IneffectiveFault>>,
+    /// The time and host of each disk failure or corrupt read. These are kept here because the trace shows only their
+    /// consequences.
+    disk_failures: Mutex<Vec<(u64, HostId)>>,
+    /// The number of payload bytes sent between nodes.
+    bytes_between_nodes: AtomicU64,
+    /// The real network and disk, if the hosts are real processes.
+    real_io: Option<RealIo>,
+    /// Whether requests and replies travel on an external network.
+    has_external_network: bool,
+}
+
+/// A message that is about to be sent.
+pub struct OutgoingMessage<'a> {
+    /// The sender.
+    pub from: HostId,
+    /// The receiver.
+    pub to: HostId,
+    /// The message kind.
+    pub class: MessageKind,
+    /// The message that the sender is handling or replying to, if any.
+    pub cause: Option<MessageId>,
+    /// The payload, whose hash is recorded in the trace.
+    pub payload: &'a [u8],
+    /// On client links, the message number of the operation attempt. Message faults use this number to identify the
+    /// message.
+    pub attempt_number: Option<u64>,
+}
+
+impl SimState {
+    /// Creates the shared state of a run.
+    ///
+    /// # Panics
+    /// Panics if `config.latency_ns` does not have one entry per ordered pair of hosts.
+    pub fn new(recorder: EventRecorder, host_names: Vec<String>, config: SimStateConfig) -> SimState {
+        let recorder = Arc::new(recorder);
+        assert_eq!(
+            config.latency_ns.len(),
+            host_names.len() * host_names.len(),
+            "one latency per directed pair of hosts"
+        );
+        SimState {
+            seed: config.seed,
+            node_count: config.active_faults.topology().node_count,
+            network: Network::new(recorder.clone(), &config.latency_ns),
+            processes: ProcessTable::new(host_names.len(), config.seed),
+            host_names,
+            latency_ns: config.latency_ns,
+            recorder,
+            connections: ConnectionTable::default(),
+            streams: StreamTable::default(),
+            datagrams: DatagramTable::default(),
+            clocks: Clocks::default(),
+            active_faults: Mutex::new(config.active_faults),
+            decider: Mutex::new(DeliveryDecider::new(config.seed, config.message_faults)),
+            ineffective: Mutex::default(),
+            disk_failures: Mutex::default(),
+            bytes_between_nodes: AtomicU64::new(0),
+            real_io: None,
+            has_external_network: false,
+        }
+    }
+
+    /// Makes the hosts use a real network and disk instead of the simulated ones.
+    pub fn with_real_io(self, real_io: RealIo) -> SimState {
+        SimState { real_io: Some(real_io), ..self }
+    }
+
+    /// Sets whether requests and replies travel on an external network. If so, the caller must drive
+    /// [`super::external_network`].
+    pub(crate) fn with_external_network(self, has_external_network: bool) -> SimState {
+        SimState { has_external_network, ..self }
+    }
+
+    /// Returns the delivery policy for requests and replies on `connection`.
+    pub(super) fn frame_policy(&self, connection: ConnectionId) -> DeliveryPolicy {
+        if self.has_external_network { DeliveryPolicy::External(connection) } else { DeliveryPolicy::Frame(connection) }
+    }
+
+    /// Returns the real network and disk, if the hosts are real processes.
+    pub(super) fn real_io(&self) -> Option<&RealIo> {
+        self.real_io.as_ref()
+    }
+
+    /// Returns the seed of the run.
+    pub fn seed(&self) -> u64 {
+        self.seed
+    }
+
+    /// Returns the name of `host`.
+    pub fn host_name(&self, host: HostId) -> &str {
+        &self.host_names[host.index()]
+    }
+
+    /// Returns the host called `host_name`, if any.
+    pub fn host_by_name(&self, name: &str) -> Option<HostId> {
+        self.host_names.iter().position(|known| known == name).map(|index| HostId(index as u16))
+    }
+
+    /// Returns whether `host` exists.
+    pub fn has_host(&self, host: HostId) -> bool {
+        host.index() < self.host_names.len()
+    }
+
+    /// Returns whether `host` is a node.
+    pub fn is_node(&self, host: HostId) -> bool {
+        (1..=self.node_count).contains(&host.index())
+    }
+
+    /// Returns the one-way latency of a link, without faults or jitter.
+    pub fn one_way_latency(&self, from: HostId, to: HostId) -> Duration {
+        Duration::from_nanos(self.latency_ns[from.index() * self.host_names.len() + to.index()])
+    }
+
+    /// Returns the round-trip latency between two hosts, without faults or jitter.
+    pub fn round_trip_latency(&self, a: HostId, b: HostId) -> Duration {
+        self.one_way_latency(a, b) + self.one_way_latency(b, a)
+    }
+
+    /// Returns the event recorder.
+    pub fn recorder(&self) -> &EventRecorder {
+        &self.recorder
+    }
+
+    pub(super) fn network(&self) -> &Network {
+        &self.network
+    }
+
+    pub(super) fn connections(&self) -> &ConnectionTable {
+        &self.connections
+    }
+
+    pub(super) fn streams(&self) -> &StreamTable {
+        &self.streams
+    }
+
+    pub(super) fn datagrams(&self) -> &DatagramTable {
+        &self.datagrams
+    }
+
+    pub(super) fn clocks(&self) -> &Clocks {
+        &self.clocks
+    }
+
+    /// Returns the state of all processes.
+    pub fn processes(&self) -> &ProcessTable {
+        &self.processes
+    }
+
+    /// Samples a number that decides the order of a host's tasks. Returns `None` if the host uses tokio's order.
+    pub(super) fn sample_task_order(&self, host: HostId) -> Option<u64> {
+        self.recorder.is_running_on_own_runtime(host).then(|| self.processes.sample_task_order(host))
+    }
+
+    /// Returns the gate that pauses the tasks of `host`.
+    pub fn pause_gate(&self, host: HostId) -> &PauseGate {
+        self.processes.pause_gate(host)
+    }
+
+    /// Records that a node's process panicked, or that an external process failed in a similar way. The simulator
+    /// crashes the process after the current step.
+    pub fn report_panic(&self, host: HostId, message: String) {
+        self.recorder.record(host, EventKind::Panic);
+        self.processes.report_panic(NodePanic { host, t_ns: self.recorder.now_ns(), message });
+    }
+
+    /// Records that a fault could not take effect, which makes the run inconclusive about that fault.
+    pub fn report_ineffective_fault(&self, ineffective: IneffectiveFault) {
+        lock(&self.ineffective).insert(ineffective);
+    }
+
+    /// Returns the faults that could not take effect.
+    pub fn ineffective_faults(&self) -> Vec<IneffectiveFault> {
+        lock(&self.ineffective).iter().cloned().collect()
+    }
+
+    /// Records that a fault made the disk of `host` fail or return corrupt data.
+    pub fn report_disk_failure(&self, host: HostId) {
+        let failure = (self.recorder.now_ns(), host);
+        let mut failures = lock(&self.disk_failures);
+        if failures.last() != Some(&failure) {
+            failures.push(failure);
+        }
+    }
+
+    /// Takes the recorded disk failures, as (time in nanoseconds, host).
+    pub fn take_disk_failures(&self) -> Vec<(u64, HostId)> {
+        std::mem::take(&mut lock(&self.disk_failures))
+    }
+
+    /// Calls `f` with the active faults. After changing them between steps, the simulator calls
+    /// [`SimState::apply_fault_state`] and, for each crashed process, [`SimState::on_crash`].
+    pub fn with_active_faults<T>(&self, f: impl FnOnce(&mut ActiveFaults) -> T) -> T {
+        f(&mut lock(&self.active_faults))
+    }
+
+    /// Returns whether the link from `from` to `to` is partitioned.
+    pub fn is_partitioned(&self, from: HostId, to: HostId) -> bool {
+        self.with_active_faults(|active| active.link_state(from, to).partitioned)
+    }
+
+    /// Returns whether the link from `from` to `to` is neither partitioned nor held.
+    pub fn is_link_open(&self, from: HostId, to: HostId) -> bool {
+        self.with_active_faults(|active| matches!(active.link_state(from, to).status(), LinkStatus::Open { .. }))
+    }
+
+    /// Returns whether the process of `host` is down.
+    pub fn is_down(&self, host: HostId) -> bool {
+        self.with_active_faults(|active| active.process_state(host).is_down())
+    }
+
+    /// Takes the message faults applied so far, in the order in which they were decided.
+    pub fn take_message_faults(&self) -> Vec<MessageFault> {
+        lock(&self.decider).take_message_faults()
+    }
+
+    /// Returns the delivery decision and the jitter, in nanoseconds, for the next message of `kind` on a link. On
+    /// client links, `key` identifies the message.
+    pub(super) fn decide(
+        &self,
+        from: HostId,
+        to: HostId,
+        kind: MessageKind,
+        key: Option<u64>,
+    ) -> (DeliveryDecision, u64) {
+        let chaos = self.with_active_faults(|active| active.message_chaos(from, to, kind));
+        let mut decider = lock(&self.decider);
+        let key = decider.next_key(from, to, kind, key);
+        decider.decide(key, &chaos)
+    }
+
+    /// Records a message as sent and decides its delivery. This is step 1 in [`super::link`]. [`SimState::transmit`]
+    /// performs the remaining steps.
+    pub fn record_send(&self, outgoing: OutgoingMessage<'_>) -> SentMessage {
+        let OutgoingMessage { from, to, class, cause, payload, attempt_number } = outgoing;
+        if self.is_node(from) && self.is_node(to) {
+            self.bytes_between_nodes.fetch_add(payload.len() as u64, Ordering::Relaxed);
+        }
+        let message = self.recorder.next_message_id(from);
+        self.recorder.record(from, EventKind::Send { to, message, class, cause, payload: rng::hash_bytes(0, payload) });
+        let (decision, jitter_ns) = self.decide(from, to, class, attempt_number);
+        SentMessage { meta: MessageMeta { from, to, message, class }, decision, jitter_ns }
+    }
+
+    /// Returns the number of payload bytes sent between nodes.
+    pub fn bytes_between_nodes(&self) -> u64 {
+        self.bytes_between_nodes.load(Ordering::Relaxed)
+    }
+
+    /// Puts a message returned by [`SimState::record_send`] on its link.
+    ///
+    /// # Panics
+    /// Panics on turmoil if the message is not a request or a reply, because it would bypass turmoil's network.
+    pub fn transmit(&self, sent: SentMessage, policy: DeliveryPolicy, body: Arc<dyn MessageBody>) {
+        assert!(
+            !self.has_external_network || matches!(policy, DeliveryPolicy::External(_)),
+            "turmoil carries only the calls of `Host::transport`: use `--sim fast`, or return false from `Cluster::runs_on_turmoil`"
+        );
+        self.network.transmit(sent, policy, body);
+    }
+
+    /// Advances the time to `now_ns` and sends the delayed messages that are due.
+    pub fn advance_to(&self, now_ns: u64) {
+        self.recorder.set_step(now_ns);
+        self.network.step();
+    }
+
+    /// Returns the time at which the next delayed message is due.
+    pub(crate) fn next_departure(&self) -> Option<Duration> {
+        self.network.next_departure_ns().map(Duration::from_nanos)
+    }
+
+    /// Applies the current active faults to all links and clocks.
+    pub fn apply_fault_state(&self) {
+        let hosts = || (0..self.host_names.len() as u16).map(HostId);
+        for (from, to) in hosts().flat_map(|from| hosts().map(move |to| (from, to))) {
+            self.network.set_link_state(from, to, self.with_active_faults(|active| active.link_state(from, to)));
+        }
+        let now_ns = self.recorder.now_ns();
+        for host in hosts() {
+            let drift_ppm = self.with_active_faults(|active| active.clock_state(host).drift_ppm);
+            self.clocks.set_rate(host, now_ns, drift_ppm);
+        }
+    }
+
+    /// Handles a crash of `host`: drops its unsent messages and the messages in flight to it, and closes its
+    /// connections.
+    pub fn on_crash(&self, host: HostId) {
+        self.network.on_crash(host);
+        self.close_connections(host);
+    }
+
+    /// At the end of a run, records undelivered messages older than `grace` as lost.
+    pub fn drop_undelivered(&self, grace: Duration) {
+        self.network.drop_undelivered(grace);
+    }
+}

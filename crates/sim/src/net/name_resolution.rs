@@ -1,0 +1,107 @@
+//! Host name resolution.
+
+use crate::host::ip_address::{host_address, host_at_address};
+use crate::host::{Host, host_task};
+use schism_trace::HostId;
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, SocketAddrV4};
+
+/// A value that resolves to a host and port, as in `tokio::net`: a socket address, `"n2:80"` or `("n2", 80)`.
+pub trait ToSocketAddrs {
+    /// Resolves the value to a socket address.
+    ///
+    /// # Errors
+    /// Returns `InvalidInput` if the value is not a host and port, and `NotFound` if the host name is unknown.
+    fn to_socket_addr(&self) -> io::Result<SocketAddr>;
+}
+
+impl<T: ToSocketAddrs + ?Sized> ToSocketAddrs for &T {
+    fn to_socket_addr(&self) -> io::Result<SocketAddr> {
+        (**self).to_socket_addr()
+    }
+}
+
+impl ToSocketAddrs for SocketAddr {
+    fn to_socket_addr(&self) -> io::Result<SocketAddr> {
+        Ok(*self)
+    }
+}
+
+impl ToSocketAddrs for SocketAddrV4 {
+    fn to_socket_addr(&self) -> io::Result<SocketAddr> {
+        Ok((*self).into())
+    }
+}
+
+impl ToSocketAddrs for (IpAddr, u16) {
+    fn to_socket_addr(&self) -> io::Result<SocketAddr> {
+        Ok((*self).into())
+    }
+}
+
+impl ToSocketAddrs for (Ipv4Addr, u16) {
+    fn to_socket_addr(&self) -> io::Result<SocketAddr> {
+        Ok((*self).into())
+    }
+}
+
+impl ToSocketAddrs for (&str, u16) {
+    fn to_socket_addr(&self) -> io::Result<SocketAddr> {
+        let (name, port) = *self;
+        if let Ok(address) = name.parse::<IpAddr>() {
+            return Ok((address, port).into());
+        }
+        if name == "localhost" {
+            return Ok((Ipv4Addr::LOCALHOST, port).into());
+        }
+        let host = host_task::current_host().sim_state().host_by_name(name);
+        let host = host.ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, format!("unknown host `{name}`")))?;
+        Ok((host_address(host), port).into())
+    }
+}
+
+impl ToSocketAddrs for (String, u16) {
+    fn to_socket_addr(&self) -> io::Result<SocketAddr> {
+        (self.0.as_str(), self.1).to_socket_addr()
+    }
+}
+
+impl ToSocketAddrs for str {
+    fn to_socket_addr(&self) -> io::Result<SocketAddr> {
+        if let Ok(address) = self.parse() {
+            return Ok(address);
+        }
+        let parts = self.rsplit_once(':').and_then(|(name, port)| Some((name, port.parse::<u16>().ok()?)));
+        let no_port = || io::Error::new(io::ErrorKind::InvalidInput, format!("expected `HOST:PORT`, found `{self}`"));
+        parts.ok_or_else(no_port)?.to_socket_addr()
+    }
+}
+
+impl ToSocketAddrs for String {
+    fn to_socket_addr(&self) -> io::Result<SocketAddr> {
+        self.as_str().to_socket_addr()
+    }
+}
+
+/// Resolves a host name. The iterator yields exactly one address.
+///
+/// # Errors
+/// Returns the same errors as [`ToSocketAddrs::to_socket_addr`].
+pub async fn lookup_host(host: impl ToSocketAddrs) -> io::Result<impl Iterator<Item = SocketAddr>> {
+    host.to_socket_addr().map(std::iter::once)
+}
+
+/// Returns the host that `from` reaches at an IP address. 127.0.0.1 and 0.0.0.0 refer to `from` itself.
+pub(super) fn resolve_ip(from: &Host, ip: IpAddr) -> io::Result<HostId> {
+    if ip.is_loopback() || ip.is_unspecified() {
+        return Ok(from.id());
+    }
+    let known = match ip {
+        IpAddr::V4(ip) => Some(host_at_address(ip)).filter(|host| host_address(*host) == ip),
+        IpAddr::V6(_) => None,
+    };
+    let exists = |host: &HostId| *host != HostId::WORLD && from.sim_state().has_host(*host);
+    known
+        .filter(exists)
+        .ok_or_else(|| io::Error::new(io::ErrorKind::HostUnreachable, format!("no host has the address {ip}")))
+}

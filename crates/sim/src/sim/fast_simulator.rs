@@ -1,0 +1,183 @@
+//! The `fast` simulator. All hosts share one runtime, whose clock jumps from event to event, so idle time costs
+//! nothing. turmoil provides only that seeded runtime; [`crate::host::link`] delivers the messages.
+//!
+//! Each host has a `LocalSet`, which a crash drops along with all tasks started by `Host::spawn`. A task started by
+//! `tokio::spawn` would outlive its node. At each instant, faults and external input are applied first, and then the
+//! ready hosts are polled in an order determined by the seed.
+
+use super::run_controller::RunController;
+use super::simulation_spec::SimulationSpec;
+use super::workload::SimWorkload;
+use super::{ProcessControl, SimulationError, new_local_set, start_process};
+use crate::host::{Host, host_task, lock};
+use rand::seq::SliceRandom;
+use schism_trace::HostId;
+use schism_trace::rng::{self, RngStream};
+use std::cell::RefCell;
+use std::future::{Future, poll_fn};
+use std::pin::{Pin, pin};
+use std::rc::Rc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll, Wake, Waker};
+use std::time::Duration;
+use tokio::task::LocalSet;
+use tokio::time::{Instant, sleep_until};
+
+/// The executor for all hosts except `HostId::WORLD`.
+pub(crate) struct SharedRuntimeExecutor<W> {
+    slots: Vec<HostSlot>,
+    workload: Rc<W>,
+}
+
+struct HostSlot {
+    host: Host,
+    /// The tasks of the host's process, or `None` while it is down.
+    tasks: Option<LocalSet>,
+    waker: Arc<HostWaker>,
+}
+
+/// A waker that marks a host as ready.
+struct HostWaker {
+    is_ready: AtomicBool,
+    /// The waker of the task that polls all hosts.
+    executor_waker: Arc<Mutex<Option<Waker>>>,
+}
+
+impl Wake for HostWaker {
+    fn wake(self: Arc<Self>) {
+        self.wake_by_ref();
+    }
+
+    fn wake_by_ref(self: &Arc<Self>) {
+        if !self.is_ready.swap(true, Ordering::Relaxed)
+            && let Some(waker) = lock(&self.executor_waker).take()
+        {
+            waker.wake();
+        }
+    }
+}
+
+impl<W: SimWorkload> SharedRuntimeExecutor<W> {
+    fn slot(&mut self, id: HostId) -> &mut HostSlot {
+        &mut self.slots[id.index() - 1]
+    }
+
+    /// Polls each ready host once. Returns `true` if any was ready.
+    fn poll_ready_hosts(&mut self, order: &mut RngStream) -> bool {
+        // Most hosts are idle, so load the flag before paying for an atomic swap.
+        let take_ready = |HostSlot { waker: host_waker, .. }: &HostSlot| {
+            host_waker.is_ready.load(Ordering::Relaxed) && host_waker.is_ready.swap(false, Ordering::Relaxed)
+        };
+        let mut ready: Vec<usize> = (0..self.slots.len()).filter(|index| take_ready(&self.slots[*index])).collect();
+        if ready.len() > 1 {
+            ready.shuffle(order);
+        }
+        for index in &ready {
+            let HostSlot { tasks: Some(tasks), waker: host_waker, .. } = &mut self.slots[*index] else { continue };
+            let waker = Waker::from(host_waker.clone());
+            // The host stays up even if all of its tasks have finished.
+            let _ = Pin::new(tasks).poll(&mut Context::from_waker(&waker));
+        }
+        !ready.is_empty()
+    }
+}
+
+impl<W: SimWorkload> ProcessControl for SharedRuntimeExecutor<W> {
+    fn crash(&mut self, id: HostId) {
+        let HostSlot { host, tasks, .. } = self.slot(id);
+        host_task::with_current_host(host, || drop(tasks.take()));
+    }
+
+    fn start(&mut self, id: HostId) {
+        let workload = self.workload.clone();
+        let slot = self.slot(id);
+        let (tasks, host) = (new_local_set(), slot.host.clone());
+        {
+            let _tasks = tasks.enter();
+            start_process(&host, &*workload);
+        }
+        slot.tasks = Some(tasks);
+        slot.waker.is_ready.store(true, Ordering::Relaxed);
+    }
+}
+
+/// The simulated time between checks for cancellation.
+const CANCEL_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Runs the hosts until the controller ends the run.
+pub(crate) fn run<W: SimWorkload + 'static>(
+    spec: &SimulationSpec,
+    hosts: Vec<Host>,
+    workload: &Rc<W>,
+    controller: RunController<W>,
+    check_continue: &dyn Fn() -> Result<(), SimulationError>,
+) -> Result<RunController<W>, SimulationError> {
+    let mut sim = turmoil::Builder::new()
+        .simulation_duration(Duration::from_secs(1 << 32))
+        .tick_duration(CANCEL_CHECK_INTERVAL)
+        .rng_seed(spec.seed)
+        .build();
+    let controller = Rc::new(RefCell::new(controller));
+    let (shared, seed) = (controller.clone(), spec.seed);
+    sim.host("world", move || {
+        // Skip `HostId::WORLD`, which has no process.
+        let run = event_loop(hosts[1..].to_vec(), workload.clone(), shared.clone(), seed);
+        async {
+            run.await;
+            Ok(())
+        }
+    });
+    while controller.borrow().ended_at == Duration::MAX {
+        check_continue()?;
+        sim.step().map_err(|error| SimulationError::Host(error.to_string()))?;
+    }
+    drop(sim);
+    Ok(Rc::into_inner(controller).expect("the simulation should have dropped its references").into_inner())
+}
+
+/// Runs the main event loop: applies due faults, polls ready hosts in seeded order, and then sleeps until the next
+/// event. Returns when the run ends.
+async fn event_loop<W: SimWorkload>(
+    hosts: Vec<Host>,
+    workload: Rc<W>,
+    controller: Rc<RefCell<RunController<W>>>,
+    seed: u64,
+) {
+    let executor_waker: Arc<Mutex<Option<Waker>>> = Arc::default();
+    let slot = |host| HostSlot {
+        host,
+        tasks: None,
+        waker: Arc::new(HostWaker { is_ready: AtomicBool::new(false), executor_waker: executor_waker.clone() }),
+    };
+    let mut executor = SharedRuntimeExecutor { slots: hosts.into_iter().map(slot).collect(), workload };
+    (1..=executor.slots.len() as u16).for_each(|id| executor.start(HostId(id)));
+    let (start, mut order) = (Instant::now(), rng::stream(seed, "hosts"));
+    let mut next = Duration::ZERO;
+    let mut timer = pin!(sleep_until(start));
+    poll_fn(|context| {
+        let now = start.elapsed();
+        let mut controller = controller.borrow_mut();
+        let mut is_due = now >= next;
+        loop {
+            if is_due && controller.begin_instant(&mut executor, now) {
+                return Poll::Ready(());
+            }
+            while executor.poll_ready_hosts(&mut order) {}
+            // A process that panicked or lost power crashes within the same instant.
+            is_due = controller.sim_state.processes().take_has_updates();
+            if !is_due {
+                break;
+            }
+        }
+        next = controller.next_wakeup(now);
+        *lock(&executor_waker) = Some(context.waker().clone());
+        if timer.deadline() != start + next {
+            timer.as_mut().reset(start + next);
+        }
+        // The deadline is in the future, because the current instant ends only when all hosts are idle.
+        let _ = timer.as_mut().poll(context);
+        Poll::Pending
+    })
+    .await;
+}

@@ -1,0 +1,224 @@
+//! The fault injector, which applies each transition of the fault schedule before the hosts run at that instant.
+//!
+//! The state of links and processes is derived from the active faults. Each link receives its new state, and processes
+//! are crashed or started according to the difference between their states before and after a transition.
+
+use super::ProcessControl;
+use super::simulation_spec::SimulationSpec;
+use super::trigger_watcher::TriggerWatcher;
+use crate::fault::active_faults::{ActiveFaults, FaultTimeline, FaultTransition, ProcessState, TransitionKind};
+use crate::fault::executed_schedule;
+use crate::fault::schedule::FaultSchedule;
+use crate::host::Host;
+use crate::host::host_task::RESTART_DELAY;
+use crate::host::process_table::NodePanic;
+use crate::host::sim_state::SimState;
+use schism_trace::{EventKind, HostId, Trace};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// An injector that applies the fault timeline as time advances.
+pub(crate) struct FaultInjector {
+    names: Vec<String>,
+    /// The pending transitions, in reverse chronological order.
+    transitions: Vec<FaultTransition>,
+    duration_ms: u64,
+    triggers: TriggerWatcher,
+    /// Whether the initial schedule has triggered faults.
+    has_triggers: bool,
+    sim_state: Arc<SimState>,
+    hosts: Vec<Host>,
+    /// The panics so far.
+    panics: Vec<NodePanic>,
+    /// The restart time of each process that has panicked.
+    restart_times: BTreeMap<HostId, Duration>,
+}
+
+impl FaultInjector {
+    /// Creates an injector at the start of the timeline.
+    pub(crate) fn new(spec: &SimulationSpec, sim_state: Arc<SimState>, hosts: Vec<Host>) -> FaultInjector {
+        let FaultTimeline { mut transitions } = spec.timeline();
+        transitions.reverse();
+        FaultInjector {
+            names: spec.topology.host_names.clone(),
+            transitions,
+            duration_ms: spec.duration_ms,
+            has_triggers: spec.schedule.faults.iter().any(|fault| fault.when.is_some()),
+            triggers: TriggerWatcher::new(&spec.schedule, &spec.topology, spec.duration_ms),
+            sim_state,
+            hosts,
+            panics: Vec::new(),
+            restart_times: BTreeMap::new(),
+        }
+    }
+
+    /// Applies every transition that is due at `now`.
+    pub(crate) fn apply_due(&mut self, processes: &mut impl ProcessControl, now: Duration) {
+        for host in &self.hosts {
+            let duration = host.end_step();
+            if !duration.is_zero() {
+                processes.stall(host.id(), duration);
+            }
+        }
+        for change in self.sim_state.processes().take_changes() {
+            let [before, after] = change.map(|states| self.with_panicked(states));
+            self.apply_process_states(processes, &before, &after);
+        }
+        // Apply power losses before the transitions, because power was lost in the previous tick and the fault may end
+        // now.
+        for fault in self.sim_state.processes().take_power_losses() {
+            self.update_faults(processes, |active, _| active.apply_deferred_power_loss(fault));
+        }
+        self.schedule_fired_triggers(now);
+        let now_ns = now.as_nanos() as u64;
+        while let Some(transition) = self.transitions.pop_if(|transition| transition.t_ns <= now_ns) {
+            self.apply(processes, &transition);
+        }
+        for panic in self.sim_state.processes().take_panics() {
+            self.update_faults(processes, |_, panicked| panicked.extend([(panic.host, now + RESTART_DELAY)]));
+            self.sim_state.pause_gate(panic.host).resume();
+            self.panics.push(panic);
+        }
+        if self.restart_times.values().any(|restart| *restart <= now) {
+            self.update_faults(processes, |_, panicked| panicked.retain(|_, restart| *restart > now));
+        }
+    }
+
+    /// Returns the time of the next scheduled change.
+    pub(crate) fn next_change(&self, now: Duration) -> Option<Duration> {
+        let transition = self.transitions.last().map(|transition| Duration::from_nanos(transition.t_ns));
+        let restart = self.restart_times.values().min().copied();
+        [transition, restart, self.triggers.next_check(&self.sim_state, now)].into_iter().flatten().min()
+    }
+
+    /// Adds the transitions of the triggered faults that fire now.
+    fn schedule_fired_triggers(&mut self, now: Duration) {
+        let fired = self.triggers.take_fired(&self.sim_state, &self.hosts, now);
+        if fired.is_empty() {
+            return;
+        }
+        for (fault, fired) in fired {
+            self.transitions.extend(FaultTimeline::fault_transitions(fault, &fired, self.duration_ms));
+            self.sim_state.with_active_faults(|active| active.replace_triggered(fault, fired));
+        }
+        // Order transitions of the same time and kind by the start of their fault, as in the recorded schedule.
+        let order = self.sim_state.with_active_faults(|active| executed_schedule::start_order(active.schedule()));
+        let rank = |fault: u32| order.iter().position(|index| *index == fault as usize);
+        self.transitions
+            .sort_by_key(|transition| std::cmp::Reverse((transition.t_ns, transition.kind, rank(transition.fault))));
+    }
+
+    /// Returns the schedule as executed, and renumbers the fault events in `trace` to match that schedule's indices.
+    pub(crate) fn executed_schedule(&self, trace: &mut Trace) -> FaultSchedule {
+        if !self.has_triggers {
+            return self.sim_state.with_active_faults(|active| active.schedule().clone());
+        }
+        let (executed, new_index) =
+            self.sim_state.with_active_faults(|active| executed_schedule::resolve_triggers(active.schedule()));
+        for event in &mut trace.events {
+            if let EventKind::FaultStart { fault, .. } | EventKind::FaultEnd { fault } = &mut event.kind {
+                *fault = new_index[*fault as usize].expect("a started fault should be in the schedule");
+            }
+        }
+        executed
+    }
+
+    /// Returns all panics of the run, including those of its last step.
+    pub(crate) fn into_panics(self) -> Vec<NodePanic> {
+        self.panics.into_iter().chain(self.sim_state.processes().take_panics()).collect()
+    }
+
+    fn apply(&mut self, processes: &mut impl ProcessControl, transition: &FaultTransition) {
+        let world_host = &self.hosts[HostId::WORLD.index()];
+        let role_holder = match transition.kind {
+            TransitionKind::Start => self
+                .sim_state
+                .with_active_faults(|active| active.target_role(transition.fault))
+                .and_then(|role| self.sim_state.role_holder(role)),
+            _ => None,
+        };
+        match transition.kind {
+            TransitionKind::Start => {
+                world_host.record(EventKind::FaultStart { fault: transition.fault, resolved: role_holder })
+            }
+            TransitionKind::End => world_host.record(EventKind::FaultEnd { fault: transition.fault }),
+            TransitionKind::FlapUp | TransitionKind::FlapDown => {}
+        }
+        self.update_faults(processes, |active, _| active.apply(transition, role_holder));
+    }
+
+    /// Changes the set of active faults and applies the consequences.
+    fn update_faults(
+        &mut self,
+        processes: &mut impl ProcessControl,
+        change: impl FnOnce(&mut ActiveFaults, &mut BTreeMap<HostId, Duration>),
+    ) {
+        let before = self.states();
+        self.sim_state.with_active_faults(|active| change(active, &mut self.restart_times));
+        self.sim_state.apply_fault_state();
+        self.apply_process_states(processes, &before, &self.states());
+    }
+
+    /// Returns the required state of each process, by host.
+    fn states(&self) -> Vec<ProcessState> {
+        let hosts = (0..self.names.len() as u16).map(HostId);
+        self.with_panicked(
+            self.sim_state.with_active_faults(|active| hosts.map(|host| active.process_state(host)).collect()),
+        )
+    }
+
+    /// Marks the processes that have panicked as down.
+    fn with_panicked(&self, mut states: Vec<ProcessState>) -> Vec<ProcessState> {
+        for host in self.restart_times.keys() {
+            states[host.index()] = states[host.index()].max(ProcessState::Crashed);
+        }
+        states
+    }
+
+    fn apply_process_states(
+        &self,
+        processes: &mut impl ProcessControl,
+        before: &[ProcessState],
+        after: &[ProcessState],
+    ) {
+        use ProcessState::{Paused, PoweredOff, Running};
+        for (index, (old, new)) in before.iter().zip(after).enumerate() {
+            let host = &self.hosts[index];
+            let gate = self.sim_state.pause_gate(host.id());
+            if old == new {
+                continue;
+            }
+            if *old == Paused {
+                gate.resume();
+                processes.resume(host.id());
+                if *new == Running {
+                    host.record(EventKind::Resume);
+                }
+            }
+            if new.is_down() {
+                // Detach the disk first, so that writes from the process's destructors do not reach it.
+                if *new == PoweredOff {
+                    host.power_off();
+                } else {
+                    host.detach_disk();
+                }
+            }
+            match (old.is_down(), new.is_down()) {
+                (false, true) => {
+                    host.record(EventKind::Crash);
+                    processes.crash(host.id());
+                    self.sim_state.on_crash(host.id());
+                }
+                (true, false) => processes.start(host.id()),
+                _ => {}
+            }
+            if *new == Paused {
+                if !processes.pause(host.id()) {
+                    gate.pause();
+                }
+                host.record(EventKind::Pause);
+            }
+        }
+    }
+}

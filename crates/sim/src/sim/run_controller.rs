@@ -1,0 +1,73 @@
+//! The controller of a run, which acts from outside the hosts: it applies faults and external input, and decides when
+//! the run ends.
+
+use super::ProcessControl;
+use super::fault_injector::FaultInjector;
+use super::simulation_spec::SimulationSpec;
+use super::workload::SimWorkload;
+use crate::host::Host;
+use crate::host::sim_state::SimState;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The interval at which the workload is polled for completion during the quiet period.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// The controller of one run.
+pub(crate) struct RunController<W> {
+    pub sim_state: Arc<SimState>,
+    pub injector: FaultInjector,
+    workload: Rc<W>,
+    quiet_from: Duration,
+    /// The time at which the workload was last polled.
+    last_poll: Duration,
+    /// The time at which the workload has requested to be called next.
+    workload_deadline: Option<Duration>,
+    /// The time at which the run ended, or [`Duration::MAX`] while it is running.
+    pub ended_at: Duration,
+}
+
+impl<W: SimWorkload> RunController<W> {
+    pub(crate) fn new(
+        spec: &SimulationSpec,
+        sim_state: Arc<SimState>,
+        hosts: Vec<Host>,
+        workload: Rc<W>,
+    ) -> RunController<W> {
+        let injector = FaultInjector::new(spec, sim_state.clone(), hosts);
+        let quiet_from = Duration::from_nanos(spec.quiet_period_start_ns());
+        RunController {
+            sim_state,
+            injector,
+            workload,
+            quiet_from,
+            last_poll: Duration::ZERO,
+            workload_deadline: None,
+            ended_at: Duration::MAX,
+        }
+    }
+
+    /// Applies everything that is due at `now`, before the hosts run. Returns `true` if the run has ended.
+    pub(crate) fn begin_instant(&mut self, processes: &mut impl ProcessControl, now: Duration) -> bool {
+        let now_ns = now.as_nanos() as u64;
+        self.sim_state.advance_to(now_ns);
+        self.workload_deadline = self.workload.begin_instant(now, &self.sim_state);
+        self.injector.apply_due(processes, now);
+        self.last_poll = now;
+        let is_timed_out = now >= self.quiet_from + self.workload.drain_timeout();
+        if is_timed_out || now >= self.quiet_from && self.workload.is_done(now_ns) {
+            self.ended_at = now;
+            return true;
+        }
+        self.sim_state.recorder().start_step();
+        false
+    }
+
+    /// Returns the next time at which the controller must run.
+    pub(crate) fn next_wakeup(&self, now: Duration) -> Duration {
+        let quiet = if now < self.quiet_from { self.quiet_from } else { self.last_poll + POLL_INTERVAL };
+        let others = [self.workload_deadline, self.injector.next_change(now), self.sim_state.next_departure()];
+        others.into_iter().flatten().fold(quiet, Duration::min).max(now + Duration::from_millis(1))
+    }
+}

@@ -1,0 +1,71 @@
+//! The specification of a simulation, as plain data.
+
+use crate::fault::active_faults::{ActiveFaults, FaultTimeline, ScheduleError, Topology};
+use crate::fault::message_chaos::MessageFault;
+use crate::fault::schedule::{FaultSchedule, MessageChaos};
+use schism_trace::HostId;
+use serde::{Deserialize, Serialize};
+
+/// The simulator that executes a run. Both are deterministic, but they produce different runs for the same seed.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, strum::Display, strum::EnumString, strum::VariantNames,
+)]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+pub enum SimulatorKind {
+    /// Each node is a turmoil host, and every message crosses turmoil's network.
+    Turmoil,
+    /// An event-driven executor that skips idle time, for long sweeps.
+    Fast,
+}
+
+/// The hosts, links and faults of a simulation.
+#[derive(Debug, Clone)]
+pub struct SimulationSpec {
+    /// The seed for jitter, message faults and the hosts' random numbers.
+    pub seed: u64,
+    /// The simulator to use. On turmoil, latencies must be symmetric and whole milliseconds.
+    pub simulator: SimulatorKind,
+    /// The maximum tick length of a tick-driven simulator, in milliseconds.
+    pub tick_ms: u64,
+    /// The duration of the workload, in milliseconds. Faults may last longer.
+    pub duration_ms: u64,
+    /// The hosts and sites.
+    pub topology: Topology,
+    /// The matrix of one-way latencies in nanoseconds, with one row per sender.
+    pub latency_ns: Vec<u64>,
+    /// The per-message faults that apply throughout the run.
+    pub baseline: MessageChaos,
+    /// The fault schedule.
+    pub schedule: FaultSchedule,
+    /// Explicit per-message faults, which replace the seeded ones.
+    pub message_faults: Option<Vec<MessageFault>>,
+}
+
+impl SimulationSpec {
+    /// Builds the matrix for [`Self::latency_ns`] by calling `one_way_latency_ns` for each pair of distinct hosts. The
+    /// hosts include `HostId::WORLD`, which runs the built-in services for external node programs.
+    pub fn latency_matrix(topology: &Topology, one_way_ns: impl Fn(HostId, HostId) -> u64) -> Vec<u64> {
+        let hosts = || (0..topology.host_count() as u16).map(HostId);
+        let pairs = hosts().flat_map(|from| hosts().map(move |to| (from, to)));
+        pairs.map(|(from, to)| if from == to { 0 } else { one_way_ns(from, to) }).collect()
+    }
+
+    /// Returns the timeline of the faults.
+    pub fn timeline(&self) -> FaultTimeline {
+        FaultTimeline::from_schedule(&self.schedule, self.duration_ms)
+    }
+
+    /// Returns the initial fault state, in which no fault is active.
+    ///
+    /// # Errors
+    /// Returns an error if the schedule is invalid for the topology.
+    pub fn initial_fault_state(&self) -> Result<ActiveFaults, ScheduleError> {
+        ActiveFaults::new(&self.topology, &self.schedule, self.baseline, self.duration_ms)
+    }
+
+    /// Returns the start of the quiet period, when the workload and all finite faults have ended.
+    pub fn quiet_period_start_ns(&self) -> u64 {
+        (self.duration_ms * 1_000_000).max(self.timeline().last_end_ns().unwrap_or(0))
+    }
+}

@@ -1,0 +1,179 @@
+//! Runs a workload on turmoil, the default simulator.
+//!
+//! Each node and each client host is a turmoil host with one UDP socket. Every request and response is a datagram on
+//! turmoil's network. turmoil implements latency, partitions, crashes and restarts.
+//!
+//! Loss, duplication, extra delay and holds are applied before the send, by [`crate::host::link_model`], so that each
+//! can be recorded and shrunk. turmoil 0.7's own mechanisms do not fit: `fail_rate` drops bursts rather than single
+//! messages, `release` also repairs partitions, and turmoil's TCP does not retransmit.
+//!
+//! Faults are applied between ticks, so a fault starts up to one tick after its scheduled time.
+
+use super::run_controller::RunController;
+use super::simulation_spec::SimulationSpec;
+use super::workload::SimWorkload;
+use super::{ProcessControl, SimulationError, start_process};
+use crate::host::{Host, host_task};
+use schism_trace::HostId;
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::rc::Rc;
+use std::time::Duration;
+use turmoil::Sim;
+use turmoil::net::UdpSocket;
+
+/// The UDP port of every host.
+const PORT: u16 = 7000;
+/// The maximum number of datagrams that a socket may queue. turmoil silently drops the excess; sockets are drained in
+/// every tick.
+const SOCKET_CAPACITY: usize = 1 << 24;
+
+/// Runs the hosts tick by tick until the controller ends the run.
+pub(crate) fn run<W: SimWorkload>(
+    spec: &SimulationSpec,
+    hosts: &[Host],
+    workload: &Rc<W>,
+    mut controller: RunController<W>,
+    check_continue: &dyn Fn() -> Result<(), SimulationError>,
+) -> Result<RunController<W>, SimulationError> {
+    let mut cluster = TurmoilCluster::new(spec, hosts, &**workload);
+    loop {
+        let now = cluster.sim.elapsed();
+        if controller.begin_instant(&mut cluster, now) {
+            return Ok(controller);
+        }
+        check_continue()?;
+        cluster.update_partitions();
+        cluster.sim.step().map_err(|error| SimulationError::Host(error.to_string()))?;
+        controller.sim_state.end_tick(cluster.sim.elapsed());
+    }
+}
+
+/// The hosts of a run, as a turmoil simulation.
+struct TurmoilCluster<'a> {
+    sim: Sim<'a>,
+    /// The hosts, indexed by ID. Entry 0, `HostId::WORLD`, is not a turmoil host.
+    hosts: &'a [Host],
+    network: Rc<UdpNetwork>,
+    /// For each pair of hosts `(a, b)`, whether turmoil drops messages from `a` to `b`, and from `b` to `a`.
+    partitions: BTreeMap<(HostId, HostId), (bool, bool)>,
+}
+
+/// The state that the sockets of all hosts share.
+struct UdpNetwork {
+    /// The IP addresses, indexed by host ID.
+    addresses: Vec<IpAddr>,
+    tick: Duration,
+    /// The length of the longest datagram so far, in bytes. A shorter receive buffer would truncate it.
+    max_datagram: Cell<usize>,
+}
+
+impl<'a> TurmoilCluster<'a> {
+    fn new<W: SimWorkload>(spec: &SimulationSpec, hosts: &'a [Host], workload: &'a W) -> TurmoilCluster<'a> {
+        let tick = tick_duration(spec);
+        let mut sim = turmoil::Builder::new()
+            .simulation_duration(Duration::MAX)
+            .tick_duration(tick)
+            .udp_capacity(SOCKET_CAPACITY)
+            .rng_seed(spec.seed)
+            .build();
+        let addresses = hosts.iter().map(|host| sim.lookup(host.name())).collect();
+        let network = Rc::new(UdpNetwork { addresses, tick, max_datagram: Cell::new(0) });
+        let mut partitions = BTreeMap::new();
+        for (index, host) in hosts.iter().enumerate().skip(1) {
+            let network = network.clone();
+            // turmoil calls this again at each restart, in the host's new runtime.
+            sim.host(host.name(), move || {
+                start_process(host, workload);
+                network.clone().serve(host.clone())
+            });
+            for peer in &hosts[1..index] {
+                sim.set_link_latency(peer.name(), host.name(), host.sim_state().one_way_latency(peer.id(), host.id()));
+                partitions.insert((peer.id(), host.id()), (false, false));
+            }
+        }
+        TurmoilCluster { sim, hosts, network, partitions }
+    }
+
+    /// Updates turmoil's links to match the active faults. Faults may overlap, so the end of one fault does not
+    /// necessarily repair a link.
+    fn update_partitions(&mut self) {
+        let TurmoilCluster { sim, hosts, network, partitions } = self;
+        hosts[0].sim_state().with_active_faults(|active| {
+            for (&(a, b), current) in partitions {
+                let wanted = (active.link_state(a, b).partitioned, active.link_state(b, a).partitioned);
+                if std::mem::replace(current, wanted) == wanted {
+                    continue;
+                }
+                let (a, b) = (network.addresses[a.index()], network.addresses[b.index()]);
+                sim.repair(a, b);
+                match wanted {
+                    (true, true) => sim.partition(a, b),
+                    (true, false) => sim.partition_oneway(a, b),
+                    (false, true) => sim.partition_oneway(b, a),
+                    (false, false) => {}
+                }
+            }
+        });
+    }
+}
+
+impl ProcessControl for TurmoilCluster<'_> {
+    fn crash(&mut self, id: HostId) {
+        let host = &self.hosts[id.index()];
+        host_task::with_current_host(host, || self.sim.crash(host.name()));
+    }
+
+    fn start(&mut self, id: HostId) {
+        self.sim.bounce(self.hosts[id.index()].name());
+    }
+}
+
+impl UdpNetwork {
+    /// Sends and receives the datagrams of a host until the host crashes. Like a kernel, this keeps working while the
+    /// host's process is paused, so its tasks are not started with [`Host::spawn`].
+    async fn serve(self: Rc<Self>, host: Host) -> turmoil::Result {
+        let socket = Rc::new(UdpSocket::bind((Ipv4Addr::UNSPECIFIED, PORT)).await?);
+        let sender = tokio::task::spawn_local(self.clone().send(host.clone(), socket.clone()));
+        let receiver = tokio::task::spawn_local(self.receive(host, socket));
+        let Err(error) = tokio::select! {
+            biased;
+            result = sender => result?,
+            result = receiver => result?,
+        };
+        Err(error.into())
+    }
+
+    async fn send(self: Rc<Self>, host: Host, socket: Rc<UdpSocket>) -> io::Result<Infallible> {
+        loop {
+            let (to, datagram) = host.sim_state().next_datagram(host.id(), self.tick).await;
+            self.max_datagram.set(self.max_datagram.get().max(datagram.len()));
+            socket.send_to(&datagram, SocketAddr::new(self.addresses[to.index()], PORT)).await?;
+        }
+    }
+
+    async fn receive(self: Rc<Self>, host: Host, socket: Rc<UdpSocket>) -> io::Result<Infallible> {
+        let mut buffer = Vec::new();
+        loop {
+            socket.readable().await?;
+            buffer.resize(self.max_datagram.get(), 0);
+            let (length, source) = socket.try_recv_from(&mut buffer)?;
+            let from = self
+                .addresses
+                .iter()
+                .position(|address| *address == source.ip())
+                .expect("the source should be a known host");
+            host.sim_state().receive_datagram(HostId(from as u16), host.id(), &buffer[..length]);
+        }
+    }
+}
+
+/// Returns the longest tick of at most `simulation_spec.tick_ms` that divides every latency. turmoil delivers only at the start of
+/// a tick, so this ensures that each datagram reaches its socket in the tick in which it is due.
+fn tick_duration(spec: &SimulationSpec) -> Duration {
+    let divides_all = |ms: &u64| spec.latency_ns.iter().all(|ns| ns.is_multiple_of(ms * 1_000_000));
+    Duration::from_millis((1..=spec.tick_ms).rev().find(divides_all).unwrap_or(1))
+}

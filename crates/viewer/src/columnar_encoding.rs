@@ -1,0 +1,195 @@
+//! A columnar encoding of JSON rows as small integers, which compress well and decode quickly.
+//!
+//! A row is any serialized value, with nested fields named by their path (`message.host`), so new kinds of row and new
+//! fields need no changes here. Numeric columns are delta-encoded. Strings and hashes are numbered in order of first
+//! appearance. Absent cells are null.
+
+use serde::Serialize;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+/// The largest integer that JavaScript represents exactly.
+const MAX_EXACT_INTEGER: u64 = 1 << 53;
+
+/// Fields that hold hashes, for which only equality matters.
+const HASH_FIELDS: [&str; 3] = ["payload", "outcome", "state"];
+
+/// A mapping from the hashes of a run to small integers, shared by all columns so that equal hashes get equal numbers.
+#[derive(Debug, Default)]
+pub struct HashInterner(BTreeMap<u64, i64>);
+
+impl HashInterner {
+    fn intern(&mut self, hash: u64) -> i64 {
+        let next = self.0.len() as i64;
+        *self.0.entry(hash).or_insert(next)
+    }
+}
+
+#[derive(Debug, Clone, PartialEq)]
+enum Cell {
+    Absent,
+    Small(i64),
+    Large(u64),
+    Text(String),
+}
+
+/// A table of rows of one kind, stored by column.
+#[derive(Debug, Default)]
+pub struct ColumnTable {
+    rows: usize,
+    columns: BTreeMap<String, Vec<Cell>>,
+}
+
+impl ColumnTable {
+    /// Appends a row.
+    pub fn push(&mut self, value: &Value) {
+        self.flatten("", value);
+        self.rows += 1;
+        for column in self.columns.values_mut() {
+            column.resize(self.rows, Cell::Absent);
+        }
+    }
+
+    fn flatten(&mut self, path: &str, value: &Value) {
+        let cell = match value {
+            Value::Null => return,
+            Value::Object(fields) => {
+                for (name, value) in fields {
+                    let path = if path.is_empty() { name.clone() } else { format!("{path}.{name}") };
+                    self.flatten(&path, value);
+                }
+                return;
+            }
+            Value::Bool(flag) => Cell::Small(i64::from(*flag)),
+            Value::String(text) => Cell::Text(text.clone()),
+            Value::Number(number) => match (number.as_i64(), number.as_u64()) {
+                (Some(small), _) if small.unsigned_abs() <= MAX_EXACT_INTEGER => Cell::Small(small),
+                (_, Some(large)) => Cell::Large(large),
+                _ => Cell::Text(number.to_string()),
+            },
+            Value::Array(_) => Cell::Text(value.to_string()),
+        };
+        let column = self.columns.entry(path.to_owned()).or_default();
+        column.resize(self.rows, Cell::Absent);
+        column.push(cell);
+    }
+
+    /// Encodes the table as JSON, with the row count and the columns keyed by name.
+    pub fn encode(&self, hashes: &mut HashInterner) -> Value {
+        let columns: BTreeMap<_, _> =
+            self.columns.iter().map(|(name, cells)| (name, encode_column(name, cells, hashes))).collect();
+        json!({ "rows": self.rows, "columns": columns })
+    }
+}
+
+fn encode_column(name: &str, cells: &[Cell], hashes: &mut HashInterner) -> Value {
+    let is_hash = HASH_FIELDS.contains(&name);
+    // If any number is too large for JavaScript, encode the whole column as strings.
+    let is_text = |cell: &Cell| matches!(cell, Cell::Text(_)) || (!is_hash && matches!(cell, Cell::Large(_)));
+    if cells.iter().any(is_text) {
+        return encode_strings(cells);
+    }
+    let numbers = cells.iter().map(|cell| match cell {
+        Cell::Small(small) if is_hash => Some(hashes.intern(*small as u64)),
+        Cell::Small(small) => Some(*small),
+        Cell::Large(large) => Some(hashes.intern(*large)),
+        Cell::Absent | Cell::Text(_) => None,
+    });
+    json!({ (if is_hash { "hashes" } else { "numbers" }): delta_encode(numbers) })
+}
+
+fn encode_strings(cells: &[Cell]) -> Value {
+    let mut known: BTreeMap<String, usize> = BTreeMap::new();
+    let mut dictionary = Vec::new();
+    let number = |cell: &Cell| {
+        let text = match cell {
+            Cell::Absent => return None,
+            Cell::Small(small) => small.to_string(),
+            Cell::Large(large) => large.to_string(),
+            Cell::Text(text) => text.clone(),
+        };
+        Some(*known.entry(text.clone()).or_insert_with(|| {
+            dictionary.push(text);
+            dictionary.len() - 1
+        }))
+    };
+    let cells: Vec<_> = cells.iter().map(number).collect();
+    json!({ "texts": cells, "words": dictionary })
+}
+
+/// Delta-encodes `numbers`. Absent values are preserved and do not affect the next delta.
+pub fn delta_encode(numbers: impl IntoIterator<Item = Option<i64>>) -> Vec<Option<i64>> {
+    let mut last = 0;
+    let delta = |number: i64| {
+        let delta = number - last;
+        last = number;
+        delta
+    };
+    let mut delta = delta;
+    numbers.into_iter().map(|number| number.map(&mut delta)).collect()
+}
+
+/// Returns the variant name and fields of an enum value that serializes as `{"send": {..}}` or, without fields, as
+/// `"crash"`.
+///
+/// # Panics
+/// Panics if `value` cannot be serialized to JSON.
+pub fn split_variant<T: Serialize>(value: &T) -> (String, Value) {
+    match serde_json::to_value(value).expect("a row should serialize to JSON") {
+        Value::Object(fields) if fields.len() == 1 => {
+            fields.into_iter().next().expect("the object has exactly one field")
+        }
+        Value::String(name) => (name, Value::Null),
+        other => ("?".into(), other),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use schism_trace::{EventKind, HostId, LogPosition};
+
+    fn encoded(rows: &[Value]) -> Value {
+        let mut table = ColumnTable::default();
+        rows.iter().for_each(|row| table.push(row));
+        table.encode(&mut HashInterner::default())
+    }
+
+    #[test]
+    fn numbers_are_delta_encoded_and_absent_cells_are_null() {
+        let rows = [json!({ "a": 5, "b": { "c": 1 } }), json!({ "a": 7, "b": null }), json!({ "a": 4, "d": true })];
+        assert_eq!(
+            encoded(&rows),
+            json!({ "rows": 3, "columns": {
+                "a": { "numbers": [5, 2, -3] },
+                "b.c": { "numbers": [1, null, null] },
+                "d": { "numbers": [null, null, 1] },
+            } })
+        );
+    }
+
+    #[test]
+    fn strings_and_hashes_are_numbered_by_first_appearance() {
+        let rows = [
+            json!({ "s": "x", "payload": u64::MAX, "n": 7 }),
+            json!({ "s": "y", "payload": 3, "n": u64::MAX }),
+            json!({ "s": "x" }),
+        ];
+        assert_eq!(
+            encoded(&rows),
+            json!({ "rows": 3, "columns": {
+                "n": { "texts": [0, 1, null], "words": ["7", "18446744073709551615"] },
+                "payload": { "hashes": [0, 1, null] },
+                "s": { "texts": [0, 1, 0], "words": ["x", "y"] },
+            } })
+        );
+    }
+
+    #[test]
+    fn events_split_into_variant_name_and_fields() {
+        assert_eq!(split_variant(&EventKind::Crash), ("crash".into(), Value::Null));
+        let at = LogPosition { term: 2, leader: HostId(1), index: 9 };
+        let (name, fields) = split_variant(&EventKind::Append { at, payload: 1, command: None });
+        assert_eq!((name.as_str(), &fields["at"]["index"]), ("append", &json!(9)));
+    }
+}

@@ -1,0 +1,59 @@
+//! The configuration and script of the clients.
+
+use crate::scenario::{ScriptedOp, size_limits};
+
+/// An exclusive upper bound on the number of operations in a sale.
+const SALE_OPERATIONS_END: u32 = size_limits::MAX_OPERATIONS + 1;
+
+/// The configuration of the clients in a run: their number, script and timeouts.
+#[derive(Debug, Clone)]
+pub struct ClientLoadConfig {
+    /// The number of clients at each site.
+    pub clients: Vec<u16>,
+    /// The operations, ordered by scheduled time.
+    pub script: Vec<ScriptedOp>,
+    /// The number of keys. The final reads cover `0..keys`.
+    pub keys: u32,
+    /// Whether this is a ticket sale, in which clients receive each operation when it is due and each key is written
+    /// once.
+    pub is_ticket_sale: bool,
+    /// The timeout for a single attempt, in milliseconds.
+    pub attempt_timeout_ms: u64,
+    /// The timeout for an operation, including retries, in milliseconds.
+    pub operation_timeout_ms: u64,
+    /// The maximum interval between reads of the probe co-located with the leader, in milliseconds. `None` disables the
+    /// probe.
+    pub leader_read_interval_ms: Option<u64>,
+    /// The time after the last fault within which all clients must be served and all replicas must converge, in
+    /// milliseconds.
+    pub recovery_ms: u64,
+}
+
+impl ClientLoadConfig {
+    pub(crate) fn client_count(&self) -> u32 {
+        self.clients.iter().map(|count| u32::from(*count)).sum()
+    }
+
+    /// Returns the ID of the first client at `site`.
+    pub(super) fn first_client_id(&self, site: usize) -> u32 {
+        self.clients[..site].iter().map(|count| u32::from(*count)).sum()
+    }
+
+    /// Returns the minimum number of operations: the script, plus a final get and put per client.
+    pub(super) fn expected_operations(&self) -> usize {
+        if self.is_ticket_sale {
+            // The number of purchases is not known in advance.
+            return SALE_OPERATIONS_END as usize;
+        }
+        self.script.len() + 2 * self.client_count() as usize
+    }
+
+    /// Returns the first ID available for unscripted operations.
+    pub(super) fn first_free_id(&self) -> u32 {
+        if self.is_ticket_sale {
+            SALE_OPERATIONS_END
+        } else {
+            self.script.iter().map(|op| op.id + 1).max().unwrap_or(0)
+        }
+    }
+}

@@ -1,0 +1,53 @@
+//! The admin client, which applies the membership changes that active faults request.
+//!
+//! The admin client runs on a client host and is subject to that host's partitions. It tries each node in turn, follows
+//! leader hints, and retries until a node reports success or a different membership is requested.
+
+use crate::fault::kinds::Membership;
+use crate::fault::schedule::IneffectiveFault;
+use crate::host::Host;
+use crate::systems::{Cluster, ReconfigureRequest, ReconfigureResult};
+use crate::trace::HostId;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The interval between membership checks and between attempts.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The request timeout. Adding a learner and changing the configuration twice takes up to three commits.
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(1500);
+
+/// Runs the admin client on `host` until the run ends. Initially, all nodes are voters.
+pub(crate) async fn run_admin(host: Host, cluster: Arc<dyn Cluster>) {
+    let all = host.sim_state().with_active_faults(|active| active.topology().all_nodes());
+    let nodes: Vec<HostId> = all.iter().collect();
+    // `confirmed` is the current set of voters, if it is known.
+    let (mut confirmed, mut target) = (Some(all), 0);
+    loop {
+        let voters = host.sim_state().with_active_faults(|active| active.voters());
+        if confirmed == Some(voters) {
+            host.sleep(POLL_INTERVAL).await;
+            continue;
+        }
+        let request = ReconfigureRequest { client: &host, node: nodes[target], voters, timeout: REQUEST_TIMEOUT };
+        let Some(response) = cluster.reconfigure(request) else {
+            host.sim_state().report_ineffective_fault(IneffectiveFault::new::<Membership>(
+                "membership faults have no effect: the members of this system are fixed",
+            ));
+            return;
+        };
+        let next = (target + 1) % nodes.len();
+        target = match response.await {
+            ReconfigureResult::Done => {
+                confirmed = Some(voters);
+                continue;
+            }
+            ReconfigureResult::Refused { hint: Some(leader) } => {
+                nodes.iter().position(|node| *node == leader).unwrap_or(next)
+            }
+            ReconfigureResult::Refused { hint: None } | ReconfigureResult::Unknown => next,
+        };
+        // The membership is unknown until a node reports success.
+        confirmed = None;
+        host.sleep(POLL_INTERVAL).await;
+    }
+}

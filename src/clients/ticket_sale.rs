@@ -1,0 +1,117 @@
+//! The ticket sale workload, in which each client receives an operation only when it is due.
+//!
+//! Purchases come from the script or from [`InteractiveCustomers`]. In both cases, a client receives the operation
+//! before any host runs at that instant, so replaying the recorded script reproduces an interactive run exactly.
+
+use crate::history::Operation;
+use crate::host::sim_state::SimState;
+use crate::kv::Key;
+use crate::scenario::ScriptedOp;
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, VecDeque};
+use std::rc::Rc;
+use std::time::Duration;
+use tokio::sync::mpsc;
+
+/// A source of purchases made by people while a run is in progress.
+pub trait InteractiveCustomers {
+    /// Returns the purchases requested since the last call, as (client, key) pairs.
+    ///
+    /// Called every simulated millisecond. Simulated time does not advance during the call, so an implementation can
+    /// block to keep pace with real time. An implementation that injects faults must end them no later than the last
+    /// call, at the end of the workload.
+    fn poll_purchases(&self, now: Duration, sim_state: &SimState) -> Vec<(u32, Key)>;
+
+    /// Called when a purchase completes or times out.
+    fn on_purchase_completed(&self, operation: &Operation);
+}
+
+/// The interval at which interactive customers are polled.
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
+
+/// Dispatches purchases to clients when they are due.
+pub(super) struct SaleDispatcher {
+    customers: Option<Rc<dyn InteractiveCustomers>>,
+    /// The time of the last poll.
+    last_poll: Cell<Option<Duration>>,
+    /// The scripted purchases that are not yet due.
+    planned: RefCell<VecDeque<ScriptedOp>>,
+    /// The purchases dispatched so far.
+    dispatched: RefCell<Vec<ScriptedOp>>,
+    /// The channel to each client. Cleared when the workload ends.
+    senders: RefCell<BTreeMap<u32, mpsc::UnboundedSender<ScriptedOp>>>,
+}
+
+impl SaleDispatcher {
+    /// Creates a dispatcher that takes purchases from `customers` if given, and otherwise from the script.
+    pub(crate) fn new(script: &[ScriptedOp], customers: Option<Rc<dyn InteractiveCustomers>>) -> SaleDispatcher {
+        let planned = if customers.is_some() { VecDeque::new() } else { script.iter().copied().collect() };
+        SaleDispatcher {
+            customers,
+            last_poll: Cell::default(),
+            planned: RefCell::new(planned),
+            dispatched: RefCell::default(),
+            senders: RefCell::default(),
+        }
+    }
+
+    /// Returns the channel on which `client` receives its operations.
+    pub(crate) fn subscribe(&self, client: u32) -> mpsc::UnboundedReceiver<ScriptedOp> {
+        let (sender, receiver) = mpsc::unbounded_channel();
+        self.senders.borrow_mut().insert(client, sender);
+        receiver
+    }
+
+    /// Dispatches the purchases that are due, and returns the next time at which one may be due.
+    pub(crate) fn dispatch_due(&self, now: Duration, quiet_from_ns: u64, sim_state: &SimState) -> Option<Duration> {
+        // This method is called again for the same instant if a process crashes. Poll only on the first call, because
+        // that is when a replay dispatches all purchases of the instant.
+        let is_first = self.last_poll.replace(Some(now)) != Some(now);
+        let customers = self.customers.as_ref().filter(|_| is_first);
+        let purchases = customers.map(|customers| customers.poll_purchases(now, sim_state)).unwrap_or_default();
+        if now.as_nanos() as u64 >= quiet_from_ns {
+            self.senders.borrow_mut().clear();
+            return None;
+        }
+        let at_us = now.as_micros() as u64;
+        for (client, key) in purchases {
+            let id = self.dispatched.borrow().len() as u32 + 1;
+            self.dispatch(ScriptedOp::purchase(id, client, at_us, key));
+        }
+        while let Some(op) = self.next_due(at_us) {
+            self.dispatch(op);
+        }
+        let planned = self.planned.borrow().front().map(|op| Duration::from_micros(op.at_us));
+        if self.customers.is_some() { Some(now + POLL_INTERVAL) } else { planned }
+    }
+
+    /// Notifies the interactive customers if `operation` is one of their purchases.
+    pub(crate) fn on_completed(&self, operation: &Operation) {
+        if let Some(customers) =
+            self.customers.as_ref().filter(|_| self.dispatched.borrow().len() >= operation.id as usize)
+        {
+            customers.on_purchase_completed(operation);
+        }
+    }
+
+    /// Takes the dispatched purchases.
+    pub(crate) fn take_script(&self) -> Vec<ScriptedOp> {
+        self.dispatched.take()
+    }
+
+    fn next_due(&self, now_us: u64) -> Option<ScriptedOp> {
+        let mut planned = self.planned.borrow_mut();
+        if planned.front()?.at_us > now_us {
+            return None;
+        }
+        planned.pop_front()
+    }
+
+    fn dispatch(&self, op: ScriptedOp) {
+        self.dispatched.borrow_mut().push(op);
+        if let Some(sender) = self.senders.borrow().get(&op.client) {
+            // Sending fails only if the client panicked, which ends the run.
+            let _ = sender.send(op);
+        }
+    }
+}

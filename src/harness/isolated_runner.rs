@@ -1,0 +1,377 @@
+//! Executes a single run of a test in its own thread or process.
+//!
+//! When a runtime shuts down, tokio drops its tasks in an order that depends on how many tasks the *process* has ever
+//! spawned. Code that calls `tokio::spawn`, as most libraries do, is therefore deterministic only in a new process. The
+//! test executable starts itself again with `--exact`, and the child writes its result to a file. Code that starts all
+//! tasks with `Host::spawn` can share a process, which is faster.
+
+use super::attempt_log::{self, AttemptLog};
+use super::progress_line::ProgressLine;
+use super::service_adapter::TestInstance;
+use super::test_settings::{HTML_VAR, Isolation, REPLAY_VAR, TestSettings};
+use super::{node_logs, repro_command};
+use crate::host::linux_namespaces::{check_can_mount, mount_namespace_command};
+use crate::host::{data_dir, interpose, lock, output_attribution, panic_capture};
+use crate::report::html::render_html_report;
+use crate::report::recording_file;
+use crate::rng::seed_range::SEED_ENV_VAR;
+use crate::run::{CompletedRun, InconclusiveReason, RunError, RunOptions, Verdict, run_target};
+use crate::scenario::{CoveragePoint, Scenario};
+use crate::shrink::{FailedCheck, PANIC_CHECK, ShrinkOracle, TrialResult, join_check_names};
+use crate::sim::{SimulationError, StepCounter};
+use crate::sweep::worker_process::WorkerProcess;
+use crate::trace::digest::Digest;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+/// The environment variable that gives a child process the path of its [`ChildRequest`]. Files are used because libtest
+/// and the service own the standard streams.
+const CHILD_VAR: &str = "SCHISM_CHILD";
+/// The file extension of the reply to a request.
+const REPLY_EXTENSION: &str = "reply";
+/// The interval at which the watchdog polls a run.
+const WATCHDOG_INTERVAL: Duration = Duration::from_millis(100);
+/// The number of consecutive polls at the same simulator step after which a run is considered hung. A step normally
+/// takes less than a millisecond.
+const MAX_STALLED_POLLS: u32 = 600;
+/// The check name under which a hang is reported.
+pub(super) const HANG_CHECK: &str = "hang";
+
+/// The result of one run.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct RunResult {
+    /// The failed checks, panic or hang, most severe first.
+    pub failed: Vec<FailedCheck>,
+    /// The time at which the failure became certain, in simulated nanoseconds.
+    pub at_ns: Option<u64>,
+    /// The reasons why the run is inconclusive, if nothing failed.
+    pub reasons: Vec<InconclusiveReason>,
+    /// The hit count of each coverage point.
+    pub coverage: BTreeMap<CoveragePoint, u64>,
+    /// Table rows for the operations involved in the first failure and others on the same key.
+    pub table: Vec<String>,
+    /// One line for each operation involved in the first failure that was retried.
+    pub attempts: Vec<String>,
+    /// The encoded trace, if requested.
+    pub trace: Option<Vec<u8>>,
+    /// The simulated duration, in milliseconds.
+    pub simulated_ms: u64,
+    /// The digest, or `None` if the run did not complete.
+    pub digest: Option<Digest>,
+    /// The number of threads that the nodes are known to have started.
+    pub threads: u32,
+    /// The names of the threads that accessed the nodes' data directories.
+    pub file_threads: Vec<String>,
+    /// The run in explicit form as TOML, or `None` if it did not complete.
+    pub explicit: Option<String>,
+    /// The path of the HTML report, if requested.
+    pub html_report: Option<PathBuf>,
+}
+
+impl RunResult {
+    fn from_run(run: CompletedRun, attempts: &AttemptLog, capture: CaptureOptions) -> RunResult {
+        let first_certificate = run.outcome.violations.first().map(|violation| &violation.certificate);
+        let implicated = first_certificate.map_or(&[][..], |certificate| &certificate.operations);
+        let until_ns = first_certificate.and_then(|certificate| certificate.at_ns).unwrap_or(u64::MAX);
+        let partial = RunResult {
+            reasons: if first_certificate.is_some() { Vec::new() } else { run.reasons.clone() },
+            coverage: run.outcome.coverage.clone(),
+            table: attempt_log::format_table(&run.history, attempts, implicated, until_ns),
+            attempts: attempt_log::format_retries(&run.history, attempts, implicated),
+            trace: capture.trace.then(|| recording_file::encode_trace(&run.trace, "")),
+            digest: Some(run.outcome.digest),
+            threads: interpose::spawned_thread_count(),
+            file_threads: data_dir::diagnostics().foreign_threads,
+            ..RunResult::default()
+        };
+        let TrialResult { failed, at_ns, simulated_ms, explicit, .. } = TrialResult::from(run);
+        RunResult { failed, at_ns, simulated_ms, explicit: explicit.map(|explicit| explicit.to_toml()), ..partial }
+    }
+
+    /// Returns the result of a run that did not complete.
+    fn aborted(check: &str, message: String) -> RunResult {
+        RunResult { failed: vec![FailedCheck::new(check, message)], ..RunResult::default() }
+    }
+}
+
+/// The artifacts to capture from a run.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub(super) struct CaptureOptions {
+    /// Whether to return the trace.
+    pub trace: bool,
+    /// Whether to print the output of the nodes. Requires process isolation.
+    pub echo: bool,
+}
+
+/// The input of a run: a seed for the test's scenario, or a scenario in explicit form.
+#[derive(Clone, Copy)]
+pub(super) enum RunInput<'a> {
+    Seed(u64),
+    Explicit(&'a Scenario),
+}
+
+/// A request for a child process to execute a run.
+#[derive(Serialize, Deserialize)]
+struct ChildRequest {
+    seed: u64,
+    /// A scenario in explicit form to run instead of the test's, as TOML.
+    explicit: Option<String>,
+    capture: CaptureOptions,
+    /// The parent of the nodes' data directories, if the process may mount file systems.
+    data_dirs: Option<PathBuf>,
+}
+
+/// A function that creates the system under test for a scenario and a seed.
+pub(super) type InstanceFactory = dyn Fn(&Scenario, u64) -> Result<TestInstance, RunError> + Send + Sync;
+
+/// Executes the individual runs of a test.
+pub(super) struct IsolatedRunner {
+    pub settings: TestSettings,
+    pub scenario: Scenario,
+    pub factory: Box<InstanceFactory>,
+    /// The directory for output files.
+    pub output_dir: PathBuf,
+    /// Whether a node has requested a data directory. If so, runs execute in a namespace that allows mounting.
+    pub needs_mounts: AtomicBool,
+}
+
+impl IsolatedRunner {
+    /// Executes one run.
+    ///
+    /// # Errors
+    /// Returns an error if the run could not be executed. This indicates a problem with the test, not with the service.
+    pub(super) fn run(self: &Arc<Self>, input: RunInput<'_>, capture: CaptureOptions) -> Result<RunResult, String> {
+        let (seed, explicit) = match input {
+            RunInput::Seed(seed) => (seed, None),
+            RunInput::Explicit(scenario) => {
+                (scenario.explicit.as_ref().ok_or("the file does not contain a recorded run")?.seed, Some(scenario))
+            }
+        };
+        if self.settings.isolation == Isolation::Thread {
+            return self.run_on_thread(seed, explicit.cloned(), capture, None);
+        }
+        let data_dirs = self.needs_mounts.load(Ordering::Relaxed).then(|| self.output_dir.join("folders"));
+        let request = ChildRequest { seed, explicit: explicit.map(Scenario::to_toml), capture, data_dirs };
+        match self.run_in_child(&request) {
+            Err(error) if error == data_dir::NEEDS_PROCESS_ISOLATION && request.data_dirs.is_none() => {
+                check_can_mount()
+                    .map_err(|error| format!("host.data_dir() needs to mount a file system, but {error}"))?;
+                self.needs_mounts.store(true, Ordering::Relaxed);
+                self.run(input, capture)
+            }
+            result => result,
+        }
+    }
+
+    /// If this is a child process, executes the requested run and returns `true`.
+    pub(crate) fn run_as_child(self: &Arc<Self>) -> bool {
+        let Some(path) = std::env::var_os(CHILD_VAR).map(PathBuf::from) else { return false };
+        let request = std::fs::read(&path).ok().and_then(|json| serde_json::from_slice(&json).ok());
+        let ChildRequest { seed, explicit, capture, data_dirs } =
+            request.expect("the parent should have written a valid request");
+        if capture.echo {
+            output_attribution::enable_output_tags();
+        }
+        let explicit =
+            explicit.map(|text| Scenario::parse("the recorded run", &text).map_err(|error| error.to_plain_text()));
+        let result = explicit.transpose().and_then(|explicit| self.run_on_thread(seed, explicit, capture, data_dirs));
+        output_attribution::disable_output_tags();
+        let json = serde_json::to_vec(&result).expect("a run result should serialize to JSON");
+        std::fs::write(path.with_extension(REPLY_EXTENSION), json).expect("the request directory should be writable");
+        true
+    }
+
+    fn run_on_thread(
+        self: &Arc<Self>,
+        seed: u64,
+        explicit: Option<Scenario>,
+        capture: CaptureOptions,
+        data_dirs: Option<PathBuf>,
+    ) -> Result<RunResult, String> {
+        // Skip the HTML report for shrink candidates. A file named by the user is never a shrink candidate.
+        let writes_html = std::env::var(HTML_VAR).is_ok_and(|value| value != "0")
+            && (explicit.is_none() || std::env::var_os(REPLAY_VAR).is_some());
+        let (runner, (sender, receiver)) = (Arc::clone(self), std::sync::mpsc::channel());
+        let watched_progress = Arc::<StepCounter>::default();
+        let progress = watched_progress.clone();
+        let job = move || {
+            let _logs = capture.echo.then(node_logs::install_subscriber);
+            let _interpose_guard = interpose::start_interposition(seed);
+            data_dir::init_run(data_dirs);
+            progress.install();
+            let run = || {
+                let scenario = explicit.as_ref().unwrap_or(&runner.scenario);
+                let TestInstance { target, attempts, driver } = (runner.factory)(scenario, seed)?;
+                let options = RunOptions { budget: runner.settings.budget };
+                let run = match driver {
+                    Some(driver) => driver(scenario, &target, seed, &options),
+                    None => run_target(scenario, &target, seed, &options),
+                };
+                run.map(|run| (run, attempts))
+            };
+            // Capture panics silently. They are reported as results, and shrinking can cause hundreds.
+            let run_result = match panic_capture::catch_panic(run) {
+                Ok(Ok((run, attempts))) => {
+                    let html = (writes_html && run.outcome.verdict == Verdict::Violation)
+                        .then(|| runner.write_html_report(&run));
+                    Ok(RunResult { html_report: html.flatten(), ..RunResult::from_run(run, &attempts, capture) })
+                }
+                // A node process that exits or fails is a failure of the service. Any other error is a problem with the
+                // test.
+                Ok(Err(RunError::Simulation(error @ SimulationError::Host(_)))) => {
+                    Ok(RunResult::aborted(PANIC_CHECK, error.to_string()))
+                }
+                Ok(Err(error)) => Err(error.to_string()),
+                Err(panic) => Ok(RunResult::aborted(PANIC_CHECK, format!("a node panicked at {panic}"))),
+            };
+            // The receiver is gone if the watchdog has abandoned the run.
+            let _ = sender.send(data_dir::diagnostics().unavailable_reason.map_or(run_result, Err));
+        };
+        std::thread::Builder::new().name("schism run".into()).spawn(job).map_err(|error| error.to_string())?;
+        wait_with_watchdog(&receiver, &watched_progress, WATCHDOG_INTERVAL).unwrap_or_else(|| {
+            let message = format!(
+                "a node or the test function blocked the simulation for {} s; look for a loop without an await, \
+                 or a lock that is never released",
+                (WATCHDOG_INTERVAL * MAX_STALLED_POLLS).as_secs()
+            );
+            Ok(RunResult::aborted(HANG_CHECK, message))
+        })
+    }
+
+    /// Writes the HTML report for a run. Returns its path, or `None` if writing failed.
+    fn write_html_report(&self, run: &CompletedRun) -> Option<PathBuf> {
+        let path = self.output_dir.join(format!("{}-{}.html", self.settings.location.function, run.outcome.seed));
+        let command = repro_command::repro_command(&self.settings, SEED_ENV_VAR, &run.outcome.seed.to_string());
+        let html = render_html_report(std::slice::from_ref(run), None, &command);
+        recording_file::save_html(&html, &path).is_ok().then_some(path)
+    }
+
+    /// Executes a run in a new process, which has its own hang watchdog.
+    fn run_in_child(&self, request: &ChildRequest) -> Result<RunResult, String> {
+        static COUNT: AtomicU32 = AtomicU32::new(0);
+        // Use a fixed-length name, because a program's initial addresses depend on the size of its environment.
+        let name = format!("{:010}-{:010}.json", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed));
+        let path = self.output_dir.join("children").join(name);
+        let json = serde_json::to_vec(request).map_err(|error| error.to_string())?;
+        let written =
+            std::fs::create_dir_all(self.output_dir.join("children")).and_then(|()| std::fs::write(&path, json));
+        written.map_err(|error| format!("{}: {error}", path.display()))?;
+        let result = self.spawn_and_wait(request, &path);
+        for path in [path.with_extension(REPLY_EXTENSION), path] {
+            // The reply is missing if the child crashed.
+            let _ = std::fs::remove_file(path);
+        }
+        result
+    }
+
+    fn spawn_and_wait(&self, request: &ChildRequest, path: &Path) -> Result<RunResult, String> {
+        let program = std::env::current_exe().map_err(|error| error.to_string())?;
+        let mut command =
+            if request.data_dirs.is_some() { mount_namespace_command(&program) } else { Command::new(program) };
+        command.arg(self.settings.libtest_name()).args(["--exact", "--nocapture", "--include-ignored"]);
+        let (echoes, stderr) = (request.capture.echo, Arc::new(Mutex::new(String::new())));
+        command.env(CHILD_VAR, path).stdin(Stdio::null()).stdout(if echoes { Stdio::piped() } else { Stdio::null() });
+        interpose::disable_aslr_for_children();
+        let captured = echoes.then(|| stderr.clone());
+        let on_stderr = move |line: &str| captured.iter().for_each(|text| lock(text).push_str(line));
+        let mut worker =
+            WorkerProcess::spawn_with_streams(&mut command, on_stderr).map_err(|error| error.to_string())?;
+        let reply = path.with_extension(REPLY_EXTENSION);
+        let stdout = worker.wait(|| reply.exists());
+        let (status, tail) = worker.kill();
+        node_logs::print_tagged(&stdout, &lock(&stderr));
+        match std::fs::read(reply) {
+            Ok(json) => {
+                serde_json::from_slice(&json).map_err(|error| format!("invalid reply from child process: {error}"))?
+            }
+            Err(_) => Ok(RunResult::aborted(PANIC_CHECK, format!("the simulation process crashed ({status}): {tail}"))),
+        }
+    }
+}
+
+/// Waits for a run to complete. Returns `None` if its nodes hang.
+///
+/// The watchdog counts polls at the same step instead of measuring elapsed time, so a slow or suspended machine or a
+/// long check is not mistaken for a hang.
+fn wait_with_watchdog<T>(receiver: &Receiver<T>, progress: &StepCounter, interval: Duration) -> Option<T> {
+    let (mut last, mut stalled_polls) = (None, 0);
+    while stalled_polls < MAX_STALLED_POLLS {
+        match receiver.recv_timeout(interval) {
+            Ok(result) => return Some(result),
+            Err(RecvTimeoutError::Disconnected) => return None,
+            Err(RecvTimeoutError::Timeout) => {}
+        }
+        let step = progress.current_step();
+        stalled_polls = if step.is_some() && step == last { stalled_polls + 1 } else { 0 };
+        last = step;
+    }
+    None
+}
+
+/// The shrink oracle, which runs candidates with the test's runner.
+pub(super) struct HarnessOracle<'a> {
+    pub runner: Arc<IsolatedRunner>,
+    pub progress: &'a ProgressLine,
+}
+
+impl ShrinkOracle for HarnessOracle<'_> {
+    fn run(&self, candidate: &Scenario) -> TrialResult {
+        self.progress.record_shrink_run(&self.runner.settings.libtest_name());
+        let result = self
+            .runner
+            .run(RunInput::Explicit(candidate), CaptureOptions::default())
+            .unwrap_or_else(|error| RunResult::aborted("error", error));
+        let verdict = match (result.failed.is_empty(), result.reasons.is_empty()) {
+            (false, _) => join_check_names(&result.failed),
+            (true, true) => "passes".into(),
+            (true, false) => "inconclusive".into(),
+        };
+        TrialResult {
+            failed: result.failed,
+            verdict,
+            at_ns: result.at_ns,
+            // An aborted run has no simulated duration.
+            simulated_ms: if result.simulated_ms > 0 { result.simulated_ms } else { candidate.timing.duration_ms },
+            explicit: result.explicit.and_then(|text| Scenario::parse("explicit", &text).ok()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn watchdog_fires_only_when_a_step_is_stuck() {
+        let (interval, step_counter) = (Duration::from_micros(10), StepCounter::default());
+        let (sender, receiver) = std::sync::mpsc::channel();
+        std::thread::scope(|scope| {
+            // A slow check is not a hang, because no host is running.
+            scope.spawn(|| {
+                std::thread::sleep(Duration::from_millis(500));
+                sender.send(7).unwrap();
+            });
+            assert_eq!(wait_with_watchdog(&receiver, &step_counter, interval), Some(7));
+            // A node that makes progress is not hung, however slow it is.
+            scope.spawn(|| {
+                for _ in 0..50 {
+                    step_counter.start_step();
+                    std::thread::sleep(Duration::from_millis(5));
+                }
+                sender.send(8).unwrap();
+            });
+            assert_eq!(wait_with_watchdog(&receiver, &step_counter, Duration::from_millis(1)), Some(8));
+        });
+        assert_eq!(
+            wait_with_watchdog(&receiver, &step_counter, interval),
+            None,
+            "a stuck step should be reported as a hang"
+        );
+    }
+}

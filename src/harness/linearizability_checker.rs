@@ -1,0 +1,46 @@
+//! Linearizability checking for models other than the key-value store.
+
+use super::service_traits::WorkloadModel;
+use crate::check::{CheckName, Invocation, ModelVerdict, SearchBudget, check};
+use crate::history::{History, OperationStatus};
+use crate::host::lock;
+use crate::run::{ModelCheckResult, ModelChecker};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+/// The requests and responses of a run, keyed by operation ID.
+pub(super) type CallLog<O> = Arc<Mutex<BTreeMap<u32, CallRecord<O>>>>;
+
+/// A request and its response, if there was one.
+pub(super) struct CallRecord<O: WorkloadModel> {
+    pub op: O::Op,
+    pub ret: Option<O::Ret>,
+}
+
+/// Checks the clients' requests and responses against a model.
+pub(super) struct LinearizabilityChecker<O: WorkloadModel> {
+    pub model: Arc<O>,
+    pub calls: CallLog<O>,
+}
+
+impl<O: WorkloadModel> ModelChecker for LinearizabilityChecker<O> {
+    fn check(&self, history: &History, budget: SearchBudget) -> ModelCheckResult {
+        let call_log = lock(&self.calls);
+        let (mut operations, mut calls) = (Vec::new(), Vec::new());
+        // Operations that definitely failed or were never sent had no effect.
+        for operation in history.operations.iter().filter(|operation| operation.status != OperationStatus::Fail) {
+            let Some(record) = call_log.get(&operation.id) else { continue };
+            let ret = operation.outcome().and_then(|_| record.ret.clone());
+            operations.push(operation);
+            calls.push(Invocation::from_operation(operation, record.op.clone(), ret));
+        }
+        let (linearizable, evidence) = match check(&*self.model, &calls, budget) {
+            ModelVerdict::Valid => (Some(true), Vec::new()),
+            ModelVerdict::Invalid(evidence) => (Some(false), evidence),
+            ModelVerdict::Inconclusive(_) => (None, Vec::new()),
+        };
+        let violations =
+            evidence.into_iter().map(|witness| witness.into_violation(CheckName::Linearizability, &operations));
+        ModelCheckResult { linearizable, violations: violations.collect() }
+    }
+}

@@ -1,0 +1,140 @@
+//! The traits that describe a user's service to the harness: its nodes, its client, and its model.
+
+use crate::check::linearizability::sequential_model::Model;
+use crate::host::Host;
+use crate::kv::{self, RequestId, Response};
+use serde::Serialize;
+use std::fmt::Debug;
+use std::future::Future;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// A service under test, defined by the code that each node runs and the way a client calls it.
+///
+/// Each run creates one instance. The instance outlives node processes, so a node can store its durable state in it.
+/// All other state is lost in a crash.
+pub trait Service: 'static {
+    /// The sequential model that the service should implement.
+    type Model: WorkloadModel;
+
+    /// Returns the model against which the history is checked.
+    fn model(&self) -> Self::Model;
+
+    /// Runs one node until it crashes. Called again after each restart.
+    ///
+    /// The node must listen and connect through `host`, and should start tasks with [`Host::spawn`].
+    fn run_node(self: Arc<Self>, host: Host) -> impl Future<Output = ()> + 'static;
+
+    /// Makes one attempt at an operation from the `client` host, as the service's client library would.
+    ///
+    /// The future is dropped after [`CallRequest::timeout`], in which case the outcome is unknown. The client retries
+    /// after [`CallResult::Refused`]. It retries after [`CallResult::Unknown`] only if [`Service::is_idempotent`]
+    /// returns `true`.
+    fn call(
+        &self,
+        client: &Host,
+        call: CallRequest<'_, <Self::Model as Model>::Op>,
+    ) -> impl Future<Output = CallResult<<Self::Model as Model>::Ret>>;
+
+    /// Returns `true` if a client may retry `op` after an attempt with an unknown outcome.
+    ///
+    /// This is safe if the service deduplicates requests by [`CallRequest::request_id`], or if executing the operation
+    /// twice has the same effect as executing it once. The default is `false`, because unsafe retries make a correct
+    /// service appear faulty.
+    fn is_idempotent(&self, _op: &<Self::Model as Model>::Op) -> bool {
+        false
+    }
+}
+
+/// A sequential model, together with a mapping from scripted operations to its operations.
+///
+/// See [`models`](super::models) for built-in implementations.
+pub trait WorkloadModel: Model<Op: Clone + Debug, Ret: Clone + Debug + Serialize> + 'static {
+    /// Maps a scripted operation to an operation of this model. Must be a pure function.
+    ///
+    /// A script consists of get, put, delete and CAS operations with unique values. For example, a queue could
+    /// interpret `put k1=7` as "enqueue 7 in queue 1". Every run also ends with gets: one per client, and one per key
+    /// and node.
+    fn map_operation(&self, op: &kv::Op) -> Self::Op;
+
+    /// Like [`WorkloadModel::map_operation`], but with access to the client's previous response.
+    ///
+    /// `last` is the client's most recent response for the same scripted key, if any. Use it, for example, to release a
+    /// lock with its token or to send the version that was last read. Called once per operation, before the first
+    /// attempt. The default implementation ignores `last`.
+    fn map_operation_after(&self, op: &kv::Op, _last: Option<&Self::Ret>) -> Self::Op {
+        self.map_operation(op)
+    }
+
+    /// Converts a response to its key-value equivalent, if there is one. A scripted CAS expects the last value that its
+    /// client observed.
+    fn to_kv_response(&self, _ret: &Self::Ret) -> Response {
+        Response::Done
+    }
+
+    /// Whether this is the key-value model, for which faster and more precise checks exist.
+    const IS_KEY_VALUE: bool = false;
+}
+
+/// The parameters of one attempt at an operation.
+#[derive(Debug, Clone, Copy)]
+#[non_exhaustive]
+pub struct CallRequest<'a, Op> {
+    /// The name of the target node, as accepted by [`Host::connect`].
+    pub node: &'a str,
+    /// The operation to perform.
+    pub op: &'a Op,
+    /// The idempotency key, which is the same for all attempts of an operation.
+    pub request_id: RequestId,
+    /// The timeout for this attempt.
+    pub timeout: Duration,
+}
+
+/// The result of one attempt at an operation.
+///
+/// Return `Refused` only if the operation definitely had no effect. Client libraries often confuse this with `Unknown`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum CallResult<Ret> {
+    /// The operation took effect and returned this value (Jepsen's `ok`).
+    Ok(Ret),
+    /// The operation did not and will not take effect (Jepsen's `fail`). The client may retry at another node.
+    Refused {
+        /// The node to try instead, if known.
+        leader_hint: Option<String>,
+    },
+    /// The operation may have taken effect, or may do so later (Jepsen's `info`).
+    Unknown,
+}
+
+impl<Ret> CallResult<Ret> {
+    /// Creates a refusal without a leader hint.
+    pub fn refused() -> CallResult<Ret> {
+        CallResult::Refused { leader_hint: None }
+    }
+}
+
+/// The error returned when a call is refused or its outcome is unknown.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ClientError {
+    /// The operation did not and will not take effect.
+    #[error("request refused{}", .leader_hint.as_ref().map_or(String::new(), |node| format!(" (try {node})")))]
+    Refused {
+        /// The node to try instead, if known.
+        leader_hint: Option<String>,
+    },
+    /// The operation may have taken effect, or may do so later.
+    #[error("the outcome of the request is unknown")]
+    Unknown,
+}
+
+/// A refused connection or an unknown host means that the request was never sent. After any other error, the request
+/// may have arrived.
+impl<Ret> From<io::Error> for CallResult<Ret> {
+    fn from(error: io::Error) -> CallResult<Ret> {
+        match error.kind() {
+            io::ErrorKind::ConnectionRefused | io::ErrorKind::NotFound => CallResult::refused(),
+            _ => CallResult::Unknown,
+        }
+    }
+}

@@ -1,0 +1,47 @@
+//! The reasons for which a test can fail. The `failure_report` module formats them.
+
+use super::isolated_runner::RunResult;
+use crate::run::inconclusive::seed_tally::InconclusiveSeeds;
+use crate::shrink::ShrinkResult;
+use std::path::PathBuf;
+
+/// The reason why a test failed.
+pub(super) enum TestFailure {
+    /// A run failed a check, panicked or hung.
+    Violation(Box<FailingRun>),
+    /// No run failed, but too many were inconclusive.
+    Inconclusive(InconclusiveSeeds),
+    /// The test could not be run, or two runs of the same seed differed.
+    Harness(String),
+}
+
+/// The details of a failing run.
+pub(super) struct FailingRun {
+    pub origin: RunOrigin,
+    /// The result of the run. `table` and `attempts` come from the minimized run, if there is one.
+    pub result: RunResult,
+    /// The minimized run, if shrinking succeeded.
+    pub minimized: Option<MinimizedRun>,
+    /// The path of the saved regression file, if saving was requested.
+    pub saved: Option<Result<PathBuf, String>>,
+}
+
+/// The input that produced a run.
+pub(super) enum RunOrigin {
+    /// A generated run. `count` is the position of the seed among the test's `seeds` seeds, starting at 1.
+    Seed { seed: u64, count: u64, seeds: u64 },
+    /// A saved regression file.
+    Regression(PathBuf),
+    /// A file named by `SCHISM_REPLAY`.
+    Replay(PathBuf),
+}
+
+/// A minimized run and the file that stores it.
+pub(super) struct MinimizedRun {
+    pub file: PathBuf,
+    pub shrunk: ShrinkResult,
+    /// Whether the run was minimized by an earlier invocation of the test.
+    pub is_cached: bool,
+    /// The shrink budget, in simulated seconds.
+    pub budget_s: u64,
+}

@@ -1,0 +1,73 @@
+//! The settings of a test: its location, the arguments of its attribute, and the environment variables that it reads.
+
+use crate::check::linearizability::SearchBudget;
+use crate::run::inconclusive::seed_tally::InconclusivePolicy;
+
+/// The environment variable that names a file to replay instead of running seeds.
+pub(super) const REPLAY_VAR: &str = "SCHISM_REPLAY";
+/// The environment variable that enables the HTML report for a failing run.
+pub(super) const HTML_VAR: &str = "SCHISM_HTML";
+/// The environment variable that saves a failing run as a regression test.
+pub(super) const SAVE_VAR: &str = "SCHISM_SAVE";
+/// The environment variable that sets the number of concurrent runs.
+pub(super) const JOBS_VAR: &str = "SCHISM_JOBS";
+/// The environment variable that sets the shrink budget, in simulated seconds. A value of 0 disables shrinking.
+pub(super) const SHRINK_VAR: &str = "SCHISM_SHRINK";
+
+/// The source location of a test function, as captured by `#[schism::test]`.
+#[derive(Debug, Clone)]
+pub struct TestLocation {
+    /// The module path, including the crate name (`module_path!()`).
+    pub module: &'static str,
+    /// The name of the test function.
+    pub function: &'static str,
+    /// The package name (`CARGO_PKG_NAME`).
+    pub package: &'static str,
+    /// The package root (`CARGO_MANIFEST_DIR`).
+    pub manifest_dir: &'static str,
+    /// The source file (`file!()`).
+    pub file: &'static str,
+}
+
+/// The mechanism that isolates the runs of a test from each other.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[non_exhaustive]
+pub enum Isolation {
+    /// Each run has its own process. Required for code that calls `tokio::spawn` or keeps state in statics.
+    #[default]
+    Process,
+    /// Each run has its own thread in the test process. Requires all tasks to be started with `Host::spawn`.
+    Thread,
+}
+
+/// The settings specified by the test attribute.
+#[derive(Debug, Clone)]
+pub(super) struct TestSettings {
+    pub location: TestLocation,
+    /// The name of a built-in scenario, or a path relative to the package root. If empty, the test uses a single site.
+    pub scenario: &'static str,
+    /// The number of nodes if there is no scenario.
+    pub nodes: u16,
+    /// Whether the test function drives the run itself.
+    pub is_scripted: bool,
+    /// The number of seeds to run, unless overridden by the environment.
+    pub seeds: u64,
+    pub isolation: Isolation,
+    pub inconclusive: InconclusivePolicy,
+    /// The budget for checking one key in one run.
+    pub budget: SearchBudget,
+    /// Overrides for the scenario's nemesis, as the contents of an inline TOML table. May be empty.
+    pub nemesis: &'static str,
+}
+
+impl TestSettings {
+    /// Returns the fully qualified test name, as stored in regression files.
+    pub(crate) fn qualified_name(&self) -> String {
+        format!("{}::{}", self.location.module, self.location.function)
+    }
+
+    /// Returns the test name as used by libtest, without the crate name.
+    pub(crate) fn libtest_name(&self) -> String {
+        self.qualified_name().split_once("::").expect("a module path should start with the crate name").1.to_owned()
+    }
+}

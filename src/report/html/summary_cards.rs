@@ -1,0 +1,193 @@
+//! The summary at the top of an HTML report: the scenario, the result for each system, and the command to reproduce it.
+//! It is static HTML, so it is readable without JavaScript.
+
+use crate::check::Violation;
+use crate::report::violation_text::format_certificates;
+use crate::run::compare::unmet_expectations;
+use crate::run::{CompletedRun, RunOutcome, SystemComparison, Verdict};
+use schism_viewer::html_page::escape_html;
+use schism_viewer::terminal_style::{format_seconds, pluralize};
+use std::cmp::Reverse;
+
+/// Renders the header and one card per run.
+pub(crate) fn render_summary(runs: &[CompletedRun], comparison: Option<&SystemComparison>, command: &str) -> String {
+    let Some(first) = runs.first() else { return String::new() };
+    let (scenario, outcome) = (&first.scenario, &first.outcome);
+    let cards: String = runs.iter().map(render_card).collect();
+    let paragraphs: String =
+        scenario.description.trim().split("\n\n").map(|text| format!("<p>{}</p>", escape_html(text))).collect();
+    let description = if paragraphs.is_empty() {
+        String::new()
+    } else {
+        format!("<details class=\"story\"><summary>Description</summary>{paragraphs}</details>")
+    };
+    let compared = runs.iter().filter(|run| comparison.is_some() && has_expectation(run));
+    let notes: String = compared
+        .flat_map(|run| unmet_expectations(&run.scenario, &run.outcome))
+        .map(|reason| format!("<p class=\"note\">{}</p>", escape_html(&format!("Not as expected: {reason}"))))
+        .collect();
+    format!(
+        "<header><p class=\"where\"><b>{}</b> <span>seed {}</span> \
+         <span>schedule <code title=\"{schedule}\">{}</code></span></p><h1>{}</h1>{description}\
+         <p class=\"again\"><span>Reproduce</span> <code id=\"command\">{}</code> \
+         <button type=\"button\" id=\"copy\">Copy</button></p></header>{notes}\
+         <div class=\"cards\">{cards}</div>",
+        escape_html(&outcome.scenario),
+        outcome.seed,
+        &outcome.schedule_digest.to_string()[..12],
+        escape_html(if scenario.title.is_empty() { &outcome.scenario } else { &scenario.title }),
+        escape_html(command),
+        schedule = outcome.schedule_digest,
+    )
+}
+
+fn render_card(run: &CompletedRun) -> String {
+    let outcome = &run.outcome;
+    let verdict = outcome.verdict.name();
+    let mark = match outcome.verdict {
+        Verdict::Pass => "\u{2713}",
+        Verdict::Violation => "\u{2717}",
+        Verdict::Inconclusive => "?",
+    };
+    let expected = match outcome.verdict {
+        Verdict::Inconclusive => "",
+        _ if !has_expectation(run) => "",
+        _ if unmet_expectations(&run.scenario, outcome).is_empty() => ", as expected",
+        _ => ", not as expected",
+    };
+    let because = run.scenario.expect.get(&outcome.system).map_or("", |expectation| expectation.because.as_str());
+    let because = if because.is_empty() { String::new() } else { format!("<p>{}</p>", escape_html(because)) };
+    let witness = most_specific_violation(outcome).map_or_else(String::new, |violation| {
+        format!(
+            "<blockquote><b>Witness ({}).</b> {}.</blockquote>",
+            violation.check.name().replace('_', " "),
+            escape_html(run.scenario.names.substitute(&violation.certificate.explanation).trim_end_matches('.'))
+        )
+    });
+    format!(
+        "<section class=\"card {verdict}\" data-system=\"{system}\" data-verdict=\"{verdict}\"><h2>{system} \
+         <span class=\"badge\">{mark} {verdict}{expected}</span> \
+         <span class=\"digest\">digest <code title=\"{digest}\">{short}</code></span></h2>\
+         <p class=\"sentence\">{explanation}</p>{because}{witness}{more}</section>",
+        system = escape_html(&outcome.system),
+        explanation = escape_html(&summarize(outcome)),
+        more = render_other_certificates(run),
+        digest = outcome.digest,
+        short = &outcome.digest.to_string()[..12],
+    )
+}
+
+/// Returns `true` if the scenario has an expectation for the run's system. Without one, no result is unexpected.
+fn has_expectation(run: &CompletedRun) -> bool {
+    run.scenario.expect.contains_key(&run.outcome.system)
+}
+
+/// Returns the most specific violation.
+fn most_specific_violation(outcome: &RunOutcome) -> Option<&Violation> {
+    outcome.violations.iter().min_by_key(|violation| (!violation.check.is_safety(), Reverse(violation.check)))
+}
+
+/// Renders all certificates except the first, which the card already shows.
+fn render_other_certificates(run: &CompletedRun) -> String {
+    let all = format_certificates(&run.outcome, usize::MAX, usize::MAX);
+    if all.len() < 2 {
+        return String::new();
+    }
+    let items: String =
+        all[1..].iter().map(|text| format!("<li>{}</li>", escape_html(&run.scenario.names.substitute(text)))).collect();
+    format!(
+        "<details><summary>{}</summary><ol class=\"certificates\">{items}</ol></details>",
+        pluralize(all.len() as u64 - 1, "more certificate")
+    )
+}
+
+/// Summarizes the result of a run in one sentence.
+fn summarize(outcome: &RunOutcome) -> String {
+    let all = outcome.operation_counts("run");
+    let operations = all.offered;
+    let worst_site = outcome
+        .availability
+        .iter()
+        .filter(|availability| {
+            availability.during == "settled" && availability.served.served_in_time < availability.served.offered
+        })
+        .min_by_key(|availability| availability.served.served_in_time * 1000 / availability.served.offered)
+        .map_or_else(String::new, |availability| {
+            let (in_time, offered) = (availability.served.served_in_time, availability.served.offered);
+            let [from, until] = [availability.from_ms, availability.until_ms].map(|ms| format_seconds(ms * 1_000_000));
+            format!(
+                "; {} completed {in_time} of {offered} during the faults, from {from} to {until}",
+                availability.site
+            )
+        });
+    match outcome.verdict {
+        Verdict::Pass => {
+            format!("No violations: {} of {operations} operations completed in time{worst_site}.", all.served_in_time)
+        }
+        Verdict::Inconclusive => format!("Inconclusive: {}.", outcome.inconclusive.join("; ")),
+        Verdict::Violation if outcome.conflicting_acks + outcome.lost_acked_writes > 0 => {
+            let (conflicting, lost) = (outcome.conflicting_acks, outcome.lost_acked_writes);
+            let conflicting = (conflicting > 0).then(|| format!("{conflicting} conflict with each other"));
+            let lost = (lost > 0).then(|| format!("{lost} were for lost writes"));
+            let problems: Vec<String> = conflicting.into_iter().chain(lost).collect();
+            format!("Safety violated: of {} acknowledgements, {}.", outcome.acked, problems.join(", and "))
+        }
+        Verdict::Violation => {
+            let checks: Vec<String> = outcome.failed_checks().iter().map(|name| name.replace('_', " ")).collect();
+            format!(
+                "Checks failed: {} of {operations} operations completed in time{worst_site}; violated: {}.",
+                all.served_in_time,
+                checks.join(", ")
+            )
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::report::test_fixtures;
+    use crate::run::compare::compare_runs;
+    use crate::scenario::{ExpectedSafety, Scenario};
+
+    #[test]
+    fn card_shows_verdict_witness_and_digest() {
+        let run = test_fixtures::run(&test_fixtures::scenario(), "dual-primary", 7);
+        let text = render_summary(std::slice::from_ref(&run), None, "schism run split-brain --seed 7");
+        for part in [
+            "data-verdict=\"violation\"",
+            "violation, as expected",
+            "<b>Witness (split brain).</b> client 0 put k0=1264",
+            "2 conflict with each other, and 31 were for lost writes",
+            "schism run split-brain --seed 7",
+            &run.outcome.digest.to_string(),
+        ] {
+            assert!(text.contains(part), "{part} in {text}");
+        }
+    }
+
+    /// A scenario without expectations, such as an edited one, has no unexpected verdicts.
+    #[test]
+    fn no_verdict_is_unexpected_without_an_expectation() {
+        let mut scenario = test_fixtures::scenario();
+        let render = |scenario: &Scenario| {
+            let runs = vec![test_fixtures::run(scenario, "dual-primary", 7)];
+            render_summary(&runs, Some(&compare_runs(scenario, runs.clone())), "schism compare split-brain --seed 7")
+        };
+        scenario.expect.get_mut("dual-primary").unwrap().safety = ExpectedSafety::Holds;
+        let text = render(&scenario);
+        assert!(text.contains("violation, not as expected</span>"), "{text}");
+        assert!(text.contains("Not as expected: dual-primary was expected to be safe"), "{text}");
+        scenario.expect.clear();
+        let text = render(&scenario);
+        assert!(text.contains("violation</span>") && !text.contains("as expected"), "{text}");
+    }
+
+    #[test]
+    fn pass_summary_names_least_available_site() {
+        let run = test_fixtures::run(&test_fixtures::scenario(), "raft", 7);
+        let text = summarize(&run.outcome);
+        assert!(text.starts_with("No violations: 786 of 1000") && text.contains("east completed 0 of"), "{text}");
+        assert!(text.contains(" during the faults, from 11.600 s to 20.000 s"), "{text}");
+    }
+}

@@ -1,0 +1,57 @@
+//! Descriptions of violations and differences between systems, shared by the text and HTML reports.
+
+use crate::kv;
+use crate::run::compare::{CompletionStatus, ObservedResult};
+use crate::run::{OperationDifference, RunOutcome};
+use schism_viewer::terminal_style::format_seconds;
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+/// The number of certificates per check that reports show by default.
+pub const MAX_CERTIFICATES_SHOWN: usize = 3;
+
+/// Formats up to `max_per_check` certificates for each of up to `max_checks` checks, noting how many were omitted.
+///
+/// The most specific check comes first. For example, split-brain precedes the linearizability violation that it
+/// implies.
+pub fn format_certificates(outcome: &RunOutcome, max_per_check: usize, max_checks: usize) -> Vec<String> {
+    let mut by_check: BTreeMap<_, Vec<&str>> = BTreeMap::new();
+    for violation in &outcome.violations {
+        let key = (!violation.check.is_safety(), Reverse(violation.check));
+        by_check.entry(key).or_default().push(&violation.certificate.explanation);
+    }
+    let mut texts = Vec::new();
+    for ((_, Reverse(check)), messages) in by_check.into_iter().take(max_checks) {
+        texts.extend(messages.iter().take(max_per_check).map(|message| format!("{}: {message}", check.name())));
+        if messages.len() > max_per_check && max_per_check > 1 {
+            texts.push(format!("{}: and {} more", check.name(), messages.len() - max_per_check));
+        }
+    }
+    texts
+}
+
+/// Describes how systems handled an operation differently, for example `#267 of client 3, put k0=12 at 9.480 s: raft
+/// failed, dual-primary done at n4`.
+///
+/// The operation is shown only once if it is the same for all systems.
+pub fn describe_difference(difference: &OperationDifference) -> String {
+    let ops: Vec<String> = difference.results.iter().map(|observed| observed.op.to_string()).collect();
+    let same = ops.iter().all(|op| *op == ops[0]);
+    let request = if same { format!(", {}", ops[0]) } else { String::new() };
+    let results: Vec<String> = difference.results.iter().map(|observed| describe_result(observed, !same)).collect();
+    let (id, client, at) = (difference.operation, difference.client, format_seconds(difference.planned_ns));
+    format!("#{id} of client {client}{request} at {at}: {}", results.join(", "))
+}
+
+fn describe_result(observed: &ObservedResult, with_op: bool) -> String {
+    let request = if with_op { format!(" {}", observed.op) } else { String::new() };
+    let by = observed.by.as_ref().map_or(String::new(), |by| format!(" at {by}"));
+    let result = match (observed.status, observed.outcome) {
+        (CompletionStatus::Ok, Some(outcome @ kv::Response::Value(_))) => format!("read {outcome}{by}"),
+        (CompletionStatus::Ok, Some(outcome)) => format!("{outcome}{by}"),
+        (CompletionStatus::Ok, None) => format!("ok{by}"),
+        (CompletionStatus::Fail, _) => "failed".into(),
+        (CompletionStatus::Info, _) => "unknown".into(),
+    };
+    format!("{}{request} {result}", observed.system)
+}

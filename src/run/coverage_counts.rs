@@ -1,0 +1,176 @@
+//! Counts coverage points from the trace, the history and the active faults.
+//!
+//! If a system does not report roles, the last node to acknowledge a write is treated as the leader.
+
+use super::client_coverage::ClientCoverage;
+use crate::fault::active_faults::ActiveFaults;
+use crate::fault::schedule::FaultKind;
+use crate::history::History;
+use crate::scenario::CoveragePoint;
+use crate::sim::SimulationSpec;
+use crate::trace::{Event, EventKind, HostId, HostSet, MessageKind, Role, Trace};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Returns the hit count of every coverage point, including those with no hits.
+pub(crate) fn count_coverage_points(
+    spec: &SimulationSpec,
+    trace: &Trace,
+    history: &History,
+) -> BTreeMap<CoveragePoint, u64> {
+    let mut tracker = CoverageTracker {
+        world: spec,
+        active: spec.initial_fault_state().expect("the schedule was validated before the run"),
+        nodes: vec![NodeState::default(); trace.nodes + 1],
+        candidates: BTreeMap::new(),
+        counts: CoveragePoint::ALL.iter().map(|point| (*point, 0)).collect(),
+    };
+    let has_roles = trace.events.iter().any(|event| matches!(event.kind, EventKind::Role { .. }));
+    let mut client_coverage = ClientCoverage::new(trace.nodes, history);
+    for event in &trace.events {
+        client_coverage.observe(event);
+        if !has_roles {
+            let leader = client_coverage.leader();
+            (1u16..).zip(&mut tracker.nodes[1..]).for_each(|(id, node)| node.is_leader = leader == Some(HostId(id)));
+        }
+        tracker.observe(event);
+    }
+    tracker.counts.extend(client_coverage.into_counts());
+    tracker.counts
+}
+
+#[derive(Clone, Default)]
+struct NodeState {
+    is_leader: bool,
+    /// The last log index.
+    last_index: u64,
+    commit_index: u64,
+    is_receiving_snapshot: bool,
+    /// The latest configuration in the node's log.
+    members: Option<(HostSet, HostSet)>,
+}
+
+struct CoverageTracker<'a> {
+    world: &'a SimulationSpec,
+    active: ActiveFaults,
+    nodes: Vec<NodeState>,
+    candidates: BTreeMap<u64, BTreeSet<HostId>>,
+    counts: BTreeMap<CoveragePoint, u64>,
+}
+
+impl CoverageTracker<'_> {
+    fn hit(&mut self, point: CoveragePoint) {
+        *self.counts.entry(point).or_default() += 1;
+    }
+
+    fn hit_if(&mut self, occurred: bool, point: CoveragePoint) {
+        if occurred {
+            self.hit(point);
+        }
+    }
+
+    fn node_ids(&self) -> impl Iterator<Item = HostId> + use<> {
+        (1..self.nodes.len() as u16).map(HostId)
+    }
+
+    fn has_partition(&self) -> bool {
+        self.active.active_indices().any(|fault| self.world.schedule.faults[fault as usize].kind.is_partition())
+    }
+
+    fn is_joint(&self) -> bool {
+        self.nodes.iter().any(|node| node.members.is_some_and(|(_, joint)| !joint.is_empty()))
+    }
+
+    /// Returns `true` if `host` is partitioned from a majority in at least one direction.
+    fn is_partitioned_from_majority(&self, host: HostId) -> bool {
+        let others = self.node_ids().filter(|other| *other != host);
+        let unreachable = others
+            .filter(|other| {
+                self.active.link_state(host, *other).partitioned || self.active.link_state(*other, host).partitioned
+            })
+            .count();
+        2 * unreachable > self.nodes.len() - 1
+    }
+
+    fn observe(&mut self, event: &Event) {
+        match event.kind {
+            EventKind::FaultStart { fault, resolved } => {
+                self.active.start(fault, resolved);
+                self.on_fault_started(fault);
+            }
+            EventKind::FaultEnd { fault } => self.active.end(fault),
+            _ if self.nodes.get(event.host.index()).is_some() && event.host != HostId::WORLD => {
+                self.observe_node(event)
+            }
+            _ => {}
+        }
+    }
+
+    fn on_fault_started(&mut self, fault: u32) {
+        let kind = &self.world.schedule.faults[fault as usize].kind;
+        if kind.is_partition() {
+            let mid_commit = |host: &HostId| {
+                let node = &self.nodes[host.index()];
+                node.is_leader && node.last_index > node.commit_index && self.is_partitioned_from_majority(*host)
+            };
+            let occurred = self.node_ids().any(|host| mid_commit(&host));
+            self.hit_if(occurred, CoveragePoint::LeaderPartitionedMidCommit);
+            self.hit_if(self.is_joint(), CoveragePoint::JointConfigDuringPartition);
+        }
+        if matches!(kind, FaultKind::Clock { .. }) {
+            let is_skewed = |host: HostId| self.active.clock_state(host) != Default::default();
+            let occurred = self.node_ids().any(|host| self.nodes[host.index()].is_leader && is_skewed(host));
+            self.hit_if(occurred, CoveragePoint::ClockWrongOnLeader);
+        }
+    }
+
+    fn observe_node(&mut self, event: &Event) {
+        let index = event.host.index();
+        match event.kind {
+            EventKind::Role { role, term, .. } => {
+                if role == Role::Candidate {
+                    let candidates = self.candidates.entry(term).or_default();
+                    let is_second = candidates.insert(event.host) && candidates.len() == 2;
+                    self.hit_if(is_second, CoveragePoint::SplitVote);
+                }
+                if role == Role::Leader && !self.nodes[index].is_leader {
+                    let other = self.nodes.iter().any(|node| node.is_leader);
+                    self.hit_if(other, CoveragePoint::TwoLeadersAtOnce);
+                    let receiving = self.nodes.iter().any(|node| node.is_receiving_snapshot);
+                    self.hit_if(receiving, CoveragePoint::ElectionDuringSnapshotInstall);
+                }
+                self.nodes[index].is_leader = role == Role::Leader;
+            }
+            EventKind::Append { at: position, .. } => self.nodes[index].last_index = position.index,
+            EventKind::Commit { upto } => self.nodes[index].commit_index = upto.index,
+            EventKind::Truncate { from } => {
+                self.nodes[index].last_index = from.saturating_sub(1);
+                self.hit(CoveragePoint::EntriesTruncated);
+            }
+            EventKind::Deliver { class: MessageKind::InstallSnapshot, .. } => {
+                self.nodes[index].is_receiving_snapshot = true
+            }
+            EventKind::SnapshotInstalled { .. } => {
+                self.nodes[index].is_receiving_snapshot = false;
+                self.hit(CoveragePoint::SnapshotInstalled);
+                let newest = self.nodes.iter().filter(|node| node.is_leader).find_map(|node| node.members);
+                let is_learner = newest.is_some_and(|(voters, joint)| !voters.union(joint).contains(event.host));
+                self.hit_if(is_learner, CoveragePoint::LearnerBySnapshot);
+            }
+            EventKind::PowerOff { lost } => self.hit_if(lost > 0, CoveragePoint::PowerLostBeforeSync),
+            EventKind::Crash => {
+                self.hit_if(self.nodes[index].is_leader, CoveragePoint::LeaderCrashed);
+                // If no active fault crashed the node, it stopped on its own.
+                self.hit_if(!self.active.process_state(event.host).is_down(), CoveragePoint::NodeStopped);
+                (self.nodes[index].is_leader, self.nodes[index].is_receiving_snapshot) = (false, false);
+            }
+            EventKind::Pause => self.hit_if(self.nodes[index].is_leader, CoveragePoint::LeaderPaused),
+            EventKind::Members { voters, joint, .. } => {
+                let before = self.nodes[index].members.replace((voters, joint));
+                let changed = before.is_some_and(|before| before != (voters, joint));
+                self.hit_if(changed && self.nodes[index].is_leader, CoveragePoint::MembersChanged);
+                self.hit_if(!joint.is_empty() && self.has_partition(), CoveragePoint::JointConfigDuringPartition);
+            }
+            _ => {}
+        }
+    }
+}

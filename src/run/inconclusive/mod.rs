@@ -1,0 +1,86 @@
+//! Determines whether a run is inconclusive. If a run exercised too little, passing checks are meaningless.
+//!
+//! * `reason`: the kinds of reason.
+//! * `too_few_acks`: too few operations were acknowledged.
+//! * [`ineffective_faults`]: faults that cannot affect this system.
+//! * `unfired_faults`: faults that started but had no effect.
+//! * `unexercised_faults`: faults that no client operation could expose.
+//! * `seed_tally`: aggregates reasons across the seeds of a test.
+
+pub mod ineffective_faults;
+mod reason;
+pub(crate) mod seed_tally;
+mod too_few_acks;
+mod unexercised_faults;
+mod unfired_faults;
+
+pub use reason::{InconclusiveReason, UnmetRequirement};
+
+use super::plan::RunPlan;
+use super::target_and_checker::RunTarget;
+use crate::history::History;
+use crate::scenario::{CoveragePoint, Scenario};
+use crate::sim::SimOutput;
+use std::collections::BTreeMap;
+
+const BUDGET_EXHAUSTED_MESSAGE: &str = "not checked: the linearizability search exhausted its budget of steps or memory; raise check_steps or \
+ check_memory_mb, or reduce the number of operations per key";
+
+/// The inputs and outputs of a completed simulation, as needed by the checks.
+pub(super) struct CheckInput<'a> {
+    pub scenario: &'a Scenario,
+    pub target: &'a RunTarget,
+    pub plan: &'a RunPlan,
+    pub output: &'a SimOutput,
+    pub history: &'a History,
+}
+
+/// Returns the requirements that a run did not meet. `is_checked` is false if the checker ran out of budget.
+pub(super) fn find_reasons(
+    input: &CheckInput<'_>,
+    is_checked: bool,
+    coverage: &BTreeMap<CoveragePoint, u64>,
+) -> Vec<InconclusiveReason> {
+    let CheckInput { scenario, target, plan, output, history } = *input;
+    let mut reasons = Vec::from_iter(
+        (!is_checked)
+            .then(|| InconclusiveReason::new(UnmetRequirement::CheckerBudget, BUDGET_EXHAUSTED_MESSAGE.into())),
+    );
+    // A recorded violation is replayed only to see whether it recurs. If minimized, it may have just one or two
+    // operations.
+    let is_replay = scenario.explicit.as_ref().is_some_and(|explicit| explicit.verdict.verdict == "violation");
+    let script = if is_replay { &[][..] } else { &plan.load.script };
+    let params = too_few_acks::AckRequirements {
+        planned: script.len(),
+        last_planned: script.last().map_or(u32::MAX, |op| op.id),
+        last_fault_end_ns: plan.spec.timeline().last_end_ns().unwrap_or(0),
+        // In a user's service, a single node may handle every request.
+        needs_two_leaders: scenario.nemesis.is_some() && !target.cluster.needs_runtime_per_host(),
+    };
+    reasons.extend(too_few_acks::check(history, &params));
+
+    let reported = output
+        .ineffective
+        .iter()
+        .map(|fault| InconclusiveReason::from_fault(UnmetRequirement::FaultEffective, fault.clone()));
+    let faults = reported.chain(ineffective_faults::check(&plan.spec, &output.trace));
+    let capabilities = target.cluster.capabilities();
+    reasons
+        .extend(faults.filter(|reason| !ineffective_faults::is_excused(reason, scenario, plan.faults(), capabilities)));
+    if !is_replay {
+        let not_fired = unfired_faults::find(&plan.spec, output);
+        reasons.extend(unexercised_faults::check(scenario, plan, history, target.checker.is_none(), &not_fired));
+    }
+
+    for point in scenario.coverage.iter().filter(|point| coverage[*point] == 0) {
+        let message = format!("required coverage point {} was not hit", point.name());
+        reasons.push(InconclusiveReason::new(UnmetRequirement::Coverage(*point), message));
+    }
+    reasons.extend(
+        target
+            .cluster
+            .find_nondeterminism()
+            .map(|message| InconclusiveReason::new(UnmetRequirement::Determinism, message)),
+    );
+    reasons
+}

@@ -1,0 +1,64 @@
+//! The reasons for which a run is inconclusive.
+
+use crate::fault::schedule::IneffectiveFault;
+use crate::scenario::CoveragePoint;
+use serde::{Deserialize, Serialize};
+
+/// A reason why a run is inconclusive.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct InconclusiveReason {
+    /// The requirement that the run did not meet.
+    pub requirement: UnmetRequirement,
+    /// A one-sentence explanation.
+    pub message: String,
+    /// The name of the fault kind that the reason concerns, if any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fault_kind: Option<String>,
+}
+
+impl InconclusiveReason {
+    /// Creates a reason that is not about a fault.
+    pub fn new(requirement: UnmetRequirement, message: String) -> InconclusiveReason {
+        InconclusiveReason { requirement, message, fault_kind: None }
+    }
+
+    pub(super) fn from_fault(
+        requirement: UnmetRequirement,
+        IneffectiveFault { reason, kind }: IneffectiveFault,
+    ) -> InconclusiveReason {
+        InconclusiveReason { requirement, message: reason, fault_kind: Some(kind) }
+    }
+}
+
+/// A requirement for a conclusive run that was not met.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum UnmetRequirement {
+    /// The checker ran out of budget.
+    CheckerBudget,
+    /// Too few operations were acknowledged, either overall or on some key after the last fault.
+    Acknowledgements,
+    /// Only one leader acknowledged operations, so failover was not tested.
+    SecondLeader,
+    /// A required coverage point was not hit.
+    Coverage(CoveragePoint),
+    /// A fault targets a role that no node ever reported.
+    RoleReported,
+    /// A fault cannot affect this system.
+    FaultEffective,
+    /// A fault did not fire, was too short to be detected, or could not have been exposed by any client operation.
+    FaultExercised,
+    /// A node responded differently to the same events, so it is not deterministic.
+    Determinism,
+}
+
+impl UnmetRequirement {
+    /// Returns `true` if a run can miss this requirement by chance, so that another seed may meet it.
+    pub(super) fn depends_on_seed(self) -> bool {
+        matches!(
+            self,
+            UnmetRequirement::SecondLeader | UnmetRequirement::Coverage(_) | UnmetRequirement::FaultExercised
+        )
+    }
+}

@@ -1,0 +1,143 @@
+//! Requires that enough operations were acknowledged.
+
+use super::reason::{InconclusiveReason, UnmetRequirement};
+use crate::history::{History, Operation};
+use crate::kv::Key;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The inverse of the minimum fraction of scheduled operations that must be acknowledged. The fraction is low because
+/// long faults block clients, so many operations may never be sent.
+const MIN_ACKED_ONE_IN: usize = 10;
+
+/// The requirements for a run to be conclusive.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct AckRequirements {
+    /// The number of scheduled operations.
+    pub planned: usize,
+    /// The ID of the last scheduled operation. The liveness probes have larger IDs and are not counted.
+    pub last_planned: u32,
+    /// The end time of the last fault in nanoseconds, or 0 if there are no faults.
+    pub last_fault_end_ns: u64,
+    /// Whether at least two leaders must have acknowledged operations. One node in two terms counts as two.
+    pub needs_two_leaders: bool,
+}
+
+/// Returns a reason for each requirement that the run did not meet.
+pub(super) fn check(history: &History, params: &AckRequirements) -> Vec<InconclusiveReason> {
+    let mut reasons = Vec::new();
+    let acked = history.operations.iter().filter(|operation| operation.outcome().is_some());
+    let planned = |operation: &&Operation| operation.id <= params.last_planned;
+    let sent = history.operations.iter().filter(planned).count();
+    let acked_count = acked.clone().filter(planned).count();
+    // Compare the time spent on acknowledged and unacknowledged operations. A backlog caused only by a high load is
+    // acceptable.
+    let waited_ns = |is_acknowledged: bool| {
+        let scheduled = history.operations.iter().filter(planned);
+        let matching = scheduled.filter(|operation| operation.outcome().is_some() == is_acknowledged);
+        matching.fold(0u64, |sum, operation| sum.saturating_add(operation.end_ns - operation.start_ns))
+    };
+    if sent == 0 || acked_count * 2 < sent {
+        let message = format!("only {acked_count} of {sent} operations were acknowledged, less than half");
+        reasons.push(InconclusiveReason::new(UnmetRequirement::Acknowledgements, message));
+    } else if acked_count * MIN_ACKED_ONE_IN < params.planned && waited_ns(false) >= waited_ns(true) {
+        let message = format!(
+            "only {acked_count} of {} planned operations were acknowledged, less than one in {MIN_ACKED_ONE_IN}; most \
+             were never sent because their clients were blocked on earlier operations",
+            params.planned
+        );
+        reasons.push(InconclusiveReason::new(UnmetRequirement::Acknowledgements, message));
+    }
+    if params.needs_two_leaders {
+        let leaders: BTreeSet<_> = acked.clone().filter_map(|operation| operation.acknowledger()).collect();
+        if leaders.len() < 2 {
+            let message = format!("at least two leaders must acknowledge operations, found {}", leaders.len());
+            reasons.push(InconclusiveReason::new(UnmetRequirement::SecondLeader, message));
+        }
+    }
+    let mut served_after: BTreeMap<Key, bool> = BTreeMap::new();
+    for operation in &history.operations {
+        let after = operation.outcome().is_some() && operation.start_ns >= params.last_fault_end_ns;
+        *served_after.entry(operation.key()).or_default() |= after;
+    }
+    if let Some((key, _)) = served_after.iter().find(|(_, served)| !**served) {
+        let count = served_after.values().filter(|served| !**served).count();
+        let message = format!("no operation on {key} was acknowledged after the last fault ({count} such keys)");
+        reasons.push(InconclusiveReason::new(UnmetRequirement::Acknowledgements, message));
+    }
+    reasons
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::history::{Acknowledger, OperationStatus};
+    use crate::kv::{Op, RequestId, Response};
+    use crate::trace::HostId;
+
+    fn get(key: u32, start_ns: u64, by: Option<(u16, u64)>) -> Operation {
+        let ok = |(node, term)| OperationStatus::Ok {
+            outcome: Response::Value(None),
+            by: Some(Acknowledger { node: HostId(node), term }),
+        };
+        Operation {
+            id: 0,
+            client: 0,
+            request_id: RequestId { session: 0, sequence: 0 },
+            op: Op::Get { key: Key(key) },
+            planned_ns: start_ns,
+            start_ns,
+            end_ns: start_ns + 1,
+            status: by.map_or(OperationStatus::Fail, ok),
+            attempts: 1,
+        }
+    }
+
+    fn reasons(operations: &[Operation]) -> usize {
+        let params = AckRequirements {
+            planned: operations.len(),
+            last_planned: 0,
+            last_fault_end_ns: 100,
+            needs_two_leaders: true,
+        };
+        check(&History { operations: operations.to_vec() }, &params).len()
+    }
+
+    #[test]
+    fn run_is_conclusive_only_with_enough_acknowledgements() {
+        let (a, b) = (Some((1, 1)), Some((2, 2)));
+        assert_eq!(reasons(&[get(1, 0, a), get(1, 100, b), get(1, 101, None), get(1, 102, None)]), 0);
+        assert_eq!(reasons(&[get(1, 0, a), get(1, 100, Some((1, 3)))]), 0, "one node in two terms");
+        assert_eq!(
+            reasons(&[get(1, 0, a), get(1, 100, b), get(1, 0, None), get(1, 0, None), get(1, 0, None)]),
+            1,
+            "fewer than half were acknowledged"
+        );
+        assert_eq!(reasons(&[get(1, 0, a), get(1, 100, a)]), 1, "only one leader acknowledged");
+        assert_eq!(reasons(&[get(1, 0, a), get(1, 100, b), get(2, 99, a)]), 1, "key 2 was not served after the fault");
+        assert_eq!(reasons(&[]), 2, "nothing offered, no leader");
+        let half =
+            [get(1, 0, a), get(1, 100, b), get(1, 101, b), get(1, 102, None), get(1, 103, None), get(1, 104, None)];
+        assert_eq!(reasons(&half), 0, "half is enough");
+        let params = AckRequirements { planned: 3, last_planned: 0, last_fault_end_ns: 100, needs_two_leaders: false };
+        let two_keys = History { operations: vec![get(1, 100, a), get(2, 99, a), get(3, 0, a)] };
+        let message = "no operation on k2 was acknowledged after the last fault (2 such keys)";
+        assert_eq!(
+            check(&two_keys, &params),
+            [InconclusiveReason::new(UnmetRequirement::Acknowledgements, message.to_owned())]
+        );
+    }
+
+    #[test]
+    fn probes_after_the_faults_do_not_count_as_acknowledged_operations() {
+        let message = |planned, before: &[Operation]| {
+            let after = (1..9).map(|id| Operation { id, ..get(1, 100, Some((1, 1))) });
+            let history = History { operations: before.iter().copied().chain(after).collect() };
+            let params = AckRequirements { planned, last_planned: 0, last_fault_end_ns: 100, needs_two_leaders: false };
+            check(&history, &params).into_iter().map(|reason| reason.message).collect::<Vec<_>>().join("; ")
+        };
+        let (acked, failed) = (get(1, 0, Some((1, 1))), get(1, 0, None));
+        assert_eq!(message(3, &[acked, failed, failed]), "only 1 of 3 operations were acknowledged, less than half");
+        assert_eq!(message(10, &[acked, failed]), "");
+        assert!(message(11, &[acked, failed]).starts_with("only 1 of 11 planned operations were acknowledged"));
+    }
+}

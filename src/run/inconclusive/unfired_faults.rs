@@ -1,0 +1,194 @@
+//! Detects faults that started but had no effect.
+//!
+//! This happens if a fault waits for a disk operation that never occurs, if a probabilistic fault never fires, or if
+//! the fault is redundant, such as a clock offset on a crashed node.
+
+use crate::fault::active_faults::ActiveFaults;
+use crate::fault::component_state::{ClockSkew, DiskState};
+use crate::fault::effect::{FaultEffect, TargetResolver};
+use crate::run::fault_spans::{FaultSpan, fault_spans};
+use crate::sim::{SimOutput, SimulationSpec};
+use crate::trace::{EventKind, HostId, MessageKind};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Returns the faults that started but had no effect, as a map from schedule index to reason.
+pub(super) fn find(spec: &SimulationSpec, output: &SimOutput) -> BTreeMap<usize, &'static str> {
+    let started = fault_spans(&output.trace);
+    let powered_off = output.trace.events.iter().filter(|event| matches!(event.kind, EventKind::PowerOff { .. }));
+    let powered_off: Vec<(u64, HostId)> = powered_off.map(|event| (event.t_ns, event.host)).collect();
+    let has_fired = |(fault, span): (&usize, &FaultSpan)| {
+        let during = |all: &[(u64, HostId)], is_target: &dyn Fn(HostId) -> bool| {
+            all.iter().any(|(at_ns, host)| (span.from_ns..=span.until_ns).contains(at_ns) && is_target(*host))
+        };
+        let resolver = TargetResolver { topology: &spec.topology, role_holder: span.resolved };
+        let effect = spec.schedule.faults[*fault].kind.effect(&resolver);
+        let nodes = effect.nodes();
+        match effect {
+            // No node holds the targeted role. `redundant_faults` reports this case.
+            _ if nodes.is_empty() && effect.links().is_empty() => true,
+            FaultEffect::PowerLoss { at_operation: Some(_), .. } => during(&powered_off, &|host| nodes.contains(host)),
+            FaultEffect::DiskError(..) => during(&output.disk_failures, &|host| nodes.contains(host)),
+            FaultEffect::Disk(_, DiskState { fails, full, corrupt_ppm, .. }) if fails || full || corrupt_ppm > 0 => {
+                during(&output.disk_failures, &|host| nodes.contains(host))
+            }
+            // Jitter is not recorded in the message faults.
+            FaultEffect::Messages { chaos, .. } if chaos.jitter_ms == 0 => {
+                let links = effect.links();
+                output
+                    .message_faults
+                    .iter()
+                    .any(|message_fault| links.contains(&(message_fault.key.from, message_fault.key.to)))
+            }
+            _ => true,
+        }
+    };
+    let not_fired =
+        started.iter().filter(|started| !has_fired(*started)).map(|(fault, _)| (*fault, "never took effect"));
+    let redundant = redundant_faults(spec, &started);
+    let has_role = |fault: usize| spec.schedule.faults[fault].kind.role().is_some();
+    let reason = |fault: usize| match has_role(fault) && started[&fault].resolved.is_none() {
+        true => (fault, "had no effect because no node held the role"),
+        false => (fault, "had no effect"),
+    };
+    let mut reasons: BTreeMap<usize, &str> = not_fired.chain(redundant.iter().map(|fault| reason(*fault))).collect();
+    // Whether any node holds a role when a fault starts depends on the seed, so ignore faults that target a role if any
+    // other fault took effect.
+    if reasons.len() < started.len() {
+        reasons.retain(|fault, _| !(redundant.contains(fault) && has_role(*fault)));
+    }
+    reasons
+}
+
+/// Returns the faults that add nothing to the effects of faults that started earlier.
+fn redundant_faults(spec: &SimulationSpec, started: &BTreeMap<usize, FaultSpan>) -> BTreeSet<usize> {
+    let Ok(mut active) = spec.initial_fault_state() else { return BTreeSet::new() };
+    let mut redundant: BTreeSet<usize> = started.keys().copied().collect();
+    for edge in &spec.timeline().transitions {
+        active.apply(edge, started.get(&(edge.fault as usize)).and_then(|span| span.resolved));
+        // Skip the comparison if every active fault is already known to have an effect.
+        if !active.active_indices().any(|fault| redundant.contains(&(fault as usize))) {
+            continue;
+        }
+        let mut with = active.clone();
+        for fault in active.active_indices().collect::<Vec<_>>().into_iter().rev() {
+            let mut without = with.clone();
+            without.end(fault);
+            if redundant.contains(&(fault as usize)) && !are_equivalent(&with, &without) {
+                redundant.remove(&(fault as usize));
+            }
+            with = without;
+        }
+    }
+    redundant
+}
+
+/// Returns `true` if two sets of active faults are indistinguishable to the hosts.
+///
+/// A crashed node observes nothing, but its clock continues to drift. Links between client hosts are unused.
+fn are_equivalent(left: &ActiveFaults, right: &ActiveFaults) -> bool {
+    let topology = left.topology();
+    let is_crashed = |host: HostId| left.process_state(host).is_down();
+    let node = |active: &ActiveFaults, node: HostId| {
+        let ClockSkew { offset_ns, drift_ppm } = active.clock_state(node);
+        let observable = (!is_crashed(node)).then(|| (active.disk_state(node), offset_ns));
+        (active.process_state(node), drift_ppm, observable)
+    };
+    let is_same_link = |from: HostId, to: HostId| {
+        left.link_state(from, to).status() == right.link_state(from, to).status()
+            && MessageKind::ALL
+                .iter()
+                .all(|kind| left.message_chaos(from, to, *kind) == right.message_chaos(from, to, *kind))
+    };
+    let hosts = || (1..topology.host_count() as u16).map(HostId).filter(|host| !is_crashed(*host));
+    let nodes = topology.all_nodes();
+    let links = || hosts().flat_map(|from| hosts().map(move |to| (from, to)));
+    let mut used = links().filter(|(from, to)| from != to && (nodes.contains(*from) || nodes.contains(*to)));
+    left.voters() == right.voters()
+        && nodes.iter().all(|host| node(left, host) == node(right, host))
+        && used.all(|(from, to)| is_same_link(from, to))
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::run::{RunOptions, RunOutcome, System, run};
+    use crate::scenario::Scenario;
+
+    fn outcome(faults: &str) -> RunOutcome {
+        let text = format!(
+            "version = 1\nname = \"struck\"\ntitle = \"Struck\"\nsites = [{{ name = \"a\", nodes = 3, clients = 3 }}]\n\
+             timing = {{ duration_ms = 9000 }}\nworkload = {{ operations = 200 }}\nfaults = [{faults}]"
+        );
+        let scenario = Scenario::parse("struck", &text).unwrap();
+        run(&scenario, System::RAFT, 1, &RunOptions::default()).expect("the run should complete").outcome
+    }
+
+    /// Returns `true` if the run reports that `fault` never took effect.
+    fn did_not_fire(fault: &str) -> bool {
+        let outcome = outcome(&format!("{{ at_ms = 3000, for_ms = 3000, {fault} }}"));
+        outcome.inconclusive.iter().any(|reason| reason.starts_with("never took effect"))
+    }
+
+    /// Returns the inconclusive reasons when `fault` occurs during `first`, which lasts from 3 s to 6 s.
+    fn reasons_when_nested(first: &str, fault: &str) -> String {
+        let outcome =
+            outcome(&format!("{{ at_ms = 3000, for_ms = 3000, {first} }}, {{ at_ms = 3500, for_ms = 2000, {fault} }}"));
+        outcome.inconclusive.join("; ")
+    }
+
+    #[test]
+    fn deferred_or_probabilistic_fault_may_never_fire() {
+        for (fault, unlikely, likely) in [
+            (r#"fault = "power_loss", target = "n1", at_operation"#, 100_000, 2),
+            (r#"fault = "disk_errors", target = "n1", at_operation"#, 100_000, 2),
+            (r#"fault = "messages", from = ["n1"], to = ["n2"], loss_ppm"#, 1, 500_000),
+        ] {
+            assert!(did_not_fire(&format!("{fault} = {unlikely}")), "{fault} = {unlikely}");
+            assert!(!did_not_fire(&format!("{fault} = {likely}")), "{fault} = {likely}");
+        }
+        assert!(!did_not_fire(r#"fault = "disk_errors", target = "n1""#));
+        assert!(!did_not_fire(r#"fault = "messages", jitter_ms = 3"#));
+    }
+
+    #[test]
+    fn unheld_role_matters_only_if_no_other_fault_fired() {
+        let leader_fault = |at_ms: u64, kind: &str| {
+            format!(r#"{{ at_ms = {at_ms}, for_ms = 900, fault = "{kind}", target = "@leader" }}"#)
+        };
+        let alone = outcome(&leader_fault(1, "crash")).inconclusive;
+        assert!(alone[0].starts_with("had no effect because no node held the role: crash of @leader"), "{alone:?}");
+        let after_another =
+            outcome(&[leader_fault(4000, "crash"), leader_fault(4100, "pause")].join(", ")).inconclusive;
+        assert_eq!(after_another, Vec::<String>::new());
+    }
+
+    #[test]
+    fn redundant_fault_is_reported_as_having_no_effect() {
+        let crash = r#"fault = "crash", target = "n3""#;
+        let down = [
+            crash,
+            r#"fault = "pause", target = "n3""#,
+            r#"fault = "clock", target = "n3", offset_ms = 500"#,
+            r#"fault = "slow_disk", target = "n3", extra_ms = 500"#,
+        ];
+        for fault in down {
+            assert!(reasons_when_nested(crash, fault).starts_with("had no effect: "), "{fault}");
+        }
+        let idle = [
+            r#"fault = "isolate", target = "n3""#,
+            r#"fault = "latency", a = ["n1"], b = ["n1"], extra_ms = 900"#,
+            r#"fault = "membership", voters = ["n1", "n2", "n3"]"#,
+        ];
+        for fault in idle {
+            assert!(reasons_when_nested(crash, fault).starts_with("had no effect: "), "{fault}");
+        }
+        let two = [
+            (crash, r#"fault = "power_loss", target = "n3""#),
+            (crash, r#"fault = "clock", target = "n3", drift_ppm = 100000"#),
+            (r#"fault = "pause", target = "n3""#, crash),
+            (r#"fault = "partition", groups = [["n1"], ["n2"]]"#, r#"fault = "isolate", target = "n2""#),
+        ];
+        for (first, second) in two {
+            assert_eq!(reasons_when_nested(first, second), "", "{second}");
+        }
+    }
+}

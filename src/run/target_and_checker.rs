@@ -1,0 +1,40 @@
+//! The target of a run, and the checker for its history.
+
+use crate::check::Violation;
+use crate::check::linearizability::SearchBudget;
+use crate::history::History;
+use crate::systems::Cluster;
+use std::sync::Arc;
+
+/// A cluster to run, together with the checker for its history.
+pub struct RunTarget {
+    /// The name used in outcomes and files.
+    pub name: String,
+    /// A cluster that has not been run yet.
+    pub cluster: Arc<dyn Cluster>,
+    /// The checker for the history, or `None` to use the key-value checks.
+    pub checker: Option<Arc<dyn ModelChecker>>,
+}
+
+/// A checker for histories of a model other than the key-value store.
+pub trait ModelChecker {
+    /// Checks `history` within `budget`.
+    fn check(&self, history: &History, budget: SearchBudget) -> ModelCheckResult;
+}
+
+/// The result of a [`ModelChecker`].
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct ModelCheckResult {
+    /// Whether the history is linearizable, or `None` if the budget ran out.
+    pub linearizable: Option<bool>,
+    /// The violations that were found.
+    pub violations: Vec<Violation>,
+}
+
+/// Options for checking a run.
+#[derive(Debug, Clone, Copy, Default)]
+#[non_exhaustive]
+pub struct RunOptions {
+    /// The budget for the linearizability search, which is used when the zone algorithm does not apply.
+    pub budget: SearchBudget,
+}

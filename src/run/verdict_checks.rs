@@ -1,0 +1,343 @@
+//! Runs all checks on the output of a simulation and determines the verdict.
+
+use super::inconclusive::{self, CheckInput, InconclusiveReason};
+use super::outcome::{CompletedRun, LivenessResult, RunOutcome, Verdict};
+use super::plan::RunPlan;
+use super::target_and_checker::{ModelCheckResult, RunOptions, RunTarget};
+use super::{connected_majorities, coverage_counts, metrics, write_outages};
+use crate::check::{self, Certificate, CheckName, Violation, linearizability};
+use crate::fault::kinds::FaultKind;
+use crate::history::{History, OperationStatus};
+use crate::host::process_table::NodePanic;
+use crate::scenario::{CoveragePoint, Scenario};
+use crate::sim::SimOutput;
+use crate::trace::{EventKind, HostId, Trace, digest};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Runs all checks on the output of a simulation and returns the checked run.
+pub fn check_run(
+    scenario: &Scenario,
+    target: &RunTarget,
+    plan: RunPlan,
+    output: SimOutput,
+    history: History,
+    options: &RunOptions,
+) -> CompletedRun {
+    let input = CheckInput { scenario, target, plan: &plan, output: &output, history: &history };
+    let results = input.run_checks(options);
+    let coverage = coverage_counts::count_coverage_points(&plan.spec, &output.trace, &history);
+    let reasons = inconclusive::find_reasons(&input, results.linearizable.is_some(), &coverage);
+    let outcome = input.build_outcome(results, &reasons, coverage);
+    let SimOutput { simulator, trace, message_faults, bytes_between_nodes, .. } = output;
+    let scenario = Scenario { sim: simulator, ..scenario.clone() };
+    CompletedRun { scenario, plan, outcome, message_faults, trace, history, reasons, bytes_between_nodes }
+}
+
+struct CheckResults {
+    linearizable: Option<bool>,
+    violations: Vec<Violation>,
+    liveness: LivenessResult,
+    recovered_ms: Option<u64>,
+}
+
+impl CheckInput<'_> {
+    fn run_checks(&self, options: &RunOptions) -> CheckResults {
+        let (history, trace) = (self.history, &self.output.trace);
+        let ModelCheckResult { linearizable, mut violations } = match &self.target.checker {
+            Some(checker) => checker.check(history, options.budget),
+            None => {
+                let report = linearizability::check(history, options.budget);
+                ModelCheckResult {
+                    linearizable: report.is_linearizable(),
+                    violations: client_visible_violations(history, trace, &report),
+                }
+            }
+        };
+        violations.extend(check::raft::check(trace));
+        violations.extend(check::lease_exclusivity::check(trace, self.first_clock_fault_ns()));
+        violations.extend(check::version_quorum::check(trace));
+        let all_nodes = self.plan.spec.topology.all_nodes();
+        let (node_panics, test_panics): (Vec<NodePanic>, Vec<NodePanic>) =
+            self.output.panics.iter().cloned().partition(|panic| all_nodes.contains(panic.host));
+        violations.extend(panic_violation(&node_panics));
+        // Report the test's own assertion failures first.
+        violations.splice(0..0, test_panics.iter().map(|panic| assertion_violation(panic, history)));
+        violations.extend(self.check_catch_up());
+        violations.extend(self.check_connected_majority());
+        let (liveness, recovered_ms) = self.check_liveness(&mut violations);
+        CheckResults { linearizable, violations, liveness, recovered_ms }
+    }
+
+    /// Returns the start time of the first clock fault, or `u64::MAX` if there is none.
+    fn first_clock_fault_ns(&self) -> u64 {
+        let faults = &self.plan.spec.schedule.faults;
+        let is_clock = |fault: u32| matches!(faults[fault as usize].kind, FaultKind::Clock(_));
+        let mut events = self.output.trace.events.iter();
+        let first = events.find(|event| matches!(event.kind, EventKind::FaultStart { fault, .. } if is_clock(fault)));
+        first.map_or(u64::MAX, |event| event.t_ns)
+    }
+
+    fn check_catch_up(&self) -> Option<Violation> {
+        let RunPlan { spec, load } = self.plan;
+        let params = check::follower_catch_up::CatchUpParams {
+            last_fault_end_ns: spec.timeline().last_end_ns().unwrap_or(0),
+            limit_ns: load.recovery_ms * 1_000_000,
+            required: spec.schedule.all_faults_end(),
+        };
+        check::follower_catch_up::check(self.history, &self.output.trace, &params)
+    }
+
+    /// Checks that a connected majority makes progress.
+    ///
+    /// The time limit allows one lease for detecting the loss of the leader, one randomized election timeout, and three
+    /// more for split votes and candidates with outdated logs. Each client may then time out once at every node.
+    fn check_connected_majority(&self) -> Option<Violation> {
+        if !self.target.cluster.is_available_with_majority() {
+            return None;
+        }
+        let (timing, topology) = (&self.scenario.timing, &self.plan.spec.topology);
+        let lease_ms = timing.election_max_ms.max(self.scenario.takeover_timeout_ms());
+        let limit_ns = (5 * lease_ms + topology.node_count as u64 * timing.attempt_timeout_ms) * 1_000_000;
+        let slack_ns = timing.election_min_ms.min(timing.attempt_timeout_ms) * 1_000_000
+            / connected_majorities::NEGLIGIBLE_DELAY_DIVISOR;
+        let majorities =
+            connected_majorities::find_connected_majorities(&self.plan.spec, &self.output.trace, limit_ns, slack_ns);
+        let sites = self.scenario.client_sites().into_iter();
+        let client_hosts: Vec<HostId> = sites.filter_map(|site| topology.sites[site].client_host).collect();
+        let params = check::majority_availability::ConnectedMajorityParams {
+            majorities: &majorities,
+            client_hosts: &client_hosts,
+            limit_ns,
+        };
+        let mut violation = check::majority_availability::check(self.history, &self.output.trace, &params)?;
+        let Certificate { explanation, since_ns, at_ns, .. } = &mut violation.certificate;
+        let slow_leader = since_ns.zip(*at_ns).and_then(|(from_ns, until_ns)| {
+            connected_majorities::describe_faulty_leader(&self.plan.spec, &self.output.trace, from_ns, until_ns)
+        });
+        if let Some(reason) = slow_leader {
+            explanation.push_str(&format!("; {reason}"));
+        }
+        Some(violation)
+    }
+
+    fn check_liveness(&self, violations: &mut Vec<Violation>) -> (LivenessResult, Option<u64>) {
+        let RunPlan { spec, load } = self.plan;
+        let expected = self.scenario.expect.get(&self.target.name).and_then(|expectation| expectation.live);
+        let required = expected.unwrap_or_else(|| spec.schedule.all_faults_end());
+        let params = check::liveness_after_faults::LivenessParams {
+            last_fault_end_ns: spec.quiet_period_start_ns(),
+            limit_ns: load.recovery_ms * 1_000_000,
+            clients: load.client_count(),
+            required,
+        };
+        let report = check::liveness_after_faults::check(self.history, &self.output.trace, &params);
+        violations.extend(report.violation);
+        let liveness = match (report.live, required) {
+            (true, _) => LivenessResult::Ok,
+            (false, true) => LivenessResult::Failed,
+            (false, false) => LivenessResult::NotRequired,
+        };
+        (liveness, report.recovered_ns.map(|ns| ns / 1_000_000))
+    }
+
+    /// Computes the verdict and the metrics.
+    fn build_outcome(
+        &self,
+        results: CheckResults,
+        reasons: &[InconclusiveReason],
+        coverage: BTreeMap<CoveragePoint, u64>,
+    ) -> RunOutcome {
+        let (RunPlan { spec, load }, trace, history) = (self.plan, &self.output.trace, self.history);
+        let CheckResults { linearizable, violations, liveness, recovered_ms } = results;
+        let verdict = match (violations.is_empty(), reasons.is_empty()) {
+            (false, _) => Verdict::Violation,
+            (true, false) => Verdict::Inconclusive,
+            (true, true) => Verdict::Pass,
+        };
+        let scripted = self.scripted_history();
+        let count = |predicate: fn(&OperationStatus) -> bool| {
+            scripted.operations.iter().filter(|operation| predicate(&operation.status)).count() as u64
+        };
+        let is_lost_write = |violation: &&Violation| violation.check == CheckName::LostWrite;
+        let overlaps = check::leader_tenures::overlaps(trace);
+        let mut outcome = RunOutcome {
+            scenario: self.scenario.name.clone(),
+            system: self.target.name.clone(),
+            seed: spec.seed,
+            sim: self.output.simulator,
+            verdict,
+            inapplicable: check::raft::inapplicable_checks(&self.output.trace).to_vec(),
+            inconclusive: reasons.iter().map(|reason| reason.message.clone()).collect(),
+            liveness,
+            converged: check::replica_convergence::check(trace).is_none(),
+            digest: digest::compute(""),
+            // Hash the JSON form, because postcard cannot encode flattened fields.
+            schedule_digest: digest::compute(
+                &serde_json::to_string(self.plan.faults()).expect("faults should serialize to JSON"),
+            ),
+            script_digest: digest::compute(&load.script),
+            acked: count(|status| matches!(status, OperationStatus::Ok { .. })),
+            failed: count(|status| matches!(status, OperationStatus::Fail)),
+            unknown: count(|status| matches!(status, OperationStatus::Info)),
+            lost_acked_writes: violations.iter().filter(is_lost_write).count() as u64,
+            conflicting_acks: check::split_brain::count_conflicting_acks(&violations),
+            violations,
+            linearizable,
+            leader_changes: check::leader_tenures::count_leader_changes(trace),
+            leader_overlap_s: check::leader_tenures::total_duration_ns(&overlaps) as f64 / 1e9,
+            two_writers_s: check::leader_tenures::concurrent_writers_ns(&overlaps, history) as f64 / 1e9,
+            acks_by_node: check::leader_tenures::acks_by_node(&scripted, trace),
+            availability: metrics::availability(self.scenario, self.plan, history),
+            recovered_ms,
+            outages: write_outages::measure_outages(&spec.schedule, trace, history),
+            simulated_s: self.output.ended_ns as f64 / 1e9,
+            tick_ms: spec.tick_ms,
+            nodes: spec.topology.node_count,
+            hosts: spec.topology.host_count() - 1,
+            counters: metrics::count_events(trace, &spec.schedule),
+            fault_kinds: self.plan.faults().iter().map(|fault| fault.kind.name().to_owned()).collect(),
+            coverage,
+        };
+        outcome.digest = run_digest(&outcome, trace, history);
+        outcome
+    }
+
+    /// Returns the history of scripted operations only. Probes and final reads have larger IDs.
+    fn scripted_history(&self) -> History {
+        let last = self.plan.load.script.last().map(|op| op.id);
+        let mut scripted = self.history.clone();
+        scripted.operations.retain(|operation| Some(operation.id) <= last);
+        scripted
+    }
+}
+
+/// Returns the violations visible in the history. Split-brain comes first, because it explains the others.
+fn client_visible_violations(
+    history: &History,
+    trace: &Trace,
+    report: &linearizability::LinearizabilityReport,
+) -> Vec<Violation> {
+    let suspects: Vec<_> = report
+        .witnesses()
+        .map(|witness| check::split_brain::NonLinearizableKey {
+            key: witness.key,
+            operations: witness.operations.clone(),
+        })
+        .collect();
+    if suspects.is_empty() {
+        // A linearizable history has no lost writes.
+        return Vec::new();
+    }
+    let mut violations = check::split_brain::check(history, trace, &suspects);
+    violations.extend(report.witnesses().map(|witness| Violation {
+        check: CheckName::Linearizability,
+        certificate: Certificate {
+            explanation: witness.explanation.clone(),
+            operations: witness.operations.clone(),
+            at_ns: Some(witness.at_ns),
+            ..Certificate::default()
+        },
+    }));
+    violations.extend(check::lost_write::check(history));
+    violations
+}
+
+/// Converts a failure of the test function into a violation that refers to the last two operations.
+fn assertion_violation(panic: &NodePanic, history: &History) -> Violation {
+    let operations = history.operations.iter().rev().take(2).map(|operation| operation.id).collect();
+    let explanation = format!("{}: {}", check::format_seconds(panic.t_ns), panic.message);
+    let certificate = Certificate { explanation, operations, at_ns: Some(panic.t_ns), ..Certificate::default() };
+    Violation { check: CheckName::Assertion, certificate }
+}
+
+/// Converts the first node panic into a violation that also lists the locations of other panics.
+fn panic_violation(panics: &[NodePanic]) -> Option<Violation> {
+    let NodePanic { host, t_ns, message } = panics.first()?;
+    let location = |panic: &NodePanic| panic.message.split(": ").next().unwrap_or_default().to_owned();
+    let other_locations: BTreeSet<String> =
+        panics.iter().map(location).filter(|location| !message.starts_with(location.as_str())).collect();
+    let other_locations: String = other_locations.iter().map(|location| format!(", also at {location}")).collect();
+    let more = match panics.len() {
+        1 => String::new(),
+        total => format!(" ({total} panics in total{other_locations})"),
+    };
+    let explanation = format!("{host} panicked at {}: {message}{more}", check::format_seconds(*t_ns));
+    let certificate = Certificate { explanation, nodes: vec![*host], at_ns: Some(*t_ns), ..Certificate::default() };
+    Some(Violation { check: CheckName::Panic, certificate })
+}
+
+/// Computes the digest of a run's events, history, verdict, certificates and counters.
+fn run_digest(outcome: &RunOutcome, trace: &Trace, history: &History) -> digest::Digest {
+    let mut hasher = digest::DigestHasher::default();
+    hasher.add(&trace.names);
+    trace.events.iter().for_each(|event| hasher.add(event));
+    history.operations.iter().for_each(|operation| hasher.add(operation));
+    hasher.add(&outcome.verdict);
+    for violation in &outcome.violations {
+        hasher.add(&violation.check);
+        hasher.add(&violation.certificate.explanation);
+    }
+    hasher.add(&outcome.counters);
+    hasher.finish()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::host::Host;
+    use crate::kv::{Key, Value};
+    use crate::report::test_fixtures;
+    use crate::run::System;
+    use crate::run::{build_deployment, build_plan, run_target};
+    use crate::systems::{Cluster, ProcessFuture};
+    use std::collections::BTreeMap;
+    use std::sync::Arc;
+    use std::time::Duration;
+
+    /// A Raft cluster in which one follower can have an unrelated background task that panics.
+    struct PanickingCluster {
+        cluster: Arc<dyn Cluster>,
+        panics: bool,
+    }
+
+    impl Cluster for PanickingCluster {
+        fn node_process(&self, host: Host) -> ProcessFuture {
+            if self.panics && host.id() == HostId(5) && host.local_ns() < 1_000_000_000 {
+                let task_host = host.clone();
+                host.spawn(async move {
+                    task_host.sleep(Duration::from_secs(1)).await;
+                    panic!("injected panic");
+                });
+            }
+            self.cluster.node_process(host)
+        }
+
+        fn node_state(&self, node: HostId) -> Option<BTreeMap<Key, Value>> {
+            self.cluster.node_state(node)
+        }
+    }
+
+    /// The node restarts before its absence has any effect, so no other check fails.
+    #[test]
+    fn panic_is_a_violation_even_if_all_other_checks_pass() {
+        let scenario = Scenario { faults: Vec::new(), ..test_fixtures::scenario() };
+        let outcome_with = |panics| {
+            let deployment = build_deployment(&scenario, &build_plan(&scenario, 7));
+            let cluster = System::RAFT.instantiate(&scenario, &deployment).cluster;
+            let cluster = (Box::new(PanickingCluster { cluster, panics }) as Box<dyn Cluster>).into();
+            let target = RunTarget { name: "raft".to_owned(), cluster, checker: None };
+            run_target(&scenario, &target, 7, &RunOptions::default()).expect("the run should complete").outcome
+        };
+        let healthy = outcome_with(false);
+        assert_eq!((healthy.verdict, healthy.failed_checks()), (Verdict::Pass, vec![]), "{:?}", healthy.inconclusive);
+        let panicked = outcome_with(true);
+        assert_eq!((panicked.verdict, panicked.failed_checks()), (Verdict::Violation, vec!["panic".to_owned()]));
+        let Certificate { explanation, nodes, .. } = &panicked.violations[0].certificate;
+        assert!(
+            explanation.starts_with("n5 panicked at 1.0") && explanation.ends_with("injected panic"),
+            "{explanation}"
+        );
+        assert_eq!(nodes, &[HostId(5)]);
+        assert_ne!(healthy.digest, panicked.digest);
+    }
+}

@@ -1,0 +1,129 @@
+//! A pool of [`WorkerProcess`]es.
+//!
+//! A worker handles several requests in sequence. This is cheaper than one process per request, and can expose state
+//! that leaks between runs. A worker that fails is replaced.
+
+use super::worker_process::{WorkerError, WorkerProcess};
+use crate::host::lock;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::sync::Mutex;
+use std::time::Duration;
+
+/// A pool that starts worker processes on demand and reuses idle ones.
+pub struct WorkerPool {
+    spawn: Box<dyn Fn() -> Result<WorkerProcess, WorkerError> + Send + Sync>,
+    max_requests: u64,
+    timeout: Duration,
+    /// The idle workers, each with the number of requests that it has served.
+    idle: Mutex<Vec<(WorkerProcess, u64)>>,
+}
+
+impl WorkerPool {
+    /// Creates an empty pool. A worker is retired after `max_requests` requests, and is killed if a request takes
+    /// longer than `timeout`.
+    pub fn new(
+        spawn: impl Fn() -> Result<WorkerProcess, WorkerError> + Send + Sync + 'static,
+        max_requests: u64,
+        timeout: Duration,
+    ) -> WorkerPool {
+        WorkerPool { spawn: Box::new(spawn), max_requests, timeout, idle: Mutex::default() }
+    }
+
+    /// Sends a request to an idle or new worker and returns the reply.
+    ///
+    /// # Errors
+    /// Returns an error if the worker cannot be started, exits, times out, or sends an invalid reply.
+    pub fn call<T: DeserializeOwned>(&self, request: &impl Serialize) -> Result<T, WorkerError> {
+        let idle = lock(&self.idle).pop();
+        let (mut worker, served) = match idle {
+            Some(idle) => idle,
+            None => ((self.spawn)()?, 0),
+        };
+        worker.send(request);
+        let reply = worker.receive(self.timeout)?;
+        if served + 1 < self.max_requests {
+            lock(&self.idle).push((worker, served + 1));
+        }
+        Ok(reply)
+    }
+
+    /// Sends `request` to a new worker, preceded by `before` if given. If the reply differs from the one that
+    /// [`WorkerPool::call`] returns, state leaks between requests.
+    pub fn call_in_new_worker<R: Serialize, T: DeserializeOwned>(
+        &self,
+        before: Option<&R>,
+        request: &R,
+    ) -> Result<T, WorkerError> {
+        let mut worker = (self.spawn)()?;
+        if let Some(before) = before {
+            worker.send(before);
+            worker.receive::<T>(self.timeout)?;
+        }
+        worker.send(request);
+        worker.receive(self.timeout)
+    }
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use super::*;
+    use std::process::Command;
+
+    /// Returns a pool whose workers run the shell code `body` for each seed. `$n` counts the seeds handled by the
+    /// process.
+    fn pool(body: &str, max_requests: u64) -> WorkerPool {
+        let script = format!("read setup; n=0; while read seed; do n=$((n+1)); {body}; done");
+        let spawn = move || {
+            let mut command = Command::new("sh");
+            command.args(["-c", &script]);
+            let mut worker = WorkerProcess::spawn(command, |_| ())?;
+            worker.send(&42);
+            Ok(worker)
+        };
+        WorkerPool::new(spawn, max_requests, Duration::from_secs(60))
+    }
+
+    #[test]
+    fn requests_share_a_process_up_to_the_limit() {
+        let workers = pool("echo \"[$setup,$seed,$n]\"", 2);
+        let replies: Vec<[u64; 3]> = (5..9).map(|seed| workers.call(&seed).unwrap()).collect();
+        assert_eq!(replies, [[42, 5, 1], [42, 6, 2], [42, 7, 1], [42, 8, 2]]);
+    }
+
+    #[test]
+    fn worker_crash_fails_one_request_and_reports_stderr() {
+        let workers =
+            pool("[ $seed = 1 ] && { echo out of luck >&2; echo '  7: main' >&2; kill -ABRT $$; }; echo $seed", 100);
+        assert_eq!(workers.call(&0).ok(), Some(0));
+        let reason = workers.call::<u64>(&1).unwrap_err().to_string();
+        assert!(reason.contains("SIGABRT") && reason.ends_with(": out of luck"), "{reason}");
+        assert_eq!(workers.call(&2).ok(), Some(2));
+    }
+
+    #[test]
+    fn hung_worker_is_killed_and_replaced() {
+        let with_long_timeout = pool("[ $seed = 1 ] && exec sleep 3600; echo $seed", 100);
+        let workers = WorkerPool { timeout: Duration::from_millis(300), ..with_long_timeout };
+        assert!(matches!(workers.call::<u64>(&1), Err(WorkerError::TimedOut)));
+        // On a busy machine a new worker may be slow to start.
+        assert!((0..50).any(|_| workers.call(&2).ok() == Some(2)));
+    }
+
+    #[test]
+    fn repeating_a_request_shows_leaked_state() {
+        let leaky = pool("echo $n", 100);
+        assert_eq!([6, 7].map(|seed| leaky.call(&seed).ok()), [Some(1), Some(2)]);
+        assert_eq!(leaky.call_in_new_worker(None, &7).ok(), Some(1));
+        assert_eq!(leaky.call_in_new_worker(Some(&6), &7).ok(), Some(2));
+    }
+
+    #[test]
+    fn missing_program_is_reported() {
+        let workers =
+            WorkerPool::new(|| WorkerProcess::spawn(Command::new("/nowhere/at/all"), |_| ()), 1, Duration::MAX);
+        assert!(
+            matches!(workers.call::<u64>(&0), Err(WorkerError::Spawn(reason)) if reason.to_string().contains("No such file"))
+        );
+    }
+}

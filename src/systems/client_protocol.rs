@@ -1,0 +1,47 @@
+//! The client and admin protocol, which is shared by all built-in systems.
+
+use super::wire_codec::{decode, encode};
+use super::{ReconfigureFuture, ReconfigureRequest, ReconfigureResult};
+use crate::kv::{Command, Response};
+use crate::trace::{HostId, MessageKind};
+use serde::{Deserialize, Serialize};
+
+/// A request that carries one attempt at a client command.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClientRequest {
+    /// The command. Its request ID is the same in every attempt.
+    pub command: Command,
+}
+
+/// A node's reply to a [`ClientRequest`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ClientReply {
+    /// The command took effect, exactly once.
+    Ok {
+        /// The command's response.
+        outcome: Response,
+        /// The node that acknowledged the command as leader, as opposed to one that proxied it.
+        acknowledged_by: HostId,
+        /// The term, epoch or takeover count in which the node acted, or 0 if the system has none.
+        term: u64,
+    },
+    /// This attempt did not and will not take effect. The client may retry.
+    Refused {
+        /// The node to try instead, if known.
+        hint: Option<HostId>,
+    },
+    /// The command may or may not have taken effect.
+    Unknown,
+    /// The command did not and will not take effect, and retrying will not help.
+    Failed,
+}
+
+/// Sends a membership change request to a node that handles [`MessageKind::Members`].
+pub fn send_reconfigure(request: ReconfigureRequest<'_>) -> ReconfigureFuture<'_> {
+    let ReconfigureRequest { client, node, voters, timeout } = request;
+    Box::pin(async move {
+        let response = client.transport().call(node, MessageKind::Members, encode(&voters), timeout, None).await;
+        let decoded = response.ok().and_then(|bytes| decode(&bytes));
+        decoded.unwrap_or(ReconfigureResult::Unknown)
+    })
+}

@@ -1,0 +1,121 @@
+//! Tests of on-disk storage: written data survives a crash, synced data survives a power loss, and foreign data is
+//! rejected instead of overwritten.
+
+use schism::host::Host;
+use schism::host::block_device::FileDevice;
+use schism::host::host_task::ProcessFuture;
+use schism::run::build_plan;
+use schism::scenario::Scenario;
+use schism::sim::simulate;
+use schism::systems::raft::state_types::RaftStateChange;
+use schism::systems::raft::type_config::TypeConfig;
+use schism::systems::storage::disk_layout;
+use std::fs::File;
+use std::path::Path;
+use std::rc::Rc;
+
+/// Runs a single-node cluster under `faults` for `duration_ms`.
+pub(crate) fn simulate_single_node(
+    faults: &str,
+    duration_ms: u64,
+    seed: u64,
+    node: impl Fn(Host) -> ProcessFuture + 'static,
+) {
+    let text = format!(
+        r#"
+version = 1
+name = "lives"
+title = "A node crashes and restarts"
+sites = [{{ name = "a", nodes = 1, clients = 1 }}]
+timing = {{ duration_ms = {duration_ms} }}
+workload = {{ operations = 1 }}
+faults = [{faults}]
+"#
+    );
+    let scenario = Scenario::parse("lives", &text).unwrap();
+    simulate(&build_plan(&scenario, seed).spec, &Rc::new(node)).unwrap();
+}
+
+fn open_file_device(path: &Path) -> FileDevice {
+    let options = File::options().read(true).write(true).create(true).truncate(false).open(path);
+    FileDevice::new(options.unwrap()).unwrap()
+}
+
+/// Opens a node's storage in a file and saves a vote for each of `terms`.
+fn save_votes(path: &Path, terms: std::ops::Range<u64>) {
+    let database = disk_layout::open_database::<TypeConfig>(open_file_device(path)).unwrap();
+    for term in terms {
+        let vote = openraft::Vote::new(term, 3);
+        disk_layout::write_changes::<TypeConfig>(
+            &database,
+            vec![RaftStateChange::Vote(vote), RaftStateChange::Truncate(0)],
+        )
+        .unwrap();
+        database.sync().unwrap();
+    }
+}
+
+#[test]
+fn storage_round_trips_through_real_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("node");
+    for terms in [0..3, 3..2000, 2000..2001] {
+        let last = terms.end - 1;
+        save_votes(&path, terms);
+        let (disk, machine) = disk_layout::load_node_state::<TypeConfig>(
+            &disk_layout::open_database::<TypeConfig>(open_file_device(&path)).unwrap(),
+        )
+        .unwrap();
+        let found = (disk.vote, disk.log.len(), machine.applied);
+        assert_eq!(found, (Some(openraft::Vote::new(last, 3)), 0, None));
+    }
+    assert!(std::fs::metadata(&path).unwrap().len() < 200_000, "compaction should bound the file size");
+}
+
+#[test]
+fn foreign_data_is_rejected_and_left_unchanged() {
+    let dir = tempfile::tempdir().unwrap();
+    let open_error = |path: &Path| {
+        disk_layout::open_database::<TypeConfig>(open_file_device(path))
+            .err()
+            .expect("foreign data should be rejected")
+            .to_string()
+    };
+    let text_file = dir.path().join("letter.txt");
+    std::fs::write(&text_file, "Dear node, this is no database at all. ".repeat(200)).unwrap();
+    let other = dir.path().join("other");
+    drop(
+        schism::systems::storage::row_database::Database::open(open_file_device(&other), "schism quorum storage 1")
+            .unwrap(),
+    );
+    let zero_prefixed = dir.path().join("late");
+    std::fs::write(&zero_prefixed, [&[0; 5000][..], b"data behind an empty beginning"].concat()).unwrap();
+    for (path, found) in [(text_file, "Dear node"), (other, "schism quorum storage 1"), (zero_prefixed, "data behind")]
+    {
+        let before = std::fs::read(&path).unwrap();
+        let error = open_error(&path);
+        assert!(error.contains(found) && error.contains("give the node an empty disk"), "{error}");
+        assert!(std::fs::read(&path).unwrap() == before, "{found}");
+    }
+}
+
+/// A flipped bit in the middle of a journal is not a torn write, because later records were synced after it.
+#[test]
+fn corrupt_record_is_reported_and_torn_record_is_ignored() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("node");
+    save_votes(&path, 0..9);
+    let original = std::fs::read(&path).unwrap();
+    let end = original.iter().rposition(|byte| *byte != 0).unwrap();
+    let load_with_flipped_bit = |at: usize| {
+        let mut bytes = original.clone();
+        bytes[at] ^= 1;
+        std::fs::write(&path, bytes).unwrap();
+        disk_layout::open_database::<TypeConfig>(open_file_device(&path))
+            .and_then(|database| disk_layout::load_node_state::<TypeConfig>(&database))
+    };
+    let error = load_with_flipped_bit(1024 + (end - 1024) / 2).unwrap_err().to_string();
+    assert!(error.contains("is corrupt") && error.contains("restore the node from another one"), "{error}");
+    let (disk, _) = load_with_flipped_bit(end).unwrap();
+    assert_eq!(disk.vote, Some(openraft::Vote::new(7, 3)), "the last write should be treated as torn");
+}

@@ -1,0 +1,171 @@
+//! Tests that the two simulators agree. Each implements latency, partitions and crashes independently, so each checks
+//! the other.
+//!
+//! `SCHISM_SEEDS=20 cargo test simulator_agreement -- --nocapture` runs more seeds, and prints the differences in
+//! availability.
+
+use schism::check::leader_tenures::tenures;
+use schism::rng::seed_range::SeedRange;
+use schism::run::compare::unmet_expectations;
+use schism::run::{CompletedRun, OperationCounts, RunOptions, SimulatorKind, System, run};
+use schism::scenario::{ExpectedSafety, Scenario, built_in_scenarios, load};
+use schism::trace::{DropReason, EventKind, HostId};
+use std::collections::BTreeMap;
+
+const SIMULATORS: [SimulatorKind; 2] = [SimulatorKind::Turmoil, SimulatorKind::Fast];
+
+fn run_on(simulator: SimulatorKind, scenario: &Scenario, system: System, seed: u64) -> CompletedRun {
+    let run = run(&scenario.clone().with_simulator(simulator), system, seed, &RunOptions::default()).unwrap();
+    assert_eq!(run.outcome.sim, Some(simulator));
+    run
+}
+
+/// Runs every built-in scenario on both simulators and compares verdicts and availability.
+fn assert_simulators_agree(system: System) {
+    let seeds = SeedRange::from_env(1).expect("SCHISM_SEEDS should be a range or a count");
+    let (mut errors, mut gaps) = (Vec::new(), Vec::new());
+    for scenario in built_in_scenarios() {
+        let mut served_percent = |simulator, seed| {
+            let outcome = run_on(simulator, &scenario, system, seed).outcome;
+            if let Some(expected) = scenario.expect.get(system.name()) {
+                let mut problems = unmet_expectations(&scenario, &outcome);
+                // A generated schedule may be inconclusive. A handwritten one must not be, unless the scenario
+                // tolerates it.
+                if expected.safety == ExpectedSafety::Holds && scenario.nemesis.is_none() && expected.tolerate.is_none()
+                {
+                    problems.extend(outcome.inconclusive.iter().map(|reason| format!("inconclusive: {reason}")));
+                }
+                errors.extend(
+                    problems
+                        .iter()
+                        .map(|reason| format!("{} --seed {seed} --sim {simulator}: {reason}", scenario.name)),
+                );
+            }
+            let OperationCounts { offered, served_in_time, .. } = outcome.operation_counts("run");
+            100.0 * served_in_time as f64 / offered as f64
+        };
+        let difference =
+            |seed| served_percent(SimulatorKind::Turmoil, seed) - served_percent(SimulatorKind::Fast, seed);
+        let (mean, error) = mean_and_standard_error(&seeds.iter().map(difference).collect::<Vec<_>>());
+        let line = format!(
+            "{system} in {}: availability on turmoil minus fast is {mean:+.1} points (standard error {error:.1})",
+            scenario.name
+        );
+        println!("{line}");
+        // Single runs vary with the election winner, so only many seeds can show a systematic difference.
+        if seeds.count() >= 10 && mean.abs() > 1.0 + 4.0 * error {
+            errors.push(line);
+        }
+        gaps.push(mean.abs());
+    }
+    assert!(errors.is_empty(), "{}", errors.join("\n"));
+    let close = gaps.iter().filter(|gap| **gap <= 1.0).count();
+    assert!(3 * close >= 2 * gaps.len(), "availability is within one point in only {close} scenarios: {gaps:.1?}");
+}
+
+fn mean_and_standard_error(samples: &[f64]) -> (f64, f64) {
+    let count = samples.len() as f64;
+    let mean = samples.iter().sum::<f64>() / count;
+    let variance = samples.iter().map(|sample| (sample - mean).powi(2)).sum::<f64>() / (count - 1.0);
+    (mean, (variance / count).sqrt())
+}
+
+#[test]
+fn raft_meets_expectations_on_both_simulators() {
+    assert_simulators_agree(System::RAFT);
+}
+
+#[test]
+fn dual_primary_meets_expectations_on_both_simulators() {
+    assert_simulators_agree(System::DUAL_PRIMARY);
+}
+
+#[test]
+fn split_brain_scenario_isolates_raft_leader_and_majority_elects_another() {
+    let scenario = load("split-brain").unwrap();
+    let partition = &scenario.faults[0];
+    let [from_ns, until_ns] = [partition.at_ms, partition.end_ms().unwrap()].map(|ms| ms * 1_000_000);
+    for simulator in SIMULATORS {
+        let raft = run_on(simulator, &scenario, System::RAFT, 7);
+        let site_sizes_of_leaders = |t_ns: u64| -> Vec<u16> {
+            let leaders =
+                tenures(&raft.trace).into_iter().filter(|tenure| (tenure.from_ns..tenure.until_ns).contains(&t_ns));
+            leaders
+                .map(|tenure| scenario.sites[raft.plan.spec.topology.site_index(tenure.node).unwrap()].nodes)
+                .collect()
+        };
+        assert_eq!(site_sizes_of_leaders(from_ns), [2]);
+        assert_eq!(site_sizes_of_leaders(until_ns - 1), [2, 3], "expected a stale leader and a new one");
+        assert_eq!(raft.outcome.two_writers_s, 0.0);
+        let two_writers_s = run_on(simulator, &scenario, System::DUAL_PRIMARY, 7).outcome.two_writers_s;
+        assert!((10.0..12.0).contains(&two_writers_s), "{two_writers_s}");
+    }
+}
+
+/// Returns a two-site scenario whose WAN latency is not a multiple of its tick.
+fn two_sites(faults: &str) -> Scenario {
+    let text = format!(
+        r#"
+        version = 1
+        name = "two-sites"
+        title = "Two sites"
+        sites = [{{ name = "a", nodes = 2, clients = 2 }}, {{ name = "b", nodes = 1, clients = 2 }}]
+        latency = {{ local_ms = 4, wan_ms = 14 }}
+        timing = {{ tick_ms = 4, duration_ms = 6000 }}
+        workload = {{ operations = 300, start_ms = 500 }}
+        faults = [{faults}]
+        "#
+    );
+    Scenario::parse("two-sites", &text).unwrap()
+}
+
+#[test]
+fn turmoil_delivers_each_message_after_exactly_its_latency() {
+    let scenario = two_sites("");
+    let run = run_on(SimulatorKind::Turmoil, &scenario, System::RAFT, 1);
+    let mut sent_ns = BTreeMap::new();
+    let mut delivered = 0;
+    // Earlier messages also wait for their connection.
+    for event in run.trace.events.iter().filter(|event| (3_000_000_000..6_000_000_000).contains(&event.t_ns)) {
+        match event.kind {
+            EventKind::Send { message, .. } => drop(sent_ns.insert(message, event.t_ns)),
+            EventKind::Deliver { from, message, .. } if sent_ns.contains_key(&message) => {
+                let latency_ns = scenario.one_way_latency_ns(&run.plan.spec.topology, from, event.host);
+                assert_eq!(event.t_ns - sent_ns[&message], latency_ns, "{event:?}");
+                delivered += 1;
+            }
+            EventKind::Drop { .. } => panic!("no message should be dropped without faults: {event:?}"),
+            _ => {}
+        }
+    }
+    assert!(delivered > 500, "{delivered}");
+}
+
+#[test]
+fn turmoil_drops_and_records_one_direction_of_one_way_partition() {
+    let (n1, n3) = (HostId(1), HostId(3));
+    let is_during = |t_ns: u64| (2_000_000_000..4_000_000_000).contains(&t_ns);
+    for (from, to) in [(n1, n3), (n3, n1)] {
+        let fault = format!(
+            r#"{{ at_ms = 2000, for_ms = 2000, fault = "one_way", from = ["n{}"], to = ["n{}"] }}"#,
+            from.0, to.0
+        );
+        let run = run_on(SimulatorKind::Turmoil, &two_sites(&fault), System::RAFT, 1);
+        let mut dropped = 0;
+        for event in &run.trace.events {
+            match event.kind {
+                EventKind::Deliver { from: sender, .. } | EventKind::Discard { from: sender, .. }
+                    if is_during(event.t_ns) =>
+                {
+                    assert_ne!((sender, event.host), (from, to), "{event:?}");
+                }
+                EventKind::Drop { to: receiver, reason: DropReason::Partition, .. } => {
+                    assert_eq!((event.host, receiver), (from, to), "{event:?}");
+                    dropped += 1;
+                }
+                _ => {}
+            }
+        }
+        assert!(dropped > 0, "from {from} to {to}");
+    }
+}

@@ -1,0 +1,373 @@
+//! Tests that byte streams and datagrams between hosts behave like TCP and UDP under faults.
+
+use schism::host::Host;
+use schism::host::event_recorder::EventRecorder;
+use schism::host::host_task::ProcessFuture;
+use schism::run::build_plan;
+use schism::scenario::Scenario;
+use schism::sim::{SimWorkload, simulate};
+use schism::trace::HostId;
+use std::io;
+use std::rc::Rc;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+/// The observations of a program, each with its time in milliseconds.
+type Log = Arc<Mutex<Vec<(u64, String)>>>;
+type Program = fn(Host, Log) -> ProcessFuture;
+
+/// Returns a workload that runs one program on `n1` and the other on `n2`.
+fn two_nodes(programs: [Program; 2], log: &Log) -> impl Fn(Host) -> ProcessFuture + use<> {
+    let log = log.clone();
+    move |host| {
+        let (program, log) = (programs[usize::from(host.id().0) - 1], log.clone());
+        Box::pin(async move {
+            program(host, log).await;
+            std::future::pending().await
+        })
+    }
+}
+
+fn scenario(faults: &str) -> Scenario {
+    let text = format!(
+        r#"
+version = 1
+name = "two"
+title = "Two nodes and a stream between them"
+sites = [{{ name = "a", nodes = 1, clients = 1 }}, {{ name = "b", nodes = 1 }}]
+latency = {{ local_ms = 5, wan_ms = 10 }}
+timing = {{ tick_ms = 1, duration_ms = 20000 }}
+workload = {{ operations = 1, start_ms = 100 }}
+{faults}
+"#
+    );
+    // turmoil does not carry streams.
+    Scenario::parse("two", &text).unwrap().prefer_fast()
+}
+
+fn observe(faults: &str, server: Program, client: Program) -> Vec<(u64, String)> {
+    let log = Log::default();
+    simulate(&build_plan(&scenario(faults), 3).spec, &Rc::new(two_nodes([server, client], &log))).unwrap();
+    let log = log.lock().unwrap();
+    log.clone()
+}
+
+fn record(host: &Host, log: &Log, text: impl Into<String>) {
+    log.lock().unwrap().push((host.now_ns() / 1_000_000, text.into()));
+}
+
+/// Accepts connections and records the data received on each until it closes.
+fn listener(host: Host, log: Log) -> ProcessFuture {
+    Box::pin(async move {
+        let listener = host.listen(80).unwrap();
+        loop {
+            let mut stream = listener.accept().await;
+            let (host, log) = (host.clone(), log.clone());
+            host.clone().spawn(async move {
+                let mut buffer = [0; 4096];
+                loop {
+                    match stream.read(&mut buffer).await.unwrap() {
+                        0 => return record(&host, &log, "end"),
+                        length => record(&host, &log, String::from_utf8_lossy(&buffer[..length])),
+                    }
+                }
+            });
+        }
+    })
+}
+
+/// Sends a number every half second for five seconds.
+fn counter(host: Host, log: Log) -> ProcessFuture {
+    Box::pin(async move {
+        let mut stream = host.connect("n1", 80).await.unwrap();
+        record(&host, &log, "connected");
+        for number in 0..10 {
+            stream.write_all(format!("{number}").as_bytes()).await.unwrap();
+            host.sleep(Duration::from_millis(500)).await;
+        }
+    })
+}
+
+fn joined_texts(log: &[(u64, String)]) -> String {
+    log.iter().map(|(_, text)| text.as_str()).collect::<Vec<_>>().join(" ")
+}
+
+fn time_of(log: &[(u64, String)], text: &str) -> u64 {
+    log.iter().find(|(_, seen)| seen == text).unwrap_or_else(|| panic!("no `{text}` in {log:?}")).0
+}
+
+#[test]
+fn bytes_arrive_in_order_one_latency_later() {
+    let log = observe("", listener, counter);
+    assert_eq!(joined_texts(&log), "connected 0 1 2 3 4 5 6 7 8 9 end");
+    // The run does not start exactly at zero; all later times are exact.
+    let connected = time_of(&log, "connected");
+    assert!((20..=24).contains(&connected), "connecting should take one round trip: {log:?}");
+    assert!(time_of(&log, "3").abs_diff(connected + 1500 + 10) <= 5, "{log:?}");
+}
+
+#[test]
+fn bytes_sent_during_partition_arrive_after_it() {
+    let partition = r#"faults = [{ fault = "partition", at_ms = 1200, for_ms = 2000, groups = [["n1"], ["n2"]] }]"#;
+    let log = observe(partition, listener, counter);
+    assert_eq!(joined_texts(&log).replace(' ', ""), "connected0123456789end");
+    assert!(time_of(&log, "2") < 1200, "{log:?}");
+    // Number 3 is first sent at 1.52 s and retransmitted 200, 600, 1400 and 3000 ms later.
+    let three = log.iter().find(|(_, text)| text.starts_with('3')).unwrap();
+    assert!(
+        (4_520..4_560).contains(&three.0),
+        "expected delivery at the first retransmission after the partition: {log:?}"
+    );
+}
+
+#[test]
+fn held_bytes_arrive_without_retransmission() {
+    let hold = r#"faults = [{ fault = "hold", at_ms = 1200, for_ms = 2000, a = ["n1"], b = ["n2"] }]"#;
+    let log = observe(hold, listener, counter);
+    let three = log.iter().find(|(_, text)| text.starts_with('3')).unwrap();
+    assert!((3_200..3_230).contains(&three.0), "{log:?}");
+}
+
+#[test]
+fn loss_and_reordering_only_delay_a_stream() {
+    let messages = r#"messages = { loss_ppm = 300000, reorder_ppm = 300000, reorder_ms = 900 }"#;
+    let log = observe(messages, listener, counter);
+    assert_eq!(joined_texts(&log).replace(' ', ""), "connected0123456789end");
+    let late = (0..10).filter(|number| {
+        log.iter()
+            .any(|(t, text)| text.contains(&number.to_string()) && *t > time_of(&log, "connected") + 500 * number + 50)
+    });
+    assert!(late.count() > 2, "{log:?}");
+}
+
+#[test]
+fn connect_is_refused_without_listener_and_blocks_during_partition() {
+    fn client(host: Host, log: Log) -> ProcessFuture {
+        Box::pin(async move {
+            let refused = host.connect("n1", 81).await.unwrap_err();
+            record(&host, &log, format!("{:?}", refused.kind()));
+            let unknown = host.connect("n7", 80).await.unwrap_err();
+            record(&host, &log, format!("{:?}", unknown.kind()));
+            host.sleep(Duration::from_millis(1000)).await;
+            let timed = tokio::time::timeout(Duration::from_millis(300), host.connect("n1", 80)).await;
+            record(&host, &log, if timed.is_err() { "hangs" } else { "answers" });
+            host.connect("n1", 80).await.unwrap();
+            record(&host, &log, "connected");
+        })
+    }
+    let partition = r#"faults = [{ fault = "partition", at_ms = 500, for_ms = 2500, groups = [["n1"], ["n2"]] }]"#;
+    let log = observe(partition, listener, client);
+    assert!(joined_texts(&log).starts_with("ConnectionRefused NotFound hangs connected"), "{log:?}");
+    // Attempts are made at 1.32 s, 2.32 s and 4.32 s.
+    assert!((4_320..4_360).contains(&time_of(&log, "connected")), "{log:?}");
+}
+
+#[test]
+fn crash_closes_streams_and_restart_accepts_connections() {
+    fn client(host: Host, log: Log) -> ProcessFuture {
+        Box::pin(async move {
+            let mut stream = host.connect("n1", 80).await.unwrap();
+            let ended = stream.read(&mut [0; 8]).await.unwrap();
+            record(&host, &log, format!("read {ended}"));
+            host.sleep(Duration::from_millis(100)).await;
+            let broken = stream.write_all(b"anyone there?").await.unwrap_err();
+            record(&host, &log, format!("{:?}", broken.kind()));
+            let refused = host.connect("n1", 80).await.unwrap_err();
+            record(&host, &log, format!("{:?}", refused.kind()));
+            host.sleep(Duration::from_millis(2000)).await;
+            host.connect("n1", 80).await.unwrap().write_all(b"again").await.unwrap();
+        })
+    }
+    let crash = r#"faults = [{ fault = "crash", at_ms = 1000, for_ms = 1000, target = "n1" }]"#;
+    let log = observe(crash, listener, client);
+    assert!(joined_texts(&log).starts_with("read 0 BrokenPipe ConnectionRefused again"), "{log:?}");
+    assert!((1_005..1_030).contains(&time_of(&log, "read 0")), "{log:?}");
+}
+
+#[test]
+fn slow_reader_applies_backpressure() {
+    fn idle(host: Host, log: Log) -> ProcessFuture {
+        Box::pin(async move {
+            let listener = host.listen(80).unwrap();
+            let mut stream = listener.accept().await;
+            host.sleep(Duration::from_secs(3)).await;
+            let mut all = Vec::new();
+            stream.read_to_end(&mut all).await.unwrap();
+            record(&host, &log, format!("{} bytes", all.len()));
+        })
+    }
+    fn client(host: Host, log: Log) -> ProcessFuture {
+        Box::pin(async move {
+            let mut stream = host.connect("n1", 80).await.unwrap();
+            let written: io::Result<()> = stream.write_all(&[7; 100_000]).await;
+            written.unwrap();
+            record(&host, &log, "written");
+        })
+    }
+    let log = observe("", idle, client);
+    assert!(time_of(&log, "written") > 3_000, "{log:?}");
+    time_of(&log, "100000 bytes");
+}
+
+#[test]
+fn duplication_on_streams_is_reported_as_ineffective() {
+    let ineffective = |messages: &str| {
+        let spec = build_plan(&scenario(messages), 3).spec;
+        let (output, ()) = simulate(&spec, &Rc::new(two_nodes([listener, counter], &Log::default()))).unwrap();
+        let reasons = schism::run::inconclusive::ineffective_faults::check(&spec, &output.trace);
+        reasons.into_iter().map(|reason| reason.message).collect::<Vec<String>>()
+    };
+    let alone = ineffective("messages = { duplicate_ppm = 500000, reorder_ms = 5 }");
+    assert!(alone.len() == 1 && alone[0].contains("duplication has no effect"), "{alone:?}");
+    assert!(ineffective("messages = { duplicate_ppm = 500000, loss_ppm = 1000, reorder_ms = 5 }").is_empty());
+}
+
+/// A workload wrapper that requests one runtime per host, as needed for third-party code that spawns its own tasks.
+struct RuntimePerHost<W>(W);
+
+impl<W: SimWorkload> SimWorkload for RuntimePerHost<W> {
+    type Output = W::Output;
+
+    fn node_process(&self, host: Host) -> ProcessFuture {
+        self.0.node_process(host)
+    }
+
+    fn needs_runtime_per_host(&self) -> bool {
+        true
+    }
+
+    fn finish(&self, recorder: &EventRecorder) -> W::Output {
+        self.0.finish(recorder)
+    }
+}
+
+/// Records the elapsed time on the node's clock every half second, from a task spawned on the tokio runtime.
+fn clock(host: Host, log: Log) -> ProcessFuture {
+    Box::pin(async move {
+        let start = tokio::time::Instant::now();
+        let ticking = async move {
+            loop {
+                tokio::time::sleep(Duration::from_millis(500)).await;
+                record(&host, &log, format!("{} ms", start.elapsed().as_millis()));
+            }
+        };
+        tokio::spawn(ticking).await.unwrap();
+    })
+}
+
+#[test]
+fn runtime_tasks_pause_and_crash_with_their_node() {
+    let observations = |fault: &str| -> Vec<(u64, String)> {
+        let log = Log::default();
+        let faults = format!(r#"faults = [{{ fault = "{fault}", at_ms = 1200, for_ms = 2000, target = "n1" }}]"#);
+        simulate(&build_plan(&scenario(&faults), 3).spec, &Rc::new(RuntimePerHost(two_nodes([clock, counter], &log))))
+            .unwrap();
+        let observations = log.lock().unwrap();
+        observations.iter().filter(|(_, text)| text.ends_with(" ms")).take(4).cloned().collect()
+    };
+    let expected = |third: (u64, &str), fourth: (u64, &str)| {
+        [(500, "500 ms"), (1000, "1000 ms"), third, fourth].map(|(at, text)| (at, text.to_owned())).to_vec()
+    };
+    // A timer that expired during the pause fires late, as after SIGSTOP, and the clock has kept running.
+    assert_eq!(observations("pause"), expected((3200, "3200 ms"), (3700, "3700 ms")));
+    assert_eq!(observations("crash"), expected((3700, "500 ms"), (4200, "1000 ms")));
+}
+
+#[test]
+fn tick_larger_than_latency_adds_no_delay() {
+    let observations = |tick_ms| {
+        let log = Log::default();
+        let mut spec = build_plan(&scenario(""), 3).spec;
+        spec.tick_ms = tick_ms;
+        simulate(&spec, &Rc::new(RuntimePerHost(two_nodes([listener, counter], &log)))).unwrap();
+        let observations = log.lock().unwrap();
+        observations.clone()
+    };
+    assert!(observations(1).len() > 5);
+    assert_eq!(observations(50), observations(1));
+}
+
+/// Records each datagram that arrives and replies to it.
+fn receiver(host: Host, log: Log) -> ProcessFuture {
+    Box::pin(async move {
+        let socket = host.bind_datagram_socket(Some(53)).unwrap();
+        assert!(host.bind_datagram_socket(Some(53)).is_err(), "a port should allow only one socket");
+        loop {
+            let datagram = socket.receive().await;
+            record(&host, &log, String::from_utf8_lossy(&datagram.bytes));
+            socket.send(b"answer", datagram.from);
+        }
+    })
+}
+
+/// Sends a number every half second for five seconds and records the replies.
+fn sender(host: Host, log: Log) -> ProcessFuture {
+    Box::pin(async move {
+        let socket = host.bind_datagram_socket(None).unwrap();
+        socket.send(b"nobody listens there", (HostId(1), 99));
+        for number in 0..10 {
+            socket.send(format!("{number}").as_bytes(), (HostId(1), 53));
+            let next = tokio::time::Instant::now() + Duration::from_millis(500);
+            while let Ok(datagram) = tokio::time::timeout_at(next, socket.receive()).await {
+                assert_eq!((datagram.from, &datagram.bytes[..]), ((HostId(1), 53), &b"answer"[..]));
+                record(&host, &log, "answered");
+            }
+        }
+    })
+}
+
+fn count(seen: &[(u64, String)], text: &str) -> usize {
+    seen.iter().filter(|(_, found)| found == text).count()
+}
+
+#[test]
+fn datagram_arrives_once_after_its_latency() {
+    let seen = observe("", receiver, sender);
+    let numbers: Vec<&(u64, String)> = seen.iter().filter(|(_, text)| text != "answered").collect();
+    assert_eq!(numbers.iter().map(|(_, text)| text.clone()).collect::<Vec<_>>().concat(), "0123456789");
+    for (number, (at_ms, _)) in numbers.iter().enumerate() {
+        let expected = 500 * number as u64 + 10;
+        assert!((expected..=expected + 2).contains(at_ms), "{number} at {at_ms} ms");
+    }
+    assert_eq!(count(&seen, "answered"), 10);
+}
+
+#[test]
+fn datagram_sent_during_partition_is_lost() {
+    let partition = r#"faults = [{ at_ms = 1900, for_ms = 1200, fault = "partition", groups = [["n1"], ["n2"]] }]"#;
+    let seen = observe(partition, receiver, sender);
+    // The datagrams sent at 2.0, 2.5 and 3.0 s are lost.
+    for (number, times) in [("3", 1), ("4", 0), ("5", 0), ("6", 0), ("7", 1)] {
+        assert_eq!(count(&seen, number), times, "{number}: {seen:?}");
+    }
+    assert_eq!(count(&seen, "answered"), 7);
+}
+
+#[test]
+fn datagram_in_flight_when_partition_starts_is_lost() {
+    let partition = r#"faults = [{ at_ms = 2005, for_ms = 100, fault = "one_way", from = ["n2"], to = ["n1"] }]"#;
+    let seen = observe(partition, receiver, sender);
+    assert_eq!((count(&seen, "4"), count(&seen, "answered")), (0, 9), "{seen:?}");
+}
+
+#[test]
+fn held_datagram_arrives_when_link_is_released() {
+    let hold = r#"faults = [{ at_ms = 1900, for_ms = 1200, fault = "hold", a = ["n1"], b = ["n2"] }]"#;
+    let seen = observe(hold, receiver, sender);
+    for number in ["4", "5", "6"] {
+        let at_ms = seen.iter().find(|(_, text)| text == number).map(|(at_ms, _)| *at_ms);
+        assert!(at_ms.is_some_and(|at_ms| (3110..3115).contains(&at_ms)), "{number}: {seen:?}");
+    }
+    assert_eq!(count(&seen, "answered"), 10);
+}
+
+#[test]
+fn datagrams_are_lost_and_duplicated_as_scheduled() {
+    let messages = |settings: &str| {
+        format!(r#"faults = [{{ at_ms = 0, fault = "messages", from = ["n2"], to = ["n1"], {settings} }}]"#)
+    };
+    assert_eq!(observe(&messages("loss_ppm = 1000000"), receiver, sender), []);
+    let duplicated = observe(&messages("duplicate_ppm = 1000000, reorder_ms = 50"), receiver, sender);
+    assert_eq!((count(&duplicated, "0"), count(&duplicated, "9"), count(&duplicated, "answered")), (2, 2, 20));
+}
