@@ -1,6 +1,6 @@
 //! `schism upstream`: reproductions of real bugs in published engines.
 
-use crate::upstream_reproductions::{self, BugReproduction, UpstreamFix};
+use crate::upstream::{self, BugReproduction, UpstreamFix};
 use clap::{Args, Subcommand};
 use schism::scenario::name_suggestions::allowed_names_help;
 use schism::shrink::ScenarioSize;
@@ -26,7 +26,7 @@ enum UpstreamCommand {
     /// Show a bug's description, upstream reports and source locations.
     #[command(after_help = "Example:\n  cargo experiments upstream show restored-leader")]
     Show {
-        /// Name of the bug (see `upstream_reproductions list`).
+        /// Name of the bug (see `upstream list`).
         name: String,
     },
 }
@@ -36,7 +36,7 @@ impl UpstreamArgs {
     pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         match &self.command {
             UpstreamCommand::List => {
-                let reproductions = upstream_reproductions::reproductions();
+                let reproductions = upstream::reproductions();
                 reproductions
                     .iter()
                     .try_for_each(|reproduction| terminal.print_report(&ReproductionListEntry(reproduction)))?;
@@ -46,11 +46,11 @@ impl UpstreamArgs {
                 let unknown = || {
                     CliError::input(format!(
                         "unknown upstream bug `{name}`; {}",
-                        allowed_names_help(name, upstream_reproductions::reproduction_names())
+                        allowed_names_help(name, upstream::reproduction_names())
                     ))
                 };
                 terminal.print_report(&ReproductionDetails(
-                    &upstream_reproductions::find_reproduction(name).ok_or_else(unknown)?,
+                    &upstream::find_reproduction(name).ok_or_else(unknown)?,
                 ))?;
             }
         }
@@ -58,7 +58,7 @@ impl UpstreamArgs {
     }
 }
 
-/// A reproduction, as printed by `upstream_reproductions list`.
+/// A reproduction, as printed by `upstream list`.
 struct ReproductionListEntry<'a>(&'a BugReproduction);
 
 impl Serialize for ReproductionListEntry<'_> {
@@ -71,7 +71,7 @@ impl Report for ReproductionListEntry<'_> {
     const KIND: &'static str = "reproduction";
 
     fn write_text(&self, text: &mut TextBuilder) {
-        let column = upstream_reproductions::reproduction_names().iter().map(|name| name.len()).max().unwrap_or(0) + 2;
+        let column = upstream::reproduction_names().iter().map(|name| name.len()).max().unwrap_or(0) + 2;
         text.row(column, self.0.name(), format!("{}: {}", describe_releases(self.0), self.0.scenario.title));
     }
 }
@@ -115,7 +115,7 @@ fn common_json_fields(reproduction: &BugReproduction) -> Value {
     })
 }
 
-/// A reproduction, as printed by `upstream_reproductions show`.
+/// A reproduction, as printed by `upstream show`.
 struct ReproductionDetails<'a>(&'a BugReproduction);
 
 impl Serialize for ReproductionDetails<'_> {
@@ -125,7 +125,7 @@ impl Serialize for ReproductionDetails<'_> {
         let mut line = json!({
             "description": scenario.description.trim(), "system": recorded.system, "seed": recorded.seed, "faults": describe_faults(self.0),
             "operations": operations, "nodes": nodes, "duration_ms": duration_ms,
-            "certificate": bug.certificate.trim(), "steps": bug.steps, "file": upstream_reproductions::reproduction_path(&scenario.name),
+            "certificate": bug.certificate.trim(), "steps": bug.steps, "file": upstream::reproduction_path(&scenario.name),
         });
         if let (Value::Object(line), Value::Object(shared)) = (&mut line, common_json_fields(self.0)) {
             line.extend(shared);
@@ -172,7 +172,7 @@ impl Report for ReproductionDetails<'_> {
         let affected = format!("{} {}", bug.engine, bug.affected);
         text.paragraph(None, format!("To replay it with {affected} (fails) and with {fix} (passes), in a checkout:"));
         text.line(format!("  examples/upstream/run {name}"));
-        text.line(format!("File: {}", upstream_reproductions::reproduction_path(name)));
+        text.line(format!("File: {}", upstream::reproduction_path(name)));
     }
 }
 
