@@ -52,7 +52,7 @@ fn event_description_uses_names_from_trace() {
         (EventKind::Apply { request_id, key: Key(0), entry: Some(at) }, "applies p3#7 on k0 from entry 118"),
         (
             EventKind::Role { role: Role::Leader, scope: KeyScope::Shard(1), term: 2 },
-            "becomes primary of shard 1 in term 2",
+            "becomes leader of shard 1 in term 2",
         ),
         (
             EventKind::Members { at, voters, joint, learners: HostSet::EMPTY },

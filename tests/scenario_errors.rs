@@ -47,7 +47,7 @@ fn file_is_loaded_by_path() {
     std::fs::write(&path, VALID).unwrap();
     assert_eq!(load(path.to_str().unwrap()).unwrap().name, "lesson");
     std::fs::write(&path, b"\xff").unwrap();
-    assert!(load(path.to_str().unwrap()).unwrap_err().to_plain_text().contains("cannot be read"));
+    assert!(load(path.to_str().unwrap()).unwrap_err().to_plain_text().contains("cannot read"));
 }
 
 #[test]
@@ -63,7 +63,7 @@ fn errors_state_the_exceeded_limit() {
         (
             "fault = \"crash\"\ntarget = \"n2\"",
             &format!("fault = \"messages\"\nloss_ppm = 1\nkinds = [{}]", "\"vote\",".repeat(100)),
-            "100 kinds of message",
+            "100 message kinds",
         ),
     ] {
         let error = error_after_replacing(from, to);

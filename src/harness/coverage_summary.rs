@@ -40,7 +40,7 @@ impl CoverageSummary {
     }
 
     /// Prints the summary, unless the test is scripted or ran only one seed.
-    pub(crate) fn print(&self, test: &TestSettings) {
+    pub(crate) fn print_summary(&self, test: &TestSettings) {
         if self.seeds > 1 && !test.is_scripted {
             let lines = self.format_lines(&test.libtest_name(), test.scenario).join("\n");
             // Ignore write errors: the summary is informational.

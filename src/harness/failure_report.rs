@@ -123,14 +123,20 @@ fn format_failing_run(test: &TestSettings, failing: &FailingRun) -> Vec<String> 
             lines.push(format!("  and {} more in the file", needed.len() - shown));
         }
     }
-    lines.push(format!(
+    lines.extend(format_next_steps(test, failing));
+    lines
+}
+
+/// Returns the commands that reproduce a failure, and the paths of the files that were written for it.
+fn format_next_steps(test: &TestSettings, failing: &FailingRun) -> Vec<String> {
+    let mut lines = vec![format!(
         "reproduce: {}",
         match &failing.origin {
             RunOrigin::Seed { seed, .. } => repro_command(test, SEED_ENV_VAR, &seed.to_string()),
             RunOrigin::Regression(file) | RunOrigin::Replay(file) =>
                 repro_command(test, REPLAY_VAR, &display_path(test, file)),
         }
-    ));
+    )];
     if let Some(MinimizedRun { file, .. }) = &failing.minimized {
         lines.push(format!("minimized: {}", repro_command(test, REPLAY_VAR, &display_path(test, file))));
     }

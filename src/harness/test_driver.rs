@@ -89,7 +89,7 @@ impl TestDriver {
             let message = "other threads accessed host.data_dir() and had to wait for the simulation thread";
             failure_report::print_note(self.settings(), &format!("{message}: `{}`", names.join("`, `")));
         }
-        coverage.print(self.settings());
+        coverage.print_summary(self.settings());
         Ok(())
     }
 

@@ -298,7 +298,7 @@ fn model_checks_history_without_assertions() {
 #[test]
 fn endless_wait_times_out() {
     let lines = failure_output("scripted_api::waiting_forever", &[]);
-    let all = lines.join(" ");
+    let all = lines.iter().map(|line| line.trim()).collect::<Vec<_>>().join(" ");
     assert!(
         all.contains("the test is stuck: no cluster call") && all.contains("since tests/harness/scripted_api.rs:"),
         "{all}"

@@ -207,7 +207,7 @@ fn missing_paths(tree: &FileTree, rules: &ArchitectureRules) -> Vec<String> {
 }
 
 /// Returns the pages in `docs/` that the book's table of contents does not list.
-fn unlisted_pages(tree: &Tree) -> Vec<String> {
+fn unlisted_pages(tree: &FileTree) -> Vec<String> {
     tree.keys()
         .filter_map(|file| file.strip_prefix("docs/"))
         .filter(|page| page.ends_with(".md") && *page != "SUMMARY.md")
@@ -275,8 +275,8 @@ fn upward_and_sideways_imports_are_reported() {
         ("src/report/json_lines.rs", "use crate::sweep::Pool;"),
         ("src/scenario/mod.rs", "use crate::{kv::Key, run::{Options, run}};"),
         ("crates/check/src/history/mod.rs", "use crate::linearizability::check;"),
-        ("crates/sim/src/fault/schedule.rs", "use super::generate::nemesis;"),
-        ("crates/sim/src/fault/mod.rs", "pub use generate::nemesis;"),
+        ("crates/sim/src/fault/schedule.rs", "use super::nemesis::Nemesis;"),
+        ("crates/sim/src/fault/mod.rs", "pub use nemesis::Nemesis;"),
         ("crates/sim/src/host/mod.rs", "fn f() { assert!(crate::sim::world()) }"),
         ("src/attic/mod.rs", "fn f() {}"),
     ] {
@@ -288,7 +288,7 @@ fn upward_and_sideways_imports_are_reported() {
 fn downward_and_test_only_imports_are_allowed() {
     for (file, code) in [
         ("src/clients/mod.rs", "use crate::{kv::Key, history::History};"),
-        ("crates/sim/src/fault/nemesis.rs", "use super::model::Fault;"),
+        ("crates/sim/src/fault/nemesis.rs", "use super::schedule::Fault;"),
         ("src/kv/store.rs", "#[cfg(test)]\nmod tests { use crate::run::run; }"),
         ("src/kv/store.rs", "#[cfg(test)]\nuse crate::run::run;\nfn f() {}"),
         ("src/kv/store.rs", "//! See crate::run::run.\nfn f() { \"crate::run::run\"; }"),

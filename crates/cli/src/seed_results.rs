@@ -81,7 +81,7 @@ impl SeedFailure {
 }
 
 impl ExpectedVerdict {
-    /// Returns a failure if `passing_outcome` does not match this expectation. `summary` must already include the
+    /// Returns a failure if `outcome` does not match this expectation. `summary` must already include the
     /// outcome. The caller must fill in the failure's `replay` command.
     pub(crate) fn classify(self, outcome: &RunOutcome, summary: &SweepSummary) -> Option<SeedFailure> {
         let is_only_unavailable =

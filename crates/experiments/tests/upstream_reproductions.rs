@@ -2,7 +2,7 @@
 
 use schism::run::{RunOptions, System, run};
 use schism::scenario::Scenario;
-use schism_experiments::upstream_reproductions::{BugReproduction, UpstreamFix, reproductions};
+use schism_experiments::upstream::{BugReproduction, UpstreamFix, reproductions};
 
 /// Returns the checks that fail when `reproduction` is replayed with `system`.
 fn failed_checks(reproduction: &BugReproduction, system: &str) -> Vec<String> {

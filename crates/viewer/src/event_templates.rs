@@ -91,16 +91,21 @@ pub fn event_template(kind: &EventKind) -> &'static str {
         EventKind::Leased { .. } => "relies on {by:host}'s lease until {until_ns:seconds} by its own clock",
         EventKind::Version { counter, returned, .. } => version_template(*counter, *returned),
         EventKind::Misread { item, found, .. } => misread_template(*item, found.is_some()),
-        EventKind::Members { joint, learners, .. } => match (joint.is_empty(), learners.is_empty()) {
-            (true, true) => concat!("has voters {voters:nodes} as of ", entry!("at")),
-            (true, false) => concat!("has voters {voters:nodes}; learners {learners:nodes} as of ", entry!("at")),
-            (false, true) => concat!("has voters {voters:nodes}, and also {joint:nodes} as of ", entry!("at")),
-            (false, false) => concat!(
+        EventKind::Members { joint, learners, .. } => members_template(!joint.is_empty(), !learners.is_empty()),
+    }
+}
+
+/// Returns the template for a membership change.
+fn members_template(is_joint: bool, has_learners: bool) -> &'static str {
+    match (is_joint, has_learners) {
+            (false, false) => concat!("has voters {voters:nodes} as of ", entry!("at")),
+            (false, true) => concat!("has voters {voters:nodes}; learners {learners:nodes} as of ", entry!("at")),
+            (true, false) => concat!("has voters {voters:nodes}, and also {joint:nodes} as of ", entry!("at")),
+            (true, true) => concat!(
                 "has voters {voters:nodes}, and also {joint:nodes}; learners {learners:nodes} as of ",
                 entry!("at")
             ),
-        },
-    }
+        }
 }
 
 /// Returns the template for a lease event. `to` is `HostId::WORLD` if no node holds the lease.

@@ -123,7 +123,12 @@ fn options<'a>(width: usize) -> Options<'a> {
 
 /// Formats a count with a singular or plural noun: `1 fault`, `2 faults`.
 pub fn pluralize(number: u64, noun: &str) -> String {
-    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
+    let suffix = match number {
+        1 => "",
+        _ if noun.ends_with("sh") || noun.ends_with("ss") => "es",
+        _ => "s",
+    };
+    format!("{number} {noun}{suffix}")
 }
 
 /// Formats nanoseconds as seconds with millisecond precision: `4.210 s`.
@@ -190,6 +195,7 @@ mod tests {
     #[test]
     fn pluralize_uses_singular_only_for_one() {
         assert_eq!([0, 1, 2].map(|number| pluralize(number, "run")), ["0 runs", "1 run", "2 runs"]);
+        assert_eq!([pluralize(2, "crash"), pluralize(2, "power loss")], ["2 crashes", "2 power losses"]);
     }
 
     #[test]

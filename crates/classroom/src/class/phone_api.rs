@@ -213,7 +213,7 @@ fn outcome_view(round: &Round, outcome: PurchaseOutcome) -> OutcomeView<'_> {
     }
 }
 
-/// Returns the receipts of `client_index` and, once the final owners are known, whether each is valid.
+/// Returns the receipts of `client` and, once the final owners are known, whether each is valid.
 fn receipts(round: &Round, client: u32) -> Vec<Receipt<'_>> {
     let seats = (0..round.scenario.workload.keys)
         .filter(|seat| round.outcomes.get(&(*seat, client)) == Some(&PurchaseOutcome::Confirmed));

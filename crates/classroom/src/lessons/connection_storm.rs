@@ -141,6 +141,57 @@ impl ConnectionStorm {
             ..TcpSettings::default()
         }
     }
+
+    /// Predicts when the accept queue of a slow server fills up.
+    fn add_accept_queue_prediction(&self, claims: &mut Predictions) {
+        let ports = f64::from(self.ports);
+        let growing_per_s = self.requests_per_s - self.accepts_per_s;
+        let queue_full_s = f64::from(self.accept_backlog) / growing_per_s;
+        // Arrivals are random, so allow four standard deviations of their count, and at least 10 %.
+        let relative_noise = 4.0 * (self.requests_per_s * queue_full_s).sqrt() / f64::from(self.accept_backlog);
+        if relative_noise <= 0.15 && queue_full_s < 0.9 * ports / self.requests_per_s {
+            claims.add(
+                QUEUE_FULL_AFTER,
+                SLOW_ACCEPT,
+                (queue_full_s, "s"),
+                Relative(relative_noise.max(0.1)),
+                "B / (lambda - mu)",
+            );
+        }
+    }
+
+    /// Adds the predictions for the variants in which the client never runs out of ports.
+    fn add_port_reuse_predictions(&self, claims: &mut Predictions) {
+        let (relative, percent_points) = (Relative(0.1), Absolute(3.0));
+        let (offered, ports) = (self.requests_per_s * self.storm_s, f64::from(self.ports));
+        for variant in [SERVER_CLOSES, RESET, POOL] {
+            claims.add(
+                SYNS_DROPPED,
+                variant,
+                (0.0, "%"),
+                percent_points,
+                "B well above the number of half-open connections",
+            );
+            claims.add(SERVED_AT_END, variant, (100.0, "%"), percent_points, "every request gets a port");
+            claims.add(
+                CLIENT_TIME_WAIT,
+                variant,
+                (0.0, "ports"),
+                Absolute(5.0),
+                "the client never sends the first FIN",
+            );
+        }
+        let time_wait = (offered.min(ports), "ports");
+        claims.add(
+            SERVER_TIME_WAIT,
+            SERVER_CLOSES,
+            time_wait,
+            relative,
+            "the side that closes first enters TIME-WAIT, once per port at most",
+        );
+        claims.add(SERVER_TIME_WAIT, RESET, (0.0, "ports"), Absolute(5.0), "a reset skips TIME-WAIT");
+        claims.add(LATENCY, POOL, (1000.0 * self.pooled_latency_s(), "ms"), relative, "RTT + S");
+    }
 }
 
 /// The lesson's simulation state. The detail of each request is whether it failed for lack of a port.
@@ -236,19 +287,7 @@ impl LessonModel for ConnectionStorm {
         );
         claims.add(SERVED_AT_END, LONGER_QUEUE, (0.0, "%"), percent_points, "no port is released until TIME-WAIT ends");
         claims.add(CLIENT_TIME_WAIT, LONGER_QUEUE, (ports, "ports"), relative, "P");
-        let growing_per_s = self.requests_per_s - self.accepts_per_s;
-        let queue_full_s = f64::from(self.accept_backlog) / growing_per_s;
-        // Arrivals are random, so allow four standard deviations of their count, and at least 10 %.
-        let relative_noise = 4.0 * (self.requests_per_s * queue_full_s).sqrt() / f64::from(self.accept_backlog);
-        if relative_noise <= 0.15 && queue_full_s < 0.9 * ports / self.requests_per_s {
-            claims.add(
-                QUEUE_FULL_AFTER,
-                SLOW_ACCEPT,
-                (queue_full_s, "s"),
-                Relative(relative_noise.max(0.1)),
-                "B / (lambda - mu)",
-            );
-        }
+        self.add_accept_queue_prediction(claims);
         let timeouts_start_s =
             1.2 * self.timeout_s / (self.required_pool_size() / f64::from(self.small_pool_size) - 1.0);
         if timeouts_start_s + FINAL_WINDOW_S < self.storm_s {
@@ -260,33 +299,7 @@ impl LessonModel for ConnectionStorm {
                 "N < lambda (RTT + S): the wait grows to T",
             );
         }
-        for variant in [SERVER_CLOSES, RESET, POOL] {
-            claims.add(
-                SYNS_DROPPED,
-                variant,
-                (0.0, "%"),
-                percent_points,
-                "B well above the number of half-open connections",
-            );
-            claims.add(SERVED_AT_END, variant, (100.0, "%"), percent_points, "every request gets a port");
-            claims.add(
-                CLIENT_TIME_WAIT,
-                variant,
-                (0.0, "ports"),
-                Absolute(5.0),
-                "the client never sends the first FIN",
-            );
-        }
-        let time_wait = (offered.min(ports), "ports");
-        claims.add(
-            SERVER_TIME_WAIT,
-            SERVER_CLOSES,
-            time_wait,
-            relative,
-            "the side that closes first enters TIME-WAIT, once per port at most",
-        );
-        claims.add(SERVER_TIME_WAIT, RESET, (0.0, "ports"), Absolute(5.0), "a reset skips TIME-WAIT");
-        claims.add(LATENCY, POOL, (1000.0 * self.pooled_latency_s(), "ms"), relative, "RTT + S");
+        self.add_port_reuse_predictions(claims);
     }
 
     fn generate_load(&self, seed: u64) -> Vec<RequestArrival> {

@@ -137,6 +137,39 @@ impl DnsFailover {
     fn duration_s(&self) -> f64 {
         self.move_at_min + self.old_ttl_s() + 3.0
     }
+
+    /// Predicts when the last request reaches the old address. The resolver's record expires `cache_expiry_s` after the
+    /// move.
+    fn add_last_stale_request_predictions(&self, claims: &mut Predictions, cache_expiry_s: f64) {
+        let old_s = self.old_ttl_s();
+        claims.add(
+            LAST_STALE_REQUEST,
+            TTL_HOUR,
+            (old_s, "min"),
+            Relative(0.1),
+            "TTL: some client resolved the name just before the move",
+        );
+        claims.add(
+            LAST_STALE_REQUEST,
+            RESOLVER,
+            (cache_expiry_s, "min"),
+            Relative(0.1),
+            "when the shared cached record expires",
+        );
+        let checks = f64::from(self.failed_checks);
+        // A health check's result takes one one-way delay to arrive. A request starts five one-way delays before the
+        // load balancer routes it: two for the lookup, and three to connect and send.
+        let network_s = 4.0 * self.latency_ms as f64 / 1000.0;
+        let detected = ((checks - 0.5) * self.check_interval_min - network_s, "min");
+        let width = Absolute(self.check_interval_min / 2.0 + 6.0 * self.latency_ms as f64 / 1000.0);
+        claims.add(
+            LAST_STALE_REQUEST,
+            BALANCER,
+            detected,
+            width,
+            "the midpoint of (k - 1) I and k I, minus two round trips",
+        );
+    }
 }
 
 /// The lesson's simulation state. The detail of each request is whether it went to the old address.
@@ -230,33 +263,7 @@ impl LessonModel for DnsFailover {
                 "the load balancer's address never changes",
             );
         }
-        claims.add(
-            LAST_STALE_REQUEST,
-            TTL_HOUR,
-            (old_s, "min"),
-            Relative(0.1),
-            "TTL: some client resolved the name just before the move",
-        );
-        claims.add(
-            LAST_STALE_REQUEST,
-            RESOLVER,
-            (cache_expiry_s, "min"),
-            Relative(0.1),
-            "when the shared cached record expires",
-        );
-        let checks = f64::from(self.failed_checks);
-        // A health check's result takes one one-way delay to arrive. A request starts five one-way delays before the
-        // load balancer routes it: two for the lookup, and three to connect and send.
-        let network_s = 4.0 * self.latency_ms as f64 / 1000.0;
-        let detected = ((checks - 0.5) * self.check_interval_min - network_s, "min");
-        let width = Absolute(self.check_interval_min / 2.0 + 6.0 * self.latency_ms as f64 / 1000.0);
-        claims.add(
-            LAST_STALE_REQUEST,
-            BALANCER,
-            detected,
-            width,
-            "the midpoint of (k - 1) I and k I, minus two round trips",
-        );
+        self.add_last_stale_request_predictions(claims, cache_expiry_s);
         for (variant, ttl_s) in [(TTL_HOUR, old_s), (TTL_MINUTE, f64::from(self.new_ttl_min))] {
             let queries = clients * self.requests_per_min / (1.0 + self.requests_per_min * ttl_s);
             claims.add(QUERIES, variant, (queries, "1/min"), Relative(0.15), "clients x r / (1 + r TTL)");

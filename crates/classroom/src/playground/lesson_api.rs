@@ -200,6 +200,6 @@ mod tests {
         assert!(error_message(both).contains("one of the two"));
         let answer = |answer: Value| json!({"ask": "answer", "lesson": "pool-exhaustion", "answer": answer});
         assert!(error_message(answer(json!(["150", "a"]))).contains("allowed: 0 to 100"));
-        assert!(error_message(answer(json!(["1"]))).contains("2 questions"));
+        assert!(error_message(answer(json!(["1"]))).contains("expected 2 answers"));
     }
 }

@@ -74,7 +74,7 @@ impl TextBuilder {
         self.prefixed_paragraph(None, &format!("{name:column$}"), value, column);
     }
 
-    /// Appends each paragraph of `paragraphs`, preceded by a blank line. Paragraphs in `paragraphs` are separated by
+    /// Appends each paragraph of `prose`, preceded by a blank line. Paragraphs in `prose` are separated by
     /// blank lines.
     pub fn paragraphs(&mut self, prose: &str) {
         for paragraph in prose.split("\n\n").filter(|paragraph| !paragraph.trim().is_empty()) {

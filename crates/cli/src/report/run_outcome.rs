@@ -123,12 +123,12 @@ pub(super) fn format_message_counters(counters: &RunCounters) -> String {
 /// Formats the fault counters of a run or sweep.
 pub(super) fn format_fault_counters(counters: &RunCounters) -> String {
     format!(
-        "{} ({} one-way), {}, {}, {} power losses",
+        "{} ({} one-way), {}, {}, {}",
         pluralize(counters.partitions, "partition"),
         counters.one_way_partitions,
-        format!("{} crash{}", counters.crashes, if counters.crashes == 1 { "" } else { "es" }),
+        pluralize(counters.crashes, "crash"),
         pluralize(counters.pauses, "pause"),
-        counters.power_losses
+        pluralize(counters.power_losses, "power loss")
     )
 }
 

@@ -1,7 +1,7 @@
 //! The log of a sweep: a JSON lines file to which each seed is written as soon as it finishes.
 //!
 //! The first line, of kind `log`, identifies the sweep and the build. It is followed by one line per seed, in any
-//! order: an `passing_outcome`, or a `no_outcome` with a reason. Each line is written with a single call, so a sweep
+//! order: an `outcome`, or a `no_outcome` with a reason. Each line is written with a single call, so a sweep
 //! that is killed loses at most its last line; [`ParsedLog::read`] reports the truncation and uses the other lines.
 //! Several logs of the same sweep, whether concatenated or read one by one, count as one log.
 

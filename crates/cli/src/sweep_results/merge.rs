@@ -124,7 +124,7 @@ fn complete_sweep_headers(headers: &[LogHeader]) -> Vec<LogHeader> {
     complete.map(header).collect()
 }
 
-/// Returns `true` if `wider` makes `test_header` redundant.
+/// Returns `true` if `wider` makes `header` redundant.
 fn covers(wider: &LogHeader, header: &LogHeader) -> bool {
     !wider.is_unbounded
         && !header.is_unbounded

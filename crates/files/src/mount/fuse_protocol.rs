@@ -101,12 +101,12 @@ impl<'a> FuseRequest<'a> {
         *first
     }
 
-    /// Reads a `read_u32`.
+    /// Reads a `u32`.
     pub(crate) fn read_u32(&mut self) -> u32 {
         u32::from_ne_bytes(self.take())
     }
 
-    /// Reads a `read_u64`.
+    /// Reads a `u64`.
     pub(crate) fn read_u64(&mut self) -> u64 {
         u64::from_ne_bytes(self.take())
     }
@@ -153,12 +153,12 @@ impl FuseReply {
         &self.0
     }
 
-    /// Appends `read_u64` values.
+    /// Appends `u64` values.
     pub(crate) fn push_u64s(&mut self, numbers: &[u64]) {
         numbers.iter().for_each(|number| self.0.extend(number.to_ne_bytes()));
     }
 
-    /// Appends `read_u32` values.
+    /// Appends `u32` values.
     pub(crate) fn push_u32s(&mut self, numbers: &[u32]) {
         numbers.iter().for_each(|number| self.0.extend(number.to_ne_bytes()));
     }

@@ -240,7 +240,7 @@ fn each_invalid_submission_is_reported_with_its_state() {
         ("no-program", "does_not_start", "program `no-such-program` not found"),
         ("no-step", "not_handed_in", "no program for the step `echo`"),
         ("misspelt", "unreadable", "line 2: unknown field `noed`"),
-        ("huge", "too_large", "more than 64 KiB"),
+        ("huge", "too_large", "larger than 64 KiB"),
         ("nothing", "missing", "nodes.toml not found"),
         ("folder", "unreadable", "is not a regular file"),
     ];
@@ -298,7 +298,7 @@ fn held_out_seeds_are_graded_but_not_revealed() {
     // The grade depends only on the code, the seeds and the salt.
     assert_eq!(run(&["--format", "json", "--jobs", "1"]).stdout, first.stdout);
     let csv = String::from_utf8(run(&["--csv"]).stdout).expect("invalid UTF-8");
-    assert!(csv.starts_with("student,step,trial,part,state,points,of") && csv.lines().count() == 5, "{csv}");
+    assert!(csv.starts_with("student,step,trial,part,state,points,max_points") && csv.lines().count() == 5, "{csv}");
 }
 
 #[test]

@@ -117,7 +117,7 @@ impl<'a> HostMapping<'a> {
         Some(message_fault)
     }
 
-    /// Returns the new name of `map_target`, if it still exists.
+    /// Returns the new name of `target`, if it still exists.
     fn map_target(&self, target: &Target) -> Option<Target> {
         let node = self.old.node_ids().find(|node| self.old.host_name(*node) == target.0);
         match node {

@@ -79,6 +79,9 @@ impl ActiveFaults {
 
     /// Registers an unscheduled fault without starting it, and returns its index. Call [`ActiveFaults::start`] to start
     /// the fault.
+    ///
+    /// # Errors
+    /// Returns an error if the fault is invalid for the topology.
     pub fn register(&mut self, fault: Fault) -> Result<u32, ScheduleError> {
         validate_schedule(std::slice::from_ref(&fault), &self.topology, u64::MAX)?;
         self.schedule.faults.push(fault);

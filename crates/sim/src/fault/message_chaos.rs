@@ -180,7 +180,7 @@ impl DeliveryDecision {
         lose.into_iter().chain(delay).chain(duplicate)
     }
 
-    /// Returns this decision with `message_fault` applied.
+    /// Returns this decision with `fault` applied.
     pub fn with_fault(mut self, message_fault: &MessageFault) -> DeliveryDecision {
         match message_fault.action {
             MessageFaultKind::Lose => self.lost = true,

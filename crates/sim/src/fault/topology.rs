@@ -147,7 +147,7 @@ impl Topology {
         self.host_names.len()
     }
 
-    /// Returns the name of `host_by_name`, or `?` if it is unknown.
+    /// Returns the name of `host`, or `?` if it is unknown.
     pub fn host_name(&self, host: HostId) -> &str {
         self.host_names.get(host.index()).map_or("?", String::as_str)
     }
@@ -183,7 +183,7 @@ impl Topology {
         self.all_nodes().union(self.all_clients())
     }
 
-    /// Returns the index in [`Topology::sites`] of the site that contains `host_by_name`.
+    /// Returns the index in [`Topology::sites`] of the site that contains `host`.
     pub fn site_index(&self, host: HostId) -> Option<usize> {
         self.sites.iter().position(|site| site.nodes.contains(&host) || site.client_host == Some(host))
     }

@@ -43,7 +43,7 @@ impl SimState {
         self.update_faults(|sim_state| sim_state.with_active_faults(|active| active.flap(fault, is_down)));
     }
 
-    /// Returns the host that currently holds `target_role`. The follower is the running non-leader node with the lowest ID.
+    /// Returns the host that currently holds `role`. The follower is the running non-leader node with the lowest ID.
     pub fn role_holder(&self, role: TargetRole) -> Option<HostId> {
         let leader = self.recorder().leader();
         match role {

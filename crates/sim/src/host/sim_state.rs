@@ -150,7 +150,7 @@ impl SimState {
         &self.host_names[host.index()]
     }
 
-    /// Returns the host called `host_name`, if any.
+    /// Returns the host called `name`, if any.
     pub fn host_by_name(&self, name: &str) -> Option<HostId> {
         self.host_names.iter().position(|known| known == name).map(|index| HostId(index as u16))
     }
