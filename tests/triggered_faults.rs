@@ -156,7 +156,10 @@ fn invalid_triggers_are_rejected() {
     let untriggered = Fault { when: None, ..triggered_fault(1000, (TriggerEvent::Candidacy, 0), crash()) };
     assert!(error_for(untriggered).contains("only valid in a triggered fault"));
     assert!(error_for(triggered_fault(1000, (TriggerEvent::Candidacy, 4001), crash())).contains("longer than the run"));
-    assert!(error_for(triggered_fault(1000, (TriggerEvent::LeaderSilence, 0), crash())).contains("the duration of the silence is zero"));
+    assert!(
+        error_for(triggered_fault(1000, (TriggerEvent::LeaderSilence, 0), crash()))
+            .contains("the duration of the silence is zero")
+    );
     let text = small_scenario(vec![triggered_fault(1000, (TriggerEvent::Candidacy, 0), crash())])
         .to_toml()
         .replace("candidacy", "candidate");

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct RequestSpanTable {
     /// The distinct span categories and labels.
-    whats: Vec<(SpanKind, String)>,
+    span_kinds: Vec<(SpanKind, String)>,
     /// One row per request: the start time; the end time or -1; 1 if served, 0 if not, or -1 if unknown; and then the
     /// label index and duration of each span.
     rows: Vec<Vec<i64>>,
@@ -19,22 +19,22 @@ impl RequestSpanTable {
     /// Encodes `requests`, which should be in chronological order.
     pub fn from_requests(requests: &[RequestTimeline]) -> RequestSpanTable {
         let mut known: BTreeMap<(SpanKind, &str), i64> = BTreeMap::new();
-        let mut whats = Vec::new();
+        let mut span_kinds = Vec::new();
         let mut rows = Vec::new();
         for request in requests {
             let mut row = row_header(request).to_vec();
             for span in &request.spans {
-                let next = whats.len() as i64;
+                let next = span_kinds.len() as i64;
                 let index = *known.entry((span.kind, span.label.as_str())).or_insert(next);
                 if index == next {
-                    whats.push((span.kind, span.label.clone()));
+                    span_kinds.push((span.kind, span.label.clone()));
                 }
                 // Round the endpoints, not the durations, so that the spans add up to the rounded latency.
                 row.extend([index, to_micros(span.until_ns) - to_micros(span.from_ns)]);
             }
             rows.push(row);
         }
-        RequestSpanTable { whats, rows }
+        RequestSpanTable { span_kinds, rows }
     }
 }
 
@@ -63,7 +63,10 @@ mod tests {
             RequestTimeline::new(1_500, Some(9_999), true, spans),
             RequestTimeline::new(12_000, None, false, Vec::new()),
         ]);
-        assert_eq!(table.whats, [(SpanKind::Distance, "there".to_owned()), (SpanKind::Queueing, "queue".to_owned())]);
+        assert_eq!(
+            table.span_kinds,
+            [(SpanKind::Distance, "there".to_owned()), (SpanKind::Queueing, "queue".to_owned())]
+        );
         assert_eq!(table.rows, [vec![1, 9, 1, 0, 2, 1, 4, 0, 2], vec![12, -1, 0]]);
         let spans: i64 = table.rows[0][3..].chunks(2).map(|span| span[1]).sum();
         assert_eq!(spans, table.rows[0][1] - table.rows[0][0]);

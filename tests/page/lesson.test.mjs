@@ -23,12 +23,12 @@ test("lesson and case parameters round-trip through the URL fragment", () => {
   assert.ok(isLessonHash("#lessons") && isLessonHash("#lesson=retry-storm") && !isLessonHash("#lessonless") && !isLessonHash("#split-brain"));
   const params = { lesson: "retry-storm", student: "s.1-2" };
   assert.deepEqual(parseLessonHash(toLessonHash(params)), { ...params, seed: null });
-  const progress = { case: "dns-is-slow", asked: [2, 6], seed: "9", cause: "c" };
+  const progress = { case: "dns-is-slow", requested_evidence: [2, 6], seed: "9", cause: "c" };
   assert.ok(isLessonHash(toCaseHash(progress)) && parseCaseHash("#lesson=dns-outage") === null);
   assert.deepEqual(parseCaseHash(toCaseHash(progress)), progress);
-  assert.deepEqual(parseCaseHash("#case=dns-is-slow"), { case: "dns-is-slow", asked: [] });
-  assert.deepEqual(buildLessonRequest(parseLessonHash("#lesson=dns-outage&seed=9"), "lesson"), { ask: "lesson", lesson: "dns-outage", seed: "9" });
-  assert.deepEqual(buildLessonRequest(parseLessonHash("#lesson=dns-outage&seed=9&student=ada"), "lesson"), { ask: "lesson", lesson: "dns-outage", student: "ada" });
+  assert.deepEqual(parseCaseHash("#case=dns-is-slow"), { case: "dns-is-slow", requested_evidence: [] });
+  assert.deepEqual(buildLessonRequest(parseLessonHash("#lesson=dns-outage&seed=9"), "lesson"), { request: "lesson", lesson: "dns-outage", seed: "9" });
+  assert.deepEqual(buildLessonRequest(parseLessonHash("#lesson=dns-outage&seed=9&student=ada"), "lesson"), { request: "lesson", lesson: "dns-outage", student: "ada" });
 });
 
 test("slider positions and values round-trip on linear and logarithmic scales", () => {
@@ -66,7 +66,7 @@ testWithEngine("wasm", "a student predicts, sees the results, and saves an answe
   await download.saveAs(saved);
   const graded = spawnSync(classroomBinary, ["lesson", "grade", dir, "--format", "json"], { encoding: "utf8" });
   const [grade] = graded.stdout.trim().split("\n").map((line) => JSON.parse(line));
-  assert.deepEqual([grade.state, grade.student, grade.score, grade.of], ["ok", "ada", 3, 3], graded.stdout + graded.stderr);
+  assert.deepEqual([grade.state, grade.student, grade.score, grade.max_score], ["ok", "ada", 3, 3], graded.stdout + graded.stderr);
   // The command writes an identical file for the same answer.
   const cliDir = fs.mkdtempSync(path.join(scratch, "own-"));
   spawnSync(classroomBinary, ["lesson", "retry-storm", "--student", "ada", "--answer", `0,${letters}`, "--out", cliDir]);

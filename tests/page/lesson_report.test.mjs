@@ -15,14 +15,14 @@ const revealed = readJsonLines("retry-storm").find(({ kind }) => kind === "revea
 
 test("the report contains the command's claims and every request", () => {
   assert.deepEqual(report.claims, revealed.claims);
-  for (const { lives, name } of report.variants) {
-    assert.ok(lives.rows.length >= 2700, `${name}: ${lives.rows.length}`);
+  for (const { spans, name } of report.variants) {
+    assert.ok(spans.rows.length >= 2700, `${name}: ${spans.rows.length}`);
   }
 });
 
 test("the spans of every request are contiguous and sum to its latency", () => {
-  for (const { lives, name } of report.variants) {
-    for (const request of decodeRequests(lives).filter(({ ended }) => ended !== null)) {
+  for (const { spans, name } of report.variants) {
+    for (const request of decodeRequests(spans).filter(({ ended }) => ended !== null)) {
       assert.equal(timeByCategory(request).reduce((sum, [, duration]) => sum + duration, 0), latencyOf(request), `${name}, ${request.number}`);
       let at = request.at;
       for (const span of request.spans) { assert.equal(span.from, at); at += span.duration; }
@@ -32,16 +32,16 @@ test("the spans of every request are contiguous and sum to its latency", () => {
 });
 
 test("the load histogram counts each request once", () => {
-  const [{ lives }] = report.variants;
-  const counts = binRequests(decodeRequests(lives), report.until_us, 40);
-  assert.equal(counts.reduce((sum, { served, unserved }) => sum + served + unserved, 0), lives.rows.length);
+  const [{ spans }] = report.variants;
+  const counts = binRequests(decodeRequests(spans), report.until_us, 40);
+  assert.equal(counts.reduce((sum, { served, unserved }) => sum + served + unserved, 0), spans.rows.length);
   // All requests are served before the stall, and none during the retry storm.
   assert.ok(counts[5].served > 60 && counts[5].unserved === 0 && counts[28].served === 0 && counts[28].unserved > 60);
 });
 
 test("the chart handles 300,000 requests and counts unknown results as unserved", () => {
   const rows = Array.from({ length: 300_000 }, (_, at) => [at, at + 50 + at, at % 2 ? 1 : -1]);
-  const all = decodeRequests({ whats: [], rows });
+  const all = decodeRequests({ span_kinds: [], rows });
   const { low, high: height } = createRequestScale(all, 600_000, 640);
   assert.deepEqual([low, height], [1, 6]);
   assert.deepEqual(binRequests(all, 600_000, 1), [{ served: 150_000, unserved: 150_000 }]);

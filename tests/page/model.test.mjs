@@ -23,7 +23,7 @@ const [chaos] = runsOf("chaos");
 
 test("delta decoding skips nulls", () => {
   assert.deepEqual(decodeDeltas([5, null, -2, 0]), [5, null, 3, 3]);
-  const table = decodeTable({ rows: 3, columns: { s: { texts: [1, null, 0], words: ["a", "b"] }, h: { hashes: [0, 1, -1] } } });
+  const table = decodeTable({ rows: 3, columns: { s: { texts: [1, null, 0], dictionary: ["a", "b"] }, h: { hashes: [0, 1, -1] } } });
   assert.deepEqual([0, 1, 2].map((row) => [table.get("s", row), table.get("h", row), table.get("none", row)]), [["b", 0, null], [null, 1, null], ["a", 0, null]]);
   assert.equal(lowerBound([1, 3, 3, 7], 3), 1);
 });

@@ -253,11 +253,11 @@ test("the server accepts only valid local requests and sheds excess load", async
   });
   const json = { "content-type": "application/json" };
   assert.equal((await post({ ...json, host: "attacker.example" }, "{}")).status, 403);
-  assert.equal((await post({}, '{"ask":"catalogue"}')).status, 415);
-  assert.equal((await post(json, '{"ask":"catalogue"}')).kind, "catalogue");
+  assert.equal((await post({}, '{"request":"catalogue"}')).status, 415);
+  assert.equal((await post(json, '{"request":"catalogue"}')).kind, "catalogue");
   assert.match((await post(json, "no JSON")).message, /invalid request/);
   // With more concurrent requests than the limit, some are rejected and the server keeps running.
-  const body = JSON.stringify({ ask: "run", setting: { scenario: "split-brain", seed: 1 }, systems: ["raft"] });
+  const body = JSON.stringify({ request: "run", config: { scenario: "split-brain", seed: 1 }, systems: ["raft"] });
   const responses = await Promise.all(Array.from({ length: 60 }, () => post(json, body)));
   const statuses = responses.map(({ status }) => status);
   assert.ok(statuses.includes(200) && statuses.includes(503), String(statuses));

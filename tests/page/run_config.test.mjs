@@ -16,7 +16,7 @@ const add = (config, fault) => withFault(config, fault, stoppingKindNames);
 
 const east = ["n1", "n2", "n3"];
 const partition = {
-  at_ms: 6000, for_ms: 12000, fault: "partition", groups: [["east"], ["west"]], words: "a cut",
+  at_ms: 6000, for_ms: 12000, fault: "partition", groups: [["east"], ["west"]], description: "a partition",
   links: east.flatMap((node) => [[node, "n4"], [node, "n5"]]), nodes: [],
 };
 const plan = {
@@ -28,7 +28,7 @@ const plan = {
 const defaultConfig = () => createConfig(plan, "7");
 
 test("an unedited configuration requests the scenario by name", () => {
-  assert.deepEqual(buildRunRequest(defaultConfig()), { ask: "run", setting: { seed: "7", scenario: "split-brain" }, systems: ["raft"] });
+  assert.deepEqual(buildRunRequest(defaultConfig()), { request: "run", config: { seed: "7", scenario: "split-brain" }, systems: ["raft"] });
 });
 
 test("a fault template targets the clicked item, and stopping faults come first", () => {
@@ -67,7 +67,7 @@ test("faults before the fork point cannot be changed", () => {
   assert.throws(() => withoutFault(fork, 0), /cannot remove a fault/);
   const later = add(fork, { at_ms: 9000, for_ms: 10, ...onLink("partition link", "n1", "n2") });
   assert.deepEqual(buildRunRequest(later).fork_of, { seed: "7", scenario: "split-brain" });
-  assert.equal(buildRunRequest(later).setting.faults.length, 2);
+  assert.equal(buildRunRequest(later).config.faults.length, 2);
 });
 
 test("nodes are numbered consecutively across sites", () => {

@@ -52,7 +52,7 @@ fn json_output_has_one_line_per_step() {
     let has_finding: Vec<bool> =
         case["inquiries"].as_array().unwrap().iter().map(|inquiry| inquiry["finds"].is_string()).collect();
     assert_eq!(has_finding, [false, false, true, false, false, false]);
-    assert_eq!((&cause["cause"]["right"], &cause["minutes"]), (&json!(false), &json!(10)));
+    assert_eq!((&cause["cause"]["is_correct"], &cause["minutes"]), (&json!(false), &json!(10)));
     assert_eq!((&fix["fix"]["solution"], &fix["tried"]), (&json!(correct_fix), &json!(null)));
     assert_eq!(dir.run(&args.replace("--ask 3", "--ask 1")).last()["digest"], fix["digest"]);
 }

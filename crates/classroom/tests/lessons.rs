@@ -343,7 +343,7 @@ fn solutions_are_hidden_until_answered() {
                 assert!(!output.out.contains(&start), "{} {format} reveals `{start}`", file.name);
             }
             assert!(!output.out.contains("claims hold") && !output.out.contains("\"claims\""), "{}", output.out);
-            assert!(!output.out.contains("\"right\""), "{}", output.out);
+            assert!(!output.out.contains("\"is_correct\""), "{}", output.out);
         }
     }
     let revealed = run(&dir, "lesson retry-storm --seed 5 --reveal", 0);
@@ -379,7 +379,7 @@ fn grading_reports_scores_and_tampered_submissions() {
         assert_eq!(summary[state], count, "{state} in {}", output.out);
     }
     let csv = run(&dir, "lesson grade class --csv", 1);
-    assert!(csv.out.starts_with("student,lesson,score,of,answer,state,reason,file\n"), "{}", csv.out);
+    assert!(csv.out.starts_with("student,lesson,score,max_score,answer,state,reason,file\n"), "{}", csv.out);
     let [(_, ada), (_, bob), ..] = &answers;
     assert!(csv.out.contains(&format!("ada,retry-storm,3,3,\"{ada}\",ok,,ada-retry-storm.json")), "{}", csv.out);
     assert!(csv.out.contains(&format!("bob,retry-storm,1,3,\"{bob}\",ok,")), "{}", csv.out);

@@ -19,7 +19,7 @@ export function decodeDeltas(deltas) {
 }
 
 function decodeColumn(column) {
-  if (column.texts) return column.texts.map((index) => (index === null ? null : column.words[index]));
+  if (column.texts) return column.texts.map((index) => (index === null ? null : column.dictionary[index]));
   return decodeDeltas(column.numbers ?? column.hashes);
 }
 
@@ -61,7 +61,7 @@ export function decodeEvents(raw) {
     /** Returns the kind of event `i`. */
     name: (i) => names[raw.kind[i]],
     /** Returns the description template of event `i`, in which `{field}` is a placeholder. */
-    template: (i) => raw.kinds[raw.kind[i]].words,
+    template: (i) => raw.kinds[raw.kind[i]].template,
     /** Returns a field of event `i`, or null if the event has no such field. */
     field: (i, field) => tables[names[raw.kind[i]]].get(field, row[i]),
   };

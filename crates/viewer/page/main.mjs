@@ -26,7 +26,7 @@ export function prepareRun(page, raw, index) {
   run.replay = new StateReplay(run);
   // Decoded lazily, when the first operation is selected.
   let requests = null;
-  run.requestSpansOf = (id) => (requests ??= new Map(decodeRequests(raw.lives).map((request, at) => [run.operations[at].id, request]))).get(id);
+  run.requestSpansOf = (id) => (requests ??= new Map(decodeRequests(raw.spans).map((request, at) => [run.operations[at].id, request]))).get(id);
   return withRingIndexes(run);
 }
 

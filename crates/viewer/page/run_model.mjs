@@ -261,7 +261,7 @@ function votersAt(events, nodes, t) {
  */
 function findMinorityOutages({ faults, events, nodes, operations, sites, siteOfClient, isRaft }) {
   if (!isRaft) return [];
-  return faults.filter((fault) => fault.cut && fault.links.length).flatMap((fault) => {
+  return faults.filter((fault) => fault.is_partition && fault.links.length).flatMap((fault) => {
     const voters = votersAt(events, nodes, fault.from);
     const votes = (side) => side.filter((node) => voters.includes(node)).length;
     const sides = partitionSides(fault, nodes);

@@ -180,7 +180,7 @@ function buildSaleCaptions(run, featured) {
     addCaption(at, `Seat ${seat} is sold twice: to ${formatList(operations.map(({ clientName }) => clientName))}.`, "bad", key);
     if (resolution) addCaption(resolution.t, `The servers keep ${resolution.winner.clientName}'s purchase. ${resolution.loser.clientName}'s receipt for ${seat} is invalid.`, "bad", key);
   }
-  for (const fault of run.faults.filter(({ cut: isPartition }) => isPartition)) {
+  for (const fault of run.faults.filter(({ is_partition: isPartition }) => isPartition)) {
     const isPartitioned = partitionSides(fault, run.nodes).length > 1;
     addCaption(fault.from, !isPartitioned ? "One link is down." : standby && !run.isRaft ? "The standby receives no more heartbeats." : "The network is partitioned.");
   }

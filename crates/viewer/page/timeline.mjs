@@ -82,7 +82,7 @@ function drawFaults(context, run, rows, scale, colours) {
     if (fault.until < scale.from || fault.from > scale.until) continue;
     const [x0, x1] = [Math.max(scale.left, scale.x(fault.from)), Math.min(scale.right, scale.x(fault.until))];
     const y = rows.faults.y + rows.faults.laneOf.get(fault.index) * 18;
-    if (fault.cut) {
+    if (fault.is_partition) {
       context.fillStyle = colours.cut;
       for (const [from, until] of partitionIntervals(fault)) {
         const [a, b] = [Math.max(scale.left, scale.x(from)), Math.min(scale.right, scale.x(until))];
@@ -90,7 +90,7 @@ function drawFaults(context, run, rows, scale, colours) {
         if (b > a) drawPartitionLines(context, fault, rows, a, b, colours);
       }
     }
-    context.fillStyle = fault.cut ? colours.bad : colours.warn;
+    context.fillStyle = fault.is_partition ? colours.bad : colours.warn;
     context.globalAlpha = 0.16;
     context.fillRect(x0, y, x1 - x0, 15);
     context.globalAlpha = 1;

@@ -24,7 +24,7 @@ export function buildTour(page, runs) {
 /** Returns the longest partition or, if there is none, the longest fault. */
 function mainFault(runs) {
   const faults = runs[0]?.faults ?? [];
-  const partitions = faults.filter((fault) => fault.cut && fault.links.length);
+  const partitions = faults.filter((fault) => fault.is_partition && fault.links.length);
   const longest = (list) => list.reduce((best, fault) => (!best || fault.until - fault.from > best.until - best.from ? fault : best), null);
   return longest(partitions) ?? longest(faults);
 }
@@ -40,7 +40,7 @@ function faultStop(runs, fault) {
   const others = more ? ` It is the longest of ${runs[0].faults.length} faults.` : "";
   const same = runs.length > 1 ? " Every system gets the same faults and the same clients." : "";
   return {
-    title: fault.cut ? "The partition" : "The fault",
+    title: fault.is_partition ? "The partition" : "The fault",
     text: `${capitalizeSentence(fault.text)}${host}.${others}${same}`,
     system: null, t: fault.from, ...withMargin(fault.from, fault.until, 0.15),
   };

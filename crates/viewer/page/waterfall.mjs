@@ -7,7 +7,7 @@ export const SPAN_CATEGORIES = {
 };
 
 /** Decodes the requests of a run and their spans. Times are in microseconds since the start of the run. */
-export function decodeRequests({ whats: spanKinds, rows }) {
+export function decodeRequests({ span_kinds: spanKinds, rows }) {
   return rows.map(([at, ended, served, ...flat], number) => {
     const spans = [];
     let from = at;

@@ -114,7 +114,7 @@ fn encode_strings(cells: &[Cell]) -> Value {
         }))
     };
     let cells: Vec<_> = cells.iter().map(number).collect();
-    json!({ "texts": cells, "words": dictionary })
+    json!({ "texts": cells, "dictionary": dictionary })
 }
 
 /// Delta-encodes `numbers`. Absent values are preserved and do not affect the next delta.
@@ -178,9 +178,9 @@ mod tests {
         assert_eq!(
             encoded(&rows),
             json!({ "rows": 3, "columns": {
-                "n": { "texts": [0, 1, null], "words": ["7", "18446744073709551615"] },
+                "n": { "texts": [0, 1, null], "dictionary": ["7", "18446744073709551615"] },
                 "payload": { "hashes": [0, 1, null] },
-                "s": { "texts": [0, 1, 0], "words": ["x", "y"] },
+                "s": { "texts": [0, 1, 0], "dictionary": ["x", "y"] },
             } })
         );
     }

@@ -98,14 +98,13 @@ pub fn event_template(kind: &EventKind) -> &'static str {
 /// Returns the template for a membership change.
 fn members_template(is_joint: bool, has_learners: bool) -> &'static str {
     match (is_joint, has_learners) {
-            (false, false) => concat!("has voters {voters:nodes} as of ", entry!("at")),
-            (false, true) => concat!("has voters {voters:nodes}; learners {learners:nodes} as of ", entry!("at")),
-            (true, false) => concat!("has voters {voters:nodes}, and also {joint:nodes} as of ", entry!("at")),
-            (true, true) => concat!(
-                "has voters {voters:nodes}, and also {joint:nodes}; learners {learners:nodes} as of ",
-                entry!("at")
-            ),
+        (false, false) => concat!("has voters {voters:nodes} as of ", entry!("at")),
+        (false, true) => concat!("has voters {voters:nodes}; learners {learners:nodes} as of ", entry!("at")),
+        (true, false) => concat!("has voters {voters:nodes}, and also {joint:nodes} as of ", entry!("at")),
+        (true, true) => {
+            concat!("has voters {voters:nodes}, and also {joint:nodes}; learners {learners:nodes} as of ", entry!("at"))
         }
+    }
 }
 
 /// Returns the template for a lease event. `to` is `HostId::WORLD` if no node holds the lease.

@@ -53,7 +53,7 @@ pub fn runs_to_json(runs: &[CompletedRun], comparison: Option<&SystemComparison>
         "scenario": {
             "name": scenario.name,
             "title": scenario.title,
-            "story": scenario.description,
+            "description": scenario.description,
             "duration_ns": scenario.timing.duration_ms * 1_000_000,
             "sites": sites_to_json(scenario, &plan.spec.topology),
             "names": scenario.names,
@@ -105,7 +105,7 @@ fn faults_to_json(plan: &RunPlan) -> Vec<Value> {
             "text": fault.to_string(),
             "from_ns": fault.at_ms * 1_000_000,
             "until_ns": fault.end_ms().map(|ms| ms.saturating_mul(1_000_000)),
-            "cut": fault.kind.is_partition(),
+            "is_partition": fault.kind.is_partition(),
             "flaps": flaps.collect::<Vec<_>>(),
             "target": fault.kind.target().map(|target| &target.0),
             "links": blocked_links(&fault.kind, &plan.spec.topology, None),
@@ -141,7 +141,7 @@ fn run_to_json(run: &CompletedRun) -> Value {
         "events": events_to_json(run, &mut hashes),
         "operations": operations_to_json(run, &mut hashes),
         // In the order of the operations.
-        "lives": RequestSpanTable::from_requests(&operation_timelines(run, &run.history.operations)),
+        "spans": RequestSpanTable::from_requests(&operation_timelines(run, &run.history.operations)),
         "overlaps": overlaps(&run.trace).iter().map(|overlap| json!({
             "from_ns": overlap.from_ns,
             "until_ns": overlap.until_ns,
@@ -179,7 +179,7 @@ fn events_to_json(run: &CompletedRun, hashes: &mut HashInterner) -> Value {
         "t": delta_encode(events.iter().map(|event| Some((event.t_ns / unit_ns) as i64))),
         "host": events.iter().map(|event| event.host).collect::<Vec<_>>(),
         "kind": kind_indices,
-        "kinds": kinds.iter().map(|(name, text)| json!({ "name": name, "words": text })).collect::<Vec<_>>(),
+        "kinds": kinds.iter().map(|(name, text)| json!({ "name": name, "template": text })).collect::<Vec<_>>(),
         "tables": tables,
     })
 }
@@ -300,7 +300,7 @@ mod tests {
             for (index, event) in run.trace.events.iter().enumerate() {
                 assert_eq!(embedded["host"][index], event.host.0);
                 let kind = &embedded["kinds"][embedded["kind"][index].as_u64().unwrap() as usize];
-                assert_eq!(kind["words"], event_template(&event.kind));
+                assert_eq!(kind["template"], event_template(&event.kind));
                 let kind = kind["name"].as_str().unwrap();
                 *next.entry(kind).or_default() += 1;
                 assert_eq!(kind, split_variant(&event.kind).0);
@@ -345,7 +345,7 @@ mod tests {
         }
         // The spans of each operation add up to its latency.
         for (run, system) in runs.iter().zip(data["systems"].as_array().unwrap()) {
-            let rows = system["lives"]["rows"].as_array().unwrap();
+            let rows = system["spans"]["rows"].as_array().unwrap();
             assert_eq!(rows.len(), run.history.operations.len());
             for (row, operation) in rows.iter().zip(&run.history.operations) {
                 let row: Vec<u64> =
@@ -355,7 +355,7 @@ mod tests {
             }
         }
         assert_eq!(data["comparison"]["safety"]["operation"], 267);
-        assert_eq!(data["faults"][0]["cut"], true);
+        assert_eq!(data["faults"][0]["is_partition"], true);
         // 4 hosts in west times 3 in east, in both directions.
         assert_eq!(data["faults"][0]["links"].as_array().unwrap().len(), 24);
     }

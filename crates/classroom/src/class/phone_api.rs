@@ -43,7 +43,7 @@ struct PhoneView<'a> {
     /// The seat of a pending purchase, or else the seat on sale.
     seat: Option<&'a str>,
     /// The outcome of this player's purchase of `seat`.
-    told: Option<OutcomeView<'a>>,
+    outcome: Option<OutcomeView<'a>>,
     receipts: Vec<Receipt<'a>>,
     /// The seats that this player would have bought under Raft.
     raft: Option<Vec<&'a str>>,
@@ -179,7 +179,7 @@ fn phone_view(class: &ClassState, id: u32) -> Option<PhoneView<'_>> {
         phase: class.phase,
         plays: false,
         seat: None,
-        told: None,
+        outcome: None,
         receipts: Vec::new(),
         raft: None,
     };
@@ -191,7 +191,7 @@ fn phone_view(class: &ClassState, id: u32) -> Option<PhoneView<'_>> {
             .find(|((_, other), outcome)| *other == client && **outcome == PurchaseOutcome::Pending);
         let seat = pending.map(|((seat, _), _)| *seat).or_else(|| round.seat_on_sale());
         view.seat = seat.map(|seat| round.seat_name(seat));
-        view.told =
+        view.outcome =
             seat.and_then(|seat| round.outcomes.get(&(seat, client))).map(|outcome| outcome_view(round, *outcome));
         view.receipts = receipts(round, client);
         let has_receipt =

@@ -34,9 +34,9 @@ pub(crate) enum FaultSeverity {
     /// No faults.
     None,
     /// Servers crashed, but a majority stayed connected.
-    Killed,
+    Crashed,
     /// The sites were partitioned, and one side had a majority.
-    Cut,
+    Partitioned,
     /// No connected majority existed.
     NoMajority,
 }
@@ -213,8 +213,8 @@ impl Round {
         match self.broken.is_empty() {
             true => FaultSeverity::None,
             false if largest_group * 2 <= self.servers.len() => FaultSeverity::NoMajority,
-            false if is_partitioned => FaultSeverity::Cut,
-            false => FaultSeverity::Killed,
+            false if is_partitioned => FaultSeverity::Partitioned,
+            false => FaultSeverity::Crashed,
         }
     }
 

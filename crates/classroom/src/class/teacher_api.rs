@@ -61,14 +61,14 @@ struct TeacherView<'a> {
     /// The seat on sale. `holders` lists the players with a receipt for it.
     seat: Option<&'a str>,
     holders: Vec<&'a str>,
-    is_cut: bool,
+    is_partitioned: bool,
     servers: &'a [ServerStatus],
     players: Vec<PlayerView<'a>>,
     /// The seats that were sold more than once.
     twice: Vec<DoubleBooking<'a>>,
     /// The results, available after the round.
     sheet: Vec<ResultRow<'a>>,
-    harm: FaultSeverity,
+    max_severity: FaultSeverity,
     /// The seats that went to a different customer under Raft although no fault was active.
     changed_hands: Vec<&'a str>,
 }
@@ -81,7 +81,7 @@ struct PlayerView<'a> {
     key: Option<char>,
     is_bot: bool,
     /// The outcome of this player's purchase of the seat on sale.
-    told: Option<&'static str>,
+    outcome: Option<&'static str>,
 }
 
 #[derive(Serialize)]
@@ -213,7 +213,7 @@ fn teacher_view(class: &ClassState) -> TeacherView<'_> {
             side: player.side,
             key: if let PlayerInput::Key(key) = player.input { Some(key) } else { None },
             is_bot: matches!(player.input, PlayerInput::Bot),
-            told: outcome.map(|outcome| match outcome {
+            outcome: outcome.map(|outcome| match outcome {
                 PurchaseOutcome::Pending => "asking",
                 PurchaseOutcome::Confirmed => "yours",
                 PurchaseOutcome::AlreadySold(_) => "sold",
@@ -230,12 +230,12 @@ fn teacher_view(class: &ClassState) -> TeacherView<'_> {
         holders: on_sale
             .map(|(round, seat)| customer_names(round, receipt_holders(&round.outcomes, seat)))
             .unwrap_or_default(),
-        is_cut: round.is_some_and(|round| round.broken.contains(&BreakableComponent::Cable)),
+        is_partitioned: round.is_some_and(|round| round.broken.contains(&BreakableComponent::Cable)),
         servers: round.map_or(&[], |round| &round.servers),
         players: players.collect(),
         twice: round.map(double_bookings).unwrap_or_default(),
         sheet: round.filter(|round| !round.ledgers.is_empty()).map(result_rows).unwrap_or_default(),
-        harm: round.map_or(FaultSeverity::None, |round| round.max_severity),
+        max_severity: round.map_or(FaultSeverity::None, |round| round.max_severity),
         changed_hands: round.map(Round::seats_with_different_owner).unwrap_or_default(),
     }
 }

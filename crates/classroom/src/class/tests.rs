@@ -121,8 +121,8 @@ fn round_tracks_highest_fault_severity() {
         round.max_severity
     };
     assert_eq!(severity(&[]), FaultSeverity::None);
-    assert_eq!(severity(&["n1", "n2"]), FaultSeverity::Killed);
-    assert_eq!(severity(&["", "", "n1"]), FaultSeverity::Cut);
+    assert_eq!(severity(&["n1", "n2"]), FaultSeverity::Crashed);
+    assert_eq!(severity(&["", "", "n1"]), FaultSeverity::Partitioned);
     assert_eq!(severity(&["n1", "n2", "n3", "n3"]), FaultSeverity::NoMajority);
     assert_eq!(severity(&["", "n1"]), FaultSeverity::NoMajority, "two on each side");
 }

@@ -67,7 +67,7 @@ struct GradeRow {
     lesson: Option<String>,
     state: SubmissionStatus,
     score: Option<usize>,
-    of: Option<usize>,
+    max_score: Option<usize>,
     answer: Option<String>,
     reason: Option<String>,
     #[serde(skip)]
@@ -188,7 +188,7 @@ impl GradeArgs {
             lesson: Some(submission.lesson.clone()),
             state,
             score: grades.as_deref().map(score),
-            of: grades.as_ref().map(Vec::len),
+            max_score: grades.as_ref().map(Vec::len),
             answer: Some(submission.answer.join(",")),
             reason,
             graded_answers: grades.unwrap_or_default(),
@@ -253,7 +253,7 @@ impl GradeArgs {
         for row in rows {
             let score = row
                 .score
-                .zip(row.of)
+                .zip(row.max_score)
                 .map_or(row.state.name().to_string(), |(score, total)| format!("{score} of {total}"));
             let reason = row.reason.as_ref().map_or(String::new(), |reason| format!(": {reason}"));
             terminal.line(&format!("{:width$}{score}{reason}", row.file))?;
@@ -296,7 +296,7 @@ fn to_csv(rows: &[GradeRow]) -> Result<String, CliError> {
     let csv_error = |error: &dyn std::fmt::Display| CliError::Harness(error.to_string());
     let mut writer = csv::Writer::from_writer(Vec::new());
     writer
-        .write_record(["student", "lesson", "score", "of", "answer", "state", "reason", "file"])
+        .write_record(["student", "lesson", "score", "max_score", "answer", "state", "reason", "file"])
         .map_err(|error| csv_error(&error))?;
     for row in rows {
         let number = |number: Option<usize>| number.map_or(String::new(), |number| number.to_string());
@@ -305,7 +305,7 @@ fn to_csv(rows: &[GradeRow]) -> Result<String, CliError> {
             text(&row.student),
             text(&row.lesson),
             number(row.score),
-            number(row.of),
+            number(row.max_score),
             text(&row.answer),
             row.state.name().into(),
             text(&row.reason),

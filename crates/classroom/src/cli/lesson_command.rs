@@ -220,8 +220,8 @@ impl LessonArgs {
         if terminal.json {
             let revealed = json!({
                 "name": lesson_file.name, "version": lesson.version, "seed": seed, "student": self.prediction.student,
-                "answer": answer, "judged": grades, "score": score, "of": lesson.questions.len(), "claims": comparison.claims,
-                "moral": lesson.takeaway, "digest": digest, "file": file.map(|file| file.display().to_string()),
+                "answer": answer, "grades": grades, "score": score, "max_score": lesson.questions.len(), "claims": comparison.claims,
+                "takeaway": lesson.takeaway, "digest": digest, "file": file.map(|file| file.display().to_string()),
             });
             return terminal.line(&to_json_line("revealed", revealed));
         }
@@ -317,7 +317,7 @@ fn print_questions(
     let tables: Vec<_> = view.evidence.iter().map(|chart| &chart.table).collect();
     let fields = json!({
         "name": lesson_file.name, "title": lesson_file.title, "version": lesson_file.lesson.version, "seed": comparison.seed,
-        "variants": lesson_file.model.variant_names(), "setting": lesson_file.lesson.background, "evidence": tables, "questions": view.questions,
+        "variants": lesson_file.model.variant_names(), "background": lesson_file.lesson.background, "evidence": tables, "questions": view.questions,
     });
     terminal.line(&to_json_line("lesson", fields))
 }

@@ -107,12 +107,10 @@ pub struct GradedAnswer {
     /// The student's answer.
     pub answer: String,
     /// Whether the answer is correct.
-    #[serde(rename = "right")]
     pub is_correct: bool,
     /// The correct answer: a letter (possibly several, for a modified lesson) or the measured value.
     pub solution: String,
     /// The explanation that is shown to the student.
-    #[serde(rename = "because")]
     pub explanation: String,
     /// The text of the selected choice, whose letter depends on the seed.
     #[serde(skip)]

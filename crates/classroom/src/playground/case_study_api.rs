@@ -36,7 +36,7 @@ pub(super) fn case_study_state(
     let until_us = (view.run.simulated_s * 1e6) as u64;
     let requests = view
         .shows_traces
-        .then(|| json!({"lives": RequestSpanTable::from_requests(&view.run.timelines), "until_us": until_us}));
+        .then(|| json!({"spans": RequestSpanTable::from_requests(&view.run.timelines), "until_us": until_us}));
     Ok(build_response("case", seed, view, json!({"requests": requests, "command": steps.to_command(name, seed)})))
 }
 
@@ -54,7 +54,7 @@ mod tests {
     #[test]
     fn unrequested_information_is_not_revealed() {
         for case in all_cases() {
-            let response = send(&json!({"ask": "case", "case": case.name}));
+            let response = send(&json!({"request": "case", "case": case.name}));
             assert_eq!((&response["kind"], &response["used"]), (&json!("case"), &json!(0)), "{response}");
             let text = response.to_string();
             let reasons = case.causes.iter().map(|cause| &cause.explanation);
@@ -74,11 +74,11 @@ mod tests {
 
     #[test]
     fn case_is_solved_step_by_step() {
-        let mut request = json!({"ask": "case", "case": "service-is-slow", "seed": "7", "asked": [6]});
+        let mut request = json!({"request": "case", "case": "service-is-slow", "seed": "7", "requested_evidence": [6]});
         let response = send(&request);
         assert_eq!(response["used"], 10);
         assert!(
-            response["requests"]["lives"]["rows"].as_array().unwrap().len() > 1000,
+            response["requests"]["spans"]["rows"].as_array().unwrap().len() > 1000,
             "the response includes request traces"
         );
         assert!(response["inquiries"][5]["finds"].is_string() && response["inquiries"][0]["finds"].is_null());
@@ -90,11 +90,11 @@ mod tests {
         let fix = find_choice_letter(&case.fix.choices, |choice| choice.correct);
         request["cause"] = json!(wrong);
         let response = send(&request);
-        assert_eq!((&response["cause"]["right"], &response["cause"]["solution"]), (&json!(false), &json!(right)));
+        assert_eq!((&response["cause"]["is_correct"], &response["cause"]["solution"]), (&json!(false), &json!(right)));
         assert_eq!((response["fix"]["choices"].as_array().unwrap().len(), &response["outcome"]), (4, &Value::Null));
         request["fix"] = json!(fix);
         let response = send(&request);
-        assert_eq!(response["outcome"]["verdict"]["right"], true, "{response}");
+        assert_eq!(response["outcome"]["verdict"]["is_correct"], true, "{response}");
         assert!(response["outcome"]["ran"].as_str().unwrap().contains("served in time: 100.0 %. Good."), "{response}");
         let command = format!("cargo classroom lesson service-is-slow --seed 7 --ask 6 --cause {wrong} --fix {fix}");
         assert_eq!(response["command"], command);
@@ -104,13 +104,13 @@ mod tests {
     fn invalid_case_requests_return_error_messages() {
         for (fields, expected) in [
             (json!({"case": "dns-is-slo"}), "did you mean `dns-is-slow`?"),
-            (json!({"case": "dns-is-slow", "asked": [9]}), "unknown inquiry 9"),
-            (json!({"case": "dns-is-slow", "asked": [1, 2, 3, 4, 5]}), "minutes"),
+            (json!({"case": "dns-is-slow", "requested_evidence": [9]}), "unknown inquiry 9"),
+            (json!({"case": "dns-is-slow", "requested_evidence": [1, 2, 3, 4, 5]}), "minutes"),
             (json!({"case": "dns-is-slow", "cause": "z"}), "allowed: a, b, c"),
             (json!({"case": "dns-is-slow", "cause": "a"}), "request evidence before"),
             (json!({"case": "dns-is-slow", "fix": "a"}), "choose a cause"),
         ] {
-            let mut request = json!({"ask": "case"});
+            let mut request = json!({"request": "case"});
             request.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
             let response = send(&request);
             assert!(

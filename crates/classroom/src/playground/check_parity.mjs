@@ -26,20 +26,20 @@ function runCommand(args, kind) {
 /** Functions that run a job on both engines. Each returns `[label, WebAssembly digest, native digest]` triples. */
 const comparisons = {
   async scenario(name) {
-    const { outcomes } = await sendRequest({ ask: "run", setting: { scenario: name, seed: SEED }, systems: SYSTEMS });
+    const { outcomes } = await sendRequest({ request: "run", config: { scenario: name, seed: SEED }, systems: SYSTEMS });
     const compared = runCommand(["compare", name, "--sim", "fast", "--systems", SYSTEMS.join()], "outcome");
     return compared.map(({ system, digest }, index) => [`${name} under ${system}`, outcomes[index].digest, digest]);
   },
   async lesson(name) {
     // The answers do not affect the runs.
-    const { questions } = await sendRequest({ ask: "lesson", lesson: name, seed: SEED });
+    const { questions } = await sendRequest({ request: "lesson", lesson: name, seed: SEED });
     const answers = questions.map(({ choices }) => (choices.length ? "a" : "50"));
-    const { digest } = await sendRequest({ ask: "answer", lesson: name, seed: SEED, answer: answers });
+    const { digest } = await sendRequest({ request: "answer", lesson: name, seed: SEED, answer: answers });
     return [[`the lesson ${name}`, digest, runCommand(["lesson", name, "--reveal"], "revealed")[0].digest]];
   },
   async case(name) {
-    const choices = { asked: [1], cause: "a", fix: "a" };
-    const { outcome } = await sendRequest({ ask: "case", case: name, seed: SEED, ...choices });
+    const choices = { requested_evidence: [1], cause: "a", fix: "a" };
+    const { outcome } = await sendRequest({ request: "case", case: name, seed: SEED, ...choices });
     const [{ digest }] = runCommand(["lesson", name, "--ask", "1", "--cause", choices.cause, "--fix", choices.fix], "fix");
     return [[`the case ${name}`, outcome.digest, digest]];
   },
@@ -48,8 +48,8 @@ const comparisons = {
 /** Returns all jobs, as `[kind, name]`. */
 async function listJobs() {
   const isWanted = ({ name }) => names.length === 0 || names.includes(name);
-  const { scenarios } = await sendRequest({ ask: "catalogue" });
-  const { lessons, cases } = await sendRequest({ ask: "lessons" });
+  const { scenarios } = await sendRequest({ request: "catalogue" });
+  const { lessons, cases } = await sendRequest({ request: "lessons" });
   return [
     ...scenarios.map(({ scenario }) => ["scenario", scenario]),
     ...lessons.filter(isWanted).map(({ name }) => ["lesson", name]),

@@ -381,7 +381,7 @@ mod tests {
         };
         let toml: String = text.lines().map(long).collect();
         let systems = ["raft", "dual-primary", "raft", "raft", "raft", "raft", "raft"];
-        json!({"ask": "run", "setting": {"toml": toml, "seed": 1}, "systems": systems})
+        json!({"request": "run", "config": {"toml": toml, "seed": 1}, "systems": systems})
     }
 
     #[test]
@@ -397,8 +397,8 @@ mod tests {
             }
             // The queue is full, so another run is rejected, but requests that need no run still succeed.
             assert_eq!(status(post_json(port, &long_run_request()).await).await, 503);
-            assert_eq!(status(post_json(port, &json!({"ask": "catalogue"})).await).await, 200);
-            let plan = json!({"ask": "plan", "setting": {"scenario": "chaos", "seed": 1}});
+            assert_eq!(status(post_json(port, &json!({"request": "catalogue"})).await).await, 200);
+            let plan = json!({"request": "plan", "config": {"scenario": "chaos", "seed": 1}});
             assert_eq!(status(post_json(port, &plan).await).await, 200);
             drop(waiting);
             while queue.admitted.available_permits() < 1 + QUEUED_PER_JOB {
@@ -448,7 +448,7 @@ mod tests {
             for _ in 0..2 * MAX_CONCURRENT_LARGE_READS {
                 slow.push(send(port, &length(MAX_REQUEST_BYTES), "{").await);
             }
-            assert_eq!(status(post_json(port, &json!({"ask": "catalogue"})).await).await, 200);
+            assert_eq!(status(post_json(port, &json!({"request": "catalogue"})).await).await, 200);
         });
     }
 }

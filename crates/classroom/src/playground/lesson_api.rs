@@ -140,7 +140,7 @@ mod tests {
 
     #[test]
     fn list_contains_every_lesson_and_case() {
-        let list = send(&json!({"ask": "lessons"}));
+        let list = send(&json!({"request": "lessons"}));
         assert_eq!(list["lessons"].as_array().unwrap().len(), crate::lessons::lesson_registry::lesson_names().len());
         assert_eq!(list["lessons"][0]["name"], "split-brain");
         assert_eq!(list["cases"].as_array().unwrap().len(), crate::lessons::case_study::case_names().len());
@@ -149,7 +149,7 @@ mod tests {
     #[test]
     fn solutions_are_not_revealed_before_answering() {
         for lesson_file in crate::lessons::builtin_lessons() {
-            let lesson = send(&json!({"ask": "lesson", "lesson": lesson_file.name}));
+            let lesson = send(&json!({"request": "lesson", "lesson": lesson_file.name}));
             assert_eq!(lesson["kind"], "lesson", "{lesson}");
             let text = lesson.to_string();
             let reasons = lesson_file.lesson.questions.iter().flat_map(|question| &question.choices);
@@ -158,7 +158,7 @@ mod tests {
                 let secret = json!(secret.trim()).to_string();
                 assert!(!text.contains(secret.trim_matches('"')), "{}: {secret}", lesson_file.name);
             }
-            for key in ["right", "claims", "because", "moral"] {
+            for key in ["is_correct", "claims", "explanation", "takeaway"] {
                 assert!(!text.contains(&format!("\"{key}\":")), "{}: {key}", lesson_file.name);
             }
         }
@@ -171,7 +171,7 @@ mod tests {
             find_choice_letter(&lesson_file.lesson.questions[1].choices, |choice| choice.correct == is_right)
         };
         let right = letter(student_seed("ada", "pool-exhaustion"), true);
-        let run = json!({"ask": "answer", "lesson": "pool-exhaustion", "student": "ada", "answer": ["44", right]});
+        let run = json!({"request": "answer", "lesson": "pool-exhaustion", "student": "ada", "answer": ["44", right]});
         let graded = send(&run);
         assert_eq!((&graded["kind"], &graded["score"]), (&json!("answered"), &json!(2)), "{graded}");
         assert!(graded["claims"].as_array().unwrap().iter().all(|claim| claim["holds"] == true));
@@ -182,7 +182,7 @@ mod tests {
         );
         assert_eq!(json!(file.digest), graded["digest"]);
         let anonymous = send(
-            &json!({"ask": "answer", "lesson": "pool-exhaustion", "seed": "7", "answer": ["50", letter(7, false)]}),
+            &json!({"request": "answer", "lesson": "pool-exhaustion", "seed": "7", "answer": ["50", letter(7, false)]}),
         );
         assert_eq!((&anonymous["score"], &anonymous["file"]), (&json!(0), &Value::Null));
     }
@@ -194,11 +194,13 @@ mod tests {
             assert_eq!(answer["kind"], "refused", "{answer}");
             answer["message"].as_str().unwrap().to_owned()
         };
-        assert!(error_message(json!({"ask": "lesson", "lesson": "retry-strom"})).contains("retry-storm"));
-        assert!(error_message(json!({"ask": "lesson", "lesson": "retry-storm", "student": "../ada"})).contains("64"));
-        let both = json!({"ask": "lesson", "lesson": "retry-storm", "student": "ada", "seed": 1});
+        assert!(error_message(json!({"request": "lesson", "lesson": "retry-strom"})).contains("retry-storm"));
+        assert!(
+            error_message(json!({"request": "lesson", "lesson": "retry-storm", "student": "../ada"})).contains("64")
+        );
+        let both = json!({"request": "lesson", "lesson": "retry-storm", "student": "ada", "seed": 1});
         assert!(error_message(both).contains("one of the two"));
-        let answer = |answer: Value| json!({"ask": "answer", "lesson": "pool-exhaustion", "answer": answer});
+        let answer = |answer: Value| json!({"request": "answer", "lesson": "pool-exhaustion", "answer": answer});
         assert!(error_message(answer(json!(["150", "a"]))).contains("allowed: 0 to 100"));
         assert!(error_message(answer(json!(["1"]))).contains("expected 2 answers"));
     }

@@ -37,20 +37,18 @@ use std::error::Error;
 
 /// A request to the playground engine.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
-#[serde(tag = "ask", rename_all = "snake_case", deny_unknown_fields)]
+#[serde(tag = "request", rename_all = "snake_case", deny_unknown_fields)]
 pub enum EngineRequest {
     /// Lists the scenarios, systems and fault kinds.
     Catalogue,
     /// Describes the hosts and faults of a configuration without running it.
     Plan {
         /// The configuration to describe.
-        #[serde(rename = "setting")]
         config: PlaygroundRunConfig,
     },
     /// Runs several systems under the same schedule.
     Run {
         /// The configuration to run.
-        #[serde(rename = "setting")]
         config: PlaygroundRunConfig,
         /// The systems to run, in the order of the results.
         systems: Vec<String>,
@@ -113,7 +111,7 @@ struct CatalogueResponse {
 struct PlanResponse {
     scenario: String,
     title: String,
-    story: String,
+    description: String,
     duration_ms: u64,
     operations: u32,
     sites: Vec<SiteConfig>,
@@ -127,7 +125,7 @@ struct PlanResponse {
 struct PlannedFault {
     #[serde(flatten)]
     fault: Fault,
-    words: String,
+    description: String,
     /// The distinct affected links, as pairs of node names. Excludes role targets, which are resolved during the run.
     links: BTreeSet<[String; 2]>,
     /// The affected nodes.
@@ -142,7 +140,7 @@ impl PlannedFault {
         let links = effect.links().into_iter().filter(|(from, to)| is_node(*from) && is_node(*to));
         let links = links.map(|(from, to)| [name(from.min(to)), name(from.max(to))]).collect();
         let nodes = effect.nodes().iter().map(name).collect();
-        PlannedFault { words: fault.to_string(), fault, links, nodes }
+        PlannedFault { description: fault.to_string(), fault, links, nodes }
     }
 }
 
@@ -158,7 +156,7 @@ struct RunResponse<'a> {
     file: String,
     toml: String,
     command: String,
-    partings: Vec<Divergence>,
+    divergences: Vec<Divergence>,
     html: String,
 }
 
@@ -231,7 +229,7 @@ fn plan(scenario: &Scenario, seed: u64) -> PlanResponse {
     PlanResponse {
         scenario: scenario.name.clone(),
         title: scenario.title.clone(),
-        story: scenario.description.clone(),
+        description: scenario.description.clone(),
         duration_ms: scenario.timing.duration_ms,
         operations: planned.script.len() as u32,
         sites: scenario.sites.clone(),
@@ -275,7 +273,7 @@ fn run_systems(
         html: render_html_report(&comparison.runs, Some(&comparison), &command),
         file,
         command,
-        partings: divergences,
+        divergences,
     };
     Ok(json_lines::to_json_line("ran", response))
 }
@@ -311,18 +309,18 @@ mod tests {
         serde_json::from_str(&handle_request(&request.to_string())).expect("the response is valid JSON")
     }
 
-    fn run(setting: Value, fork_of: Option<Value>) -> Value {
-        send(&json!({"ask": "run", "setting": setting, "systems": ["raft", "dual-primary"], "fork_of": fork_of}))
+    fn run(config: Value, fork_of: Option<Value>) -> Value {
+        send(&json!({"request": "run", "config": config, "systems": ["raft", "dual-primary"], "fork_of": fork_of}))
     }
 
     #[test]
     fn catalogue_lists_every_scenario_with_its_faults() {
-        let catalogue = send(&json!({"ask": "catalogue"}));
+        let catalogue = send(&json!({"request": "catalogue"}));
         assert_eq!(catalogue["kind"], "catalogue");
         let scenarios = catalogue["scenarios"].as_array().unwrap();
         assert_eq!(scenarios.len(), scenario::built_in_sources().len());
         assert_eq!(scenarios[0]["faults"][0]["fault"], "partition");
-        assert!(scenarios[0]["faults"][0]["words"].as_str().unwrap().starts_with("partition east | west"));
+        assert!(scenarios[0]["faults"][0]["description"].as_str().unwrap().starts_with("partition east | west"));
         assert!(catalogue["systems"].as_array().unwrap().contains(&json!("raft")));
     }
 
@@ -352,7 +350,8 @@ mod tests {
             {"at_ms": 2, "fault": "full_disk", "target": "west.nodes"},
             {"at_ms": 3, "fault": "crash", "target": "@leader"},
         ]);
-        let plan = send(&json!({"ask": "plan", "setting": {"scenario": "split-brain", "seed": 1, "faults": faults}}));
+        let plan =
+            send(&json!({"request": "plan", "config": {"scenario": "split-brain", "seed": 1, "faults": faults}}));
         let field = |fault: usize, name: &str| plan["faults"][fault][name].clone();
         assert_eq!(field(0, "links"), json!([["n1", "n5"], ["n2", "n5"], ["n3", "n5"], ["n4", "n5"]]));
         assert_eq!((field(0, "nodes"), field(1, "links")), (json!([]), json!([])));
@@ -367,16 +366,16 @@ mod tests {
     /// The page takes its fault menu from the catalogue and hard-codes no fault kind.
     #[test]
     fn catalogue_describes_every_fault_kind() {
-        let catalogue = send(&json!({"ask": "catalogue"}));
+        let catalogue = send(&json!({"request": "catalogue"}));
         let kinds = catalogue["kinds"].as_array().unwrap();
         let names: Vec<&str> = kinds.iter().map(|kind| kind["name"].as_str().unwrap()).collect();
         assert_eq!(names, FaultKind::NAMES);
         let latency = &kinds[names.iter().position(|name| *name == "latency").unwrap()];
         let description = "extra one-way delay of each message, in milliseconds";
-        let extra = json!({"name": "extra_ms", "type": "number", "least": 1, "most": 86_400_000, "required": true, "words": description});
+        let extra = json!({"name": "extra_ms", "type": "number", "min": 1, "max": 86_400_000, "required": true, "description": description});
         assert_eq!(latency["fields"][2], extra);
         let fault = json!({"fault": "latency", "a": ["{a}"], "b": ["{b}"], "extra_ms": 100});
-        assert_eq!(latency["clicks"], json!([{"on": "link", "words": "add 100 ms latency", "fault": fault}]));
+        assert_eq!(latency["clicks"], json!([{"on": "link", "label": "add 100 ms latency", "fault": fault}]));
         let page = [
             include_str!("page/run_config.mjs"),
             include_str!("page/main.mjs"),
@@ -394,12 +393,12 @@ mod tests {
         let base = json!({"scenario": "split-brain", "seed": 3, "faults": [isolate]});
         let fork = json!({"scenario": "split-brain", "seed": 3, "faults": [isolate, crash]});
         let response = run(fork, Some(base.clone()));
-        for divergence in response["partings"].as_array().unwrap() {
+        for divergence in response["divergences"].as_array().unwrap() {
             assert_eq!(divergence["at_ns"], 9_000_000_000_u64, "{divergence}");
             assert!(divergence["shared_events"].as_u64().unwrap() > 1000);
         }
         let same = run(base.clone(), Some(base));
-        assert_eq!(same["partings"][0]["at_ns"], Value::Null);
+        assert_eq!(same["divergences"][0]["at_ns"], Value::Null);
     }
 
     #[test]
@@ -409,30 +408,30 @@ mod tests {
             assert_eq!(response["kind"], "refused", "{response}");
             response["message"].as_str().unwrap().to_owned()
         };
-        assert!(error_message(json!({"ask": "what"})).contains("catalogue"));
-        let setting = |scenario: &str| json!({"scenario": scenario, "seed": 1});
+        assert!(error_message(json!({"request": "what"})).contains("catalogue"));
+        let config = |scenario: &str| json!({"scenario": scenario, "seed": 1});
         let run_request =
-            |setting: Value, systems: Value| json!({"ask": "run", "setting": setting, "systems": systems});
-        assert!(error_message(run_request(setting("split-brian"), json!(["raft"]))).contains("split-brain"));
-        assert!(error_message(run_request(setting("split-brain"), json!(["paxos"]))).contains("dual-primary"));
-        assert!(error_message(run_request(setting("split-brain"), json!([]))).contains("at least one system"));
-        let mut config = setting("split-brain");
+            |config: Value, systems: Value| json!({"request": "run", "config": config, "systems": systems});
+        assert!(error_message(run_request(config("split-brian"), json!(["raft"]))).contains("split-brain"));
+        assert!(error_message(run_request(config("split-brain"), json!(["paxos"]))).contains("dual-primary"));
+        assert!(error_message(run_request(config("split-brain"), json!([]))).contains("at least one system"));
+        let mut config = config("split-brain");
         config["faults"] = json!([{"at_ms": 1, "fault": "crash", "target": "n9"}]);
         assert!(error_message(run_request(config.clone(), json!(["raft"]))).contains("n9"));
         config["faults"] = json!([{"at_ms": 1, "fault": "crash", "target": "n1", "ponies": 1}]);
         assert!(error_message(run_request(config, json!(["raft"]))).contains("ponies"));
         let text = "version = 1\nname = \"x\"\n";
-        assert!(error_message(json!({"ask": "plan", "setting": {"toml": text, "seed": 1}})).contains("title"));
+        assert!(error_message(json!({"request": "plan", "config": {"toml": text, "seed": 1}})).contains("title"));
     }
 
     /// The title, description and expectations apply only to the original faults.
     #[test]
     fn edited_scenario_gets_new_title_and_no_expectations() {
         let faults = json!([{"at_ms": 5000, "for_ms": 4000, "fault": "crash", "target": "n1"}]);
-        let setting = json!({"scenario": "split-brain", "seed": 7, "faults": faults});
-        let plan = send(&json!({"ask": "plan", "setting": setting}));
-        assert_eq!((&plan["title"], &plan["story"]), (&json!("split-brain with other faults"), &json!("")));
-        let page = run(setting, None)["html"].as_str().unwrap().to_owned();
+        let config = json!({"scenario": "split-brain", "seed": 7, "faults": faults});
+        let plan = send(&json!({"request": "plan", "config": config}));
+        assert_eq!((&plan["title"], &plan["description"]), (&json!("split-brain with other faults"), &json!("")));
+        let page = run(config, None)["html"].as_str().unwrap().to_owned();
         assert!(
             !page.contains("twelve seconds") && !page.contains("as expected"),
             "the original description must be dropped"
@@ -443,14 +442,14 @@ mod tests {
         let first =
             PlaygroundRunConfig::deserialize(json!({"scenario": "split-brain", "seed": 7, "faults": []})).unwrap();
         let toml = first.scenario().unwrap().to_toml();
-        let plan = send(&json!({"ask": "plan", "setting": {"toml": toml, "seed": 7, "sites": sites, "faults": []}}));
+        let plan = send(&json!({"request": "plan", "config": {"toml": toml, "seed": 7, "sites": sites, "faults": []}}));
         assert_eq!(plan["scenario"], "split-brain-changed");
         assert_eq!(plan["title"], "split-brain with another cluster and other faults");
     }
 
     #[test]
     fn cancelled_run_stops_at_next_step() {
-        let request = json!({"ask": "run", "setting": {"scenario": "split-brain", "seed": 1}, "systems": ["raft"]});
+        let request = json!({"request": "run", "config": {"scenario": "split-brain", "seed": 1}, "systems": ["raft"]});
         let steps = std::cell::Cell::new(0);
         let should_continue = || {
             steps.set(steps.get() + 1);
@@ -464,8 +463,8 @@ mod tests {
     #[test]
     fn builtin_scenarios_are_within_limits() {
         for (name, text) in scenario::built_in_sources() {
-            for setting in [json!({"scenario": name, "seed": 1}), json!({"toml": text, "seed": 1})] {
-                let plan = send(&json!({"ask": "plan", "setting": setting}));
+            for config in [json!({"scenario": name, "seed": 1}), json!({"toml": text, "seed": 1})] {
+                let plan = send(&json!({"request": "plan", "config": config}));
                 assert_eq!(plan["kind"], "plan", "{name}: {plan}");
             }
         }
@@ -477,7 +476,7 @@ mod tests {
         let bought = |at_ms: u64, key: u32| json!({"scenario": "seat-14c", "seed": 7, "purchases": [{"at_ms": at_ms, "client": 5, "key": key}]});
         let response = run(bought(8100, 2), Some(json!({"scenario": "seat-14c", "seed": 7})));
         assert_eq!(response["kind"], "ran", "{response}");
-        for divergence in response["partings"].as_array().unwrap() {
+        for divergence in response["divergences"].as_array().unwrap() {
             assert_eq!(divergence["at_ns"], 8_100_000_000_u64, "{divergence}");
         }
         let saved = Scenario::parse("saved.toml", response["toml"].as_str().unwrap()).unwrap();
@@ -494,7 +493,7 @@ mod tests {
         let split_brain = scenario::built_in_sources()[0].1;
         let long = split_brain.replacen("duration_ms = ", "duration_ms = 9", 1);
         assert_ne!(long, split_brain);
-        let response = send(&json!({"ask": "plan", "setting": {"toml": long, "seed": 1}}));
+        let response = send(&json!({"request": "plan", "config": {"toml": long, "seed": 1}}));
         assert!(response["message"].as_str().unwrap().contains("seconds"), "{response}");
         let with = |line: &str, table_header: &str| {
             let name = line.split('=').next().unwrap();
@@ -505,7 +504,7 @@ mod tests {
                 .collect();
             let (top, rest) = retained.split_once(table_header).unwrap();
             send(
-                &json!({"ask": "plan", "setting": {"toml": format!("{top}{table_header}\n{line}\n{rest}"), "seed": 1}}),
+                &json!({"request": "plan", "config": {"toml": format!("{top}{table_header}\n{line}\n{rest}"), "seed": 1}}),
             )
         };
         for (line, table, expected) in [
@@ -520,10 +519,11 @@ mod tests {
         let flapping =
             json!([{"at_ms": 0, "fault": "flapping", "groups": [["east"], ["west"]], "down_ms": 1, "up_ms": 1}]);
         let response =
-            send(&json!({"ask": "plan", "setting": {"scenario": "split-brain", "seed": 1, "faults": flapping}}));
+            send(&json!({"request": "plan", "config": {"scenario": "split-brain", "seed": 1, "faults": flapping}}));
         assert!(response["message"].as_str().unwrap().contains("flapping link"), "{response}");
         let sites = json!([{"name": "east", "nodes": 12, "clients": 2}, {"name": "west", "nodes": 2, "clients": 2}]);
-        let response = send(&json!({"ask": "plan", "setting": {"scenario": "split-brain", "seed": 1, "sites": sites}}));
+        let response =
+            send(&json!({"request": "plan", "config": {"scenario": "split-brain", "seed": 1, "sites": sites}}));
         assert!(response["message"].as_str().unwrap().contains("nodes"), "{response}");
     }
 }

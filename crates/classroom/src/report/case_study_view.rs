@@ -21,7 +21,6 @@ pub struct CaseStudySteps {
     /// Comma-separated numbers of the evidence to request. Each item costs time, and the budget does not cover them
     /// all.
     #[cfg_attr(feature = "cli", arg(long = "ask", value_name = "NUMBERS", value_delimiter = ','))]
-    #[serde(rename = "asked")]
     pub requested_evidence: Vec<usize>,
     /// Letter of the suspected cause. Shows whether it is correct, and lists the possible fixes.
     #[cfg_attr(feature = "cli", arg(long, value_name = "LETTER"))]
@@ -90,14 +89,14 @@ pub(crate) struct CaseStudyView<'a> {
 
 #[derive(Debug, Serialize)]
 struct InquiryView<'a> {
-    ask: &'a str,
+    prompt: &'a str,
     minutes: u32,
     finds: Option<String>,
 }
 
 #[derive(Debug, Serialize)]
 struct FixOptions<'a> {
-    ask: &'a str,
+    prompt: &'a str,
     choices: Vec<&'a str>,
 }
 
@@ -105,10 +104,10 @@ struct FixOptions<'a> {
 #[derive(Debug, Serialize)]
 struct GradedChoice<'a> {
     chosen: char,
-    right: bool,
+    is_correct: bool,
     solution: char,
     /// The explanation of the chosen option.
-    because: &'a str,
+    explanation: &'a str,
 }
 
 /// The result of the chosen fix.
@@ -119,24 +118,24 @@ struct FixOutcome<'a> {
     #[serde(skip)]
     tried: Option<Vec<CriterionResult>>,
     ran: String,
-    moral: Vec<String>,
+    takeaway: Vec<String>,
     digest: Digest,
 }
 
 impl<'a> GradedChoice<'a> {
-    fn new(chosen: usize, is_correct: impl Iterator<Item = bool>, because: &'a str) -> GradedChoice<'a> {
+    fn new(chosen: usize, is_correct: impl Iterator<Item = bool>, explanation: &'a str) -> GradedChoice<'a> {
         let solution = is_correct.take_while(|is_correct| !is_correct).count();
         GradedChoice {
             chosen: choice_letter(chosen),
-            right: chosen == solution,
+            is_correct: chosen == solution,
             solution: choice_letter(solution),
-            because,
+            explanation,
         }
     }
 
     fn to_text(&self, style: TerminalStyle) -> String {
-        let summary = format_grade(&self.chosen.to_string(), self.right, &self.solution.to_string(), style);
-        format!("{summary}\n{}\n", wrap_with_prefix("   ", self.because, 3))
+        let summary = format_grade(&self.chosen.to_string(), self.is_correct, &self.solution.to_string(), style);
+        format!("{summary}\n{}\n", wrap_with_prefix("   ", self.explanation, 3))
     }
 }
 
@@ -159,7 +158,7 @@ impl<'a> CaseStudyView<'a> {
             situation: split_paragraphs(&case.background),
             symptom: run_result.symptom.to_text(),
             inquiries: inquiries
-                .map(|inquiry| InquiryView { ask: &inquiry.prompt, minutes: inquiry.minutes, finds: None })
+                .map(|inquiry| InquiryView { prompt: &inquiry.prompt, minutes: inquiry.minutes, finds: None })
                 .collect(),
             causes: case.causes.iter().map(|cause| cause.text.as_str()).collect(),
             cause: None,
@@ -188,7 +187,7 @@ impl<'a> CaseStudyView<'a> {
         self.cause =
             Some(GradedChoice::new(index, causes.iter().map(|cause| cause.correct), &causes[index].explanation));
         let choices = self.case.fix.choices.iter().map(|choice| choice.text.as_str()).collect();
-        self.fix = Some(FixOptions { ask: &self.case.fix.prompt, choices });
+        self.fix = Some(FixOptions { prompt: &self.case.fix.prompt, choices });
     }
 
     /// Simulates and grades the fix at `index`.
@@ -209,7 +208,7 @@ impl<'a> CaseStudyView<'a> {
             verdict,
             tried: results,
             ran,
-            moral: split_paragraphs(&case.takeaway),
+            takeaway: split_paragraphs(&case.takeaway),
             digest: self.run.digest,
         });
         Ok(())
@@ -222,13 +221,13 @@ impl<'a> CaseStudyView<'a> {
             (Some(FixOutcome { verdict, tried, digest, .. }), _) => to_json_line(
                 "fix",
                 json!({
-                    "name": name, "seed": seed, "fix": verdict, "tried": tried, "moral": case.takeaway, "digest": digest,
+                    "name": name, "seed": seed, "fix": verdict, "tried": tried, "takeaway": case.takeaway, "digest": digest,
                 }),
             ),
             (None, Some(fix)) => to_json_line(
                 "cause",
                 json!({
-                    "name": name, "seed": seed, "minutes": used, "cause": cause, "fix": fix.ask, "fixes": fix.choices,
+                    "name": name, "seed": seed, "minutes": used, "cause": cause, "fix": fix.prompt, "fixes": fix.choices,
                 }),
             ),
             (None, None) => to_json_line(
@@ -244,13 +243,13 @@ impl<'a> CaseStudyView<'a> {
 
     /// Returns the latest step as text for the terminal.
     pub(crate) fn to_text(&self, style: TerminalStyle) -> String {
-        if let Some(FixOutcome { verdict, ran, moral, digest, .. }) = &self.outcome {
+        if let Some(FixOutcome { verdict, ran, takeaway, digest, .. }) = &self.outcome {
             let footer = style.paint(Highlight::Dim, &format!("seed {}, digest {digest}", self.seed));
-            let (ran, moral) = (wrap_with_prefix("   ", ran, 3), wrap_text(&moral.join(" "), LINE_WIDTH, 0));
-            return format!("\nFix {}{ran}\n\n{moral}\n\n{footer}\n", verdict.to_text(style));
+            let (ran, takeaway) = (wrap_with_prefix("   ", ran, 3), wrap_text(&takeaway.join(" "), LINE_WIDTH, 0));
+            return format!("\nFix {}{ran}\n\n{takeaway}\n\n{footer}\n", verdict.to_text(style));
         }
         if let (Some(cause), Some(fix)) = (&self.cause, &self.fix) {
-            let (prompt, fixes) = (wrap_text(fix.ask, LINE_WIDTH, 0), format_choices(&fix.choices, ""));
+            let (prompt, fixes) = (wrap_text(fix.prompt, LINE_WIDTH, 0), format_choices(&fix.choices, ""));
             let used = format!("{} of {} minutes used.", self.used, self.minutes);
             return format!("\nCause {}\n{used}\n\n{prompt}\n{fixes}", cause.to_text(style));
         }
@@ -259,7 +258,7 @@ impl<'a> CaseStudyView<'a> {
             wrap_text(&self.symptom, LINE_WIDTH, 0),
             self.minutes
         );
-        for (number, InquiryView { ask: prompt, minutes, .. }) in (1..).zip(&self.inquiries) {
+        for (number, InquiryView { prompt, minutes, .. }) in (1..).zip(&self.inquiries) {
             let entry = wrap_with_prefix(&format!("{number:>4}. "), &format!("{prompt} ({minutes} minutes)"), 6);
             text += &format!("{entry}\n{}", self.format_finding(number));
         }

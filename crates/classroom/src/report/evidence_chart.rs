@@ -12,7 +12,6 @@ pub struct EvidenceChart {
     /// The title of the table.
     pub title: String,
     /// The name of the first column, which is the x-axis.
-    #[serde(rename = "along")]
     pub x_axis_name: String,
     /// The values of the first column.
     pub labels: Vec<String>,

@@ -58,7 +58,7 @@ const CHART_WIDTH = 300;
 const CHART_HEIGHT = 120;
 
 /** Renders one numeric column as a bar chart, with the first column on the x axis. */
-function renderTimeSeries(series, { along: xAxis, labels }) {
+function renderTimeSeries(series, { x_axis_name: xAxis, labels }) {
   const { name, unit, values } = series;
   const max = scaleMax(values, unit);
   const [left, right, upper, lower] = [4, CHART_WIDTH - 4, 22, CHART_HEIGHT - 18];

@@ -17,7 +17,7 @@ pub(crate) struct LessonPrompt<'a> {
     name: &'a str,
     title: &'a str,
     version: u32,
-    setting: Vec<String>,
+    background: Vec<String>,
     /// The evidence that an on-call engineer would see.
     pub evidence: Vec<EvidenceChart>,
     /// The questions, in order.
@@ -27,7 +27,7 @@ pub(crate) struct LessonPrompt<'a> {
 /// A question without its solution.
 #[derive(Debug, Serialize)]
 pub(crate) struct OpenQuestion<'a> {
-    ask: &'a str,
+    prompt: &'a str,
     /// The unit of a numeric answer. Empty for a multiple-choice question.
     unit: &'static str,
     /// The choices. Empty for a numeric question.
@@ -37,7 +37,7 @@ pub(crate) struct OpenQuestion<'a> {
 impl OpenQuestion<'_> {
     fn new(question: &Question) -> OpenQuestion<'_> {
         let choices = question.choices.iter().map(|choice| choice.text.as_str()).collect();
-        OpenQuestion { ask: &question.prompt, unit: question.unit(), choices }
+        OpenQuestion { prompt: &question.prompt, unit: question.unit(), choices }
     }
 }
 
@@ -49,7 +49,7 @@ impl<'a> LessonPrompt<'a> {
             name: &lesson_file.name,
             title: &lesson_file.title,
             version: lesson_file.lesson.version,
-            setting: split_paragraphs(&lesson_file.lesson.background),
+            background: split_paragraphs(&lesson_file.lesson.background),
             evidence: shown.flat_map(|run| &run.results.evidence).map(EvidenceChart::from_table).collect(),
             questions: lesson_file.lesson.questions.iter().map(OpenQuestion::new).collect(),
         }
@@ -58,8 +58,8 @@ impl<'a> LessonPrompt<'a> {
     /// Formats the evidence and questions for the terminal. The introduction is printed earlier, before the runs.
     pub(crate) fn to_text(&self) -> String {
         let tables = self.evidence.iter().map(|chart| format!("\n{}\n", format_table(&chart.table)));
-        let questions = (1..).zip(&self.questions).map(|(number, OpenQuestion { ask, choices, .. })| {
-            format!("\n{}\n{}", wrap_text(&format!("{number}. {ask}"), LINE_WIDTH, 3), format_choices(choices, ""))
+        let questions = (1..).zip(&self.questions).map(|(number, OpenQuestion { prompt, choices, .. })| {
+            format!("\n{}\n{}", wrap_text(&format!("{number}. {prompt}"), LINE_WIDTH, 3), format_choices(choices, ""))
         });
         tables.chain(questions).collect()
     }
@@ -72,7 +72,6 @@ pub(crate) struct LessonReview<'a> {
     questions: &'a [Question],
     name: &'a str,
     /// The grade of each question.
-    #[serde(rename = "judged")]
     pub grades: Vec<GradedAnswer>,
     /// The number of correct answers.
     pub score: usize,
@@ -82,9 +81,9 @@ pub(crate) struct LessonReview<'a> {
     asked_about: Vec<Option<(&'a str, &'a str)>>,
     assumptions: Vec<String>,
     modelled: &'a [String],
-    moral: Vec<String>,
+    takeaway: Vec<String>,
     /// The scenario whose run is shown as an animation.
-    film: Option<&'a str>,
+    animation: Option<&'a str>,
     /// The digest of all runs.
     pub digest: Digest,
 }
@@ -115,8 +114,8 @@ impl<'a> LessonReview<'a> {
             asked_about: questions.iter().map(about).collect(),
             assumptions: lesson_file.model.assumptions(),
             modelled: lesson_file.model.modelled_effects(),
-            moral: split_paragraphs(&lesson_file.lesson.takeaway),
-            film: lesson_file.lesson.animation.as_deref(),
+            takeaway: split_paragraphs(&lesson_file.lesson.takeaway),
+            animation: lesson_file.lesson.animation.as_deref(),
             digest: comparison.digest(),
         }
     }
@@ -137,7 +136,7 @@ impl<'a> LessonReview<'a> {
             }
             text += &format_choices(&self.reasons[index], answer);
         }
-        text + &wrap_paragraphs(&self.moral)
+        text + &wrap_paragraphs(&self.takeaway)
     }
 }
 
@@ -153,10 +152,10 @@ pub(crate) struct LessonRunsView<'a> {
 #[derive(Debug, Serialize)]
 struct VariantRunView {
     name: &'static str,
-    what: String,
+    description: String,
     naive: bool,
     evidence: Vec<EvidenceChart>,
-    lives: RequestSpanTable,
+    spans: RequestSpanTable,
 }
 
 impl<'a> LessonRunsView<'a> {
@@ -171,10 +170,10 @@ impl<'a> LessonRunsView<'a> {
             let requests = RequestSpanTable::from_requests(&run.results.timelines);
             VariantRunView {
                 name: variant.name,
-                what: lesson_file.model.describe_variant(variant),
+                description: lesson_file.model.describe_variant(variant),
                 naive: variant.naive,
                 evidence,
-                lives: requests,
+                spans: requests,
             }
         };
         let until_s = comparison.runs.iter().map(|run| run.results.simulated_s).fold(0.0, f64::max);

@@ -21,7 +21,7 @@ const LOAD_PLOT_HEIGHT = 70;
 
 /** Renders the interactive request chart of a run. `until` is the end of the time axis, in microseconds. */
 export function renderRequestChart(run, until) {
-  const all = decodeRequests(run.lives);
+  const all = decodeRequests(run.spans);
   const svg = createSvgElement("svg", { class: "requests", role: "img" });
   const details = createElement("div", { className: "life" });
   details.setAttribute("aria-live", "polite");
@@ -45,7 +45,7 @@ export function renderRequestChart(run, until) {
     select(nearestRequest(svg.scale, all, event.clientX - box.left, event.clientY - box.top));
   };
   new ResizeObserver(draw).observe(svg);
-  container.append(createElement("h4", { textContent: `${run.name}: ${run.what}` }), svg, controls, details);
+  container.append(createElement("h4", { textContent: `${run.name}: ${run.description}` }), svg, controls, details);
   if (all.length > 0) select(selected);
   return container;
 }

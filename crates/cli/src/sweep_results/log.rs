@@ -44,11 +44,11 @@ pub(crate) struct LogHeader {
     /// The version and hash of the executable.
     pub build: String,
     /// The shard that this log covers, if the sweep is sharded.
-    #[serde(rename = "part", default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shard_info: Option<ShardInfo>,
     /// Whether the sweep is unbounded. If so, `seeds` is only an upper limit, and seeds after the last logged one do
     /// not count as missing.
-    #[serde(rename = "is_open", default, skip_serializing_if = "std::ops::Not::not")]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_unbounded: bool,
 }
 

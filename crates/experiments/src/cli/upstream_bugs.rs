@@ -49,9 +49,7 @@ impl UpstreamArgs {
                         allowed_names_help(name, upstream::reproduction_names())
                     ))
                 };
-                terminal.print_report(&ReproductionDetails(
-                    &upstream::find_reproduction(name).ok_or_else(unknown)?,
-                ))?;
+                terminal.print_report(&ReproductionDetails(&upstream::find_reproduction(name).ok_or_else(unknown)?))?;
             }
         }
         Ok(CommandStatus::Expected)

@@ -40,7 +40,7 @@ systems! {
     RAFT_RS if "engines" = "raft-rs", engines::raft_rs::RaftRsCluster::new, as "raft";
     /// The store on raft-rs with an election timeout chosen once per process, as in openraft 0.9.
     RAFT_RS_FIXED_TIMEOUT if "engines" =
-        "raft-rs-drawn-once", engines::raft_rs::RaftRsCluster::with_fixed_election_timeout, as "raft-rs-drawn-once";
+        "raft-rs-fixed-timeout", engines::raft_rs::RaftRsCluster::with_fixed_election_timeout, as "raft-rs-fixed-timeout";
     /// The replicated store on an alpha release of openraft 0.10.
     RAFT_0_10 if "openraft-0-10" = "raft-0.10", raft_0_10::Raft010Cluster::new, as "raft";
     /// The store on openraft 0.10 with its default behaviour: a restarted leader resumes leading in the same term.

@@ -77,7 +77,6 @@ pub struct FaultDescriptor {
     /// The title of the fault's band in the timeline, at most 14 columns wide. Kinds with the same title share a band.
     pub title: &'static str,
     /// A short description, shown in the fault reference.
-    #[serde(rename = "does")]
     pub summary: &'static str,
     /// The fields, in declaration order.
     pub fields: &'static [FieldDescriptor],
@@ -85,10 +84,8 @@ pub struct FaultDescriptor {
     #[serde(flatten)]
     pub nemesis_policy: NemesisPolicy,
     /// The minimum number of nodes for the nemesis to choose this kind.
-    #[serde(rename = "least_nodes")]
     pub min_nodes: usize,
     /// The impact on the targeted nodes.
-    #[serde(rename = "leaves")]
     pub impact: NodeImpact,
 }
 
@@ -128,10 +125,9 @@ impl FaultFamily {
 
 /// The conditions under which the nemesis may choose a kind of fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-#[serde(tag = "drawn", content = "because", rename_all = "snake_case")]
+#[serde(tag = "nemesis", content = "reason", rename_all = "snake_case")]
 pub enum NemesisPolicy {
     /// Enabled unless the scenario lists other kinds.
-    #[serde(rename = "freely")]
     ByDefault,
     /// Enabled only if the scenario lists the kind, because not every system supports it.
     IfNamed,
@@ -144,10 +140,8 @@ pub enum NemesisPolicy {
 #[serde(rename_all = "snake_case")]
 pub enum NodeImpact {
     /// The nodes can serve requests if they are reachable.
-    #[serde(rename = "able")]
     Available,
     /// The nodes are running but cannot serve requests.
-    #[serde(rename = "unable")]
     Unavailable,
     /// The nodes are not running.
     Stopped,

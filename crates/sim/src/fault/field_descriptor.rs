@@ -14,7 +14,6 @@ pub struct FieldDescriptor {
     /// Whether the field is required.
     pub required: bool,
     /// A short description.
-    #[serde(rename = "words")]
     pub description: &'static str,
 }
 
@@ -43,10 +42,8 @@ pub enum FieldType {
     /// An integer in an inclusive range.
     Number {
         /// The minimum value.
-        #[serde(rename = "least")]
         min: i64,
         /// The maximum value.
-        #[serde(rename = "most")]
         max: i64,
     },
 }

@@ -57,7 +57,6 @@ impl fmt::Display for Fault {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct IneffectiveFault {
     /// A sentence that explains why the fault had no effect.
-    #[serde(rename = "why")]
     pub reason: String,
     /// The name of the fault kind.
     pub kind: String,

@@ -11,8 +11,8 @@ const MAX_NAMES = 4;
 /** Explanation of Raft's behaviour, keyed by the most severe fault of the round. */
 const RAFT_EXPLANATIONS = {
   none: "There were no faults, so both systems sold each seat once.",
-  killed: "A quorum of servers kept running, so the sale continued.",
-  cut: "The partition left a quorum on one side. The other side waited, and no customer lost a seat.",
+  crashed: "A quorum of servers kept running, so the sale continued.",
+  partitioned: "The partition left a quorum on one side. The other side waited, and no customer lost a seat.",
   no_majority: "For a while no quorum was connected. Sales stopped, but no customer lost a seat.",
 };
 
@@ -49,9 +49,9 @@ function render(view) {
   byId("invitation").hidden = phase !== "joining";
   byId("world").hidden = isOver;
   for (const side of [0, 1]) renderSide(view, side);
-  byId("cable").classList.toggle("cut", view.is_cut);
+  byId("cable").classList.toggle("cut", view.is_partitioned);
   byId("cable").disabled = !isSelling;
-  byId("cable-words").textContent = !isSelling ? "Network link" : view.is_cut ? "Heal the partition" : "Partition the network";
+  byId("cable-words").textContent = !isSelling ? "Network link" : view.is_partitioned ? "Heal the partition" : "Partition the network";
   renderDoubleSales(view);
   renderResults(view);
   byId("begin").textContent = `Sell seats for ${length} seconds`;
@@ -94,7 +94,7 @@ function renderSide({ servers, players, phase }, side) {
     }, ...crown, isUp ? name : `${name} ✕`);
   };
   updateList(site.querySelector(".servers"), servers.filter((item) => item.side === side), server);
-  const person = ({ id, name, key, told: result }) => {
+  const person = ({ id, name, key, outcome: result }) => {
     const button = createElement("button", { title: `Remove ${name}`, onclick: () => confirm(`Remove ${name}?`) && sendAction({ do: "remove", player: id }) });
     if (key) button.append(createElement("kbd", { textContent: key.toUpperCase() }), " ");
     button.append(name);
@@ -123,7 +123,7 @@ function renderDoubleSales({ twice: doubleSales, phase }) {
 
 const abbreviateNames = (names) => (names.length > MAX_NAMES ? `${names.slice(0, MAX_NAMES - 1).join(", ")} and ${names.length - MAX_NAMES + 1} more` : formatList(names));
 
-function renderResults({ sheet, harm: worstFault, changed_hands: changed }) {
+function renderResults({ sheet, max_severity: worstFault, changed_hands: changed }) {
   byId("sheet").hidden = !sheet.length;
   if (!sheet.length) return;
   const isCompared = sheet[0].runs.length > 1;

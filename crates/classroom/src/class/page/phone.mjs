@@ -37,7 +37,7 @@ function render(view) {
   document.documentElement.dataset.ready = "true";
   if (!view) return;
   byId("who").replaceChildren(createTextElement("b", view.name), ` buys in the ${view.side}`);
-  const canBuy = view.phase === "selling" && view.plays && view.seat && !view.told;
+  const canBuy = view.phase === "selling" && view.plays && view.seat && !view.outcome;
   byId("buy").hidden = !canBuy;
   byId("news").hidden = canBuy;
   if (canBuy) {
@@ -52,7 +52,7 @@ function render(view) {
 }
 
 /** Returns the status to display, as `[kind, headline, detail]`. */
-function statusMessage({ phase, plays: isPlaying, seat, told: result, receipts, raft }) {
+function statusMessage({ phase, plays: isPlaying, seat, outcome: result, receipts, raft }) {
   if (phase === "joining") return ["", "You have joined.", "Look at the screen: the sale begins soon."];
   if (!isPlaying) return ["", "You play in the next sale.", "Look at the screen."];
   if (phase === "selling") {

@@ -12,7 +12,7 @@ export function renderCase(main, progress, caseData, advance) {
   const isOpen = caseData.cause === null;
   const clock = createElement("p", { className: "clock", role: "status" },
     isOpen ? `${left} of ${caseData.minutes} minutes left.` : `${caseData.used} of ${caseData.minutes} minutes used.`);
-  const inquiries = caseData.inquiries.map((inquiry, at) => renderInquiry(inquiry, at + 1, { asked: progress, left, isOpen, step: advance }));
+  const inquiries = caseData.inquiries.map((inquiry, at) => renderInquiry(inquiry, at + 1, { progress, left, isOpen, step: advance }));
   main.replaceChildren(
     createElement("h2", { textContent: caseData.title }),
     createElement("section", { className: "text" }, ...renderParagraphs(caseData.situation), createElement("p", { className: "symptom", textContent: caseData.symptom })),
@@ -23,10 +23,10 @@ export function renderCase(main, progress, caseData, advance) {
       decide: (cause) => advance({ ...progress, cause }, "cause"),
     }),
     ...(caseData.fix ? [renderDecision({
-      id: "fix", title: "How do you fix it?", ask: caseData.fix.ask, choices: caseData.fix.choices, verdict: caseData.outcome?.verdict,
+      id: "fix", title: "How do you fix it?", prompt: caseData.fix.prompt, choices: caseData.fix.choices, verdict: caseData.outcome?.verdict,
       ran: caseData.outcome?.ran, button: "Apply the fix and run", decide: (fix) => advance({ ...progress, fix: fix }, "fix"),
     })] : []),
-    ...(caseData.outcome ? [createElement("section", { className: "moral text" }, createElement("h3", { textContent: "Key points" }), ...renderParagraphs(caseData.outcome.moral))] : []),
+    ...(caseData.outcome ? [createElement("section", { className: "moral text" }, createElement("h3", { textContent: "Key points" }), ...renderParagraphs(caseData.outcome.takeaway))] : []),
     ...(caseData.outcome ? [createElement("p", {}, createElement("a", { href: toCaseHash({ case: caseData.name, seed: progress.seed }), textContent: "Start again" }))] : []),
     createElement("p", { className: "faint" }, "On the command line: ", createElement("code", { textContent: caseData.command }), `. Seed ${caseData.seed}, target ${caseData.target}`,
       ...(caseData.outcome ? [", digest ", createElement("code", { textContent: caseData.outcome.digest })] : []), "."),
@@ -34,7 +34,7 @@ export function renderCase(main, progress, caseData, advance) {
 }
 
 /** Renders one inquiry: a button with its cost in minutes or, once requested, its finding. */
-function renderInquiry({ ask: question, minutes, finds: finding }, number, { asked: progress, left, isOpen, step: advance }) {
+function renderInquiry({ prompt: question, minutes, finds: finding }, number, { progress, left, isOpen, step: advance }) {
   const item = createElement("li", {}, createElement("span", { textContent: question }));
   if (finding !== null) {
     item.append(createElement("p", { className: "finds", id: `finds-${number}`, tabIndex: -1, textContent: finding }));
@@ -44,14 +44,14 @@ function renderInquiry({ ask: question, minutes, finds: finding }, number, { ask
   if (!isOpen) return item;
   const button = createElement("button", { type: "button", textContent: `Request: ${cost}`, disabled: minutes > left });
   button.setAttribute("aria-label", `Request (${cost}): ${question}`);
-  button.onclick = () => advance({ ...progress, asked: [...progress.asked, number] }, `finds-${number}`);
+  button.onclick = () => advance({ ...progress, requested_evidence: [...progress.requested_evidence, number] }, `finds-${number}`);
   item.append(" ", button, ...(minutes > left ? [createElement("span", { className: "faint", textContent: " not enough time left" })] : []));
   return item;
 }
 
-function renderRequestSection({ lives, until_us }) {
+function renderRequestSection({ spans, until_us }) {
   return createElement("section", {}, createElement("h3", { textContent: "Trace one request" }), renderRequestChartHelp(),
-    renderRequestChart({ name: "This case", what: "what each request was doing, and for how long", lives }, until_us));
+    renderRequestChart({ name: "This case", description: "what each request was doing, and for how long", spans }, until_us));
 }
 
 /** Renders the possible causes as a read-only list, shown until some evidence has been requested. */
@@ -61,15 +61,15 @@ function renderPossibleCauses(causes) {
 }
 
 /** Renders a multiple-choice decision: a form or, once answered, the verdict. */
-function renderDecision({ id, title, ask: prompt, choices, verdict, ran: result, button, decide }) {
+function renderDecision({ id, title, prompt, choices, verdict, ran: result, button, decide }) {
   const heading = createElement("h3", { textContent: title });
   const question = prompt ? [createElement("p", { className: "text", textContent: prompt })] : [];
   if (verdict) {
-    const text = `${verdict.chosen}: ${verdict.right ? "correct." : `incorrect. The answer is ${verdict.solution}.`}`;
+    const text = `${verdict.chosen}: ${verdict.is_correct ? "correct." : `incorrect. The answer is ${verdict.solution}.`}`;
     const lines = choices.map((text, at) => `${CHOICE_LETTERS[at]}) ${text}`);
     const section = createElement("section", { id, tabIndex: -1 }, heading, ...question, renderBullets(lines),
-      createElement("div", { className: `marked${verdict.right ? " right" : ""}` }, createElement("p", {}, createElement("b", { textContent: `You chose ${text}` })),
-        createElement("p", { textContent: verdict.because }), ...(result ? [createElement("p", { textContent: result })] : [])));
+      createElement("div", { className: `marked${verdict.is_correct ? " right" : ""}` }, createElement("p", {}, createElement("b", { textContent: `You chose ${text}` })),
+        createElement("p", { textContent: verdict.explanation }), ...(result ? [createElement("p", { textContent: result })] : [])));
     section.setAttribute("aria-label", title);
     return section;
   }

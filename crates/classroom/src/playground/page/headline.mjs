@@ -5,7 +5,7 @@ import { partitionSides } from "./page/run_model.mjs";
 import { summarizeRuns, systemTitle } from "./page/ring_scene.mjs";
 
 /** Returns whether the prediction question applies: two sales are compared, and a partition starts after `t`. */
-const canAsk = (runs, t) => runs.length === 2 && runs.every(({ scene }) => scene.featured) && runs[0].faults.some(({ cut: isPartition, from }) => isPartition && from > t);
+const canAsk = (runs, t) => runs.length === 2 && runs.every(({ scene }) => scene.featured) && runs[0].faults.some(({ is_partition: isPartition, from }) => isPartition && from > t);
 
 /**
  * The headline above the rings. Runs without a sale show their outcome from the start. `onGuess()` is called after a

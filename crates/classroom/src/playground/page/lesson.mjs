@@ -52,7 +52,7 @@ async function render() {
   // Keep a case visible while its next step loads.
   if (!main.hasAttribute("aria-busy")) main.replaceChildren(createElement("p", { className: "faint", role: "status", textContent: "The engine is starting \u2026" }));
   try {
-    const response = await engine.request(progress ? { ask: "case", ...progress } : params.lesson ? buildLessonRequest(params, "lesson") : { ask: "lessons" });
+    const response = await engine.request(progress ? { request: "case", ...progress } : params.lesson ? buildLessonRequest(params, "lesson") : { request: "lessons" });
     if (currentHash !== hash) return;
     if (response.kind === "refused") throw new Error(response.message);
     if (progress) renderCase(main, progress, response, advanceCase);
@@ -93,7 +93,7 @@ const caseItem = ({ name, title, minutes }) => createElement("li", {}, createEle
 function renderLesson(params, lesson) {
   document.title = `${lesson.title}: a lesson`;
   const evidence = createElement("section", {}, createElement("h3", { textContent: "Evidence" }), ...lesson.evidence.map(renderEvidenceChart));
-  const background = createElement("section", { className: "text" }, ...renderParagraphs(lesson.setting));
+  const background = createElement("section", { className: "text" }, ...renderParagraphs(lesson.background));
   const result = createElement("section", { id: "outcome", tabIndex: -1, hidden: true });
   result.setAttribute("aria-label", "Results");
   main.replaceChildren(createElement("h2", { textContent: lesson.title }), renderStudentForm(params), background, evidence, renderPredictionForm(params, lesson, result), result);
@@ -150,7 +150,7 @@ function renderPredictionForm(params, lesson, result) {
   return form;
 }
 
-function choiceField({ ask: prompt, choices }, at) {
+function choiceField({ prompt, choices }, at) {
   const inputs = choices.map((_, number) => createElement("input", { type: "radio", name: `question-${at}`, value: CHOICE_LETTERS[number] }));
   const lines = choices.map((text, number) => createElement("label", { className: "choice" }, inputs[number], createElement("span", { textContent: `${CHOICE_LETTERS[number]}) ${text}` })));
   return {
@@ -160,7 +160,7 @@ function choiceField({ ask: prompt, choices }, at) {
   };
 }
 
-function numberField({ ask: prompt, unit }, at) {
+function numberField({ prompt, unit }, at) {
   const slider = createElement("input", { type: "range", min: 0, max: 1000, step: unit === "%" ? 10 : 1, value: 500, className: "untouched" });
   const number = createElement("input", { type: "number", min: 0, step: "any", id: `number-${at}` });
   if (unit === "%") number.max = 100;
@@ -182,13 +182,13 @@ function numberField({ ask: prompt, unit }, at) {
 
 function renderOutcome(lesson, answer, graded, result) {
   const predictions = graded.asked_about.flatMap((about, at) => (about ? [{ claim: about[0], variant: about[1], value: Number(answer[at]) }] : []));
-  const others = graded.variants.map(({ name, what: description, evidence }) => createElement("details", {},
+  const others = graded.variants.map(({ name, description, evidence }) => createElement("details", {},
     createElement("summary", { textContent: `${name}: ${description}` }), ...evidence.map(renderEvidenceChart)));
   result.replaceChildren(
-    createElement("h3", { textContent: `Results: ${graded.score} of ${graded.judged.length} correct` }),
-    ...graded.judged.map((grade, at) => renderGradedQuestion(lesson.questions[at], grade, graded.reasons[at], at)),
-    ...(graded.film ? [renderAnimation(graded)] : []),
-    createElement("section", { className: "moral text" }, createElement("h3", { textContent: "Key points" }), ...renderParagraphs(graded.moral)),
+    createElement("h3", { textContent: `Results: ${graded.score} of ${graded.grades.length} correct` }),
+    ...graded.grades.map((grade, at) => renderGradedQuestion(lesson.questions[at], grade, graded.reasons[at], at)),
+    ...(graded.animation ? [renderAnimation(graded)] : []),
+    createElement("section", { className: "moral text" }, createElement("h3", { textContent: "Key points" }), ...renderParagraphs(graded.takeaway)),
     ...renderSubmissionLink(graded),
     createElement("details", { id: "claims" }, createElement("summary", { textContent: "All measurements, compared with the model's predictions" }), renderClaims(graded.claims, graded.variants, predictions)),
     createElement("h3", { textContent: "Trace one request" }), ...renderVariantRequests(graded),
@@ -205,12 +205,12 @@ function renderOutcome(lesson, answer, graded, result) {
 }
 
 /** Renders the lesson's scenario as an animated ring diagram with a Play button. */
-function renderAnimation({ film: scenario, seed }) {
+function renderAnimation({ animation: scenario, seed }) {
   const [container, play] = [createElement("div", { className: "opening" }), createElement("button", { type: "button", textContent: "Play" })];
-  const request = { setting: { scenario, seed } };
+  const request = { config: { scenario, seed } };
   const load = async () => {
-    const { title, systems } = await engine.request({ ask: "plan", ...request });
-    const runs = await decodeRunsFromHtml((await engine.request({ ask: "run", systems, ...request })).html);
+    const { title, systems } = await engine.request({ request: "plan", ...request });
+    const runs = await decodeRunsFromHtml((await engine.request({ request: "run", systems, ...request })).html);
     const view = new View(Math.max(...runs.map(({ end }) => end)));
     const overview = createOverview(container, { title, runs, view, heading: buildElement("h4") });
     const player = new Player(view, overview, () => (play.textContent = player.playing ? "Pause" : "Play"));
@@ -233,7 +233,7 @@ function renderVariantRequests({ variants, until_us }) {
 }
 
 function renderGradedQuestion({ choices, unit }, grade, reasons, at) {
-  const explanation = choices.length ? [] : [createElement("p", { textContent: grade.because })];
+  const explanation = choices.length ? [] : [createElement("p", { textContent: grade.explanation })];
   const lines = reasons.map((reason, number) => {
     const [letter, mark] = [CHOICE_LETTERS[number], []];
     if (letter === grade.solution) mark.push("correct");
@@ -241,8 +241,8 @@ function renderGradedQuestion({ choices, unit }, grade, reasons, at) {
     const label = mark.length ? `${letter}) (${mark.join(", ")}) ` : `${letter}) `;
     return createElement("p", {}, createElement("b", { textContent: label }), `${choices[number]}. `, createElement("span", { className: "faint", textContent: reason }));
   });
-  const verdict = grade.right ? "correct" : "incorrect";
-  return createElement("div", { className: `marked${grade.right ? " right" : ""}` },
+  const verdict = grade.is_correct ? "correct" : "incorrect";
+  return createElement("div", { className: `marked${grade.is_correct ? " right" : ""}` },
     createElement("p", {}, createElement("b", { textContent: `Question ${at + 1}: you answered ${`${grade.answer} ${unit}`.trim()}, which is ${verdict}.${grade.answer === grade.solution ? "" : ` The answer is ${grade.solution}.`}` })), ...explanation, ...lines);
 }
 

@@ -18,18 +18,18 @@ export function parseCaseHash(hash) {
   if (!fields.has("case")) return null;
   const inquiries = (fields.get("asked") ?? "").split(",").filter(Boolean).map(Number);
   const entries = ["seed", "cause", "fix"].filter((name) => fields.has(name)).map((name) => [name, fields.get(name)]);
-  return { case: fields.get("case"), asked: inquiries, ...Object.fromEntries(entries) };
+  return { case: fields.get("case"), requested_evidence: inquiries, ...Object.fromEntries(entries) };
 }
 
 /** Returns the URL fragment of a case, including the student's progress. */
-export function toCaseHash({ case: name, seed, asked: inquiries, cause, fix }) {
+export function toCaseHash({ case: name, seed, requested_evidence: inquiries, cause, fix }) {
   const entries = Object.entries({ case: name, seed, asked: inquiries?.join(","), cause, fix }).filter(([, value]) => value);
   return `#${entries.map(([field, value]) => `${field}=${encodeURIComponent(value).replaceAll("%2C", ",")}`).join("&")}`;
 }
 
 /** Builds an engine request of the given kind for a lesson. A student ID takes precedence over a seed. */
 export function buildLessonRequest({ lesson, student, seed }, kind) {
-  const request = { ask: kind, lesson };
+  const request = { request: kind, lesson };
   if (student) request.student = student;
   else if (seed) request.seed = seed;
   return request;

@@ -58,7 +58,7 @@ const pluralize = (number, noun) => `${number} ${noun}${number === 1 ? "" : "s"}
 function renderForm() {
   const { plan } = config;
   // The title and description apply to the unedited scenario. The engine generates a title for an edited one.
-  const [title, description] = isEdited(config) ? [config.title ?? `${plan.scenario}, edited`, ""] : [plan.title, plan.story];
+  const [title, description] = isEdited(config) ? [config.title ?? `${plan.scenario}, edited`, ""] : [plan.title, plan.description];
   byId("title").textContent = `${title}. ${plan.duration_ms / 1000} simulated seconds, ${plan.operations} operations.`;
   byId("story-text").replaceChildren(...description.trim().split(/\n\s*\n/).map((text) => createElement("p", { textContent: text })));
   byId("story").hidden = !description.trim();
@@ -107,7 +107,7 @@ function renderSystems() {
 function renderFaults() {
   byId("faults").replaceChildren(...faultsOf(config).map((fault, index) => {
     // Show the kind and start time until the engine has returned a description.
-    const description = fault.words ?? `${fault.fault.replace("_", " ")}, from ${formatShortSeconds(fault.at_ms)}`;
+    const description = fault.description ?? `${fault.fault.replace("_", " ")}, from ${formatShortSeconds(fault.at_ms)}`;
     const remove = createElement("button", { type: "button", textContent: "Remove", disabled: isBeforeFork(config, fault) });
     remove.setAttribute("aria-label", `Remove: ${description}`);
     remove.onclick = () => applyEdit((current) => withoutFault(current, index));
@@ -140,7 +140,7 @@ function selectScenario(name) {
 async function refreshPlan() {
   const requested = config;
   // Ignore an engine failure here: the next run fails too and reports it.
-  const plan = await engine.request({ ask: "plan", setting: toEngineConfig(requested) }).catch(() => null);
+  const plan = await engine.request({ request: "plan", config: toEngineConfig(requested) }).catch(() => null);
   if (config !== requested || !plan) return false;
   if (plan.kind === "refused") {
     showError(plan.message);
@@ -156,7 +156,7 @@ async function refreshPlan() {
 async function openScenarioFile(file) {
   const toml = await file.text();
   const seed = byId("seed").value.trim() || "0";
-  const plan = await engine.request({ ask: "plan", setting: { toml, seed } });
+  const plan = await engine.request({ request: "plan", config: { toml, seed } });
   if (plan.kind === "refused") return showError(plan.message);
   const previousSystems = config.systems;
   config = createConfig(plan, seed, toml);
@@ -240,7 +240,7 @@ function showRun(index, display = { t: ringPlayer.view.t }) {
     item.dataset.digest = outcome.digest;
     return item;
   }));
-  byId("partings").textContent = response.partings.map(({ system, shared_events, at_ns }) => at_ns === null
+  byId("partings").textContent = response.divergences.map(({ system, shared_events, at_ns }) => at_ns === null
     ? `${system}: all ${shared_events} events are identical.`
     : `${system}: the same ${shared_events} events until ${formatShortSeconds(at_ns / 1e6)}, where the fork diverges.`).join(" ");
   Object.assign(byId("save"), { href: file, download: response.file });
@@ -277,7 +277,7 @@ async function showInRingPlayer(run, display) {
   const { config: runConfig, answer: response } = run;
   // Feature the seat that the user bought last.
   ringPlayer.show(runTitle(runConfig), decoded, { autoplay: false, seat: runConfig.purchases?.at(-1).key, ...display });
-  if (runConfig.fork && !response.partings.length && before) byId("partings").textContent = describeCommonPrefixes(before.decoded, decoded);
+  if (runConfig.fork && !response.divergences.length && before) byId("partings").textContent = describeCommonPrefixes(before.decoded, decoded);
   updateUrl();
 }
 
@@ -333,7 +333,7 @@ async function updateUrl() {
 async function configFromLink({ scenario, toml, seed = "7", systems, sites, faults, purchases }) {
   const known = catalogue.scenarios.find((plan) => plan.scenario === scenario);
   if (scenario !== undefined && !known) throw new Error(`There is no scenario \`${scenario}\`.`);
-  const plan = toml ? await engine.request({ ask: "plan", setting: { toml, seed } }) : known ?? catalogue.scenarios[0];
+  const plan = toml ? await engine.request({ request: "plan", config: { toml, seed } }) : known ?? catalogue.scenarios[0];
   if (plan.kind === "refused") throw new Error(plan.message);
   const config = createConfig(plan, seed, toml);
   if (systems?.length) config.systems = systems;
@@ -443,7 +443,7 @@ async function start() {
   installListeners();
   const recorded = showRecordedRun();
   try {
-    catalogue = await engine.request({ ask: "catalogue" });
+    catalogue = await engine.request({ request: "catalogue" });
   } catch (error) {
     byId("engine").textContent = `Cannot start the engine: ${error.message}`;
     return;

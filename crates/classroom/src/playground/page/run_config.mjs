@@ -5,25 +5,25 @@
  * the fault kinds from the engine's catalogue. Faults that stop a node come first.
  */
 export function faultTemplates(kinds, targetType) {
-  const order = ["stopped", "unable", "able"];
+  const order = ["stopped", "unavailable", "available"];
   const instantiate = (template, targets) => {
     if (typeof template === "string") return targets[template] ?? template;
     if (Array.isArray(template)) return template.map((item) => instantiate(item, targets));
     if (template === null || typeof template !== "object") return template;
     return Object.fromEntries(Object.entries(template).map(([key, value]) => [key, instantiate(value, targets)]));
   };
-  const sorted = [...kinds].sort((a, b) => order.indexOf(a.leaves) - order.indexOf(b.leaves));
-  return sorted.flatMap((kind) => kind.clicks).filter((click) => click.on === targetType).map(({ words: label, fault }) => ({
+  const sorted = [...kinds].sort((a, b) => order.indexOf(a.impact) - order.indexOf(b.impact));
+  return sorted.flatMap((kind) => kind.clicks).filter((click) => click.on === targetType).map(({ label, fault }) => ({
     label,
     fault: (a, b) => instantiate(fault, { "{a}": a, "{b}": b }),
   }));
 }
 
 /** Returns the names of the fault kinds that stop a node. While one is active, another has no effect on that node. */
-export const stoppingKinds = (kinds) => new Set(kinds.filter(({ leaves: impact }) => impact === "stopped").map(({ name }) => name));
+export const stoppingKinds = (kinds) => new Set(kinds.filter(({ impact }) => impact === "stopped").map(({ name }) => name));
 
 /** Returns a fault without the fields that the engine derived, in the form that the engine accepts. */
-export const withoutDerivedFields = ({ words: description, links, nodes, ...fault }) => fault;
+export const withoutDerivedFields = ({ description, links, nodes, ...fault }) => fault;
 
 /** Creates the unedited configuration of a scenario plan. `title` is set once the configuration has been edited. */
 export function createConfig(plan, seed, toml) {
@@ -132,7 +132,7 @@ export function toEngineConfig(config) {
 
 /** Builds the engine request that runs a configuration. */
 export function buildRunRequest(config) {
-  const request = { ask: "run", setting: toEngineConfig(config), systems: config.systems };
+  const request = { request: "run", config: toEngineConfig(config), systems: config.systems };
   if (config.fork) request.fork_of = config.fork.original;
   return request;
 }

@@ -40,7 +40,6 @@ pub struct MenuItem {
     /// The clicked element: `link` or `node`.
     pub on: &'static str,
     /// The menu label.
-    #[serde(rename = "words")]
     pub label: &'static str,
     /// The fault, with [`MenuItem::A`] as a placeholder for the node, or [`MenuItem::A`] and [`MenuItem::B`] for the
     /// ends of the link.
