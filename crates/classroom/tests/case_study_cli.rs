@@ -61,7 +61,7 @@ fn json_output_has_one_line_per_step() {
 fn invalid_arguments_report_allowed_values() {
     let dir = TestDir::new();
     for (code, arguments, expected) in [
-        (65, "dns-is-slo", "mean `dns-is-slow`?"),
+        (65, "dns-is-slo", "`dns-is-slow`?"),
         (64, "dns-is-slow --ask 1,2,3,4,5", "the requested evidence takes 40 minutes; only 30 are available"),
         (64, "dns-is-slow --ask 9", "allowed: 1 to 6"),
         (64, "dns-is-slow --ask x", "invalid digit"),

@@ -407,7 +407,7 @@ fn background_is_printed_before_the_simulation() {
 fn invalid_arguments_report_allowed_values() {
     let dir = TestDir::new();
     for (args, code, expected) in [
-        ("lesson retry-strom", 65, "mean `retry-storm`?"),
+        ("lesson retry-strom", 65, "`retry-storm`?"),
         ("lesson retry-storm --answer 1", 64, "expected 3 answers, found 1"),
         ("lesson retry-storm --answer 1,z,a", 64, "allowed: a, b, c, d"),
         ("lesson retry-storm --answer 150,a,a", 64, "`150` is out of range; allowed: 0 to 100"),

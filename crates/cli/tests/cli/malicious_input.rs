@@ -77,9 +77,9 @@ fn endless_or_oversized_trace_is_rejected() {
     let endless = [0xff, 0xff, 0xff, 0xff, 0xf];
     // After the build ID "b" comes an endless list of unnamed hosts or, in the second case, of empty events.
     trace(&[&[1, b'b'], &endless[..]].concat(), 2000);
-    replay("longer than one may be");
+    replay("too large");
     trace(&[&[1, b'b', 0, 0], &endless[..]].concat(), 2000);
-    replay("longer than one may be");
+    replay("too large");
     std::fs::remove_file(dir.path("kept.trace")).unwrap();
     std::os::unix::fs::symlink("/dev/zero", dir.path("kept.trace")).unwrap();
     replay("not a regular file");
