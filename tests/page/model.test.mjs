@@ -23,7 +23,7 @@ const [chaos] = runsOf("chaos");
 
 test("delta decoding skips nulls", () => {
   assert.deepEqual(decodeDeltas([5, null, -2, 0]), [5, null, 3, 3]);
-  const table = decodeTable({ rows: 3, columns: { s: { texts: [1, null, 0], words: ["a", "b"] }, h: { hashes: [0, 1, -1] } } });
+  const table = decodeTable({ rows: 3, columns: { s: { texts: [1, null, 0], dictionary: ["a", "b"] }, h: { hashes: [0, 1, -1] } } });
   assert.deepEqual([0, 1, 2].map((row) => [table.get("s", row), table.get("h", row), table.get("none", row)]), [["b", 0, null], [null, 1, null], ["a", 0, null]]);
   assert.equal(lowerBound([1, 3, 3, 7], 3), 1);
 });
@@ -190,7 +190,7 @@ test("every event template is formatted with all placeholders filled in", () => 
   };
   assert.match(first(dual, "apply"), /^n\d applies #\d+ (put|cas|delete) k\d+/);
   assert.match(first(raft, "vote"), /^n\d votes for n\d in term 1$/);
-  assert.match(first(raft, "fault_begin"), /^world starts fault 0 \(.+\)$/);
+  assert.match(first(raft, "fault_start"), /^world starts fault 0 \(.+\)$/);
   assert.equal(formatList(["a", "b", "c"]), "a, b and c");
 });
 
@@ -248,7 +248,7 @@ test("search finds operations, keys, nodes, messages and events", () => {
 });
 
 test("the modules can be concatenated into one script, and each is under 600 lines", () => {
-  const names = [...fs.readFileSync(path.join(viewerSourceDir, "../src/page.rs"), "utf8").matchAll(/include_str!\("\.\.\/page\/(\w+\.mjs)"\)/g)].map(([, name]) => name);
+  const names = [...fs.readFileSync(path.join(viewerSourceDir, "../src/html_page.rs"), "utf8").matchAll(/include_str!\("\.\.\/page\/(\w+\.mjs)"\)/g)].map(([, name]) => name);
   assert.deepEqual([...names].sort(), fs.readdirSync(viewerSourceDir).filter((name) => name.endsWith(".mjs")).sort());
   const texts = names.map((name) => fs.readFileSync(path.join(viewerSourceDir, name), "utf8"));
   texts.forEach((text, i) => assert.ok(text.split("\n").length < 600, names[i]));
