@@ -7,7 +7,7 @@ use schism::fault::field_validation::TargetValidator;
 use schism::fault::kinds::{Messages, OneWay, Partition};
 use schism::fault::message_chaos::{MessageFault, MessageFaultKind, MessageKey};
 use schism::fault::nemesis_ranges::NemesisRanges;
-use schism::fault::sampler::FaultSampler;
+use schism::fault::sampler::FaultParameterSampler;
 use schism::fault::schedule::{Fault, FaultKind, MessageChaos, Target};
 use schism::fault::trigger::TriggerEvent;
 use schism::history::list_append::ConsistencyLevel;
@@ -208,7 +208,8 @@ fn any_generated_fault() -> impl Strategy<Value = FaultKind> {
     let numbers = prop::collection::vec((any::<bool>(), 0.0..=1.0f64), 8);
     (prop::sample::select(FaultKind::NAMES), any::<u64>(), numbers).prop_map(|(name, seed, numbers)| {
         let sites = test_topology();
-        let mut kind = FaultKind::sample(name, &mut FaultSampler::new(&sites, &NemesisRanges::default(), seed));
+        let mut kind =
+            FaultKind::sample(name, &mut FaultParameterSampler::new(&sites, &NemesisRanges::default(), seed));
         for (field, (is_changed, fraction)) in kind.descriptor().fields.iter().zip(numbers) {
             let FieldType::Number { min, max } = field.field_type else { continue };
             // Interpolate by a fraction so that wide ranges do not overflow.

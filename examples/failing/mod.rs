@@ -5,7 +5,7 @@ use std::process::Command;
 /// Runs an ignored test of this binary, asserts that it reports a failing seed, and returns its output.
 pub fn failure(test: &str) -> String {
     let mut command = Command::new(std::env::current_exe().unwrap());
-    command.reproduce_args(["--ignored", "--exact", test]);
+    command.args(["--ignored", "--exact", test]);
     for variable in ["CI", "SCHISM_SEED", "SCHISM_SEEDS", "SCHISM_JOBS", "SCHISM_REPLAY"] {
         command.env_remove(variable);
     }

@@ -4,7 +4,7 @@ pub mod atomic_file;
 pub mod html;
 pub mod json_lines;
 pub mod recording_file;
-pub mod request_span_table;
+pub mod request_span_encoding;
 #[cfg(test)]
 pub(crate) mod test_fixtures;
 pub mod violation_text;

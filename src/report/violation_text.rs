@@ -34,7 +34,7 @@ pub fn format_certificates(outcome: &RunOutcome, max_per_check: usize, max_check
 /// failed, dual-primary done at n4`.
 ///
 /// The operation is shown only once if it is the same for all systems.
-pub fn describe_difference(difference: &OperationDifference) -> String {
+pub fn describe_system_difference(difference: &OperationDifference) -> String {
     let ops: Vec<String> = difference.results.iter().map(|observed| observed.op.to_string()).collect();
     let same = ops.iter().all(|op| *op == ops[0]);
     let request = if same { format!(", {}", ops[0]) } else { String::new() };

@@ -2,7 +2,7 @@
 //!
 //! If a system does not report roles, the last node to acknowledge a write is treated as the leader.
 
-use super::client_coverage::ClientCoverage;
+use super::history_coverage_points::ClientCoverage;
 use crate::fault::active_faults::ActiveFaults;
 use crate::fault::schedule::FaultKind;
 use crate::history::History;

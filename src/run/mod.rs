@@ -8,13 +8,12 @@
 // * `connected_majorities`: the majorities that stayed connected despite faults.
 // * `metrics`: counters and availability.
 // * `write_outages`: write outages, by fault.
-// * `coverage_counts`, `client_coverage`: hit counts of coverage points.
+// * `coverage_counts`, `history_coverage_points`: hit counts of coverage points.
 // * `compare`: runs several systems with the same schedule and script.
 // * `system_registry`: the registry of systems.
 // * `request_spans`, `operation_spans`: the phases of each request.
 // * `determinism_check`: repeats a run under different conditions.
 
-mod client_coverage;
 #[doc(hidden)]
 pub mod compare;
 mod connected_majorities;
@@ -22,6 +21,7 @@ mod coverage_counts;
 #[doc(hidden)]
 pub mod determinism_check;
 mod fault_spans;
+mod history_coverage_points;
 #[doc(hidden)]
 pub mod inconclusive;
 mod metrics;

@@ -9,8 +9,8 @@
 //! `true 0.25`.
 
 use schism_check::history::ColumnarHistory;
-use schism_check::history::columns::{RegisterCall, CompletionType, OperationRow};
-use schism_check::linearizability::generate::{OperationMix, GeneratorConfig, generate};
+use schism_check::history::columnar::{CompletionType, OperationRow, RegisterCall};
+use schism_check::linearizability::history_generator::{self, GeneratorConfig, OperationMix};
 use schism_check::linearizability::{CheckOptions, check_columns};
 use stateright::semantics::register::{Register, RegisterOp, RegisterRet};
 use stateright::semantics::{ConsistencyTester, LinearizabilityTester};
@@ -42,7 +42,7 @@ const CASES: [(usize, usize, usize, bool); 11] = [
 const CHECKERS: [&str; 3] = ["schism", "stateright", "todc-utils"];
 
 fn main() {
-    let arguments: Vec<String> = std::env::reproduce_args().skip(1).collect();
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
     if let [checker, shape] = &arguments[..] {
         return measure(checker, shape.parse().expect("the argument is a row index"));
     }
@@ -54,7 +54,9 @@ fn main() {
         let baseline = times[0];
         let cell = |time: &Option<f64>| match (time, baseline) {
             (None, _) => "> 10 s".to_owned(),
-            (Some(time), Some(baseline)) if *time > baseline => format!("{} ({:.0} x)", format_duration(*time), time / baseline),
+            (Some(time), Some(baseline)) if *time > baseline => {
+                format!("{} ({:.0} x)", format_duration(*time), time / baseline)
+            }
             (Some(time), _) => format_duration(*time),
         };
         let kind = if stale { "one stale read" } else { "valid" };
@@ -76,7 +78,7 @@ fn measure_in_subprocess(checker: &str, row: usize) -> Option<f64> {
     let built_in = CHECKERS.contains(&checker);
     let program = if built_in { std::env::current_exe().expect("the executable has a path") } else { checker.into() };
     let mut child = Command::new(program)
-        .reproduce_args(if built_in { vec![checker.to_owned(), row.to_string()] } else { Vec::new() })
+        .args(if built_in { vec![checker.to_owned(), row.to_string()] } else { Vec::new() })
         .stdin(if built_in { Stdio::null() } else { Stdio::piped() })
         .stdout(Stdio::piped())
         .stderr(if built_in { Stdio::null() } else { Stdio::inherit() })
@@ -107,7 +109,18 @@ fn measure_in_subprocess(checker: &str, row: usize) -> Option<f64> {
 
 fn generate_history(row: usize) -> ColumnarHistory {
     let (operations, clients, keys, stale) = CASES[row];
-    generate(GeneratorConfig { operations, clients, keys, unknown_ppm: 0, mix: OperationMix::ReadWrite, values: None, stale }, 1)
+    history_generator::generate_history(
+        GeneratorConfig {
+            operations,
+            clients,
+            keys,
+            unknown_ppm: 0,
+            mix: OperationMix::ReadWrite,
+            values: None,
+            stale,
+        },
+        1,
+    )
 }
 
 /// Prints the verdict and the fastest of several check times, in seconds.
@@ -133,7 +146,7 @@ fn measure(checker: &str, row: usize) {
 fn check_schism(columns: &ColumnarHistory) -> (bool, f64) {
     let started = Instant::now();
     let report = check_columns(columns, CheckOptions { record_linearizations: false, ..CheckOptions::default() });
-    (report.linearizable() == Some(true), started.elapsed().as_secs_f64())
+    (report.is_linearizable() == Some(true), started.elapsed().as_secs_f64())
 }
 
 /// Returns the events of each key in time order, as (is a completion, row).
@@ -160,7 +173,9 @@ fn check_stateright(columns: &ColumnarHistory) -> (bool, f64) {
             let result = match (row.call, completes) {
                 (RegisterCall::Get(_), false) => tester.on_invoke(row.client, RegisterOp::Read),
                 (RegisterCall::Put(value), false) => tester.on_invoke(row.client, RegisterOp::Write(value)),
-                (RegisterCall::Get(value), true) => tester.on_return(row.client, RegisterRet::ReadOk(value.unwrap_or(0))),
+                (RegisterCall::Get(value), true) => {
+                    tester.on_return(row.client, RegisterRet::ReadOk(value.unwrap_or(0)))
+                }
                 _ => tester.on_return(row.client, RegisterRet::WriteOk),
             };
             result.expect("a client runs one operation at a time");

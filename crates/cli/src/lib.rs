@@ -51,7 +51,7 @@ pub mod report;
 mod run;
 mod run_output;
 mod seed_arg;
-mod seed_results;
+mod seed_classification;
 mod seed_runner;
 mod shrink;
 pub mod stop_signals;

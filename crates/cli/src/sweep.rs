@@ -3,7 +3,7 @@
 use super::ci_reports::CiReportArgs;
 use super::exit_status::{CliError, CommandStatus};
 use super::recording_files::{self, RECORDINGS_DIR, build_id, format_run_command, shell_quote};
-use super::seed_results::{ExpectedVerdict, SeedFailure, SeedResults, classify_log};
+use super::seed_classification::{ExpectedVerdict, SeedFailure, SeedResults, classify_log};
 use super::seed_runner::{CompletedSeed, DeterminismSample, IsolationMode, MAX_RECORDINGS, SeedError, SeedRunner};
 use super::stop_signals::InterruptFlag;
 use super::sweep_limits::SweepLimits;

@@ -3,7 +3,7 @@
 use super::ci_reports::CiReportArgs;
 use super::exit_status::{CliError, CommandStatus};
 use super::recording_files::{format_run_command, shell_quote};
-use super::seed_results::{ExpectedVerdict, classify_log};
+use super::seed_classification::{ExpectedVerdict, classify_log};
 use super::sweep::SweepArgs;
 use super::terminal::Terminal;
 use super::warn::warn;

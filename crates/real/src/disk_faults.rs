@@ -66,7 +66,7 @@ pub(crate) fn active_disk_faults(active: &ActiveFaults, host: HostId) -> DiskFau
         full,
         loses_syncs,
         corrupt_ppm,
-        fails_at: active.disk_errors(host).collect(),
+        fails_at: active.single_operation_disk_errors(host).collect(),
         power_loss_at,
         torn,
     }

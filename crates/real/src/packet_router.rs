@@ -1,6 +1,6 @@
 //! Forwards IP packets between TUN devices, using the simulator's links and faults.
 //!
-//! Each packet is a datagram on a [`link`](schism::host::link). The router never retransmits; the kernels at both
+//! Each packet is a datagram on a [`link`](schism::host::link_model). The router never retransmits; the kernels at both
 //! ends do. For per-message faults, a packet is identified by its index among the packets of its kind on its directed
 //! link.
 

@@ -3,7 +3,7 @@
 //! Lessons, minimized counterexamples and regression tests share this format. A scenario either specifies generators (a
 //! nemesis, an operation mix) or contains their output ([`ExplicitRun`]), which overrides them.
 //!
-//! [`Scenario::parse`] reads and validates a file, [`Scenario::to_toml`] writes one, [`materialize`] generates the
+//! [`Scenario::parse`] reads and validates a file, [`Scenario::to_toml`] writes one, [`materialize()`] generates the
 //! faults and operations of a run before the run starts, and [`shrink`](mod@shrink) minimizes a failing scenario.
 
 pub mod client_script;

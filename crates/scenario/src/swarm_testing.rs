@@ -10,7 +10,7 @@ use super::{Scenario, SiteConfig};
 use schism_sim::fault::definition::NemesisPolicy;
 use schism_sim::fault::nemesis::Nemesis;
 use schism_sim::fault::nemesis_ranges::NemesisRanges;
-use schism_sim::fault::sampler::FaultSampler;
+use schism_sim::fault::sampler::FaultParameterSampler;
 use schism_sim::fault::schedule::{FaultKind, MessageChaos};
 use serde::{Deserialize, Serialize};
 
@@ -86,7 +86,12 @@ impl SwarmConfig {
     }
 
     /// Returns a variant of `nemesis` with randomly chosen fault kinds and intensities.
-    pub fn sample_nemesis(&self, scenario: &Scenario, nemesis: &Nemesis, sampler: &mut FaultSampler) -> Nemesis {
+    pub fn sample_nemesis(
+        &self,
+        scenario: &Scenario,
+        nemesis: &Nemesis,
+        sampler: &mut FaultParameterSampler,
+    ) -> Nemesis {
         let mut kinds = nemesis.enabled_kinds(&scenario.topology());
         sampler.shuffle(&mut kinds);
         let mut enabled = sampler.uniform_between(1, kinds.len() as u64) as usize;
@@ -106,16 +111,17 @@ impl SwarmConfig {
         kinds.sort_unstable();
         let window = nemesis.until_ms - nemesis.start_ms;
         let thresholds = scenario.timing_thresholds_ms();
-        let sample_duration =
-            |max: u64, sampler: &mut FaultSampler| sample_near_threshold(&thresholds, max.min(window), sampler);
-        let sample_range = |max: u64, sampler: &mut FaultSampler| {
+        let sample_duration = |max: u64, sampler: &mut FaultParameterSampler| {
+            sample_near_threshold(&thresholds, max.min(window), sampler)
+        };
+        let sample_range = |max: u64, sampler: &mut FaultParameterSampler| {
             let first = sample_duration(max, sampler);
             // Use a single value for half of the ranges, because the larger of two samples is rarely small.
             let second = if sampler.one_in(2) { first } else { sample_duration(max, sampler) };
             [first.min(second), first.max(second)]
         };
         let [min_ms, max_ms] = sample_range(self.max_fault_ms, sampler);
-        let ppm = |sampler: &mut FaultSampler| {
+        let ppm = |sampler: &mut FaultParameterSampler| {
             let max = sample_log_uniform([1000, 600_000], sampler);
             [max / 4 + 1, max]
         };
@@ -160,7 +166,7 @@ impl Scenario {
         let (Some(swarm), None) = (&self.swarm, &self.explicit) else { return self.clone() };
         let topology = self.topology();
         let ranges = NemesisRanges::default();
-        let mut sampler = FaultSampler::with_stream_name("swarm", &topology, &ranges, seed);
+        let mut sampler = FaultParameterSampler::with_stream_name("swarm", &topology, &ranges, seed);
         let mut sampled = Scenario { swarm: None, ..self.clone() };
         sample_shape(&mut sampled, swarm, &mut sampler);
         // Disable background message faults in half of the seeds, because some bugs appear only on a reliable network.
@@ -192,7 +198,7 @@ impl Scenario {
 }
 
 /// Samples the sites, nodes, clients, keys and snapshot policy.
-fn sample_shape(sampled: &mut Scenario, swarm: &SwarmConfig, sampler: &mut FaultSampler) {
+fn sample_shape(sampled: &mut Scenario, swarm: &SwarmConfig, sampler: &mut FaultParameterSampler) {
     let mut within = |[min, max]: [u16; 2]| sampler.uniform_between(u64::from(min), u64::from(max)) as u16;
     let nodes = within(swarm.nodes);
     let sites = within(swarm.sites).min(nodes);
@@ -219,7 +225,7 @@ fn sample_shape(sampled: &mut Scenario, swarm: &SwarmConfig, sampler: &mut Fault
 ///
 /// # Panics
 /// Panics if `thresholds` is empty or `max` is 0.
-pub fn sample_near_threshold(thresholds: &[u64], max: u64, sampler: &mut FaultSampler) -> u64 {
+pub fn sample_near_threshold(thresholds: &[u64], max: u64, sampler: &mut FaultParameterSampler) -> u64 {
     let threshold = thresholds[sampler.uniform_between(0, thresholds.len() as u64 - 1) as usize];
     let percent = match sampler.uniform_between(0, 2) {
         0 => sampler.uniform_between(10, 90),
@@ -230,7 +236,7 @@ pub fn sample_near_threshold(thresholds: &[u64], max: u64, sampler: &mut FaultSa
 }
 
 /// Samples a value in the range so that each power of two is equally likely.
-fn sample_log_uniform([min, max]: [u64; 2], sampler: &mut FaultSampler) -> u64 {
+fn sample_log_uniform([min, max]: [u64; 2], sampler: &mut FaultParameterSampler) -> u64 {
     let doublings = u64::from((max / min.max(1)).max(1).ilog2());
     let from = min << sampler.uniform_between(0, doublings);
     sampler.uniform_between(from, (from * 2).min(max).max(from)).min(max)

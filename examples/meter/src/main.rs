@@ -1,8 +1,8 @@
 //! Usage: `usage_accounts serve ADDRESS` or `usage_accounts gateway ADDRESS METER_ADDRESS`.
 
 use meter::gateway::{RetryPolicy, forward};
-use meter::usage_accounts::UsageAccounts;
 use meter::serve;
+use meter::usage_accounts::UsageAccounts;
 use std::sync::Arc;
 use tokio::net::{TcpListener, TcpStream};
 

@@ -34,9 +34,9 @@ pub enum KvResponse {
 #[derive(Debug, Clone, PartialEq, Eq, Entry, Serialize, Deserialize)]
 pub struct Command {
     /// The client's session and sequence number, which identify the request for deduplication.
-    #[serde(rename = "request")] pub request_id: (u64, u64),
+    pub request_id: (u64, u64),
     /// The operation to execute.
-    #[serde(rename = "ask")] pub operation: KvRequest,
+    pub operation: KvRequest,
 }
 
 /// The key-value state machine.

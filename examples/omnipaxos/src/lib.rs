@@ -5,7 +5,7 @@
 //! * [`node`]: a node, independent of network and clock.
 //! * [`json_lines`]: the wire format, one JSON object per line.
 
+pub mod json_lines;
 pub mod kv;
 pub mod node;
 pub mod storage;
-pub mod json_lines;

@@ -27,7 +27,7 @@ pub enum ReadMode {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reply {
     /// The result of the request.
-    #[serde(rename = "Told")] Ok(KvResponse),
+    Ok(KvResponse),
     /// The node knows of no leader, and the request had no effect.
     NoLeader,
 }

@@ -4,10 +4,10 @@
 mod failing;
 
 use omnipaxos::messages::Message;
+use omnipaxos_kv::json_lines::{read_json_line, write_json_line};
 use omnipaxos_kv::kv::{Command, KvRequest, KvResponse};
 use omnipaxos_kv::node::{PaxosNode, ReadMode, Reply};
 use omnipaxos_kv::storage::SharedStorage;
-use omnipaxos_kv::json_lines::{read_json_line, write_json_line};
 use schism::harness::{CallRequest, CallResult, ClientError, Cluster, KeyValue, Service};
 use schism::host::Host;
 use schism::kv::{Key, Op, Response};

@@ -87,9 +87,9 @@ impl RaftNetworkV2<TypeConfig> for Peer {
 /// A node's response to a client.
 #[derive(Serialize, Deserialize)]
 enum Reply {
-    #[serde(rename = "Told")] Ok(Response),
+    Ok(Response),
     /// The request had no effect. Carries the leader, if known.
-    #[serde(rename = "NotHere")] NotLeader(Option<u64>),
+    NotLeader(Option<u64>),
     /// The write may or may not take effect.
     Unknown,
 }

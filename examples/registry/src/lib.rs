@@ -5,8 +5,8 @@
 //! * [`in_process_network`]: an in-process network.
 //! * [`node`]: a running node and the client protocol.
 
+pub mod in_process_network;
 pub mod log_store;
 pub mod node;
-pub mod in_process_network;
 pub mod state_machine;
 pub mod type_config;

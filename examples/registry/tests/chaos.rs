@@ -1,9 +1,9 @@
 //! Tests the registry under faults. The setup differs from `main.rs` by one type parameter and three wrappers.
 
 use openraft::{BasicNode, Entry, Raft};
-use registry::log_store::LogStore;
-use registry::node::{RegistryRequest, RegistryResponse, raft_config, initial_members, send_request, serve};
 use registry::in_process_network::InProcessNetwork;
+use registry::log_store::LogStore;
+use registry::node::{RegistryRequest, RegistryResponse, initial_members, raft_config, send_request, serve};
 use registry::state_machine::RegistryStateMachine;
 use registry::type_config::RegisterCommand;
 use schism::harness::{CallRequest, CallResult, KeyValue, Service};
@@ -49,11 +49,14 @@ impl Service for Registry {
         let network = FaultyNetworkFactory::new(self.router.clone(), host.clone());
         let observed = ObservedLog::new(FaultyLog::new(log, host.clone()), host.clone(), ());
         let applied = ObservedStateMachine::new(machine.clone(), host.clone(), ());
-        let raft =
-            Raft::new(id, raft_config(), network, observed, applied).await.expect("the node should start from its stored state");
+        let raft = Raft::new(id, raft_config(), network, observed, applied)
+            .await
+            .expect("the node should start from its stored state");
         self.router.register(id, raft.clone());
         if id == 1 && !raft.is_initialized().await.expect("the node should be running") {
-            raft.initialize(initial_members(nodes)).await.expect("an uninitialized node should be able to initialize the cluster");
+            raft.initialize(initial_members(nodes))
+                .await
+                .expect("an uninitialized node should be able to initialize the cluster");
         }
         let listener = host.listen(80).expect("the port should be free");
         loop {

@@ -1,13 +1,13 @@
 //! Replays reproductions of upstream bugs against the library releases in this crate's lock file.
 
-use schism::report::recording::save_scenario;
-use schism::rng::seeds::SeedRange;
-use schism::run::{RunOptions, Outcome, CompletedRun, RunError, System, run};
+use schism::report::recording_file::save_scenario;
+use schism::rng::seed_range::SeedRange;
+use schism::run::{CompletedRun, RunError, RunOptions, RunOutcome, System, run};
 use schism::scenario::{self, Scenario};
-use schism::shrink::{Limits, InProcessOracle, shrink};
-use schism::sweep::{SeedResult, ConnectionPool, sweep};
-use schism_experiments::upstream::{UpstreamFix, BugReproduction};
-use schism_viewer::event;
+use schism::shrink::{InProcessOracle, ShrinkLimits, shrink};
+use schism::sweep::{SeedResult, SweepConfig, sweep};
+use schism_experiments::upstream::{BugReproduction, UpstreamFix};
+use schism_viewer::event_format::format_event;
 use std::error::Error;
 use std::path::Path;
 use std::process::ExitCode;
@@ -25,8 +25,8 @@ usage: upstream show FILE                              replay a reproduction; ex
 const EXIT_HARNESS_ERROR: u8 = 70;
 
 fn main() -> ExitCode {
-    schism_experiments::systems::register();
-    let arguments: Vec<String> = std::env::reproduce_args().skip(1).collect();
+    schism_experiments::systems::register_systems();
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
     dispatch(&arguments).unwrap_or_else(|error| {
         eprintln!("error: {error}");
         ExitCode::from(EXIT_HARNESS_ERROR)
@@ -44,7 +44,9 @@ fn dispatch(arguments: &[String]) -> Result<ExitCode, Box<dyn Error>> {
             let reproduction = load_reproduction(file)?;
             match &reproduction.bug.fix {
                 UpstreamFix::System(system) => Ok(replay(&reproduction, system.parse()?)?),
-                UpstreamFix::Release(release) => Err(format!("{file}: the fix is release {release}, not a system").into()),
+                UpstreamFix::Release(release) => {
+                    Err(format!("{file}: the fix is release {release}, not a system").into())
+                }
             }
         }
         ["events", file, from, to] => print_events(&scenario::load(file)?, from.parse()?, to.parse()?),
@@ -67,7 +69,8 @@ fn load_reproduction(file: &str) -> Result<BugReproduction, Box<dyn Error>> {
 /// Replays a reproduction on a system and prints the results of the checks.
 fn replay(reproduction: &BugReproduction, system: System) -> Result<ExitCode, RunError> {
     let recorded = reproduction.recording();
-    let CompletedRun { outcome: result, .. } = run(&reproduction.scenario, system, recorded.seed, &RunOptions::default())?;
+    let CompletedRun { outcome: result, .. } =
+        run(&reproduction.scenario, system, recorded.seed, &RunOptions::default())?;
     println!("{} under {system}: {}\n{}", result.scenario, result.verdict.name(), certificates(&result));
     let failed = result.failed_checks();
     Ok(if failed.is_empty() {
@@ -83,10 +86,10 @@ fn replay(reproduction: &BugReproduction, system: System) -> Result<ExitCode, Ru
 /// Runs many seeds and prints those that fail.
 fn sweep_seeds(scenario: &str, system: System, seeds: SeedRange) -> Result<ExitCode, Box<dyn Error>> {
     let scenario = scenario::load(scenario)?.prefer_fast();
-    let pool = ConnectionPool { jobs: jobs(), seed_timeout: Duration::from_secs(120) };
+    let config = SweepConfig { jobs: jobs(), seed_timeout: Duration::from_secs(120) };
     let job = move |seed| run(&scenario, system, seed, &RunOptions::default()).map(|run| run.outcome);
     let mut failing = Vec::new();
-    sweep(seeds, &pool, job, |seed, result| {
+    sweep(seeds, &config, job, |seed, result| {
         let message = match result {
             SeedResult::Completed(Ok(outcome)) if outcome.violations.is_empty() => return,
             SeedResult::Completed(Ok(outcome)) => certificates(&outcome),
@@ -107,7 +110,7 @@ fn print_events(recorded: &Scenario, from_s: f64, to_s: f64) -> Result<ExitCode,
     let CompletedRun { trace, .. } = run(recorded, explicit.system.parse()?, explicit.seed, &RunOptions::default())?;
     let range = from_s * 1e9..to_s * 1e9;
     for entry in trace.events.iter().filter(|entry| range.contains(&(entry.t_ns as f64))) {
-        println!("{}", event::format_event(&trace, entry));
+        println!("{}", format_event(&trace, entry));
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -123,12 +126,12 @@ fn shrink_run(
     let oracle = InProcessOracle { system, options: RunOptions::default() };
     let recorded =
         if scenario.explicit.is_some() { scenario.clone() } else { scenario.to_explicit(system.name(), seed) };
-    let limits = Limits { jobs: jobs(), simulated_ms: 4_000_000 };
+    let limits = ShrinkLimits { jobs: jobs(), simulated_ms: 4_000_000 };
     let shrunk = shrink(&recorded, check, &oracle, &limits)?;
     for needed in &shrunk.necessity {
-        println!("without {}: {}", needed.what, needed.without);
+        println!("without {}: {}", needed.description, needed.verdict_without);
     }
-    println!("{:?}\n{}", shrunk.after, shrunk.sentence.unwrap_or_default());
+    println!("{:?}\n{}", shrunk.after, shrunk.explanation.unwrap_or_default());
     save_scenario(&shrunk.scenario, out)?;
     Ok(ExitCode::SUCCESS)
 }
@@ -137,10 +140,10 @@ fn jobs() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
 
-fn certificates(outcome: &Outcome) -> String {
+fn certificates(outcome: &RunOutcome) -> String {
     let violations = outcome.violations.iter();
     violations
-        .map(|violation| format!("{}: {}", violation.check.name(), violation.certificate.sentence))
+        .map(|violation| format!("{}: {}", violation.check.name(), violation.certificate.explanation))
         .collect::<Vec<_>>()
         .join("\n")
 }

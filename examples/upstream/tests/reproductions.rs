@@ -12,17 +12,22 @@ fn locked_version(engine: &str) -> &'static str {
 
 #[test]
 fn reproductions_fail_on_the_last_release_with_the_bug() {
-    schism_experiments::systems::register();
-    let is_for_locked_release = |reproduction: &BugReproduction| reproduction.bug.engine == "openraft" && reproduction.bug.affected == locked_version("openraft");
+    schism_experiments::systems::register_systems();
+    let is_for_locked_release = |reproduction: &BugReproduction| {
+        reproduction.bug.engine == "openraft" && reproduction.bug.affected == locked_version("openraft")
+    };
     let applicable: Vec<BugReproduction> = reproductions().into_iter().filter(is_for_locked_release).collect();
     assert!(applicable.len() >= 2, "expected reproductions for the release in the lock file");
     for reproduction in applicable {
         let recorded = reproduction.recording();
         let system = recorded.system.parse().expect("the recorded system exists");
-        let outcome = run(&reproduction.scenario, system, recorded.seed, &RunOptions::default()).expect("the run failed").outcome;
+        let outcome =
+            run(&reproduction.scenario, system, recorded.seed, &RunOptions::default()).expect("the run failed").outcome;
         assert_eq!(outcome.failed_checks(), recorded.verdict.checks, "{}", reproduction.name());
-        let has_certificate =
-            outcome.violations.iter().any(|violation| violation.certificate.sentence == reproduction.bug.certificate.trim());
+        let has_certificate = outcome
+            .violations
+            .iter()
+            .any(|violation| violation.certificate.explanation == reproduction.bug.certificate.trim());
         assert!(has_certificate, "{}: the recorded certificate differs from this run's", reproduction.name());
     }
 }

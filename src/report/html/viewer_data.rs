@@ -1,6 +1,6 @@
 //! The run data embedded in an HTML report: the full trace and history, with hashes replaced by small integers.
 //!
-//! The data is columnar JSON (see [`columns`](schism_viewer::columns)), compressed with zlib and encoded as base64. A
+//! The data is columnar JSON (see [`columns`](schism_viewer::columnar_encoding)), compressed with zlib and encoded as base64. A
 //! new kind of event needs only an [`event_template`], which is embedded with it.
 
 use crate::check::leader_tenures::overlaps;
@@ -11,7 +11,7 @@ use crate::fault::topology::Topology;
 use crate::history::columnar::MAX_TIME_NS;
 use crate::history::{Operation, OperationStatus};
 use crate::kv::{Op, Response};
-use crate::report::request_span_table::RequestSpanTable;
+use crate::report::request_span_encoding::RequestSpanTable;
 use crate::report::violation_text;
 use crate::run::compare::unmet_expectations;
 use crate::run::operation_spans::operation_timelines;
@@ -70,7 +70,7 @@ pub fn runs_to_json(runs: &[CompletedRun], comparison: Option<&SystemComparison>
 }
 
 fn difference_to_json(difference: &OperationDifference) -> Value {
-    json!({ "operation": difference.operation, "sentence": violation_text::describe_difference(difference) })
+    json!({ "operation": difference.operation, "sentence": violation_text::describe_system_difference(difference) })
 }
 
 fn sites_to_json(scenario: &Scenario, topology: &Topology) -> Vec<Value> {

@@ -1,6 +1,6 @@
 //! openraft's time, tasks and randomness, provided by the host.
 //!
-//! Tasks are spawned with `spawn_local` under their host (see [`crate::host::task`]). Random numbers come from the
+//! Tasks are spawned with `spawn_local` under their host (see [`crate::host::host_task`]). Random numbers come from the
 //! host's own stream, so one node's election timeouts do not depend on other nodes. Time comes from the host's clock,
 //! which may be skewed.
 

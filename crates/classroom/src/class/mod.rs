@@ -8,8 +8,8 @@
 //! * [`purchase_ledger`]: the outcome of each purchase and the final owner of each seat.
 //! * [`round_runner`]: runs and replays a round.
 //! * [`shared_state`]: the state shared by the HTTP servers and the run.
-//! * [`teacher`]: the projected page, served only to the local machine.
-//! * [`phones`]: the endpoints exposed to the room's network.
+//! * [`teacher_api`]: the projected page, served only to the local machine.
+//! * [`phone_api`]: the endpoints exposed to the room's network.
 
 pub(crate) mod phone_api;
 pub(crate) mod players;

@@ -4,12 +4,12 @@
 //! * [`lesson_registry`]: the list of lessons.
 //! * [`lesson_model`]: the trait that a lesson's code implements.
 //! * [`predictions`]: predictions paired with measurements.
-//! * [`load_lesson`], `model_description`: the TOML formats.
+//! * [`lesson_file`], `model_description`: the TOML formats.
 //! * [`lesson_text`]: the text and questions for a class.
 //! * [`question`]: grading of answers.
 //! * [`choice_simulation`]: choices that can be simulated.
-//! * [`case_study`](mod@case): case studies, which are solved from evidence within a time budget.
-//! * [`variant_comparison`](mod@compare): runs the variants.
+//! * [`case_study`]: case studies, which are solved from evidence within a time budget.
+//! * [`variant_comparison`]: runs the variants.
 //! * [`evidence_tables`]: the tables that an on-call engineer would see.
 //! * `request_tracing`: the timeline of each request.
 //! * `simulation_helpers`: servers and clients in the simulator.

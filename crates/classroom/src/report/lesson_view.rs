@@ -6,7 +6,7 @@ use crate::lessons::lesson_text::{grade_answers, score};
 use crate::lessons::predictions::CheckedClaim;
 use crate::lessons::question::{GradedAnswer, Question};
 use crate::lessons::{LessonFile, VariantComparison, VariantRun};
-use schism::report::request_span_table::RequestSpanTable;
+use schism::report::request_span_encoding::RequestSpanTable;
 use schism::trace::digest::Digest;
 use schism_viewer::terminal_style::{LINE_WIDTH, TerminalStyle, wrap_text, wrap_with_prefix};
 use serde::Serialize;

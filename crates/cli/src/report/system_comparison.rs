@@ -5,7 +5,7 @@ use super::text_timeline::render_timeline;
 use schism::check::CheckName;
 use schism::check::leader_tenures::{acks_during_overlaps, overlaps};
 use schism::fault::schedule::Fault;
-use schism::report::violation_text::{MAX_CERTIFICATES_SHOWN, describe_difference, format_certificates};
+use schism::report::violation_text::{MAX_CERTIFICATES_SHOWN, describe_system_difference, format_certificates};
 use schism::run::compare::{resolved_role_targets, unmet_expectations};
 use schism::run::{
     CompletedRun, LivenessResult, OperationCounts, OperationDifference, RunOutcome, SystemComparison, Verdict,
@@ -328,7 +328,7 @@ fn evidence_lines(comparison: &SystemComparison, verbose: bool, style: TerminalS
 /// they are combined in one line.
 fn describe_differences(comparison: &SystemComparison) -> Vec<String> {
     let line = |kind: &str, difference: &OperationDifference| {
-        format!("First {kind} difference: {}", describe_difference(difference))
+        format!("First {kind} difference: {}", describe_system_difference(difference))
     };
     match (&comparison.first_availability_difference, &comparison.first_safety_difference) {
         (Some(availability), Some(safety)) if availability == safety => vec![line("availability and safety", safety)],

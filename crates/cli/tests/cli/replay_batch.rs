@@ -42,7 +42,7 @@ fn each_recording_in_directory_is_classified() {
     assert_eq!(results(&output), expected.map(|(file, result)| (file.to_string(), result.to_string())));
     let summary = output.last();
     assert_eq!((summary["kind"].as_str(), summary["files"].as_u64()), (Some("replays"), Some(5)));
-    assert_transcript(&dir, "replay-folder");
+    assert_transcript(&dir, "replay-directory");
     // An unreadable file never counts as a pass.
     let subset = dir.run(&format!("replay {original} sims/regressions/diverged.toml"));
     assert_eq!(subset.code, 0, "{}{}", subset.out, subset.err);
@@ -53,7 +53,7 @@ fn each_recording_in_directory_is_classified() {
 fn directory_without_recordings_fails() {
     let dir = TestDir::new();
     std::fs::create_dir(dir.path("empty")).unwrap();
-    assert_transcript(&dir, "replay-nothing");
+    assert_transcript(&dir, "replay-empty");
 }
 
 #[test]

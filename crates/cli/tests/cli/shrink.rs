@@ -51,7 +51,7 @@ fn report_lists_remaining_faults_and_their_necessity() {
 #[test]
 fn exit_code_reports_whether_there_was_a_failure_to_shrink() {
     let dir = TestDir::new();
-    assert_transcript(&dir, "shrink-nothing");
+    assert_transcript(&dir, "shrink-errors");
     assert_eq!(dir.run("run small.toml --system dual-primary --seed 3").code, 1);
     let recorded = dir.recorded(RECORDED_STEM);
     assert_eq!(dir.run(&format!("shrink {recorded} --system raft")).code, 64);

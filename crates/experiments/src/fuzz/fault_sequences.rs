@@ -11,7 +11,7 @@ use schism::fault::kinds::{
     Clock, Crash, DiskErrors, FaultKind, Isolate, Membership, OneWay, Pause, PowerLoss, SlowDisk,
 };
 use schism::fault::nemesis_ranges::NemesisRanges;
-use schism::fault::sampler::FaultSampler;
+use schism::fault::sampler::FaultParameterSampler;
 use schism::fault::schedule::{Fault, Target};
 use schism::fault::topology::TargetRole;
 use schism::fault::trigger::{Trigger, TriggerEvent};
@@ -52,7 +52,7 @@ const SEQUENCES: [fn(&mut SequenceBuilder); 8] = [
 /// In the adjusted workload, most keys are rarely written and often read, and a node that was unavailable soon needs a
 /// snapshot. A co-located client also reads from each node that considers itself leader, because ordinary clients
 /// abandon an isolated leader.
-pub(super) fn with_adjusted_workload(scenario: &Scenario, sampler: &mut FaultSampler) -> Scenario {
+pub(super) fn with_adjusted_workload(scenario: &Scenario, sampler: &mut FaultParameterSampler) -> Scenario {
     let mut adjusted = scenario.clone();
     let workload = &mut adjusted.workload;
     workload.keys *= sampler.uniform_between(1, MAX_KEY_FACTOR) as u32;
@@ -66,11 +66,19 @@ pub(super) fn with_adjusted_workload(scenario: &Scenario, sampler: &mut FaultSam
 
 impl ScheduleMutator {
     /// Returns `parent` with its schedule replaced by consecutive fault sequences, or `None` if no sequence fits.
-    pub(crate) fn generate_sequences(&self, parent: &Scenario, sampler: &mut FaultSampler) -> Option<Scenario> {
+    pub(crate) fn generate_sequences(
+        &self,
+        parent: &Scenario,
+        sampler: &mut FaultParameterSampler,
+    ) -> Option<Scenario> {
         let (topology, ranges) = (parent.topology(), NemesisRanges::default());
         // Use the topology of this schedule, because a swarm generates a different one per seed.
-        let mut sampler =
-            FaultSampler::with_stream_name("sequences", &topology, &ranges, sampler.uniform_between(0, u64::MAX - 1));
+        let mut sampler = FaultParameterSampler::with_stream_name(
+            "sequences",
+            &topology,
+            &ranges,
+            sampler.uniform_between(0, u64::MAX - 1),
+        );
         let enabled = self.nemesis.enabled_kinds(&topology);
         let is_enabled = |fault: &Fault| enabled.contains(&fault.kind.name());
         let mut result = parent.clone();
@@ -102,7 +110,7 @@ struct SequenceBuilder<'s, 'd, 't> {
     scenario: &'s Scenario,
     /// The fault kinds that the nemesis enables.
     enabled_kinds: &'s [&'static str],
-    sampler: &'d mut FaultSampler<'t>,
+    sampler: &'d mut FaultParameterSampler<'t>,
     start_ms: u64,
     faults: Vec<Fault>,
 }
@@ -180,7 +188,7 @@ impl SequenceBuilder<'_, '_, '_> {
     /// Makes the leader unavailable at `after_ms` for long enough to cause a failover. Returns the end of the outage.
     fn add_failover(&mut self, after_ms: u64) -> u64 {
         let (for_ms, kind) =
-            (self.failover_ms(), self.sample_fault_kind(&OUTAGE_KINDS, &FaultSampler::leader_target()));
+            (self.failover_ms(), self.sample_fault_kind(&OUTAGE_KINDS, &FaultParameterSampler::leader_target()));
         self.add(after_ms, for_ms, kind);
         after_ms + for_ms
     }
@@ -210,12 +218,13 @@ fn lagging_node_becomes_leader(builder: &mut SequenceBuilder) {
 /// The leader is partitioned from its peers but not from its clients, and then suffers a second fault.
 fn isolated_leader_with_second_fault(builder: &mut SequenceBuilder) {
     let length_ms = builder.failover_percent_ms(200, 600);
-    builder.add(0, length_ms, Isolate { target: FaultSampler::leader_target(), from_clients: false });
+    builder.add(0, length_ms, Isolate { target: FaultParameterSampler::leader_target(), from_clients: false });
     for _ in 0..builder.sampler.uniform_between(1, 2) {
         let for_ms = builder.failover_percent_ms(50, 400);
         if builder.sampler.one_in(2) {
             // Inject the fault before a new leader has been elected.
-            let (after_ms, kind) = (builder.short_delay_ms(), builder.secondary_fault(&FaultSampler::leader_target()));
+            let (after_ms, kind) =
+                (builder.short_delay_ms(), builder.secondary_fault(&FaultParameterSampler::leader_target()));
             builder.add(after_ms, for_ms, kind);
         } else {
             let (delay_ms, kind) = (builder.failover_percent_ms(10, 200), builder.secondary_fault(&trigger_node()));
@@ -227,9 +236,9 @@ fn isolated_leader_with_second_fault(builder: &mut SequenceBuilder) {
 /// A node stops receiving from the leader and repeatedly starts elections. The leader then becomes unavailable.
 fn disruptive_candidate(builder: &mut SequenceBuilder) {
     let (node, length_ms) = (builder.sampler.random_node(), builder.failover_percent_ms(300, 800));
-    builder.add(0, length_ms, OneWay { from: vec![FaultSampler::leader_target()], to: vec![node.clone()] });
+    builder.add(0, length_ms, OneWay { from: vec![FaultParameterSampler::leader_target()], to: vec![node.clone()] });
     if !builder.sampler.one_in(3) {
-        builder.add(0, length_ms, OneWay { from: vec![node], to: vec![FaultSampler::leader_target()] });
+        builder.add(0, length_ms, OneWay { from: vec![node], to: vec![FaultParameterSampler::leader_target()] });
     }
     let after_ms = builder.failover_percent_ms(50, 250);
     builder.add_failover(after_ms);
@@ -238,7 +247,7 @@ fn disruptive_candidate(builder: &mut SequenceBuilder) {
 /// Nodes restart one at a time while the leader is isolated.
 fn rolling_restart(builder: &mut SequenceBuilder) {
     let length_ms = builder.failover_percent_ms(200, 500);
-    builder.add(0, length_ms, Isolate { target: FaultSampler::leader_target(), from_clients: false });
+    builder.add(0, length_ms, Isolate { target: FaultParameterSampler::leader_target(), from_clients: false });
     let mut after_ms = builder.short_delay_ms();
     for node in builder.sampler.shuffled_nodes() {
         let (for_ms, kind) = (builder.short_delay_ms(), builder.sample_fault_kind(&RESTART_KINDS, &node));
@@ -288,7 +297,7 @@ fn interrupted_snapshot(builder: &mut SequenceBuilder) {
         set_disk_operation(&mut kind, builder.sampler);
         builder.add_triggered(TriggerEvent::SnapshotSent, 0, outage_end_ms, for_ms, kind);
     } else {
-        let target = if builder.sampler.one_in(3) { FaultSampler::leader_target() } else { trigger_node() };
+        let target = if builder.sampler.one_in(3) { FaultParameterSampler::leader_target() } else { trigger_node() };
         let (delay_ms, kind) = (builder.short_delay_ms(), builder.secondary_fault(&target));
         builder.add_triggered(TriggerEvent::SnapshotArriving, delay_ms, outage_end_ms, for_ms, kind);
     }

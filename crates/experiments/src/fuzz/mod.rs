@@ -24,7 +24,7 @@ pub(crate) use starting_scenarios::default_scenarios;
 use fault_filter::FaultFilter;
 use schism::check::CheckName;
 use schism::fault::nemesis_ranges::NemesisRanges;
-use schism::fault::sampler::FaultSampler;
+use schism::fault::sampler::FaultParameterSampler;
 use schism::rng::seed_range::SeedRange;
 use schism::run::System;
 use schism::run::{RunOptions, Verdict, create_target, run};
@@ -260,7 +260,8 @@ impl Fuzzer {
         let to_explicit = |scenario: &Scenario| scenario.to_explicit(self.system.name(), seed);
         let fresh = || to_explicit(scenario);
         let (topology, ranges) = (scenario.topology(), NemesisRanges::default());
-        let mut sampler = FaultSampler::with_stream_name(&format!("hunt {number}"), &topology, &ranges, self.seed);
+        let mut sampler =
+            FaultParameterSampler::with_stream_name(&format!("hunt {number}"), &topology, &ranges, self.seed);
         // A single node cannot be partitioned.
         let generated = if self.random || topology.node_count == 1 || start.runs == 1 || sampler.one_in(FRESH_ONE_IN) {
             None

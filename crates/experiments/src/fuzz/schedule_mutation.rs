@@ -6,7 +6,7 @@ use schism::fault::kinds::{FaultKind, Messages};
 use schism::fault::message_chaos::MessageChaos;
 use schism::fault::nemesis::Nemesis;
 use schism::fault::nemesis_ranges::NemesisRanges;
-use schism::fault::sampler::FaultSampler;
+use schism::fault::sampler::FaultParameterSampler;
 use schism::fault::schedule::Fault;
 use schism::fault::trigger::{Trigger, TriggerEvent};
 use schism::rng;
@@ -54,7 +54,7 @@ impl ScheduleMutator {
         parent: &Scenario,
         other: &Scenario,
         number: u64,
-        sampler: &mut FaultSampler,
+        sampler: &mut FaultParameterSampler,
     ) -> Option<Scenario> {
         for _ in 0..MAX_ATTEMPTS {
             let mut child = parent.clone();
@@ -71,7 +71,11 @@ impl ScheduleMutator {
     }
 
     /// Returns `parent` with additional triggered faults, or `None` if no attempt produced a valid schedule.
-    pub(crate) fn add_triggered_faults(&self, parent: &Scenario, sampler: &mut FaultSampler) -> Option<Scenario> {
+    pub(crate) fn add_triggered_faults(
+        &self,
+        parent: &Scenario,
+        sampler: &mut FaultParameterSampler,
+    ) -> Option<Scenario> {
         for _ in 0..MAX_ATTEMPTS {
             let mut child = parent.clone();
             let added: Vec<Fault> = (0..sampler.uniform_between(1, MAX_TRIGGERED_FAULTS))
@@ -88,7 +92,7 @@ impl ScheduleMutator {
     }
 
     /// Generates a fault that is triggered by a random event.
-    fn triggered_fault(&self, child: &Scenario, sampler: &mut FaultSampler) -> Fault {
+    fn triggered_fault(&self, child: &Scenario, sampler: &mut FaultParameterSampler) -> Fault {
         let (thresholds_ms, event) = (child.timing_thresholds_ms(), TriggerEvent::sample(sampler));
         let kinds = if sampler.one_in(ANY_KIND_ONE_IN) {
             self.nemesis.kinds.clone()
@@ -156,7 +160,7 @@ impl ScheduleMutator {
             && max_disabled_nodes(schedule) <= max_disabled
     }
 
-    fn apply_mutation(&self, child: &mut Scenario, other: &Scenario, number: u64, sampler: &mut FaultSampler) {
+    fn apply_mutation(&self, child: &mut Scenario, other: &Scenario, number: u64, sampler: &mut FaultParameterSampler) {
         let thresholds_ms = child.timing_thresholds_ms();
         let fresh = self.random_fault(child, sampler);
         let triggered = self.triggered_fault(child, sampler);
@@ -220,7 +224,7 @@ impl ScheduleMutator {
     }
 
     /// Generates a fault of any enabled kind, with an intensity near a timing threshold.
-    fn random_fault(&self, child: &Scenario, sampler: &mut FaultSampler) -> Fault {
+    fn random_fault(&self, child: &Scenario, sampler: &mut FaultParameterSampler) -> Fault {
         self.random_fault_of_kinds(child, self.nemesis.kinds.clone(), sampler)
     }
 
@@ -229,7 +233,7 @@ impl ScheduleMutator {
         &self,
         child: &Scenario,
         kinds: Vec<String>,
-        sampler: &mut FaultSampler,
+        sampler: &mut FaultParameterSampler,
     ) -> Fault {
         let nemesis = Nemesis { kinds, ..self.nemesis.clone() };
         let single = Nemesis { faults: 1, ..self.bounds.sample_nemesis(child, &nemesis, sampler) };
@@ -242,11 +246,15 @@ impl ScheduleMutator {
         &self,
         child: &Scenario,
         thresholds_ms: &[u64],
-        sampler: &mut FaultSampler,
+        sampler: &mut FaultParameterSampler,
     ) -> Fault {
         let (topology, ranges) = (child.topology(), NemesisRanges::default());
-        let mut endpoint_sampler =
-            FaultSampler::with_stream_name("exchange", &topology, &ranges, sampler.uniform_between(0, u64::MAX - 1));
+        let mut endpoint_sampler = FaultParameterSampler::with_stream_name(
+            "exchange",
+            &topology,
+            &ranges,
+            sampler.uniform_between(0, u64::MAX - 1),
+        );
         let (start_ms, until_ms) = (self.nemesis.start_ms, self.nemesis.until_ms);
         let request = REQUEST_KINDS[sampler.uniform_between(0, REQUEST_KINDS.len() as u64 - 1) as usize];
         let kinds = if sampler.one_in(2) { vec![request] } else { vec![request.reply()] };
@@ -277,7 +285,7 @@ fn clamp_to_window(fault: &mut Fault, start_ms: u64, until_ms: u64) {
 
 /// Makes a disk fault take effect at one of the next disk operations. Applies to every power loss that waits for an
 /// operation, and to half of all disk errors.
-pub(super) fn maybe_set_disk_operation(kind: &mut FaultKind, sampler: &mut FaultSampler) {
+pub(super) fn maybe_set_disk_operation(kind: &mut FaultKind, sampler: &mut FaultParameterSampler) {
     let waits = match kind {
         FaultKind::PowerLoss(power) => power.at_operation.is_some(),
         FaultKind::DiskErrors(_) => sampler.one_in(2),
@@ -289,7 +297,7 @@ pub(super) fn maybe_set_disk_operation(kind: &mut FaultKind, sampler: &mut Fault
 }
 
 /// Makes a power loss or disk error take effect at one of the next disk operations, with a bias towards the earliest.
-pub(super) fn set_disk_operation(kind: &mut FaultKind, sampler: &mut FaultSampler) {
+pub(super) fn set_disk_operation(kind: &mut FaultKind, sampler: &mut FaultParameterSampler) {
     let at_operation = match kind {
         FaultKind::PowerLoss(power) => &mut power.at_operation,
         FaultKind::DiskErrors(errors) => &mut errors.at_operation,
@@ -317,7 +325,7 @@ fn max_disabled_nodes(schedule: &[Fault]) -> usize {
 }
 
 /// Makes `fault` wait for `event` and, usually, target the node on which the event occurs.
-fn set_trigger(fault: &mut Fault, event: TriggerEvent, thresholds_ms: &[u64], sampler: &mut FaultSampler) {
+fn set_trigger(fault: &mut Fault, event: TriggerEvent, thresholds_ms: &[u64], sampler: &mut FaultParameterSampler) {
     let delay_ms = if sampler.one_in(2) { 0 } else { sample_near_threshold(thresholds_ms, 2000, sampler) };
     fault.when = Some(Trigger { event, delay_ms: delay_ms.max(u64::from(event == TriggerEvent::LeaderSilence)) });
     if !sampler.one_in(OTHER_NODE_ONE_IN) {
@@ -326,7 +334,7 @@ fn set_trigger(fault: &mut Fault, event: TriggerEvent, thresholds_ms: &[u64], sa
 }
 
 /// Gives `fault` a new trigger, or removes its trigger.
-fn mutate_trigger(fault: &mut Fault, thresholds_ms: &[u64], sampler: &mut FaultSampler) {
+fn mutate_trigger(fault: &mut Fault, thresholds_ms: &[u64], sampler: &mut FaultParameterSampler) {
     if fault.when.is_some() && sampler.one_in(3) && !fault.kind.targets_trigger_node() {
         fault.when = None;
     } else {

@@ -10,7 +10,7 @@ use schism::fault::component_state::MIN_DRIFT_PPM;
 use schism::fault::kinds::FaultKind;
 use schism::fault::nemesis::Nemesis;
 use schism::fault::nemesis_ranges::NemesisRanges;
-use schism::fault::sampler::FaultSampler;
+use schism::fault::sampler::FaultParameterSampler;
 use schism::run::System;
 use schism::scenario::{ExpectedSafety, Scenario, SwarmConfig, built_in_scenarios};
 use std::collections::BTreeMap;
@@ -67,7 +67,11 @@ impl StartingScenario {
 
     /// Returns the index of the corpus entry to mutate next. Tournament selection favours entries with many rare
     /// features and few previous mutations.
-    pub(crate) fn select_entry(&self, feature_counts: &BTreeMap<u64, u64>, sampler: &mut FaultSampler) -> usize {
+    pub(crate) fn select_entry(
+        &self,
+        feature_counts: &BTreeMap<u64, u64>,
+        sampler: &mut FaultParameterSampler,
+    ) -> usize {
         let contestants =
             (0..TOURNAMENT_SIZE).map(|_| sampler.uniform_between(0, self.corpus.len() as u64 - 1) as usize);
         let score = |index: &usize| {

@@ -76,7 +76,7 @@ fn mutated_schedules_are_valid() {
     };
     let fuzzer = Fuzzer::new(config).unwrap();
     let (topology, ranges) = (base.topology(), NemesisRanges::default());
-    let mut sampler = FaultSampler::with_stream_name("test", &topology, &ranges, 5);
+    let mut sampler = FaultParameterSampler::with_stream_name("test", &topology, &ranges, 5);
     let (mut child, mut triggered, mut children) = (base.to_explicit("raft", 1), 0, 0);
     let other = base.to_explicit("raft", 2);
     for number in 0..400 {
@@ -176,7 +176,7 @@ fn scenarios_without_nemesis_can_be_mutated() {
         let (name, parent) = (scenario.name.clone(), scenario.to_explicit("raft", 1));
         let start = starting_scenarios::StartingScenario::new(scenario);
         let (topology, ranges) = (parent.topology(), NemesisRanges::default());
-        let mut sampler = FaultSampler::with_stream_name("test", &topology, &ranges, 5);
+        let mut sampler = FaultParameterSampler::with_stream_name("test", &topology, &ranges, 5);
         let children =
             (0..20).filter_map(|number| start.mutator.mutate(&parent, &parent, number, &mut sampler)).count();
         assert!(
@@ -193,7 +193,7 @@ fn clocks_drift_only_if_scenario_has_drift() {
         let scenario = load(name).unwrap().prefer_fast();
         let start = starting_scenarios::StartingScenario::new(scenario.clone());
         let (topology, parent) = (scenario.topology(), scenario.to_explicit("lease", 1));
-        let mut sampler = FaultSampler::with_stream_name("test", &topology, &start.mutator.nemesis.ranges, 3);
+        let mut sampler = FaultParameterSampler::with_stream_name("test", &topology, &start.mutator.nemesis.ranges, 3);
         let candidates = (0..300).flat_map(|number| match number % 3 {
             0 => start.mutator.generate_sequences(&parent, &mut sampler),
             1 => start.mutator.add_triggered_faults(&parent, &mut sampler),
@@ -217,7 +217,7 @@ fn sequences_respect_nemesis_limits_in_every_default_scenario() {
     for scenario in default_scenarios(System::RAFT) {
         let (name, start) = (scenario.name.clone(), starting_scenarios::StartingScenario::new(scenario.clone()));
         let (topology, ranges) = (scenario.topology(), NemesisRanges::default());
-        let mut sampler = FaultSampler::with_stream_name("test", &topology, &ranges, 7);
+        let mut sampler = FaultParameterSampler::with_stream_name("test", &topology, &ranges, 7);
         let mut sequenced = |number| {
             let parent = fault_sequences::with_adjusted_workload(&scenario, &mut sampler).to_explicit("raft", number);
             start
@@ -247,7 +247,7 @@ fn ineffective_faults_are_filtered_out() {
     scenario.workload.operations = 200;
     scenario.faults = vec![
         fault(2000, Membership { voters: ["n1", "n2", "n3"].map(named).to_vec() }.into()),
-        fault(3001, Isolate { target: FaultSampler::leader_target(), from_clients: false }.into()),
+        fault(3001, Isolate { target: FaultParameterSampler::leader_target(), from_clients: false }.into()),
         fault(4000, SlowDisk { target: named("n1"), extra_ms: 5 }.into()),
         fault(5000, Crash { target: named("n2") }.into()),
     ];

@@ -48,7 +48,7 @@ impl ActiveFaults {
     /// the run.
     ///
     /// # Errors
-    /// Returns an error if the schedule is invalid for this topology. See [`validate`].
+    /// Returns an error if the schedule is invalid for this topology. See [`validate_schedule`].
     pub fn new(
         topology: &Topology,
         schedule: &FaultSchedule,
@@ -182,7 +182,7 @@ impl ActiveFaults {
 
     /// Returns the faults that fail a single disk operation on `host`, as (fault index, operation number since the
     /// fault started).
-    pub fn disk_errors(&self, host: HostId) -> impl Iterator<Item = (u32, u64)> + '_ {
+    pub fn single_operation_disk_errors(&self, host: HostId) -> impl Iterator<Item = (u32, u64)> + '_ {
         (0u32..).zip(&self.effects).filter_map(move |(fault, active)| match active.as_ref()?.effect {
             FaultEffect::DiskError(set, n) if set.contains(host) => Some((fault, n)),
             _ => None,

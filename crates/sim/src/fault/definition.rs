@@ -5,7 +5,7 @@ use super::field_descriptor::FieldDescriptor;
 use super::field_validation::{FieldValidationError, TargetValidator};
 use super::nemesis_ranges::NemesisRanges;
 use super::remaining_hosts::RemainingHosts;
-use super::sampler::FaultSampler;
+use super::sampler::FaultParameterSampler;
 use super::topology::Target;
 use serde::Serialize;
 use std::fmt;
@@ -36,7 +36,7 @@ pub trait FaultDefinition: Sized + fmt::Display + 'static {
 
     /// Samples a fault of this kind for the nemesis. The order of samples determines every seed's schedule and must not
     /// change.
-    fn sample(sampler: &mut FaultSampler) -> Self;
+    fn sample(sampler: &mut FaultParameterSampler) -> Self;
 
     /// Returns the fault restricted to the remaining hosts, or `None` if it affects none of them.
     fn restrict_to(&self, remaining: &RemainingHosts) -> Option<Self>;

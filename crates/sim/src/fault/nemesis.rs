@@ -8,7 +8,7 @@
 use super::definition::{FaultDefinition, FaultDescriptor, NemesisPolicy, NodeImpact};
 use super::kinds::{Crash, Isolate, Latency, OneWay, Partition, PowerLoss};
 use super::nemesis_ranges::NemesisRanges;
-use super::sampler::FaultSampler;
+use super::sampler::FaultParameterSampler;
 use super::schedule::{Fault, FaultKind};
 use super::topology::Topology;
 use super::trigger::{Trigger, TriggerEvent};
@@ -137,7 +137,7 @@ impl Nemesis {
     /// Shortens about half of the crashes, using a separate random stream. The first fault is exempt because it must
     /// depose the leader.
     fn shorten_crashes(&self, range: [u64; 2], faults: &mut [Fault], topology: &Topology, seed: u64) {
-        let mut sampler = FaultSampler::with_stream_name("restart", topology, &self.ranges, seed);
+        let mut sampler = FaultParameterSampler::with_stream_name("restart", topology, &self.ranges, seed);
         for fault in faults.iter_mut().skip(1) {
             let crashes_immediately = match &fault.kind {
                 FaultKind::Crash(_) => true,
@@ -156,7 +156,7 @@ impl Nemesis {
     /// as a slow clock on an isolated leader. The first fault must depose the leader, so faults correlated with it must
     /// leave the node available.
     fn correlate(&self, faults: &mut [Fault], topology: &Topology, seed: u64) {
-        let mut sampler = FaultSampler::with_stream_name("join", topology, &self.ranges, seed);
+        let mut sampler = FaultParameterSampler::with_stream_name("join", topology, &self.ranges, seed);
         let max_down = (topology.node_count - 1) / 2;
         for index in 1..faults.len() {
             if sampler.uniform_between(1, 100) > self.correlated_percent || faults[index].kind.target().is_none() {
@@ -186,7 +186,7 @@ impl Nemesis {
 
     /// Returns the final isolation of the leader, if enabled.
     fn final_isolation(&self) -> Option<Fault> {
-        let kind = Isolate { target: FaultSampler::leader_target(), from_clients: false }.into();
+        let kind = Isolate { target: FaultParameterSampler::leader_target(), from_clients: false }.into();
         (self.failover_ms > 0).then_some(Fault {
             at_ms: self.until_ms,
             for_ms: Some(self.failover_ms),
@@ -197,7 +197,7 @@ impl Nemesis {
 
     /// Adds triggers to some faults. A separate random stream keeps the other faults unchanged.
     fn add_triggers(&self, faults: &mut [Fault], topology: &Topology, seed: u64) {
-        let mut sampler = FaultSampler::with_stream_name("aim", topology, &self.ranges, seed);
+        let mut sampler = FaultParameterSampler::with_stream_name("aim", topology, &self.ranges, seed);
         for fault in faults {
             if sampler.uniform_between(1, 100) > self.triggered_percent {
                 continue;
@@ -219,7 +219,7 @@ impl Nemesis {
     /// # Panics
     /// Panics if the durations are inconsistent or no fault kind is enabled. Scenario validation rules out both.
     pub fn generate(&self, topology: &Topology, seed: u64) -> Vec<Fault> {
-        let mut sampler = FaultSampler::new(topology, &self.ranges, seed);
+        let mut sampler = FaultParameterSampler::new(topology, &self.ranges, seed);
         let kinds = self.enabled_kinds(topology);
         assert!(!kinds.is_empty() && self.min_ms <= self.max_ms && self.start_ms + self.max_ms <= self.until_ms);
         let max_down = (topology.node_count - 1) / 2;
@@ -238,7 +238,7 @@ impl Nemesis {
             let shortest = if guaranteed { self.min_ms.midpoint(self.max_ms) } else { self.min_ms };
             let kind = match kind {
                 ISOLATE if targets_leader => Isolate::sample_for_leader(&mut sampler).into(),
-                CRASH if targets_leader => Crash { target: FaultSampler::leader_target() }.into(),
+                CRASH if targets_leader => Crash { target: FaultParameterSampler::leader_target() }.into(),
                 CRASH if guaranteed => Crash { target: sampler.random_node() }.into(),
                 kind => FaultKind::sample(kind, &mut sampler),
             };
@@ -294,7 +294,7 @@ impl Nemesis {
     fn choose_kinds(
         &self,
         kinds: &[&'static str],
-        sampler: &mut FaultSampler,
+        sampler: &mut FaultParameterSampler,
     ) -> (Vec<&'static str>, Vec<&'static str>) {
         let count = self.faults as usize;
         let mut required: Vec<&'static str> = Vec::new();
@@ -414,7 +414,7 @@ mod tests {
             let count = |wanted: &dyn Fn(&FaultKind) -> bool| faults.iter().filter(|fault| wanted(&fault.kind)).count();
             assert!(count(&FaultKind::is_partition) >= 3);
             assert!(count(&FaultKind::is_one_way_partition) >= 1);
-            let leader = FaultSampler::leader_target();
+            let leader = FaultParameterSampler::leader_target();
             assert!(count(&|kind| matches!(kind, FaultKind::Crash { .. })) >= 1);
             assert!(count(&|kind| matches!(kind, FaultKind::Isolate(isolate) if isolate.target == leader)) >= 1);
             // The first fault targets the leader and overlaps no other fault.

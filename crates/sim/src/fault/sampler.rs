@@ -8,17 +8,17 @@ use schism_trace::HostId;
 use schism_trace::rng::{self, RngStream};
 
 /// A seeded sampler for the targets and parameters of faults.
-pub struct FaultSampler<'a> {
+pub struct FaultParameterSampler<'a> {
     stream: RngStream,
     topology: &'a Topology,
     /// The ranges from which parameters are sampled.
     pub ranges: &'a NemesisRanges,
 }
 
-impl<'a> FaultSampler<'a> {
+impl<'a> FaultParameterSampler<'a> {
     /// Creates the main sampler of the nemesis for `seed`.
-    pub fn new(topology: &'a Topology, ranges: &'a NemesisRanges, seed: u64) -> FaultSampler<'a> {
-        FaultSampler::with_stream_name("nemesis", topology, ranges, seed)
+    pub fn new(topology: &'a Topology, ranges: &'a NemesisRanges, seed: u64) -> FaultParameterSampler<'a> {
+        FaultParameterSampler::with_stream_name("nemesis", topology, ranges, seed)
     }
 
     /// Creates a sampler on the stream called `name`. Samplers with different names are independent.
@@ -27,8 +27,8 @@ impl<'a> FaultSampler<'a> {
         topology: &'a Topology,
         ranges: &'a NemesisRanges,
         seed: u64,
-    ) -> FaultSampler<'a> {
-        FaultSampler { stream: rng::stream(seed, name), topology, ranges }
+    ) -> FaultParameterSampler<'a> {
+        FaultParameterSampler { stream: rng::stream(seed, name), topology, ranges }
     }
 
     /// Samples uniformly from `from..=to`.
@@ -81,7 +81,7 @@ impl<'a> FaultSampler<'a> {
     /// disruptive.
     pub fn random_node_or_role(&mut self) -> Target {
         match self.uniform_between(1, 4) {
-            1 | 2 => FaultSampler::leader_target(),
+            1 | 2 => FaultParameterSampler::leader_target(),
             3 => Target(TargetRole::Follower.name().to_string()),
             _ => self.random_node(),
         }

@@ -4,7 +4,7 @@
 //! millisecond after the event. Like every fault, it takes effect before anything else that happens at the same
 //! instant. See [`executed_schedule`](super::executed_schedule) for how triggered faults are recorded.
 
-use super::sampler::FaultSampler;
+use super::sampler::FaultParameterSampler;
 use schism_trace::{Event, EventKind, HostId, MessageKind, Role};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -71,7 +71,7 @@ trigger_events! {
 
 impl TriggerEvent {
     /// Samples an event uniformly. `RequestArriving` is excluded because it would fire almost immediately.
-    pub fn sample(sampler: &mut FaultSampler) -> TriggerEvent {
+    pub fn sample(sampler: &mut FaultParameterSampler) -> TriggerEvent {
         let candidates: Vec<TriggerEvent> = TriggerEvent::ALL
             .iter()
             .copied()

@@ -110,7 +110,9 @@ impl Disk {
     /// Counts a write or sync and decides its outcome. `written` is the byte range of a write.
     fn record_operation(&self, faults: &DiskState, written: Option<Range<u64>>) -> IoOutcome {
         let errors: BTreeMap<u32, u64> = match faults.has_single_errors {
-            true => self.sim_state.with_active_faults(|active| active.disk_errors(self.host).collect()),
+            true => {
+                self.sim_state.with_active_faults(|active| active.single_operation_disk_errors(self.host).collect())
+            }
             false => BTreeMap::new(),
         };
         let mut state = lock(&self.state);

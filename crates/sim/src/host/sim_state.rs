@@ -287,7 +287,7 @@ impl SimState {
         decider.decide(key, &chaos)
     }
 
-    /// Records a message as sent and decides its delivery. This is step 1 in [`super::link`]. [`SimState::transmit`]
+    /// Records a message as sent and decides its delivery. This is step 1 in [`super::link_model`]. [`SimState::transmit`]
     /// performs the remaining steps.
     pub fn record_send(&self, outgoing: OutgoingMessage<'_>) -> SentMessage {
         let OutgoingMessage { from, to, class, cause, payload, attempt_number } = outgoing;

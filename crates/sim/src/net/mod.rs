@@ -9,7 +9,7 @@
 //!
 //! A socket belongs to the host whose code creates it, whether a node or a client. Hosts have IP addresses and take
 //! their names from the scenario (`n1:80`); a node binds to `0.0.0.0`. See [`crate::host::stream`] and
-//! [`crate::host::datagram`] for the effects of network faults. Readiness methods such as `readable` and `try_read`,
+//! [`crate::host::datagram_socket`] for the effects of network faults. Readiness methods such as `readable` and `try_read`,
 //! and kernel socket options, are not supported.
 //!
 //! With the `axum_listener` feature, a [`TcpListener`] can be passed to `axum_listener::serve`.

@@ -1,5 +1,5 @@
 //! The `fast` simulator. All hosts share one runtime, whose clock jumps from event to event, so idle time costs
-//! nothing. turmoil provides only that seeded runtime; [`crate::host::link`] delivers the messages.
+//! nothing. turmoil provides only that seeded runtime; [`crate::host::link_model`] delivers the messages.
 //!
 //! Each host has a `LocalSet`, which a crash drops along with all tasks started by `Host::spawn`. A task started by
 //! `tokio::spawn` would outlive its node. At each instant, faults and external input are applied first, and then the

@@ -1,6 +1,6 @@
 //! A node that uses async-raft 0.6.1 and memstore 0.2.0.
 
-use super::{ELECTION_MS, RaftLibrary, HEARTBEAT_MS, Json, PEER_PORT, Reply, Response, send_request};
+use super::{ELECTION_MS, HEARTBEAT_MS, Json, PEER_PORT, RaftLibrary, Reply, Response, send_request};
 use async_raft::async_trait::async_trait;
 use async_raft::error::{ClientReadError, ClientWriteError};
 use async_raft::raft::{
@@ -73,8 +73,8 @@ impl RaftLibrary for Node {
     async fn put(&self, client: String, serial: u64) -> Reply {
         let request = ClientRequest { client, serial, status: serial.to_string() };
         match self.raft.client_write(ClientWriteRequest::new(request)).await {
-            Ok(_) => Reply::Told(Response::Done),
-            Err(ClientWriteError::ForwardToLeader(_, leader)) => Reply::NotHere(leader),
+            Ok(_) => Reply::Ok(Response::Done),
+            Err(ClientWriteError::ForwardToLeader(_, leader)) => Reply::NotLeader(leader),
             Err(_) => Reply::Unknown,
         }
     }
@@ -87,16 +87,16 @@ impl RaftLibrary for Node {
                 let last = metrics.borrow().last_log_index;
                 while metrics.borrow().last_applied < last {
                     if metrics.changed().await.is_err() {
-                        return Reply::NotHere(None);
+                        return Reply::NotLeader(None);
                     }
                 }
                 let state_machine = self.store.get_state_machine().await;
-                Reply::Told(Response::Value(
+                Reply::Ok(Response::Value(
                     state_machine.client_status.get(&client).map(|status| status.parse().unwrap()),
                 ))
             }
-            Err(ClientReadError::ForwardToLeader(leader)) => Reply::NotHere(leader),
-            Err(_) => Reply::NotHere(None),
+            Err(ClientReadError::ForwardToLeader(leader)) => Reply::NotLeader(leader),
+            Err(_) => Reply::NotLeader(None),
         }
     }
 }

@@ -27,9 +27,9 @@ const HEARTBEAT_MS: u64 = 150;
 /// A node's response to a client.
 #[derive(Serialize, Deserialize)]
 enum Reply {
-    Told(Response),
+    Ok(Response),
     /// The request had no effect. Carries the leader, if known.
-    NotHere(Option<u64>),
+    NotLeader(Option<u64>),
     /// The write may or may not take effect.
     Unknown,
 }
@@ -116,21 +116,21 @@ impl<E: RaftLibrary> Service for RaftCluster<E> {
 
     async fn call(&self, _: &Host, call: CallRequest<'_, Op>) -> CallResult<Response> {
         match send_request(call.node, CLIENT_PORT, call.op).await {
-            Ok(Reply::Told(response)) => CallResult::Ok(response),
-            Ok(Reply::NotHere(leader)) => CallResult::Refused { leader_hint: leader.map(|id| format!("n{id}")) },
+            Ok(Reply::Ok(response)) => CallResult::Ok(response),
+            Ok(Reply::NotLeader(leader)) => CallResult::Refused { leader_hint: leader.map(|id| format!("n{id}")) },
             Ok(Reply::Unknown) => CallResult::Unknown,
             Err(error) => error.into(),
         }
     }
 }
 
-#[schism::test(scenario = "sims/deposed-leader.toml")]
+#[schism::test(scenario = "sims/deposed.toml")]
 #[ignore = "expected to fail: a new leader skips entries that it has not applied"]
 fn async_raft_0_6() -> RaftCluster<async_raft_0_6_node::Node> {
     RaftCluster::default()
 }
 
-#[schism::test(scenario = "sims/deposed-leader.toml")]
+#[schism::test(scenario = "sims/deposed.toml")]
 fn openraft_0_7() -> RaftCluster<openraft_0_7_node::Node> {
     RaftCluster::default()
 }

@@ -1,6 +1,6 @@
 //! A node that uses openraft 0.7.6 and its in-memory store.
 
-use super::{ELECTION_MS, RaftLibrary, HEARTBEAT_MS, Json, PEER_PORT, Reply, Response, send_request};
+use super::{ELECTION_MS, HEARTBEAT_MS, Json, PEER_PORT, RaftLibrary, Reply, Response, send_request};
 use openraft::async_trait::async_trait;
 use openraft::error::{ClientReadError, ClientWriteError};
 use openraft::raft::{
@@ -73,8 +73,8 @@ impl RaftLibrary for Node {
     async fn put(&self, client: String, serial: u64) -> Reply {
         let request = ClientRequest { client, serial, status: serial.to_string() };
         match self.raft.client_write(request).await {
-            Ok(_) => Reply::Told(Response::Done),
-            Err(ClientWriteError::ForwardToLeader(to)) => Reply::NotHere(to.leader_id),
+            Ok(_) => Reply::Ok(Response::Done),
+            Err(ClientWriteError::ForwardToLeader(to)) => Reply::NotLeader(to.leader_id),
             Err(_) => Reply::Unknown,
         }
     }
@@ -87,16 +87,16 @@ impl RaftLibrary for Node {
                 let last = metrics.borrow().last_log_index;
                 while metrics.borrow().last_applied.map(|id| id.index) < last {
                     if metrics.changed().await.is_err() {
-                        return Reply::NotHere(None);
+                        return Reply::NotLeader(None);
                     }
                 }
                 let state_machine = self.store.get_state_machine().await;
-                Reply::Told(Response::Value(
+                Reply::Ok(Response::Value(
                     state_machine.client_status.get(&client).map(|status| status.parse().unwrap()),
                 ))
             }
-            Err(ClientReadError::ForwardToLeader(to)) => Reply::NotHere(to.leader_id),
-            Err(_) => Reply::NotHere(None),
+            Err(ClientReadError::ForwardToLeader(to)) => Reply::NotLeader(to.leader_id),
+            Err(_) => Reply::NotLeader(None),
         }
     }
 }

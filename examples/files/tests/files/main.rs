@@ -1,12 +1,12 @@
 //! Services that store their data in their host's data directory, using `std::fs` and unmodified databases.
 
+mod concurrent_writers;
 mod database_power_loss;
+mod disk_faults;
 #[path = "../../../failing/mod.rs"]
 mod failing;
-mod disk_faults;
 mod line_protocol;
 mod logs;
-mod concurrent_writers;
 mod votes;
 
 #[test]

@@ -52,7 +52,7 @@ pub fn write(columns: &ColumnarHistory) -> String {
     text
 }
 
-/// Parses the output of [`write`], either as one array or with one operation per line.
+/// Parses the output of [`write()`], either as one array or with one operation per line.
 pub(super) fn read(text: &[u8]) -> Result<ColumnarHistory, FormatError> {
     let (mut interner, mut columns) = (Interner::default(), ColumnarHistory::default());
     EdnReader::json(text).for_each_value(|reader| {
@@ -136,7 +136,7 @@ fn parse_row(id: u32, operation: &Edn, interner: &mut Interner) -> Result<Operat
     Ok(OperationRow { id, client, key, call, start_ns, end_ns, completion })
 }
 
-/// Parses a key or value that [`write`] has formatted.
+/// Parses a key or value that [`write()`] has formatted.
 fn parse_interned(text: &str) -> InternedValue {
     match serde_json::from_str(text) {
         Ok(serde_json::Value::String(text)) => InternedValue::Text(text),

@@ -4,7 +4,7 @@ use crate::fault::kinds::{
     Crash, Flapping, Hold, Isolate, Latency, MajoritiesRing, Messages, OneWay, Partition, Pause,
 };
 use crate::fault::nemesis_ranges::NemesisRanges;
-use crate::fault::sampler::FaultSampler;
+use crate::fault::sampler::FaultParameterSampler;
 use crate::fault::schedule::Fault;
 use crate::fault::topology::Target;
 use crate::fault::topology::tests::two_sites;
@@ -112,7 +112,7 @@ fn flapping_does_not_affect_overlapping_partition() {
 /// Generates a fault of any kind as the nemesis would in [`two_sites`].
 fn sampled_kind() -> impl Strategy<Value = FaultKind> {
     (prop::sample::select(FaultKind::NAMES), any::<u64>()).prop_map(|(name, seed)| {
-        FaultKind::sample(name, &mut FaultSampler::new(&two_sites(), &NemesisRanges::default(), seed))
+        FaultKind::sample(name, &mut FaultParameterSampler::new(&two_sites(), &NemesisRanges::default(), seed))
     })
 }
 

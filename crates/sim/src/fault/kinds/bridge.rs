@@ -57,7 +57,7 @@ impl FaultDefinition for Bridge {
         )
     }
 
-    fn sample(sampler: &mut FaultSampler) -> Self {
+    fn sample(sampler: &mut FaultParameterSampler) -> Self {
         let mut nodes = sampler.shuffled_nodes();
         let middle = nodes.swap_remove(0);
         let (left, right) = sampler.random_split(nodes);

@@ -69,7 +69,7 @@ impl FaultDefinition for Clock {
         FaultEffect::Clock(resolver.resolve(&self.target), ClockSkew { offset_ns, drift_ppm: self.drift_ppm })
     }
 
-    fn sample(sampler: &mut FaultSampler) -> Self {
+    fn sample(sampler: &mut FaultParameterSampler) -> Self {
         let NemesisRanges { drift_ppm: max_drift, offset_ms: max_offset, .. } = *sampler.ranges;
         let drift_ppm = sampler.symmetric(max_drift);
         let target = sampler.random_node_or_role();

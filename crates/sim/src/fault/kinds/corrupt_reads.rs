@@ -45,7 +45,7 @@ impl FaultDefinition for CorruptReads {
         FaultEffect::Disk(resolver.resolve(&self.target), DiskState { corrupt_ppm: self.ppm, ..DiskState::default() })
     }
 
-    fn sample(sampler: &mut FaultSampler) -> Self {
+    fn sample(sampler: &mut FaultParameterSampler) -> Self {
         CorruptReads { target: sampler.random_node_or_role(), ppm: sampler.uniform_between(1000, 100_000) as u32 }
     }
 

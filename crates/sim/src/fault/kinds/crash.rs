@@ -35,7 +35,7 @@ impl FaultDefinition for Crash {
         FaultEffect::Process(resolver.resolve(&self.target), ProcessState::Crashed)
     }
 
-    fn sample(sampler: &mut FaultSampler) -> Self {
+    fn sample(sampler: &mut FaultParameterSampler) -> Self {
         Crash { target: sampler.random_node_or_role() }
     }
 

@@ -57,7 +57,7 @@ impl FaultDefinition for DiskErrors {
         }
     }
 
-    fn sample(sampler: &mut FaultSampler) -> Self {
+    fn sample(sampler: &mut FaultParameterSampler) -> Self {
         DiskErrors { target: sampler.random_node_or_role(), at_operation: None }
     }
 
@@ -79,7 +79,7 @@ mod tests {
         assert_affects_only_disk_of_n2(errors(None), DiskState { fails: true, ..DiskState::default() });
         assert_affects_only_disk_of_n2(errors(Some(7)), DiskState { has_single_errors: true, ..DiskState::default() });
         let active = started(errors(Some(7)), None);
-        let errors_of = |host| active.disk_errors(HostId(host)).collect::<Vec<_>>();
+        let errors_of = |host| active.single_operation_disk_errors(HostId(host)).collect::<Vec<_>>();
         assert_eq!([1, 2].map(errors_of), [vec![], vec![(0, 7)]]);
     }
 

@@ -50,7 +50,7 @@ impl FaultDefinition for Flapping {
         FaultEffect::Partition(resolver.links_between_groups(&self.groups))
     }
 
-    fn sample(sampler: &mut FaultSampler) -> Self {
+    fn sample(sampler: &mut FaultParameterSampler) -> Self {
         let range = sampler.ranges.flap_ms;
         Flapping {
             groups: sampler.random_groups(),

@@ -35,7 +35,7 @@ impl FaultDefinition for FullDisk {
         FaultEffect::Disk(resolver.resolve(&self.target), DiskState { full: true, ..DiskState::default() })
     }
 
-    fn sample(sampler: &mut FaultSampler) -> Self {
+    fn sample(sampler: &mut FaultParameterSampler) -> Self {
         FullDisk { target: sampler.random_node_or_role() }
     }
 

@@ -46,7 +46,7 @@ impl FaultDefinition for Hold {
         FaultEffect::Hold(resolver.two_way_links(resolver.resolve_all(&self.a), resolver.resolve_all(&self.b)))
     }
 
-    fn sample(sampler: &mut FaultSampler) -> Self {
+    fn sample(sampler: &mut FaultParameterSampler) -> Self {
         let (a, b) = sampler.random_link_endpoints();
         Hold { a, b }
     }

@@ -22,8 +22,8 @@ impl fmt::Display for Isolate {
 
 impl Isolate {
     /// Samples an isolation of the leader.
-    pub fn sample_for_leader(sampler: &mut FaultSampler) -> Isolate {
-        Isolate { target: FaultSampler::leader_target(), from_clients: sampler.one_in(4) }
+    pub fn sample_for_leader(sampler: &mut FaultParameterSampler) -> Isolate {
+        Isolate { target: FaultParameterSampler::leader_target(), from_clients: sampler.one_in(4) }
     }
 }
 
@@ -63,7 +63,7 @@ impl FaultDefinition for Isolate {
         FaultEffect::Partition(resolver.two_way_links(inside, outside))
     }
 
-    fn sample(sampler: &mut FaultSampler) -> Self {
+    fn sample(sampler: &mut FaultParameterSampler) -> Self {
         Isolate { target: sampler.random_node_or_role(), from_clients: sampler.one_in(4) }
     }
 

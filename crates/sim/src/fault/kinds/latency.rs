@@ -58,7 +58,7 @@ impl FaultDefinition for Latency {
         FaultEffect::Delay(links, self.extra_ms.saturating_mul(1_000_000))
     }
 
-    fn sample(sampler: &mut FaultSampler) -> Self {
+    fn sample(sampler: &mut FaultParameterSampler) -> Self {
         let (a, b) = sampler.random_link_endpoints();
         Latency { a, b, extra_ms: sampler.uniform_in(sampler.ranges.latency_ms) }
     }

@@ -34,7 +34,7 @@ impl FaultDefinition for LostSync {
         FaultEffect::Disk(resolver.resolve(&self.target), DiskState { loses_syncs: true, ..DiskState::default() })
     }
 
-    fn sample(sampler: &mut FaultSampler) -> Self {
+    fn sample(sampler: &mut FaultParameterSampler) -> Self {
         LostSync { target: sampler.random_node_or_role() }
     }
 

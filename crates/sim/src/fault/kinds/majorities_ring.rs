@@ -73,7 +73,7 @@ impl FaultDefinition for MajoritiesRing {
         FaultEffect::Partition(links)
     }
 
-    fn sample(sampler: &mut FaultSampler) -> Self {
+    fn sample(sampler: &mut FaultParameterSampler) -> Self {
         MajoritiesRing { order: sampler.shuffled_nodes() }
     }
 

@@ -48,7 +48,7 @@ impl FaultDefinition for Membership {
         FaultEffect::Voters(resolver.resolve_all(&self.voters))
     }
 
-    fn sample(sampler: &mut FaultSampler) -> Self {
+    fn sample(sampler: &mut FaultParameterSampler) -> Self {
         let mut voters = sampler.shuffled_nodes();
         // Keep at least two voters and a majority of all nodes, so that some voter is up whenever a minority is down.
         let max = voters.len() - 1;

@@ -98,7 +98,7 @@ impl FaultDefinition for Messages {
     }
 
     /// Samples a fault that affects either all messages or one kind of request and its reply.
-    fn sample(sampler: &mut FaultSampler) -> Self {
+    fn sample(sampler: &mut FaultParameterSampler) -> Self {
         let exchanges = [MessageKind::AppendEntries, MessageKind::Vote, MessageKind::Request, MessageKind::Replicate];
         let kinds = if sampler.one_in(3) {
             let kind = exchanges[sampler.uniform_between(0, exchanges.len() as u64 - 1) as usize];

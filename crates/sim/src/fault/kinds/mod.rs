@@ -29,34 +29,34 @@ use super::effect::{FaultEffect, TargetResolver};
 use super::field_validation::{FieldValidationError, TargetValidator};
 use super::nemesis_ranges::NemesisRanges;
 use super::remaining_hosts::RemainingHosts;
-use super::sampler::FaultSampler;
+use super::sampler::FaultParameterSampler;
 use super::topology::Target;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// An entry in the playground's context menu and the fault that it creates.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct MenuItem {
+pub struct PlaygroundMenuItem {
     /// The clicked element: `link` or `node`.
     pub on: &'static str,
     /// The menu label.
     pub label: &'static str,
-    /// The fault, with [`MenuItem::A`] as a placeholder for the node, or [`MenuItem::A`] and [`MenuItem::B`] for the
+    /// The fault, with [`PlaygroundMenuItem::A`] as a placeholder for the node, or [`PlaygroundMenuItem::A`] and [`PlaygroundMenuItem::B`] for the
     /// ends of the link.
     pub fault: FaultKind,
 }
 
-impl MenuItem {
+impl PlaygroundMenuItem {
     /// The placeholder for the clicked node or the first end of the link.
     pub const A: &'static str = "{a}";
     /// The placeholder for the second end of the link.
     pub const B: &'static str = "{b}";
 
-    fn from_action<K: FaultDefinition + Into<FaultKind>>(action: &MenuAction<K>) -> MenuItem {
-        let [a, b] = [MenuItem::A, MenuItem::B].map(|end| Target(end.to_owned()));
+    fn from_action<K: FaultDefinition + Into<FaultKind>>(action: &MenuAction<K>) -> PlaygroundMenuItem {
+        let [a, b] = [PlaygroundMenuItem::A, PlaygroundMenuItem::B].map(|end| Target(end.to_owned()));
         match action {
-            MenuAction::Link(label, fault) => MenuItem { on: "link", label, fault: fault(a, b).into() },
-            MenuAction::Node(label, fault) => MenuItem { on: "node", label, fault: fault(a).into() },
+            MenuAction::Link(label, fault) => PlaygroundMenuItem { on: "link", label, fault: fault(a, b).into() },
+            MenuAction::Node(label, fault) => PlaygroundMenuItem { on: "node", label, fault: fault(a).into() },
         }
     }
 }
@@ -68,7 +68,7 @@ pub struct FaultCatalogueEntry {
     #[serde(flatten)]
     pub descriptor: &'static FaultDescriptor,
     /// The menu items that the playground offers for this kind.
-    pub clicks: Vec<MenuItem>,
+    pub clicks: Vec<PlaygroundMenuItem>,
 }
 
 macro_rules! kinds {
@@ -126,7 +126,7 @@ macro_rules! kinds {
            ///
            /// # Panics
            /// Panics if there is no such kind.
-           pub fn sample(name: &str, sampler: &mut FaultSampler) -> FaultKind {
+           pub fn sample(name: &str, sampler: &mut FaultParameterSampler) -> FaultKind {
                $(if name == $Kind::DESCRIPTOR.name {
                    return $Kind::sample(sampler).into();
                })*
@@ -170,7 +170,7 @@ macro_rules! kinds {
            pub fn catalogue() -> Vec<FaultCatalogueEntry> {
                vec![$(FaultCatalogueEntry {
                    descriptor: &$Kind::DESCRIPTOR,
-                   clicks: $Kind::MENU_ACTIONS.iter().map(MenuItem::from_action).collect(),
+                   clicks: $Kind::MENU_ACTIONS.iter().map(PlaygroundMenuItem::from_action).collect(),
                }),*]
            }
         }

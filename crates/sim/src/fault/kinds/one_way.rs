@@ -54,11 +54,11 @@ impl FaultDefinition for OneWay {
         FaultEffect::Partition(resolver.one_way_links(resolver.resolve_all(&self.from), resolver.resolve_all(&self.to)))
     }
 
-    fn sample(sampler: &mut FaultSampler) -> Self {
+    fn sample(sampler: &mut FaultParameterSampler) -> Self {
         let (from, to) = match sampler.uniform_between(1, 3) {
             // The leader either cannot send or cannot receive.
-            1 => (vec![FaultSampler::leader_target()], sampler.shuffled_nodes()),
-            2 => (sampler.shuffled_nodes(), vec![FaultSampler::leader_target()]),
+            1 => (vec![FaultParameterSampler::leader_target()], sampler.shuffled_nodes()),
+            2 => (sampler.shuffled_nodes(), vec![FaultParameterSampler::leader_target()]),
             _ => sampler.bipartition(),
         };
         OneWay { from: sorted_targets(from), to: sorted_targets(to) }

@@ -40,7 +40,7 @@ impl FaultDefinition for Partition {
         FaultEffect::Partition(resolver.links_between_groups(&self.groups))
     }
 
-    fn sample(sampler: &mut FaultSampler) -> Self {
+    fn sample(sampler: &mut FaultParameterSampler) -> Self {
         Partition { groups: sampler.random_groups() }
     }
 

@@ -36,7 +36,7 @@ impl FaultDefinition for Pause {
         FaultEffect::Process(resolver.resolve(&self.target), ProcessState::Paused)
     }
 
-    fn sample(sampler: &mut FaultSampler) -> Self {
+    fn sample(sampler: &mut FaultParameterSampler) -> Self {
         Pause { target: sampler.random_node_or_role() }
     }
 

@@ -85,7 +85,7 @@ impl FaultDefinition for PowerLoss {
         FaultEffect::PowerLoss { set: resolver.resolve(&self.target), torn, at_operation, from_seek }
     }
 
-    fn sample(sampler: &mut FaultSampler) -> Self {
+    fn sample(sampler: &mut FaultParameterSampler) -> Self {
         let at_operation = if sampler.one_in(2) { Some(sampler.uniform_between(1, 60)) } else { None };
         let (target, torn) = (sampler.random_node_or_role(), sampler.one_in(2));
         // Torn writes do the most damage right after a seek, but seeks are rare, so three in four torn power losses

@@ -47,7 +47,7 @@ impl FaultDefinition for SlowDisk {
         )
     }
 
-    fn sample(sampler: &mut FaultSampler) -> Self {
+    fn sample(sampler: &mut FaultParameterSampler) -> Self {
         SlowDisk { target: sampler.random_node_or_role(), extra_ms: sampler.uniform_in(sampler.ranges.slow_disk_ms) }
     }
 

@@ -73,7 +73,10 @@ fn validate_kind(kind: &FaultKind, topology: &Topology) -> Result<(), String> {
 fn examples(descriptor: &FaultDescriptor, topology: &Topology) -> Vec<FaultKind> {
     (0..100)
         .map(|seed| {
-            FaultKind::sample(descriptor.name, &mut FaultSampler::new(topology, &NemesisRanges::default(), seed))
+            FaultKind::sample(
+                descriptor.name,
+                &mut FaultParameterSampler::new(topology, &NemesisRanges::default(), seed),
+            )
         })
         .collect()
 }
@@ -347,14 +350,18 @@ fn declared_family_and_impact_match_effect() {
 #[test]
 fn menu_items_create_valid_faults() {
     for entry in FaultKind::catalogue() {
-        for MenuItem { on, label: description, fault } in entry.clicks {
-            let placeholders: &[&str] = if on == "link" { &[MenuItem::A, MenuItem::B] } else { &[MenuItem::A] };
+        for PlaygroundMenuItem { on, label: description, fault } in entry.clicks {
+            let placeholders: &[&str] =
+                if on == "link" { &[PlaygroundMenuItem::A, PlaygroundMenuItem::B] } else { &[PlaygroundMenuItem::A] };
             assert_eq!(
                 target_names(&fault),
                 placeholders.iter().map(|placeholder| (*placeholder).to_owned()).collect(),
                 "{description}"
             );
-            let filled = serde_json::to_string(&fault).unwrap().replace(MenuItem::A, "n1").replace(MenuItem::B, "n2");
+            let filled = serde_json::to_string(&fault)
+                .unwrap()
+                .replace(PlaygroundMenuItem::A, "n1")
+                .replace(PlaygroundMenuItem::B, "n2");
             let fault: FaultKind = serde_json::from_str(&filled).unwrap();
             assert_eq!(validate_kind(&fault, &two_sites()), Ok(()), "{description}");
         }

@@ -83,7 +83,7 @@ impl DataDir {
                 full: state.full,
                 loses_syncs: state.loses_syncs,
                 corrupt_ppm: state.corrupt_ppm,
-                fails_at: active.disk_errors(self.host).collect(),
+                fails_at: active.single_operation_disk_errors(self.host).collect(),
                 power_loss_at: state.power_loss_at,
                 torn: state.torn,
             }
