@@ -1,5 +1,5 @@
-//! Crash consistency of the journal: synced data survives a power loss at any point of a write or compaction, and any
-//! further surviving data is a prefix of the writes.
+//! Crash consistency of the journal. Synced data must survive a power loss at any point of a write or compaction. Any
+//! unsynced data that survives must be a prefix of the later writes.
 
 use crate::disk_storage::simulate_single_node;
 use schism::host::Host;
@@ -11,7 +11,7 @@ use std::time::Duration;
 /// The counts that a node's processes recovered and synced.
 #[derive(Default)]
 struct Observations {
-    /// For each process, the recovered count and the last count synced before it started.
+    /// For each process, the count that it recovered and the last count that was synced before it started.
     recovered: Vec<(u64, u64)>,
     synced: u64,
 }
@@ -60,7 +60,7 @@ fn recovered_counts(faults: &str, size: usize, seed: u64) -> Vec<(u64, u64)> {
     let node = move |host: Host| -> ProcessFuture {
         let observations = shared.clone();
         Box::pin(async move {
-            // A power loss first shows as an error; the process crashes after this step.
+            // A power loss first appears as an I/O error. The process crashes after the current simulation step.
             let _ = run_counter(&host, size, &observations).await;
             std::future::pending().await
         })

@@ -115,7 +115,7 @@ fn corrupt_record_is_reported_and_torn_record_is_ignored() {
             .and_then(|database| disk_layout::load_node_state::<TypeConfig>(&database))
     };
     let error = load_with_flipped_bit(1024 + (end - 1024) / 2).unwrap_err().to_string();
-    assert!(error.contains("is corrupt") && error.contains("restore the node from another one"), "{error}");
+    assert!(error.contains("is corrupt") && error.contains("restore the node from a peer"), "{error}");
     let (disk, _) = load_with_flipped_bit(end).unwrap();
     assert_eq!(disk.vote, Some(openraft::Vote::new(7, 3)), "the last write should be treated as torn");
 }

@@ -31,8 +31,8 @@ for_ms = 1000
 groups = [["east"], ["west"]]
 "#;
 
-/// Returns, for each held message, the time at which it was held (ms) and the outcome of each copy: `None` if
-/// delivered, or the drop reason.
+/// Returns two values for each held message: the time in milliseconds at which it was held, and the outcome of each of
+/// its copies. An outcome is the drop reason, or `None` if the copy was delivered.
 fn held_message_outcomes(run: &CompletedRun) -> BTreeMap<MessageId, (u64, Vec<Option<DropReason>>)> {
     let mut outcomes_by_message = BTreeMap::new();
     for event in &run.trace.events {

@@ -26,8 +26,8 @@ enum InjectedBug {
     Panics,
     /// Exits the OS process that hosts the simulation.
     Exits,
-    /// Writes its process ID to the trace. Hash map order would not work as a source of nondeterminism, because
-    /// `interpose` seeds it.
+    /// Writes its process ID to the trace. Hash map iteration order cannot be used as the source of nondeterminism
+    /// here, because `interpose` makes it deterministic.
     LeaksPid,
     /// Spawns tasks directly on the tokio runtime, in an OS process shared with other runs.
     SpawnsOnRuntime,
@@ -236,7 +236,8 @@ fn failure_output(name: &str, variables: &[(&str, &str)]) -> Vec<String> {
     lines
 }
 
-/// Returns the environment variable assignment that starts the command on the line with `label`.
+/// Finds the line that starts with `label`, and returns the name and value of the environment variable that its command
+/// sets.
 fn env_assignment(lines: &[String], label: &str) -> (String, String) {
     let line = lines.iter().find_map(|line| line.strip_prefix(label)).unwrap_or_else(|| panic!("{lines:#?}"));
     assert!(line.contains("cargo test -p schism --test schism -- --include-ignored --exact harness::"), "{line}");

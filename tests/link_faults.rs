@@ -92,7 +92,7 @@ async fn send(host: Host, simulator: SimulatorKind) {
     std::mem::forget(stream);
 }
 
-/// Returns, for each kind, the outcomes of the messages sent while the fault was active.
+/// Returns, for each kind of message, the outcomes of the messages that were sent while the fault was active.
 fn delivery_outcomes(fault: &str, simulator: SimulatorKind) -> Vec<String> {
     let text = format!(
         r#"

@@ -1,5 +1,5 @@
 //! Property tests of safety and liveness across cluster layouts, every kind of network and process fault, and
-//! duplicated messages. `PROPTEST_CASES` and `PROPTEST_RNG_SEED` apply.
+//! duplicated messages. Set `PROPTEST_CASES` and `PROPTEST_RNG_SEED` to choose the number of cases and the seed.
 
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -94,8 +94,8 @@ proptest! {
     }
 }
 
-/// Returns `true` if a request of this kind was delivered to a node whose term was higher than the sender's at the time
-/// of sending.
+/// Returns `true` if a request of this kind reached a node whose term was higher than the term in which the request was
+/// sent.
 fn has_stale_delivery(run: &CompletedRun, kind: MessageKind) -> bool {
     let mut terms: BTreeMap<HostId, u64> = BTreeMap::new();
     let mut sent_in = BTreeMap::new();

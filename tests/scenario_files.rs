@@ -22,8 +22,8 @@ use schism::trace::digest::Digest;
 use schism::trace::{HostId, MessageKind};
 use std::collections::BTreeSet;
 
-/// Scenarios without an expectation for `dual-primary`. They concern features that it lacks (data on disk, cheaper
-/// leader reads) or compare other replication designs.
+/// The scenarios that have no expectation for `dual-primary`. They either compare other replication designs or test
+/// features that `dual-primary` lacks (data on disk, cheaper leader reads).
 const WITHOUT_DUAL_PRIMARY: [&str; 9] = [
     "stale-reads",
     "power-loss",
@@ -67,7 +67,8 @@ fn builtin_scenarios_have_descriptions_and_expectations() {
     }
 }
 
-/// Users copy and edit built-in scenarios, including those with expectations for systems that this binary lacks.
+/// Users copy and edit built-in scenarios. This must work even if a scenario has expectations for systems that are not
+/// part of this binary.
 #[test]
 fn builtin_scenarios_load_by_path() {
     for (name, _) in built_in_sources() {

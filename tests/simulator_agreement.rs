@@ -52,7 +52,8 @@ fn assert_simulators_agree(system: System) {
             scenario.name
         );
         println!("{line}");
-        // Single runs vary with the election winner, so only many seeds can show a systematic difference.
+        // The result of a single run depends on which node wins the election, so a systematic difference shows only
+        // over many seeds.
         if seeds.count() >= 10 && mean.abs() > 1.0 + 4.0 * error {
             errors.push(line);
         }

@@ -131,12 +131,13 @@ proptest! {
     }
 }
 
-/// The search that finds no violation in Raft finds a split-brain in dual-primary and shrinks it to its cause.
+/// The same search that finds no violation in Raft must find a split-brain in dual-primary, and must shrink the
+/// schedule to the fault that causes it.
 #[test]
 fn proptest_shrinks_a_dual_primary_split_brain_to_one_partition() {
     let (faults, seed) = minimal_split_brain((schedule(), any::<u64>().no_shrink()));
-    // proptest tries to delete faults only before it simplifies the remaining ones, and simplifying can make a fault
-    // redundant.
+    // proptest first tries to delete faults and then simplifies the remaining ones. Simplifying can make another fault
+    // redundant, so shrink a second time.
     let (faults, _) = minimal_split_brain((subsequence(faults.clone(), 1..=faults.len()), Just(seed)));
     assert!(matches!(faults[..], [Fault { kind: FaultKind::Partition(_), .. }]), "shrunk only to {faults:#?}");
 }

@@ -113,7 +113,7 @@ fn bytes_sent_during_partition_arrive_after_it() {
     let log = observe(partition, listener, counter);
     assert_eq!(joined_texts(&log).replace(' ', ""), "connected0123456789end");
     assert!(time_of(&log, "2") < 1200, "{log:?}");
-    // Number 3 is first sent at 1.52 s and retransmitted 200, 600, 1400 and 3000 ms later.
+    // The digit 3 is first sent at 1.52 s and retransmitted 200, 600, 1400 and 3000 ms later.
     let three = log.iter().find(|(_, text)| text.starts_with('3')).unwrap();
     assert!(
         (4_520..4_560).contains(&three.0),

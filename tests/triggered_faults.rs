@@ -1,4 +1,5 @@
-//! Tests of event-triggered faults: they start at their trigger event, and their recordings replay without triggers.
+//! Tests of event-triggered faults. Such a fault must start when its trigger event occurs, and a recording of the run
+//! must replay without the trigger.
 
 use schism::fault::kinds::{Clock, Crash, FaultKind, Isolate, Messages, PowerLoss};
 use schism::fault::schedule::{Fault, MessageChaos, Target};
@@ -131,7 +132,8 @@ fn docs_list_every_trigger_event() {
     assert_eq!(rows.take_while(|line| line.starts_with('|')).count(), TriggerEvent::ALL.len());
 }
 
-/// In a comparison, every system gets the faults at the times when they fired for the first system.
+/// In a comparison, the first system's run determines when each triggered fault starts. The other systems get the
+/// faults at the same times.
 #[test]
 fn compared_systems_get_same_faults() {
     let scenario = small_scenario(vec![triggered_fault(

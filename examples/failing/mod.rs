@@ -1,4 +1,5 @@
-//! Support for tests that must fail: they are ignored, and another test in the same binary runs them.
+//! Support for tests that are expected to fail. Such a test is marked `#[ignore]`, and another test in the same binary
+//! runs it and checks the failure.
 
 use std::process::Command;
 

@@ -64,7 +64,8 @@ struct OperationResult {
 }
 
 impl Client {
-    /// Creates a client that tries `nodes` in order, and finally reads every key through each of `final_read_nodes`.
+    /// Creates a client that tries `nodes` in order. At the end of the run, the client reads every key through each
+    /// node in `final_read_nodes`.
     pub(crate) fn new(
         id: u32,
         host: Host,
@@ -92,8 +93,8 @@ impl Client {
     /// Runs the script, the liveness probes, and the final reads.
     pub(crate) async fn run(mut self) {
         while let Some(scripted) = self.next_operation().await {
-            // Drop the remaining operations if the client is behind schedule when the faults end. Liveness concerns new
-            // operations, and a backlog would only delay them.
+            // If the client is behind schedule when the faults end, drop its remaining operations. The liveness check
+            // measures new operations, and a backlog would only delay them.
             if self.host.now_ns() >= self.shared.quiet_from_ns {
                 break;
             }

@@ -14,15 +14,15 @@ pub struct ClientLoadConfig {
     pub script: Vec<ScriptedOp>,
     /// The number of keys. The final reads cover `0..keys`.
     pub keys: u32,
-    /// Whether this is a ticket sale, in which clients receive each operation when it is due and each key is written
-    /// once.
+    /// Whether the workload is a ticket sale. In a ticket sale, each key is written once, and a client receives each
+    /// operation only when that operation is due.
     pub is_ticket_sale: bool,
     /// The timeout for a single attempt, in milliseconds.
     pub attempt_timeout_ms: u64,
     /// The timeout for an operation, including retries, in milliseconds.
     pub operation_timeout_ms: u64,
-    /// The maximum interval between reads of the probe co-located with the leader, in milliseconds. `None` disables the
-    /// probe.
+    /// The maximum interval between reads by the stale-read probe, which runs on the leader's host, in milliseconds.
+    /// `None` disables the probe.
     pub leader_read_interval_ms: Option<u64>,
     /// The time after the last fault within which all clients must be served and all replicas must converge, in
     /// milliseconds.

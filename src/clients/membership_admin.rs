@@ -13,7 +13,8 @@ use std::time::Duration;
 
 /// The interval between membership checks and between attempts.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// The request timeout. Adding a learner and changing the configuration twice takes up to three commits.
+/// The timeout for a membership request. A request may need three commits: one to add a learner and two to change the
+/// configuration.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// Runs the admin client on `host` until the run ends. Initially, all nodes are voters.

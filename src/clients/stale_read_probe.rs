@@ -1,9 +1,9 @@
-//! A client co-located with a node that probes for stale reads while the node is the leader.
+//! A client that probes for stale reads. It runs on the same host as a node, and reads while that node is the leader.
 //!
-//! Errors that a leader makes at the start of its term, or after it has been deposed, are visible only to a client that
-//! reads at that time. Regular clients may be partitioned from the leader or use another node. The probe reads as soon
-//! as the node becomes leader, and then backs off exponentially. Its reads are not part of the history. Instead,
-//! `crates/check/src/raft/read_index.rs` detects stale reads from the trace.
+//! A leader may serve stale reads at the start of its term or after it has been deposed, but only a client that reads
+//! at that time can observe them. Regular clients may be partitioned from the leader or use another node. The probe
+//! reads as soon as its node becomes leader, and then backs off exponentially. Its reads are not part of the history.
+//! Instead, `crates/check/src/raft/read_index.rs` detects stale reads from the trace.
 
 use crate::host::Host;
 use crate::kv::{Command, Key, Op, RequestId};
@@ -17,7 +17,8 @@ const MIN_INTERVAL: Duration = Duration::from_millis(10);
 /// The first session ID for probes. It is larger than those of all other clients.
 const FIRST_SESSION: u64 = 1 << 32;
 
-/// Reads each key in turn from the node on `host` until `until_ns`. The interval doubles up to `max_interval`.
+/// Reads each key in turn from the node on `host` until `until_ns`. The interval between reads doubles each time, up to
+/// `max_interval`.
 pub(crate) async fn run(host: Host, keys: u32, max_interval: Duration, until_ns: u64) {
     let recorder = host.sim_state().recorder();
     // Use a new session after each restart.

@@ -1,7 +1,8 @@
 //! The ticket sale workload, in which each client receives an operation only when it is due.
 //!
-//! Purchases come from the script or from [`InteractiveCustomers`]. In both cases, a client receives the operation
-//! before any host runs at that instant, so replaying the recorded script reproduces an interactive run exactly.
+//! Purchases come from the script or from [`InteractiveCustomers`]. In both cases, an operation is handed to its client
+//! before any host runs at the instant when the operation is due. Replaying the recorded script therefore reproduces an
+//! interactive run exactly.
 
 use crate::history::Operation;
 use crate::host::sim_state::SimState;
@@ -17,9 +18,9 @@ use tokio::sync::mpsc;
 pub trait InteractiveCustomers {
     /// Returns the purchases requested since the last call, as (client, key) pairs.
     ///
-    /// Called every simulated millisecond. Simulated time does not advance during the call, so an implementation can
-    /// block to keep pace with real time. An implementation that injects faults must end them no later than the last
-    /// call, at the end of the workload.
+    /// Called every simulated millisecond until the workload ends. Simulated time does not advance during the call, so
+    /// an implementation can block to keep pace with real time. If an implementation injects faults, it must end them
+    /// during or before the last call.
     fn poll_purchases(&self, now: Duration, sim_state: &SimState) -> Vec<(u32, Key)>;
 
     /// Called when a purchase completes or times out.
@@ -64,8 +65,8 @@ impl SaleDispatcher {
 
     /// Dispatches the purchases that are due, and returns the next time at which one may be due.
     pub(crate) fn dispatch_due(&self, now: Duration, quiet_from_ns: u64, sim_state: &SimState) -> Option<Duration> {
-        // This method is called again for the same instant if a process crashes. Poll only on the first call, because
-        // that is when a replay dispatches all purchases of the instant.
+        // If a process crashes, this method is called again for the same instant. Poll the customers only on the first
+        // call, because a replay dispatches all of an instant's purchases on that call.
         let is_first = self.last_poll.replace(Some(now)) != Some(now);
         let customers = self.customers.as_ref().filter(|_| is_first);
         let purchases = customers.map(|customers| customers.poll_purchases(now, sim_state)).unwrap_or_default();

@@ -82,8 +82,8 @@ pub(super) fn format_retries(history: &History, attempts: &AttemptLog, implicate
 const MAX_ROWS: usize = 6;
 const MAX_CELL_WIDTH: usize = 36;
 
-/// Formats a table of the `implicated` operations, marked with `>`, and the most recent other operations on the same
-/// key that started by `until_ns`.
+/// Formats a table of the `implicated` operations, which are marked with `>`. For context, the table also lists the
+/// most recent other operations on the same key that had started by `until_ns`.
 pub(super) fn format_table(history: &History, attempts: &AttemptLog, implicated: &[u32], until_ns: u64) -> Vec<String> {
     let attempts = lock(attempts);
     let Some(key) = implicated.iter().find_map(|id| attempts.get(id)).map(|log| log.key) else { return Vec::new() };

@@ -36,7 +36,7 @@ pub(super) fn print_note(test: &TestSettings, text: &str) {
 fn format_failure(test: &TestSettings, failure: &TestFailure) -> Vec<String> {
     let name = test.libtest_name();
     match failure {
-        // Do not wrap a multi-line error, which has a marker under a source line.
+        // Do not wrap a multi-line error. It contains a marker that must stay aligned with the source line above it.
         TestFailure::Harness(reason) if reason.contains('\n') => {
             format!("{name} could not be run:\n{reason}").lines().map(str::to_owned).collect()
         }
@@ -55,7 +55,7 @@ fn format_failure(test: &TestSettings, failure: &TestFailure) -> Vec<String> {
         }
         TestFailure::Inconclusive(InconclusiveSeeds { seed, reason, seeds, tolerated: None, .. }) => {
             let mut lines = vec![format!(
-                "{name} is inconclusive: no failures, but a requirement was not met in any of {seeds} seeds"
+                "{name} is inconclusive: no failures, but all {seeds} seeds failed to meet a requirement"
             )];
             lines.extend(wrap_lines(
                 &format!("in every seed, for example seed {seed}: {reason}"),

@@ -30,15 +30,15 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-/// The environment variable that gives a child process the path of its [`ChildRequest`]. Files are used because libtest
-/// and the service own the standard streams.
+/// The environment variable that gives a child process the path of its [`ChildRequest`]. Parent and child communicate
+/// through files, because libtest and the service use the standard streams.
 const CHILD_VAR: &str = "SCHISM_CHILD";
 /// The file extension of the reply to a request.
 const REPLY_EXTENSION: &str = "reply";
 /// The interval at which the watchdog polls a run.
 const WATCHDOG_INTERVAL: Duration = Duration::from_millis(100);
-/// The number of consecutive polls at the same simulator step after which a run is considered hung. A step normally
-/// takes less than a millisecond.
+/// The number of consecutive watchdog polls without simulator progress after which a run is considered hung. A
+/// simulator step normally takes less than a millisecond.
 const MAX_STALLED_POLLS: u32 = 600;
 /// The check name under which a hang is reported.
 pub(super) const HANG_CHECK: &str = "hang";
@@ -54,7 +54,8 @@ pub(super) struct RunResult {
     pub reasons: Vec<InconclusiveReason>,
     /// The hit count of each coverage point.
     pub coverage: BTreeMap<CoveragePoint, u64>,
-    /// Table rows for the operations involved in the first failure and others on the same key.
+    /// Table rows that describe the operations involved in the first failure, along with other operations on the same
+    /// key.
     pub table: Vec<String>,
     /// One line for each operation involved in the first failure that was retried.
     pub attempts: Vec<String>,
@@ -194,7 +195,8 @@ impl IsolatedRunner {
         capture: CaptureOptions,
         data_dirs: Option<PathBuf>,
     ) -> Result<RunResult, String> {
-        // Skip the HTML report for shrink candidates. A file named by the user is never a shrink candidate.
+        // Do not write an HTML report for the runs that the shrinker tries. An explicit scenario is such a run unless
+        // the user asked to replay a file.
         let writes_html = std::env::var(HTML_VAR).is_ok_and(|value| value != "0")
             && (explicit.is_none() || std::env::var_os(REPLAY_VAR).is_some());
         let (runner, (sender, receiver)) = (Arc::clone(self), std::sync::mpsc::channel());
@@ -255,7 +257,8 @@ impl IsolatedRunner {
     /// Executes a run in a new process, which has its own hang watchdog.
     fn run_in_child(&self, request: &ChildRequest) -> Result<RunResult, String> {
         static COUNT: AtomicU32 = AtomicU32::new(0);
-        // Use a fixed-length name, because a program's initial addresses depend on the size of its environment.
+        // Use a fixed-length name. The path is passed in the environment, and the size of the environment affects the
+        // child's initial memory addresses.
         let name = format!("{:010}-{:010}.json", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed));
         let path = self.output_dir.join("children").join(name);
         let json = serde_json::to_vec(request).map_err(|error| error.to_string())?;
@@ -297,8 +300,8 @@ impl IsolatedRunner {
 
 /// Waits for a run to complete. Returns `None` if its nodes hang.
 ///
-/// The watchdog counts polls at the same step instead of measuring elapsed time, so a slow or suspended machine or a
-/// long check is not mistaken for a hang.
+/// The watchdog does not measure elapsed time. Instead, it counts consecutive polls during which the simulator made no
+/// progress. This avoids mistaking a slow machine, a suspended machine or a long check for a hang.
 fn wait_with_watchdog<T>(receiver: &Receiver<T>, progress: &StepCounter, interval: Duration) -> Option<T> {
     let (mut last, mut stalled_polls) = (None, 0);
     while stalled_polls < MAX_STALLED_POLLS {

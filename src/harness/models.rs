@@ -1,4 +1,4 @@
-//! Built-in models, and the mapping from scripted operations to their operations.
+//! Built-in models, and the mapping from scripted key-value operations to the operations of each model.
 //!
 //! Each model is a single object that ignores the scripted key. Use [`PerKey`] for one object per key. Scripted puts
 //! and compare-and-sets become writes with unique values, and gets become reads. Operations and responses are
@@ -60,7 +60,8 @@ impl WorkloadModel for Queue {
     }
 }
 
-/// A client reads from the record that it has just appended, or otherwise from the start of the log.
+/// If a client's last operation was an append, its next read starts at the appended record. Otherwise, the read starts
+/// at the beginning of the log.
 impl WorkloadModel for Log {
     fn map_operation(&self, op: &Op) -> LogOp {
         self.map_operation_after(op, None)

@@ -38,8 +38,8 @@ fn target_flag(test: &TestSettings) -> String {
     }
 }
 
-/// Returns the flag for the test's required non-default features, with a leading space (` --features simulation`), or
-/// an empty string.
+/// Returns the `--features` flag that enables the non-default features that the test requires, or an empty string if
+/// there are none. The flag has a leading space, as in ` --features simulation`.
 fn features_flag(test: &TestSettings) -> String {
     let manifest =
         std::fs::read_to_string(Path::new(test.location.manifest_dir).join("Cargo.toml")).unwrap_or_default();

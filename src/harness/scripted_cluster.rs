@@ -18,7 +18,7 @@ use std::time::Duration;
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A handle to the running service in a scripted test:
-/// `#[schism::test(nodes = 3)] async fn host_name(cluster: Cluster<Log>)`.
+/// `#[schism::test(nodes = 3)] async fn name(cluster: Cluster<Log>)`.
 ///
 /// Nodes are named `n1`, `n2`, and so on. Methods that take host names also accept sites: `"east"`, `"east.nodes"` or
 /// `"east.clients"`. With `nodes = 3`, there is one site, `lan`. An unknown name fails the test.

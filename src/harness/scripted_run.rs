@@ -161,8 +161,8 @@ fn reconstruct_scenario(
     scenario
 }
 
-/// Removes the inconclusive reasons that concern coverage, because coverage is the responsibility of a scripted test's
-/// author. Keeps the reasons that report an ineffective fault or an unfinished check.
+/// Removes the reasons for an inconclusive verdict that concern coverage, because the author of a scripted test decides
+/// what it covers. Keeps the reasons that report an ineffective fault or an unfinished check.
 fn drop_coverage_reasons(mut run: CompletedRun) -> CompletedRun {
     let started_kinds = run.outcome.fault_kinds.clone();
     run.reasons.retain(|reason| match reason.requirement {

@@ -112,7 +112,8 @@ impl<S: Service> ScriptState<S> {
         self.last_activity.set(Some((location, (now + duration + IDLE_TIMEOUT).as_nanos() as u64)));
     }
 
-    /// Returns `true` if the test function has finished. Fails the test first if the idle deadline has passed.
+    /// Returns `true` if the test has ended. If the idle deadline has passed, this method also marks the test as
+    /// failed.
     pub(crate) fn has_ended(&self, now_ns: u64) -> bool {
         let until_ns = self.last_activity.get().map_or(IDLE_TIMEOUT.as_nanos() as u64, |(_, until_ns)| until_ns);
         if now_ns > until_ns && self.result.borrow().is_none() {
@@ -181,7 +182,8 @@ impl<S: Service> ScriptState<S> {
         }
     }
 
-    /// Returns the process of a client host, which spawns the tasks sent to it until the run ends.
+    /// Returns the future that runs on a client host. Until the run ends, this future spawns each task that is sent to
+    /// the host.
     pub(crate) fn client_host_process(&self, host: &Host) -> ProcessFuture {
         let site = &self.sites[&host.id()];
         let mut tasks = site.task_receiver.take().expect("a client host should start only once");

@@ -68,8 +68,8 @@ impl<S: Service> ServiceCluster<S> {
         lock(&self.calls).entry(attempt.operation).or_insert_with(new_record).op.clone()
     }
 
-    /// Registers an operation of a scripted test. Returns an equivalent key-value operation, which has the same key and
-    /// is a read if `op` is.
+    /// Registers an operation of a scripted test, and returns a key-value operation that represents it in the history.
+    /// The result has the same key as `op`, and is a get if `op` is a read.
     pub(crate) fn register_operation(&self, operation: u32, op: <S::Model as Model>::Op) -> kv::Op {
         let key = Key(self.model.key(&op) as u32);
         let scripted = match (&op as &dyn Any).downcast_ref() {
@@ -142,8 +142,8 @@ impl<S: Service> Cluster for ServiceCluster<S> {
         true
     }
 
-    /// Assumes no disks, because whether the service uses them is unknown. Disk faults still affect a service that
-    /// does.
+    /// Reports that the service has no disks, because the harness cannot tell whether it uses them. If the service does
+    /// use disks, disk faults still affect it.
     fn capabilities(&self) -> SystemCapabilities {
         SystemCapabilities { disks: false, members: false, leader: true }
     }

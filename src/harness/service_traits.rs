@@ -47,7 +47,7 @@ pub trait Service: 'static {
     }
 }
 
-/// A sequential model, together with a mapping from scripted operations to its operations.
+/// A sequential model, together with a mapping from scripted key-value operations to the model's operations.
 ///
 /// See [`models`](super::models) for built-in implementations.
 pub trait WorkloadModel: Model<Op: Clone + Debug, Ret: Clone + Debug + Serialize> + 'static {
@@ -67,8 +67,10 @@ pub trait WorkloadModel: Model<Op: Clone + Debug, Ret: Clone + Debug + Serialize
         self.map_operation(op)
     }
 
-    /// Converts a response to its key-value equivalent, if there is one. A scripted CAS expects the last value that its
-    /// client observed.
+    /// Converts a response to its key-value equivalent. The default implementation returns `Response::Done`.
+    ///
+    /// Clients use the result to track the last value that they observed, which becomes the expected value of their
+    /// next scripted CAS.
     fn to_kv_response(&self, _ret: &Self::Ret) -> Response {
         Response::Done
     }
@@ -93,7 +95,8 @@ pub struct CallRequest<'a, Op> {
 
 /// The result of one attempt at an operation.
 ///
-/// Return `Refused` only if the operation definitely had no effect. Client libraries often confuse this with `Unknown`.
+/// Return `Refused` only if the operation definitely had no effect. Client libraries often report a definite failure
+/// when the outcome is in fact unknown.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum CallResult<Ret> {
     /// The operation took effect and returned this value (Jepsen's `ok`).

@@ -21,8 +21,8 @@ use std::sync::Arc;
 const REGRESSIONS_DIR: &str = "sims/regressions";
 /// The minimum default shrink budget, in simulated milliseconds.
 const MIN_SHRINK_BUDGET_MS: u64 = 2_000_000;
-/// The minimum default shrink budget as a multiple of the failing run's duration, because longer runs cost more to
-/// shrink.
+/// The minimum default shrink budget, as a multiple of the failing run's duration. The budget scales with the duration
+/// because longer runs cost more to shrink.
 const MIN_SHRINK_BUDGET_RUNS: u64 = 250;
 
 /// Executes all runs of one test.
@@ -175,7 +175,7 @@ impl TestDriver {
             Some(text) => Scenario::parse("the recorded run", text).expect("a recorded run should be parseable"),
             None => self.runner.scenario.to_explicit(&self.settings().qualified_name(), seed),
         };
-        // Do not shrink a hang: each run would take a minute, and shrinking needs hundreds.
+        // Do not shrink a run that hangs. Detecting a hang takes a minute, and shrinking needs hundreds of runs.
         let budget = if result.failed[0].check == HANG_CHECK {
             0
         } else {
@@ -209,8 +209,10 @@ impl TestDriver {
         FailingRun { origin, result, minimized, saved }
     }
 
-    /// Minimizes a run, or reuses the run in `file` if that still fails and `SCHISM_SHRINK` is unset. The returned flag
-    /// is `true` if the file was reused.
+    /// Minimizes a failing run.
+    ///
+    /// If `file` holds an earlier minimized run that still fails, and `SCHISM_SHRINK` is unset, that run is reused
+    /// instead. The returned flag is `true` in this case.
     fn minimize(
         &self,
         recorded: &Scenario,
@@ -244,7 +246,8 @@ impl TestDriver {
     }
 }
 
-/// Returns the shrink budget for a run of `run_ms`, in simulated milliseconds. A budget of 0 disables shrinking.
+/// Returns the shrink budget, in simulated milliseconds, for a run that lasted `run_ms`. A budget of 0 disables
+/// shrinking.
 fn shrink_budget_ms(run_ms: u64) -> Result<u64, String> {
     let default_ms = MIN_SHRINK_BUDGET_MS.max(run_ms.saturating_mul(MIN_SHRINK_BUDGET_RUNS));
     let Ok(text) = std::env::var(SHRINK_VAR) else { return Ok(default_ms) };

@@ -22,7 +22,8 @@ use std::marker::PhantomData;
 use std::path::{Path, PathBuf};
 
 const MAGIC: &[u8] = b"schism-trace 3\n";
-/// The maximum number of events in a trace file, allowing for those recorded after the last step.
+/// The maximum number of events in a trace file. This exceeds `MAX_EVENTS` because more events may be recorded after
+/// the last simulator step.
 const MAX_RECORDED_EVENTS: usize = MAX_EVENTS + MAX_EVENTS / 4;
 /// The maximum number of hosts in a trace file.
 const MAX_HOSTS: usize = 1_000;
@@ -113,7 +114,7 @@ pub fn save_trace(trace: &Trace, build: &str, path: &Path) -> io::Result<()> {
 /// # Errors
 /// Returns an error if the file cannot be read or is not a valid trace in the current format.
 pub fn load_trace(path: &Path) -> io::Result<RecordedTrace> {
-    let message = "not a trace file of this version of schism, or too large";
+    let message = "the file is too large or is not a trace file from this version of schism";
     let invalid = |message| io::Error::new(io::ErrorKind::InvalidData, message);
     if !std::fs::metadata(path)?.is_file() {
         return Err(invalid("not a regular file"));

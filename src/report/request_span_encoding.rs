@@ -10,8 +10,12 @@ use std::collections::BTreeMap;
 pub struct RequestSpanTable {
     /// The distinct span categories and labels.
     span_kinds: Vec<(SpanKind, String)>,
-    /// One row per request: the start time; the end time or -1; 1 if served, 0 if not, or -1 if unknown; and then the
-    /// label index and duration of each span.
+    /// One row per request, with these columns:
+    ///
+    /// 1. The start time.
+    /// 2. The end time, or -1 if there is none.
+    /// 3. Whether the request was served: 1 for yes, 0 for no, or -1 if unknown.
+    /// 4. Two further columns for each span: its index in `span_kinds`, and its duration.
     rows: Vec<Vec<i64>>,
 }
 

@@ -10,7 +10,8 @@ use std::collections::BTreeMap;
 /// The number of certificates per check that reports show by default.
 pub const MAX_CERTIFICATES_SHOWN: usize = 3;
 
-/// Formats up to `max_per_check` certificates for each of up to `max_checks` checks, noting how many were omitted.
+/// Formats the certificates of up to `max_checks` checks, with up to `max_per_check` certificates for each check. The
+/// output states how many were omitted.
 ///
 /// The most specific check comes first. For example, split-brain precedes the linearizability violation that it
 /// implies.

@@ -76,7 +76,7 @@ pub enum CompletionStatus {
     Info,
 }
 
-/// The host to which a role target, such as "the leader", resolved when its fault started.
+/// The host that a role target, such as "the leader", referred to when a fault started.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ResolvedRoleTarget {
     /// The fault's index in the schedule.
@@ -232,8 +232,8 @@ impl ObservedResult {
     }
 }
 
-/// Returns the known limitations that `scenario` declares for `system`, falling back to the system whose expectations
-/// it inherits.
+/// Returns the known limitations that `scenario` declares for `system`. If the scenario has no expectations for
+/// `system`, this function uses those of the system that `system` inherits from.
 pub fn find_tolerance<'a>(scenario: &'a Scenario, system: &str) -> Option<&'a SweepTolerance> {
     let inherited = || scenario.expect.get(system.parse::<System>().ok()?.expectations_from());
     scenario.expect.get(system).or_else(inherited)?.tolerate.as_ref()
@@ -319,13 +319,13 @@ fn describe_missed_bound(bound: &AvailabilityBound, outcome: &RunOutcome) -> Opt
     let measured = format!("{in_time} of {offered} offered ({:.1} %)", fraction * 100.0);
     match (bound.at_least, bound.at_most) {
         (Some(min), _) if fraction < min => Some(format!(
-            "{system} was expected to serve at least {:.1} % at {site} in time during the faults, but served \
-             {measured}",
+            "{system} was expected to serve at least {:.1} % of the operations at {site} in time while faults \
+             were active, but served {measured}",
             min * 100.0
         )),
         (_, Some(max)) if fraction > max => Some(format!(
-            "{system} was expected to serve at most {:.1} % at {site} in time during the faults, but served \
-             {measured}",
+            "{system} was expected to serve at most {:.1} % of the operations at {site} in time while faults \
+             were active, but served {measured}",
             max * 100.0
         )),
         _ => None,

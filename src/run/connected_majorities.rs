@@ -1,10 +1,10 @@
-//! Finds the majorities that stayed connected despite faults, how long each lasted, and the clients that could reach
-//! it.
+//! Finds the majorities that stayed connected despite faults. For each majority, this module also determines how long
+//! it lasted and which clients could reach it.
 //!
-//! Connectivity is derived from the active faults. The trace supplies only the leaders, because clients that cannot
-//! reach the leader cannot be served. In a connected majority, all nodes are running with healthy disks and clocks, and
-//! every pair communicates in both directions with normal latency and loss. Effects too small to trigger a timeout,
-//! such as slight latency or realistic clock drift, are ignored.
+//! Connectivity is derived from the active faults. The trace is used only to identify leaders, because clients that
+//! cannot reach the leader cannot be served. In a connected majority, all nodes are running with healthy disks and
+//! clocks, and every pair communicates in both directions with normal latency and loss. Effects too small to trigger a
+//! timeout, such as slight latency or realistic clock drift, are ignored.
 
 use super::fault_spans::fault_spans;
 use crate::check::leader_tenures::tenures;
@@ -19,7 +19,7 @@ use crate::trace::{HostId, HostSet, MessageKind, Trace};
 use std::collections::BTreeMap;
 
 /// The maximum number of node sets examined per search. A seven-node cluster needs only a few. A cluster with dozens of
-/// nodes and random partitions may exceed the limit, in which case it is not checked.
+/// nodes and random partitions may exceed the limit, in which case the search finds no majority.
 const MAX_SETS_EXAMINED: u32 = 1_000;
 
 /// A delay is negligible if it is less than the shortest timeout divided by this value.
@@ -40,10 +40,10 @@ struct Connectivity {
     voters: Vec<HostSet>,
 }
 
-/// Returns the majorities that stayed connected for longer than `min_ns`, between the start of the first fault and the
-/// end of the last fault or of the workload.
+/// Returns the majorities that stayed connected for longer than `min_ns`. The search covers the period from the start
+/// of the first fault to the end of the last fault or of the workload.
 ///
-/// If several majorities are connected at the same time, one is returned. Delays of up to `slack_ns` are ignored.
+/// If several majorities are connected at the same time, only one is returned. Delays of up to `slack_ns` are ignored.
 pub(crate) fn find_connected_majorities(
     spec: &SimulationSpec,
     trace: &Trace,
@@ -69,7 +69,7 @@ pub(crate) fn find_connected_majorities(
         if let Some((nodes, clients)) = connected.filter(|_| until_ns > start.from_ns + min_ns) {
             majorities.push(ConnectedMajority { nodes, clients, from_ns: start.from_ns, until_ns });
         }
-        // The next majority survives the change that ended this one, and may have started earlier.
+        // The next majority may already have been connected before this one ended, so search backwards for its start.
         first = end;
         let Some(mut common) = intervals.get(end).cloned() else { break };
         while common.find_majority().is_some() {
@@ -118,7 +118,7 @@ fn connectivity_intervals(spec: &SimulationSpec, trace: &Trace, slack_ns: u64) -
     intervals
 }
 
-/// Describes the node that was leader throughout `from_ns..until_ns` while it had a disk fault, if there is one.
+/// Returns a description of the node, if any, that had a disk fault and was leader throughout `from_ns..until_ns`.
 pub(crate) fn describe_faulty_leader(
     spec: &SimulationSpec,
     trace: &Trace,
@@ -146,7 +146,7 @@ pub(crate) fn describe_faulty_leader(
 struct SlowWrites {
     /// The extra latency of a write started now, by node.
     extra_ns: BTreeMap<HostId, u64>,
-    /// The completion time of the last write that started while the disk was slower, by node.
+    /// For each node, the time by which all writes that started before its disk became faster will have completed.
     end_ns: BTreeMap<HostId, u64>,
 }
 
@@ -168,7 +168,7 @@ impl SlowWrites {
         self.end_ns.values().copied().filter(|end_ns| *end_ns > after_ns).min()
     }
 
-    /// Returns `true` if `node` may still be waiting for a slow write for longer than `slack_ns`.
+    /// Returns `true` if a slow write on `node` may complete more than `slack_ns` after `now_ns`.
     fn is_delayed(&self, node: HostId, now_ns: u64, slack_ns: u64) -> bool {
         self.end_ns.get(&node).is_some_and(|end_ns| *end_ns > now_ns + slack_ns)
     }
@@ -195,8 +195,8 @@ fn is_negligibly_worse(chaos: MessageChaos, baseline: MessageChaos, slack_ns: u6
 }
 
 impl Connectivity {
-    /// Computes the connectivity under the `active` faults. `leaders_in_interval` holds the nodes that were leader
-    /// before the next change.
+    /// Computes the connectivity under the `active` faults. `leaders_in_interval` holds the nodes that were leader at
+    /// some point between `from_ns` and the next change to the faults.
     fn new(
         active: &ActiveFaults,
         from_ns: u64,
@@ -232,8 +232,8 @@ impl Connectivity {
         for node in healthy.iter() {
             links[node.index()] = reachable_hosts(node, healthy, is_normal);
         }
-        // Any node that reaches a majority can remain leader, so the system is not required to serve clients that
-        // cannot reach such a leader.
+        // A leader that can reach a majority may legitimately remain leader. The system is therefore not required to
+        // serve clients that cannot reach such a leader.
         let reaches_majority = |node: &HostId| is_majority(reachable_hosts(*node, alive, is_open), voters);
         let leaders: HostSet = leaders_in_interval.intersection(alive).iter().filter(reaches_majority).collect();
         let clients = topology.all_clients().iter().map(|client| {
@@ -252,7 +252,8 @@ impl Connectivity {
         Connectivity { from_ns: later.from_ns, links, clients, voters: later.voters.clone() }
     }
 
-    /// Returns a fully connected majority that some client host reaches, and all client hosts that reach it.
+    /// Returns a fully connected majority that at least one client host can reach, together with all client hosts that
+    /// can reach it.
     fn find_majority(&self) -> Option<(HostSet, HostSet)> {
         let healthy =
             (0u16..).map(HostId).zip(&self.links).filter(|(_, links)| !links.is_empty()).map(|(node, _)| node);
@@ -266,8 +267,10 @@ impl Connectivity {
         Some((nodes, clients.map(|(client, _)| *client).collect()))
     }
 
-    /// Searches `nodes` for a fully connected majority. If some nodes are disconnected, tries removing the least
-    /// connected node, and then the nodes that it cannot reach.
+    /// Searches `nodes` for a fully connected majority.
+    ///
+    /// If `nodes` is not fully connected, the search first recurses without the least connected node. If that fails, it
+    /// keeps that node and recurses without the nodes that it cannot reach.
     fn find_majority_in(&self, nodes: HostSet, sets_left: &mut u32) -> Option<HostSet> {
         *sets_left = sets_left.checked_sub(1)?;
         if !is_majority(nodes, &self.voters) {
@@ -290,8 +293,8 @@ mod tests {
     use crate::scenario::Scenario;
     use crate::trace::{Event, EventKind, KeyScope, Role};
 
-    /// Returns the interval, nodes and number of client hosts of each connected majority, for sites of three and two
-    /// nodes.
+    /// Returns the interval, the nodes and the number of client hosts of each connected majority. The cluster has one
+    /// site with three nodes and one with two.
     fn majorities(faults: &str, min_ms: u64) -> Vec<(u64, u64, String, usize)> {
         majorities_with_leader(None, faults, min_ms)
     }

@@ -1,13 +1,14 @@
 //! Determinism checks: repeats a run under conditions that must not affect it.
 //!
-//! A run that depends on hash map order, the system clock, a process-wide counter or its thread differs under at least
-//! one of these conditions. Repeating the run in a new process is left to the executable.
+//! If a run depends on hash map order, the system clock, a process-wide counter or the thread that it runs on, at least
+//! one of these conditions changes its result. This module does not repeat the run in a new process; the executable
+//! does that.
 
 /// The number of other seeds to run in between, to advance process-wide counters.
 const OTHER_SEEDS: u64 = 2;
 
-/// Repeats a run immediately, after other seeds, and on another thread. Returns each result with a label, for the
-/// caller to compare with the original run.
+/// Repeats a run three times: immediately, after running other seeds, and on another thread. Returns each result with a
+/// label, so that the caller can compare it with the original run.
 ///
 /// # Errors
 /// Returns the first error from `run`.

@@ -6,14 +6,14 @@ use crate::scenario::CoveragePoint;
 use crate::trace::{Event, EventKind, HostId, MessageId, Role};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The time after a node's last acknowledged write from which another node's acknowledgement marks it as deposed. In a
-/// system where every node acknowledges writes, no node is idle for that long.
+/// A node counts as deposed if another node acknowledges a write at least this long after the node's own last
+/// acknowledged write. In a system where every node acknowledges writes, no node is idle for this long.
 const DEPOSED_AFTER_NS: u64 = 250_000_000;
 
 /// Tracks the client-visible state of the nodes while a trace is scanned.
 pub(crate) struct ClientCoverage {
     nodes: usize,
-    /// The time and node of each acknowledged write not yet scanned, in reverse order.
+    /// The time and node of each acknowledged write that has not been processed yet, latest first.
     writes: Vec<(u64, HostId)>,
     /// The time and node of the last acknowledged write, or of the last leadership claim if the system reports roles.
     last_leader: Option<(u64, HostId)>,
@@ -50,12 +50,14 @@ impl ClientCoverage {
         }
     }
 
-    /// Returns the current leader, as reported by the nodes or inferred from acknowledgements, unless it has crashed.
+    /// Returns the current leader, or `None` if it is unknown or has crashed. The leader is taken from the roles that
+    /// nodes report, or else inferred from acknowledgements.
     pub(crate) fn leader(&self) -> Option<HostId> {
         self.last_leader.map(|(_, node)| node)
     }
 
-    /// Returns the hit counts. Call this after the last event, when it is known which responses were never read.
+    /// Returns the hit counts. Call this only after the last event, because until then it is not known which responses
+    /// were never read.
     pub(crate) fn into_counts(mut self) -> BTreeMap<CoveragePoint, u64> {
         // A response in several segments counts once.
         let unread: BTreeSet<(u64, HostId, HostId)> = self.in_flight.values().copied().collect();

@@ -57,10 +57,12 @@ fn count_delivery(delivery_counts: &mut [Vec<u8>], message: MessageId) -> u8 {
 
 /// Computes availability for each site and period.
 ///
-/// The periods are the whole run, the time during which faults are active, and the latter without its first three
-/// maximum election timeouts. An operation is *offered* in the period for which it was scheduled, even if its client
-/// was too busy to send it. Its deadline is the scheduled time plus the operation timeout. The offered operations and
-/// their deadlines are therefore the same for every system, and blocking counts the same as refusing.
+/// There are three periods: the whole run, the fault period, and the settled period. The settled period starts three
+/// maximum election timeouts into the fault period.
+///
+/// An operation is *offered* in the period for which it was scheduled, even if its client was too busy to send it. Its
+/// deadline is the scheduled time plus the operation timeout. The offered operations and their deadlines are therefore
+/// the same for every system. A system that blocks a request scores the same as one that refuses it.
 pub(crate) fn availability(scenario: &Scenario, plan: &RunPlan, history: &History) -> Vec<SiteAvailability> {
     let (end_ns, timeline) = (plan.spec.duration_ms * 1_000_000, plan.spec.timeline());
     let mut periods = vec![("run", 0, None)];

@@ -102,8 +102,8 @@ pub fn run_while(
     run_system(scenario, system, seed, options, should_continue, None)
 }
 
-/// Like [`run`], for a ticket sale with interactive customers. The result records the purchases and faults that they
-/// caused.
+/// Like [`run`], but runs a ticket sale with interactive customers. The result records the purchases that the customers
+/// made and the faults that they injected.
 ///
 /// # Errors
 /// Returns an error if [`run`] would.
@@ -134,7 +134,7 @@ fn run_system(
     run_plan(scenario, plan, &target, options, should_continue, customers)
 }
 
-/// Instantiates `system_registry` as [`run`] would for `scenario` and `seed`. Use the result for one call to [`run_target`].
+/// Instantiates `system` as [`run`] would for `scenario` and `seed`. Use the result for one call to [`run_target`].
 pub fn create_target(scenario: &Scenario, system: System, seed: u64) -> RunTarget {
     let scenario = &scenario.sample_for_seed(seed);
     system.instantiate(scenario, &build_deployment(scenario, &build_plan(scenario, seed)))

@@ -1,8 +1,8 @@
 //! Reconstructs the timeline of each operation from the history and the trace.
 //!
-//! The response that completed an operation identifies its request, which gives the send and arrival times of both. The
-//! node's events give the times at which the command was appended and applied. Time before that request is attributed
-//! to failed attempts.
+//! The response that completed an operation identifies the request that it answers. The trace gives the send and
+//! arrival times of both messages, and the times at which the node appended and applied the command. Any time before
+//! that request was sent is attributed to failed attempts.
 
 use super::CompletedRun;
 use super::request_spans::{RequestSpan, RequestTimeline, SpanKind};
@@ -14,14 +14,15 @@ use std::collections::BTreeMap;
 /// An index of the message and command times in a trace.
 #[derive(Default)]
 struct TraceIndex {
-    /// The send time and sender of each request and response, and the request that a response belongs to.
+    /// The send time and sender of each request and response. For a response, the entry also holds the ID of the
+    /// request.
     sent: BTreeMap<MessageId, (u64, HostId, Option<MessageId>)>,
     /// The time and host of each message's first delivery.
     arrived: BTreeMap<MessageId, (u64, HostId)>,
     /// The responses delivered to each host at each instant.
     responses: BTreeMap<(HostId, u64), Vec<MessageId>>,
-    /// The time at which each command became durable in each node's log. `applied` holds the time at which it was
-    /// applied.
+    /// The time at which each command became durable in each node's log. Similarly, `applied` holds the time at which
+    /// each node applied the command.
     appended: BTreeMap<(HostId, RequestId), u64>,
     applied: BTreeMap<(HostId, RequestId), u64>,
 }
@@ -52,8 +53,9 @@ impl TraceIndex {
         index
     }
 
-    /// Finds the exchange that completed an operation acknowledged by `node`. Returns the node that received the
-    /// request, and the times at which the request was sent and arrived and the response was sent.
+    /// Finds the request and response that completed an operation acknowledged by `node`. Returns the node that
+    /// received the request and three times: when the request was sent, when it arrived, and when the response was
+    /// sent.
     fn find_exchange(&self, operation: &Operation, client: HostId, node: HostId) -> Option<(HostId, [u64; 3])> {
         let candidates = self.responses.get(&(client, operation.end_ns))?.iter();
         let found = candidates.filter_map(|response| {
@@ -112,7 +114,7 @@ fn build_timeline(
         && let Some((by, [sent_ns, arrived_ns, responded_ns])) = index.find_exchange(operation, client, node)
     {
         let name = run.trace.name(by);
-        builder.push(sent_ns, SpanKind::Lost, "earlier attempts, refused or timed out".into());
+        builder.push(sent_ns, SpanKind::Lost, "earlier attempts that were refused or timed out".into());
         builder.push(arrived_ns, SpanKind::Distance, format!("request to {name}"));
         if by != node {
             builder.push_exchange(responded_ns, format!("{name} forwards to {}", run.trace.name(node)));
@@ -133,7 +135,7 @@ fn build_timeline(
     if is_served {
         builder.push_exchange(until_ns, "attempts and responses".into());
     }
-    builder.push(until_ns, SpanKind::Lost, "attempts, refused or timed out".into());
+    builder.push(until_ns, SpanKind::Lost, "attempts that were refused or timed out".into());
     RequestTimeline::new(operation.planned_ns, ended_ns, is_served, builder.spans)
 }
 

@@ -63,7 +63,7 @@ pub enum Verdict {
     Pass,
     /// A safety check or a required liveness check failed.
     Violation,
-    /// No check failed, but the checker ran out of budget or the run exercised too little.
+    /// No check failed, but the checker ran out of budget or the run did not exercise the system enough.
     Inconclusive,
 }
 
@@ -113,8 +113,8 @@ impl std::ops::AddAssign for OperationCounts {
 pub struct SiteAvailability {
     /// The site of the clients.
     pub site: String,
-    /// The period: `run` (the whole run), `faults` (from the start of the first fault to the end of the last), or
-    /// `settled` (`faults` without its first three maximum election timeouts).
+    /// The name of the period. `run` is the whole run. `faults` lasts from the start of the first fault to the end of
+    /// the last. `settled` is like `faults`, but starts three maximum election timeouts later.
     pub during: String,
     /// The start of the period, in simulated milliseconds.
     pub from_ms: u64,
@@ -269,7 +269,7 @@ impl RunOutcome {
         self.violations.iter().filter(|violation| violation.check.is_liveness())
     }
 
-    /// Returns `true` if the run exercised enough for the absence of violations to be meaningful.
+    /// Returns `true` if the run exercised the system enough for the absence of violations to be meaningful.
     pub fn is_conclusive(&self) -> bool {
         self.inconclusive.is_empty()
     }

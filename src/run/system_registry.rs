@@ -33,8 +33,8 @@ pub struct SystemDescriptor {
 pub struct ExternalProgram {
     /// Whether a run depends only on its seed. This is `false` if the program uses its own clock.
     pub is_deterministic: bool,
-    /// Verifies that the program starts. Without this check, a broken program would show up only as crashes of all
-    /// nodes in every run.
+    /// A function that verifies that the program can start. Without this check, the only symptom of a broken program
+    /// would be that all nodes crash in every run.
     pub check_starts: &'static (dyn Fn() -> Result<(), SystemError> + Sync),
 }
 
@@ -80,9 +80,10 @@ systems! {
     /// Like `raft`, but every node serves reads from its local state, which may be stale.
     RAFT_LOCAL_READS = "raft-local-reads" if "openraft",
         |deployment| RaftCluster::new(deployment, RaftVariant { read_mode: ReadMode::Local, ..RaftVariant::default() });
-    /// Two primaries, each of which takes over the other's keys when it loses contact.
+    /// Two primaries. Each takes over the other's keys when they lose contact.
     DUAL_PRIMARY = "dual-primary", DualPrimaryCluster::new;
-    /// Like `raft`, but stored in memory that survives restarts. Comparing the two shows the cost of disk I/O.
+    /// Like `raft`, but nodes keep their state in memory that survives restarts. Comparing the two systems shows the
+    /// cost of disk I/O.
     RAFT_MEMORY = "raft-memory" if "openraft",
         |deployment| RaftCluster::new(deployment, RaftVariant { medium: StorageMedium::Memory, ..RaftVariant::default() }), as "raft";
     /// Primary-backup with asynchronous replication. The next node takes over if the primary stops responding.
@@ -103,7 +104,7 @@ struct Registry {
     program_resolver: Option<ProgramResolver>,
 }
 
-/// Resolves a name that contains a command line to a system. Returns `None` for other names.
+/// A function that creates a system from a name that contains a command line. It returns `None` for other names.
 pub(crate) type ProgramResolver = fn(&str) -> Option<Result<System, SystemError>>;
 
 static REGISTRY: RwLock<Registry> = RwLock::new(Registry { systems: Vec::new(), program_resolver: None });
@@ -167,7 +168,8 @@ impl System {
         self.0.name
     }
 
-    /// Returns the name of the system whose scenario expectations apply to this one. Defaults to its own name.
+    /// Returns the name of the system whose scenario expectations this system inherits. Defaults to this system's own
+    /// name.
     pub fn expectations_from(self) -> &'static str {
         self.0.expectations_from.unwrap_or(self.0.name)
     }

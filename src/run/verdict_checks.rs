@@ -89,8 +89,11 @@ impl CheckInput<'_> {
 
     /// Checks that a connected majority makes progress.
     ///
-    /// The time limit allows one lease for detecting the loss of the leader, one randomized election timeout, and three
-    /// more for split votes and candidates with outdated logs. Each client may then time out once at every node.
+    /// The time limit is the sum of:
+    /// * one lease period, to detect the loss of the leader;
+    /// * one randomized election timeout;
+    /// * three more election timeouts, for split votes and candidates with outdated logs;
+    /// * time for each client to time out once at every node.
     fn check_connected_majority(&self) -> Option<Violation> {
         if !self.target.cluster.is_available_with_majority() {
             return None;

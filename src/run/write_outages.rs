@@ -1,8 +1,11 @@
 //! Write outages during and after each fault.
 //!
-//! The two are measured separately because a cluster may stay available during a partition and stall when it heals: an
-//! isolated candidate rejoins with a higher term and forces a new election. Only time during which a client is waiting
-//! for a write counts. Concurrent faults each report the same outage.
+//! Outages during and after a fault are measured separately, because a cluster may stay available during a partition
+//! and stall when the partition heals. For example, an isolated candidate can rejoin with a higher term and force a new
+//! election.
+//!
+//! Time counts towards an outage only while a client is waiting for a write. Concurrent faults each report the same
+//! outage.
 
 use super::fault_spans::{FaultSpan, fault_spans};
 use super::outcome::WriteOutage;

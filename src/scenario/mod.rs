@@ -1,5 +1,5 @@
-//! The built-in scenarios from `sims/`, and loading of scenarios by name or path. See `docs/reference/faults.md` for
-//! the file format.
+//! Built-in scenarios from `sims/`, and functions that load a scenario by name or path. See `docs/reference/faults.md`
+//! for the file format.
 
 #[doc(hidden)]
 pub use schism_scenario::*;
@@ -74,7 +74,7 @@ pub fn load(name_or_path: &str) -> Result<Scenario, ScenarioError> {
     load_for_systems(name_or_path, None)
 }
 
-/// Like [`load`], but restricts the systems that a file's expectations and recordings may name to `systems`.
+/// Like [`load`], but the file's expectations and recordings may refer only to the given `systems`.
 ///
 /// # Errors
 /// Returns an error if [`load`] would, or if the file names another system.
@@ -96,7 +96,8 @@ pub fn load_for_systems(name_or_path: &str, systems: Option<&[&str]>) -> Result<
         let help = "specify a UTF-8 text file or the name of a built-in scenario".to_string();
         ScenarioError::without_location(name_or_path, format!("cannot read the file: {error}"), help)
     })?;
-    // Also allow the systems that built-in scenarios name, so that copies of those files are accepted.
+    // Also allow the systems that are mentioned in built-in scenarios, so that a copy of a built-in scenario file can
+    // be loaded.
     let built_in_systems: Vec<String> =
         built_in_scenarios().into_iter().flat_map(|scenario| scenario.expect.into_keys()).collect();
     let known = systems

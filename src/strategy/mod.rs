@@ -1,9 +1,9 @@
 //! [proptest](mod@proptest) strategies for fault schedules, and helpers for property tests. Requires the `proptest`
 //! feature.
 //!
-//! Each strategy generates a fault that is valid for the hosts and duration of the given scenario. A fault lasts
-//! between the minimum election timeout and four times the maximum. It shrinks towards an earlier start, a shorter
-//! duration and lower rates.
+//! Each strategy generates a fault that is valid for the hosts and duration of the given scenario. A fault lasts at
+//! least the minimum election timeout, and at most four times the maximum election timeout. Faults shrink towards an
+//! earlier start, a shorter duration and lower rates.
 //!
 //! ```
 //! use proptest::prelude::*;
@@ -94,8 +94,8 @@ pub fn pause(scenario: &Scenario) -> BoxedStrategy<Fault> {
     with_timing(scenario, node_or_role(scenario).prop_map(|target| Pause { target }))
 }
 
-/// Generates any network or process fault. In addition to the faults above, this includes flapping, slow and held
-/// links, and a majorities ring.
+/// Generates any network or process fault. In addition to the faults of the other strategies, this includes flapping
+/// links, slow links, links that hold messages, and the majorities-ring partition.
 pub fn any_fault(scenario: &Scenario) -> BoxedStrategy<Fault> {
     let groups = || split(node_targets(scenario));
     let flapping = (groups(), 200..900u64, 200..900u64).prop_map(|((first, second), down_ms, up_ms)| Flapping {

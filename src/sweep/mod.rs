@@ -38,8 +38,8 @@ pub enum SeedResult<T> {
     Hung,
 }
 
-/// A worker's current seed and whether the worker has been abandoned. One lock guards both, so a worker that finishes
-/// just as it times out is reported exactly once.
+/// A worker's current seed and whether the worker has been abandoned. One lock guards both fields, so a seed that
+/// finishes just as it times out is reported exactly once.
 #[derive(Default)]
 struct WorkerSlot {
     current: Option<(u64, Instant)>,

@@ -48,8 +48,10 @@ impl WorkerPool {
         Ok(reply)
     }
 
-    /// Sends `request` to a new worker, preceded by `before` if given. If the reply differs from the one that
-    /// [`WorkerPool::call`] returns, state leaks between requests.
+    /// Sends `request` to a new worker. If `before` is given, the worker handles that request first.
+    ///
+    /// Use this method to detect state that leaks between requests, by comparing the reply with the one from
+    /// [`WorkerPool::call`].
     pub fn call_in_new_worker<R: Serialize, T: DeserializeOwned>(
         &self,
         before: Option<&R>,

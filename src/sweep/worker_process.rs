@@ -153,7 +153,8 @@ pub fn read_setup_message<T: DeserializeOwned>() -> io::Result<T> {
 
 /// Returns an iterator over the remaining requests. Called by the worker.
 ///
-/// When stdin is closed, the parent has finished or crashed, and this process exits immediately, even during a request.
+/// This process exits as soon as stdin is closed, even in the middle of a request. A closed stdin means that the parent
+/// has finished or crashed.
 pub fn read_requests<T: DeserializeOwned>() -> impl Iterator<Item = serde_json::Result<T>> {
     let (sender, lines) = channel();
     std::thread::spawn(move || {

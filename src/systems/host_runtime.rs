@@ -1,6 +1,6 @@
 //! Time, tasks and randomness of the current host, for engines with a pluggable runtime.
 //!
-//! Each openraft release series defines its own runtime trait, which the systems on that series implement for
+//! Each release series of openraft defines its own runtime trait. A system that uses a series implements that trait for
 //! [`HostRuntime`].
 
 use crate::host::{Host, host_task};

@@ -64,14 +64,14 @@ pub trait Cluster {
         true
     }
 
-    /// Returns `true` if the nodes record the log that they apply and handle [`ClientRequest`]s, so that stale reads
-    /// can be detected from the trace.
+    /// Returns `true` if the nodes handle [`ClientRequest`]s and record the log entries that they apply. Stale reads
+    /// can then be detected from the trace.
     fn replicates_log(&self) -> bool {
         false
     }
 
-    /// Returns the features that faults can target. A nemesis may generate other faults, but the run is still
-    /// conclusive if at least one fault can have an effect.
+    /// Returns the features of the system that faults can target. A nemesis may also generate faults that target other
+    /// features. The run is still conclusive if at least one fault can have an effect.
     fn capabilities(&self) -> SystemCapabilities {
         SystemCapabilities::ALL
     }
@@ -87,8 +87,8 @@ pub trait Cluster {
         false
     }
 
-    /// Returns `true` if the cluster can run on turmoil, which carries only [`Host::transport`] calls. Other clusters
-    /// run on the `fast` simulator.
+    /// Returns `true` if the cluster can run on turmoil, which supports only communication through [`Host::transport`].
+    /// Other clusters run on the `fast` simulator.
     fn runs_on_turmoil(&self) -> bool {
         true
     }
@@ -104,7 +104,7 @@ pub trait Cluster {
         None
     }
 
-    /// Returns a description of any nondeterminism found by replaying a node's input. Called after the run.
+    /// Replays a node's input and returns a description of any nondeterminism that this reveals. Called after the run.
     fn find_nondeterminism(&self) -> Option<String> {
         None
     }
@@ -237,7 +237,7 @@ pub struct Deployment {
     pub takeover_after: Duration,
     /// The number of log entries between snapshots. `None` uses the system's default.
     pub snapshot_entries: Option<u64>,
-    /// The number of log entries retained before a snapshot. `None` uses the system's default.
+    /// The number of log entries to keep after they have been included in a snapshot. `None` uses the system's default.
     pub retained_entries: Option<u64>,
     /// The storage quota of each node of an external program, in bytes. `None` means unlimited.
     pub disk_bytes: Option<u64>,

@@ -97,7 +97,8 @@ enum RpcResponse {
         term: u64,
         is_granted: bool,
     },
-    /// The length of the matching log prefix or, on a mismatch, the index from which to resend.
+    /// The response to an append request. `result` holds the length of the matching log prefix or, on a mismatch, the
+    /// index from which to resend.
     Appended {
         term: u64,
         result: Result<usize, usize>,
@@ -404,8 +405,8 @@ impl Service for ReplicatedStore {
             if self.variant == Variant::ForgetsVotes {
                 (persistent.term, persistent.vote) = (0, None);
             }
-            // The node has forgotten to whom it granted a lease, so it refuses all votes until that lease would have
-            // expired.
+            // After a restart, the node does not know to which leader it granted a lease. It therefore refuses all
+            // votes until any such lease has expired.
             let last_contact_ns = if process.uses_leases() { host.local_ns() } else { 0 };
             *node = Node { persistent, last_contact_ns, ..Node::default() };
         }

@@ -222,8 +222,8 @@ async fn every_fault_starts_and_ends(cluster: Cluster<Log>) -> Result<(), Box<dy
     Ok(())
 }
 
-/// A service that appends two bytes to its disk on each start, syncs only the first, and records the length that it
-/// found.
+/// A service that, on each start, records the length of the data on its disk. It also appends two bytes and syncs only
+/// the first.
 #[derive(Default)]
 struct DiskAppender(Mutex<Vec<u64>>);
 

@@ -1,5 +1,5 @@
-//! Tests with services written like third-party code: without idempotency keys, with tokens, with randomness, and with
-//! output.
+//! Tests with services that behave like typical third-party code: they lack idempotency keys, issue tokens, use
+//! randomness and print output.
 
 use super::{failure_output, read_frame, run, write_frame};
 use schism::prelude::*;
@@ -222,7 +222,7 @@ fn unknown_range() -> FailoverCounter {
 fn coverage_point_missed_by_all_seeds_fails() {
     let lines = failure_output("third_party_services::never_crashed", &[]);
     assert!(
-        lines[0].contains("inconclusive: no failures, but a requirement was not met in any of 3 seeds"),
+        lines[0].contains("inconclusive: no failures, but all 3 seeds failed to meet a requirement"),
         "{lines:#?}"
     );
     assert!(lines[1].contains("required coverage point leader_crashed was not hit"), "{lines:#?}");

@@ -55,9 +55,9 @@ export function setUpPlayground() {
 }
 
 /**
- * Registers a playground test for one engine, or for both if ENGINES is `all`. One is usually enough: the page sends
- * the same requests to both, and the build checks that their responses match.
- */
+* Registers a playground test for one engine, or for both if ENGINES is `all`. One engine is usually enough, because
+* the page sends the same requests to both and the build checks that their responses match.
+*/
 export function testWithEngine(engine, name, body) {
   for (const each of process.env.ENGINES === "all" ? ["wasm", "native"] : [engine]) test(`${each}: ${name}`, () => body(each));
 }
@@ -89,8 +89,9 @@ export async function visit(browser, address, options = {}) {
 const axe = fs.readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
 
 /**
- * Returns the WCAG A and AA violations in a page, or in the part selected by the axe `context`, with their elements.
- */
+* Returns the WCAG A and AA violations in a page, together with the offending elements. If `context` is given, axe
+* checks only that part of the page.
+*/
 export async function accessibilityViolations(page, context) {
   await page.evaluate(axe);
   // Collecting the passing checks too would take much longer.
@@ -100,9 +101,9 @@ export async function accessibilityViolations(page, context) {
 }
 
 /**
- * Polls `predicate` in the page until it is true, also across a navigation. Playwright's `waitForFunction` evaluates a
- * string, which the content security policy forbids.
- */
+* Polls `predicate` in the page until it is true, even if the page navigates. Playwright's `waitForFunction` cannot
+* be used, because it evaluates a string and the content security policy forbids that.
+*/
 export async function waitUntil(page, predicate, argument, timeout = 30_000) {
   const deadline = performance.now() + timeout;
   const ignoreNavigation = (error) => {

@@ -165,7 +165,7 @@ test("every control has a keyboard shortcut", async () => {
 test("filters hide messages and report how many", async () => {
   const { page, context } = await openSplitBrain({ hash: "#t=5&zoom=4.8-5.2" });
   const counts = page.locator(".counts").first();
-  assert.match(await counts.textContent(), /each an arrow\. \d+ heartbeats and AppendEntries without effect are collapsed\./);
+  assert.match(await counts.textContent(), /each an arrow\. \d+ heartbeats and AppendEntries that had no effect are collapsed\./);
   await page.locator(".menu summary").click();
   await page.locator('[data-kind="append_entries"]').uncheck();
   await waitForRedraw(page);
@@ -205,7 +205,8 @@ test("the viewer fits a narrow screen and prints", async () => {
   assert.ok((await page.evaluate(() => document.scrollingElement.scrollWidth)) <= 420);
   await page.emulateMedia({ media: "print" });
   assert.equal(await page.locator(".scrubber").isVisible(), false);
-  // No frame runs between the event and printing, so the timelines must be drawn and the tables opened synchronously.
+  // The browser renders no frame between `beforeprint` and printing. The event handler must therefore draw the
+  // timelines and open the tables synchronously.
   const inked = await page.evaluate(() => {
     dispatchEvent(new Event("beforeprint"));
     const canvas = document.querySelector(".stage canvas");

@@ -221,7 +221,7 @@ test("the time scale is invertible, and ticks are round numbers", () => {
   const scale = createTimeScale(view, rows);
   assert.ok(Math.abs(scale.t(scale.x(8450)) - 8450) < 1e-6);
   assert.deepEqual(axisTicks(scale, 70).ticks.slice(0, 3), [0, 5000, 10000]);
-  // Clients are on the outside, so that only the partition lies between the sites.
+  // Clients occupy the outermost rows, so that the nodes of the two sites are next to each other.
   assert.deepEqual(rows.hosts.map(({ host }) => host), [6, 1, 2, 3, 4, 5, 7]);
 });
 
@@ -252,7 +252,7 @@ test("the modules can be concatenated into one script, and each is under 600 lin
   assert.deepEqual([...names].sort(), fs.readdirSync(viewerSourceDir).filter((name) => name.endsWith(".mjs")).sort());
   const texts = names.map((name) => fs.readFileSync(path.join(viewerSourceDir, name), "utf8"));
   texts.forEach((text, i) => assert.ok(text.split("\n").length < 600, names[i]));
-  // In one script, a second function with the same name would silently replace the first.
+  // The files are combined into one script, in which a function would silently replace an earlier one of the same name.
   const declared = texts.flatMap((text) => [...text.matchAll(/^(?:export )?(?:async )?(?:function|const|let|class) (\w+)/gm)].map(([, name]) => name));
   assert.deepEqual(declared.filter((name, i) => declared.indexOf(name) !== i), []);
   texts.forEach((text, i) => {

@@ -18,8 +18,8 @@ type FileTree = BTreeMap<String, String>;
 struct ArchitectureRules {
     /// The layers from top to bottom. Each layer holds groups of directories that may import each other.
     layers: Vec<Vec<Vec<String>>>,
-    /// Restrictions as `(directories, only, names)`. If `only` is set, only these directories may use the names;
-    /// otherwise they must not.
+    /// The restrictions on names, as `(directories, only, names)`. If `only` is true, the names may be used only in
+    /// these directories. If it is false, the names must not be used in them.
     forbidden: Vec<(Vec<String>, bool, Vec<String>)>,
     toplevel: BTreeSet<String>,
 }
@@ -53,7 +53,8 @@ impl ArchitectureRules {
         }
     }
 
-    /// Returns the layer and group of the longest listed prefix of a module path such as `fault/generate`.
+    /// Returns the layer and group of a module path such as `fault/generate`. If several listed directories contain the
+    /// module, the most specific one is used.
     fn layer_of(&self, module: &str) -> Option<(usize, usize)> {
         let mut best: Option<(usize, usize, usize)> = None;
         for (layer, groups) in self.layers.iter().enumerate() {

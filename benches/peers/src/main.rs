@@ -102,7 +102,7 @@ fn measure_in_subprocess(checker: &str, row: usize) -> Option<f64> {
     let output = String::from_utf8_lossy(&output.stdout);
     let parsed = output.trim().split_once(' ').and_then(|(verdict, seconds)| Some((verdict, seconds.parse().ok()?)));
     let (verdict, seconds): (&str, f64) =
-        parsed.unwrap_or_else(|| panic!("{checker} must print a verdict and seconds (true 0.25), not {output:?}"));
+        parsed.unwrap_or_else(|| panic!("expected {checker} to print a verdict and a time in seconds, such as `true 0.25`, found {output:?}"));
     assert_eq!(verdict, (!CASES[row].3).to_string(), "{checker} returned the wrong verdict for row {row}");
     (seconds < TIME_LIMIT.as_secs_f64()).then_some(seconds)
 }
@@ -149,7 +149,7 @@ fn check_schism(columns: &ColumnarHistory) -> (bool, f64) {
     (report.is_linearizable() == Some(true), started.elapsed().as_secs_f64())
 }
 
-/// Returns the events of each key in time order, as (is a completion, row).
+/// Returns the invocations and completions of each key in time order. The flag is `true` for a completion.
 fn events_by_key(columns: &ColumnarHistory) -> Vec<Vec<(bool, OperationRow)>> {
     let mut keys: BTreeMap<u32, Vec<(u64, bool, OperationRow)>> = BTreeMap::new();
     for row in columns.rows().filter(|row| row.completion == CompletionType::Ok) {

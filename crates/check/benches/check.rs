@@ -1,7 +1,7 @@
 //! Benchmarks of the linearizability checker. Run with `cargo bench --bench check`.
 //!
-//! Benchmark names encode `operations/clients/keys/unknown`. The checker uses one thread and does not record
-//! linearizations unless the name says so.
+//! Benchmark names have the form `operations/clients/keys/unknown`. Unless its name says otherwise, a benchmark uses
+//! one thread and does not record linearizations.
 
 use divan::Bencher;
 use schism_check::history::ColumnarHistory;

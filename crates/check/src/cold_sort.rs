@@ -31,7 +31,8 @@ impl<T> ColdSort<T> for [T] {
     }
 }
 
-/// Returns, for each index in turn, the index to swap it with in order to sort the elements.
+/// Returns the swaps that sort the elements. Entry `i` is the index to swap with index `i`, and the swaps must be
+/// applied in order.
 #[inline(never)]
 fn sorting_swaps(len: usize, compare: &dyn Fn(usize, usize) -> Ordering) -> Vec<usize> {
     let mut from: Vec<usize> = (0..len).collect();

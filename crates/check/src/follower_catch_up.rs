@@ -1,8 +1,9 @@
 //! Catch-up check: in an idle, fault-free cluster, every member applies all committed entries within a bounded time.
 //!
 //! A leader must send a lagging follower its missing entries even if no new entry is ever proposed (Raft paper, section
-//! 5.3: the leader retries indefinitely). The final writes of a run mask a leader that waits for a new entry, so the
-//! final replica states cannot reveal this bug. This check examines the idle period before those writes instead.
+//! 5.3: the leader retries indefinitely). A buggy leader might send them only when a new entry arrives. The final
+//! writes of a run supply such an entry, so the final replica states cannot reveal this bug. This check therefore
+//! examines the idle period before those writes.
 
 use super::{Certificate, CheckName, Violation, format_seconds, members_at};
 use crate::history::History;
@@ -12,7 +13,7 @@ use std::collections::BTreeMap;
 /// Parameters of the catch-up check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CatchUpParams {
-    /// The time at which the last fault had ended and all nodes were up, in nanoseconds.
+    /// The time by which the last fault had ended and all nodes were up, in nanoseconds.
     pub last_fault_end_ns: u64,
     /// The time allowed for a member to catch up, in nanoseconds: ten times the maximum election timeout.
     pub limit_ns: u64,

@@ -1,7 +1,8 @@
 //! Happened-before relation over the messages between nodes (Lamport, 1978).
 //!
-//! Nodes of a third-party program do not report what they apply. Their knowledge of another node's operation can
-//! therefore only be bounded: a node cannot know of an operation unless a chain of messages reached it in time.
+//! Nodes of a third-party program do not report what they apply, so it is impossible to tell exactly when one node
+//! learns of another node's operation. The messages give a lower bound: a node cannot know of an operation until a
+//! chain of messages has reached that node.
 
 use schism_trace::{EventKind, HostId, MessageId, Trace};
 use std::cell::Cell;
@@ -23,8 +24,8 @@ impl<'a> HappenedBefore<'a> {
         HappenedBefore { trace, scanned_events: Cell::new(0) }
     }
 
-    /// Returns `true` if a chain of messages leads from `from`, starting at or after `since_ns`, to `to` before the
-    /// event with index `before`.
+    /// Returns `true` if a chain of messages leads from host `from` to host `to`. The chain must start at or after
+    /// `since_ns` and must end before the trace event with index `before`.
     ///
     /// Chains through clients are ignored, because a request carries only its own operation.
     pub(crate) fn has_causal_path(&self, from: HostId, since_ns: u64, to: HostId, before: usize) -> bool {

@@ -131,11 +131,11 @@ pub fn acks_during_overlaps(overlaps: &[LeaderOverlap], history: &History, trace
     acknowledged
 }
 
-/// Returns the time during which two nodes both acknowledged writes as leaders for the same keys, in nanoseconds.
+/// Returns the total time during which two nodes both acknowledged writes as leaders for the same keys, in nanoseconds.
 ///
-/// Within a [`LeaderOverlap`], a node counts from the response to its first acknowledged write until the invocation of
-/// its last. A deposed Raft leader therefore never counts: it may still respond to an old write, but it cannot commit a
-/// write that was invoked after its successor's first acknowledgement.
+/// Within a [`LeaderOverlap`], a node counts as a writer from the completion of its first acknowledged write until the
+/// invocation of its last acknowledged write. A deposed Raft leader therefore never adds to the total. It may still
+/// respond to an old write, but it cannot commit a write that was invoked after the new leader's first acknowledgement.
 pub fn concurrent_writers_ns(overlaps: &[LeaderOverlap], history: &History) -> u64 {
     // The first response and the last invocation for each overlap, node and term.
     let mut spans: BTreeMap<(usize, HostId, u64), (u64, u64)> = BTreeMap::new();

@@ -1,17 +1,22 @@
 //! Lease exclusivity check (Gray and Cheriton, "Leases", SOSP 1989).
 //!
-//! **Grantors.** A node grants no lease while another node still holds a lease from it. Both times are read from the
-//! grantor's own clock, so the rule holds under any clock skew. It also holds across restarts: a promise outlives the
-//! process that made it. A node may follow another leader before the lease expires, since that leader already has
-//! leases from a majority. A node that becomes leader grants itself a lease like any other. Only the holder can release
-//! a lease. On startup, a process reports the time until which it will grant no lease, so a forgotten promise is
-//! detected even if no node requests a lease at that time.
+//! **Grantors.** A grantor must not grant a lease while its previous lease to another node is still valid. The grant
+//! time and the expiry time both come from the grantor's own clock, so the rule holds under any clock skew. The rule
+//! also holds across restarts. On startup, a process reports the earliest time at which it would grant a lease. The
+//! check can therefore detect a forgotten lease even if no node requests a new one.
 //!
-//! **Holders.** A holder must not rely on a lease for longer than the grantor honours it. A holder that starts its
-//! timer when the response arrives breaks this rule by the response latency, which causes harm only if the holder is
-//! partitioned at that time. The rule compares two clocks, so it applies only until the first clock fault. Regardless
-//! of clock faults, a holder that uses a monotonic clock never has more than the full lease duration remaining. A
-//! holder that uses the wall clock can exceed that bound if the clock is set back.
+//! A node may follow a new leader before the lease expires, because that leader already has leases from a majority. A
+//! node that becomes leader grants a lease to itself, and the same rule applies to that lease. Only the holder can
+//! release a lease.
+//!
+//! **Holders.** A holder must not rely on a lease for longer than the grantor honours it. For example, a holder that
+//! starts its timer only when the response arrives overestimates the lease by the response latency. This causes harm
+//! only if the holder is partitioned at that time. The rule compares two clocks, so it applies only until the first
+//! clock fault.
+//!
+//! After a clock fault, the check requires only that the holder's remaining time does not exceed the full lease
+//! duration. A holder that uses a monotonic clock always meets this bound. A holder that uses the wall clock can exceed
+//! it if the clock is set back.
 //!
 //! **Mutual exclusion.** No two nodes believe that they hold the lease at the same time. This belief lasts from a
 //! node's `Role` event until the lease expires on the node's own clock. The rule needs no events from grantors, so it
@@ -40,7 +45,8 @@ pub fn check(trace: &Trace, first_clock_fault_ns: u64) -> Option<Violation> {
 
 /// Finds the first time at which two nodes both believe that they hold the same lease.
 fn check_mutual_exclusion(trace: &Trace, first_clock_fault_ns: u64) -> Option<Violation> {
-    // The intervals, in simulated time, during which each node considered its lease valid, from any grantor.
+    // For each node, the intervals of simulated time during which the node believed that it held a valid lease from any
+    // grantor.
     let mut claims: BTreeMap<HostId, Vec<(u64, u64)>> = BTreeMap::new();
     for event in &trace.events {
         if let EventKind::Leased { local_ns, until_ns, .. } = event.kind {
@@ -109,7 +115,7 @@ fn check_holders(trace: &Trace, first_clock_fault_ns: u64) -> Option<Violation> 
                     continue;
                 }
                 let explanation = format!(
-                    "{holder} relied at {} on its lease from {by} for {} longer than {by} honours it",
+                    "at {}, {holder} assumed that its lease would last {} longer than its grantor {by} guarantees",
                     format_seconds(event.t_ns),
                     format_seconds(remaining_ns - honoured_ns)
                 );
@@ -129,7 +135,8 @@ fn check_holders(trace: &Trace, first_clock_fault_ns: u64) -> Option<Violation> 
 
 fn check_grantors(trace: &Trace) -> Option<Violation> {
     let mut granted: BTreeMap<HostId, Grant> = BTreeMap::new();
-    // The previous lease of each grantor that has not yet notified the holder of its latest lease.
+    // Maps each grantor to its previous lease until the grantor has notified the new holder. If the grantor restarts
+    // before then, the previous lease is restored.
     let mut previous: BTreeMap<HostId, Option<Grant>> = BTreeMap::new();
     for event in &trace.events {
         let host = event.host;

@@ -76,7 +76,8 @@ pub struct Certificate {
     /// The time at which the violation became certain, in simulated nanoseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at_ns: Option<u64>,
-    /// Whether the violation is only latent, that is, it would have occurred if a node had lost power at that time.
+    /// Whether the violation is only latent. A latent violation did not occur, but would have if a node had lost power
+    /// at that time.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_latent: bool,
 }
@@ -145,8 +146,8 @@ pub enum CheckName {
     ReadIndex,
     /// A node does not grant a lease while another node still holds a lease from it (Gray and Cheriton, 1989).
     LeaseExclusivity,
-    /// States that cover the same log prefix are equal, whether in a snapshot, on disk or in memory (Raft paper,
-    /// sections 2 and 7).
+    /// Any two states built from the same log prefix are equal, whether they are in a snapshot, on disk or in memory
+    /// (Raft paper, sections 2 and 7).
     SnapshotAgreement,
     /// No process panics.
     Panic,

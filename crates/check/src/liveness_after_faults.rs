@@ -1,9 +1,9 @@
 //! Liveness check: within a bounded time after the last fault ends and all nodes are up, every client is served and the
 //! replicas converge.
 //!
-//! A client is served if both a write and a get that it invoked after the last fault are acknowledged within the limit.
-//! The limit runs from the client's first attempt at that kind of operation, so an idle client does not count against
-//! the system. Every client makes a final attempt at the end of the run.
+//! A client is served if it invokes both a write and a get after the last fault, and both are acknowledged within the
+//! time limit. The limit is measured from the client's first attempt at each kind of operation, so an idle client does
+//! not cause a violation. Every client makes a final attempt at the end of the run.
 
 use super::{Certificate, CheckName, Violation, replica_convergence};
 use crate::history::History;
@@ -31,8 +31,8 @@ pub struct LivenessReport {
     pub live: bool,
     /// The violation, if liveness is required and does not hold.
     pub violation: Option<Violation>,
-    /// The time until every client had a write and a get acknowledged, in nanoseconds after the last fault, or `None`
-    /// if some client never did.
+    /// The time from the end of the last fault until every client had both a write and a get acknowledged, in
+    /// nanoseconds. `None` if some client was never served.
     pub recovered_ns: Option<u64>,
 }
 

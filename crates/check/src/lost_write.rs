@@ -1,22 +1,27 @@
-//! Lost-write check: finds acknowledged writes that a later acknowledged operation proves missing, although nothing
-//! overwrote them.
+//! Lost-write check: finds acknowledged writes whose value disappeared without being overwritten. A later acknowledged
+//! operation serves as proof.
 //!
-//! The proof needs no search. Written values are unique, so an operation that observes a value identifies its writer,
-//! and a cas(a -> b) must directly follow the cluster of a (the write of a and its reads). The *lineage* of a value u
-//! runs from its root (a put, or a cas that expects absence) to u. It is therefore contiguous in every linearization,
-//! and an operation o that observes u directly follows it. A write w that took effect, completed before o was invoked
-//! and is not in the lineage must then precede the root. That is impossible, and w is lost, if any of the following
-//! holds:
-//! 1. An operation in the lineage, or a read of one of its values, completed before w was invoked.
-//! 2. w is a cas in the same family and so follows the root (a fork: two cas operations from the same value).
-//! 3. The root is a cas that expects absence, and no delete can be ordered between w and the root.
+//! The proof needs no search. Written values are unique, so an observed value identifies its writer. A cas from `a` to
+//! `b` must directly follow the write of `a` and the reads of `a`.
 //!
-//! If o observes absence, a put or cas w is lost if no delete can be ordered between w and o. Indeterminate deletes
-//! count as deletes, and indeterminate writes complete at infinity.
+//! The *lineage* of a value is the sequence of writes that produced it. A lineage starts at a *root*, which is a put or
+//! a cas that expects the key to be absent, and continues through cas operations. Values with the same root form a
+//! *family*. In any linearization, no other write can come between the writes of a lineage.
 //!
-//! A stale read is not a lost write: w is not reported if any operation observed its value, or a descendant of it, at
+//! Suppose that an operation `o` observes a value, and that a write `w` took effect and completed before `o` was
+//! invoked. If `w` is not in the value's lineage, `w` must precede the root. That is impossible, and `w` is lost, in
+//! any of these cases:
+//! 1. An operation in the lineage, or a read of one of its values, completed before `w` was invoked.
+//! 2. `w` is a cas in the same family, so it follows the root. This is a fork: two cas operations replaced the same
+//!    value.
+//! 3. The root is a cas that expects the key to be absent, and no delete can be ordered between `w` and the root.
+//!
+//! If `o` finds the key absent, a put or cas `w` is lost if no delete can be ordered between `w` and `o`. Indeterminate
+//! deletes count as deletes, and indeterminate writes are treated as never completing.
+//!
+//! A stale read is not a lost write, so `w` is not reported if its value, or a descendant of that value, is observed at
 //! the time of the proof or later. Keys with repeated values, and values that were never written, are left to the
-//! linearizability check. The check takes O(n log n) time per key.
+//! linearizability check. The lost-write check takes O(n log n) time per key.
 
 mod value_lineage;
 

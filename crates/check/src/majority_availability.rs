@@ -6,8 +6,8 @@
 //! protocols differ in how they handle them. See Ng, Haridi and Carbone, "Omni-Paxos: Breaking the Barriers of Partial
 //! Connectivity", EuroSys 2023.
 //!
-//! The check measures how long clients waited between consecutive acknowledgements. Periods without pending requests do
-//! not count, nor do periods in which clients were redirected and contacted no node of the majority.
+//! The check measures how long clients waited between consecutive acknowledgements. It ignores periods without pending
+//! requests. It also ignores periods in which clients were redirected and contacted no node of the majority.
 
 use super::{Certificate, CheckName, Violation, format_seconds};
 use crate::history::{History, Operation};
@@ -33,7 +33,7 @@ pub struct ConnectedMajorityParams<'a> {
     pub majorities: &'a [ConnectedMajority],
     /// The host of each client, indexed by client.
     pub client_hosts: &'a [HostId],
-    /// The maximum time that clients may wait until one of them is served, in nanoseconds.
+    /// The maximum time for which clients may wait without any of them being served, in nanoseconds.
     pub limit_ns: u64,
 }
 
@@ -136,8 +136,8 @@ mod tests {
         (from_s..until_s).step_by(2).map(|s| operation(0, s.into(), f64::from(s) + 2.0, false)).collect()
     }
 
-    /// Checks n2, n3 and n4, which are connected from 8 s to 28 s, while clients send a request to `target` every
-    /// second. Client 0 can reach the majority and client 1 cannot.
+    /// Runs the check on a trace in which n2, n3 and n4 are connected from 8 s to 28 s, and clients send a request to
+    /// `target` every second. Client 0 can reach the majority and client 1 cannot.
     fn run_check(operations: &[Operation], target: HostId) -> Option<Certificate> {
         let request = |s: u64| {
             let message = MessageId { host: CLIENTS, number: s as u32 };

@@ -1,10 +1,13 @@
 //! Split-brain check: two nodes acknowledged conflicting operations while both acted as leader.
 //!
-//! The check runs only on keys that failed the linearizability check. It reports a violation only with a certificate:
-//! two acknowledged writes to the key, from two nodes whose leader tenures for the same scope overlap, where neither
-//! node had applied the other's write when it acknowledged its own. Third-party nodes do not record what they apply, so
-//! for them the check uses a stronger condition: no chain of messages connected the two nodes in time (see the
-//! `happened_before` module).
+//! The check runs only on keys that failed the linearizability check. It reports a violation only if it finds a
+//! certificate, which consists of two acknowledged writes to the key such that:
+//!
+//! * The writes were acknowledged by two nodes that were leader of the same scope during overlapping periods.
+//! * Neither node had applied the other's write when it acknowledged its own.
+//!
+//! Third-party nodes do not record what they apply. For them, the second condition is replaced by a stronger one: no
+//! chain of messages could have informed either node of the other's write in time (see the `happened_before` module).
 //!
 //! A stale read alone violates linearizability but is not split-brain. Two nodes that both believe they are leader are
 //! not split-brain either, if one of them acknowledges nothing.
@@ -103,7 +106,8 @@ impl<'a> ApplyLog<'a> {
         log
     }
 
-    /// Returns `true` if the node that sent `ack` had by then applied the write of `other`, or may have learned of it.
+    /// Returns `true` if the node that sent `ack` had already applied the write of `other` at that time. For
+    /// third-party nodes, returns `true` if a chain of messages could have informed the node of that write.
     fn was_aware_of(&self, ack: &Ack, other: &Ack) -> bool {
         if let Some(causality) = &self.causality {
             return causality.has_causal_path(other.node, other.operation.start_ns, ack.node, ack.event);

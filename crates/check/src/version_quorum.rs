@@ -2,9 +2,11 @@
 //!
 //! In the algorithm of Attiya, Bar-Noy and Dolev ("Sharing memory robustly in message-passing systems", 1995), a write
 //! completes once a majority has stored its version, and a read writes its result back to a majority. Any two
-//! majorities intersect, so the next read finds that version or a newer one. An early response causes visible harm only
-//! if the next read misses the nodes that have the version; this check reports it regardless. The check also reports a
-//! node that reverts to an older version, since that invalidates the majorities that counted it.
+//! majorities intersect, so the next read finds that version or a newer one.
+//!
+//! The check reports any response that is sent before a majority has stored the version, even if no later read is
+//! affected. It also reports a node that reverts to an older version, because earlier majorities may have depended on
+//! that node.
 
 use super::{CheckName, Violation, format_seconds};
 use schism_trace::kv::{Key, RequestId};
@@ -39,8 +41,8 @@ pub fn check(trace: &Trace) -> Option<Violation> {
         if holders.len() * 2 <= trace.nodes {
             let holder_names = if holders.is_empty() { "no node".to_owned() } else { format!("only {holders}") };
             let explanation = format!(
-                "{} returned version {counter} of {key}, written by {writer}, to a client at {}, when {holder_names} of {} \
-                 had stored it",
+                "{} returned version {counter} of {key}, written by {writer}, to a client at {}, when \
+                 {holder_names} of the {} nodes had stored it",
                 event.host,
                 format_seconds(event.t_ns),
                 trace.nodes
@@ -78,7 +80,7 @@ mod tests {
         );
         assert_eq!(
             violation_message(&[(1, 1, false), (2, 1, false), (2, 2, false), (3, 2, true)]).unwrap(),
-            "n3 returned version 2 of k1, written by p7#2, to a client at 0.000 s, when only n2 of 3 had stored it"
+            "n3 returned version 2 of k1, written by p7#2, to a client at 0.000 s, when only n2 of the 3 nodes had stored it"
         );
         assert!(violation_message(&[(1, 1, false), (1, 1, false), (1, 1, true)]).is_some(), "a node counts once");
     }

@@ -62,7 +62,7 @@ fn invalid_arguments_report_allowed_values() {
     let dir = TestDir::new();
     for (code, arguments, expected) in [
         (65, "dns-is-slo", "`dns-is-slow`?"),
-        (64, "dns-is-slow --ask 1,2,3,4,5", "the requested evidence takes 40 minutes; only 30 are available"),
+        (64, "dns-is-slow --ask 1,2,3,4,5", "the requested evidence takes 40 minutes; only 30 minutes are available"),
         (64, "dns-is-slow --ask 9", "allowed: 1 to 6"),
         (64, "dns-is-slow --ask x", "invalid digit"),
         (64, "dns-is-slow --cause z", "allowed: a, b, c"),

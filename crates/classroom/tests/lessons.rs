@@ -1,5 +1,5 @@
-//! Tests of the lessons: every seed meets the predictions, a perturbed parameter breaks them, and the chapters'
-//! transcripts match the output of a process without network access.
+//! Tests of the lessons. They check that the predictions hold for every seed, and fail when a parameter is changed.
+//! They also check that the transcripts in the chapters match the output of a process that has no network access.
 //!
 //! Running every lesson takes more than a minute on two cores, so most tests use only the short ones.
 
@@ -22,8 +22,9 @@ pub(crate) fn run_lesson(file: &LessonFile, seed: u64) -> VariantComparison {
     lessons::compare_variants(&*file.model, file.model.variants(), seed).unwrap()
 }
 
-/// Builds a student's answers: `number` for each numeric question, and choices that are all correct or all wrong. The
-/// letters of the choices depend on the student.
+/// Builds a student's answers. Every numeric question is answered with `number`. Every multiple-choice question is
+/// answered correctly if `is_correct` is set, and incorrectly otherwise. The choices are shuffled per student, so their
+/// letters depend on `student`.
 pub(crate) fn student_answers(lesson: &str, student: &str, number: &str, is_correct: bool) -> String {
     let file = find_lesson(lesson).unwrap().with_shuffled_choices(student_seed(student, lesson));
     let answer = |question: &Question| match question.as_numeric() {
@@ -120,7 +121,7 @@ fn assert_spans_are_contiguous(file: &LessonFile, comparison: &VariantComparison
                 "{name}, {variant}: completed without an outcome: {timeline:?}"
             );
         }
-        // A request that fails immediately, such as one without a free port, has no spans.
+        // A request that fails immediately, for example because no port is free, has no spans.
         let ended =
             timelines.iter().filter(|timeline| timeline.ended_ns.is_some_and(|ended_ns| ended_ns > timeline.at_ns));
         let spans: usize = ended.clone().map(|timeline| timeline.spans.len()).sum();
@@ -183,8 +184,8 @@ fn every_seed_meets_every_prediction() {
     }
 }
 
-/// Returns an error message for each choice whose `correct` flag contradicts its simulation, or whose question has no
-/// criteria.
+/// Checks the answer key by simulating each choice. Returns an error message for each choice whose `correct` flag
+/// disagrees with the simulation, or whose question has no criteria.
 fn answer_key_errors(file: &LessonFile, seed: u64) -> Vec<String> {
     let questions = file.lesson.questions.iter().filter(|question| !question.choices.is_empty());
     let choices = questions.flat_map(|question| question.choices.iter().map(move |choice| (question, choice)));
@@ -215,11 +216,12 @@ fn answer_keys_match_the_simulations() {
     }
 }
 
-/// `answer_key_errors` must report a wrong choice that passes, and a correct choice that fails.
+/// `answer_key_errors` must report a choice that is marked wrong but meets the criteria, and a choice that is marked
+/// correct but does not meet them.
 #[test]
 fn incorrect_answer_key_is_detected() {
     for (name, from, to, expected) in [
-        // With 3 + 2 voters, a sixth does not give the west a quorum.
+        // With three voters in the east and two in the west, adding a sixth voter does not give the west a quorum.
         ("split-brain", "east_with_witness = 2, west", "east_with_witness = 3, west", "one in the third site"),
         // If the database can process all audit records concurrently, a bigger pool fixes the problem.
         ("pool-exhaustion", "slow_concurrency = 100", "slow_concurrency = 250", "Give the pool more connections"),
@@ -234,7 +236,8 @@ fn incorrect_answer_key_is_detected() {
     }
 }
 
-/// Other parameters may make a different choice correct. Explanations state that their numbers refer to the defaults.
+/// Changing a lesson's parameters may change which choice is correct. The explanations then state that their numbers
+/// refer to the default parameters.
 #[test]
 fn modified_lesson_gets_its_answer_key_from_simulation() {
     let text = find_builtin_lesson("pool-exhaustion").unwrap().text;
@@ -264,7 +267,7 @@ fn modified_lesson_gets_its_answer_key_from_simulation() {
     assert_eq!((lesson.questions.len(), lesson.skipped.len()), (1, 1));
 }
 
-/// A request that is in flight when the service moves is counted as refused after the move.
+/// A refused request that was in flight when the service moved is counted in the period after the move.
 #[test]
 fn no_request_is_refused_before_the_dns_move() {
     let file = lessons::find_lesson("dns-failover").unwrap();
@@ -278,7 +281,8 @@ fn no_request_is_refused_before_the_dns_move() {
     }
 }
 
-/// Checks that the claims can fail, by running with different parameters than the predictions use.
+/// Checks that the claims can fail. The simulation runs with parameters that differ from those used for the
+/// predictions.
 #[test]
 fn perturbed_parameters_break_the_predictions() {
     for file in selected_lessons() {
@@ -562,12 +566,12 @@ fn span_kinds_match_lesson_measurements() {
         let timelines = &run.results.timelines;
         let (distance, queue) = (mean_ms(timelines, SpanKind::Distance), mean_ms(timelines, SpanKind::Queueing));
         let expected = [measured(&run, "propagation delay per page"), measured(&run, "queueing delay per page")];
-        // The lesson counts all remaining time as propagation, including the rounding to a tick of each of the 30
-        // responses.
+        // The lesson counts all remaining time as propagation delay. Each of the 30 responses is rounded to a tick, and
+        // those rounding errors are included.
         assert!((0.0..=31.0).contains(&(expected[0] - distance)), "{distance} and {expected:?}");
         assert!((queue - expected[1]).abs() < 0.1, "{queue} and {expected:?}");
     }
-    // Each file of the first page spends one second in processing and twice 40 ms in flight.
+    // Each file of the first page spends one second being processed and 40 ms in flight in each direction.
     let head_of_line = find_lesson("head-of-line").unwrap();
     for run in run_lesson(&head_of_line, 7).runs {
         let page = &run.results.timelines[..50];

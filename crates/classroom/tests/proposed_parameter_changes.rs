@@ -1,5 +1,5 @@
-//! Checks that the parameter changes that each chapter proposes under "Change one thing" are valid as written and
-//! affect the results.
+//! Each chapter proposes parameter changes under "Change one thing". These tests check that the changes are valid as
+//! written and that they affect the results.
 
 use super::lessons::{failed_claims, run_lesson, selected_lessons};
 use schism_classroom::lessons::lesson_registry::find_builtin_lesson;
@@ -10,7 +10,8 @@ use std::path::Path;
 /// A set of parameter overrides, with the values as TOML text.
 type ParameterChange = BTreeMap<String, String>;
 
-/// Parses a chapter's proposals. Each list item is one change, and a repeated parameter within an item starts another.
+/// Parses the changes that a chapter proposes. Each list item is one change. If an item mentions a parameter again, the
+/// repetition starts a new change.
 fn parse_proposed_changes(lesson: &LessonFile) -> Vec<ParameterChange> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../../docs/lessons/{}.md", lesson.name));
     let text = std::fs::read_to_string(path).unwrap();
@@ -34,7 +35,8 @@ fn parse_proposed_changes(lesson: &LessonFile) -> Vec<ParameterChange> {
     changes
 }
 
-/// Applies a change as a student would, by editing only those lines in a copy of the lesson file.
+/// Applies a change as a student would, by copying the lesson file and editing only the lines of the changed
+/// parameters.
 fn apply_change(lesson: &LessonFile, change: &ParameterChange) -> LessonFile {
     let text = find_builtin_lesson(&lesson.name).unwrap().text;
     let edit_line = |edit_line: &str| {

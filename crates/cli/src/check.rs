@@ -36,18 +36,19 @@ pub(crate) struct CheckArgs {
     model: Option<String>,
     #[command(flatten)]
     input: HistoryInputArgs,
-    /// Step limit for the search, per key; reaching it makes the verdict unknown. Keys with unique values need no
-    /// search.
+    /// Maximum number of search steps per key. If the limit is reached, the verdict is unknown. Keys whose written
+    /// values are unique need no search.
     #[arg(long, value_name = "STEPS")]
     check_steps: Option<u64>,
-    /// Memory limit for cached search states in MiB, divided among the jobs; reaching it makes the verdict unknown.
+    /// Memory limit for cached search states, in MiB, divided among the jobs. If the limit is reached, the verdict is
+    /// unknown.
     #[arg(long, value_name = "MIB", default_value_t = 512, value_parser = clap::value_parser!(u32).range(1..))]
     check_memory: u32,
     #[command(flatten)]
     jobs: JobsArg,
-    /// Verify each verdict independently: replay the linearization of each passing key, and refute every order for each
-    /// failing key. Exits with 70 if verification fails. A witness that is too large is reported as not verified and
-    /// does not change the verdict.
+    /// Verify each verdict independently. For a passing key, replay its linearization. For a failing key, confirm that
+    /// no order of operations is valid. Exits with code 70 if verification fails. A witness that is too large to verify
+    /// is reported as such and does not change the verdict.
     #[arg(long)]
     verify: bool,
     /// Print a linearization of the operations, if one exists.
@@ -59,8 +60,8 @@ pub(crate) struct CheckArgs {
     /// Show every violated key, and every operation of a witness or linearization.
     #[arg(long)]
     all: bool,
-    /// Initial value of every key, or of one key with KEY=VALUE: an integer or a double-quoted string. May be repeated
-    /// [default: keys are absent].
+    /// Initial value of every key, or of one key with KEY=VALUE. The value is an integer or a double-quoted string. May
+    /// be repeated [default: keys are absent].
     #[arg(long, value_name = "[KEY=]VALUE", value_parser = InitialValue::parse, allow_hyphen_values = true)]
     initial: Vec<InitialValue>,
 }
@@ -205,7 +206,8 @@ impl CheckArgs {
         if self.all { TimelineDetail::All } else { TimelineDetail::Core }
     }
 
-    /// Writes the timeline of the first violation in any file, or else of the first linearization.
+    /// Writes the timeline of the first violation found. If no file has a violation, writes the timeline of the first
+    /// linearization.
     fn write_svg(
         &self,
         svg: Option<String>,

@@ -92,8 +92,8 @@ fn render_junit(summary: &SweepSummary, results: &SeedResults) -> String {
     report.to_string().expect("the report should serialize to a string")
 }
 
-/// Groups the failed seeds by the name of each failed check or, if no check failed, by their failure reason. Each group
-/// is sorted by seed.
+/// Groups the failed seeds by the names of the checks that failed. A seed without a failed check is grouped by its
+/// failure reason. Each group is sorted by seed.
 fn group_failures(results: &SeedResults) -> BTreeMap<&str, Vec<&SeedFailure>> {
     let mut groups: BTreeMap<&str, Vec<&SeedFailure>> = BTreeMap::new();
     for failure in &results.failures {

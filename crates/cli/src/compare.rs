@@ -88,8 +88,9 @@ impl CompareArgs {
     }
 }
 
-/// Returns the systems to compare by default: `raft` and the scenario's external program if it has one, otherwise the
-/// systems with an expectation, otherwise `raft` and `dual-primary`.
+/// Returns the systems to compare by default. If the scenario has an external program, these are `raft` and that
+/// program. Otherwise, they are the systems for which the scenario states an expected result. If there are no such
+/// systems, they are `raft` and `dual-primary`.
 fn default_systems(scenario: &Scenario) -> Result<Vec<System>, CliError> {
     if let Some(program) = scenario_program(scenario)? {
         return Ok(vec![System::RAFT, program]);

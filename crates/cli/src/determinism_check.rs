@@ -112,8 +112,7 @@ impl DeterminismCheck<'_> {
         let fresh = report_repetition(first, "in a fresh process", digest, &trace, terminal)?;
         let mut factors = ENV_FACTORS.to_vec();
         if self.system.program().is_some() {
-            // Keep these factors unchanged, because they determine which executable the program's command line refers
-            // to.
+            // Keep these factors unchanged. They determine which executable is started for the external program.
             factors.retain(|(varied, _)| !matches!(varied, EnvFactor::Home | EnvFactor::Path | EnvFactor::WorkingDir));
         }
         let (digest, trace) = self.run_in_fresh_process(&factors)?;
@@ -162,7 +161,7 @@ fn diagnose(same_process: bool, fresh: bool, changed_env: bool, culprits: &[&str
                 .into()
         }
         (_, true, false) if culprits.is_empty() => {
-            "the run depends on its environment, although no single factor changes it".into()
+            "the run depends on its environment, but changing any one factor alone does not affect the result".into()
         }
         (_, true, false) => format!("the run depends on its environment: {}", culprits.join(", ")),
         (true, false, _) => {

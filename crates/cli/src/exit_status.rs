@@ -12,7 +12,8 @@ use std::process::ExitCode;
 pub enum CommandStatus {
     /// The result was as expected.
     Expected = 0,
-    /// A safety violation, or a liveness violation where liveness is required. For `compare`, any unexpected result.
+    /// A safety violation, or a liveness violation in a run that requires liveness. `compare` uses this status for any
+    /// unexpected result.
     Violation = 1,
     /// The run was inconclusive.
     Inconclusive = 2,

@@ -1,5 +1,4 @@
-//! `schism export`: writes a history in the format of another checker, for cross-checking, or a run in the format of a
-//! trace viewer.
+//! `schism export`: converts a history for use with another checker, or a run for use with a trace viewer.
 
 use super::exit_status::{CliError, CommandStatus};
 use super::history_input::{HistoryInputArgs, history_error};

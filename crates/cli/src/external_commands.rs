@@ -21,7 +21,7 @@ const EXTERNAL_COMMANDS: [(&str, Program); 8] = [
     ("real", Program::REAL),
 ];
 
-/// Returns a hint that names the binaries that provide additional systems. The hint starts with a line break.
+/// Returns a hint that tells the user which binaries provide additional systems. The hint starts with a line break.
 pub(crate) fn systems_hint() -> String {
     let (engines, programs) = (Program::EXPERIMENTS, Program::NODES);
     let text = format!(

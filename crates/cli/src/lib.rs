@@ -4,7 +4,7 @@
 //!
 //! ```no_run
 //! use clap::{Args, Subcommand};
-//! use schism_cli::{self as cli, Exit, Failure, More, Terminal};
+//! use schism_cli::{self as cli, CliError, CliExtension, CommandStatus, Terminal};
 //!
 //! #[derive(Subcommand)]
 //! enum Mine {
@@ -15,15 +15,15 @@
 //! #[derive(Args)]
 //! struct Hello {}
 //!
-//! impl More for Mine {
-//!     fn run(self, terminal: &mut Terminal) -> Result<Exit, Failure> {
+//! impl CliExtension for Mine {
+//!     fn run(self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
 //!         terminal.line("hello")?;
-//!         Ok(Exit::Expected)
+//!         Ok(CommandStatus::Expected)
 //!     }
 //! }
 //!
 //! fn main() -> std::process::ExitCode {
-//!     // schism::run::System::register(...) makes systems known.
+//!     // Add systems here with schism::run::System::register(...).
 //!     cli::main::<Mine>()
 //! }
 //! ```
@@ -219,8 +219,8 @@ fn simulator_parser() -> impl TypedValueParser<Value = SimulatorKind> {
 }
 
 impl SimArg {
-    /// Returns `scenario` with its simulator set to the requested one or, by default, to one that can run all of
-    /// `systems`.
+    /// Sets the scenario's simulator to the requested one, and returns the scenario. If no simulator was requested,
+    /// chooses one that can run all of `systems`.
     ///
     /// # Errors
     /// Returns an error if turmoil is requested for a system that cannot run on it.
@@ -248,8 +248,8 @@ pub struct SystemArg {
 }
 
 impl SystemArg {
-    /// Returns the system to run: the one given by `--system`, or else the scenario's recorded system, its external
-    /// program, or `raft`, in that order.
+    /// Returns the system to run. In order of precedence, this is the system given by `--system`, the system recorded
+    /// in the scenario, the scenario's external program, or `raft`.
     ///
     /// # Errors
     /// Returns an error if the system is unknown or its program fails to start.
@@ -306,8 +306,8 @@ impl JobsArg {
     }
 }
 
-/// Parses a system name, listing the known systems on error. Command-line arguments are trusted to name external
-/// programs.
+/// Parses a system name. If the name is unknown, the error lists the known systems. The command line is trusted input,
+/// so the name may refer to an external program.
 fn parse_system(text: &str) -> Result<System, String> {
     System::from_trusted_name(text).map_err(|error| match text.contains(':') {
         true => error.to_string(),

@@ -12,8 +12,8 @@ use std::sync::OnceLock;
 
 /// The default directory for recordings.
 pub const RECORDINGS_DIR: &str = "target/schism";
-/// The directory of regression recordings. It is part of the source tree, so it is written only with `--save`, and
-/// never in CI.
+/// The directory of regression recordings. The directory is part of the source tree, so it is only written to with
+/// `--save`, and never in CI.
 const REGRESSIONS_DIR: &str = "sims/regressions";
 
 /// Returns an ID for this executable: its version and a hash of its contents.
@@ -46,8 +46,8 @@ pub(crate) fn save_regression(run: &CompletedRun, label: &str) -> Result<PathBuf
     Ok(path)
 }
 
-/// Returns a usage error if the `CI` environment variable is set, because `flag` writes to the source tree. `hint` is
-/// appended to the message.
+/// Rejects `flag`, an option that writes to the source tree, if the `CI` environment variable is set. `hint` is
+/// appended to the message of the resulting usage error.
 pub(crate) fn reject_in_ci(flag: &str, hint: &str) -> Result<(), CliError> {
     match std::env::var_os("CI") {
         Some(_) => {
@@ -59,7 +59,7 @@ pub(crate) fn reject_in_ci(flag: &str, hint: &str) -> Result<(), CliError> {
 
 /// Returns the recorded run in `scenario`, or an error that names `file` if the scenario is not a recording.
 pub(crate) fn recorded_run<'a>(scenario: &'a Scenario, file: &str) -> Result<&'a ExplicitRun, CliError> {
-    let help = "`run` records failing runs, or any run with --out";
+    let help = "`run` saves a recording when a run fails or when --out is given";
     scenario.explicit.as_ref().ok_or_else(|| CliError::input(format!("{file} is not a recording; {help}")))
 }
 

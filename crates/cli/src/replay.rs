@@ -16,8 +16,8 @@ use std::path::{Path, PathBuf};
 /// Arguments of `schism replay`.
 #[derive(Args)]
 pub(crate) struct ReplayArgs {
-    /// Recordings to replay. With several files or a directory, prints one line for each, and the exit code reports
-    /// whether all still have their recorded verdict.
+    /// Recordings to replay. If several files or a directory are given, one line is printed per recording, and the exit
+    /// code indicates whether any verdict has changed.
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
     #[command(flatten)]
@@ -109,8 +109,8 @@ pub(crate) fn replay(
     Ok(output_status.status(status))
 }
 
-/// Returns the exit status of a replay. This is the status of the new verdict, except that a changed verdict from the
-/// build that made the recording indicates nondeterminism (exit code 70).
+/// Returns the exit status of a replay, which normally follows from the new verdict. If the recording was made by this
+/// same build and the verdict has changed, the run is nondeterministic, and the exit code is 70.
 fn replay_status(result: ReplayStatus, same_build: Option<bool>, new_verdict: Verdict) -> CommandStatus {
     if !result.is_as_recorded() && same_build == Some(true) { CommandStatus::Harness } else { new_verdict.into() }
 }

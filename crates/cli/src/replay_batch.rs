@@ -9,8 +9,8 @@ use schism::run::{CompletedRun, RunOptions, run};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 
-/// Replays the given files and directories. If `update` is set, overwrites each recording that has diverged but kept
-/// its verdict.
+/// Replays the given files and directories. If `update` is set, overwrites each recording whose replay has different
+/// events but the same verdict.
 ///
 /// The exit code is 1 if any verdict has changed, otherwise 65 if any file cannot be read, otherwise 0.
 pub(crate) fn replay_all(
@@ -70,7 +70,8 @@ fn replay_file(file: &Path, options: &RunOptions) -> Result<(ReplayEntry, Comple
     let scenario = load_scenario(&name)?;
     let explicit = recorded_run(&scenario, "the file")?;
     let replayed = run(&scenario, recorded_system(&explicit.system)?, explicit.seed, options)?;
-    // The trace only helps to explain a divergence, so an invalid one must not hide the verdict.
+    // The trace only helps to explain a divergence, so an invalid trace must not prevent the verdict from being
+    // reported.
     let (trace, error) = match load_trace_for(file) {
         Ok(trace) => (trace, None),
         Err(failure) => (None, Some(failure.into_message())),

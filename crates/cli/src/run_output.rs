@@ -18,8 +18,8 @@ pub(crate) struct RunOutputArgs {
     /// Also print a timeline of the run.
     #[arg(long)]
     timeline: bool,
-    /// Repeat the run after other seeds, on another thread and in a fresh process. If a digest differs, print the first
-    /// differing event and exit with 70.
+    /// Check determinism by repeating the run: after other seeds, on another thread, and in a fresh process. If a
+    /// digest differs, print the first differing event and exit with code 70.
     #[arg(long)]
     check_determinism: bool,
     /// Write a recording of the run to this file.

@@ -27,8 +27,9 @@ impl SeedArg {
         self.is_explicit.then_some(self.seed)
     }
 
-    /// Returns the first available of: the seed from the command line, the scenario's recorded seed, the seed from the
-    /// environment, and 0. The environment variable applies to all commands, so it must not override a recording.
+    /// Returns the seed to use. In order of precedence, this is the seed given on the command line, the seed recorded
+    /// in the scenario, the seed in the environment variable, or 0. The environment variable applies to all commands,
+    /// so it must not override a recording.
     pub fn resolve(self, scenario: &Scenario) -> u64 {
         self.or_recorded(scenario.explicit.as_ref().map(|explicit| explicit.seed))
     }

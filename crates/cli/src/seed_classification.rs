@@ -166,8 +166,8 @@ mod tests {
     use schism::check::Violation;
     use schism::scenario::SweepTolerance;
 
-    /// Returns the exit status of a sweep of `seeds` seeds. Seed `i` violates the check `first[i]`, or is inconclusive
-    /// if that is `None`. The remaining seeds pass.
+    /// Returns the exit status of a sweep with `seeds` seeds. `first` gives the results of the first few seeds: each
+    /// entry is the check that the seed violates, or `None` for an inconclusive seed. The remaining seeds pass.
     fn sweep_status(tolerated_percent: u64, seeds: u64, first: &[Option<CheckName>]) -> CommandStatus {
         let pass = crate::test_fixtures::passing_outcome(7);
         let mut summary = SweepSummary::new("chaos", "raft", 1);

@@ -1,8 +1,8 @@
 //! Runs the seeds of a sweep in worker processes and checks that sharing a process does not affect their results.
 //!
-//! Several seeds share a worker. If a worker crashes, only the current seed is lost, and it is reported. Leaked memory
-//! is freed when a worker exits. A sample of the seeds also runs alone in a fresh process, so that state that persists
-//! between runs shows up as a different digest.
+//! Several seeds share a worker. If a worker crashes, the crash is reported and only the current seed is lost. Leaked
+//! memory is freed when a worker exits. A sample of the seeds is also run alone in a fresh process. If any state
+//! persists between runs, the two runs of a sampled seed produce different digests.
 
 use super::warn::warn;
 use super::worker_process::{self, SeedRequest, SeedResponse, WorkerSetup};
@@ -15,8 +15,8 @@ use schism::trace::digest::Digest;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-/// The maximum number of failures to record. Each recording holds a full script, so later failures are reported by seed
-/// only.
+/// The maximum number of failures to save as recordings. Each recording holds a full script, so only the seed is
+/// reported for any further failure.
 pub(crate) const MAX_RECORDINGS: usize = 100;
 
 /// The choice of process in which seeds run.
@@ -36,7 +36,8 @@ pub(crate) struct CompletedSeed {
     pub line: String,
     /// The recording of the run, if it may be needed.
     pub recording: Option<String>,
-    /// For a sampled seed, the result of the determinism check, with a description of any difference.
+    /// The result of the determinism check, or `None` if the seed was not sampled. An error describes how the two runs
+    /// differed.
     pub determinism: Option<Result<(), String>>,
 }
 
@@ -79,7 +80,8 @@ impl DeterminismSample {
     /// The default for an unbounded sweep.
     pub(crate) const EVERY_FIFTIETH: DeterminismSample = DeterminismSample::Every(50);
 
-    /// Creates a sample of `count` of the given seeds. By default, `count` is one plus one per 50 seeds, up to five.
+    /// Selects `count` of the given seeds. The default is one seed, plus another for every 50 seeds in the range, up to
+    /// five in total.
     pub(crate) fn new(seeds: SeedRange, count: Option<u64>) -> DeterminismSample {
         let default_count = || (1 + seeds.count() / 50).min(5);
         DeterminismSample::Count(seeds, count.unwrap_or_else(default_count).min(seeds.count()))
@@ -132,7 +134,8 @@ impl SeedRunner {
             IsolationMode::Workers(_) => self.workers.call(&first),
         })?;
         if self.sample.contains(seed) {
-            // One of the two runs must be alone in its process, and the other must not.
+            // One of the two runs must have a process to itself, and the other must follow another seed in the same
+            // process.
             let warm_up = (self.mode == IsolationMode::Workers(1)).then(|| request(seed.wrapping_add(1)));
             let rerun = parse_reply(self.workers.call_in_new_worker(warm_up.as_ref(), &request(seed)));
             completed.determinism = Some(self.compare_digests(completed.outcome.digest, rerun));
@@ -140,7 +143,8 @@ impl SeedRunner {
         Ok(completed)
     }
 
-    /// Returns an error that describes the difference if the rerun of a seed does not reproduce `digest`.
+    /// Checks that the second run of a seed reproduces `digest`. If it does not, returns an error that describes the
+    /// difference.
     fn compare_digests(&self, digest: Digest, other: Result<CompletedSeed, SeedError>) -> Result<(), String> {
         let other = match other {
             Ok(other) if other.outcome.digest == digest => return Ok(()),
@@ -186,8 +190,8 @@ mod tests {
         assert_eq!(chosen("4", Some(0)), [0; 0]);
     }
 
-    /// Returns a runner with a fake worker. If `leaks` is set, the worker's digest is the number of runs so far in its
-    /// process.
+    /// Returns a runner with a fake worker. If `leaks` is set, the worker simulates leaked state by reporting the
+    /// number of runs in its process as the digest.
     #[cfg(unix)]
     fn fake_runner(mode: IsolationMode, leaks: bool) -> SeedRunner {
         let scenario = schism::scenario::load("split-brain").unwrap();

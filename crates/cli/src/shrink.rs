@@ -157,8 +157,8 @@ impl ShrinkArgs {
         }
     }
 
-    /// Reports that the run does not fail. Returns an error if this build recorded a violation for the same run, which
-    /// indicates nondeterminism.
+    /// Reports that there is nothing to shrink because the run does not fail. Returns an error if this build previously
+    /// recorded a violation for the same run, because the run is then nondeterministic.
     fn report_no_failure(
         &self,
         recorded: &Scenario,

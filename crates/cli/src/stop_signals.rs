@@ -17,8 +17,8 @@ impl InterruptFlag {
     pub fn install() -> Result<InterruptFlag, CliError> {
         let requested = Arc::new(AtomicBool::new(false));
         for signal in [SIGINT, SIGTERM] {
-            // The order matters: the handler that exits must check the flag before the first signal sets it. The exit
-            // code follows the shell convention for signals.
+            // Register the handler that exits before the handler that sets the flag. Otherwise, the first signal would
+            // exit immediately. The exit code follows the shell convention for signals.
             flag::register_conditional_shutdown(signal, 128 + signal, requested.clone())?;
             flag::register(signal, requested.clone())?;
         }

@@ -66,14 +66,14 @@ pub(crate) struct SweepArgs {
     /// Run all seeds in this process; a crash or running out of memory ends the sweep.
     #[arg(long)]
     in_process: bool,
-    /// Number of seeds to run twice, alone and after other seeds, to check determinism [default: 1 plus 1 per 50 seeds,
-    /// up to 5].
+    /// Number of seeds to check for determinism. Each is run twice: once alone and once after other seeds [default: 1,
+    /// plus 1 for every 50 seeds, up to 5].
     #[arg(long, value_name = "COUNT")]
     determinism_samples: Option<u64>,
     /// Wall-clock time limit per seed, in seconds.
     #[arg(long, value_name = "SECONDS", default_value_t = 120, value_parser = clap::value_parser!(u64).range(1..))]
     seed_timeout: u64,
-    /// Address space limit per worker process, in MiB; a seed that exceeds it crashes its worker (Linux only).
+    /// Address space limit per worker process, in MiB (Linux only). A worker that exceeds the limit crashes.
     #[arg(long, value_name = "MIB", default_value_t = 4096, value_parser = clap::value_parser!(u64).range(64..))]
     memory: u64,
 }
@@ -104,7 +104,8 @@ impl SweepArgs {
         let runner = Arc::new(self.seed_runner(scenario, system, seeds)?);
         let seed_timeout = Duration::from_secs(self.seed_timeout);
         // With worker processes, the thread that waits for a worker already enforces the seed timeout, so this limit is
-        // only a backstop. It is five times as long because a sampled seed waits for a worker up to four times.
+        // only a fallback. A seed in the determinism sample waits for a worker up to four times, so the fallback is
+        // five times the seed timeout.
         let config = SweepConfig { jobs, seed_timeout: if self.in_process { seed_timeout } else { seed_timeout * 5 } };
         let interrupt = InterruptFlag::install()?;
         let header = self.header(scenario, system, seeds);
@@ -242,7 +243,7 @@ impl SweepState<'_> {
         let SweepState { sweep, terminal, mut summary, log, mut write_errors, mut results, .. } = self;
         let requested = if sweep.limits.is_unbounded() { summary.seeds } else { seeds.count() };
         summary.finish(started.elapsed(), requested);
-        // A limit that was reached as the last seed finished did not stop the sweep.
+        // If every seed ran, do not report the sweep as stopped early, even if the last seed reached a limit.
         let ran_all_seeds = !sweep.limits.is_unbounded() && summary.not_run == 0;
         summary.stopped = stop_reason.filter(|_| !ran_all_seeds);
         results.extract_tolerated(&summary);

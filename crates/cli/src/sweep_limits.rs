@@ -8,7 +8,7 @@ use schism::sweep::SweepControl;
 use schism_viewer::terminal_style::pluralize;
 use std::time::{Duration, Instant};
 
-/// The number of seeds per shard in an unbounded sweep, which is more than any machine can run.
+/// The number of seeds per shard in an unbounded sweep. No machine can run this many.
 const UNBOUNDED_SEEDS: u64 = 1_000_000_000_000;
 
 /// The number of seeds if none are specified.
@@ -17,8 +17,8 @@ const DEFAULT_SEEDS: u64 = 100;
 /// The arguments that select a sweep's seeds and stop conditions.
 #[derive(Args, Clone)]
 pub(crate) struct SweepLimits {
-    /// Seeds to run: a range such as 0..500, or a count from 0 [default: 100, or unbounded with --time-limit or
-    /// --max-failures].
+    /// Seeds to run: a range such as 0..500, or a number of seeds starting at 0 [default: 100, or unbounded with
+    /// --time-limit or --max-failures].
     #[arg(long, env = SEEDS_ENV_VAR)]
     seeds: Option<SeedRange>,
     /// Start no new seed after this time, such as 90s, 10m or 8h.

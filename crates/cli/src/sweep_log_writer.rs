@@ -144,7 +144,7 @@ fn drop_torn_line(file: &File, length: u64) -> io::Result<()> {
     (&*file).rewind()
 }
 
-/// Returns an error that lists how the log's sweep differs from the requested one.
+/// Returns an error that lists the differences between the logged sweep and the requested sweep.
 fn mismatch_error(path: &Path, logged: &LogHeader, requested: &LogHeader) -> CliError {
     let fields = [
         ("scenario", logged.scenario_digest != requested.scenario_digest),

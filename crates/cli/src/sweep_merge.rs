@@ -102,8 +102,8 @@ impl MergeArgs {
         } else {
             missing.iter().map(|shard| shard.end - shard.first_seed).sum()
         };
-        // In an unbounded sweep, an unreadable line may be the only evidence that a seed is missing, so count each such
-        // line.
+        // In an unbounded sweep, an unreadable line may be the only evidence that a seed is missing. Report at least as
+        // many missing seeds as there are unreadable lines.
         let status = self.report(
             &merge,
             (merge.log.missing_seed_count() + seeds_in_missing_shards).max(unreadable_lines),

@@ -107,8 +107,8 @@ impl Terminal {
         self.line(text)
     }
 
-    /// Creates a progress bar on stderr, which is hidden unless stderr is a terminal. Without a length, it shows a
-    /// counter.
+    /// Creates a progress bar on stderr. The bar is hidden unless stderr is a terminal. If `length` is `None`, a
+    /// counter is shown instead of a bar.
     ///
     /// # Panics
     /// Panics if the built-in template is invalid, which would be a bug.
@@ -127,7 +127,8 @@ impl Terminal {
     }
 }
 
-/// Returns `true` if the locale uses UTF-8. Windows terminals have no locale variables and support Unicode.
+/// Returns `true` if the locale uses UTF-8. Windows terminals have no locale variables, so they are assumed to support
+/// Unicode.
 fn is_utf8(variable: &dyn Fn(&str) -> Option<String>) -> bool {
     let locale = ["LC_ALL", "LC_CTYPE", "LANG"].into_iter().find_map(variable);
     match locale {

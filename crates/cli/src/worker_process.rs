@@ -54,7 +54,8 @@ impl WorkerSetup {
         options: &RunOptions,
         memory_mb: Option<u64>,
     ) -> WorkerSetup {
-        // External programs would inherit the limit, and some runtimes map far more memory than they use.
+        // Do not limit memory if the system runs an external program. The program would inherit the limit, and some
+        // runtimes map far more memory than they use.
         let memory_mb = memory_mb.filter(|_| system.program().is_none());
         WorkerSetup {
             scenario: scenario.to_toml(),

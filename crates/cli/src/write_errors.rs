@@ -30,8 +30,8 @@ impl DeferredWriteErrors {
         }
     }
 
-    /// Returns the final exit status. After a write error, any status except a violation becomes
-    /// [`CommandStatus::Harness`].
+    /// Returns the final exit status. If a write has failed, the status is [`CommandStatus::Harness`], unless `result`
+    /// reports a violation.
     pub fn final_status(&self, result: CommandStatus) -> CommandStatus {
         if self.has_failed && result != CommandStatus::Violation { CommandStatus::Harness } else { result }
     }

@@ -6,8 +6,8 @@ use std::time::Duration;
 /// The rules for which unsynced data survives a power loss.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum CrashModel {
-    /// The behaviour of ext4 with default options (`data=ordered`, `commit=5`, `auto_da_alloc`, delayed allocation).
-    /// This model loses less than `Posix`.
+    /// The behaviour of ext4 with default options (`data=ordered`, `commit=5`, `auto_da_alloc`, delayed allocation). A
+    /// power loss destroys less data in this model than in `Posix`.
     ///
     /// * Directory entries, lengths and freed ranges are journalled in order. The journal is committed every 5 s and by
     ///   each `fsync` of a file that has changed since the last commit. An `fsync` of a new file therefore also
@@ -40,7 +40,8 @@ impl CrashModel {
         CrashModel::ALL[usize::from(self == CrashModel::Posix)].0
     }
 
-    /// Returns the time up to which the journal must be committed for a metadata change made at `time` to be durable.
+    /// Returns the journal time of a metadata change made at `time`. The change becomes durable once the journal has
+    /// been committed up to the returned time.
     pub fn metadata_journal_time(self, time: u64) -> u64 {
         match self {
             CrashModel::Ext4 => time,
@@ -48,8 +49,8 @@ impl CrashModel {
         }
     }
 
-    /// Returns the horizon up to which changes are durable at `now`, given that the journal was last committed
-    /// explicitly at `committed`.
+    /// Returns the horizon that determines which changes are durable at time `now`. `committed` is the time of the last
+    /// explicit journal commit.
     pub fn durable_horizon(self, committed: u64, now: u64) -> DurableHorizon {
         let before = |age: Duration| now.saturating_sub(age.as_nanos() as u64);
         match self {
@@ -81,14 +82,16 @@ impl DurableHorizon {
         DurableHorizon { journal_time: time, writeback_time: 0, is_ordered: false }
     }
 
-    /// Advances the journal to a random time no later than `now`, for a power loss with torn writes.
+    /// Moves the time of the last journal commit forward to a random time no later than `now`. This models a power loss
+    /// with torn writes.
     pub fn with_torn_journal(self, seed: u64, now: u64) -> DurableHorizon {
         let journal_time =
             self.journal_time + scale_below(keyed_random(seed, 0), now.saturating_sub(self.journal_time) + 1);
         DurableHorizon { journal_time, ..self }
     }
 
-    /// Returns `true` if a change made at `time`, which needs the journal up to `journal_time`, is durable.
+    /// Returns `true` if a change made at `time` is durable. A change is durable if it has been written back, or if the
+    /// journal has been committed up to `journal_time`.
     pub fn is_durable(&self, time: u64, journal_time: u64) -> bool {
         journal_time <= self.journal_time || time <= self.writeback_time
     }

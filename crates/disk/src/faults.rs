@@ -17,8 +17,8 @@ pub struct DiskFaults {
     pub loses_syncs: bool,
     /// The probability that a read returns a flipped bit, in parts per million.
     pub corrupt_ppm: u32,
-    /// Individual operations that fail. Each entry maps a fault ID chosen by the caller to `n`, and fails the `n`th
-    /// write or sync after the entry was added.
+    /// The individual operations that fail, by a fault ID that the caller chooses. An entry with the value `n` makes
+    /// the `n`th write or sync fail, counting from when the entry was added.
     pub fails_at: BTreeMap<u32, u64>,
     /// The write or sync at which the power fails, if any.
     pub power_loss_at: Option<PowerLossPoint>,
@@ -33,9 +33,9 @@ pub struct PowerLossPoint {
     pub fault_id: u32,
     /// The position of the operation, counting from 1 when the fault starts.
     pub nth: u64,
-    /// Whether to count from the next seek instead, that is, from the next write that does not continue the previous
-    /// one. A seek marks the start of a process or a switch between structures, such as from a full journal to a new
-    /// one or from data to the header that points to it.
+    /// Whether to start counting at the next seek instead of at the start of the fault. A seek is a write that does not
+    /// begin where the previous write ended. Seeks occur when a process starts or switches between structures, for
+    /// example from a full journal to a new one, or from data to its header.
     pub from_seek: bool,
 }
 
@@ -50,7 +50,7 @@ pub enum IoOutcome {
     PowerLost,
 }
 
-/// A counter of a disk's writes and syncs, which decides the operations that faults affect.
+/// A counter of a disk's writes and syncs. It determines which operations are affected by faults.
 #[derive(Debug, Default)]
 pub struct DiskOperationCounter {
     operations: u64,
@@ -64,7 +64,8 @@ pub struct DiskOperationCounter {
 }
 
 impl DiskOperationCounter {
-    /// Replaces the active faults; see [`DiskFaults`]. Faults that were already active keep their position.
+    /// Replaces the active faults; see [`DiskFaults`]. A fault that was already active still affects the operation for
+    /// which it was first scheduled.
     pub fn set_faults(&mut self, fails_at: &BTreeMap<u32, u64>, power_at: Option<PowerLossPoint>) {
         let (known, now) = (std::mem::take(&mut self.fails_at), self.operations);
         let at = |fault_id: &u32, nth: &u64| known.get(fault_id).copied().unwrap_or(now + nth);
@@ -109,8 +110,8 @@ impl DiskOperationCounter {
 mod tests {
     use super::*;
 
-    /// Returns the index of the operation at which the power fails. Each operation is a write of a range, or `None` for
-    /// a sync.
+    /// Returns the index of the operation at which the power fails. In `operations`, `Some(range)` is a write and
+    /// `None` is a sync.
     fn power_loss_index(nth: u64, from_seek: bool, operations: &[Option<Range<u64>>]) -> Option<usize> {
         let mut counter = DiskOperationCounter::default();
         assert_eq!(counter.record(Some((0, 0..9))), IoOutcome::Done);

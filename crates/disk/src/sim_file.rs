@@ -1,7 +1,7 @@
 //! A file that can roll back to its durable state.
 //!
-//! The bytes that each unsynced change overwrote are kept in an undo log, so a sync only has to discard the log. A
-//! power loss undoes all unsynced changes and then reapplies those that had reached the disk.
+//! An undo log keeps the bytes that each unsynced change overwrote, so a sync only has to discard the log. A power loss
+//! undoes all unsynced changes and then reapplies the changes that had reached the disk.
 
 use super::crash_model::{CrashModel, DurableHorizon};
 use super::keyed_random::{keyed_random, scale_below};
@@ -23,7 +23,8 @@ pub struct SimFile {
     unsynced: VecDeque<UnsyncedChange>,
     /// The total size of [`UnsyncedChange::before`] over all changes.
     undo_bytes: usize,
-    /// The time of the last change to the length or page allocation, which `fdatasync` must also make durable.
+    /// The time of the last change to the file's length or allocated pages. `fdatasync` must make such changes durable,
+    /// along with the data.
     pub resized_at: u64,
     /// Whether the file was truncated to zero length since it was last closed.
     pub was_emptied: bool,
@@ -52,8 +53,8 @@ struct UnsyncedChange {
     before: Vec<Extent>,
     /// The time of the change.
     time: u64,
-    /// The time up to which the journal must be committed to make the change durable, or [`CrashModel::NOT_JOURNALLED`]
-    /// if no commit does.
+    /// The change becomes durable once the journal has been committed up to this time. The value is
+    /// [`CrashModel::NOT_JOURNALLED`] if journal commits do not make the change durable.
     journal_time: u64,
 }
 
@@ -186,13 +187,14 @@ impl SimFile {
         }
     }
 
-    /// Makes all changes so far durable once the journal is committed up to `time`.
+    /// Adds all unsynced changes to the journal, so that they become durable once the journal has been committed up to
+    /// `time`.
     pub fn bind_to_journal(&mut self, time: u64) {
         self.unsynced.iter_mut().for_each(|change| change.journal_time = change.journal_time.min(time));
     }
 
-    /// Simulates a power loss and returns the number of changes that were lost completely or partially. If writes tear,
-    /// `torn` is the seed that selects the surviving sectors.
+    /// Simulates a power loss and returns the number of changes that were completely or partially lost. To simulate
+    /// torn writes, set `torn` to a seed, which selects the sectors that survive.
     pub fn lose_power(&mut self, durable_up_to: &DurableHorizon, torn: Option<u64>) -> u64 {
         self.discard_durable_undo(durable_up_to);
         let undone = self.undo_all();
@@ -200,7 +202,7 @@ impl SimFile {
             .iter()
             .map(|UndoneChange { change, .. }| durable_up_to.is_durable(change.time, change.journal_time))
             .collect();
-        // Changes after a lost length change are lost too, because they were in different blocks.
+        // If a length change is lost, later changes are lost too, because they were written to different blocks.
         let is_lost = |at: &usize| !matches!(undone[*at].change.kind, ChangeKind::Write { .. }) && !durable[*at];
         let limit = (0..undone.len()).find(is_lost).unwrap_or(undone.len()) as u64;
         let cutoff = |key: u64| torn.map_or(0, |seed| scale_below(keyed_random(seed, key), limit + 1));
@@ -225,8 +227,8 @@ impl SimFile {
             let mut is_complete = has_length || is_within;
             match change.kind {
                 ChangeKind::Length(to) if durable[index] => {
-                    // Clear beyond the current length too, because sectors may have survived without their length
-                    // update.
+                    // Also clear the bytes beyond the current length. A write may have survived there even though the
+                    // matching length update was lost.
                     self.content.clear(to, u64::MAX);
                     self.length = to;
                 }

@@ -7,7 +7,7 @@ pub const PAGE_SIZE: u64 = 4096;
 
 type Page = Box<[u8; PAGE_SIZE as usize]>;
 
-/// The bytes of a sparse file, without a length. Bytes that were never written read as zeros.
+/// The contents of a sparse file. The file's length is not stored here. Bytes that were never written read as zeros.
 #[derive(Default, Clone)]
 pub struct SparseContent(BTreeMap<u64, Page>);
 
@@ -78,7 +78,8 @@ impl SparseContent {
         }
     }
 
-    /// Returns the first offset in `from..end` that is in an allocated page if `data` is set, or in a hole otherwise.
+    /// If `data` is `true`, returns the first offset in `from..end` that lies in an allocated page. Otherwise, returns
+    /// the first offset that lies in a hole.
     pub fn seek_data_or_hole(&self, from: u64, end: u64, data: bool) -> Option<u64> {
         let first = from / PAGE_SIZE;
         let found = match data {

@@ -50,7 +50,8 @@ fn increment_start_count(host: &Host) -> Result<u32, redb::Error> {
         count
     };
     transaction.commit()?;
-    // Keep the database open. Its destructor flushes, which must not reach the disk after a power loss.
+    // Keep the database open until the host crashes. The database's destructor flushes buffered data, and that data
+    // must not reach the disk after a power loss.
     host.spawn(async move {
         std::future::pending::<()>().await;
         drop(database);
@@ -75,7 +76,8 @@ faults = [{faults}]
     simulate(&build_plan(&scenario, seed).spec, &Rc::new(node)).unwrap();
 }
 
-/// Returns the counter value that the node reads at each start, or `None` for a start at which the database fails.
+/// Returns the counter value that the node reads each time it starts. An element is `None` if the database failed
+/// during that start.
 fn start_counts(faults: &str) -> Vec<Option<u32>> {
     let counts = Arc::<Mutex<Vec<Option<u32>>>>::default();
     let shared_counts = counts.clone();

@@ -89,7 +89,8 @@ fn assert_client_visible(bug: Bug, scenario: &str, seed: u64) {
     assert_eq!(correct.failed_checks(), [""; 0], "{} without {bug}", scenario.name);
 }
 
-/// Checks with hand-written schedules that the bugs which random seeds initially missed do affect clients.
+/// Uses hand-written fault schedules to check that some bugs affect clients. Random seeds initially failed to expose
+/// these bugs.
 #[test]
 fn rarely_triggered_bugs_are_client_visible() {
     for bug in [
@@ -211,7 +212,8 @@ fn fence_prevents_log_matching_violation() {
         let run = run(&scenario, system, seed, &RunOptions::default()).unwrap();
         run.outcome.violates(CheckName::LogMatching)
     };
-    // About two in five seeds hit the race, including these. `sweep deposed-leader --system raft-unfenced` finds more.
+    // The race occurs with about two in five seeds, including these. To find more, run
+    // `sweep deposed-leader --system raft-unfenced`.
     let racing_seeds = [3, 4, 5];
     for seed in racing_seeds {
         let unfenced = Bug::RaftUnfenced.system();
@@ -222,8 +224,10 @@ fn fence_prevents_log_matching_violation() {
     }
 }
 
-/// A small snapshot is installed in the same step in which it arrives, so the fault must be triggered when the snapshot
-/// is sent. Snapshots sent while the node is down do not count.
+/// A single disk error can be timed to hit the installation of a snapshot.
+///
+/// A small snapshot is installed in the same simulation step in which it arrives, so the fault must be triggered
+/// earlier, when the snapshot is sent. Snapshots sent while the receiver is down do not trigger the fault.
 #[test]
 fn single_disk_error_hits_snapshot_installation() {
     let mut scenario = load("every-fault").unwrap().prefer_fast();

@@ -26,7 +26,8 @@ pub struct SimFileSystem {
     pub(super) crash_model: CrashModel,
     pub(super) inodes: BTreeMap<InodeId, Inode>,
     pub(super) next_inode: InodeId,
-    /// The time of the last operation. Each change has a distinct time, except for the two halves of a rename.
+    /// The timestamp of the last operation. Every change has a unique timestamp, except that the two directory changes
+    /// made by a rename share one.
     pub(super) now: u64,
     /// The time up to which the journal has been committed.
     pub(super) journal_committed: u64,
@@ -52,7 +53,8 @@ pub(super) struct Inode {
     pub link_count: u32,
     /// The number of subdirectories.
     pub subdir_count: u32,
-    /// The number of other references: lookups, and unsynced changes that may need to be undone.
+    /// The number of references to the inode other than directory entries. These come from lookups and from unsynced
+    /// changes that may need to be undone.
     pub ref_count: u64,
     /// The time of the last change of any kind.
     pub last_change: u64,
@@ -238,7 +240,8 @@ impl SimFileSystem {
         Ok(dot_entries.into_iter().chain(names).map(|(name, id)| (name, id, mode(&id))).collect())
     }
 
-    /// Creates an inode of the type given by `meta.mode` or, if `link` is set, a symbolic link to that target.
+    /// Creates an inode whose type is given by `meta.mode`. If `link` is set, creates a symbolic link that points to
+    /// `link` instead.
     ///
     /// # Errors
     /// Returns the errors of mknod(2), mkdir(2) or symlink(2), including injected ones.
@@ -423,8 +426,8 @@ impl SimFileSystem {
         Ok(())
     }
 
-    /// Applies a change to a file's contents. `end` is the length that the file must reach, and `written` is the byte
-    /// range of a write.
+    /// Applies `change` to a file's contents. `end` is the minimum length of the file after the change. If the change
+    /// is a write, `written` is the byte range that it covers.
     fn modify_file(
         &mut self,
         id: InodeId,
@@ -494,7 +497,8 @@ impl SimFileSystem {
         })
     }
 
-    /// Returns the next offset at or after `from` that is data or a hole, like `SEEK_DATA` and `SEEK_HOLE`.
+    /// Returns the offset of the first byte of data at or after `from`, like `SEEK_DATA`. If `data` is `false`, looks
+    /// for a hole instead, like `SEEK_HOLE`.
     ///
     /// # Errors
     /// Returns `ENXIO` if there is none, or another error if the inode is not a regular file.

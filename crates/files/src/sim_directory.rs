@@ -52,7 +52,7 @@ impl SimDirectory {
         self.unsynced.iter().any(|change| !durable_up_to.is_durable(change.time, change.journal_time))
     }
 
-    /// Points `name` at an inode, or removes the entry, and records the change as unsynced.
+    /// Sets the entry `name` to the inode `to`, or removes the entry if `to` is `None`. Records the change as unsynced.
     pub fn set_entry(&mut self, name: &[u8], to: Option<InodeId>, time: u64, journal_time: u64) {
         let before = self.replace_entry(name, to);
         self.unsynced.push_back(EntryChange { name: name.to_vec(), before, time, journal_time });
@@ -85,14 +85,15 @@ impl SimDirectory {
         self.unsynced.drain(..).filter_map(|change| change.before).collect()
     }
 
-    /// Simulates a power loss and returns the number of lost changes. If writes tear, `torn` is the seed that selects
-    /// the surviving changes.
+    /// Simulates a power loss and returns the number of lost changes. If torn writes are enabled, `torn` holds the seed
+    /// that selects which unsynced changes survive.
     pub fn lose_power(&mut self, durable_up_to: &DurableHorizon, torn: Option<u64>) -> u64 {
         let mut surviving = Vec::new();
         let mut lost = 0;
         while let Some(EntryChange { name, before, time, journal_time }) = self.unsynced.pop_back() {
             let current = self.replace_entry(&name, before);
-            // Key the choice by time, so that both halves of a rename survive or are lost together.
+            // Derive the random choice from the timestamp. The two halves of a rename share a timestamp, so they
+            // survive or are lost together.
             let survives_by_chance =
                 !durable_up_to.is_ordered && torn.is_some_and(|seed| keyed_random(seed, time) & 1 == 0);
             match survives_by_chance || durable_up_to.is_durable(time, journal_time) {

@@ -124,8 +124,9 @@ impl SimFileSystem {
         Errno::EIO
     }
 
-    /// Simulates a power loss, if one is not already in progress, and restores the power. Only durable data remains,
-    /// and all open files are closed. If writes tear, `seed` selects the unsynced data that survives.
+    /// Simulates a power loss and then restores the power, even if the power was already off. Only durable data
+    /// remains, and all open files are closed. If torn writes are enabled, `seed` selects which unsynced data also
+    /// survives.
     pub fn lose_power(&mut self, seed: u64) -> LostChanges {
         let torn = self.faults.torn.then_some(seed);
         let mut durable_up_to = self.durable_horizon();

@@ -14,7 +14,8 @@ const SECOND: u64 = 1_000_000_000;
 const FILE: FileAttributes =
     FileAttributes { mode: S_IFREG | 0o644, user: 0, group: 0, device: 0, accessed: 0, modified: 0, changed: 0 };
 
-/// A directory entry, as an index into two directories (the root and one subdirectory) and a name.
+/// The path of a directory entry, as `(directory, name)`. The directory is an index that selects either the root or its
+/// only subdirectory.
 type EntryPath = (usize, u8);
 
 #[derive(Debug, Clone)]

@@ -18,8 +18,8 @@ use std::marker::PhantomData;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tokio::runtime::Handle;
 
-/// The wall-clock time and uptime at which a simulation starts. Both get a seed-dependent offset of up to one day,
-/// because some random number generators are seeded from a clock.
+/// The base value of the wall clock at the start of a simulation. A seed-dependent offset of up to one day is added to
+/// both the wall clock and the uptime, because some random number generators are seeded from a clock.
 const BASE_DATE: Duration = Duration::from_secs(1_700_000_000);
 const BASE_UPTIME: Duration = Duration::from_secs(1_000_000);
 const SECONDS_PER_DAY: u64 = 86_400;
@@ -60,8 +60,9 @@ pub struct InterposeGuard {
 
 /// Derives this thread's entropy from `seed` and its clocks from simulated time, until the guard is dropped.
 ///
-/// Inside a runtime, the clocks follow tokio's paused clock. Outside, they follow [`set_simulated_time`]. Returns `None` if libc
-/// cannot be interposed, either on this platform or because another part of the program already does so.
+/// Inside a tokio runtime, the clocks follow tokio's paused clock. Outside a runtime, they report the time passed to
+/// [`set_simulated_time`]. Returns `None` if this platform does not support interposition, or if another part of the
+/// program already overrides these libc functions.
 ///
 /// Random state that was initialized earlier is unaffected. Call this first on a new thread, or in a new process for
 /// code that uses statics.
@@ -86,7 +87,7 @@ pub fn start_interposition(seed: u64) -> Option<InterposeGuard> {
     (SystemTime::now() == UNIX_EPOCH + BASE_DATE + state.seed_offset).then_some(guard)
 }
 
-/// Sets the time that this thread reads outside a runtime, for example while one is being built.
+/// Sets the time that this thread observes outside a tokio runtime, for example while a runtime is being built.
 ///
 /// `elapsed` is the time since the simulation started. `skew_ns` offsets the wall clock, both inside and outside
 /// runtimes.

@@ -82,8 +82,10 @@ unsafe extern "C" fn getentropy(buffer: *mut c_void, length: size_t) -> c_int {
     unsafe { transmute::<*mut c_void, Function>(GETENTROPY.address())(buffer, length) }
 }
 
-/// Intercepts `SYS_getrandom`, which some crates call directly. The function is variadic in C: any extra arguments that
-/// are read here are forwarded and ignored.
+/// Overrides `syscall` to intercept `SYS_getrandom`, which some crates invoke directly.
+///
+/// In C, `syscall` is variadic. This override always reads and forwards six arguments, and the kernel ignores those
+/// that the system call does not use.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn syscall(n: c_long, a: c_long, b: c_long, c: c_long, d: c_long, e: c_long, f: c_long) -> c_long {
     // SAFETY: as above.

@@ -1,4 +1,5 @@
-//! Construction of systems that run an external program on each node, from a command line or a system name.
+//! Creates systems that run an external program on each node. A system can be created from a command line or from a
+//! system name.
 
 use crate::cluster::NodesCluster;
 use crate::cluster::lin_kv_workload::LinKvWorkload;
@@ -90,7 +91,8 @@ pub fn from_name(name: &str) -> Result<System, ParseProgramError> {
     from_command(command, service.unwrap_or_default(), clock_mode)
 }
 
-/// Returns the system for a program. Each name's descriptor is created once and leaked.
+/// Returns the system for a program. The system's descriptor is created and leaked once per name, and reused
+/// afterwards.
 fn intern(program: NodeProgram) -> System {
     static KNOWN: Mutex<BTreeMap<&'static str, System>> = Mutex::new(BTreeMap::new());
     let mut known = lock(&KNOWN);

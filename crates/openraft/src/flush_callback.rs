@@ -1,8 +1,9 @@
 //! A flush callback that runs a closure when a log storage reports that entries are durable.
 //!
-//! openraft creates its own callbacks. Other crates can only create a callback that sends the result through a channel.
-//! A task on the receiving end would see the result after tasks that the storage woke earlier, so the trace would
-//! record events out of order. The closure therefore runs in the channel's waker, during the storage's call.
+//! Outside openraft, the only way to create a flush callback is to have it send the result through a channel. A task
+//! that received from this channel would run only after the tasks that the storage had woken earlier, so the trace
+//! would record events out of order. To avoid this, the closure runs in the channel's waker, at the moment when the
+//! storage invokes the callback.
 
 use openraft_0_10::RaftTypeConfig;
 use openraft_0_10::storage::IOFlushed;

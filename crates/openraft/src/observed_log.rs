@@ -78,7 +78,8 @@ impl<C: SupportedTypeConfig, L: RaftLogReader<C>> RaftLogReader<C> for ObservedL
         let vote = self.inner.read_vote().await?;
         let found = vote.as_ref().map(convert_vote::<C>);
         self.observer.on_vote_read(found);
-        // Without leader restore, openraft treats the saved vote as not granted by a quorum.
+        // If restoring the leader is disabled, openraft treats the saved vote as uncommitted, that is, not granted by a
+        // quorum.
         let resumed = found.map(|vote| ObservedVote { committed: vote.committed && self.restores_leader, ..vote });
         resumed.into_iter().for_each(|vote| self.observer.on_vote_restored(vote));
         Ok(vote)

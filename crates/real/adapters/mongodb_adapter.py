@@ -34,7 +34,7 @@ class LastServer(monitoring.CommandListener, threading.local):
 
 
 class Client:
-    """A client that follows the primary, as an application does. A direct connection would also read from a secondary."""
+    """A client that follows the primary, as an application does. A direct connection could read from a secondary."""
 
     driver, driver_lock, last_server = None, threading.Lock(), LastServer()
 

@@ -1,6 +1,8 @@
-"""NATS JetStream through nats-py: the last message of each subject is a key's value, as in its key-value buckets.
+"""NATS JetStream through nats-py.
 
-An empty message is a deleted key. The library gives each request its own reply subject, so it discards late replies.
+As in JetStream's key-value buckets, each key is a subject, and the subject's last message is the key's value. An
+empty message marks a deleted key. The library gives each request its own reply subject, so it discards late
+replies.
 """
 
 import asyncio
@@ -24,7 +26,7 @@ def wait(coroutine):
 
 
 async def ignore(_error):
-    """Ignores a connection error, which also surfaces in the requests that it affects."""
+    """Ignores a connection error. The affected requests fail with their own errors."""
 
 
 class Client:
@@ -78,7 +80,7 @@ class Monitor(Client):
         self.node, self.config = node, config
 
     def status(self):
-        # The leader serves the JetStream API. Only the monitoring port reports this node's own view.
+        # Use the monitoring port, which reports this node's own view. The JetStream API is always served by the leader.
         report = http_json(self.node, self.config.settings["monitoring_port"], "/jsz?accounts=true&streams=true")
         streams = [s for account in report.get("account_details") or [] for s in account.get("stream_detail") or []]
         if not streams:
@@ -90,7 +92,7 @@ class Monitor(Client):
         return {"leader": leader == name, "ready": bool(leader) and is_current}
 
     def has_stream(self):
-        """Returns whether the stream exists on other nodes, and creates it if it does not."""
+        """Returns whether the stream already exists. If it does not, creates it."""
         try:
             wait(self.stream.stream_info(STREAM))
             return True

@@ -1,6 +1,6 @@
 """RabbitMQ through pika: one quorum queue, with publisher confirms. pika never retries.
 
-A message is acknowledged on delivery: no client receives it twice, and it is lost if the response is lost.
+A message is acknowledged on delivery. It is therefore never received twice, but it is lost if the response is lost.
 """
 
 import base64
@@ -51,7 +51,8 @@ class Monitor:
         for queue in self.api("queues"):
             online = queue.get("online") or []
             return {"leader": queue.get("leader") == f"rabbit@{self.node}", "ready": len(online) == len(nodes)}
-        # The queue is placed on the nodes that have joined when it is declared.
+        # Declare the queue only once all nodes have joined, because it is replicated only to nodes that are already in
+        # the cluster.
         if self.node == nodes[0] and sum(bool(node.get("running")) for node in self.api("nodes")) == len(nodes):
             self.api(f"queues/%2F/{QUEUE}", "PUT", {"durable": True, "arguments": {"x-queue-type": "quorum"}})
         return {"leader": False, "ready": False}

@@ -111,7 +111,9 @@ class _Server:
         return response
 
     def connect(self, slot, request):
-        """Connects, or raises Refused in time for the harness to try another node. A late connection is pooled."""
+        """Returns a connection, or raises Refused early enough for the harness to try another node.
+
+        A connection that is established after the deadline is added to the pool."""
         finished, problems = threading.Event(), []
 
         def attempt():

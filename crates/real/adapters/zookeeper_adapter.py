@@ -21,8 +21,9 @@ class Client:
         port = config.settings["port"]
         # kazoo would wait for its whole timeout if the connection is refused.
         socket.create_connection((node, port), TIMEOUT_S).close()
-        # A lost connection must stay lost, or a lock holder would continue in a new session without its lock. In kazoo 2.11,
-        # `max_tries` counts the first attempt, and 0 is no limit. Commands are retried only by `KazooClient.retry`, which is not used.
+        # Disable reconnection. Otherwise, a lock holder would continue in a new session without its lock. In kazoo
+        # 2.11, `max_tries` includes the first attempt, and 0 means unlimited. kazoo retries commands only through
+        # `KazooClient.retry`, which this adapter does not use.
         self.zk = KazooClient(f"{node}:{port}", timeout=session_ms / 1000, connection_retry=KazooRetry(max_tries=1))
         self.zk.start(TIMEOUT_S)
 
@@ -73,8 +74,8 @@ class Session(Client):
     """A contender for the lock."""
 
     def __init__(self, node, config, session_ms):
-        # The server silently shortens a session that exceeds its limit (20 ticks by default), and kazoo does not report
-        # the result.
+        # The server silently reduces a session timeout that exceeds its limit (20 ticks by default), and kazoo does not
+        # report the negotiated timeout.
         if session_ms > config.settings.get("max_session_ms", 40_000):
             raise ValueError("lock_session_ms is too long: raise maxSessionTimeout, and set max_session_ms in `settings`")
         super().__init__(node, config, session_ms)

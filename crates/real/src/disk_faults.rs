@@ -10,7 +10,8 @@ use std::time::Duration;
 /// The duration of a sync on a healthy disk, as in the simulator.
 const SYNC_LATENCY: Duration = Duration::from_millis(1);
 
-/// The model of which unsynced data survives a power loss. Mirrors [`CrashModel`] for the command line.
+/// The crash model, which determines what happens to unsynced data in a power loss. This is the command-line
+/// counterpart of [`CrashModel`].
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum CrashModelArg {
@@ -52,7 +53,8 @@ pub(crate) struct DiskFaultStats {
     pub lost_writes: u64,
     /// The number of unsynced directory entries that were lost.
     pub lost_names: u64,
-    /// A description, including the last output, of each node that exited on its own and was restarted.
+    /// One message for each time that a node exited on its own and was restarted. Each message includes the node's last
+    /// output.
     pub exits: Vec<String>,
 }
 

@@ -23,7 +23,8 @@ use std::time::Duration;
 const TAIL_LINES: usize = 8;
 /// The capacity of a node's disk. Only written data occupies memory.
 const DISK_BYTES: u64 = 2 << 30;
-/// The delay before a node that exited during a run with disk faults is restarted, as a process supervisor would do.
+/// The delay before restarting a node that exited on its own. Nodes are restarted, as a process supervisor would do,
+/// only in runs with disk faults.
 const RESTART_DELAY_NS: u64 = 1_000_000_000;
 /// The interval between checks for the exit of a killed process.
 const EXIT_POLL_INTERVAL: Duration = Duration::from_micros(200);
@@ -74,8 +75,8 @@ pub(crate) struct NodeProcesses {
 }
 
 impl NodeProcesses {
-    /// Creates a node without starting its processes. If `disk` is set, mounts a disk with that crash model on the data
-    /// directory.
+    /// Creates a node without starting its processes. If `disk` is set, it specifies the crash model of a simulated
+    /// disk to mount on the data directory.
     ///
     /// # Errors
     /// Returns an error if the node's files cannot be written or the disk cannot be mounted.
@@ -114,8 +115,9 @@ impl NodeProcesses {
     /// Starts the processes that are due and checks the running ones. `has_started` is `false` during startup.
     ///
     /// # Errors
-    /// Returns an error, including the last output, if a process cannot be started or has exited. During a run with
-    /// disk faults, the node is restarted after an exit instead.
+    /// Returns an error if a process cannot be started or has exited. In the latter case, the error includes the
+    /// process's last output. During a run with disk faults, an exit other than a built-in node's panic restarts the
+    /// node instead.
     pub(crate) fn poll(
         &mut self,
         networks: &Arc<NetworkNamespaces>,

@@ -1,8 +1,8 @@
 //! Forwards IP packets between TUN devices, using the simulator's links and faults.
 //!
-//! Each packet is a datagram on a [`link`](schism::host::link_model). The router never retransmits; the kernels at both
-//! ends do. For per-message faults, a packet is identified by its index among the packets of its kind on its directed
-//! link.
+//! Each packet is treated as a datagram on a [`link`](schism::host::link_model). The router never retransmits, and
+//! leaves that to the kernels at both ends. To select packets for per-message faults, the router numbers them
+//! separately for each message kind, link and direction.
 
 use super::network_namespaces::MTU;
 use super::run_clock::monotonic_ns;
@@ -44,7 +44,8 @@ struct Packet {
 struct LinkTable {
     /// The links, indexed by sender and then by receiver.
     links: Vec<DirectedLink<Packet>>,
-    /// The next event time of each link. An entry is stale unless it matches `scheduled_ns`.
+    /// The next event time of each link, as `(time, link index)`. An entry is stale if its time differs from the link's
+    /// time in `scheduled_ns`.
     due: BinaryHeap<Reverse<(u64, usize)>>,
     /// The time of each link's current entry in `due`, or `u64::MAX` if there is none.
     scheduled_ns: Vec<u64>,

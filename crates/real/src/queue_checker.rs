@@ -50,8 +50,11 @@ fn to_queue_call(operation: &Operation) -> (QueueOp, Option<QueueResponse>) {
     (request, operation.outcome().map(to_response))
 }
 
-/// Reports the acknowledged items that were never dequeued although a later dequeue found the queue empty. Each dequeue
-/// with an unknown outcome may account for one item.
+/// Reports lost items. An item is lost if its enqueue was acknowledged, it was never dequeued, and a later dequeue
+/// found the queue empty.
+///
+/// A dequeue with an unknown outcome may have removed an item, so one missing item is left unreported for each such
+/// dequeue.
 fn lost_items(history: &History) -> Vec<Violation> {
     let mut dequeued: BTreeSet<Value> = BTreeSet::new();
     let (mut indeterminate, mut empty) = (0, None::<&Operation>);
@@ -84,7 +87,8 @@ fn lost_item_violation(enqueue: &Operation, item: Value, empty: &Operation, inde
     let others = match indeterminate {
         0 => String::new(),
         _ => format!(
-            "; {indeterminate} more are missing, but {indeterminate} dequeues with unknown outcomes may have removed them"
+            "; another {indeterminate} items are missing, but {indeterminate} dequeues with unknown outcomes may \
+             have removed those"
         ),
     };
     let message = format!(

@@ -82,7 +82,9 @@ impl RunDriver<'_> {
         }
     }
 
-    /// Starts the node processes. For a third-party system, waits until it is ready and then starts the clock. For a
+    /// Starts the node processes.
+    ///
+    /// For a third-party system, this also waits until the nodes are ready and then starts the run's clock. For a
     /// built-in system, the clock is already running.
     ///
     /// # Errors

@@ -110,8 +110,11 @@ fn checker_for(protocol: &ClientProtocol, trace: &Trace) -> Option<Arc<dyn Model
     }
 }
 
-/// The checker for a lock. The responses alone are insufficient, because an expired session releases the lock. Instead,
-/// the intervals during which each client believed that it held the lock are checked like leases.
+/// The checker for a lock.
+///
+/// The store's responses do not show who holds the lock, because the lock is also released when a session expires. The
+/// checker therefore finds the intervals during which each client believed that it held the lock, and checks them as
+/// leases.
 struct LockChecker {
     is_exclusive: bool,
 }
@@ -122,7 +125,7 @@ impl ModelChecker for LockChecker {
     }
 }
 
-/// A placeholder for the cluster of a finished run, which only reports its capabilities.
+/// A placeholder for the cluster of a finished run. Its only purpose is to report the system's capabilities.
 struct FinishedCluster(SystemCapabilities);
 
 impl Cluster for FinishedCluster {
@@ -144,8 +147,8 @@ fn with_remedy(error: RealRunError, system: &SystemUnderTest) -> RealRunError {
     match (error, system) {
         (RealRunError::Node(reason), _) if reason.contains("/dev/net/tun: Permission denied") => {
             RealRunError::NamespacesForbidden(format!(
-                "{reason}. Most distributions let all users open this device, since it only reaches the user's own \
-             networks. Run: sudo chmod 666 /dev/net/tun"
+                "{reason}. Most distributions let all users open this device, because it gives access only to \
+                 the user's own networks. Run: sudo chmod 666 /dev/net/tun"
             ))
         }
         (RealRunError::Node(reason), _) if reason.contains("/dev/fuse: Permission denied") => {
@@ -185,7 +188,8 @@ fn run_supervisor(request: &RunRequest) -> Result<SupervisorOutput, RealRunError
 /// Sends the request to the supervisor and returns its standard output and standard error.
 fn communicate(child: &mut Child, request: &RunRequest) -> io::Result<(Vec<u8>, String)> {
     let missing = || io::Error::other("a pipe is missing");
-    // Keep this open: end of input tells the supervisor that this process has exited.
+    // Keep the supervisor's standard input open. The supervisor takes end of input to mean that this process has
+    // exited.
     let mut input = child.stdin.take().ok_or_else(missing)?;
     let mut errors = child.stderr.take().ok_or_else(missing)?;
     let stderr_reader = std::thread::spawn(move || {
@@ -194,7 +198,8 @@ fn communicate(child: &mut Child, request: &RunRequest) -> io::Result<(Vec<u8>, 
         let _ = errors.read_to_end(&mut text);
         String::from_utf8_lossy(&text).trim().to_owned()
     });
-    // The write fails if `unshare` was already denied, in which case stderr has the reason.
+    // The write fails if `unshare` has already exited for lack of permission. In that case, its standard error gives
+    // the reason.
     let _ = writeln!(input, "{}", serde_json::to_string(request)?).and_then(|()| input.flush());
     let mut stdout = Vec::new();
     child.stdout.take().ok_or_else(missing)?.read_to_end(&mut stdout)?;

@@ -23,7 +23,8 @@ pub(crate) struct FidelitySummary {
     pub pairs: usize,
     /// The number of pairs with the same verdict and the same failed safety checks.
     pub same_verdict: usize,
-    /// The number of pairs in which the same sites had more than half of their operations served during faults.
+    /// The number of pairs in which both runs had the same available sites. A site is available if more than half of
+    /// its operations during faults were served in time.
     pub same_sites: usize,
     /// The median latency of acknowledged operations in milliseconds, as (simulated, real).
     pub latency_ms: (f64, f64),
@@ -31,7 +32,8 @@ pub(crate) struct FidelitySummary {
     pub latency_distance: f64,
     /// The time from the end of the last fault until every site was served again, as (simulated, real).
     pub recovered: (RecoveryStats, RecoveryStats),
-    /// The Kolmogorov-Smirnov distance between the recovery times. A seed that never recovered counts as the longest.
+    /// The Kolmogorov-Smirnov distance between the simulated and the real recovery times. A run that never recovered
+    /// counts as having the longest recovery time.
     pub recovered_distance: f64,
     /// The median number of lost acknowledged writes per seed, as (simulated, real).
     pub lost: (u64, u64),

@@ -1,5 +1,7 @@
-//! The supervisor process, which owns all resources of a run. It is the first process in its PID namespace, so the
-//! kernel kills all other processes of the run when it exits for any reason.
+//! The supervisor process, which owns all resources of a run.
+//!
+//! The supervisor is the first process in its PID namespace. When the supervisor exits for any reason, the kernel
+//! therefore kills all other processes of the run.
 
 use super::builtin_node::{self, BuiltinNodeConfig, RemoteCluster};
 use super::disk_faults::{CrashModelArg, DiskFaultStats};
@@ -39,8 +41,8 @@ use tokio::net::TcpSocket;
 
 /// The hidden subcommand that runs the supervisor.
 pub(crate) const SUBCOMMAND: &str = "real-supervisor";
-/// The mount point of a private tmpfs for node data, which disappears with the run. This directory exists on every
-/// Linux system and contains no programs.
+/// The mount point of a private tmpfs that holds node data and is discarded when the run ends. This path was chosen
+/// because it exists on every Linux system and mounting over it hides no programs.
 const DATA_ROOT: &str = "/dev/shm";
 /// The running executable, even if its file has since been replaced.
 const SELF_EXE: &str = "/proc/self/exe";
@@ -283,7 +285,7 @@ fn into_shared(cluster: impl Cluster + 'static) -> Arc<dyn Cluster> {
     Arc::from(Box::new(cluster) as Box<dyn Cluster>)
 }
 
-/// Returns a listener that records the events written by a node process, on a separate thread.
+/// Returns a listener that runs on a separate thread and records the events that a node process writes.
 fn event_listener(sim_state: Arc<SimState>) -> EventListener {
     Arc::new(move |mut output| {
         let sim_state = sim_state.clone();

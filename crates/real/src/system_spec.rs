@@ -33,8 +33,8 @@ pub(crate) struct SystemSpec {
     /// Whether the system is a single server, which requires a scenario with one node.
     #[serde(default)]
     pub single_node: bool,
-    /// The system's own maximum election timeout, in milliseconds, from which client timeouts are scaled. Defaults to
-    /// the scenario's timeout.
+    /// The system's own maximum election timeout, in milliseconds. Client timeouts are scaled to match it. Defaults to
+    /// the scenario's election timeout.
     #[serde(default)]
     pub election_ms: Option<u64>,
     /// The node that starts as the leader, for systems that are configured with one.
@@ -92,8 +92,8 @@ pub(crate) struct AdapterConfig {
     /// The data type, which determines the operations.
     #[serde(default)]
     pub model: DataModel,
-    /// If set, clients acquire and release one lock, in sessions that expire after this many milliseconds of
-    /// inactivity.
+    /// The lock session timeout, in milliseconds of inactivity. If set, clients acquire and release a single lock
+    /// instead of reading and writing keys.
     pub lock_session_ms: Option<u64>,
     /// Settings that are passed to the adapter unchanged.
     #[serde(default)]

@@ -18,7 +18,7 @@ pub(crate) fn find_unsupported_faults(sim_spec: &SimulationSpec, is_builtin: boo
             FaultFamily::Members if is_builtin => continue,
             FaultFamily::Members => "the membership of a third-party cluster can only be changed with its own tools",
             FaultFamily::Messages if !targets_packets(&fault.kind) => {
-                "the router sees only packets, and the fault targets neither `segment` nor `other` messages"
+                "the router sees only packets, so a message fault must target `segment` or `other` messages"
             }
             FaultFamily::Partition
             | FaultFamily::Delay
@@ -32,9 +32,12 @@ pub(crate) fn find_unsupported_faults(sim_spec: &SimulationSpec, is_builtin: boo
     reasons
 }
 
-/// Splits the results of [`find_unsupported_faults`] into the faults that make the run inconclusive and those that are
-/// tolerated. The nemesis is unaware of real processes, so its unsupported faults are tolerated if any other fault is
-/// supported. Faults that the scenario lists explicitly are never tolerated.
+/// Splits the results of [`find_unsupported_faults`] into the faults that make the run inconclusive and the faults that
+/// are tolerated.
+///
+/// The nemesis generates faults without regard to whether real processes support them. An unsupported fault from the
+/// nemesis is therefore tolerated, provided that the run has at least one supported fault. Faults that the scenario
+/// lists explicitly are never tolerated.
 pub(crate) fn classify_unsupported(
     scenario: &Scenario,
     sim_spec: &SimulationSpec,

@@ -1,10 +1,13 @@
 //! The scenario file format: sites, latencies, workload, faults, and the expected result for each system.
 //!
-//! Lessons, minimized counterexamples and regression tests share this format. A scenario either specifies generators (a
-//! nemesis, an operation mix) or contains their output ([`ExplicitRun`]), which overrides them.
+//! Lessons, minimized counterexamples and regression tests share this format. A scenario specifies either generators (a
+//! nemesis and an operation mix) or an explicit list of faults and operations ([`ExplicitRun`]). If both are present,
+//! the explicit list takes precedence.
 //!
-//! [`Scenario::parse`] reads and validates a file, [`Scenario::to_toml`] writes one, [`materialize()`] generates the
-//! faults and operations of a run before the run starts, and [`shrink`](mod@shrink) minimizes a failing scenario.
+//! * [`Scenario::parse`] reads and validates a file.
+//! * [`Scenario::to_toml`] writes a file.
+//! * [`materialize()`] generates the faults and operations of a run before the run starts.
+//! * [`shrink`](mod@shrink) minimizes a failing scenario.
 
 pub mod client_script;
 mod coverage_points;
@@ -86,7 +89,8 @@ pub struct Scenario {
     /// The number of log entries between snapshots. `None` uses the system's default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snapshot_entries: Option<u64>,
-    /// The number of log entries that a node retains before its snapshot. `None` uses the system's default.
+    /// The number of log entries that a node keeps even though its latest snapshot covers them. `None` uses the
+    /// system's default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retained_entries: Option<u64>,
     /// The storage quota of each node of an external program, in bytes of keys and values. `None` means unlimited.
@@ -129,15 +133,15 @@ pub struct SiteConfig {
     pub name: String,
     /// The number of nodes.
     pub nodes: u16,
-    /// The number of clients. They share one client host, which is omitted if this is 0.
+    /// The number of clients at this site. They share one client host. A site with no clients has no client host.
     #[serde(default)]
     pub clients: u16,
     /// Whether this is a witness site, which votes but is not the home of any key. In dual-primary, a witness owns no
     /// keys.
     #[serde(default)]
     pub witness: bool,
-    /// Whether this is a standby site, which is not the home of any key but takes over when it loses contact with the
-    /// other sites. With a standby, dual-primary has a single primary until a partition occurs.
+    /// Whether this is a standby site. A standby is not the home of any key, but takes over the keys when it loses
+    /// contact with the other sites. With a standby, dual-primary has a single primary until a partition occurs.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub standby: bool,
 }
@@ -240,7 +244,8 @@ pub struct SystemExpectation {
     /// disks.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub live: Option<bool>,
-    /// Whether the system is expected, in every run, to be unavailable while a majority remains connected.
+    /// Whether every run is expected to include a period in which the system is unavailable even though a majority of
+    /// nodes is connected.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub strands_majority: bool,
     /// A one-sentence explanation of the system's behaviour, for students.

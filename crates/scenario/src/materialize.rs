@@ -39,7 +39,8 @@ pub fn materialize(scenario: &Scenario, seed: u64) -> MaterializedRun {
 impl Scenario {
     /// Returns the scenario in explicit form without running it.
     ///
-    /// The generators are expanded, message faults are still derived by hashing, and the verdict is "inconclusive".
+    /// This generates the faults and operations. Message faults are not listed, so they are still derived by hashing.
+    /// The recorded verdict is "inconclusive".
     pub fn to_explicit(&self, system: &str, seed: u64) -> Scenario {
         let sampled = self.sample_for_seed(seed);
         let MaterializedRun { schedule, script, message_faults } = materialize(&sampled, seed);

@@ -197,8 +197,8 @@ impl TomlDocument<'_> {
     }
 
     fn parse_scenario(&self, root: &DeTable, span: Range<usize>) -> Result<Scenario, ScenarioError> {
-        // Parse faults one at a time, because a flattened, tagged enum loses the spans of its fields. The metadata of
-        // an upstream bug reproduction does not affect the run.
+        // Parse the faults separately, one at a time, because serde loses the field spans of a flattened, tagged enum.
+        // Also leave out `upstream`, which describes an upstream bug and does not affect the run.
         let parsed_separately = ["explicit", "faults", "upstream"];
         let mut rest = DeTable::new();
         for (key, value) in root.iter().filter(|(key, _)| !parsed_separately.contains(&key.get_ref().as_ref())) {
@@ -345,8 +345,8 @@ impl TomlDocument<'_> {
     }
 }
 
-/// Returns the span of the value at `path`. If the value is absent (an invalid default), returns the span of its
-/// closest ancestor.
+/// Returns the span of the value at `path`. The value is missing from the file if the error concerns a default. In that
+/// case, returns the span of the closest ancestor.
 fn span_of_path(root: &DeTable, path: &[PathSegment]) -> Range<usize> {
     let mut span = 0..0;
     let mut table = Some(root);

@@ -34,7 +34,8 @@ fn row_error(problem: impl Into<String>) -> RowError {
 pub(super) fn write_op(op: &ScriptedOp, out: &mut String) {
     let ScriptedOp { id, client, at_us, op, fixed_expectation } = op;
     let text = match op {
-        // `?` marks a placeholder. Its value is omitted if it is the default, "absent".
+        // `?` marks the expected value as a placeholder. The placeholder's value follows the `?`, unless it is the
+        // default (absent).
         Op::Cas { key, expected: None, new } if !fixed_expectation => format!("cas {key} ?->{new}"),
         Op::Cas { key, expected: Some(seen), new } if !fixed_expectation => format!("cas {key} ?{seen}->{new}"),
         other => other.to_string(),

@@ -1,10 +1,12 @@
 //! Swarm testing: each seed samples its own scenario, and then its faults.
 //!
-//! Using one nemesis for all seeds has two weaknesses. A fault that is never strong enough is never exercised, and
-//! faults that occur in every run mask each other: for example, a cluster that always loses messages never fills a
-//! queue. Each seed therefore samples the enabled fault kinds, their intensity and the cluster shape (Groce, Zhang,
-//! Eide, Chen and Regehr, "Swarm Testing", ISSTA 2012). Durations are sampled below, near and far above each timeout of
-//! the system under test.
+//! Using one nemesis for all seeds has two weaknesses. First, bugs that need a stronger fault than the nemesis
+//! generates are never triggered. Second, faults that occur in every run can mask each other: for example, a cluster
+//! that always loses messages never fills a queue.
+//!
+//! Each seed therefore samples the enabled fault kinds, their intensity and the cluster shape (Groce, Zhang, Eide, Chen
+//! and Regehr, "Swarm Testing", ISSTA 2012). Durations are sampled below, near and far above each timeout of the system
+//! under test.
 
 use super::{Scenario, SiteConfig};
 use schism_sim::fault::definition::NemesisPolicy;
@@ -116,7 +118,8 @@ impl SwarmConfig {
         };
         let sample_range = |max: u64, sampler: &mut FaultParameterSampler| {
             let first = sample_duration(max, sampler);
-            // Use a single value for half of the ranges, because the larger of two samples is rarely small.
+            // Make half of the ranges a single value. Otherwise, the upper bound would be the larger of two samples and
+            // would rarely be small.
             let second = if sampler.one_in(2) { first } else { sample_duration(max, sampler) };
             [first.min(second), first.max(second)]
         };
@@ -278,7 +281,8 @@ mod tests {
         assert_eq!(plain.sample_for_seed(5), plain, "a scenario without a swarm should be unchanged");
     }
 
-    /// A nemesis with fixed ranges missed bugs mostly because no stall outlasted an election timeout.
+    /// Stalls must sometimes outlast an election timeout. With fixed ranges they never did, which was the main cause of
+    /// missed bugs.
     #[test]
     fn durations_are_sampled_below_near_and_above_every_threshold() {
         let swarm = swarm_scenario();

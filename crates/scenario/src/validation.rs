@@ -142,7 +142,7 @@ fn is_name(name: &str) -> bool {
         && name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-')
 }
 
-/// Returns `true` if `name` refers to an external program, in which case any command line may follow the prefix.
+/// Returns `true` if `name` has the prefix that marks an external program. Any command line may follow the prefix.
 fn is_program(name: &str) -> bool {
     ["nodes:", "nodes/", "maelstrom:", "maelstrom/"].iter().any(|prefix| name.starts_with(prefix))
 }

@@ -12,7 +12,8 @@ pub struct AttemptId {
 }
 
 impl AttemptId {
-    /// Packs the ID into a message number that is greater than that of any message between nodes.
+    /// Packs the ID into a message number. The result is greater than the number of any message between nodes, so the
+    /// two kinds never collide.
     pub fn to_message_number(self) -> u64 {
         u64::from(self.operation) << 32 | u64::from(self.attempt)
     }

@@ -20,8 +20,8 @@ impl fmt::Display for MessageId {
     }
 }
 
-/// The kind of a message, used by fault filters and diagrams. A reply's kind is that of its request with the suffix
-/// `Reply`.
+/// The kind of a message, used by fault filters and diagrams. Reply kinds are named after their request, with the
+/// suffix `Reply`.
 #[derive(
     Debug,
     Clone,
@@ -120,7 +120,7 @@ pub enum DropReason {
     Loss,
     /// The link was partitioned in this direction when the message was sent or while it was in flight.
     Partition,
-    /// The connection had lost an earlier message, or was closed before this one arrived.
+    /// An earlier message on the same connection was lost, or the connection closed before this message arrived.
     Connection,
     /// The sender or the receiver crashed before delivery.
     Crash,
@@ -173,7 +173,7 @@ pub enum StorageItem {
 pub enum KeyScope {
     /// All keys.
     All,
-    /// The keys of one shard. In dual-primary, these are the keys whose home site has this index.
+    /// The keys of one shard. In dual-primary, each site is the home of one shard, and the number is that site's index.
     Shard(u16),
 }
 
@@ -379,7 +379,7 @@ pub enum EventKind {
         /// The request ID of the command.
         request_id: RequestId,
     },
-    /// A client on the same host as a node sent that node a read request.
+    /// A client sent a read request to the node on its own host.
     LocalRead {
         /// The request ID of the command.
         request_id: RequestId,
@@ -442,15 +442,15 @@ pub enum EventKind {
         /// excludes the membership.
         state: u64,
     },
-    /// The node granted a lease, and will not grant one to another node until it expires.
+    /// The node granted a lease. Until that lease expires, the node will not grant a lease to any other node.
     Lease {
-        /// The lease holder. [`HostId::WORLD`] means an unknown holder: the process has just started and may have
-        /// granted a lease before.
+        /// The lease holder, or [`HostId::WORLD`] if the holder is unknown. A process that has just started does not
+        /// know whether it granted a lease before the restart.
         to: HostId,
         /// The holder's term or epoch.
         term: u64,
-        /// Whether a node, possibly the grantor itself, requested the lease. Otherwise the lease is being renewed by
-        /// the holder's messages, or released.
+        /// `true` if a node, possibly the grantor itself, requested the lease. `false` if a message from the holder
+        /// renewed the lease, or if the lease was released.
         requested: bool,
         /// The current time on the grantor's clock, in nanoseconds.
         local_ns: u64,
@@ -483,7 +483,7 @@ pub enum EventKind {
     State {
         /// The last update included in the state.
         at: LogPosition,
-        /// The hash of the state, which is equal on all nodes with the same updates.
+        /// The hash of the state. Nodes that have applied the same updates report the same hash.
         state: u64,
     },
     /// The node relies on a lease granted by another node.
@@ -492,7 +492,7 @@ pub enum EventKind {
         by: HostId,
         /// The current time on the holder's clock, in nanoseconds.
         local_ns: u64,
-        /// The time until which the holder relies on the lease, on its own clock, in nanoseconds.
+        /// The time until which the holder assumes that the lease is valid, in nanoseconds on the holder's clock.
         until_ns: u64,
     },
     /// The version of a key that the node persisted or returned to a client. Reported by leaderless systems.
@@ -503,7 +503,8 @@ pub enum EventKind {
         counter: u64,
         /// The command that wrote the version.
         writer: RequestId,
-        /// Whether the node returned the version to a client, implying that a majority has this version or a newer one.
+        /// Whether the node returned the version to a client. If so, a majority of nodes must have this version or a
+        /// newer one.
         returned: bool,
     },
 }

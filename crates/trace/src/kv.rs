@@ -41,7 +41,8 @@ pub enum Op {
         /// The key removed.
         key: Key,
     },
-    /// Set the value to `new` if and only if it is `expected` (`None`: the key is absent).
+    /// Sets the key to `new` if and only if its current value is `expected`. If `expected` is `None`, the key must be
+    /// absent.
     Cas {
         /// The key compared and written.
         key: Key,

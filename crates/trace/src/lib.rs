@@ -22,13 +22,13 @@ pub use host_set::HostSet;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// The maximum number of events in a run, about twenty simulated minutes of `chaos`.
+/// The maximum number of events in a run. The `chaos` scenario reaches this limit after about twenty simulated minutes.
 ///
-/// The limit is enforced only while the run is in progress. An event takes 72 bytes, and twice that while events are
-/// sorted and checked.
+/// The limit is enforced only while the run is in progress. Each event takes 72 bytes of memory, and twice as much
+/// during sorting and checking.
 pub const MAX_EVENTS: usize = 5_000_000;
 
-/// The number of times per lease duration that a continuously renewed lease is recorded.
+/// How often a continuously renewed lease is recorded in the trace, in records per lease duration.
 pub const RECORDS_PER_LEASE: u64 = 8;
 
 /// The index of a host in the topology. Index 0 is the simulator, followed by the nodes and then the client hosts.
@@ -70,8 +70,8 @@ pub struct Trace {
 impl Trace {
     /// Sorts the events into canonical order: by time, host and sequence number.
     ///
-    /// Events are out of order only within a simulator step, so each such range is sorted separately. Sorting all
-    /// events together took about 8% of a run.
+    /// Events can be out of order only within a simulator step, so the events of each step are sorted separately.
+    /// Sorting the whole trace at once took about 8% of the run time.
     pub fn sort(&mut self) {
         let latest = |latest_ns: &mut u64, event: &Event| {
             let before_ns = *latest_ns;

@@ -10,7 +10,8 @@ thread_local! {
     static SCRATCH: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
 }
 
-/// A postcard output buffer. Postcard's own flavors start without capacity or append one byte at a time.
+/// A postcard output buffer. The buffers that postcard provides are slower, because they either start without capacity
+/// or append one byte at a time.
 struct Buffer(Vec<u8>);
 
 impl Flavor for Buffer {

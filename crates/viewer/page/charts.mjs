@@ -35,11 +35,13 @@ function titleOf(run, { site, title }, operations, view) {
 }
 
 /**
- * The charts drawn under a run for each site that has clients, from top to bottom. `title` summarizes the planned and
- * the acknowledged operations in view, and `draw` renders into `{ y, height }`.
- */
+* The charts that are drawn below a run, from top to bottom. Each site that has clients gets one set.
+*
+* `title(planned, acked)` returns a summary of the operations in view. `draw` renders the chart into the area given by
+* `{ y, height }`.
+*/
 export const SITE_CHARTS = [
-  { title: (planned, acked) => `acknowledged ${acked.length} of ${planned.length} operations planned in view`, draw: drawAvailability },
+  { title: (planned, acked) => `${acked.length} of ${planned.length} operations in view were acknowledged`, draw: drawAvailability },
   { title: (_, acked) => `latency from planned start, ${percentiles(acked)}`, draw: drawLatency },
 ];
 

@@ -112,9 +112,9 @@ export function setUpFilters(view, runs) {
 }
 
 /**
- * Sets up the playback controls. Returns the `player`, `toggle` to play or pause, and `step` to seek to an adjacent
- * visible event.
- */
+* Sets up the playback controls. Returns the `player` and two functions: `toggle` plays or pauses, and `step` seeks to
+* the next or previous visible event.
+*/
 export function setUpPlayback(view, runs, overview) {
   const [play, slider, speedMenu, status] = ["play", "time", "speed", "said"].map((id) => document.getElementById(id));
   slider.max = String(Math.ceil(view.end));

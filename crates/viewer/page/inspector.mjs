@@ -74,9 +74,10 @@ function diskText({ synced, lost, log }, raft) {
 }
 
 /**
- * Returns a table of every key's value at every node, marking rows in which running nodes differ. In Raft, a node that
- * has applied fewer entries is only behind. Dual-primary has no such order.
- */
+* Returns a table of every key's value at every node, and marks the rows in which running nodes differ. In Raft, a
+* difference may only mean that a node has applied fewer entries. Dual-primary has no log, so neither node can be said
+* to lag behind the other.
+*/
 function storesTable(run, states) {
   const keys = [...new Set(states.flatMap(({ store }) => [...store.keys()]))].sort((a, b) => a - b);
   if (!keys.length) return buildElement("p", { class: "faint" }, "Every store is empty.");
@@ -103,7 +104,7 @@ function logsTable(run, states, view, colours, maxEntries) {
     buildElement("th", { scope: "row" }, run.name(state.node)),
     indices.map((index) => entryCell(run, state, index, colours))));
   const hidden = first ? `; the ${first.toLocaleString("en")} before them are not shown` : "";
-  return captionedTable(`Logs: entries ${first} to ${last}${hidden}. Colour and T: the leader's term; underlined: committed at this node; •: applied; (…): in a snapshot`,
+  return captionedTable(`Logs: entries ${first} to ${last}${hidden}. The colour and the number after T show an entry's term. Underlined entries are committed at that node, • marks applied entries, and (…) marks entries in a snapshot.`,
     tableHead("log", ...indices), rows, "grid logs");
 }
 
@@ -135,7 +136,7 @@ function eventsList(run, view) {
   for (let i = now + 1; i < events.count && after.length < 3; i++) shows(i) ? after.push(i) : hidden++;
   const item = (i) => buildElement("li", { class: i > now ? "later" : events.t[i] === view.t ? "now" : null },
     buildElement("button", { type: "button", class: "link", onclick: () => view.go(events.t[i]) }, formatSeconds(events.t[i])), ` ${formatEvent(run, i)}`);
-  const note = hidden ? ` (${hidden.toLocaleString("en")} between them are hidden by the filters)` : "";
+  const note = hidden ? ` (${hidden.toLocaleString("en")} more in this interval are hidden by the filters)` : "";
   return buildElement("div", { class: "events" }, buildElement("h4", {}, `Previous and next events${note}`), buildElement("ol", {}, [...before, ...after].map(item)));
 }
 

@@ -93,7 +93,8 @@ function createPane(run, view, stops, onSelect, shards) {
     buildElement("h2", {}, run.system, buildElement("span", { class: `badge ${run.outcome.verdict}` }, run.outcome.verdict)), stage, counts, hoverText, waterfallBox, renderMinorityOutageNotes(run, onSelect), panel);
   const context = canvas.getContext("2d");
   let [rows, colours, frame, isScheduled] = [null, null, null, false];
-  // The inspector depends on the time and the filters but not on the pointer, and its updates are throttled.
+  // The inspector is redrawn when the time or the filters change, but not when the pointer moves. Redraws are
+  // throttled.
   let [inspected, inspectedAt, shownOperation] = ["", -Infinity, null];
 
   const draw = () => {
@@ -197,7 +198,7 @@ function countsText({ shown, routine, filtered, arrows }) {
   const parts = [arrows
     ? `${formatCount(shown.length, "message")} in view, each an arrow.`
     : `${formatCount(shown.length, "message")} in view, shown as counts over time: zoom in for arrows.`];
-  if (routine) parts.push(`${routine.toLocaleString("en")} heartbeats and AppendEntries without effect are collapsed.`);
+  if (routine) parts.push(`${routine.toLocaleString("en")} heartbeats and AppendEntries that had no effect are collapsed.`);
   if (filtered) parts.push(`${filtered.toLocaleString("en")} are hidden by the filters.`);
   return parts.join(" ");
 }
@@ -262,7 +263,7 @@ function setUpTour(view, runs, stops, flush) {
     if (!stop) return;
     view.show(stop.from, stop.until, { stop: stop.number - 1, t: stop.t, operation: stop.operations[0] ?? null, node: null, hover: null });
     flush();
-    // If the panes are stacked, scroll to the stop's pane and leave room for the sticky tour above it.
+    // If the panes are stacked, scroll to the pane that this tour stop refers to. Leave room above it for the tour bar.
     const nav = container.closest(".tour");
     const target = innerWidth < 1000 ? document.querySelectorAll(".pane")[stop.system ?? 0] : nav;
     target.style.scrollMarginTop = target === nav ? "" : `${nav.offsetHeight}px`;
@@ -285,7 +286,10 @@ function setUpTour(view, runs, stops, flush) {
   return { go };
 }
 
-/** Maps the IDs of the first operations whose results differ between systems to their marker letters. */
+/**
+* Returns a map from operation ID to marker letters. "A" marks the first difference in availability between the
+* systems, and "S" marks the first difference in safety.
+*/
 function findDifferenceMarks({ comparison }) {
   const marks = new Map();
   for (const [letter, found] of [["A", comparison?.availability], ["S", comparison?.safety]]) {
@@ -303,9 +307,12 @@ function setUpDifferences(page, runs, onSelect) {
 }
 
 /**
- * Connects the overview to the view. Unless the URL names a time, playback starts automatically and stops at the first
- * user input; with reduced motion, a still is shown instead. A URL that selects something in a timeline scrolls there.
- */
+* Connects the overview to the view.
+*
+* If the URL selects something in a timeline, the page scrolls to the timelines. If the URL specifies neither a
+* selection nor a time, playback starts automatically and stops at the first user input. Users who prefer reduced
+* motion see a still frame instead.
+*/
 function setUpOverview(view, runs, overview, player) {
   // The playground shows its own rings above the embedded viewer.
   const isBelowRings = globalThis.name === "below-rings";
@@ -343,7 +350,7 @@ function setUpOverview(view, runs, overview, player) {
 function setUpRoutineToggle(view, runs) {
   const box = document.getElementById("routine");
   const routineCount = runs.reduce((sum, run) => sum + run.messages.filter((message) => message.isRoutine).length, 0);
-  document.getElementById("routine-count").textContent = `show ${routineCount.toLocaleString("en")} heartbeats and AppendEntries without effect`;
+  document.getElementById("routine-count").textContent = `show ${routineCount.toLocaleString("en")} heartbeats and AppendEntries that had no effect`;
   box.addEventListener("change", () => view.set({ routine: box.checked }));
 }
 

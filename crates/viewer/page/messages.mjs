@@ -13,7 +13,7 @@ export function indexMessages(messages) {
   };
 }
 
-/** Returns the visible messages in flight in the view's range, and the numbers of hidden ones. */
+/** Returns the messages that are in flight during the view's time range, with counts of those that are hidden. */
 export function messagesInView(run, view) {
   const { starts, longest } = run.messageIndex;
   const all = itemsInRange(run.messages, starts, longest, view.from, view.until, (message) => message.last);

@@ -35,7 +35,7 @@ function appliedLog(events) {
   return log;
 }
 
-/** Returns the write that an operation performs if its key holds `found`, or undefined if it writes nothing. */
+/** Returns the write that an operation performs when its key has the value `found`, or undefined if there is none. */
 export function writeEffectOf({ op, key, value, expected }, found) {
   if (op === "put") return { key, value };
   if (op === "delete") return { key, value: null };
@@ -69,9 +69,9 @@ function initialNodeState(node) {
 }
 
 /**
- * A cursor over the events of a run that tracks node states. Seeking forwards is incremental; seeking backwards
- * restarts.
- */
+* A cursor that tracks node states while it moves through the events of a run. Seeking forwards is incremental. Seeking
+* backwards replays the events from the start.
+*/
 export class StateReplay {
   constructor(run) {
     this.run = run;
@@ -149,7 +149,7 @@ const TRANSITIONS = {
   },
   apply: (state, field, commands, events, i) => {
     const requestId = requestIdOf(events, i, "request_id");
-    // Dual-primary reports only writes that took effect, whereas a log also holds commands that did not.
+    // Dual-primary reports only the writes that took effect. A log may also contain commands that had no effect.
     const effect = commands.hasLog ? commands.effects.get(requestId) : writeOf(commands.operations.get(requestId));
     if (effect) put(state.store, effect);
   },

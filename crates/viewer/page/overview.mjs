@@ -1,4 +1,5 @@
-// The overview at the top of a page: a headline, and a captioned ring diagram for each run. It follows a view's time.
+// The overview at the top of a page: a headline, and a captioned ring diagram for each run. The diagrams show the state
+// at the view's current time.
 import { buildElement } from "./inspector.mjs";
 import { indexMessages } from "./messages.mjs";
 import { animationTimingAt, findHighlights, playbackSpeedAt } from "./playback_speed.mjs";
@@ -7,7 +8,7 @@ import { hitTestRing, layoutRing, nodePairs } from "./ring_layout.mjs";
 import { assignFeaturedSale } from "./seat_sale.mjs";
 import { describeSaleRule, indexScene, sceneAt, summarizeRuns, systemTitle } from "./ring_scene.mjs";
 
-/** Adds the indexes that the ring diagram needs to a run, and returns the run. */
+/** Builds the lookup tables that the ring diagram needs and attaches them to `run`. Returns `run`. */
 export function withRingIndexes(run) {
   run.messageIndex ??= indexMessages(run.messages);
   run.scene ??= indexScene(run);

@@ -1,9 +1,12 @@
 // Playback: advances the time of a view on every animation frame, at a fixed or an automatic speed.
 import { playbackSpeedAt, playbackStartTime } from "./playback_speed.mjs";
 
-/** Maximum real time in ms credited to one frame, so that a late frame does not cause a jump. */
+/** Upper limit on the wall-clock time that one frame accounts for, in ms. It keeps a late frame from causing a jump. */
 const MAX_FRAME_MS = 50;
-/** With reduced motion, playback shows each still for this many real ms and advances by at most `STILL_STEP_MS`. */
+/**
+* How long each frame is shown in reduced-motion mode, in wall-clock milliseconds. Consecutive frames are at most
+* `STILL_STEP_MS` of simulated time apart.
+*/
 const STILL_DURATION_MS = 1500;
 const STILL_STEP_MS = 1000;
 
@@ -11,8 +14,8 @@ const STILL_STEP_MS = 1000;
 export const isMotionAllowed = () => !matchMedia("(prefers-reduced-motion: reduce)").matches;
 
 /**
- * Playback controller for a view. Playback slows at `highlights` and stops at `endTime`; starting it there rewinds.
- * `onToggle()` is called whenever playback starts or stops.
+* Playback controller for a view. Playback slows down at `highlights` and stops at `endTime`. Pressing play at
+* `endTime` rewinds first. `onToggle()` is called whenever playback starts or stops.
  */
 export class Player {
   constructor(view, { highlights, endTime }, onToggle) {
@@ -62,7 +65,7 @@ export class Player {
     this.last = now;
   }
 
-  /** Advances to the next still, at most to just after the next highlight, where its effect is visible. */
+ /** Advances one frame in reduced-motion mode. Stops just after the next highlight, so that its effect is visible. */
   skip(now) {
     const { view, highlights } = this;
     const next = highlights.find(({ at }) => at >= view.t)?.at ?? Infinity;

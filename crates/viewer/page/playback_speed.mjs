@@ -5,7 +5,10 @@ import { isShownOnRing } from "./ring_scene.mjs";
 /** Playback speed, in simulated time per unit of real time, during a highlight. */
 const HIGHLIGHT_SPEED = 1 / 20;
 const MAX_SPEED = 1.2;
-/** Timing of a sale: target duration and final hold in real ms, and the minimum speed. */
+/**
+* Playback timing of a seat sale. `durationMs` is the target length of the sale, and `holdMs` is how long its result
+* stays on screen, both in wall-clock milliseconds. `minSpeed` is the lowest playback speed.
+*/
 const SALE_TIMING = { durationMs: 3800, holdMs: 1200, minSpeed: 1 / 60 };
 /** Speed of the slow-motion mode, at which a message between two data centres takes about half a second. */
 export const SLOW_MOTION_SPEED = 1 / 50;
@@ -15,7 +18,10 @@ const SPEED_RAMP = 1 / 250;
 const HIGHLIGHT_MARGIN_MS = { before: 15, after: 70 };
 /** Maximum number of highlights, which keeps playback under about a minute. */
 const MAX_HIGHLIGHTS = 6;
-/** Durations in real ms: the minimum flight of a message, a transition, and the display of a receipt. */
+/**
+* Animation durations, in wall-clock milliseconds. `flightMs` is the minimum time that a message is shown in flight,
+* `fadeMs` is the length of a transition, and `receiptMs` is how long a receipt stays visible.
+*/
 const ANIMATION_TIMING = { flightMs: 200, fadeMs: 420, receiptMs: 1100 };
 
 const highlightAt = (at) => ({ at, from: at - HIGHLIGHT_MARGIN_MS.before, until: at + HIGHLIGHT_MARGIN_MS.after, speed: HIGHLIGHT_SPEED });
@@ -50,7 +56,7 @@ export function findHighlights(runs, featured = null) {
 /** Returns the time at which playback starts, shortly before the first highlight. */
 export const playbackStartTime = (highlights) => Math.max(0, (highlights[0]?.at ?? 0) - 700);
 
-/** Returns the best time for a still image: just after the first conflict or, without one, the first highlight. */
+/** Returns the best time for a still image: just after the first conflict, or else just after the first highlight. */
 export function stillFrameTime(runs, highlights) {
   const pair = runs.flatMap((run) => run.scene.conflicts.slice(0, 1))[0];
   return pair ? pair.at + HIGHLIGHT_MARGIN_MS.after : (highlights[0]?.at ?? 0) + HIGHLIGHT_MARGIN_MS.after;
@@ -62,7 +68,7 @@ export const playbackSpeedAt = (highlights, t) => Math.min(MAX_SPEED, ...highlig
 /** Returns the animation durations in simulated ms for a playback speed. */
 export const animationTimingAt = (speed) => ({ flightMs: ANIMATION_TIMING.flightMs * speed, fadeMs: ANIMATION_TIMING.fadeMs * speed, receiptMs: Math.max(40, ANIMATION_TIMING.receiptMs * speed) });
 
-/** Returns the sorted times at which a ring changes. These are the targets of the Step button. */
+/** Returns the times at which a ring diagram changes, in ascending order. The Step button jumps between them. */
 export function stepTimes(runs) {
   const times = runs.flatMap((run) => [
     ...run.messages.filter((message) => isShownOnRing(run, message)).flatMap(({ sent, end }) => [sent, end]),

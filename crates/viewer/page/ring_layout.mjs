@@ -10,8 +10,9 @@ const ANGLE_TOP = -Math.PI / 2;
 const MAX_CUSTOMERS = { wide: 5, tall: 3 };
 
 /**
- * Places the nodes of a run on an ellipse, grouped by site, with each site's clients outside it. `positions` is keyed
- * by host number and `clients` by client number. A position's `out` is the unit vector pointing away from the ring.
+* Places the nodes of a run on an ellipse, grouped by site. Each site's clients are placed outside the ellipse. In the
+* result, `positions` is keyed by host number and `clients` by client number. The `out` field of a position is the unit
+* vector that points away from the ring.
  */
 export function layoutRing(run, width, height) {
   const tall = height > width * 1.15;
@@ -53,8 +54,8 @@ export function layoutRing(run, width, height) {
 }
 
 /**
- * Returns the node or link under a point as `{ node }` or `{ link: [a, b] }`, or null. Customers have their own
- * buttons.
+* Returns the node or link at a point, as `{ node }` or `{ link: [a, b] }`, or null if there is neither. Customers are
+* not hit-tested, because they have their own buttons.
  */
 export function hitTestRing(run, ring, x, y) {
   const distanceTo = (position) => Math.hypot(position.x - x, position.y - y);

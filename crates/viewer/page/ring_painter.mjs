@@ -93,7 +93,8 @@ function paintLinks({ context, ring, scene, colours, run }) {
 }
 
 /**
- * Paints a partition as a line between the sides or, if the nodes remain connected, as a cross on each blocked link.
+* Paints a partition as a line between its sides. If the partition does not split the nodes into separate sides, paints
+* a cross on each blocked link instead.
  */
 function paintPartition(paint) {
   const { context, ring, scene, colours, run } = paint;
@@ -142,7 +143,10 @@ function paintPartitionLabel(paint, gaps) {
 /** Returns the ellipse, just outside the nodes, on which a partition line ends. */
 const partitionEllipse = ({ inner, unit }) => ({ x: inner.x + unit * 1.7, y: inner.y + unit * 1.7 });
 
-/** Paints the messages in flight. A flight too short to see starts early; the arrival time is always exact. */
+/**
+* Paints the messages in flight. If a message travels too quickly to be seen, its animation starts before the message
+* was sent. The arrival time is always exact.
+*/
 function paintMessages(paint) {
   const { context, scene, view, run } = paint;
   const { starts, longest } = run.messageIndex;
@@ -214,7 +218,8 @@ function paintNode(paint, state) {
   context.fill();
   paintNodeLabel(paint, state, isUnavailable ? colours.faint : colours.ink);
   if (fraction > 0) {
-    // Fill the node in proportion to the shards that it leads. A leader without a quorum is grey.
+    // The filled portion of a node shows the fraction of the shards that the node leads. A leader without a quorum is
+    // grey.
     context.save();
     context.beginPath();
     context.rect(x - unit, y + unit - 2 * unit * fraction, 2 * unit, 2 * unit * fraction);
@@ -263,7 +268,7 @@ function paintNodeLabel(paint, { node, term: known }, colour) {
   context.fillText(`term ${term}`, x, y + ring.unit * 0.42, ring.unit * 1.75);
 }
 
-/** Paints a leader's crown, which drops into position: filled for a leader of all shards, outlined otherwise. */
+/** Paints a leader's crown, animated to drop into place. The crown is filled only if the node leads all shards. */
 function paintCrown(paint, { node, leaderFraction, since }, isUnavailable) {
   const { context, ring, colours } = paint;
   const progress = easeOut(transitionProgress(paint, since));
@@ -288,7 +293,7 @@ function paintCrown(paint, { node, leaderFraction, since }, isUnavailable) {
   context.globalAlpha = 1;
 }
 
-/** Paints each client as a figure with an optional name. An arc shows how much of its wait has elapsed. */
+/** Paints each client as a figure with an optional name. An arc shows the progress of the client's pending request. */
 function paintClients(paint) {
   const { context, ring, scene, colours, run } = paint;
   const waits = new Map(scene.waiting.map(({ client, fraction }) => [client, fraction]));
@@ -322,7 +327,7 @@ function paintClients(paint) {
   context.globalAlpha = 1;
 }
 
-/** Returns the position of a client's receipt: below the client in the wide layout, outside it in the tall one. */
+/** Returns the position of a client's receipt: below the client in the wide layout, further out in the tall layout. */
 function receiptPosition({ ring }, client, extraOffset = 0) {
   const position = ring.clients.get(client);
   if (!position) return null;
@@ -394,7 +399,7 @@ function paintTicket(paint, { client, text, tone, since, isVoid }) {
   context.globalAlpha = 1;
 }
 
-/** Paints the note beside each leader: its acknowledgement count, or the seat's owner in its store. */
+/** Paints the note beside each leader. The note shows either an acknowledgement count or the seat's stored owner. */
 function paintNotes(paint) {
   const { context, ring, scene, colours } = paint;
   setFont(paint, Math.max(12, ring.unit * 0.55), 700);

@@ -38,8 +38,8 @@ export function indexScene(run) {
 }
 
 /**
- * Returns whether a message is shown by default: in a sale, if it belongs to a shown purchase; otherwise, if it had an
- * effect.
+* Returns whether a message is shown by default. During a seat sale, only the messages of the displayed purchases are
+* shown. In other runs, only the messages that had an effect are shown.
  */
 export const isShownOnRing = ({ scene }, message) => (scene.featured ? isSaleMessage(scene, message) : !message.isRoutine);
 
@@ -50,7 +50,10 @@ function conflictingPairs(run, certificates) {
   return complete.map((operations) => ({ operations, at: Math.max(...operations.map(({ end }) => end)) })).sort((a, b) => a.at - b.at);
 }
 
-/** Maps messages to clients: by the operation that a response completes or, failing that, by time and site. */
+/**
+* Maps messages to clients. A response that completes an operation belongs to that operation's client. Other messages
+* are matched by their send time and site.
+*/
 function mapMessagesToClients(run, ofClient) {
   const siteOf = new Map(run.sites.filter(({ client_host }) => client_host !== null).map((site) => [site.client_host, site]));
   const [clientOf, lastSent] = [matchResponsesToClients(run, siteOf), new Map()];
@@ -72,7 +75,10 @@ function mapMessagesToClients(run, ofClient) {
   return clientOf;
 }
 
-/** Maps each response that arrives exactly when an operation ends, and its request, to that operation's client. */
+/**
+* Finds the responses that arrive exactly when an operation ends. Maps each such response, and the request that caused
+* it, to the operation's client.
+*/
 function matchResponsesToClients(run, siteOf) {
   const clientOf = new Map();
   const ending = new Map();
@@ -133,7 +139,7 @@ function unavailableSides(run, sides, states) {
   });
 }
 
-/** Returns a run that has only its hosts, to show until results arrive. `note` is its caption. */
+/** Returns a placeholder run, with hosts but no events, to show until results arrive. `note` is its caption. */
 export function placeholderRun(system, sites, end, note) {
   let [node, client] = [0, 0];
   const numbered = sites.map(({ name, nodes, clients, standby }) => ({
@@ -236,7 +242,7 @@ const capitalize = (text) => text.charAt(0).toUpperCase() + text.slice(1);
 /** Returns the name of a run's system for use in a heading. */
 export const systemTitle = ({ system }) => (system === "raft" || system === "dual-primary" ? capitalize(system) : system);
 
-/** Returns a one-sentence explanation, for beginners, of how a system decides a sale. Empty if there is none. */
+/** Returns one sentence that explains to beginners how the system decides a sale, or "" if no explanation applies. */
 export const describeSaleRule = ({ system, sites, scene }) => (!scene.featured ? "" : system === "raft" ? "A majority (quorum) must accept each sale."
   : system === "dual-primary" && sites.some(({ standby }) => standby) ? "If heartbeats stop, the standby takes over." : "");
 

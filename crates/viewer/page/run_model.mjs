@@ -4,7 +4,7 @@ import { decodeEvents, decodeOperations } from "./decode.mjs";
 const REPLY_SUFFIX = "_reply";
 /** Message kinds that are hidden by default when they have no effect. */
 const ROUTINE_KINDS = new Set(["heartbeat", "append_entries"]);
-/** Event kinds that show that a message changed the state of its receiver. */
+/** The kinds of event that indicate that a message changed its receiver's state. */
 const EFFECT_EVENTS = new Set([
   "append", "truncate", "vote", "commit", "apply_entry", "apply", "role", "snapshot_installed", "purge",
 ]);
@@ -208,7 +208,10 @@ function buildFaults(page, raw, end) {
   return faults;
 }
 
-/** Maps each operation ID to the certificates that cite it, as `{ check, at }`. `at` indexes the run's violations. */
+/**
+* Maps each operation ID to the certificates that cite the operation. Each certificate is given as `{ check, at }`,
+* where `at` is an index into the run's violations.
+*/
 function indexEvidence({ outcome }) {
   const evidence = new Map();
   outcome.violations.forEach(({ check, certificate }, at) => {
@@ -256,8 +259,9 @@ function votersAt(events, nodes, t) {
 }
 
 /**
- * Returns the outage caused by each partition that leaves a minority: the minority's nodes, the unacknowledged
- * operations of its clients, and the numbers of operations planned and acknowledged during the partition.
+* Returns one outage for each partition that isolates a minority of the voters. An outage lists the minority's nodes
+* and the unacknowledged operations of its clients. It also counts how many of those clients' operations were planned
+* during the partition, and how many were acknowledged.
  */
 function findMinorityOutages({ faults, events, nodes, operations, sites, siteOfClient, isRaft }) {
   if (!isRaft) return [];

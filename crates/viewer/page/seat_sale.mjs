@@ -8,7 +8,7 @@ import { formatList } from "./format.mjs";
 const SALE_WAIT_THRESHOLD_MS = 300;
 /** Message kinds that replicate commands between servers. */
 const REPLICATION_KINDS = new Set(["append_entries", "replicate", "anti_entropy", "install_snapshot"]);
-/** Time in ms for which a seat other than the featured one stays visible after its last response. */
+/** How long a seat stays visible after the last response about it, in ms. This does not apply to the featured seat. */
 const SEAT_LINGER_MS = 1000;
 /** Time in ms for which every system must have a stable leader before playback ends. */
 const STABLE_LEADER_MS = 600;
@@ -37,8 +37,8 @@ export function indexSale(run, clientOf) {
 }
 
 /**
- * Returns the messages that replicated each request ID, the commands applied by each node in order, and the time at
- * which each request was acknowledged.
+* Traces how requests were replicated. Returns the messages that carried each request, the commands that each node
+* applied (in order), and the time at which each request was acknowledged.
  */
 function traceReplication(run) {
   const { events } = run;
@@ -85,7 +85,7 @@ function mapRequestsToPurchases(run, purchases, clientOf) {
 /** Returns whether a purchase succeeded, so that the customer holds a receipt. */
 export const isSold = ({ status, result }) => status === "ok" && result === "swapped";
 
-/** Returns the seats with more than one receipt. `resolution` records when one server's value overwrote the other's. */
+/** Returns the seats that were sold more than once. `resolution` records when one sale overwrote the other. */
 function findDoubleSales(run, purchases, applied) {
   const keys = [...new Set(purchases.map(({ key }) => key))];
   return keys.flatMap((key) => {
@@ -104,14 +104,15 @@ function findDoubleSales(run, purchases, applied) {
 /** Returns the purchase that owns a seat in a node's store at time `t`, or null. */
 function ownerAt(run, node, key, t) {
   const writes = run.scene.sale.applied.filter((entry) => entry.node === node && entry.key === key && entry.t <= t);
-  // With a log, the first command wins. Without one, the last write received wins.
+  // In a system with a replicated log, the first purchase of a seat wins. In other systems, the last write received
+  // wins.
   return run.byRequestId.get((run.isRaft ? writes[0] : writes.at(-1))?.requestId) ?? null;
 }
 
 /**
- * Chooses the featured seat: `seat` if given, otherwise the first seat sold twice, otherwise the first one requested
- * during a fault. Other seats are hidden from its first request until every system has a stable leader again. Returns
- * null if a run has no sale.
+* Chooses the seat to feature. In order of preference, this is `seat`, the first seat that was sold twice, the first
+* seat requested during a fault, or the last seat requested. Other seats are hidden from the first request for the
+* featured seat until every system has a stable leader again. Returns null if any run has no sale.
  */
 function chooseFeaturedSale(runs, seat) {
   if (!runs.length || !runs.every(({ scene }) => scene.sale)) return null;
@@ -136,8 +137,8 @@ function chooseFeaturedSale(runs, seat) {
 }
 
 /**
- * Returns at most `max` of a site's clients to draw, preferring those who bought the featured seat and then those who
- * requested it first.
+* Chooses up to `max` of a site's clients to draw. Clients that bought the featured seat are preferred, followed by the
+* clients that requested that seat earliest.
  */
 export function visibleClients({ scene }, { clients }, max) {
   if (!scene?.featured || clients.length <= max) return clients;
@@ -196,8 +197,8 @@ function buildSaleCaptions(run, featured) {
 }
 
 /**
- * Chooses the featured sale for a set of runs and stores it, with captions, in their scenes. Returns it, or null if
- * there is no sale.
+* Chooses the featured sale for a set of runs, and stores the sale and its captions in each run's scene. Returns the
+* featured sale, or null if there is no sale.
  */
 export function assignFeaturedSale(runs, seat) {
   const featured = chooseFeaturedSale(runs, seat);
@@ -205,12 +206,12 @@ export function assignFeaturedSale(runs, seat) {
   return featured;
 }
 
-/** Returns the key of the seat on sale at time `t`, which is the next one that a customer will request. */
+/** Returns the key of the seat that is on sale at time `t`. This is the next seat that a customer will request. */
 export function seatOnSaleAt([{ scene: { sale } }], t) {
   return (sale.purchases.find(({ start }) => start > t) ?? sale.purchases.at(-1)).key;
 }
 
-/** Returns whether a client has no request in flight at time `t` and never requests the seat that is then on sale. */
+/** Returns whether a client is idle at time `t` and, in the whole run, never requests the seat on sale at that time. */
 export function isClientAvailable(runs, client, t) {
   const key = seatOnSaleAt(runs, t);
   return !runs.some(({ scene }) => scene.sale.purchases.some((purchase) => purchase.client === client && (purchase.key === key || (purchase.start <= t && t < purchase.end))));
@@ -219,7 +220,7 @@ export function isClientAvailable(runs, client, t) {
 /** Returns whether activity on seat `key` is shown at time `t`. */
 const isSeatShown = (featured, key, t) => key === featured.key || t < featured.from || t > featured.until;
 
-/** Returns the purchases of the seat shown at time `t` that have started by then. */
+/** Returns the purchases that have started by time `t` and are for the seat that is shown at that time. */
 function shownPurchasesAt({ sale, featured }, t) {
   const last = sale.purchases.findLast(({ start, key }) => start <= t && isSeatShown(featured, key, start));
   const started = sale.purchases.filter(({ key, start }) => key === last?.key && start <= t);
@@ -267,7 +268,10 @@ function ticketOf(purchase, t, doubleSale, isResolved) {
   return { text: result === "mismatch" ? "taken" : "no reply", tone: "grey", since: end };
 }
 
-/** Returns the note beside a leader: the acknowledgement count of the sale in flight, or else the seat's owner. */
+/**
+* Returns the note shown beside a leader. While a sale is being replicated, the note shows the number of
+* acknowledgements. Otherwise, it shows the seat's owner.
+*/
 function leaderNote(run, node, { key, seat }, t) {
   const { votes } = run.scene.sale;
   const open = [...votes].find(([purchase, [first]]) => purchase.key === key && purchase.by === node && isSold(purchase) && first <= t && t < purchase.end);

@@ -239,14 +239,14 @@ function drawStripes(context, x, y, width, height, colour) {
   context.restore();
 }
 
-/** Marks split-brain in red. Marks stale leaders, and a connected majority that is unavailable, in ochre. */
+/** Marks split-brain in red. Uses ochre for stale leaders and for a majority that is connected but unavailable. */
 function drawOverlaps(context, run, rows, scale, colours) {
   const [label, colour] = run.areOverlapsHarmless ? ["stale leader", colours.warn] : ["split-brain", colours.bad];
   for (const span of run.overlaps) drawGroupMarker(context, span, label, colour, rows, scale, colours);
   for (const span of run.stalls) drawGroupMarker(context, span, "connected but unavailable", colours.warn, rows, scale, colours);
 }
 
-/** Marks a group of nodes with a bar under each, joined at the start of the interval. */
+/** Marks a group of nodes by drawing a bar under each node. The bars are joined at the start of the interval. */
 function drawGroupMarker(context, { from, until, nodes }, text, colour, rows, scale, colours) {
   const box = boxOf({ from, until }, scale);
   if (!box) return;
@@ -357,7 +357,7 @@ function drawDifferenceMark(context, letter, x, y, colours) {
   context.fillText(letter, x - 8, y + 4);
 }
 
-/** Draws the label of an operation on its bar or, if there is room before the next operation, beside it. */
+/** Draws an operation's label on its bar, or beside the bar if there is enough room before the next operation. */
 function drawBarText(context, run, operation, x, y, width, scale, colours) {
   context.font = colours.small;
   context.textAlign = "left";
@@ -414,7 +414,10 @@ function drawOpenEnded(context, x, y, width, height, colours) {
   context.stroke();
 }
 
-/** Returns the pairs of operations to connect: every split-brain certificate, and the selected lost write. */
+/**
+* Returns the pairs of operations to join with a line: one pair for each split-brain certificate, and one for a lost
+* write if that write is selected.
+*/
 function findConnectors(run, view, rows, scale) {
   return run.outcome.violations.flatMap(({ check, certificate }, at) => {
     const ids = certificate.operations ?? [];

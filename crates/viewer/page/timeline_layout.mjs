@@ -44,7 +44,8 @@ export function layoutTimeline(run, { width, shards, charts }) {
 }
 
 /**
- * Orders hosts by site, with clients on the outer side, so that a partition between sites falls between adjacent rows.
+* Orders the hosts by site, with each site's clients on the outer side. A partition between two sites can then be drawn
+* as a line between adjacent rows.
  */
 function hostsInOrder(run) {
   return run.sites.flatMap(({ nodes, client_host }, index) => {
@@ -97,7 +98,8 @@ export function axisTicks(scale, spacing = 70) {
 }
 
 /**
- * Returns the tick labels and their positions. Labels stay inside the axis, and one that would overlap is left empty.
+* Returns the tick labels and their positions. Labels are kept within the axis. A label that would overlap another is
+* left empty.
  */
 export function axisLabels(scale, measure) {
   const { step, ticks } = axisTicks(scale);
@@ -114,8 +116,8 @@ export function axisLabels(scale, measure) {
 }
 
 /**
- * Returns the items that overlap `from..until`. `starts` holds their sorted start times, and `longest` bounds their
- * duration.
+* Returns the items that overlap `from..until`. `starts` holds the items' start times in ascending order, and `longest`
+* is an upper bound on the duration of an item.
  */
 export function itemsInRange(items, starts, longest, from, until, end) {
   const found = [];

@@ -47,7 +47,8 @@ function faultStop(runs, fault) {
 }
 
 function splitBrainStop(run) {
-  // A deposed leader keeps acting as leader for a while, so an overlap gets a stop only if acknowledgements conflict.
+  // A deposed leader keeps acting as leader for a while, so two leaders often overlap harmlessly. Add a tour stop only
+  // if their acknowledgements conflict.
   if (!run.overlaps.length || !run.outcome.conflicting_acks) return null;
   const overlap = run.overlaps.reduce((best, span) => (span.until - span.from > best.until - best.from ? span : best));
   return {
@@ -87,7 +88,7 @@ function windowOf(certificate, operations) {
   return times.length ? withMargin(first, last, 0.35) : { from: 0, until: 1000 };
 }
 
-/** Returns the stop for the lost write with the shortest time from the write to the evidence of its loss. */
+/** Returns the tour stop for a lost write. If several writes were lost, picks the one whose loss showed up soonest. */
 function lostWriteStop(run) {
   const lost = run.outcome.violations.filter(({ check }) => check === "lost_write");
   if (!lost.length) return null;
@@ -131,9 +132,10 @@ function minorityOutageStop(run, runs) {
 /** Returns an explanation of why the clients of a minority were not served. */
 export function explainMinorityOutage(run, { minority, voters, votes, sites, planned, acknowledged, fault }) {
   const quorum = Math.floor(voters.length / 2) + 1;
-  return `${formatList(sites.map(capitalizeSentence))} can reach only ${formatList(minority.map(run.name))} during the ${fault.name}: `
-    + `${votes} of ${voters.length} voters, and a commit needs a quorum (a majority) of ${quorum}. That side can neither elect a leader nor `
-    + `commit: ${acknowledged} of ${formatCount(planned, "operation")} planned there were acknowledged before the fault ended. `
+  return `${formatList(sites.map(capitalizeSentence))} can reach only ${formatList(minority.map(run.name))} during the ${fault.name}. `
+   + `That is ${votes} of ${voters.length} voters, and a commit needs a quorum (a majority) of ${quorum}. `
+   + "This side can therefore neither elect a leader nor commit. "
+   + `Of the ${formatCount(planned, "operation")} planned there, ${acknowledged} were acknowledged before the fault ended. `
     + "The clients waited, but none received an incorrect response.";
 }
 

@@ -1,8 +1,8 @@
 //! A columnar encoding of JSON rows as small integers, which compress well and decode quickly.
 //!
-//! A row is any serialized value, with nested fields named by their path (`message.host`), so new kinds of row and new
-//! fields need no changes here. Numeric columns are delta-encoded. Strings and hashes are numbered in order of first
-//! appearance. Absent cells are null.
+//! A row can be any serializable value. Nested fields are named by their path, such as `message.host`, so new kinds of
+//! row and new fields need no changes here. Numeric columns are delta-encoded. Strings and hashes are numbered in order
+//! of first appearance. Absent cells are null.
 
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -14,7 +14,7 @@ const MAX_EXACT_INTEGER: u64 = 1 << 53;
 /// Fields that hold hashes, for which only equality matters.
 const HASH_FIELDS: [&str; 3] = ["payload", "outcome", "state"];
 
-/// A mapping from the hashes of a run to small integers, shared by all columns so that equal hashes get equal numbers.
+/// Assigns a small integer to each hash in a run. All columns share one instance, so equal hashes get equal numbers.
 #[derive(Debug, Default)]
 pub struct HashInterner(BTreeMap<u64, i64>);
 
@@ -129,8 +129,8 @@ pub fn delta_encode(numbers: impl IntoIterator<Item = Option<i64>>) -> Vec<Optio
     numbers.into_iter().map(|number| number.map(&mut delta)).collect()
 }
 
-/// Returns the variant name and fields of an enum value that serializes as `{"send": {..}}` or, without fields, as
-/// `"crash"`.
+/// Splits an enum value into its variant name and its fields. A variant with fields must serialize as `{"send": {..}}`,
+/// and a variant without fields as `"crash"`.
 ///
 /// # Panics
 /// Panics if `value` cannot be serialized to JSON.

@@ -3,15 +3,15 @@
 //! The text follows the name of the event's host. `{field}` is replaced by a field of the event, `{at.index}` by a
 //! nested field, and `{field:format}` by a field in one of these formats:
 //!
-//! | form | is | and for a reader that knows the run's history and faults |
+//! | format | output | output if the run's history and faults are available |
 //! |---|---|---|
 //! | `host` | a host's name | |
 //! | `nodes` | the names of a set of nodes | |
 //! | `seconds` | nanoseconds as seconds | |
-//! | `hash` | a hash, to tell equal from different | |
-//! | `command` | `p3#7`, with its key where the event has one | `#341 put k0=341` |
+//! | `hash` | a hash, for comparing values | |
+//! | `command` | `p3#7`, followed by the key if the event has one | `#341 put k0=341` |
 //! | `operation` | `#341` | `#341 put k0=341` |
-//! | `fault` | `fault 0` | its name besides |
+//! | `fault` | `fault 0` | the fault's number and name |
 
 use schism_trace::{EventKind, HostId, KeyScope, StorageItem};
 

@@ -61,8 +61,8 @@ pub fn render_viewer(title: &str, data: &str, summary: &str) -> String {
         .replacen("{{strip}}", summary, 1)
 }
 
-/// Returns the viewer's Content Security Policy, which allows only the viewer's own script and stylesheet. Even
-/// unescaped text from a scenario or trace cannot run scripts or send requests.
+/// Returns the viewer's Content Security Policy, which allows only the viewer's own script and stylesheet. Even if text
+/// from a scenario or trace is not escaped, that text cannot run scripts or send requests.
 fn policy() -> String {
     content_security_policy(&script(), CSS)
 }
@@ -98,8 +98,8 @@ fn script() -> String {
     format!("\"use strict\";\n{modules}")
 }
 
-/// Strips `import` lines and `export` keywords from a module so that it can be appended to its dependencies in a
-/// classic script.
+/// Converts a JavaScript module to a classic script by removing its `import` lines and `export` keywords. The result
+/// must be appended after the module's dependencies.
 pub fn to_classic_script(module: &str) -> String {
     let lines = module.lines().filter(|line| !line.starts_with("import "));
     lines.map(|line| format!("{}\n", line.strip_prefix("export ").unwrap_or(line))).collect()
@@ -107,8 +107,8 @@ pub fn to_classic_script(module: &str) -> String {
 
 /// Escapes text for use in HTML content or a double-quoted attribute.
 ///
-/// Control characters are also escaped, because the file may be viewed in a terminal and bidirectional controls affect
-/// browsers.
+/// Control characters are also escaped. They could affect a terminal that displays the file, and bidirectional control
+/// characters change how a browser orders text.
 pub fn escape_html(text: &str) -> String {
     let mut safe = String::with_capacity(text.len());
     for character in escape_control_chars(text).chars() {
@@ -127,7 +127,8 @@ pub fn escape_html(text: &str) -> String {
 mod tests {
     use super::*;
 
-    /// The modules share one scope, in which a later function silently replaces an earlier one of the same name.
+    /// The concatenated modules share one scope, so a function would silently replace an earlier function of the same
+    /// name.
     #[test]
     fn top_level_names_are_unique_across_modules() {
         let mut names = std::collections::BTreeMap::new();

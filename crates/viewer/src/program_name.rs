@@ -6,8 +6,8 @@ use std::sync::LazyLock;
 
 /// One of the testbed's binaries.
 ///
-/// Displays as the command that starts it: a cargo command such as `cargo classroom` if cargo started this process
-/// inside a checkout, and the name of the installed binary otherwise.
+/// The `Display` implementation prints the command that starts the binary. If cargo started this process inside a
+/// checkout, that is a cargo command such as `cargo classroom`. Otherwise, it is the name of the installed binary.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Program(&'static str);
 
@@ -44,8 +44,8 @@ impl Program {
         format!("{self} {arguments}").trim_end().to_owned()
     }
 
-    /// Returns the command that installs the program, or `None` if it is the running program or cargo builds it on
-    /// demand.
+    /// Returns the command that installs the program. Returns `None` if no installation is needed, because the program
+    /// is the one running or because cargo builds it on demand.
     pub fn install_command(self) -> Option<String> {
         let package = if self == Program::SCHISM { "schism-cli" } else { self.0 };
         // Every binary needs this flag, and a published crate cannot set it.

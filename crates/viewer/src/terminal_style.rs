@@ -114,8 +114,8 @@ pub fn wrap_name(name: &str, width: usize) -> Vec<String> {
     textwrap::wrap(name, options(width)).into_iter().map(Cow::into_owned).collect()
 }
 
-/// Returns wrapping options with the algorithms set explicitly, because the defaults depend on features that another
-/// crate may enable.
+/// Returns the options for wrapping text. The algorithms are set explicitly, because their defaults depend on cargo
+/// features that another crate may enable.
 fn options<'a>(width: usize) -> Options<'a> {
     let options = Options::new(width).break_words(false);
     options.word_separator(WordSeparator::AsciiSpace).wrap_algorithm(WrapAlgorithm::FirstFit)
@@ -175,7 +175,8 @@ mod tests {
         let wrapped = wrap_with_prefix(&format!("{:30}", "name"), &text, 30);
         let lines: Vec<_> = wrapped.lines().collect();
         let (last, full) = lines.split_last().unwrap();
-        // The longest word has five letters, so a line with room for another word was wrapped too early.
+        // The longest word has five letters. A line that is more than five columns short of the limit was therefore
+        // wrapped too early.
         assert!(full.iter().all(|line| (LINE_WIDTH - 5..=LINE_WIDTH).contains(&line.len())), "{wrapped}");
         assert!(
             last.len() <= LINE_WIDTH && lines[1..].iter().all(|line| line.starts_with(&" ".repeat(30))),

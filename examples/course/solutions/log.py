@@ -1,4 +1,4 @@
-"""Step 3: a majority logs each operation before it is acknowledged (Raft paper, sections 5.3 and 5.4)."""
+"""Step 3: a majority stores each operation in its log before the client gets a response (Raft paper, 5.3 and 5.4)."""
 
 from elections import Elections, node, run
 from store import Store, command
@@ -80,7 +80,8 @@ class Log(Elections):
             peer, type="append_entries", term=self.term, before=before, before_term=self.term_at(before),
             entries=self.log[before - self.base :], commit=self.commit,
         )
-        # Pipeline optimistically. If this message is lost, the peer rejects the next one and reports what it lacks.
+        # Assume that the message arrives, so that the next one can be sent immediately. If this message is lost, the
+        # peer rejects the next one and reports the first entry that it lacks.
         self.next[peer] = self.last() + 1
 
     def on_append_entries_reply(self, src, body):

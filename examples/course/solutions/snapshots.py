@@ -1,4 +1,4 @@
-"""Step 5: snapshots compact the log (Raft paper, section 7), and reads bypass it (dissertation, section 6.4)."""
+"""Step 5: snapshots compact the log (Raft paper, section 7), and reads bypass the log (dissertation, section 6.4)."""
 
 from elections import node, run
 from persistence import Persistent
@@ -32,7 +32,7 @@ class Snapshots(Persistent):
         self.store = Store(snapshot["kv"], snapshot["sessions"])
 
     def save_snapshot(self, snapshot):
-        """Saves the snapshot before removing entries, so that any surviving prefix of the writes is consistent."""
+        """Saves the snapshot before removing entries, so that a power loss between the writes loses no state."""
         node.save("snapshot", snapshot)
         for index in range(self.base + 1, min(snapshot["index"], self.last()) + 1):
             node.save(f"log/{index}", None)

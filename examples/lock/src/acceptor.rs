@@ -1,5 +1,5 @@
-//! The durable state of a node: its promises and accepted states. Clones share the state, as restarted processes share
-//! a disk.
+//! The durable state of a node: the promises that it has made and the lock states that it has accepted. Clones share
+//! this state, just as a restarted process keeps its predecessor's disk.
 
 use crate::messages::{Accept, Accepted, Ballot, Prepare, Promise};
 use std::collections::BTreeMap;
@@ -41,8 +41,8 @@ impl Acceptor {
         Accepted { promised: slot.promised }
     }
 
-    /// Returns a new ballot for `node` that is higher than any ballot it has seen, together with this node's own
-    /// promise for that ballot. The promise survives restarts, so a node never reuses a ballot.
+    /// Returns a new ballot for `node`, higher than any ballot that the node has seen. Also returns the node's own
+    /// promise for the new ballot. The promise survives restarts, so a node never reuses a ballot.
     pub fn next_ballot(&self, lock: &str, node: u64, highest_seen: Ballot) -> (Ballot, Promise) {
         let mut locks = self.locks();
         let slot = locks.entry(lock.to_owned()).or_default();

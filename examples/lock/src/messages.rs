@@ -6,8 +6,8 @@ pub struct Request {
     /// The lock's name.
     #[prost(string, tag = "1")]
     pub lock: String,
-    /// The ID of the holder that acquires or releases the lock. It is unique to one acquisition, and is ignored by
-    /// `inspect`.
+    /// The ID of the holder that acquires or releases the lock. Each acquisition uses a new ID. `inspect` ignores this
+    /// field.
     #[prost(uint64, tag = "2")]
     pub holder: u64,
     /// The client's session. The session and sequence number identify a request for deduplication.

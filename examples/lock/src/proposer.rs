@@ -14,8 +14,8 @@ use tonic::{Response, Status};
 const MAX_ATTEMPTS: u32 = 4;
 /// The time to wait for a majority.
 const QUORUM_TIMEOUT: Duration = Duration::from_millis(100);
-/// The base delay between attempts. It is multiplied by the attempt and node numbers so that two nodes do not keep
-/// colliding.
+/// The base delay between attempts. The delay is multiplied by the attempt number and the node number, so that two
+/// nodes do not keep retrying at the same time.
 const BACKOFF: Duration = Duration::from_millis(7);
 
 /// The proposer of one node.
@@ -49,8 +49,8 @@ enum AttemptOutcome {
 }
 
 impl Proposer {
-    /// Applies `change` to a lock. The change may be attempted several times, so it must record in the state that it
-    /// has been applied.
+    /// Applies `change` to a lock. `change` may be called more than once, so it must be able to tell from the lock's
+    /// state that it has already been applied.
     ///
     /// # Errors
     /// Returns an error if no majority agrees. The error indicates whether the change may have taken effect.
@@ -91,7 +91,8 @@ impl Proposer {
                 return AttemptOutcome::NotPromised(others.iter().map(|other| other.promised).max().unwrap_or(ballot));
             }
         };
-        // Majorities intersect, so if a state was chosen, it is the one with the highest ballot here.
+        // Any two majorities overlap. If a state has already been chosen, these promises therefore include it, with the
+        // highest ballot.
         let latest = promises
             .into_iter()
             .filter_map(|Promise { accepted, .. }| accepted)

@@ -75,8 +75,8 @@ impl Model for LockModel {
 }
 
 impl WorkloadModel for LockModel {
-    /// Maps a put to an acquire with a unique holder. Maps a compare-and-set to a release, because its expected value
-    /// is the holder that the client last saw.
+    /// Maps a put to an acquire with a unique holder ID. Maps a compare-and-set to a release by the expected value,
+    /// which is the holder that the client last saw.
     fn map_operation(&self, op: &kv::Op) -> LockOp {
         let lock = u64::from(op.key().0);
         match *op {
@@ -186,7 +186,8 @@ impl Service for LockService {
         match response.map(tonic::Response::into_inner) {
             Ok(LockStatus { holder, token }) => CallResult::Ok(ModelState { holder, token }),
             Err(status) if status.code() == Code::Aborted => CallResult::refused(),
-            // This includes `Unavailable`, which tonic also returns if the connection broke with the request in flight.
+            // The outcome is unknown even for `Unavailable`, because tonic also returns that status if the connection
+            // breaks while the request is in flight.
             Err(_) => CallResult::Unknown,
         }
     }
@@ -202,7 +203,8 @@ fn lock_has_one_holder() -> LockService {
     LockService::new(None)
 }
 
-/// Pauses do not affect this server's tasks, and each run needs its own process.
+/// Runs the lock service on tonic's own server. Pause faults do not affect that server's tasks, and each run needs its
+/// own process.
 #[schism::test(scenario = "sims/partition.toml", seeds = 2)]
 fn lock_has_one_holder_with_tonic_server() -> LockService {
     LockService { server: Server::Tonic, ..LockService::new(None) }

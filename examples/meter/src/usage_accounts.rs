@@ -5,7 +5,7 @@ use hyper::{Method, Request, StatusCode};
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
-/// The usage totals of all customers. They are shared by all connections and stand in for a table on disk.
+/// The usage totals of all customers. All connections share the totals, which take the place of a database table.
 #[derive(Debug, Default)]
 pub struct UsageAccounts {
     table: Mutex<Table>,

@@ -71,17 +71,17 @@ export class Node {
     if (this.#timers.delete(timer)) this.#out.push(JSON.stringify({ timer }));
   }
 
-  /** Writes a key to disk, or removes it if `value` is null. A power loss may undo this until `sync`. */
+ /** Writes a key to disk, or removes it if `value` is null. The change is not durable until `sync` is called. */
   save(key, value) {
     this.#out.push(JSON.stringify({ save: key, value }));
   }
 
-  /** Makes all previous saves durable. Later messages of this event are sent after it completes. */
+ /** Makes all previous saves durable. Messages that the handler sends afterwards wait for the sync to finish. */
   sync() {
     this.#out.push('{"sync":true}');
   }
 
-  /** Reports a role ("leader", "candidate", "follower" or your own) for the viewer and for fault targets. */
+ /** Reports the node's role, such as "leader" or "follower". The viewer shows it, and faults can target it. */
   role(role, term = 0) {
     this.#out.push(JSON.stringify({ role, term }));
   }

@@ -86,15 +86,15 @@ class Node:
             self._out.append({"timer": name})
 
     def save(self, key, value):
-        """Writes a key to disk, or removes it if `value` is None. A power loss may undo this until `sync`."""
+        """Writes a key to disk, or removes it if `value` is None. The change is not durable until `sync` is called."""
         self._out.append({"save": key, "value": value})
 
     def sync(self):
-        """Makes all previous saves durable. Later messages of this event are sent after it completes."""
+        """Makes all previous saves durable. Messages that the handler sends afterwards wait for the sync to finish."""
         self._out.append({"sync": True})
 
     def role(self, name, term=0):
-        """Reports a role ("leader", "candidate", "follower" or your own) for the viewer and for fault targets."""
+        """Reports the node's role, such as "leader" or "follower". The viewer shows it, and faults can target it."""
         self._out.append({"role": name, "term": term})
 
     def log(self, *values):

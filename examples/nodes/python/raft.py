@@ -30,7 +30,8 @@ class Raft:
         self.round, self.acked_round, self.reads, self.term_start = 0, {}, [], 0
         self.is_flushing = False
 
-    # Persistence. If a write is lost, so are all later ones, so every prefix of the writes must be consistent.
+    # Persistence. A power loss discards the writes after some point, so the state on disk must be consistent after
+    # every write.
 
     def load(self, disk):
         vote = disk.get("vote", {"term": 0, "for": None})
@@ -127,7 +128,7 @@ class Raft:
     def on_request_vote(self, src, body):
         if body["term"] > self.term:
             self.step_down(body["term"])
-        # Vote only for a log that is at least as up to date (5.4.1).
+        # Vote only for a candidate whose log is at least as up to date as this node's (section 5.4.1).
         is_up_to_date = (body["last_term"], body["last_index"]) >= (self.term_at(self.last), self.last)
         granted = body["term"] == self.term and self.voted_for in (None, src) and is_up_to_date
         if granted:
@@ -189,7 +190,8 @@ class Raft:
             self.next[peer] = self.applied + 1
             return
         entries = self.log[first - self.base - 1 :]
-        # Pipeline optimistically. If this message is lost, the peer rejects the next one and reports what it lacks.
+        # Assume that the message arrives, so that the next one can be sent immediately. If this message is lost, the
+        # peer rejects the next one and reports the first entry that it lacks.
         self.next[peer] = self.last + 1
         node.send(
             peer, type="append_entries", term=self.term, round=self.round, prev_index=first - 1,

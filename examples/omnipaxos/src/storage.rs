@@ -1,4 +1,4 @@
-//! The durable state of a node. Clones share the state, as restarted processes share a disk.
+//! The durable state of a node. All clones share the same state, which models a disk that survives process restarts.
 
 use crate::kv::Command;
 use omnipaxos::ballot_leader_election::Ballot;

@@ -1,5 +1,5 @@
-//! Tests an openraft 0.10 application under faults. It uses openraft's in-memory store inside the two wrappers that let
-//! schism check Raft's invariants, and schism's simulated sockets.
+//! Tests an openraft 0.10 application under faults. The application uses schism's simulated sockets and openraft's
+//! in-memory store. Two wrappers around the store let schism check Raft's invariants.
 
 #[path = "../../failing/mod.rs"]
 mod failing;

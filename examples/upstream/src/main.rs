@@ -45,7 +45,8 @@ fn dispatch(arguments: &[String]) -> Result<ExitCode, Box<dyn Error>> {
             match &reproduction.bug.fix {
                 UpstreamFix::System(system) => Ok(replay(&reproduction, system.parse()?)?),
                 UpstreamFix::Release(release) => {
-                    Err(format!("{file}: the fix is release {release}, not a system").into())
+                    Err(format!("{file}: cannot replay the fix because it is not available as a system; it is in release \
+                     {release}").into())
                 }
             }
         }
@@ -78,7 +79,7 @@ fn replay(reproduction: &BugReproduction, system: System) -> Result<ExitCode, Ru
     } else if failed == recorded.verdict.checks {
         ExitCode::from(1)
     } else {
-        println!("the reproduction records different failed checks: {}", recorded.verdict.checks.join(", "));
+        println!("the failed checks differ from those recorded in the reproduction: {}", recorded.verdict.checks.join(", "));
         ExitCode::from(2)
     })
 }

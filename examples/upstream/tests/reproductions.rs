@@ -1,4 +1,4 @@
-//! Checks that the bugs of the openraft release pinned in this crate's lock file reproduce.
+//! Checks that the known bugs can be reproduced on the openraft release that this crate's lock file pins.
 
 use schism::run::{RunOptions, run};
 use schism_experiments::upstream::{BugReproduction, reproductions};

@@ -47,7 +47,7 @@ mod tests {
         assert!(!page.lines().any(|line| line.starts_with("import ") || line.starts_with("export ")));
     }
 
-    /// The policy blocks style attributes and inline event handlers, so the report must not use them.
+    /// The content security policy blocks style attributes and inline event handlers, so the report must not use them.
     #[test]
     fn csp_allows_only_the_embedded_script_and_style() {
         let page = render_sample("A cut");

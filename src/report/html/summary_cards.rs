@@ -135,7 +135,7 @@ fn summarize(outcome: &RunOutcome) -> String {
         Verdict::Violation => {
             let checks: Vec<String> = outcome.failed_checks().iter().map(|name| name.replace('_', " ")).collect();
             format!(
-                "Checks failed: {} of {operations} operations completed in time{worst_site}; violated: {}.",
+                "Checks failed: {} of {operations} operations completed in time{worst_site}. Violated checks: {}.",
                 all.served_in_time,
                 checks.join(", ")
             )

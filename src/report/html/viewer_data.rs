@@ -150,8 +150,10 @@ fn run_to_json(run: &CompletedRun) -> Value {
     })
 }
 
-/// Encodes all events. Times, hosts and kinds are listed in trace order, and the fields are stored in one table per
-/// event name. Events with the same name but different templates are different kinds.
+/// Encodes all events.
+///
+/// The time, host and kind of each event are stored in arrays, in trace order. The remaining fields are stored in one
+/// table per event name. Two events have the same kind only if they have the same name and the same template.
 fn events_to_json(run: &CompletedRun, hashes: &mut HashInterner) -> Value {
     let events = &run.trace.events;
     let unit_ns = events.iter().fold(0, |unit, event| gcd(unit, event.t_ns)).max(1);
@@ -184,8 +186,8 @@ fn events_to_json(run: &CompletedRun, hashes: &mut HashInterner) -> Value {
     })
 }
 
-/// Looks up the system-specific labels of roles and messages. A message's label also applies when it is delivered or
-/// dropped.
+/// Looks up the system-specific labels of roles and messages. The label of a sent message is reused for the event that
+/// delivers or drops that message.
 #[derive(Default)]
 struct LabelTracker<'a>(BTreeMap<MessageId, &'a str>);
 

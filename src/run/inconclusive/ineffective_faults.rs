@@ -43,7 +43,8 @@ fn can_affect(capabilities: SystemCapabilities, fault: &FaultKind) -> bool {
 pub fn check(spec: &SimulationSpec, trace: &Trace) -> Vec<InconclusiveReason> {
     let topology = &spec.topology;
     let is_node = |host: HostId| (1..=topology.node_count).contains(&host.index());
-    // The classes of link that carried messages: `true` for node to node, `false` for client to node.
+    // The types of link that carried messages. `true` stands for node-to-node links and `false` for client-to-node
+    // links.
     let mut used_link_classes = BTreeSet::new();
     let (mut has_leader, mut has_disk, mut has_streams_only) = (false, false, true);
     let faults = &spec.schedule.faults;
@@ -99,10 +100,10 @@ pub fn check(spec: &SimulationSpec, trace: &Trace) -> Vec<InconclusiveReason> {
     reasons.into_iter().map(|(ineffective, kind)| InconclusiveReason::from_fault(kind, ineffective)).collect()
 }
 
-/// Returns `true` if an ineffective fault does not make the run inconclusive.
+/// Returns `true` if an ineffective fault is tolerated, so that the run remains conclusive.
 ///
-/// The nemesis is unaware of a system's capabilities, so a generated fault is excused if another fault in `faults`
-/// could have an effect. A fault that the scenario specifies explicitly is never excused.
+/// The nemesis generates faults without regard to a system's capabilities. A generated fault is therefore tolerated if
+/// another fault in `faults` could have an effect. A fault that the scenario specifies explicitly is never tolerated.
 pub(super) fn is_excused(
     reason: &InconclusiveReason,
     scenario: &Scenario,

@@ -1,4 +1,5 @@
-//! Determines whether a run is inconclusive. If a run exercised too little, passing checks are meaningless.
+//! Determines whether a run is inconclusive. A run is inconclusive if it exercised the system too little for passing
+//! checks to be meaningful.
 //!
 //! * `reason`: the kinds of reason.
 //! * `too_few_acks`: too few operations were acknowledged.
@@ -46,7 +47,7 @@ pub(super) fn find_reasons(
         (!is_checked)
             .then(|| InconclusiveReason::new(UnmetRequirement::CheckerBudget, BUDGET_EXHAUSTED_MESSAGE.into())),
     );
-    // A recorded violation is replayed only to see whether it recurs. If minimized, it may have just one or two
+    // A recorded violation is replayed only to see whether it recurs. A minimized recording may contain just one or two
     // operations.
     let is_replay = scenario.explicit.as_ref().is_some_and(|explicit| explicit.verdict.verdict == "violation");
     let script = if is_replay { &[][..] } else { &plan.load.script };

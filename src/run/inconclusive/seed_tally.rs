@@ -1,8 +1,10 @@
 //! Aggregates inconclusive seeds into a result for the whole test.
 //!
-//! Some requirements depend on chance: a second leader, a coverage point, or enough client operations during a fault.
-//! It is sufficient for one seed to meet each of them. Every seed must meet the other requirements (a checker result,
-//! enough acknowledgements, effective faults), and the test's policy sets how many seeds may fail to do so.
+//! Some requirements depend on chance, such as seeing a second leader, hitting a coverage point, or running enough
+//! client operations during a fault. Each of these needs to be met by only one seed.
+//!
+//! The other requirements apply to every seed: the checker must reach a verdict, enough operations must be
+//! acknowledged, and faults must be effective. The test's policy sets how many seeds may miss these requirements.
 
 use super::reason::{InconclusiveReason, UnmetRequirement};
 use std::collections::BTreeMap;
@@ -28,8 +30,8 @@ pub(crate) struct InconclusiveSeeds {
     /// The number of inconclusive seeds, out of `seeds` in total.
     pub count: u64,
     pub seeds: u64,
-    /// The number of inconclusive seeds that the policy allows, or `None` if no seed met a requirement that at least
-    /// one must meet.
+    /// The number of inconclusive seeds that the policy allows. `None` if the test failed because every seed missed the
+    /// same chance-dependent requirement.
     pub tolerated: Option<u64>,
 }
 
@@ -54,8 +56,8 @@ impl InconclusiveTally {
         self.inconclusive.extend(per_seed.map(|reason| (seed, reason.message.clone())));
     }
 
-    /// Returns the inconclusive seeds if they fail the test under `policy`. Chance-dependent requirements apply only if
-    /// `is_full_run` is set, meaning that all seeds were run.
+    /// Returns the inconclusive seeds if they cause the test to fail under `policy`. Chance-dependent requirements are
+    /// checked only if `is_full_run` is set, meaning that all seeds were run.
     pub(crate) fn check(&self, policy: InconclusivePolicy, is_full_run: bool) -> Option<InconclusiveSeeds> {
         let (count, seeds) = (self.inconclusive.len() as u64, self.seeds);
         let tolerated = match policy {

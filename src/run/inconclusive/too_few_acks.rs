@@ -5,8 +5,8 @@ use crate::history::{History, Operation};
 use crate::kv::Key;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The inverse of the minimum fraction of scheduled operations that must be acknowledged. The fraction is low because
-/// long faults block clients, so many operations may never be sent.
+/// At least one in this many scheduled operations must be acknowledged. The threshold is low because long faults block
+/// clients, so many operations may never be sent.
 const MIN_ACKED_ONE_IN: usize = 10;
 
 /// The requirements for a run to be conclusive.
@@ -18,7 +18,8 @@ pub(super) struct AckRequirements {
     pub last_planned: u32,
     /// The end time of the last fault in nanoseconds, or 0 if there are no faults.
     pub last_fault_end_ns: u64,
-    /// Whether at least two leaders must have acknowledged operations. One node in two terms counts as two.
+    /// Whether at least two leaders must have acknowledged operations. A node that leads in two terms counts as two
+    /// leaders.
     pub needs_two_leaders: bool,
 }
 
@@ -29,8 +30,8 @@ pub(super) fn check(history: &History, params: &AckRequirements) -> Vec<Inconclu
     let planned = |operation: &&Operation| operation.id <= params.last_planned;
     let sent = history.operations.iter().filter(planned).count();
     let acked_count = acked.clone().filter(planned).count();
-    // Compare the time spent on acknowledged and unacknowledged operations. A backlog caused only by a high load is
-    // acceptable.
+    // High load alone can leave operations unsent, which is acceptable. To distinguish that case from blocked clients,
+    // compare the time spent on acknowledged and unacknowledged operations.
     let waited_ns = |is_acknowledged: bool| {
         let scheduled = history.operations.iter().filter(planned);
         let matching = scheduled.filter(|operation| operation.outcome().is_some() == is_acknowledged);

@@ -36,7 +36,7 @@ struct ExerciseCheck<'a> {
 /// The operations on one key since a fault started.
 #[derive(Default)]
 struct KeyActivity {
-    /// The clients that accessed the key during the fault, or read a change made during it.
+    /// The clients that accessed the key during the fault, or that read a value written during the fault.
     clients: BTreeSet<u32>,
     /// The number of operations during the fault.
     count: usize,
@@ -87,7 +87,7 @@ pub(super) fn check(
     if reasons.len() + generated.len() == faults.len() {
         reasons.extend(generated.into_iter().next());
     }
-    // Without a nemesis, a missing fault is a triggered one whose event never occurred.
+    // Without a nemesis, a fault is missing from the schedule only if its trigger event never occurred.
     if scenario.nemesis.is_none() && faults.len() < scenario.faults.len() {
         let has_started = |fault: &Fault| faults.iter().any(|started| started.kind.name() == fault.kind.name());
         let missing = scenario.faults.iter().filter(|fault| fault.when.is_some() && !has_started(fault));
@@ -101,11 +101,13 @@ impl ExerciseCheck<'_> {
     fn unexercised_reason(&self, fault: &Fault) -> Option<String> {
         let TimingConfig { heartbeat_ms, election_min_ms, election_max_ms, .. } = self.timing;
         let (at_ms, ends_ms) = (fault.at_ms, fault.end_ms().unwrap_or(u64::MAX).min(self.timing.duration_ms));
-        // A link fault shows up as a contradiction between nodes. A node fault can show up in any operation.
+        // A link fault is exposed only if responses from different nodes contradict each other. A node fault can be
+        // exposed by any operation.
         let affects_links = fault.kind.descriptor().family.affects_links();
         // Whether the fault has an effect however short it is.
         let is_immediate = !affects_links && !matches!(fault.kind, FaultKind::Pause(_) | FaultKind::SlowDisk(_));
-        // A flapping fault counts only for one down period, unless its up periods are shorter than a heartbeat.
+        // The effective duration of a flapping fault is a single down period. If the up periods are shorter than a
+        // heartbeat interval, the fault is treated as continuous instead.
         let flaps = fault.kind.flap_intervals().filter(|flaps| flaps.up_ms >= *heartbeat_ms);
         let effective_ms = flaps.map_or(u64::MAX, |flaps| flaps.down_ms).min(ends_ms - at_ms);
         if !is_immediate && effective_ms < *election_min_ms {
@@ -292,7 +294,8 @@ mod tests {
 
     #[test]
     fn fault_that_never_triggers_is_reported() {
-        // The plan predates the run, so the triggered fault must be removed from it manually.
+        // The plan is built before the run and still contains the fault. Remove it manually to simulate a trigger that
+        // never fired.
         let text = "version = 1\nname = \"aimed\"\ntitle = \"Aimed\"\nsites = [{ name = \"a\", nodes = 3, clients = 3 }]\n\
                     faults = [{ at_ms = 5, for_ms = 900, when = { event = \"snapshot_built\" }, fault = \"crash\", target = \"@there\" }]";
         let scenario = Scenario::parse("aimed", text).unwrap();

@@ -51,8 +51,8 @@ pub(super) fn find(spec: &SimulationSpec, output: &SimOutput) -> BTreeMap<usize,
         false => (fault, "had no effect"),
     };
     let mut reasons: BTreeMap<usize, &str> = not_fired.chain(redundant.iter().map(|fault| reason(*fault))).collect();
-    // Whether any node holds a role when a fault starts depends on the seed, so ignore faults that target a role if any
-    // other fault took effect.
+    // It depends on the seed whether any node holds a role when a fault starts. A fault that found no node in its
+    // target role is therefore reported only if no other fault took effect.
     if reasons.len() < started.len() {
         reasons.retain(|fault, _| !(redundant.contains(fault) && has_role(*fault)));
     }

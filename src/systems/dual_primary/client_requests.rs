@@ -18,8 +18,9 @@ impl Node {
         if holder == self.id() {
             return self.execute(shard, &command).await;
         }
-        // Proxy at most once, so that two nodes that disagree do not forward a request in a loop. A witness never
-        // proxies, because it would route around every partition and become a hidden single point of failure.
+        // Proxy a request at most once, so that two nodes that disagree about the holder do not forward it in a loop. A
+        // witness never proxies. If it did, requests would bypass every partition through the witness, making it a
+        // hidden single point of failure.
         if self.memory.borrow().peer_table.is_peer(from) || self.layout.is_witness(self.id()) {
             return ClientReply::Refused { hint: None };
         }
@@ -45,7 +46,7 @@ impl Node {
         ClientReply::Ok { outcome, acknowledged_by: self.id(), term }
     }
 
-    /// Applies a command to the replica. Returns `None` if it is older than its session's last command.
+    /// Applies a command to the replica. Returns `None` if the command is older than the last command of its session.
     fn apply(&self, command: &Command) -> Option<Response> {
         let key = command.op.key();
         let mut disk = lock(&self.disk);
@@ -67,7 +68,7 @@ impl Node {
     }
 
     /// Waits until every responsive same-site peer has all updates before `upto`. Returns `false` if this node stops
-    /// serving the shard in `term` first.
+    /// serving the shard in `term` while waiting.
     ///
     /// Reads also wait, because a value that has been read must survive a crash of this node.
     async fn wait_for_local_replication(&self, shard: u16, term: u64, upto: u64) -> bool {
@@ -94,7 +95,8 @@ impl Node {
     }
 }
 
-/// Returns the reply for a command that may have been executed. A read has no effect, so it is refused instead.
+/// Returns the reply for a command that may or may not have been executed. A write is reported as unknown. A read has
+/// no side effects, so it is reported as refused.
 fn indeterminate_reply(command: &Command) -> ClientReply {
     if command.op.is_write() { ClientReply::Unknown } else { ClientReply::Refused { hint: None } }
 }

@@ -1,8 +1,9 @@
 //! Takeover and handback of shards.
 //!
-//! Every message carries claims, and the greater claim wins. The holder hands a shard back to any responsive node that
-//! precedes it in the succession order. A node takes over a shard if the holder has been silent for `takeover_after`
-//! and no preceding node is alive. No quorum is involved.
+//! Every message carries the sender's claims, which state the holder of each shard. If two claims conflict, the greater
+//! one wins. The holder hands a shard back to any responsive node that comes earlier in the succession order. A node
+//! takes over a shard if the holder has been silent for `takeover_after` and no earlier node in the order is alive. No
+//! quorum is involved.
 
 use super::messages::Heartbeat;
 use super::node::Node;

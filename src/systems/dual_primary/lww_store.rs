@@ -8,11 +8,11 @@ use crate::trace::HostId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The version of a write: a hybrid timestamp from the serving node that is greater than any version that the node has
-/// seen.
+/// The version of a write, which is a hybrid timestamp assigned by the serving node. Each new version is greater than
+/// any version that the node has seen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Version {
-    /// The wall-clock time in nanoseconds, or one more than the highest timestamp seen if that is greater.
+    /// The wall-clock time in nanoseconds, raised if necessary to exceed the highest timestamp that the node has seen.
     pub timestamp: u64,
     /// The serving node, used to break ties.
     pub node: HostId,

@@ -13,8 +13,8 @@ pub(crate) struct Heartbeat {
     pub claims: Vec<(u16, Claim)>,
 }
 
-/// A batch of updates for replication, or a full state for anti-entropy. The receiver of a full state responds with its
-/// own.
+/// A batch of updates for replication, or the sender's full state for anti-entropy. A node that receives a full state
+/// responds with its own full state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct UpdateBatch {
     pub heartbeat: Heartbeat,

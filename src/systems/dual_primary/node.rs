@@ -44,7 +44,8 @@ pub(super) struct VolatileState {
     pub joining_since_ns: u64,
     /// The time of the last heartbeat round. A long gap means that the process was paused and its view is stale.
     pub last_heartbeat_ns: u64,
-    /// For each shard, the exchange that same-site peers must complete before this node serves it.
+    /// For each shard, the number of the full-state exchange that this node must complete with its same-site peers
+    /// before serving the shard.
     pub barrier: Vec<u64>,
     pub handing_back: BTreeSet<u16>,
     /// For each shard that this node serves, the term last recorded in the trace.
@@ -116,12 +117,13 @@ impl Node {
         }
     }
 
-    /// Returns the longest gap between heartbeat rounds after which the node still trusts its view.
+    /// Returns the longest gap between heartbeat rounds that the node tolerates. After a longer gap, the node considers
+    /// its view of the cluster stale.
     pub(crate) fn max_pause(&self) -> Duration {
         self.layout.heartbeat + self.layout.takeover_after / 2
     }
 
-    /// Rejoins the cluster if the process was paused, because it may have missed a takeover.
+    /// Rejoins the cluster if the process was paused, because the node may have missed a takeover.
     fn detect_pause(&self) {
         let now_ns = self.host.local_ns();
         let mut memory = self.memory.borrow_mut();
@@ -193,7 +195,8 @@ impl Node {
         new_updates
     }
 
-    /// Merges a full state and forwards the new updates, which other peers may lack if their origin has crashed.
+    /// Merges a peer's full state and forwards any new updates. Other peers may lack these updates if the node that
+    /// made them has crashed.
     pub(crate) fn merge_and_forward(&self, updates: &[Update]) {
         let new_updates = self.merge(updates);
         let peer_table = &mut self.memory.borrow_mut().peer_table;

@@ -17,7 +17,7 @@ pub(crate) struct PeerState {
     pub exchange_requested: u64,
     /// The number of the latest exchange that the peer completed.
     pub exchange_done: u64,
-    /// Whether an exchange is in progress. The journal retains later updates until it ends.
+    /// Whether a full-state exchange is in progress. The journal retains later updates until the exchange ends.
     pub exchanging: bool,
     /// The journal position up to which the peer has acknowledged updates.
     pub acked: u64,
@@ -167,8 +167,8 @@ impl PeerTable {
         (updates, upto)
     }
 
-    /// Records that `peer` has acknowledged all updates before `upto`, and drops those that every peer has
-    /// acknowledged.
+    /// Records that `peer` has acknowledged all updates before `upto`, and removes the updates that every peer has
+    /// acknowledged from the journal.
     pub(crate) fn on_ack(&mut self, peer: HostId, upto: u64) {
         if let Some(peer) = self.peers.get_mut(&peer) {
             peer.acked = peer.acked.max(upto);

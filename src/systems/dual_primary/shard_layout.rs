@@ -1,4 +1,5 @@
-//! The shards of the key space, the succession order of nodes for each, and claims to hold them.
+//! The shards of the key space, the order in which nodes take over each shard, and the claims that record which node
+//! holds a shard.
 
 use crate::kv::Key;
 use crate::systems::Deployment;
@@ -52,8 +53,8 @@ impl ShardLayout {
         (key.0 as usize % self.homes) as u16
     }
 
-    /// Returns the nodes that may hold the given shard, in order of preference: those of its home site, and then those
-    /// of each following site, wrapping around. Witness nodes are excluded.
+    /// Returns the nodes that may hold the given shard, in order of preference. The nodes of the shard's home site come
+    /// first, followed by those of the other sites in cyclic order. Witness nodes are excluded.
     pub(crate) fn succession_order(&self, shard: u16) -> impl Iterator<Item = HostId> + '_ {
         let count = self.holders.len();
         (0..count).flat_map(move |offset| self.holders[(usize::from(shard) + offset) % count].iter().copied())

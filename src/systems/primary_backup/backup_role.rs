@@ -50,7 +50,7 @@ impl PrimaryBackupNode {
         self.replica.borrow().progress.promised
     }
 
-    /// Accepts the primary of `epoch`. Returns `false` if the epoch is stale or is one of this node's own.
+    /// Accepts the primary of `epoch`. Returns `false` if the epoch is stale or was started by this node.
     fn accept_primary(self: &Rc<Self>, from: HostId, epoch: Epoch) -> bool {
         if epoch < self.promised() || epoch.node == self.id() {
             return false;
@@ -63,8 +63,8 @@ impl PrimaryBackupNode {
         true
     }
 
-    /// Returns `true` if this node may grant a lease for `epoch`, because no other node can still hold one of its
-    /// grants.
+    /// Returns `true` if this node may grant a lease for `epoch`. It may not while another node could still hold a
+    /// lease that this node granted.
     pub(crate) fn can_grant(&self, epoch: Epoch) -> bool {
         let now_ns = self.host.local_ns();
         let promised = self.promised();
@@ -73,7 +73,8 @@ impl PrimaryBackupNode {
         self.config.policy == ReplicationPolicy::Lease && epoch > promised && is_free
     }
 
-    /// Returns the local time at which the lease that this node granted expires. On a primary, this is its own lease.
+    /// Returns the time on this node's clock at which the lease that it granted expires. On a primary, returns the
+    /// expiry time of the primary's own lease.
     pub(crate) fn next_grant_ns(&self) -> u64 {
         let volatile = self.volatile.borrow();
         let expiry_ns = match &volatile.primary_state {
@@ -109,10 +110,12 @@ impl PrimaryBackupNode {
 
     /// Steps down because another node knows a newer epoch.
     ///
-    /// Without leases, this node also promises the newer epoch. With leases it must not, because a promise is a lease
-    /// grant, which that epoch's node has not requested and which this node may have given to another. Instead it
-    /// releases its own lease so that either node can become primary immediately. Otherwise no node could serve until
-    /// the lease expired, and by then the other nodes would be another epoch ahead.
+    /// Without leases, this node also promises the newer epoch. With leases, it must not, because a promise also grants
+    /// a lease. The node that owns the newer epoch has not requested a lease, and this node may already have granted
+    /// one to another node.
+    ///
+    /// Instead, this node releases its own lease so that either node can become primary immediately. Otherwise, no node
+    /// could serve until the lease expired, and by then the other nodes would be another epoch ahead.
     pub(crate) fn yield_to_epoch(self: &Rc<Self>, newer: Epoch) {
         if self.config.policy != ReplicationPolicy::Lease {
             return self.promise(newer);
@@ -147,7 +150,7 @@ impl PrimaryBackupNode {
         }
     }
 
-    /// Returns the amount by which a lease must be extended before it is recorded again.
+    /// Returns the minimum lease extension that is recorded in the trace, in nanoseconds.
     fn lease_step_ns(&self) -> u64 {
         self.config.takeover_timeout.as_nanos() as u64 / RECORDS_PER_LEASE
     }
@@ -181,8 +184,8 @@ impl PrimaryBackupNode {
         let late = updates.iter().filter(|update| update.position.index <= current.index);
         let rows = late.filter_map(|update| self.config.rules.apply_late(&mut replica, update));
         rows.for_each(|row| self.queue.push(row));
-        // If `previous` and the updates do not include this node's position, the updates are stale or there is a gap.
-        // The response reports this node's progress.
+        // If this node's position matches neither `previous` nor one of the updates, the updates are stale or there is
+        // a gap. Ignore them. The response tells the primary this node's position.
         let Some(skip) = skip else { return };
         for update in &updates[skip..] {
             let rows = self.config.rules.apply(&mut replica, update);

@@ -52,8 +52,8 @@ impl PrimaryBackupNode {
         (!is_awaited || self.wait_until_confirmed(epoch, up_to).await).then_some(outcome)
     }
 
-    /// Applies a command unless it is a retry. Returns its response and whether it was a retry, or `None` if it is
-    /// stale.
+    /// Applies a command unless it is a retry. Returns the response and whether the command was a retry. Returns `None`
+    /// if the command is stale.
     fn execute(&self, command: &Command, epoch: Epoch) -> Option<(Response, bool)> {
         let key = command.op.key();
         let mut replica = self.replica.borrow_mut();
@@ -77,8 +77,8 @@ impl PrimaryBackupNode {
         }
     }
 
-    /// Waits until the first `up_to` updates are confirmed under the policy. Returns `false` if this node stops serving
-    /// in `epoch` first.
+    /// Waits until the first `up_to` updates are confirmed under the replication policy. Returns `false` if this node
+    /// stops serving in `epoch` while waiting.
     async fn wait_until_confirmed(&self, epoch: Epoch, up_to: u64) -> bool {
         loop {
             let changed = self.changed.notified();

@@ -1,4 +1,5 @@
-//! The messages between nodes. Each carries the sender's epoch, and a receiver that knows a newer one rejects it.
+//! The messages between nodes. Each message carries the sender's epoch. A receiver rejects the message if it knows a
+//! newer epoch.
 
 use super::replica::{Epoch, Replica, ReplicaProgress, Update, UpdatePosition};
 use crate::trace::MessageKind;
@@ -56,7 +57,7 @@ pub(crate) enum PeerResponse {
     Accepted(ReplicaProgress),
     /// The lease was granted. Carries the responder's full state.
     Granted(Replica),
-    /// The request was rejected because the responder has promised this epoch or has granted a lease that is still
-    /// valid.
+    /// The request was rejected because of an earlier promise or an unexpired lease grant. Holds the epoch that the
+    /// responder has promised.
     Refused(Epoch),
 }

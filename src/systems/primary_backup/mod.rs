@@ -14,8 +14,8 @@
 //!   Revisited", section 4.2). Epochs fence writes regardless of clocks, but a deposed primary with a slow clock serves
 //!   stale reads.
 //!
-//! A node acknowledges only what is on its disk, and starts a new epoch after a restart before it serves. A restarted
-//! node does not remember its grants, so it grants no lease for one lease duration.
+//! A node acknowledges only data that is on its disk. After a restart, it must start a new epoch before serving
+//! requests. A restarted node does not remember the leases that it granted, so it grants none for one lease duration.
 //!
 //! * [`replica`]: values, sessions and progress.
 //! * `messages`: the messages between nodes.

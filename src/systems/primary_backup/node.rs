@@ -110,7 +110,8 @@ impl PrimaryBackupNode {
         self.config.nodes.iter().copied().filter(|node| *node != self.id())
     }
 
-    /// Waits until all changes so far are durable. Returns `None` if the disk has failed, which ends the process.
+    /// Waits until all changes so far are durable. Returns `None` if the disk has failed, in which case the process
+    /// exits.
     pub(crate) async fn flushed(&self) -> Option<()> {
         let flushed = self.queue.flushed().await;
         if flushed.is_err() {

@@ -120,8 +120,11 @@ impl PrimaryState {
         }
     }
 
-    /// Returns the grantor and expiry time of each grant that was extended by at least `step_ns` since it was last
-    /// returned. Expiry times are shifted by `clock_lag_ns`, the lag of the clock that the primary checks.
+    /// Returns the grantor and expiry time of each grant that has been extended by at least `step_ns` since this method
+    /// last returned it.
+    ///
+    /// `clock_lag_ns` is added to each expiry time. It is the amount by which the clock used for lease checks lags
+    /// behind the host's clock.
     pub(crate) fn take_extended_grants(&mut self, step_ns: u64, clock_lag_ns: u64) -> Vec<(HostId, u64)> {
         let if_extended = |(backup, progress): (&HostId, &mut BackupProgress)| {
             let until_ns = progress.granted_until_ns + clock_lag_ns;

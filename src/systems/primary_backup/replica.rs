@@ -12,7 +12,7 @@ use crate::trace::postcard_encoding::hash;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// A period during which one node is primary. No two nodes share an epoch, and a node never resumes one after a
+/// A period during which one node is primary. Each epoch belongs to a single node, which never resumes it after a
 /// restart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Epoch {
@@ -78,7 +78,8 @@ pub(crate) struct SessionRecord {
 pub struct ReplicaProgress {
     /// The highest epoch that this node has accepted. The node rejects all lower epochs.
     pub promised: Epoch,
-    /// The last epoch for which this node holds every update that the epoch's primary had when the epoch started.
+    /// The latest epoch with which this node has synchronized. The node has every update that the primary of that epoch
+    /// had when the epoch started.
     pub synced_epoch: Epoch,
     /// The position of the last update.
     pub position: UpdatePosition,
@@ -161,7 +162,7 @@ impl Replica {
         self.records.get(&key).map(|record| record.timestamp)
     }
 
-    /// Evaluates a write command at the next position of `epoch` without changing the state.
+    /// Evaluates a write command as if it were the next update in `epoch`, without changing the state.
     pub fn execute(&self, command: &Command, epoch: Epoch, timestamp: u64) -> ExecutionResult {
         let request_id = command.request_id;
         match self.sessions.get(&request_id.session) {
@@ -202,7 +203,8 @@ impl Replica {
         Some(RowChange::set(&RowKey::Key(update.key), &record))
     }
 
-    /// Returns the commands known to be reflected in this state: the last one of each session and of each key.
+    /// Returns the commands whose effects this state is known to include. These are the last command of each session
+    /// and the last command on each key.
     pub fn commands(&self) -> impl Iterator<Item = (RequestId, Key)> + '_ {
         let last_of_session = |(session, last): (&u64, &SessionRecord)| {
             (RequestId { session: *session, sequence: last.session.last }, last.key)

@@ -28,25 +28,26 @@ pub trait PrimaryBackupRules {
         sent_ns
     }
 
-    /// Returns the earliest time at which the lease may go to another node, given the expiry time and duration of the
-    /// current one.
+    /// Returns the earliest time at which a lease may be granted to another node, given the expiry time and duration of
+    /// the current lease.
     fn next_grant_ns(&self, until_ns: u64, _lease_ns: u64) -> u64 {
         until_ns
     }
 
-    /// Returns the earliest time at which a restarted node may grant a lease, since it may have granted one before the
-    /// crash.
+    /// Returns the earliest time at which a restarted node may grant a lease. The node must wait, because a lease that
+    /// it granted before the crash may still be valid.
     fn first_grant_after_restart_ns(&self, now_ns: u64, lease_ns: u64) -> u64 {
         now_ns + lease_ns
     }
 
-    /// Returns `true` if a candidate needs its own grant too, since it may have given the lease to another node in the
-    /// meantime.
+    /// Returns `true` if a candidate must also obtain a grant from itself. This matters because the candidate may have
+    /// granted the lease to another node while it was collecting grants.
     fn needs_own_grant(&self) -> bool {
         true
     }
 
-    /// Returns `true` if a node that has promised `promised` cancels its grant when the epoch `released` is abandoned.
+    /// Returns `true` if a node should cancel its lease grant when the epoch `released` is abandoned. `promised` is the
+    /// epoch that the node has promised.
     fn should_release(&self, promised: Epoch, released: Epoch) -> bool {
         promised == released
     }
@@ -57,7 +58,7 @@ pub trait PrimaryBackupRules {
         before.unwrap_or(latest)
     }
 
-    /// Returns `true` if a retried write, like a new one, is acknowledged only once it is confirmed.
+    /// Returns `true` if a retried write must be confirmed before it is acknowledged, just like a new write.
     fn waits_for_duplicate(&self) -> bool {
         true
     }

@@ -61,7 +61,7 @@ impl PrimaryBackupNode {
             ReplicationPolicy::Asynchronous => heard_ns + self.config.takeover_timeout.as_nanos() as u64,
             ReplicationPolicy::Lease => self.next_grant_ns().max(heard_ns),
         };
-        // Nodes take turns in a fixed order, starting with the last primary in case it has restarted.
+        // Nodes attempt to take over in a fixed order. The last primary goes first, because it may only have restarted.
         let index_of = |node| self.config.nodes.iter().position(|other| *other == node).unwrap_or(0);
         let nodes = self.config.nodes.len();
         let rank = (index_of(self.id()) + nodes - index_of(promised.node)) % nodes;
@@ -82,8 +82,8 @@ impl PrimaryBackupNode {
         self.become_primary(epoch, None, &[]).await;
     }
 
-    /// Becomes primary with `state`, or the local state if `None`, once it is durable and unless a newer epoch has
-    /// appeared.
+    /// Becomes primary with `state`, or with the local state if `state` is `None`. Waits until the state is durable,
+    /// and gives up if a newer epoch has appeared in the meantime.
     async fn become_primary(self: &Rc<Self>, epoch: Epoch, state: Option<Replica>, grants: &[(HostId, u64)]) {
         {
             let mut replica = self.replica.borrow_mut();
@@ -116,7 +116,8 @@ impl PrimaryBackupNode {
         }
     }
 
-    /// Requests a lease from every node. With grants from a majority, takes over with the newest state among them.
+    /// Requests a lease from every node. If a majority grants it, takes over with the newest state that any grantor
+    /// has.
     async fn acquire_lease(self: &Rc<Self>) {
         let epoch = self.next_epoch();
         let (response_tx, mut response_rx) = mpsc::unbounded_channel();

@@ -34,8 +34,8 @@ impl QuorumNode {
             Op::Get { .. } => (Response::Value(value), None),
             Op::Put { value, .. } => (Response::Done, Some(Some(value))),
             Op::Delete { .. } => (Response::Done, Some(None)),
-            // Another coordinator can do the same from the same version, which is why compare-and-set is not
-            // linearizable here.
+            // Another coordinator can read the same version and also succeed, so compare-and-set is not linearizable in
+            // this system.
             Op::Cas { expected, new, .. } if value == expected => (Response::Swapped, Some(Some(new))),
             Op::Cas { .. } => (Response::Mismatch { found: value }, None),
         };
@@ -60,8 +60,8 @@ impl QuorumNode {
         self.acknowledge(&command, outcome, returned)
     }
 
-    /// Completes a command that another attempt has claimed. If that attempt's write is visible, stores it on a
-    /// majority.
+    /// Completes a command that an earlier attempt has claimed. If the earlier attempt's write is visible, stores that
+    /// write on a majority.
     async fn complete_claimed(self: &Rc<Self>, command: &Command, newest: Option<VersionedValue>) -> ClientReply {
         let Some(record) = newest.filter(|record| record.version.writer == command.request_id) else {
             return ClientReply::Unknown;

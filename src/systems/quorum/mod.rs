@@ -3,13 +3,16 @@
 //! A write queries a majority for the newest version of its key and stores a newer one on a majority. A read queries a
 //! majority and returns the newest version, first writing it back to a majority if necessary (Attiya, Bar-Noy and
 //! Dolev, "Sharing memory robustly in message-passing systems", 1995; for multiple writers, Lynch and Shvartsman,
-//! 1997). Puts, deletes and gets are linearizable under any faults that do not affect disks, and are available whenever
-//! a majority is. A compare-and-set is a read followed by a write without mutual exclusion, so two of them can see the
-//! same value and both succeed. Read repair cannot fix this. It requires a total order of the operations on a key,
-//! which is consensus.
+//! 1997). Puts, deletes and gets are linearizable under any faults that do not affect disks, and succeed whenever a
+//! majority is available.
 //!
-//! A command takes effect at most once. An attempt must first claim the command on a majority. A later attempt that
-//! finds it claimed can only complete the write that it finds, or report an unknown outcome.
+//! A compare-and-set is a read followed by a write without mutual exclusion, so two of them can see the same value and
+//! both succeed. Read repair cannot fix this. A correct compare-and-set needs a total order of the operations on a key,
+//! which requires consensus.
+//!
+//! A command takes effect at most once, because an attempt must first claim the command on a majority. If a later
+//! attempt finds the command already claimed, it either completes the earlier attempt's write or reports an unknown
+//! outcome.
 //!
 //! There is no leader, so no roles are recorded, and faults that target the leader have no effect.
 //!

@@ -58,7 +58,8 @@ impl QuorumNode {
         self.config.nodes.iter().copied().filter(|node| *node != self.host.id())
     }
 
-    /// Handles a message and responds once the reported state is durable. Returns `None` if the disk has failed.
+    /// Handles a message from a peer. The response is returned only after the state that it reports is durable. Returns
+    /// `None` if the disk has failed.
     pub(crate) async fn handle_peer_request(&self, message: ReplicaRequest) -> Option<ReplicaResponse> {
         let (response, accessed_key) = match message {
             ReplicaRequest::Query { key, claim } => {

@@ -1,4 +1,5 @@
-//! The state of one replica: the newest known version of each key, and the attempt that claimed each command.
+//! The state of one replica. It holds the newest known version of each key, and records which attempt has claimed the
+//! right to execute each command.
 
 use crate::kv::{Key, RequestId, Value};
 use crate::systems::storage::node_states::RowBackedState;
@@ -122,8 +123,8 @@ impl Replica {
         self.records.iter().map(|(key, record)| (*key, *record)).collect()
     }
 
-    /// Grants a claim, unless another attempt holds it or the session has advanced. Returns whether the claim was
-    /// granted, and the change to persist.
+    /// Grants a claim, unless another attempt already holds it or the session has moved on to a later command. Returns
+    /// whether the claim was granted, and the change to persist.
     pub(crate) fn claim(&mut self, session: u64, claim: CommandClaim) -> (bool, Option<RowChange>) {
         match self.claims.get(&session) {
             Some(known) if known.sequence >= claim.sequence => (*known == claim, None),

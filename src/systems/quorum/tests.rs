@@ -112,8 +112,9 @@ fn run_is_conclusive_if_some_generated_faults_take_effect() {
     assert_eq!(run_scenario(&scenario).outcome.verdict, Verdict::Inconclusive, "no fault could take effect");
 }
 
-/// A read returns a value found on only a minority without waiting for read repair, as Cassandra can be configured to
-/// (CASSANDRA-14635). In these runs no client later reads an older value.
+/// With non-blocking read repair, a read can return a value that only a minority of replicas has stored. Cassandra can
+/// be configured this way (CASSANDRA-14635). The bug must be detected even in a run in which no client later reads an
+/// older value.
 #[test]
 fn non_blocking_read_repair_is_detected_before_a_stale_read() {
     let scenario = load("registers").unwrap();

@@ -9,7 +9,7 @@ use openraft::EntryPayload;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-/// The newest sequence number of each session that this process has appended to its log.
+/// For each session, the highest sequence number that this process has appended to its log.
 ///
 /// openraft returns `ForwardToLeader` in two cases: the command was never appended, or its entry was appended and then
 /// truncated. In the second case another node may still hold the entry, and a later leader may commit it. Only the

@@ -110,8 +110,8 @@ impl RaftClientService {
     /// # Errors
     /// Returns an error if leadership cannot be confirmed. The error holds the current leader, if known.
     pub async fn confirm_leadership(&self) -> Result<(), Option<HostId>> {
-        // Checking the term up front is safe because terms only grow, and in any later term the leader first commits an
-        // entry of that term.
+        // It is safe to check the term before confirming leadership, because terms only grow. A leader of a later term
+        // needs no extra wait, because it commits an entry of that term before it serves reads.
         let prior_leadership = self
             .prior_leadership
             .filter(|prior_leadership| self.raft.metrics().borrow().current_term <= prior_leadership.term);
@@ -125,8 +125,8 @@ impl RaftClientService {
         }
     }
 
-    /// Waits until a leader that restarted within its term has applied every entry that it may have acknowledged before
-    /// the restart. Such a leader does not know how much of its log was committed; see `log_store`.
+    /// Waits until this node has applied every entry that it may have acknowledged before it restarted. A leader that
+    /// restarts and resumes its term does not know how much of its log was committed; see `log_store`.
     async fn wait_until_caught_up(&self, prior_leadership: PriorLeadership) -> Result<(), Option<HostId>> {
         let has_applied = |metrics: &RaftMetrics<NodeId, EmptyNode>| {
             metrics.last_applied.index() >= Some(prior_leadership.last_index)

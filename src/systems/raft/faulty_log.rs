@@ -56,8 +56,8 @@ impl<C: RaftTypeConfig, L: RaftLogStorage<C>> RaftLogStorage<C> for FaultyLog<L>
     }
 
     async fn save_committed(&mut self, committed: Option<LogId<C::NodeId>>) -> StorageResult<C> {
-        // Saving the committed log ID is optional in openraft. The wrapped storage may skip the write, so it must not
-        // fail here.
+        // Saving the committed log ID is optional in openraft, and the wrapped storage may not write it at all. No disk
+        // fault is therefore injected here.
         self.inner.save_committed(committed).await
     }
 

@@ -1,10 +1,11 @@
 //! Fault injection for any `RaftNetwork`, for openraft applications that have their own network layer.
 //!
-//! Each RPC request and response is a message on the simulated network. It incurs the link's latency, and faults may
-//! drop, reorder, duplicate or hold it, or block it with a partition. The wrapped network is called only when a request
-//! arrives, immediately and as if by the receiver. It should therefore pass the RPC directly to the target's `Raft`, as
-//! the in-process routers of tests and examples do. A network built on [`crate::host::stream`] is already subject to
-//! these faults and needs no wrapper.
+//! Each RPC request and response is a message on the simulated network. The message incurs the link's latency, and
+//! faults may drop, reorder, duplicate or hold it, or block it with a partition.
+//!
+//! The wrapped network is called at the time when a request arrives at its target. The wrapped network should therefore
+//! pass the RPC directly to the target's `Raft`, as the in-process routers in tests and examples do. A network built on
+//! [`crate::host::stream`] is already subject to these faults and needs no wrapper.
 //!
 //! Once sent, a message is delivered even if its sender has stopped waiting.
 
@@ -120,7 +121,8 @@ impl MessageBody for ArrivalNotifier {
     }
 }
 
-/// Sends a message. Returns its ID and a channel that yields each arriving copy and closes after the last one.
+/// Sends a message. Returns the message's ID and a channel. The channel yields each copy of the message that arrives,
+/// and closes after the last one.
 fn send(
     sim_state: &SimState,
     outgoing: OutgoingMessage<'_>,
@@ -149,7 +151,7 @@ impl<C: RaftTypeConfig<NodeId = u64>, F: RaftNetworkFactory<C>> FaultyNetwork<C,
         let bytes = postcard::to_stdvec(&request).map_err(|error| RPCError::Network(NetworkError::new(&error)))?;
         let (from, to) = (self.host.id(), host_id(self.target));
         let outgoing = OutgoingMessage { from, to, class: kind, cause: None, payload: &bytes, attempt_number: None };
-        // The sender's host makes the wrapped call, so that host must be notified when the request arrives.
+        // The wrapped network is called on the sender's host, so that host must be notified when the request arrives.
         let (message, mut arrivals) = send(self.host.sim_state(), outgoing, DeliveryPolicy::AwaitedDatagram);
         let (response, received) = oneshot::channel();
         // Only the first response counts, as in any network that numbers its requests.

@@ -1,14 +1,15 @@
 //! A fence around any Raft network client. Once a node has voted for a newer leader, the fence stops it from sending
 //! entries under its old leadership.
 //!
-//! A leader of openraft 0.9 that steps down leaves its replication tasks running. `QuitLeader` drops the state that the
-//! leader held, but replication streams are replaced only when a node becomes leader or the membership changes (read in
-//! 0.9.24 and 0.9.25, and seen in both). A replication task that has not learned of a higher vote may read the log
-//! *after* the new leader's entries have replaced part of it. It then sends those entries under the old leader's vote,
-//! behind a `prev_log_id` from the old log. A follower that has not heard of the new leader accepts them. Its log now
-//! holds an entry whose predecessor differs from the predecessor that the entry had on the leader that created it,
-//! which breaks log matching (Raft paper, section 5.3). openraft's maintainers discuss this hazard, a task that reads
-//! changed entries, in issue #1184.
+//! In openraft 0.9, a leader that steps down leaves its replication tasks running. `QuitLeader` drops the leader's
+//! state, but replication streams are replaced only when a node becomes leader or the membership changes. This was
+//! confirmed in the source code of 0.9.24 and 0.9.25, and observed in runs of both.
+//!
+//! A replication task that has not learned of a higher vote may read the log *after* the new leader's entries have
+//! replaced part of it. The task then sends those entries with the old leader's vote and a `prev_log_id` from the old
+//! log. A follower that has not heard of the new leader accepts them. The same entry now has different predecessors in
+//! the follower's log and in the new leader's log, which violates the Log Matching Property (Raft paper, section 5.3).
+//! openraft's maintainers discuss this hazard in issue #1184.
 //!
 //! A node saves its new vote before it changes its log. The fence therefore compares votes before entries are sent: the
 //! vote in the request must equal the vote that this node has saved.
@@ -34,7 +35,7 @@ pub struct FencedNetwork<N> {
 }
 
 impl<N> FencedNetwork<N> {
-    /// Wraps `inner` so that entries are sent only while their vote equals the vote saved in `disk`.
+    /// Wraps `inner` so that entries are sent only if the request's vote equals the vote saved in `disk`.
     pub fn new(inner: N, disk: Arc<Mutex<RaftDurableLog>>) -> FencedNetwork<N> {
         FencedNetwork { inner, disk }
     }
@@ -61,8 +62,8 @@ impl<N: RaftNetwork<TypeConfig>> RaftNetwork<TypeConfig> for FencedNetwork<N> {
         option: RPCOption,
     ) -> impl Future<Output = RpcResult<AppendEntriesResponse<NodeId>, RaftError<NodeId>>> {
         Box::pin(async move {
-            // The entries were read before this check. If the saved vote is still this leader's, it also was when they
-            // were read, so they come from this leader's log.
+            // The entries were read before this check. If the saved vote is still this leader's vote, it cannot have
+            // changed before the read. The entries therefore come from this leader's log.
             if lock(&self.disk).vote != Some(rpc.vote) {
                 return Err(RPCError::Network(NetworkError::new(&Deposed)));
             }

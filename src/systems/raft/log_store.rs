@@ -104,9 +104,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let entries: Vec<Entry> = entries.into_iter().collect();
         self.enqueue(|| RaftStateChange::Append(entries.clone()));
         lock(&self.disk).log.extend(entries.into_iter().map(|entry| (entry.log_id.index, entry)));
-        // openraft 0.9 waits for this callback before it continues, so waiting here costs nothing. It also means that
-        // `ObservedLog` records an entry only once the entry is durable, so an entry lost to an earlier power loss
-        // never counts as part of the log.
+        // openraft 0.9 waits for this callback before it continues, so waiting here adds no delay. Waiting also ensures
+        // that `ObservedLog` records an entry only after the entry is durable. If power fails before then, the lost
+        // entry is never counted as part of the log.
         let flushed = self.flushed().await;
         let write_error = flushed.as_ref().err().map(StorageIOError::write_logs);
         callback.log_io_completed(flushed);

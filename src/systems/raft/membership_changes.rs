@@ -31,8 +31,8 @@ async fn change_voters(raft: &Raft, voters: BTreeSet<NodeId>) -> Result<Reconfig
     for id in voters.difference(&known) {
         raft.add_learner(*id, EmptyNode {}, false).await?;
     }
-    // If the membership is already in effect, this commits it again in a new entry. That proves that this node is still
-    // the leader, because a deposed leader could not commit it.
+    // If the membership is already in effect, this commits it again in a new entry. A successful commit proves that
+    // this node is still the leader, because a deposed leader cannot commit entries.
     raft.change_membership(voters, false).await?;
     Ok(ReconfigureResult::Done)
 }

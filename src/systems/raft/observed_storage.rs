@@ -140,8 +140,8 @@ impl<C: RaftTypeConfig<NodeId = u64>, L: RaftLogStorage<C>, W: EntryInspector<C>
         I::IntoIter: OptionalSend,
     {
         let entries: Vec<C::Entry> = entries.into_iter().collect();
-        // A command counts as appended even if the append fails, because its entry may still be durable. An entry is
-        // recorded as in the log only if the append succeeds.
+        // The inspector is told about each command before the append, because an entry may become durable even if the
+        // append fails. In contrast, the trace records an entry only if the append succeeds.
         entries.iter().for_each(|entry| self.inspector.on_append(entry));
         let appended: Vec<_> = entries
             .iter()

@@ -55,7 +55,8 @@ impl PeerClient {
         T: DeserializeOwned,
         E: std::error::Error + DeserializeOwned,
     {
-        // openraft drops this future at the hard TTL. Using the soft TTL lets the transport record the timeout.
+        // openraft drops this future when the hard TTL expires. The soft TTL expires earlier, which gives the transport
+        // a chance to record the timeout.
         let timeout = option.soft_ttl();
         let reply = self.host.transport().call(self.target, kind, encode(&request), timeout, None).await;
         decode_reply(reply, self.target)

@@ -60,8 +60,8 @@ impl KvStateMachine {
         results
     }
 
-    /// Buffers the effects of applied entries for a later write. If they are lost, the entries are reapplied from the
-    /// log.
+    /// Buffers the effects of applied entries for a later write. If the node crashes before that write, it reapplies
+    /// the entries from the log.
     pub fn buffer_effects(&self, effects: RaftApplyEffects) {
         let Some(queue) = &self.queue else { return };
         let mut unwritten = lock(&self.unwritten);
@@ -76,8 +76,8 @@ impl KvStateMachine {
         std::mem::take(&mut *lock(&self.unwritten))
     }
 
-    /// Stores `snapshot` as the latest snapshot and waits until it is durable, because openraft then purges the log
-    /// that it covers.
+    /// Stores `snapshot` as the latest snapshot and waits until it is durable. The wait is needed because openraft next
+    /// purges the log entries that the snapshot covers.
     ///
     /// # Errors
     /// Returns an error if the write fails.
@@ -87,7 +87,8 @@ impl KvStateMachine {
         self.write_snapshot_changes(&meta, [RaftStateChange::Snapshot(snapshot)]).await
     }
 
-    /// Replaces the applied state with that of an installed snapshot. Both become durable in one commit.
+    /// Replaces the applied state with the state from an installed snapshot. The state and the snapshot become durable
+    /// in the same commit.
     ///
     /// # Errors
     /// Returns an error if the write fails.

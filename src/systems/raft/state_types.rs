@@ -57,7 +57,7 @@ impl EngineTypes for TypeConfig {
     }
 }
 
-/// The state of a leader before it restarted. After the restart it continues to lead in the same term.
+/// The state that a leader had before it restarted. After the restart, the node continues as leader in the same term.
 #[derive(Debug, Clone, Copy)]
 pub struct PriorLeadership {
     /// The term in which the node was leader.

@@ -1,14 +1,15 @@
 //! Records the state that a node would recover if it lost power now.
 //!
-//! Some bugs, such as responding to a vote before it is synced or deleting the old vote before writing the new one,
-//! show only if power fails within a window of milliseconds, and even then often do no visible harm. Disks are
-//! therefore probed in every run, without a fault. Before a write, the disk is copied as a power loss would leave it,
-//! and the copy is opened. Its contents are recorded just before the sync, when the durable state is oldest, for
-//! comparison with the node's responses.
+//! Some bugs show only if power fails within a window of a few milliseconds, and even then they often do no visible
+//! harm. Examples are granting a vote before it is synced, or deleting the old vote before writing the new one. Disks
+//! are therefore probed in every run, without injecting a fault. Before a write, the probe copies the disk as a power
+//! loss would leave it, and opens the copy. The contents are recorded just before the sync, when the durable state lags
+//! furthest behind memory. They can then be compared with the node's responses.
 //!
-//! If the last commit reached the disk and nothing is unsynced, the node's own database shows the same state and is
-//! much faster to read than a copy. However, a process reads its own writes from memory, so only a copy shows whether
-//! the next process will find them after the recovered data. The first probes of each process therefore use copies.
+//! If the last commit reached the disk and nothing is unsynced, the probe reads the node's own database instead, which
+//! holds the same state and is much faster to read. However, a process reads its own writes from memory. Only a copy
+//! shows whether the next process would find the records that were appended after recovery. The first few probes of
+//! each process therefore always use a copy.
 
 use super::disk_layout;
 use super::row_database::Database;
@@ -22,8 +23,8 @@ use std::sync::Mutex;
 /// The interval between probes of a disk that only receives new entries.
 const ROUTINE_PROBE_INTERVAL_NS: u64 = 1_000_000_000;
 
-/// The number of initial probes per process that use a disk copy: one before the first write, and the others after the
-/// first writes.
+/// The number of probes at the start of each process that always use a disk copy. The first runs before any write, and
+/// the others check the first few writes.
 const INITIAL_COPY_PROBES: u32 = 3;
 
 /// The probe's state as of the previous commit.
@@ -38,8 +39,10 @@ struct ProbeState {
     synced_operations: Option<u64>,
 }
 
-/// Returns a probe that inspects the disk of `host` before a commit. The probe runs before each commit that changes
-/// votes, snapshots or existing entries, before the commit that follows, and otherwise periodically.
+/// Returns a probe that inspects the disk of `host` before a commit.
+///
+/// The probe always runs before a commit that changes votes, snapshots or existing entries, and again before the next
+/// commit. For other commits, it runs only periodically.
 pub fn durability_probe<E: EngineTypes>(
     host: &Host,
 ) -> impl Fn(&Database, &[StateChange<E>]) -> Option<[EventKind; 2]> + Send + Sync + 'static {
@@ -61,7 +64,8 @@ pub fn durability_probe<E: EngineTypes>(
                 return None;
             }
             (last.probed_at_ns, last.probes) = (now_ns, last.probes + 1);
-            // If the commit caused no disk operation, either it or the node's whole database is only in memory.
+            // If the previous commit caused no disk operation, its data may exist only in memory, so the live database
+            // cannot be trusted.
             last.probes > INITIAL_COPY_PROBES && before.zip(settled).is_some_and(|(before, settled)| before < settled)
         };
         if can_use_live_database && let Ok(seen) = disk_layout::load_with_last_entry::<E>(database) {
@@ -86,8 +90,8 @@ fn surviving_state_events<E: EngineTypes>((disk, applied_state): &(DurableLog<E>
     let outdated = outdated.filter(|snapshot| index(&snapshot.applied) < purged);
     let applied_state = outdated.as_ref().unwrap_or(applied_state);
     let applied = index(&applied_state.applied);
-    // Hash the state in the same way as a snapshot. Index 0 denotes two states, one without members and one with
-    // openraft's initial membership, so hash only the store that they share.
+    // Hash the state in the same way as a snapshot. At index 0, the state may have either no members or openraft's
+    // initial membership. The store is the same in both cases, so hash only the store.
     let state = if applied == 0 { encode(&applied_state.store) } else { encode(applied_state) };
     let state = rng::hash_bytes(0, &state);
     [log, EventKind::SurvivingState { purged, applied, state }]

@@ -1,5 +1,5 @@
-//! The states of a cluster's nodes. Each is loaded from disk when a process starts, kept in memory while it runs, and
-//! can be inspected from outside at any time.
+//! The states of a cluster's nodes. A node's state is loaded from disk when its process starts and is then kept in
+//! memory. It can be inspected from outside the node at any time.
 
 use super::node_supervisor::{SupervisedNode, supervise};
 use super::row_database::{Database, DatabaseOpenError};
@@ -42,8 +42,8 @@ impl<S: RowBackedState> NodeStates<S> {
         NodeStates { latest: nodes.iter().map(|node| (*node, Rc::default())).collect() }
     }
 
-    /// Returns a process that opens a database in the given format, loads its state, and runs the node that `node`
-    /// builds from them.
+    /// Returns a process that opens a database in the given format and loads the node's state from it. The process
+    /// passes the database and the state to `node`, and runs the resulting node.
     pub(crate) fn process<N: SupervisedNode>(
         &self,
         host: Host,

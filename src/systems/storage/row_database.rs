@@ -1,15 +1,16 @@
 //! A row store on a block device, backed by a journal (write-ahead log).
 //!
 //! The device starts with two headers, each in its own sector, followed by records. The header with the higher
-//! generation identifies the format and the start of the journal. Each record holds an atomic batch of row changes. Its
-//! checksum also covers the generation, so data from an older journal is never mistaken for part of the current one.
-//! When the journal is much larger than the live data, it is compacted: the live rows are written elsewhere on the
-//! device, followed by the other header.
+//! generation number is the current one, and identifies the format and the start of the journal. Each record holds an
+//! atomic batch of row changes. A record's checksum also covers the generation, so data from an older journal is never
+//! mistaken for part of the current one. When the journal is much larger than the live data, it is compacted.
+//! Compaction writes the live rows elsewhere on the device, and then updates the other header to point to them.
 //!
-//! The journal ends at the first incomplete record. After a power loss, that is the end of the synced data or a few
-//! complete records later. If a synced record is incomplete, the device has lost data and the node must not start. Each
-//! record and header stores the offset up to which the journal was durable when it was written, so any later one
-//! reveals such a loss. Corruption of the very last record is indistinguishable from a torn write.
+//! The journal ends at the first incomplete record. After a power loss, this is at the end of the synced data or a few
+//! complete records later. If a synced record is incomplete, the device has lost data and the node must not start. To
+//! detect this, each record and header stores the offset up to which the journal was durable at the time of writing.
+//! Data was lost if a stored offset lies beyond the incomplete record. Corruption of the very last record is
+//! indistinguishable from a torn write.
 
 use crate::host::block_device::BlockDevice;
 use crate::host::lock;
@@ -26,9 +27,10 @@ const SECTOR_SIZE: u64 = 512;
 const JOURNAL_START: u64 = 2 * SECTOR_SIZE;
 /// The size of a record's length and checksum prefix, in bytes.
 const FRAME_HEADER_SIZE: usize = 12;
-/// The number of reads before data is considered corrupt. A faulty disk may return wrong data transiently.
+/// The number of read attempts after which data is considered corrupt. A faulty disk may return wrong data transiently.
 const MAX_READ_ATTEMPTS: usize = 6;
-/// The number of bytes by which the device grows at a time, so that a full disk fails only occasional records.
+/// The number of bytes by which the device grows at a time. On a full disk, a write fails only if it needs the device
+/// to grow.
 const GROWTH_STEP: u64 = 64 << 10;
 /// The number of obsolete bytes that is always tolerated without compaction.
 const COMPACTION_SLACK: u64 = 32 << 10;
@@ -37,13 +39,13 @@ const COMPACTION_SLACK: u64 = 32 << 10;
 #[derive(Debug, thiserror::Error)]
 pub enum DatabaseOpenError {
     /// The device holds data in another format.
-    #[error("expected the storage of a schism node, found {found}; give the node an empty disk or its own disk")]
+    #[error("expected the storage of a schism node, found {found}; use an empty disk or one that this node has written")]
     WrongFormat {
         /// A description of the data that was found.
         found: String,
     },
     /// Part of the database is corrupt.
-    #[error("{part} is corrupt; restore the node from another one: wipe its disk and add it again")]
+    #[error("{part} is corrupt; to restore the node from a peer, wipe its disk and add it to the cluster again")]
     Corrupt {
         /// A description of the corrupt part.
         part: String,
@@ -101,7 +103,7 @@ struct JournalRecord {
 /// The rules that guarantee that synced data is recovered. The defaults are correct; other values inject bugs.
 #[derive(Debug, Clone, Copy)]
 pub struct JournalRules {
-    /// Whether a new record overwrites a torn one. Recovery never reads past a torn record.
+    /// Whether a new record overwrites a torn one. This is required because recovery never reads past a torn record.
     pub overwrites_torn_record: bool,
     /// Whether compaction syncs the new journal's rows before it writes the header that points to them.
     pub syncs_rows_before_header: bool,
@@ -249,7 +251,8 @@ impl Journal {
         let tail = &rest[at..];
         self.end += at as u64;
         self.synced = self.end;
-        // Test the claimed sync offset before the checksum, whose cost depends on the length that the record claims.
+        // Check a candidate record's sync offset before its checksum. The checksum can be expensive, because its cost
+        // depends on the record's unverified length field.
         let claims_later_sync = |at: &usize| {
             let synced =
                 tail.get(at + FRAME_HEADER_SIZE..).and_then(|content| postcard::take_from_bytes::<u64>(content).ok());
@@ -468,8 +471,8 @@ mod tests {
         assert_eq!(database.read(|rows| rows[&vec![1]].clone()), 19_999u32.to_le_bytes());
     }
 
-    /// After a failed compaction, the header may or may not have reached the device. The next write would be lost in
-    /// one case and would overwrite live data in the other.
+    /// After a failed compaction, the new header may or may not have reached the device, so no further write is safe.
+    /// Depending on which journal is current, a write could be lost or could overwrite live data.
     #[test]
     fn writes_fail_after_failed_compaction() {
         let device = LimitedDevice::new(u64::MAX);

@@ -18,7 +18,8 @@ type Waiter = Box<dyn FnOnce(io::Result<()>) + Send>;
 /// A function that writes a batch of changes atomically.
 pub type WriteBatchFn<C> = fn(&Database, Vec<C>) -> io::Result<()>;
 
-/// A function that returns events describing what would survive a power loss before these changes are written.
+/// A function that is called before a batch of changes is written. It returns events that describe the state that would
+/// survive a power loss at that point.
 type DurabilityProbe<C> = Arc<dyn Fn(&Database, &[C]) -> Option<[EventKind; 2]> + Send + Sync>;
 
 /// A node's reaction to a failed flush.
@@ -65,8 +66,8 @@ impl<C: 'static> WriteQueue<C> {
         WriteQueue { host, database, write, failure_policy, probe: None, queued: Arc::new(Mutex::new(queued)) }
     }
 
-    /// Sets a probe that inspects the disk before each flush. Its events are recorded just before the sync, when the
-    /// durable state is oldest.
+    /// Sets a probe that inspects the disk before each flush. The probe's events are recorded just before the sync,
+    /// when the durable state lags furthest behind memory.
     pub fn with_probe(
         self,
         probe: impl Fn(&Database, &[C]) -> Option<[EventKind; 2]> + Send + Sync + 'static,

@@ -69,8 +69,8 @@ impl StorageObserver {
         self.contract.check(|expected| expected.check_vote(vote));
     }
 
-    /// Records the vote with which a process starts. With a committed vote for itself, the node resumes as leader
-    /// without an election.
+    /// Records the vote that a process restored at startup. If this is a committed vote for the node itself, the node
+    /// resumes as leader without an election.
     pub fn on_vote_restored(&self, vote: ObservedVote) {
         if lock(&self.role).is_none() {
             self.record_role(vote);
@@ -116,7 +116,8 @@ impl StorageObserver {
         self.contract.expected().invalidate_from(index);
     }
 
-    /// Records that the storage has accepted an entry, which reads must return from now on. It may not be durable yet.
+    /// Records that the storage has accepted an entry. From now on, reads must return the entry, even though it may not
+    /// be durable yet.
     pub fn on_entry_accepted(&self, at: LogPosition, payload: u64) {
         self.contract.expected().record_append(at, payload);
     }

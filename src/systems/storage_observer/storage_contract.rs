@@ -1,10 +1,10 @@
 //! Checks the contract of openraft's storage traits: a node reads back what it has stored.
 //!
 //! A [`StorageObserver`](super::StorageObserver) remembers what was written to a node's storage, across restarts, and
-//! compares it with what the storage returns. This detects a vote lost in a restart, a cache that survives a
-//! truncation, or a snapshot with a premature membership as soon as it is read, before it can lead to a second leader.
-//! A mismatch is recorded as an event, which the `storage_contract` check reports. A correct storage implementation
-//! produces no such events.
+//! compares it with what the storage returns. Bad data is detected as soon as it is read, before it can lead to a
+//! second leader. Examples are a vote that was lost in a restart, cached entries that survive a truncation, and a
+//! snapshot whose membership is newer than the snapshot itself. A mismatch is recorded as an event, which the
+//! `storage_contract` check reports. A correct storage implementation produces no such events.
 //!
 //! Uncertain state is not compared: entries that are being written or removed, the effects of failed calls, and entries
 //! that were overwritten but not yet durable when the process crashed.
@@ -43,7 +43,8 @@ struct ExpectedEntry {
     at: LogPosition,
     /// The hash of the payload.
     payload: u64,
-    /// The incarnation that appended the entry. After a crash, the entry that it replaced may reappear.
+    /// The incarnation of the node that appended this entry. If that incarnation crashes, an older entry that this one
+    /// overwrote may reappear.
     incarnation: u32,
 }
 
@@ -75,8 +76,8 @@ impl ContractChecker {
 
     /// Awaits a read of log entries and checks them.
     ///
-    /// The check is skipped if entries were removed or overwritten in the meantime, because openraft 0.9 lets a deposed
-    /// leader's replication task read while the new leader's entries replace its own.
+    /// The check is skipped if entries were removed or overwritten during the read. In openraft 0.9, a deposed leader's
+    /// replication task may still be reading the log while the new leader's entries overwrite it.
     pub(crate) async fn observe_read<E: Serialize, Failure>(
         &self,
         position: fn(&E) -> LogPosition,
@@ -162,8 +163,9 @@ impl ExpectedStorage {
         self.members.insert(members.0.index, members);
     }
 
-    /// Checks the membership returned with the state at `upto`. The membership must not be older than the last one
-    /// applied up to that position. A newer one is allowed, because openraft also finds it in the log.
+    /// Checks the membership that the storage returned with the state at `upto`. It must not be older than the last
+    /// membership that was applied up to that position. A newer membership is allowed, because openraft would find that
+    /// membership in the log anyway.
     pub(crate) fn check_membership(
         &self,
         upto: Option<LogPosition>,

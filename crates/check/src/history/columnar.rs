@@ -1,9 +1,11 @@
 //! Columnar (struct-of-arrays) histories, the input to the linearizability checker.
 //!
-//! One million operations take about 50 MB, with no allocation per operation. External histories are also read into
-//! this form, so a row is more expressive than [`schism_trace::kv::Op`]: it can hold a failed cas that does not report
-//! the value found, a delete that reports whether the key existed, or an append. Keys and values that are not small
+//! One million operations take about 50 MB, with no allocation per operation. Keys and values that are not small
 //! integers are interned in [`InternTable`].
+//!
+//! External histories are also read into this form, so a row is more expressive than [`schism_trace::kv::Op`]. A row
+//! can also hold an append, a delete that reports whether the key existed, or a failed compare-and-set (cas) that does
+//! not report the value it found.
 
 use super::{History, OperationStatus};
 use schism_trace::kv::{Op, Response};
@@ -13,7 +15,8 @@ use std::fmt;
 /// The completion time of an indeterminate operation, which may take effect at any later time.
 pub const NEVER_NS: u64 = u64::MAX;
 
-/// The maximum timestamp in a history, in nanoseconds (146 years). Leaves room for tie-breaking bits.
+/// The maximum timestamp in a history, in nanoseconds (146 years). The limit leaves spare bits for breaking ties
+/// between equal timestamps.
 pub const MAX_TIME_NS: u64 = 1 << 62;
 
 /// The client ID of the synthetic writes that set initial values. See [`ColumnarHistory::add_initial_values`].
@@ -49,8 +52,8 @@ pub enum RegisterCall {
         /// The actual value, if the store reported it. `Some(None)` means that the key was absent.
         found: Option<Option<u64>>,
     },
-    /// An append to a string value, given by the interned ID of the appended string. An absent key counts as the empty
-    /// string.
+    /// An append to a string value. The field is the interned ID of the appended string. An absent key counts as the
+    /// empty string.
     Append(u64),
 }
 
@@ -115,11 +118,13 @@ impl EffectFlags {
     fn has(self, bit: u8) -> bool {
         self.0 & bit != 0
     }
-    /// Returns `true` if the operation observed a state: the value in the `observed` column, or absence.
+    /// Returns `true` if the operation observed the key's state, which is either the value in the `observed` column or
+    /// the absence of the key.
     pub(crate) fn observes(self) -> bool {
         self.has(Self::OBSERVES)
     }
-    /// Returns `true` if the observed state (or the excluded state, if [`EffectFlags::is_negated`]) is absence.
+    /// Returns `true` if the operation found the key absent. If [`EffectFlags::is_negated`] holds, `true` means instead
+    /// that the key was not absent.
     pub(crate) fn observes_absent(self) -> bool {
         self.has(Self::OBSERVES_ABSENT)
     }
@@ -127,7 +132,7 @@ impl EffectFlags {
     pub(crate) fn is_negated(self) -> bool {
         self.has(Self::NEGATED)
     }
-    /// Returns `true` if the operation writes the value in the `written` column, or absence.
+    /// Returns `true` if the operation either writes the value in the `written` column or deletes the key.
     pub(crate) fn writes(self) -> bool {
         self.has(Self::WRITES)
     }
@@ -152,8 +157,8 @@ impl EffectFlags {
     pub(crate) fn is_failed(self) -> bool {
         self.has(Self::FAILED)
     }
-    /// Returns `true` for an append, or for a result that no state explains (a cas that found its expected value yet
-    /// failed).
+    /// Returns `true` if the operation is an append or has an impossible result. A result is impossible if a cas failed
+    /// even though it found its expected value.
     pub(crate) fn is_special(self) -> bool {
         self.has(Self::SPECIAL)
     }
@@ -170,7 +175,7 @@ pub struct NemesisEvent {
 
 /// Interning tables for keys, clients and values that are not small integers.
 ///
-/// A string never equals the number that it spells: `"5"` and `5` are different values.
+/// Strings and numbers are always distinct: `"5"` and `5` are different values.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct InternTable {
     /// Interned values.
@@ -227,7 +232,7 @@ impl InternTable {
     /// The first ID of an interned value. Smaller numbers represent themselves.
     pub const FIRST_ID: u64 = 1 << 63;
 
-    /// Interns a string and returns its ID. Takes linear time, so parsers keep their own index.
+    /// Interns a string and returns its ID. This takes linear time, so parsers use their own lookup table instead.
     pub(crate) fn intern_text(&mut self, text: &str) -> u64 {
         self.intern_value(InternedValue::Text(text.to_owned()))
     }
@@ -415,8 +420,8 @@ impl ColumnarHistory {
         self.ids.iter().position(|other| *other == id)
     }
 
-    /// Sets initial values by adding, for each key, an acknowledged write by [`INITIAL_CLIENT`] that completes before
-    /// the first operation starts.
+    /// Sets the initial values of keys. Each value is added as an acknowledged write by [`INITIAL_CLIENT`] that
+    /// completes before the first operation starts.
     ///
     /// A history that starts at time 0 is shifted by one nanosecond to make room.
     pub(crate) fn add_initial_values(&mut self, initial: &[(u32, u64)]) {
@@ -471,8 +476,8 @@ impl From<&History> for ColumnarHistory {
                 start_ns: operation.start_ns,
                 end_ns: operation.end_ns,
                 completion: match operation.status {
-                    // Treat an unmatched cas as failed. It only excludes one value, and using that information would
-                    // require a search.
+                    // Treat an unmatched cas as failed. Its result shows only that the key did not hold one particular
+                    // value, and the checker would need an exhaustive search to use that fact.
                     OperationStatus::Ok { outcome: Response::Unmatched, .. } => CompletionType::Fail,
                     OperationStatus::Ok { .. } => CompletionType::Ok,
                     OperationStatus::Fail => CompletionType::Fail,

@@ -51,9 +51,11 @@ impl MicroOp {
 
 /// Derives a transaction from a scripted key-value operation.
 ///
-/// A get only reads, a put appends, and a cas or delete reads a key and then appends. The transaction uses the
-/// operation's key and possibly a lower one, so it uses no more keys than the workload script. Random choices depend
-/// only on `operation`, the operation ID, which shrinking preserves.
+/// A get becomes a read-only transaction, and a put becomes a transaction that appends. A cas or delete becomes a read
+/// followed by an append.
+///
+/// The transaction accesses the operation's key and possibly a lower-numbered key, so it stays within the keys of the
+/// workload script. Random choices depend only on the operation ID `operation`, so they do not change during shrinking.
 pub fn derive_transaction(op: &Op, operation: u32) -> Vec<MicroOp> {
     let hash = rng::hash_bytes(u64::from(operation), b"transaction");
     let key = op.key();

@@ -1,12 +1,16 @@
-//! Schedules blind deletes and reads of absence between the zones of values.
+//! Chooses linearization points for blind deletes and for reads that found the key absent.
 //!
-//! On a key with deletes, absence is the only value that is written more than once. Nothing can be linearized inside a
-//! forward zone, so every interval is first clamped to the part outside the forward zones. Every chain ends a period of
-//! absence: a backward zone at any point within it, and a forward zone at its end. A read of absence over `[a, b]`
-//! therefore needs a delete in `[l, b]`, where `l` is the latest low end among the chains that finish before `a`.
+//! On a key with deletes, absence is the only state that is written more than once. No delete or read of absence can be
+//! linearized inside a forward zone, so the interval of each is first clamped to exclude the forward zones.
 //!
-//! It is optimal to process the reads by ascending `b` and to pick the delete with the earliest deadline (Jackson,
-//! 1955). This algorithm is original to this crate and is fuzzed against a brute-force checker.
+//! Every chain of writes makes the key present. A chain with a backward zone can do so at any point in that zone. A
+//! chain with a forward zone keeps the key present until the end of that zone, so the zone's end is used as the chain's
+//! lower bound. A read of absence therefore needs a delete that takes effect before the read completes, and after the
+//! lower bound of every chain that finished before the read was invoked.
+//!
+//! The algorithm processes the reads in order of completion and assigns each the available delete with the earliest
+//! deadline. This greedy choice is optimal (Jackson, 1955). The algorithm is original to this crate and is fuzzed
+//! against a brute-force checker.
 
 use super::partition_by_key::{EventTime, NEVER, PackedOp};
 use super::zone_algorithm::{Conflict, DeleteWindow, Zone, ZoneBounds, ZoneLayout};
@@ -43,7 +47,8 @@ struct Barrier {
     zone: Zone,
 }
 
-/// A delete assigned to a read of absence, with the window in which the read needed it.
+/// The assignment of a delete to a read that found the key absent. Includes the time window in which the delete must
+/// take effect.
 #[derive(Debug, Clone, Copy)]
 struct Assignment {
     delete: u32,
@@ -104,7 +109,8 @@ fn within_zone_conflict(operations: &[PackedOp], layout: &ZoneLayout, start: Eve
     Conflict::WithinLifetime { lifetime: layout.bounds(operations, zone), operation }
 }
 
-/// Returns all chains sorted by end, each with the greatest low end among the chains up to it.
+/// Returns one barrier per chain, sorted by `end`. Each barrier's `low` is the maximum over that chain and all earlier
+/// ones.
 fn barriers<const MUTANT: u8>(layout: &ZoneLayout, placement: &DeletePlacement) -> Vec<Barrier> {
     let forward = layout.forward.iter().map(|zone| Barrier { end: zone.high - 1, low: zone.high, zone: *zone });
     let backward = layout.backward.iter().zip(&placement.chains);
@@ -125,7 +131,7 @@ struct GreedyScheduler<'a> {
     operations: &'a [PackedOp],
     layout: &'a ZoneLayout,
     barriers: Vec<Barrier>,
-    /// The deletes, sorted by low end. Those before `next` have been added to `open`.
+    /// The deletes, sorted by the start of their windows. The deletes before index `next` have been added to `open`.
     deletes: Vec<Window>,
     next: usize,
     /// The unplaced deletes, earliest deadline first.
@@ -164,15 +170,16 @@ impl GreedyScheduler<'_> {
             }
             placement.reads.push((read.low.max(latest), read.index));
         }
-        // Place each remaining delete at its deadline. A remaining indeterminate delete did not take effect.
+        // Place each remaining delete at its deadline. Treat the remaining indeterminate deletes as not having taken
+        // effect.
         let unopened = self.deletes[self.next..].iter().map(|delete| (delete.high, delete.index));
         let open = self.open.drain().map(|Reverse(delete)| delete);
         placement.deletes.extend(open.chain(unopened).filter(|(deadline, _)| *deadline != NEVER));
         Ok(())
     }
 
-    /// Collects a set of reads that violates Hall's condition: every delete that could serve one of them is assigned to
-    /// another, and one read is left over.
+    /// Collects a set of reads that needs more deletes than are available, which violates Hall's marriage condition.
+    /// Every delete that could explain one of these reads is already assigned, and one read is left without a delete.
     fn hall_violation(&self, read: Window, barrier: Option<Barrier>, low: EventTime) -> Conflict {
         let mut set = vec![Assignment { delete: u32::MAX, read, barrier, low }];
         let mut deletes: Vec<u32> = Vec::new();

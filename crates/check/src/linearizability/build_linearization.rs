@@ -1,8 +1,8 @@
 //! Builds a linearization from zones, as the certificate for a passing key.
 //!
-//! The chain of a forward zone is placed as one block at the end of the zone, which contains nothing else. The chain of
-//! a backward zone is placed at the zone's low end, or directly after a read of absence that still depends on the
-//! preceding delete.
+//! A chain with a forward zone is placed as one block at the end of that zone. No other operation is placed inside the
+//! zone. A chain with a backward zone is placed at the start of that zone. However, if a later read of absence depends
+//! on the preceding delete, the chain is placed directly after that read.
 
 use super::blind_delete_placement::DeletePlacement;
 use super::partition_by_key::{EventTime, PackedOp};
@@ -52,8 +52,8 @@ enum Segment {
     Chain(u32),
 }
 
-/// Returns the instant of each delete and of the last read that depends on it. The first entry represents the initial
-/// absence.
+/// Returns, for each delete, the time of the delete and the time of the last read that depends on it. The first entry
+/// represents the initial absence of the key.
 fn absence_spans(deletes: &[(EventTime, u32)], reads: &[(EventTime, u32)]) -> Vec<(EventTime, EventTime)> {
     let mut spans = vec![(0, 0)];
     spans.extend(deletes.iter().map(|(point, _)| (*point, 0)));

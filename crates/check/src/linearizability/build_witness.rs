@@ -65,8 +65,10 @@ fn assemble_witness(columns: &ColumnarHistory, key: u32, packed: &[PackedOp], re
     Witness { key: Key(key), operations, reason, explanation, at_ns }
 }
 
-/// Adds evidence that each indeterminate write in `rows` took effect: a read that observed it, or a cas that observed
-/// it together with that cas's own observers.
+/// Extends `rows` with evidence that each indeterminate write in `rows` took effect.
+///
+/// The evidence is an operation that observed the written value. If that operation is an indeterminate cas, it needs
+/// evidence too, so its observers are added in turn.
 fn add_observers(packed: &[PackedOp], rows: &mut Vec<usize>) {
     let at = |row: usize| packed.iter().find(|operation| operation.row as usize == row);
     let mut next = 0;
@@ -88,8 +90,8 @@ fn add_observers(packed: &[PackedOp], rows: &mut Vec<usize>) {
         if certain.is_some() {
             rows.extend(observers.next().filter(|row| !rows.contains(row)));
         } else {
-            // Only indeterminate cas operations observed the write. One of them was itself observed, so examine them
-            // all.
+            // Only indeterminate cas operations observed the write. Another operation must have observed one of them,
+            // so add them all and examine each in turn.
             let new_rows: Vec<usize> = observers.filter(|row| !rows.contains(row)).collect();
             rows.extend(new_rows);
         }

@@ -6,11 +6,12 @@
 //! * *Eager reads*: a read that matches the current state is linearized immediately, without branching.
 //! * *Symmetry*: among operations with the same precondition and effect, only the one with the earliest deadline is
 //!   tried. With few distinct values, this bounds the branching factor.
-//! * *Last writes*: a value that no remaining operation can write again is not overwritten while it has pending
-//!   readers.
+//! * *Last writes*: a value is not overwritten if it still has pending readers and no remaining operation can write it
+//!   again.
 //! * *Lazy optional writes*: an indeterminate write is tried only directly before an operation that observes it.
-//! * *Iterative deepening*: if the model does not reveal which operation observes which, runs of indeterminate
-//!   operations are at first kept short, most recent first. Longer runs are tried only if that finds no linearization.
+//! * *Iterative deepening*: some models do not reveal which operation observes which. For these, the search first
+//!   allows only a few consecutive indeterminate operations, and tries the most recent ones first. It allows longer
+//!   sequences only if it finds no linearization.
 //!
 //! The memo table compares full entries, so a hash collision cannot cause a false violation. The budget counts steps
 //! and bytes rather than wall-clock time, so the result is deterministic.
@@ -36,7 +37,7 @@ pub(super) trait SearchMachine {
         false
     }
     /// Returns the equivalence class of `operation`. Operations in one class have the same precondition and effect. The
-    /// class must be less than the number of operations or than [`MIN_CLASSES`].
+    /// result must be less than the number of operations or [`MIN_CLASSES`], whichever is greater.
     fn class(&self, operation: u32) -> u32;
     /// Returns `true` if applying `operation` in `state` does not overwrite a value that a remaining operation must
     /// observe.
@@ -51,7 +52,8 @@ pub(super) trait SearchMachine {
     fn is_permanently_illegal(&mut self, _state: u32, _operation: u32) -> bool {
         false
     }
-    /// Returns `true` if steps are expensive, and only a step can show whether an operation is legal or useful.
+    /// Returns `true` if [`SearchMachine::step`] is expensive and there is no cheaper way to tell whether an operation
+    /// is legal or useful.
     fn is_costly(&self) -> bool {
         false
     }
@@ -126,7 +128,8 @@ struct Frame {
     state: u32,
     /// The length of the trail when this frame was pushed.
     trail: usize,
-    /// The start of this frame's candidates. They end where those of the next frame start.
+    /// The index of this frame's first candidate. The frame's candidates extend to the first candidate of the next
+    /// frame.
     candidates: usize,
     /// The next candidate to try.
     next: usize,
@@ -139,8 +142,9 @@ struct Search<'a> {
     /// The maximum number of consecutive optional operations, and whether that limit pruned a branch.
     max_optional_run: usize,
     is_truncated: bool,
-    /// A doubly linked list, in time order, of the events of operations that are not yet linearized. Operation `o` has
-    /// invocation `2 * o` and completion `2 * o + 1`. Entry `2 * n` is the list head.
+    /// A doubly linked list that holds the invocations and completions of all operations not yet linearized, in time
+    /// order. Operation `i` has its invocation at index `2 * i` and its completion at index `2 * i + 1`. The list head
+    /// follows the last operation's entries.
     next: Vec<u32>,
     previous: Vec<u32>,
     /// The number of required operations that are not yet linearized.
@@ -232,8 +236,9 @@ impl<'a> Search<'a> {
         (self.max_optional_run < usize::MAX).then(run)
     }
 
-    /// Linearizes every enabled read that matches `state`, and collects the other enabled operations. Returns the first
-    /// pending completion, which all of their invocations precede.
+    /// Linearizes every enabled read that matches `state`, and collects the other enabled operations in `enabled`.
+    ///
+    /// Returns the earliest pending completion. An operation is enabled if it was invoked before that completion.
     fn take_reads<M: SearchMachine>(&mut self, machine: &mut M, state: u32) -> u32 {
         self.enabled.clear();
         let mut event = self.next[2 * self.intervals.len()];
@@ -359,9 +364,14 @@ impl<'a> Search<'a> {
 
 /// The set of visited search states.
 ///
-/// An entry holds the machine state, the first pending completion, the operations invoked before it that are not yet
-/// linearized, and the length of the current run of optional operations. Operations invoked later cannot have been
-/// linearized, so these fields identify the search state.
+/// An entry holds:
+///
+/// * The machine state.
+/// * The earliest pending completion.
+/// * The operations that were invoked before that completion and are not yet linearized.
+/// * The number of consecutive optional operations that were linearized last.
+///
+/// Operations invoked after that completion cannot have been linearized, so these fields identify the search state.
 struct Memo {
     /// An open-addressing table. 0 marks a free slot, and any other value is one more than an entry's offset in
     /// `words`.

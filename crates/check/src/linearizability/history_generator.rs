@@ -37,7 +37,7 @@ pub enum OperationMix {
     ReadWrite,
     /// 45% gets, 30% puts and 25% cas.
     Cas,
-    /// 45% gets, 30% puts, 10% cas and 15% blind deletes. No cas expects absence.
+    /// 45% gets, 30% puts, 10% cas operations and 15% blind deletes. No cas expects the key to be absent.
     Deletes,
     /// Like [`OperationMix::Deletes`], but a cas on an absent key expects absence.
     Creates,
@@ -115,8 +115,8 @@ impl Store {
     }
 }
 
-/// Makes one read in the second half of the history return a value that an acknowledged put overwrote before the read
-/// was invoked.
+/// Injects a stale read into the second half of the history. The read returns a value that an acknowledged put had
+/// already overwritten when the read was invoked.
 fn inject_stale_read(rows: &mut [OperationRow]) {
     let put = |row: &OperationRow| matches!(row.call, RegisterCall::Put(_)) && row.completion == CompletionType::Ok;
     for at in rows.len() / 2..rows.len() {

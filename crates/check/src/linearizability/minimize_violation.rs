@@ -1,13 +1,13 @@
 //! Minimizes a set of operations that has no linearization.
 //!
-//! Four reductions are sound, because a linearization of the full set would yield one of the reduced set:
-//! * Keep a prefix in time. Operations still in flight at its end become indeterminate.
-//! * Keep the suffix from a read. The key held the returned value at the read's linearization point, so operations that
-//!   completed before its invocation are irrelevant, and concurrent operations may have preceded it.
+//! Four reductions are used. Each is sound, because a linearization of the full set would yield one of the reduced set:
+//! * Discard everything after a given time. Operations still in flight at that time become indeterminate.
+//! * Discard the operations that completed before a given read was invoked. They are irrelevant, because the read
+//!   reveals the key's value at its linearization point. Operations concurrent with the read may have preceded it.
 //! * Remove a read.
-//! * Remove a value: first every operation that observed it, then any writes of values that no remaining operation
-//!   observed. All writes of each remaining observed value are kept, so every remaining operation keeps its last
-//!   preceding write.
+//! * Remove a value. This removes every operation that observed the value, and then the writes of any values that are
+//!   no longer observed. All writes of values that are still observed are kept, so no remaining operation loses the
+//!   write that it observed.
 //!
 //! Removing a write whose value is still observed would create a false violation.
 
@@ -32,7 +32,8 @@ fn written_value(operation: &PackedOp) -> Option<Value> {
     effect.writes().then(|| (!effect.writes_absent()).then_some(operation.written))
 }
 
-/// A function that returns whether operations have no linearization, or `None` if it is inconclusive.
+/// A function that returns `Some(true)` if the given operations are not linearizable, `Some(false)` if they are, and
+/// `None` if the check is inconclusive.
 pub(super) trait ViolationOracle: FnMut(&[PackedOp]) -> Option<bool> {}
 
 impl<F: FnMut(&[PackedOp]) -> Option<bool>> ViolationOracle for F {}
@@ -47,7 +48,8 @@ fn is_known_violation(retained: &[(u32, PackedOp)], is_violation: &mut impl Viol
 pub(super) fn minimize(all: &[PackedOp], mut is_violation: impl ViolationOracle) -> Conflict {
     let indexed: IndexedOps = all.iter().enumerate().map(|(at, operation)| (at as u32, *operation)).collect();
     let Prefix { mut retained, mut until, mut is_minimal } = shortest_prefix(&indexed, &mut is_violation);
-    // A result that only excludes a state depends on every write, and so does an append.
+    // Values can be removed only if each operation depends on the writes of a single value. An append depends on every
+    // write, as does a response that only reveals which value the key did not hold.
     let by_value = all.iter().all(|operation| !operation.effect.is_negated() && !operation.effect.is_special());
     if by_value {
         drop_values(&mut retained, &mut is_violation);
@@ -58,7 +60,7 @@ pub(super) fn minimize(all: &[PackedOp], mut is_violation: impl ViolationOracle)
     let since = shortest_suffix(&mut retained, until, &mut is_violation);
     if by_value {
         drop_values(&mut retained, &mut is_violation);
-        // With fewer values, an earlier response may now be the first that cannot be linearized.
+        // Removing values may have moved the violation to an earlier response, so shorten the prefix again.
         let shorter = shortest_prefix(&retained, &mut is_violation);
         if is_known_violation(&shorter.retained, &mut is_violation) {
             Prefix { retained, until, is_minimal } = shorter;
@@ -78,7 +80,7 @@ pub(super) fn minimize(all: &[PackedOp], mut is_violation: impl ViolationOracle)
 struct Prefix {
     retained: IndexedOps,
     until: EventTime,
-    /// Whether the prefix is known to be minimal, meaning that the responses before its last instant are linearizable.
+    /// Whether the prefix is known to be minimal, that is, whether every shorter prefix is known to be linearizable.
     is_minimal: bool,
 }
 
@@ -94,7 +96,7 @@ fn shortest_prefix(all: &[(u32, PackedOp)], is_violation: &mut impl ViolationOra
             truncated(all, ends[middle]).into_iter().map(|(_, operation)| operation).collect();
         match is_violation(&operations) {
             Some(true) => high = middle,
-            // When the loop ends, this describes the prefix just shorter than the returned one.
+            // When the loop ends, `is_minimal` records whether the next shorter prefix was proved linearizable.
             decided => (low, is_minimal) = (middle + 1, decided == Some(false)),
         }
     }
@@ -112,8 +114,8 @@ fn truncated(all: &[(u32, PackedOp)], until: EventTime) -> IndexedOps {
     prefix.collect()
 }
 
-/// Finds the latest read from which the operations still have no linearization, removes the operations before that
-/// read, and returns the read's index.
+/// Finds the shortest non-linearizable suffix that starts at a read, and removes the operations before it. Returns the
+/// index of the read.
 fn shortest_suffix(
     retained: &mut IndexedOps,
     until: EventTime,
@@ -165,8 +167,8 @@ fn drop_values(retained: &mut IndexedOps, is_violation: &mut impl ViolationOracl
         }
         is_violation
     });
-    // An unobserved write may be needed because it overwrites a value that is observed later, but usually not all of
-    // them are.
+    // A write that no operation observed can still be part of the violation, by overwriting a value that is observed
+    // later. Usually only some of these writes are needed, so try removing them.
     let seen: BTreeSet<Value> = retained.iter().filter_map(|(_, operation)| observed_value(operation)).collect();
     let unseen = |operation: &PackedOp| {
         observed_value(operation).is_none() && written_value(operation).is_some_and(|value| !seen.contains(&value))
@@ -211,7 +213,8 @@ fn in_chunks<T>(mut items: Vec<T>, mut try_remove: impl FnMut(&[T]) -> bool) {
     }
 }
 
-/// Removes every operation that observed one of `values`, and then every write that no remaining operation observed.
+/// Removes every operation that observed one of `values`. Then removes the writes of all values that are no longer
+/// observed.
 fn without_values(retained: &[(u32, PackedOp)], values: &[Value]) -> IndexedOps {
     let mut dropped: BTreeSet<Value> = values.iter().copied().collect();
     // Removing a cas removes its write, and therefore every operation that observed that write.
@@ -255,8 +258,8 @@ fn zone_conflict(all: &[PackedOp], retained: &[(u32, PackedOp)]) -> Option<Confl
 
 /// Returns the operation whose response ends the prefix, if the prefix is linearizable without that response.
 ///
-/// That is the case if the prefix is minimal and no other response has the same time. This test needs no search, so it
-/// works even if the budget ran out during minimization.
+/// No search is needed if the prefix is minimal and no other response has the same timestamp. In that case, the
+/// operation is found even if the budget ran out during minimization.
 fn breaking_response(
     retained: &[(u32, PackedOp)],
     until: EventTime,

@@ -1,13 +1,14 @@
 //! Linearizability checking for key-value histories, with a certificate for either verdict.
 //!
-//! A history is linearizable if some order of its operations, in which each takes effect between its invocation and its
-//! response, explains every response (Herlihy and Wing, "Linearizability: A Correctness Condition for Concurrent
-//! Objects", TOPLAS 12(3), 1990). Each key is checked independently by the first algorithm that applies:
+//! A history is linearizable if its operations can be put in a sequential order that explains every response, with each
+//! operation taking effect between its invocation and its response (Herlihy and Wing, "Linearizability: A Correctness
+//! Condition for Concurrent Objects", TOPLAS 12(3), 1990). Each key is checked independently by the first algorithm
+//! that applies:
 //!
 //! * `zone_algorithm` takes O(n log n) time and requires unique written values. It supports put, get, cas, blind
 //!   deletes and indeterminate operations.
-//! * `presence_sweep` also takes O(n log n) time, and extends the zone algorithm to keys with both deletes and cas
-//!   operations that expect absence.
+//! * `presence_sweep` also takes O(n log n) time. It extends the zone algorithm to keys that have both a delete and a
+//!   cas that expects the key to be absent.
 //! * `exhaustive_search` runs within a budget and handles everything else.
 //!
 //! A passing key comes with a linearization, and a violation with a [`Witness`]. [`verify`] checks both and shares no
@@ -121,7 +122,7 @@ pub struct KeyReport {
 pub enum CheckAlgorithm {
     /// The zone algorithm of Gibbons and Korach, for unique values. Takes O(n log n) time.
     Zones,
-    /// The zone algorithm, extended to schedule deletes before the cas operations that expect absence. Takes O(n log n)
+    /// The zone algorithm, extended to handle a cas that expects the key to be absent after a delete. Takes O(n log n)
     /// time.
     Presence,
     /// Exhaustive search within a budget.
@@ -229,7 +230,8 @@ fn check_key(columns: &ColumnarHistory, key: u32, operations: &[PackedOp], optio
 enum ZoneOutcome {
     /// A linearization (empty unless requested), or the conflict that rules one out.
     Decided(Result<Vec<u32>, Conflict>),
-    /// The zones are compatible, but the key has both deletes and cas operations that expect absence.
+    /// The zones do not conflict, but the presence sweep must also run, because the key has both a delete and a cas
+    /// that expects the key to be absent.
     NeedsPresence(zone_algorithm::ZoneLayout),
     /// The zone algorithm does not apply.
     NotApplicable,

@@ -5,8 +5,8 @@
 
 use crate::history::columnar::{ColumnarHistory, EffectFlags, NEVER_NS};
 
-/// An event time. An invocation at `t` maps to `2t + 2` and a completion to `2t + 3`, so a single strict comparison
-/// orders all events, with invocations before completions at equal times.
+/// The time of an event, encoded so that integer comparison orders all events. An invocation at time `t` is stored as
+/// `2t + 2` and a completion as `2t + 3`, so invocations sort before completions with the same timestamp.
 pub(super) type EventTime = u64;
 
 /// The completion time of an indeterminate operation. Odd, like every completion time.

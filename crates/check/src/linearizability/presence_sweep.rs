@@ -1,20 +1,27 @@
-//! Checks keys that have both deletes and cas operations that expect absence, by tracking only whether the key is
-//! present.
+//! Checks keys that have both a delete and a cas that expects the key to be absent. The algorithm tracks only whether
+//! the key is present.
 //!
-//! Zones still determine where each chain of values lies, but not where deletes must go to restore absence for the
-//! operations that need it. Each chain is therefore treated as one operation that makes the key present. A chain that
-//! starts with a cas expecting absence can only be placed where the key is absent. With forward zones reduced to points
-//! and all other intervals clamped to lie outside them (see [`super::blind_delete_placement`]), four kinds of item
-//! remain: fills (chains that start with a put), creates (chains that start with such a cas), deletes, and reads of
-//! absence.
+//! The zone algorithm determines when each chain of values takes effect. It does not determine when deletes must take
+//! effect so that the key is absent for the operations that require this. To decide that, each chain is treated as one
+//! operation that makes the key present. Forward zones are reduced to points, and all other intervals are clamped to
+//! lie outside them (see [`super::blind_delete_placement`]).
 //!
-//! One sweep over time places them in O(n log n), deferring every change of state as long as possible:
-//! * A read of absence is placed as soon as the key is absent, and a fill as soon as it is present. Neither changes the
-//!   state.
+//! Four kinds of item remain:
+//! * A *fill* is a chain that starts with a put.
+//! * A *create* is a chain that starts with a cas that expects the key to be absent. It can be placed only where the
+//!   key is absent.
+//! * A *delete* makes the key absent.
+//! * A *read of absence* is a read that found the key absent.
+//!
+//! An item is *open* during its interval, and its *deadline* is the end of that interval.
+//!
+//! A single sweep over time places the items in O(n log n) time, deferring every change of state as long as possible:
+//! * A read of absence is placed as soon as the key is absent, and a fill as soon as the key is present. Neither
+//!   changes the state.
 //! * A create that reaches its deadline consumes a delete unless the key is already absent. A read of absence that
 //!   reaches its deadline consumes a delete.
-//! * If a delete or fill reaches its deadline while the key is absent, an open create is placed before it. This
-//!   consumes no delete and leaves the same state.
+//! * If a delete or fill reaches its deadline while the key is absent, an open create is placed first. This consumes no
+//!   delete and leaves the same state.
 //!
 //! The sweep always picks the open create or delete with the earliest deadline. Each step is optimal by an exchange
 //! argument: any linearization that chose differently can be rearranged to match. This algorithm is original to this
@@ -52,7 +59,8 @@ pub(super) struct PresenceItem {
 }
 
 impl PresenceItem {
-    /// Returns the earliest and latest positions of the item. A point lies just before the end of its zone.
+    /// Returns the earliest and latest positions of the item. For a forward zone, both lie just before the end of the
+    /// zone.
     fn span(&self) -> [(EventTime, u8); 2] {
         if self.is_point { [(self.high, 0); 2] } else { [(self.low, 1), (self.high, 1)] }
     }
@@ -117,7 +125,8 @@ struct PresenceSweep<'a> {
     placed: Vec<PresenceItem>,
     done: Vec<bool>,
     present: bool,
-    /// The open fills while the key is absent, or the open reads of absence while it is present.
+    /// The open items that are waiting for the key's state to change. These are fills if the key is absent, and reads
+    /// of absence if it is present.
     waiting: Vec<usize>,
     creates: DeadlineQueue,
     deletes: DeadlineQueue,

@@ -29,8 +29,8 @@ struct Register<'a> {
     operations: Vec<(Precondition, Update)>,
     classes: Vec<u32>,
     required: Vec<bool>,
-    /// For each state, the number of remaining required operations that observe it, and of remaining operations that
-    /// write it.
+    /// The number of remaining required operations that observe each state, and the number of remaining operations that
+    /// write each state.
     readers: Vec<u32>,
     writers: Vec<u32>,
     texts: Option<StringStates<'a>>,
@@ -142,7 +142,8 @@ impl SearchMachine for Register<'_> {
     }
 
     fn is_useful(&mut self, operation: u32, enabled: &[u32]) -> bool {
-        // With appends, the next operation may build on what this one wrote instead of observing it.
+        // If the key has appends, a write can be useful without being observed, because a later append may extend its
+        // value.
         let (None, Update::Set(written)) = (&self.texts, self.operations[operation as usize].1) else { return true };
         enabled.iter().any(|other| match self.operations[*other as usize].0 {
             Precondition::Is(seen) => seen == written && *other != operation,

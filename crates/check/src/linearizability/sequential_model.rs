@@ -15,8 +15,8 @@ use std::ops::Range;
 ///
 /// Operations on different keys must not interact, because each key is checked independently.
 pub trait Model {
-    /// The state of one key, which may be as large as an entire log. The data fed to [`Hash`] both identifies a state
-    /// and determines its estimated size.
+    /// The state of one key, which may be as large as an entire log. The checker uses the [`Hash`] implementation both
+    /// to identify a state and to estimate its size.
     type State: Clone + Hash;
     /// The type of a request.
     type Op;
@@ -28,10 +28,11 @@ pub trait Model {
 
     /// Returns the state after `op`, or `None` if `op` cannot return `ret` in `state`.
     ///
-    /// An indeterminate operation has a `ret` of `None`, which matches any state in which the operation is possible.
+    /// `ret` is `None` for an indeterminate operation. In that case, accept any state in which the operation is
+    /// possible.
     fn step(&self, state: &Self::State, op: &Self::Op, ret: Option<&Self::Ret>) -> Option<Self::State>;
 
-    /// Returns every state to which `op` can lead when it returns `ret`.
+    /// Returns every possible state after `op` is applied to `state` and returns `ret`.
     ///
     /// Override this for nondeterministic objects, such as an unordered queue, or for time-dependent objects, such as a
     /// lease. The checker calls only this method. The default implementation delegates to [`Model::step`], which is
@@ -48,9 +49,9 @@ pub trait Model {
 
     /// Returns `true` if `op` cannot return `ret` in `state` or in any state reachable from it.
     ///
-    /// Override this to prune the search for monotonic objects. For example, a log never loses entries, so a read with
-    /// a different prefix can never succeed later. Without pruning, the search may fail to prove a violation in a
-    /// history with many indeterminate operations.
+    /// Override this to prune the search for monotonic objects. For example, a log never loses entries, so a read that
+    /// disagrees with the existing entries can never become legal. Without pruning, the search may fail to prove a
+    /// violation in a history with many indeterminate operations.
     fn is_permanently_illegal(&self, _state: &Self::State, _op: &Self::Op, _ret: &Self::Ret) -> bool {
         false
     }
@@ -65,10 +66,10 @@ pub trait Model {
         false
     }
 
-    /// Checks the history of one key, given in order of invocation, with a specialized algorithm.
+    /// Checks the history of one key with a specialized algorithm. The operations are in order of invocation.
     ///
-    /// Returns `None` if no such algorithm applies. [`check`](crate::check) then falls back to the search, as it does
-    /// after [`ModelVerdict::Inconclusive`].
+    /// Returns `None` if no such algorithm applies. [`check`](crate::check) falls back to the search if this method
+    /// returns `None` or [`ModelVerdict::Inconclusive`].
     fn fast_check(
         &self,
         _history: &[Invocation<&Self::Op, &Self::Ret>],
@@ -153,8 +154,9 @@ pub struct ViolationEvidence {
     pub message: String,
     /// The operations involved, as indices into the history.
     pub operations: Vec<usize>,
-    /// The name of another model with the same operations that allows this history, such as a semaphore instead of a
-    /// lock. If set, and the model was only inferred, the violation must not be reported.
+    /// The name of another model that has the same operations and allows this history, such as a semaphore instead of a
+    /// lock. If this field is set, the violation must not be reported against a model that was only inferred from the
+    /// history.
     pub explained_by: Option<String>,
 }
 
@@ -244,7 +246,7 @@ struct ModelMachine<'a, M: Model> {
     copied_bytes: usize,
 }
 
-/// The number of bytes that take about as long to copy as one search step.
+/// The number of bytes that can be copied in roughly the time of one search step.
 const BYTES_PER_STEP: usize = 4096;
 
 impl<'a, M: Model> ModelMachine<'a, M> {

@@ -61,7 +61,8 @@ fn algorithms_match_brute_force_with_valid_certificates() {
     });
 }
 
-/// Covers keys with both deletes and cas operations that expect absence, which are rare in the previous test.
+/// Covers keys that have both a delete and a cas that expects the key to be absent. The previous test rarely generates
+/// such keys.
 #[test]
 fn presence_algorithm_matches_brute_force() {
     let mut decided = [0; 2];
@@ -105,9 +106,10 @@ fn run_mutant(mutant: u8, columns: &ColumnarHistory) -> Option<bool> {
     })
 }
 
-/// The one equivalent mutant. Clamping only the low ends gives the same verdicts: an operation that may start inside a
-/// forward zone moves to the zone's end, so every instant inside the zone is equivalent to its start. The high ends are
-/// clamped only to build the linearization.
+/// The only mutant that never changes a verdict. It clamps the start of each interval but not the end.
+///
+/// An operation that would start inside a forward zone is moved to the end of the zone, so ending inside the zone is
+/// equivalent to ending at its start. Clamping the ends is needed only to build the linearization.
 const EQUIVALENT_MUTANT: u8 = 11;
 
 /// Each mutant gives a wrong verdict on some fuzzed history, which shows that the fuzz test can fail.
@@ -259,7 +261,8 @@ fn read_of_absence_without_delete_reports_too_few_deletes() {
     assert!(witness.operations.contains(&3) && witness.operations.contains(&4));
 }
 
-/// The delete is invoked while 2 is live. That constrains neither read, so the witness omits 2.
+/// The delete is invoked while the key must hold the value 2. This does not affect either read of absence, so the
+/// witness omits the operations on that value.
 #[test]
 fn too_few_deletes_witness_includes_only_necessary_lifetimes() {
     let witness = witness_of(&[
@@ -366,7 +369,8 @@ fn sequential(calls: &[RegisterCall]) -> Vec<OperationRow> {
     calls.iter().enumerate().map(at).collect()
 }
 
-/// The witness needs all of the unread writes of repeated values, and the read that they contradict comes last.
+/// The witness needs all of the writes, so it is too long to show in full. The read that breaks linearizability comes
+/// last and must still be shown.
 #[test]
 fn truncated_timeline_keeps_the_breaking_operation() {
     let mut calls: Vec<RegisterCall> = (0..60).map(|at| RegisterCall::Put(at / 20)).collect();
@@ -384,8 +388,8 @@ fn truncated_timeline_keeps_the_breaking_operation() {
         text.split("... ").skip(1).map(|gap| gap.split(' ').next().unwrap().parse::<usize>().unwrap()).sum()
     };
     let omitted = witness.operations.len() - explain::TimelineDetail::MAX_OPERATIONS;
-    // If the breaking operation is unknown, the last response is shown. If it is the first operation, the end is
-    // omitted.
+    // If the breaking operation is unknown, the timeline shows the last response. If the breaking operation comes
+    // first, the timeline omits the last operations.
     for (breaking, last) in [(Some(culprit), "get k7 -> 0"), (None, "get k7 -> 0"), (Some(0), "... ")] {
         let mut witness = witness.clone();
         if let WitnessReason::NoLinearization { breaking_operation, .. } = &mut witness.reason {
@@ -447,8 +451,8 @@ fn explanation_ignores_repeated_values_outside_the_witness() {
     assert!(witness.explanation.contains("but 3 had replaced it"), "{}", witness.explanation);
 }
 
-/// The last read immediately shows that there is no linearization, but deciding the prefix before it exceeds any
-/// budget.
+/// The search quickly finds that the last read cannot be linearized. Checking the history without that read exceeds any
+/// budget, so the witness cannot be shortened.
 #[test]
 fn whole_history_witness_is_dated_at_the_last_response() {
     let mut rows: Vec<OperationRow> =
@@ -465,8 +469,8 @@ fn whole_history_witness_is_dated_at_the_last_response() {
     );
 }
 
-/// The search treats equal writes as interchangeable. The verifier tries every order, and reports when that exceeds its
-/// budget.
+/// The search treats equal writes as interchangeable, but the verifier tries every order. The verifier must report an
+/// error when it runs out of budget.
 #[test]
 fn verifier_distinguishes_exhausted_budget_from_invalid_witness() {
     let mut rows = vec![row(0, 0, RegisterCall::Put(3), 0, 1)];
@@ -516,7 +520,8 @@ mod generated {
         }
     }
 
-    /// Deletes and cas operations that expect absence need no search, even with many clients on one key.
+    /// A key with deletes and cas operations that expect it to be absent is checked without a search, even with many
+    /// clients.
     #[test]
     fn cas_expecting_absence_needs_no_budget() {
         for stale in [false, true] {

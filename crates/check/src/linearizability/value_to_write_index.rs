@@ -5,8 +5,8 @@ pub(super) const NO_INDEX: u32 = u32::MAX;
 
 /// A map from values to small indices.
 ///
-/// Values in a narrow range, such as counters, index a table directly, which keeps recent values in cache. Other values
-/// use open addressing.
+/// If the values lie in a narrow range, as counters do, they are used directly as indices into a table. This keeps
+/// recent entries in the CPU cache. Otherwise, the map is a hash table with open addressing.
 #[derive(Debug)]
 pub(super) enum ValueIndex {
     Dense { min: u64, table: Vec<u32> },

@@ -28,7 +28,7 @@ pub struct Witness {
 /// completed before `last_invoked` was invoked.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChainLifetime {
-    /// The writes that lead from one bounding operation's value to the other's, in chain order.
+    /// The writes of the chain, in order, between the values of `first_completed` and `last_invoked`.
     pub writes: Vec<u32>,
     /// The operation that completed first, or `None` for the initial absence.
     pub first_completed: Option<u32>,
@@ -36,7 +36,8 @@ pub struct ChainLifetime {
     pub last_invoked: Option<u32>,
 }
 
-/// A read of absence and a chain that precedes it. A delete must take effect between the two.
+/// A read that found the key absent, and a chain of writes that precedes the read. A delete must take effect between
+/// the two.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RequiredDelete {
     /// The read of absence.
@@ -71,7 +72,8 @@ pub enum WitnessReason {
         /// The operations in the cycle.
         cas: Vec<u32>,
     },
-    /// The values require `later` to follow `earlier`, but `later` completed before `earlier` was invoked.
+    /// The values written and observed imply that `later` took effect after `earlier`, but `later` completed before
+    /// `earlier` was invoked.
     OutOfOrder {
         /// The operation that completed too early.
         later: u32,
@@ -87,14 +89,15 @@ pub enum WitnessReason {
         /// The second chain.
         second: ChainLifetime,
     },
-    /// A delete or a read of absence lies entirely within the lifetime of a value.
+    /// A delete, or a read that found the key absent, ran entirely within a period in which the key must have held a
+    /// value.
     WithinLifetime {
         /// The chain that was live.
         lifetime: ChainLifetime,
         /// The delete or read of absence.
         operation: u32,
     },
-    /// Each read of absence needs its own delete, but fewer deletes are available than reads.
+    /// Several reads found the key absent. Each requires a separate delete, but too few deletes are available.
     TooFewDeletes {
         /// The reads that need a delete.
         needs: Vec<RequiredDelete>,
@@ -108,9 +111,10 @@ pub enum WitnessReason {
     NoLinearization {
         /// The operations that were searched.
         operations: Vec<u32>,
-        /// The read at which the proof starts, or `None` if it starts at the beginning of the history. The key held the
-        /// returned value when the read took effect, so earlier operations are irrelevant and concurrent ones may have
-        /// preceded it.
+        /// The read at which the proof starts, or `None` if the proof starts at the beginning of the history.
+        ///
+        /// The read reveals the key's value at its linearization point, so earlier operations are irrelevant.
+        /// Operations concurrent with the read may have preceded it.
         since: Option<u32>,
         /// The operation without whose response the others are linearizable, if known.
         breaking_operation: Option<u32>,

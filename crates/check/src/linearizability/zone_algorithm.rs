@@ -1,4 +1,7 @@
-//! Blind deletes make absence a value that is written many times. [`super::blind_delete_placement`] handles them.
+//! The zone algorithm, which checks a key in O(n log n) time if all written values are unique.
+//!
+//! Every delete writes the same value, absence, so blind deletes are handled separately by
+//! [`super::blind_delete_placement`].
 
 use super::partition_by_key::{EventTime, NEVER, PackedOp};
 use super::value_to_write_index::{NO_INDEX, ValueIndex};
@@ -6,7 +9,8 @@ use super::value_to_write_index::{NO_INDEX, ValueIndex};
 /// The cluster of the initial absence, on keys without deletes.
 pub(super) const INITIAL: u32 = 0;
 
-/// The write of a value and a summary of its reads. Operations are indices into the key's operations.
+/// The write of a value and a summary of its reads. Each operation is identified by its index among the key's
+/// operations.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Cluster {
     /// The write, or [`NO_INDEX`] for the initial absence.
@@ -39,7 +43,7 @@ pub(super) struct Zone {
 /// The operations that bound a chain's zone.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct ZoneBounds {
-    /// The writes from one bounding operation's cluster to the other's, inclusive, in chain order.
+    /// The writes of the chain, in order, between the clusters of the two operations that bound the zone, inclusive.
     pub links: Vec<u32>,
     /// The operation that completed first.
     pub first_completed: u32,
@@ -58,11 +62,13 @@ pub(super) enum Conflict {
     Fork { writer: Option<u32>, cas: [u32; 2] },
     /// The cas operations form a cycle: each replaced the value written by the previous one.
     Cycle { cas: Vec<u32> },
-    /// The values require `later` to follow `earlier`, but `later` completed before `earlier` was invoked.
+    /// The values written and observed imply that `later` took effect after `earlier`, but `later` completed before
+    /// `earlier` was invoked.
     OutOfOrder { later: u32, earlier: u32, links: Vec<u32> },
     /// Two chains would have to be live at the same time.
     Overlap { first: ZoneBounds, second: ZoneBounds },
-    /// A delete or a read of absence lies entirely within the lifetime of a value.
+    /// A delete, or a read that found the key absent, ran entirely within a period in which the key must have held a
+    /// value.
     WithinLifetime { lifetime: ZoneBounds, operation: u32 },
     /// More reads of absence need their own delete than there are deletes available.
     TooFewDeletes { windows: Vec<DeleteWindow>, deletes: Vec<u32>, lifetimes: Vec<ZoneBounds> },
@@ -138,7 +144,8 @@ pub(super) struct ZoneLayout {
     pub backward: Vec<Zone>,
     /// Whether the key has deletes, in which case absence is not a cluster.
     pub has_deletes: bool,
-    /// Whether the key has deletes and a cas that expected absence took effect. Zones alone cannot decide such a key.
+    /// Whether a cas that expected the key to be absent took effect. If the key also has deletes, the zone algorithm
+    /// alone cannot check it.
     pub has_creates: bool,
 }
 
@@ -155,7 +162,8 @@ pub(super) enum ZoneResult {
 
 /// Checks the chains of one key.
 ///
-/// `MUTANT` is 0 except in mutation tests, where each other value breaks one step. It has no run-time cost.
+/// `MUTANT` is 0 except in mutation tests, where each non-zero value breaks one step of the algorithm. The parameter
+/// has no run-time cost.
 pub(super) fn decide<const MUTANT: u8>(operations: &[PackedOp]) -> ZoneResult {
     let Some(mut layout) = (match build_clusters(operations) {
         Ok(layout) => layout,
@@ -216,7 +224,8 @@ fn build_clusters(operations: &[PackedOp]) -> Result<Option<ZoneLayout>, Conflic
 }
 
 impl ZoneLayout {
-    /// Returns the cluster whose value `operation` observed, or `None` if it observed absence on a key with deletes.
+    /// Returns the cluster of the value that `operation` observed. Returns `None` if the operation found the key absent
+    /// and the key has deletes.
     pub(crate) fn observed(&self, operation: &PackedOp) -> Option<u32> {
         match operation.effect.observes_absent() {
             true if self.has_deletes => None,
@@ -225,7 +234,7 @@ impl ZoneLayout {
         }
     }
 
-    /// Returns the cluster of an operation: its own for a write, and the observed one for a read.
+    /// Returns the cluster of the value that `operation` wrote or, for a read, of the value that it observed.
     fn cluster_of(&self, operation: &PackedOp) -> u32 {
         match operation.writes_value() {
             true => self.index.get(operation.written),
@@ -327,7 +336,8 @@ fn assign_reads<const MUTANT: u8>(operations: &[PackedOp], layout: &mut ZoneLayo
             (cluster.earliest_end, cluster.earliest_reader) = (operation.end, at as u32);
         }
     }
-    // If an indeterminate cas was observed, it took effect, and so did the write of its expected value.
+    // If the value written by an indeterminate cas was observed, the cas took effect. So did the write of the value
+    // that the cas expected.
     while let Some(seen) = proven.pop() {
         let writer = layout.clusters[seen as usize].writer;
         if writer == NO_INDEX || MUTANT == 1 {
@@ -427,8 +437,8 @@ fn compute_zones<const MUTANT: u8>(operations: &[PackedOp], layout: &mut ZoneLay
     Ok(())
 }
 
-/// Builds the conflict for a cluster that took effect but is unreachable from any head, which means that its chain is a
-/// cycle.
+/// Builds the conflict for a cycle of cas operations. A cycle exists if a cluster took effect but cannot be reached
+/// from the head of any chain.
 fn cycle_conflict(layout: &ZoneLayout, forward: &[Zone], backward: &[Zone]) -> Conflict {
     let mut reached = vec![false; layout.clusters.len()];
     for zone in forward.iter().chain(backward) {

@@ -39,8 +39,8 @@ fn unknown((op, _): (Op, OperationStatus)) -> (Op, OperationStatus) {
     (op, OperationStatus::Info)
 }
 
-/// Returns the IDs of each lost write and of the operation that proves the loss. Operations are
-/// `(start, end, (op, status))`, with IDs from 0.
+/// Returns the ID of each lost write, paired with the ID of the operation that proves the loss. Each operation is given
+/// as `(start, end, (op, status))`, and IDs are assigned from 0.
 fn losses(operations: &[(u64, u64, (Op, OperationStatus))]) -> Vec<[u32; 2]> {
     let operation = |(id, (start, end, (op, status))): (usize, &(u64, u64, (Op, OperationStatus)))| {
         operation(id as u32, *op, (*start, *end), *status)
@@ -54,7 +54,7 @@ fn losses(operations: &[(u64, u64, (Op, OperationStatus))]) -> Vec<[u32; 2]> {
 #[test]
 fn put_is_lost_if_an_older_value_is_read_later() {
     assert_eq!(losses(&[(0, 1, put(1)), (2, 3, put(2)), (4, 5, get(Some(1)))]), [[1, 2]]);
-    // Here a read, rather than the write, shows that the other value is older.
+    // The put of 1 is indeterminate, so only the first read shows that 1 was written before 2.
     assert_eq!(
         losses(&[(0, 1, unknown(put(1))), (2, 3, get(Some(1))), (4, 5, put(2)), (6, 7, get(Some(1)))]),
         [[2, 3]]

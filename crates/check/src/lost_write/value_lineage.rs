@@ -34,7 +34,8 @@ pub(crate) struct ValueFamilies<'a> {
     absent: Vec<&'a Operation>,
     /// The deletes that may have taken effect, as sorted `(start, effective_end_ns)` pairs.
     deletes: Vec<(u64, u64)>,
-    /// The observed nodes sorted by `lineage_end`, with the running maximum of their last observer's invocation time.
+    /// One pair for each observed node, sorted by the first element, which is the node's `lineage_end`. The second
+    /// element is the latest invocation time of any operation that observed this node or an earlier one in the list.
     by_lineage_end: Vec<(u64, u64)>,
     /// The latest invocation of an observer of each family, by root index.
     family_seen: BTreeMap<usize, u64>,
@@ -199,7 +200,7 @@ impl<'a> ValueFamilies<'a> {
         value_observers.chain(absence_observers).min_by_key(|observer| (observer.start_ns, observer.id))
     }
 
-    /// Tests a cheap necessary condition, so that a write that is not lost costs only O(log n).
+    /// Returns `false` if `write` is certainly not lost. This filter takes only O(log n) time.
     fn may_be_lost(&self, write: &Operation, own: Option<usize>, visible_until: u64) -> bool {
         let older = self.by_lineage_end.partition_point(|(lineage_end, _)| *lineage_end < write.start_ns);
         if older > 0 && self.by_lineage_end[older - 1].1 > visible_until {
@@ -217,8 +218,8 @@ impl<'a> ValueFamilies<'a> {
         own.is_some() && self.from_absence.iter().any(|root| self.family_seen[root] > visible_until)
     }
 
-    /// Returns `true` if an observation of node `seen`, invoked after `write` was last visible, proves that `write` was
-    /// lost.
+    /// Returns `true` if observing node `seen` proves that `write` was lost. Assumes that the observing operation was
+    /// invoked after `write` was last visible.
     fn proves(&self, write: &Operation, own: Option<usize>, seen: usize) -> bool {
         let node = &self.nodes[seen];
         if node.lineage_end < write.start_ns {
@@ -226,7 +227,8 @@ impl<'a> ValueFamilies<'a> {
         }
         let Some(own) = own else { return false };
         if self.nodes[own].root == node.root {
-            // Within one family, the root is in every lineage and thus still visible. Any other write is on a fork.
+            // The root belongs to every lineage of its family, so it is not lost. Any other write in the family is on a
+            // different branch from `seen`, so it is lost.
             return own != node.root;
         }
         let root = &self.nodes[node.root].writer;
@@ -237,8 +239,8 @@ impl<'a> ValueFamilies<'a> {
         &self.absent[self.absent.partition_point(|observer| observer.start_ns <= after)..]
     }
 
-    /// Returns the latest completion of a read of absence that is attributable to `delete` rather than to a later
-    /// delete.
+    /// Returns the latest completion time among the reads that found the key absent and were invoked before the delete
+    /// that follows `delete`.
     fn absence_seen_after(&self, delete: &Operation) -> u64 {
         let next = self.deletes.partition_point(|(start, _)| *start <= delete.start_ns);
         let until = self.deletes.get(next).map_or(NEVER, |(start, _)| *start);

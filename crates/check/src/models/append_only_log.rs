@@ -1,12 +1,13 @@
 //! The log model: records are appended, and a read returns them in order from a given index.
 //!
-//! If each record is appended once, responses reveal the index of each record and thus the order: the append at index 4
-//! follows all reads that saw four records and precedes all that saw five. A linearization exists unless two responses
-//! disagree about an index, the implied order contradicts real time, or no append can account for an index. The check
-//! takes time linear in the amount of data read.
+//! If each record is appended once, the responses reveal each record's index, which determines the order of operations.
+//! For example, the append at index 4 follows all reads that saw four records and precedes all reads that saw five. A
+//! linearization exists unless two responses disagree about an index, the implied order contradicts real time, or no
+//! append can account for an index. The check takes time linear in the amount of data read.
 //!
-//! An append returns `[record index]`, or just the record, which the client may have chosen. An indeterminate append
-//! took effect if its record was observed. Otherwise it may fill an index that no operation observed.
+//! An append returns either `[record index]` or just the record. The record may have been chosen by the client. An
+//! indeterminate append took effect if its record was observed. Otherwise, the append may account for an index that no
+//! operation observed.
 
 use super::named_model::{KeyEvents, NamedModel};
 use super::operation_timeline::{OperationTimeline, ValueInterner};
@@ -39,8 +40,8 @@ pub enum LogOp {
 /// A response from a [`Log`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LogResponse {
-    /// The record was appended at this zero-based index. `None` if the service does not report indices, or if its
-    /// indices have gaps.
+    /// The response to an append, with the record's zero-based index. The index is `None` if the service does not
+    /// report indices, or if its indices have gaps.
     Appended(Option<u64>),
     /// All records from the requested index to the end.
     Records(Vec<u64>),
@@ -298,7 +299,7 @@ impl<'a> LogHistory<'a> {
                 let message = match by == at {
                     true => format!("{} read {name} twice, at index {known_index} and at {index}", client(at)),
                     false => {
-                        format!("{name} is at index {known_index} for {} but at {index} for {}", client(by), client(at))
+                        format!("{name} was observed at index {known_index} by {} but at index {index} by {}", client(by), client(at))
                     }
                 };
                 return Err(evidence(message, &[by, at]));
@@ -343,7 +344,8 @@ impl<'a> LogHistory<'a> {
         order
     }
 
-    /// Returns `true` if a read only gives an upper bound on the log's length.
+    /// Returns `true` if a read started at a non-zero index and returned no records. Such a read gives only an upper
+    /// bound on the log's length.
     fn is_past_the_end(&self, at: usize) -> bool {
         self.find_read(at).is_some_and(|read| read.from > 0 && read.records.is_empty())
     }
@@ -370,8 +372,8 @@ impl<'a> LogHistory<'a> {
         None
     }
 
-    /// Describes a violation in which the responses order `before` first, although it was invoked after `after`
-    /// completed.
+    /// Describes a violation in which the responses imply that `before` took effect before `after`, although `after`
+    /// completed before `before` was invoked.
     fn describe_reversed_order(&self, before: usize, after: usize) -> ViolationEvidence {
         let client = |at: usize| self.timeline.describe(at);
         let append = |at: usize| {
@@ -431,7 +433,8 @@ impl<'a> LogHistory<'a> {
         slots.iter().enumerate().filter(|(_, position)| position.is_none()).map(|(index, _)| index)
     }
 
-    /// Returns `true` if an acknowledged append could be either in a hole or past the end.
+    /// Returns `true` if the position of an acknowledged append is ambiguous: its record could be at an unobserved
+    /// index or after the last observed record.
     fn is_ambiguous(&self, slots: &[Slot]) -> bool {
         let is_unplaced = |append: &Append| append.index.is_none() && self.timeline.end(append.at) < u64::MAX;
         self.holes(slots).next().is_some() && self.appends.iter().any(is_unplaced)

@@ -1,8 +1,8 @@
 //! The bank model: transfers move money between accounts, and a read returns all balances.
 //!
 //! Under snapshot isolation, every read sees the same total and no negative balance (Jepsen's `bank` workload). A
-//! history does not record the correct total, so the checker assumes the most common one, which must be at least the
-//! largest transfer.
+//! history does not record the correct total, so the checker uses the total that was read most often. This total must
+//! be at least as large as the largest transfer.
 
 use super::named_model::{KeyEvents, NamedModel};
 use super::operation_timeline::OperationTimeline;

@@ -55,7 +55,8 @@ fn group_by_key(operations: Vec<(u64, u64)>) -> Vec<Vec<usize>> {
     indices.chunk_by(|left, right| operations[*left].0 == operations[*right].0).map(<[usize]>::to_vec).collect()
 }
 
-/// Explains a violation by the first response that cannot be linearized and the earlier responses that it contradicts.
+/// Builds the evidence for a violation. The evidence names the first response that cannot be linearized and the earlier
+/// responses that contradict it.
 fn explain<M>(model: &M, calls: &[Call<M>], budget: SearchBudget) -> ViolationEvidence
 where
     M: Model<Op: Clone + Debug, Ret: Clone + Debug>,
@@ -92,7 +93,7 @@ where
     let context = match (named.iter().map(describe).collect::<Vec<_>>().join(", or with "), known.len()) {
         (others, _) if !named.is_empty() => format!("which is inconsistent with {others}"),
         (_, 1) => "although no operation preceded it".to_owned(),
-        (_, count) => format!("and no order of the {} preceding operations explains that", count - 1),
+        (_, count) => format!("and no order of the {} preceding operations explains this response", count - 1),
     };
     named.push(last);
     ViolationEvidence::new(format!("{}, {context}", describe(&last)), &named)

@@ -1,16 +1,19 @@
 //! The counter model: a number that starts at 0, with adds and reads.
 //!
-//! A read must lie between the sum of the adds acknowledged before its invocation and the sum of those invoked before
-//! its completion. Jepsen's `counter` checker tests only this.
+//! A read must return a total between two bounds. The lower bound is the sum of the adds acknowledged before the read
+//! was invoked. The upper bound is the sum of the adds invoked before the read completed. Jepsen's `counter` checker
+//! tests only this.
 //!
-//! If every add is an increment by one, linearizability reduces to interval matching. The `n`th add takes effect after
-//! all reads of less than `n` were invoked, and before any read of `n` or more completed. These windows are monotonic,
-//! so each add fits a contiguous range of them. Assigning each window to the add whose range ends first finds a
-//! linearization, if one exists, in O(n log n) time (Glover, "Maximum matching in a convex bipartite graph", Naval
-//! Research Logistics 14(3), 1967). Other amounts are left to the search, because subset sum is NP-complete.
+//! If every add is an increment by one, linearizability reduces to interval matching. The `n`th add must take effect
+//! within a time window: after every read that returned less than `n` was invoked, and before any read that returned
+//! `n` or more completed. The windows move forward in time as `n` grows, so each add fits a contiguous range of
+//! windows. Greedily assigning each window to the add whose range ends first finds a linearization, if one exists, in
+//! O(n log n) time (Glover, "Maximum matching in a convex bipartite graph", Naval Research Logistics 14(3), 1967).
+//! Histories with other amounts are left to the search, because subset sum is NP-complete.
 //!
-//! An add may return the total before or after it. The counter held that total while the add was in flight, so the add
-//! also counts as a read, and a contradiction among such reads is a violation. If there is none, the search decides.
+//! An add may return the previous total or the new total. The counter held that total while the add was in flight, so
+//! the add also counts as a read. A contradiction among these reads is a violation. If there is no contradiction, the
+//! search decides.
 
 use super::fallback_search::{self, IndexedCall};
 use super::named_model::{KeyEvents, NamedModel};
@@ -77,7 +80,8 @@ impl Model for Counter {
                 Some(call.with_call(PnCounterOp::Read, Some(Some((*total).try_into().ok()?))))
             }
             (CounterOp::Read, None) => Some(call.with_call(PnCounterOp::Read, None)),
-            // An add that returns the total fixes its own position, so the search is fast.
+            // Leave this history to the search, which is fast because a returned total determines the add's position in
+            // the order.
             _ => None,
         };
         let history: Vec<_> = history.iter().map(signed).collect::<Option<_>>()?;
@@ -127,9 +131,9 @@ impl Model for PnCounter {
 impl PnCounter {
     /// Checks eventual consistency, like Maelstrom's `pn-counter` workload.
     ///
-    /// Every read must lie within the range that the adds invoked so far can sum to. Every final read must equal the
-    /// sum of all acknowledged adds and some subset of the indeterminate ones. Returns the first violation of each
-    /// rule. Time and memory grow with the number of distinct sums of indeterminate adds.
+    /// Every read must lie between the smallest and largest totals that the adds invoked so far can produce. Every
+    /// final read must equal the sum of all acknowledged adds and some subset of the indeterminate ones. Returns the
+    /// first violation of each rule. Time and memory grow with the number of distinct sums of indeterminate adds.
     ///
     /// See [`Set::check_eventual`](super::Set::check_eventual) for `final_reads`.
     ///
@@ -280,7 +284,8 @@ impl<'a> CounterHistory<'a> {
     }
 
     fn from_events(events: &'a KeyEvents<'a>) -> Result<CounterHistory<'a>, FormatError> {
-        // Some services echo the amount. If any result differs from its amount, all results are totals.
+        // Some services return the amount added instead of the total. If any add returns something other than its
+        // amount, treat all results as totals.
         let is_sum = |add: &&&RawOperation| {
             let is_number = matches!((&add.argument, &add.result), (Edn::Integer(_), Edn::Integer(_)));
             &*add.f == "add" && add.completion == CompletionType::Ok && is_number && add.result != add.argument
@@ -328,7 +333,8 @@ impl<'a> CounterHistory<'a> {
         self.adds_with_total.binary_search(&at).is_ok()
     }
 
-    /// Reinterprets the results of adds as echoes of their amounts, if that is consistent with all of them.
+    /// Returns a copy of the history in which adds return their amounts instead of totals. Returns `None` if any add's
+    /// result differs from its amount.
     fn without_totals(&self, events: &KeyEvents) -> Option<CounterHistory<'a>> {
         let (result, reads): (Vec<IndexedAmount>, Vec<IndexedAmount>) =
             self.reads.iter().partition(|(at, _)| self.returned_total(*at));
@@ -405,8 +411,8 @@ impl<'a> CounterHistory<'a> {
         })
     }
 
-    /// Describes the eventually consistent counter if the history satisfies it: no read exceeds the attempted adds, and
-    /// the last read is correct.
+    /// Returns a description of the eventually consistent counter model if the history satisfies that model. The model
+    /// requires that no read exceeds the sum of the attempted adds, and that the last read is correct.
     fn weaker_model(&self) -> Option<String> {
         let is_within = |((_, sum), min, max): (IndexedAmount, i64, i64)| min <= sum && sum <= max;
         let last = self.bounds(false).max_by_key(|((at, _), ..)| self.timeline.end(*at))?;
@@ -427,7 +433,8 @@ impl<'a> CounterHistory<'a> {
         let mut reads = self.reads.clone();
         reads.cold_sort_by_key(|(at, sum)| (*sum, timeline.start(*at)));
         let max = reads.last().map_or(0, |read| read.1) as usize;
-        // For each count `n`: the last-invoked read of at most `n`, and the first-completed read of at least `n`.
+        // For each count `n`, find the last-invoked read that returned at most `n`, and the first-completed read that
+        // returned at least `n`.
         let mut last_invoked: Vec<Option<usize>> = vec![None; max + 1];
         let mut first_completed: Vec<Option<usize>> = vec![None; max + 2];
         for &(at, sum) in &reads {
@@ -454,14 +461,13 @@ impl<'a> CounterHistory<'a> {
             return Some(self.non_monotonic_reads(first_completed[add]?, last_invoked[add - 1]?));
         }
         self.assign(max, &from, &by).err().map(|(first, last)| {
-            // A missing read means that there is no bound on that side, in which case the other read alone is out of
-            // bounds.
+            // If one of the two reads does not exist, the other read is out of bounds on its own.
             self.too_many_between(first_completed[first - 1], last_invoked[last])
         })
     }
 
-    /// Assigns an add to each of the first `max` positions. The error is a range of positions, possibly empty, that too
-    /// many adds require.
+    /// Assigns an add to each of the first `max` positions. On failure, returns a range of positions, possibly empty,
+    /// that is too small for the adds that must fall within it.
     fn assign(&self, max: usize, from: &dyn Fn(usize) -> u64, by: &dyn Fn(usize) -> u64) -> Result<(), (usize, usize)> {
         // The first and last position that each add fits. `max + 1` represents all positions after the last read.
         let position = |&(at, _): &IndexedAmount| {
@@ -474,7 +480,7 @@ impl<'a> CounterHistory<'a> {
         }
         adds.cold_sort();
         let (mut next, mut waiting) = (0, BinaryHeap::new());
-        // The positions assigned so far, each with the last position that its add fits.
+        // Each entry holds an assigned position and the last position that the add assigned to it could have taken.
         let mut run: Vec<(usize, usize)> = Vec::new();
         for add in 1..=max {
             while let Some((_, last)) = adds.get(next).filter(|(first, _)| *first <= add) {

@@ -1,5 +1,5 @@
-//! The fallback search for histories that no specialized algorithm handles, and identification of the operation that
-//! breaks linearizability.
+//! The fallback search for histories that no specialized algorithm handles. This module also identifies the operation
+//! that breaks linearizability.
 
 use super::operation_timeline::OperationTimeline;
 use crate::cold_sort::ColdSort;

@@ -1,10 +1,10 @@
 //! The grow-only set model: elements are added, and a read returns all of them.
 //!
-//! If each element is added once, the responses determine the order: reads are ordered by size, and an add directly
-//! precedes the first read that observed it. A linearization therefore exists unless two reads each lack an element of
-//! the other, or the implied order contradicts real time. The check takes time linear in the amount of data read.
-//! (Abdulla et al., "Efficient Linearizability Monitoring", arXiv 2509.17795, cover sets whose queries return single
-//! elements.)
+//! If each element is added only once, the responses determine the order of operations. Reads are ordered by the number
+//! of elements they returned, and each add directly precedes the first read that observed its element. A linearization
+//! therefore exists unless this order contradicts real time, or two reads each lack an element that the other returned.
+//! The check takes time linear in the amount of data read. For sets whose queries return single elements, see Abdulla
+//! et al., "Efficient Linearizability Monitoring", arXiv 2509.17795.
 //!
 //! By comparison, Jepsen's `set` checker examines only the last read, and `set-full` allows elements to appear late
 //! unless configured to require linearizability. Histories with repeated elements are left to the search.
@@ -94,11 +94,11 @@ impl Model for Set {
 impl Set {
     /// Checks eventual consistency, like Maelstrom's `g-set` workload.
     ///
-    /// No read may contain a duplicate, or an element whose add had not been invoked. Every final read must contain all
-    /// acknowledged elements. Returns the first violation of each rule.
+    /// A read must not contain an element twice, and must not contain an element whose add had not yet been invoked.
+    /// Every final read must contain all acknowledged elements. Returns the first violation of each rule.
     ///
-    /// `history` must be in order of invocation. `final_reads` lists the reads made after the replicas had time to
-    /// converge, each as an index into `history` and the name of the replica that responded.
+    /// `history` must be in order of invocation. `final_reads` lists the reads that were made after the replicas had
+    /// time to converge. Each entry holds the read's index in `history` and the name of the replica that responded.
     ///
     /// # Panics
     /// Panics if an index in `final_reads` is out of bounds.
@@ -133,8 +133,8 @@ impl Set {
             let (element, add) = adds().find(|(element, at)| timeline.is_ok(*at) && !elements.contains(element))?;
             let (writer, reader) = (timeline.describe_response(add), timeline.describe_response(*read));
             let message = format!(
-                "{element} was acknowledged to {writer}, but is missing from the final read at {replica}, \
-                 returned to {reader}"
+                "the add of {element} was acknowledged to {writer}, but the element is missing from the final \
+                 read at {replica}, which was returned to {reader}"
             );
             Some(ViolationEvidence::new(message, &[add, *read]))
         });
@@ -277,7 +277,8 @@ impl<'a> SetHistory<'a> {
         if let Some(pair) = reads.windows(2).find(|pair| first_missing(&pair[1].seen, &pair[0].seen).is_some()) {
             return Some(self.describe_incomparable_reads(pair[0], pair[1]));
         }
-        // The position of the first read that observed each element. Equal reads share the position of the first.
+        // For each element, the position in `reads` of the first read that observed it. Reads that returned the same
+        // elements are all assigned the same position.
         let mut first_seen: Vec<usize> = vec![usize::MAX; self.values.names.len()];
         let mut order: Vec<(usize, bool, usize)> = Vec::new();
         let mut position = 0;
@@ -334,8 +335,8 @@ impl<'a> SetHistory<'a> {
         ViolationEvidence::new(message, &[first.at, second.at])
     }
 
-    /// Describes a violation in which the responses order `before` first, although it was invoked after `after`
-    /// completed.
+    /// Describes a real-time violation: the responses imply that operation `before` took effect first, but operation
+    /// `after` had completed before it was invoked.
     fn describe_reversed_order(&self, before: usize, after: usize, reads: &[&Read]) -> ViolationEvidence {
         let client = |at: usize| self.timeline.describe(at);
         let read = |at: usize| reads.iter().find(|read| read.at == at).copied();
@@ -375,7 +376,8 @@ impl<'a> SetHistory<'a> {
                     |read: &&&Read| read.seen.binary_search(&new).is_ok() && read.seen.binary_search(&old).is_err();
                 let between = reads.iter().find(separates_adds).expect("some read should separate the two adds").at;
                 let message = format!(
-                    "{} had added {} before {} started to add {}, but {} read the second without the first",
+                    "{} had added {} before {} started to add {}, but {} read a set that contains the later \
+                     element and not the earlier one",
                     client(after),
                     self.element_name(old),
                     client(before),
@@ -388,14 +390,14 @@ impl<'a> SetHistory<'a> {
         ViolationEvidence::new(message, &operations)
     }
 
-    /// Describes Jepsen's `set` model if the history satisfies it: the last read contains every acknowledged element
-    /// and only attempted ones.
+    /// Returns a description of Jepsen's weaker `set` model if the history satisfies that model. The model requires the
+    /// last read to contain every acknowledged element, and no element that no client tried to add.
     fn weaker_model(&self, added: &BTreeMap<u32, usize>) -> Option<String> {
         let last = self.reads.iter().max_by_key(|read| self.timeline.end(read.at))?;
         let acknowledged = self.adds.iter().filter(|(at, _)| self.timeline.is_ok(*at));
         let is_complete = acknowledged.clone().all(|(_, element)| last.seen.binary_search(element).is_ok());
         let holds = is_complete && last.seen.iter().all(|element| added.contains_key(element));
-        holds.then(|| "an eventually consistent set: nothing is missing in the last read (Jepsen's set)".to_owned())
+        holds.then(|| "an eventually consistent set: nothing is missing from the last read (Jepsen's set)".to_owned())
     }
 
     fn search(&self, budget: SearchBudget) -> ModelVerdict {

@@ -163,7 +163,7 @@ impl Interner {
     }
 }
 
-/// Adds the read that established the order of two appends, if the evidence contains only the appends.
+/// If the evidence consists only of two appends, extends it with the read that established their order.
 fn add_ordering_read(events: &KeyEvents, transactions: &[Transaction], evidence: &mut ViolationEvidence) {
     let committed = |at: &usize| transactions[*at].outcome == TransactionOutcome::Committed;
     let reads = |at: usize| {

@@ -1,8 +1,10 @@
 //! The mutex model: a lock that can be acquired while free and released by any client while held (Knossos's `mutex`).
 //!
-//! A mutex is equivalent to a cas register, so the register checker decides it. An acquire that returns `{:fence 4}`
-//! gives its holder a fencing token greater than all earlier ones (Hazelcast's `FencedLock`; Kleppmann, "How to do
-//! distributed locking", 2016). The search must then find a linearization in which the tokens increase.
+//! A mutex is equivalent to a compare-and-set register, so the register checker is used to check it.
+//!
+//! An acquire may return a fencing token, such as `{:fence 4}`, which must be greater than all earlier tokens
+//! (Hazelcast's `FencedLock`; Kleppmann, "How to do distributed locking", 2016). In that case, the search must find a
+//! linearization in which the tokens increase.
 
 use super::fallback_search::{self, IndexedCall as SearchCall};
 use super::named_model::{KeyEvents, NamedModel};
@@ -22,7 +24,8 @@ pub(super) const MODEL: NamedModel = NamedModel {
     check_events,
 };
 
-/// The weaker models that explain any mutex violation. A semaphore can have arbitrarily many permits.
+/// Names the weaker models under which a history that violates the mutex model could be valid. A semaphore always
+/// qualifies, because it can have any number of permits.
 const VARIANTS: &str = "a semaphore, and perhaps for a reentrant lock";
 
 const FREE: u64 = 0;
@@ -91,8 +94,8 @@ fn fencing_tokens(events: &KeyEvents) -> Result<Vec<(usize, i64)>, FormatError> 
                 (Some(Edn::Integer(fence)), _) => fences.extend((*fence > 0).then_some((at, *fence))),
                 (_, Some(number)) if result != argument => {
                     let reason = format!(
-                        "this acquire returned {}; if {number} is a fencing token, write it as {{:fence 4}} with \
-                         an integer below 2^63, and otherwise remove it",
+                        "this acquire returned {}; if {number} is a fencing token, write it in the form {{:fence \
+                         4}}, using an integer below 2^63; if it is not, remove it",
                         result.to_edn_string()
                     );
                     return events.reject(at, reason);
@@ -193,7 +196,8 @@ impl Model for FencedLock {
     }
 }
 
-/// Finds two clients that held the lock at the same time, with no possible release by another client in between.
+/// Finds two clients that held the lock at the same time. Ignores cases in which another client could have released the
+/// lock between the two acquires.
 fn find_concurrent_holders(events: &KeyEvents) -> Option<ViolationEvidence> {
     let count = events.operations.len();
     let is_call_of =

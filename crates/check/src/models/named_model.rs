@@ -18,8 +18,8 @@ pub struct NamedModel {
     pub consistency: &'static str,
     /// The names of the supported operations.
     pub operations: &'static [&'static str],
-    /// Given operations that all have supported names, returns `true` if they can only belong to this model or a
-    /// variant of it.
+    /// Returns `true` if the operations can only belong to this model or to a variant of it. The caller must already
+    /// have checked that the model supports every operation name.
     pub(super) is_unambiguous: fn(&[RawOperation]) -> bool,
     pub(super) check_events: fn(&KeyEvents, SearchBudget) -> Result<ModelVerdict, FormatError>,
 }
@@ -59,8 +59,8 @@ impl NamedModel {
             objects[object_index].1.push(at);
         }
         let check_key = |(key, indices): (Option<String>, Vec<usize>)| {
-            // An indeterminate update with an unknown value may not have taken effect, so the history is valid if it is
-            // valid without that update.
+            // Leave out indeterminate updates whose value is unknown. Such an update may never have taken effect, so if
+            // the remaining operations are valid, the whole history is valid.
             let (valueless, indices): (Vec<usize>, Vec<usize>) =
                 indices.into_iter().partition(|at| has_unknown_value(&history.operations[*at]));
             let operations = indices.iter().map(|at| &history.operations[*at]).collect();
@@ -72,7 +72,8 @@ impl NamedModel {
             if let (ModelVerdict::Invalid(evidence), Some(at)) = (&verdict, valueless.first()) {
                 let RawOperation { f, line, .. } = &history.operations[*at];
                 verdict = ModelVerdict::Inconclusive(format!(
-                    "the value of the indeterminate {f} at {} {line} is unknown; without it: {}",
+                    "the value of the indeterminate {f} at {} {line} is unknown; if that operation is ignored, \
+                     there is a violation: {}",
                     history.location_unit(),
                     evidence[0].message
                 ));
@@ -83,7 +84,8 @@ impl NamedModel {
     }
 }
 
-/// Returns `true` for an indeterminate update whose value is unknown because only the response would have reported it.
+/// Returns `true` if `operation` is an indeterminate update with an unknown value. This happens when only the missing
+/// response would have reported the value.
 fn has_unknown_value(operation: &RawOperation) -> bool {
     let is_update = matches!(&*operation.f, "add" | "enqueue" | "append");
     is_update && operation.completion == CompletionType::Info && *operation.update_value() == Edn::Nil

@@ -73,8 +73,8 @@ impl<'a> OperationTimeline<'a> {
 
     /// Returns the earliest instant at which an operation may take effect.
     ///
-    /// Instants have twice the resolution of nanoseconds, with completions after invocations, so operations that only
-    /// touch are concurrent.
+    /// An invocation at `t` nanoseconds maps to instant `2t`, and a completion to `2t + 1`. Two operations are
+    /// therefore concurrent if one completes in the same nanosecond in which the other is invoked.
     pub(crate) fn start(&self, at: usize) -> u64 {
         2 * self.spans[at].start_ns
     }

@@ -37,8 +37,8 @@ impl Model for KeyValue {
         !op.is_write()
     }
 
-    /// Confirms only valid histories. Violations are left to the search, so that they are explained in the same way as
-    /// for other models.
+    /// Returns a verdict only if the history is valid. Violations are left to the search, so that they are explained in
+    /// the same way as for other models.
     fn fast_check(&self, history: &[Invocation<&Op, &Response>], budget: SearchBudget) -> Option<ModelVerdict> {
         let columns = (0..).zip(history).map(|(id, call)| row(id, call)).collect::<Option<_>>()?;
         let report = check_columns(&columns, CheckOptions { budget, record_linearizations: false, jobs: 1 });

@@ -75,7 +75,8 @@ fn random_history(implementation: &mut dyn Implementation, seed: u64) -> RawHist
     history
 }
 
-/// Asserts that both checkers agree on random histories, and that enough of the histories are valid and invalid.
+/// Asserts that both checkers agree on random histories, and that the sample includes enough valid histories and enough
+/// invalid ones.
 fn assert_checkers_agree(new_implementation: fn(u64) -> Box<dyn Implementation>, fast: CheckFn, slow: CheckFn) {
     let seeds = SeedRange::from_env(4_000).unwrap();
     let mut counts = [0; 2];

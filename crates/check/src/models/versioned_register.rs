@@ -1,11 +1,13 @@
 //! The versioned register model from Jepsen's etcd test. Values are `[version value]`, and every update increments the
 //! version.
 //!
-//! Version 0 has no value. A response reports the version that an update created or a read observed, which fixes the
-//! operation's position: versions are in order, and each update precedes its reads. If the creator of every version is
-//! known, a linearization exists unless two responses disagree about a version or the version order contradicts real
-//! time. Versions that only an indeterminate update can have created are left to the search, which tries such updates
-//! only at those versions.
+//! Version 0 has no value. Each response reports the version that an update created or that a read observed. This
+//! determines the order of operations: updates are ordered by version, and each update precedes the reads of its
+//! version.
+//!
+//! If every version is known to come from a particular update, a linearization exists unless two responses disagree
+//! about a version or the version order contradicts real time. If some version can only have come from an indeterminate
+//! update, the history is left to the search. The search tries indeterminate updates only for such versions.
 
 use super::fallback_search::{self, IndexedCall};
 use super::named_model::{KeyEvents, NamedModel};
@@ -37,7 +39,8 @@ pub(super) const MODEL: NamedModel = NamedModel {
     check_events,
 };
 
-/// An operation's version, if known, and the value that it wrote or read. A value of `None` is absence.
+/// An operation's version, if known, and the value that it wrote or read. A value of `None` means that the register was
+/// empty.
 #[derive(Debug, Clone, Copy)]
 struct VersionedOp {
     at: usize,
@@ -160,7 +163,8 @@ impl<'a> VersionedHistory<'a> {
         value.map_or("nothing", |value| self.values.name(value))
     }
 
-    /// Finds a version that was observed, or implied by a later one, but that no update can have created.
+    /// Finds a version that must exist but that no update can have created. A version must exist if it, or any later
+    /// version, was observed.
     fn find_missing_version(&self, creators: &BTreeMap<u64, VersionedOp>) -> Option<ViolationEvidence> {
         let newest = self.operations().filter(|seen| seen.version.is_some()).max_by_key(|seen| seen.version)?;
         let missing = (1..=newest.version?).find(|version| !creators.contains_key(version))?;

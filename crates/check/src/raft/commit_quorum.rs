@@ -4,13 +4,17 @@
 //! configuration during joint consensus (Raft paper, sections 5.3, 5.4.2 and 6). The check runs when the first node,
 //! the leader, learns of a commit. Earlier entries are covered by log matching.
 //!
-//! The check uses the appends that were recorded as durable and the newest configuration in the leader's own log. If
-//! configurations take effect when appended (Raft paper), all configurations in the log are considered. If they take
-//! effect when applied (etcd's raft and its descendants), only those that the leader has applied are considered. A node
-//! that writes its log asynchronously (openraft 0.10) uses a configuration before it is durable.
+//! The check uses the appends that were recorded as durable, and the leader's newest configuration. Which
+//! configurations count depends on the implementation:
 //!
-//! A node that crashed between a sync and the corresponding event holds more entries than it recorded. It counts as
-//! holding every entry up to the end of the log that it recovered on restart.
+//! * If configurations take effect when appended (as in the Raft paper), all configurations in the leader's log count.
+//! * If they take effect when applied (as in etcd's raft and its descendants), only those that the leader has applied
+//!   count.
+//! * A node that writes its log asynchronously (as in openraft 0.10) uses a configuration before that configuration is
+//!   durable.
+//!
+//! A node may crash after syncing entries but before recording the event for them. A restarted node is therefore
+//! assumed to hold every entry up to the end of the log that it recovered.
 
 use super::{ClusterState, LeaderId, Property, format_seconds, violation};
 use crate::{CheckName, Violation};
@@ -75,14 +79,16 @@ impl CommitQuorum {
         }
     }
 
-    /// Records that `host` no longer holds the configurations in the given index range, unless they are durable.
+    /// Removes `host` from the `appended` set of each configuration in the given index range. Durable copies of those
+    /// configurations still count.
     fn forget(&mut self, host: HostId, range: impl RangeBounds<u64>) {
         for known in self.configurations.range_mut(range).flat_map(|(_, known)| known) {
             known.appended = known.appended.difference(HostSet::singleton(host));
         }
     }
 
-    /// Records that `host` restarted with entries applied up to `upto` and must apply later configurations again.
+    /// Records that `host` restarted with entries applied only up to `upto`. The node must apply any later
+    /// configurations again.
     fn restore(&mut self, host: HostId, upto: Option<LogPosition>) {
         let lost = upto.map_or(0, |upto| upto.index + 1)..;
         for known in self.configurations.range_mut(lost).flat_map(|(_, known)| known) {
@@ -163,7 +169,8 @@ mod tests {
         EventKind::Members { at, voters: set(voters), joint: set(joint), learners: HostSet::EMPTY }
     }
 
-    /// Returns whether n1 may commit index 2 when `holders` have the configuration at index 1 and the entry at index 2.
+    /// Returns whether n1 may commit index 2 when only the nodes in `holders` have stored the log. The log has a
+    /// configuration at index 1 and a normal entry at index 2.
     fn committed_on(holders: &[u16], voters: &[u16], joint: &[u16]) -> bool {
         let mut steps = Vec::new();
         for holder in holders {
@@ -189,7 +196,8 @@ mod tests {
         assert!(!committed_on(&[1, 4, 5], &[1, 2, 3], &[1, 4, 5]));
     }
 
-    /// Models raft-rs: n1 commits index 2 while the joint configuration at index 1 is in its log, applied or not.
+    /// Models raft-rs: n1 commits index 2 while its log has a joint configuration at index 1. The test covers the cases
+    /// in which n1 has and has not applied that configuration.
     #[test]
     fn apply_time_configuration_binds_only_nodes_that_applied_it() {
         let initial = |holder| (holder, members(0, &[1, 2, 3, 4], &[]));

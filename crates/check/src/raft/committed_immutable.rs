@@ -11,11 +11,12 @@
 //! The following truncations are legal:
 //!
 //! * An *uncommitted* suffix may be truncated at any time, even if a different entry is committed at the same index.
-//! * A committed entry may be replaced by a delayed message from an earlier leader, on a node whose vote is below the
-//!   committing leader. Votes only increase, so that node was not part of the commit quorum.
-//! * Entries that only other nodes know to be committed may be truncated if the node's next event installs a snapshot
-//!   that covers them. openraft clears everything above its commit index before it installs a snapshot over a
-//!   conflicting suffix.
+//! * A delayed message from an earlier leader may replace a committed entry on a node whose vote is lower than the ID
+//!   of the leader that committed the entry. Votes only increase, so such a node cannot have been part of the commit
+//!   quorum.
+//! * A node may truncate entries that it does not yet know to be committed, provided that its next event installs a
+//!   snapshot that covers them. This is needed for openraft, which clears everything above its commit index before it
+//!   installs a snapshot over a conflicting suffix.
 
 use super::{ClusterState, LeaderId, Property, format_seconds, violation};
 use crate::{CheckName, Violation};
@@ -25,8 +26,8 @@ use std::collections::BTreeMap;
 /// Checker for the immutability of the committed entries tracked in [`ClusterState`].
 #[derive(Default)]
 pub(crate) struct CommittedImmutable {
-    /// The truncations that each node's next event must cover with a snapshot. Each holds the last committed index that
-    /// was removed, and the violation to report if no snapshot follows.
+    /// Truncations that are legal only if the node's next event installs a snapshot that covers them. Each value holds
+    /// the last committed index that was removed, and the violation to report if no such snapshot follows.
     uncovered: BTreeMap<HostId, (u64, Violation)>,
 }
 
@@ -95,7 +96,8 @@ fn check_same_entry(
         return None;
     }
     let message = format!(
-        "{} {action} index {index} from {leader} at {}, but {} had seen a different entry from {} committed there at {}",
+        "{} {action} index {index} from {leader} at {}, but {} knew that a different entry, from {}, was \
+         committed at that index as of {}",
         event.host,
         format_seconds(event.t_ns),
         known.reported_by,
@@ -119,7 +121,7 @@ fn check_removal(event: &Event, before: &ClusterState, from: u64, action: &str) 
     let (index, known) = removed.next()?;
     let last = removed.next_back().map_or(index, |(last, _)| last);
     let message = format!(
-        "{} {action} index {index} from {} at {}, which {} knew to be committed at {}",
+        "{} {action} index {index} from {} at {}, although {} knew that this entry was committed as of {}",
         event.host,
         known.leader,
         format_seconds(event.t_ns),

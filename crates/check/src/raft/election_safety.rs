@@ -4,9 +4,10 @@
 //! terms of the *committed leader ID* (term, node). These IDs are totally ordered, so two leaders in one term are legal
 //! if every voter saw them in increasing order. A leader ID wins when its node saves its own vote as committed.
 //!
-//! 1. No node wins with a leader ID that it used in an earlier campaign.
-//! 2. If X < Y and both win at any time, no node that participated in Y (by granting its vote or accepting Y as leader)
-//!    later grants its vote to X. A voter that loses its vote in a restart violates this rule.
+//! 1. A node must not win with a leader ID that it used in an earlier campaign.
+//! 2. Let X and Y be leader IDs that both win at some point, with X < Y. Once a node has participated in the election
+//!    of Y, by voting for Y or accepting Y as leader, it must not vote for X. A voter that forgets its vote in a
+//!    restart can violate this rule.
 //!
 //! Two cases are legal: a node that restarts with a committed vote for itself resumes as leader without an election,
 //! and a delayed candidate may win after a higher one.
@@ -85,7 +86,8 @@ impl Property for ElectionSafety {
         let both_won = |r: &&VoteRegression| self.won.contains(&r.higher) && self.won.contains(&r.granted);
         let regression = self.regressions.iter().find(both_won)?;
         let message = format!(
-            "{} participated in the election of {} at {} but at {} voted for {}, and both were elected",
+            "{} participated in the election of {} at {}, then at {} voted for {}, which has a lower leader ID; \
+             both candidates were elected",
             regression.voter,
             regression.higher,
             format_seconds(regression.at_ns),

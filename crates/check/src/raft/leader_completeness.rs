@@ -4,8 +4,9 @@
 //! its log or snapshot must hold every entry known to be committed under a lower leader ID. A delayed candidate that
 //! wins after a higher leader therefore need not hold that leader's entries.
 //!
-//! The committing leader is inferred from the vote of the node that learned of the commit. That vote is an upper bound,
-//! so the check may miss a violation but never reports a false one.
+//! The trace does not record which leader committed an entry, so the check infers it from the vote of the node that
+//! learned of the commit. That vote is an upper bound on the leader's ID. The check may therefore miss a violation, but
+//! never reports a false one.
 
 use super::{ClusterState, LeaderId, Property, format_seconds, violation};
 use crate::{CheckName, Violation};

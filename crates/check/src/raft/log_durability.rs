@@ -1,10 +1,11 @@
 //! Log durability: every entry that was reported durable survives a restart.
 //!
 //! The log is persistent state, "updated on stable storage before responding to RPCs" (Raft paper, figure 2). An append
-//! is recorded when the storage reports it durable, so the recovered log may be longer than the recorded one: a final
-//! append may have reached the disk, or a truncation may not have. The recovered log must not be shorter, end in a
-//! different entry at the same index, or end in an entry from an older leader. A process must make the recovered log
-//! durable before it continues.
+//! is recorded in the trace only when the storage reports it durable. The recovered log may therefore be longer than
+//! the recorded log: an unrecorded append may have reached the disk, or a recorded truncation may have been lost.
+//!
+//! The recovered log must not be shorter than the recorded log, end in a different entry at the same index, or end in
+//! an entry from an older leader. A process must also make the recovered log durable before it continues.
 
 use super::{ClusterState, LeaderId, Property, format_seconds, violation};
 use crate::{CheckName, Violation};

@@ -1,8 +1,9 @@
 //! Log matching: an entry's index and leader determine its payload and everything before it.
 //!
 //! See the Raft paper, section 5.3 and figure 3, and `LogMatching` in `raft.tla`. The invariant is checked by
-//! induction. Whenever a node appends an entry, its payload and the leader of the preceding entry must match those of
-//! every other entry with the same index and leader. This costs one lookup per append and avoids comparing logs.
+//! induction. Each appended entry is compared with other entries that have the same index and leader. They must have
+//! the same payload, and their preceding entries must come from the same leader. This costs one lookup per append and
+//! avoids comparing whole logs.
 
 use super::{ClusterState, LeaderId, Property, format_seconds, violation};
 use crate::{CheckName, Violation};
@@ -111,7 +112,8 @@ mod tests {
         assert_eq!(violated(&steps), [CheckName::LogMatching]);
     }
 
-    /// n3 appends the entry first, but its preceding entry is unknown, so only the other nodes are compared.
+    /// n3 is the first to append the entry, but the trace does not show which entry precedes it in n3's log. Only the
+    /// other nodes are therefore compared.
     #[test]
     fn preceding_entry_is_taken_from_first_node_that_knows_it() {
         let unknown = (3, append(at(3, 3, 2), 5));

@@ -28,9 +28,11 @@ struct AcknowledgedWrite {
 pub(crate) struct ReadIndex {
     /// The log index at which each command took effect.
     effects: BTreeMap<RequestId, u64>,
-    /// The two highest acknowledged writes. Two are kept because events with equal timestamps are concurrent.
+    /// The two acknowledged writes with the highest log indices. The second highest is needed when the highest has the
+    /// same timestamp as a request, because the two then count as concurrent.
     highest: [Option<AcknowledgedWrite>; 2],
-    /// For each request, the highest write acknowledged before its first invocation, and its operation ID, if any.
+    /// For each request, the write with the highest log index that was acknowledged before the request was first
+    /// invoked. The second element is the request's operation ID, if it has one.
     requests: BTreeMap<RequestId, (AcknowledgedWrite, Option<u32>)>,
     /// The last applied index of each process.
     applied: BTreeMap<HostId, u64>,

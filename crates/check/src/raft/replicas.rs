@@ -46,8 +46,8 @@ pub(crate) struct ReplicaState {
     pub vote: Option<(LeaderId, bool)>,
     /// The commit index known to the current incarnation.
     pub commit: Option<u64>,
-    /// The last log index that the current incarnation recovered, lowered when entries are overwritten. The recovered
-    /// log may hold entries whose append was never recorded.
+    /// The last index of the log that the node recovered at its most recent start. The value is lowered when entries
+    /// are truncated or overwritten. The recovered log may hold entries whose append was never recorded.
     pub recovered_index: Option<u64>,
     /// The highest index that this node has contributed to [`ClusterState::committed`], across incarnations.
     pub reported: u64,
@@ -61,8 +61,8 @@ impl ReplicaState {
         self.log.get(&index).map(|entry| entry.leader).or(covered)
     }
 
-    /// Returns whether the node may have recovered an unrecorded entry at `index`, because the append was in flight
-    /// when the node crashed.
+    /// Returns whether the node may hold an entry at `index` that the trace does not show. This can happen if an append
+    /// was in flight when the node crashed.
     pub(crate) fn may_hold(&self, index: u64) -> bool {
         !self.log.contains_key(&index) && self.recovered_index.is_some_and(|found| index <= found)
     }
@@ -87,8 +87,8 @@ pub(crate) struct CommittedEntry {
     pub leader: LeaderId,
     /// The hash of the payload, or `None` if the entry is known only as the last entry of a snapshot.
     pub payload: Option<u64>,
-    /// The lowest leader ID that any node had voted for when it learned of the commit. The entry was committed by this
-    /// leader or an earlier one. `None` if no such node had voted.
+    /// An upper bound on the ID of the leader that committed the entry. This is the lowest vote that any node held at
+    /// the time it learned of the commit, or `None` if none of those nodes had voted.
     pub committed_under: Option<LeaderId>,
     /// The first node to learn of the commit.
     pub reported_by: HostId,
@@ -111,9 +111,10 @@ impl ClusterState {
         self.nodes.get(host.index()).unwrap_or(&self.empty_node)
     }
 
-    /// Returns the entries that `host` newly reports as committed by committing up to `upto`, as (index, leader,
-    /// payload hash) in ascending order. Entries that the node no longer holds are omitted, except the last, whose
-    /// leader is given by `upto`.
+    /// Returns the entries that `host` reports as committed for the first time when it commits up to `upto`.
+    ///
+    /// Each item is (index, leader, payload hash), in ascending order of index. Entries that the node no longer holds
+    /// are omitted. The entry at `upto` is an exception, because `upto` identifies its leader.
     pub(crate) fn newly_committed(
         &self,
         host: HostId,

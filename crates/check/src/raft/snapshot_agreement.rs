@@ -1,10 +1,11 @@
 //! Snapshot agreement: all snapshots and state machines at the same log position have the same content.
 //!
 //! Replicated state machines are deterministic, so nodes that have applied the same entries are in the same state, and
-//! a snapshot captures that state (Raft paper, sections 2 and 7). Replicas diverge, possibly before any client notices,
-//! if a state machine reads a clock, or if a snapshot is incomplete or labelled with the wrong position. Only content
-//! that the application offers for comparison is compared, because serialized bytes may depend on the node or on hash
-//! map order.
+//! a snapshot captures that state (Raft paper, sections 2 and 7). Replicas diverge if a state machine reads a clock, or
+//! if a snapshot is incomplete or labelled with the wrong position. This can happen before any client notices.
+//!
+//! Serialized snapshots may depend on the node or on hash map order, so the check compares only the content that the
+//! application provides for this purpose.
 
 use super::{ClusterState, Property, format_seconds, violation};
 use crate::{CheckName, Violation};
@@ -33,8 +34,9 @@ impl StateLocation {
 /// Checker for the snapshot agreement invariant.
 #[derive(Default)]
 pub(crate) struct SnapshotAgreement {
-    /// The first content hash observed at each position, and its location. The key `None` stands for a disk with no
-    /// applied command, for which only the store is compared, because it may or may not hold a membership.
+    /// The first content hash observed at each log position, and where it was observed. The key `None` stands for a
+    /// disk on which no command has been applied. Such a disk may or may not hold a membership, so only its store is
+    /// compared.
     seen: BTreeMap<Option<LogPosition>, (u64, StateLocation, HostId)>,
 }
 

@@ -1,9 +1,12 @@
 //! State-machine safety: no two nodes, and no two incarnations of one node, apply different entries at one index.
 //!
 //! See the Raft paper, section 5.4.3 and figure 3, and `StateMachineSafety` in `raft.tla`. A restarted node reapplies
-//! the entries that it had not persisted, and these must be the same entries. A node must not skip an entry. Nor may a
-//! node recover a state that it never applied, unless some node has a snapshot at that position, in which case the node
-//! may have crashed while installing that snapshot. Snapshot contents are compared by the snapshot agreement check.
+//! the entries whose effects it had not persisted, and must apply the same entries as before. A node must not skip an
+//! entry.
+//!
+//! A node also must not restart with a state machine at a position that it never applied. The exception is a position
+//! at which some node has a snapshot, because the restarted node may have crashed while installing that snapshot.
+//! Snapshot contents are compared by the snapshot agreement check.
 
 use super::{ClusterState, LeaderId, Property, format_seconds, violation};
 use crate::{CheckName, Violation};

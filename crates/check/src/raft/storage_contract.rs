@@ -1,10 +1,11 @@
 //! Storage contract: a node's storage returns what the node stored.
 //!
 //! See the Raft paper, figure 2 (persistent state) and section 7 (a snapshot includes the configuration as of its last
-//! entry). openraft requires this of every implementation of its storage traits. Correct results are not recorded in
-//! the trace, so the storage observer makes the comparison at the call site. The check is therefore available only for
-//! systems built on openraft 0.9 and for applications that wrap their storage in `ObservedLog` and
-//! `ObservedStateMachine`.
+//! entry). openraft requires every implementation of its storage traits to meet this contract.
+//!
+//! The storage observer compares each result with the stored value at the call site, and records only mismatches in the
+//! trace. The check is therefore available only for systems built on openraft 0.9 and for applications that wrap their
+//! storage in `ObservedLog` and `ObservedStateMachine`.
 
 use super::{ClusterState, LeaderId, Property, format_seconds, violation};
 use crate::{CheckName, Violation};

@@ -1,9 +1,12 @@
 //! The transaction dependency graph and the search for cycles.
 //!
-//! The first nodes of the graph are the transactions. Direct real-time edges would be quadratic in number, so the graph
-//! also has one *instant* node for the start of each transaction, in time order. Each instant has edges to the next
-//! instant and to its transaction, and each transaction has an edge to the first instant after its end. For the same
-//! reason, writes whose relative order is unknown are linked by chains of auxiliary nodes (see [`UnorderedWrites`]).
+//! The first nodes of the graph are the transactions. Linking them directly by real time would need a quadratic number
+//! of edges. Instead, the graph has one *instant* node for the start of each transaction, in time order. Each instant
+//! has an edge to the next instant and an edge to its transaction. Each transaction has an edge to the first instant
+//! after the transaction ends.
+//!
+//! Chains of auxiliary nodes similarly reduce the number of edges to writes whose relative order is unknown (see
+//! [`UnorderedWrites`]).
 
 use super::{Anomaly, DetectedAnomaly, Transaction, TransactionOutcome};
 use crate::cold_sort::ColdSort;
@@ -41,7 +44,7 @@ impl Dependency {
         matches!(self, Dependency::Ended | Dependency::Later)
     }
 
-    /// Returns whether the source may have read before the target wrote and still have committed after it.
+    /// Returns whether this edge is an anti-dependency that allows the source to commit after the target.
     fn is_anti_dependency(self) -> bool {
         matches!(self, Dependency::Anti { is_writer: false, .. })
     }
@@ -57,8 +60,9 @@ impl Dependency {
 pub(super) struct UnorderedWrites {
     /// One write per transaction.
     pub writes: Vec<(usize, Value)>,
-    /// The transactions that precede all of these writes except their own. The value in each dependency is a
-    /// placeholder for the write in question.
+    /// The transactions that precede these writes. A transaction that made one of the writes precedes only the others.
+    /// The value in each dependency is a placeholder, which stands for the value of whichever write the dependency
+    /// leads to.
     pub predecessors: Vec<(usize, Dependency)>,
 }
 
@@ -88,8 +92,10 @@ struct CycleClass {
     is_real_time: bool,
 }
 
-/// Returns the most severe cycle that violates the consistency model. Write cycles rank before cycles with read
-/// dependencies, then cycles with anti-dependencies, then all cycles that need real-time edges.
+/// Returns the most severe cycle that violates the consistency model.
+///
+/// From most to least severe, the classes are: write cycles, cycles with read dependencies, cycles with
+/// anti-dependencies, and cycles that need real-time edges.
 pub(super) fn worst_cycle(order: &PartialOrder, consistency: ConsistencyLevel) -> Option<DetectedAnomaly> {
     let graph = DependencyGraph::new(order);
     let anomalies = [Anomaly::G0, Anomaly::G1c, Anomaly::GSingle, Anomaly::GNonadjacent, Anomaly::G2];
@@ -112,7 +118,8 @@ impl CycleClass {
         is_dependency && (self.is_real_time || !dependency.is_real_time())
     }
 
-    /// Returns whether a cycle of this class must contain such an edge. The search starts from these edges.
+    /// Returns whether every cycle of this class must contain an edge of the same kind as `dependency`. The search
+    /// starts from such edges.
     fn needs(self, dependency: &Dependency) -> bool {
         match self.anomaly {
             Anomaly::G0 => matches!(dependency, Dependency::Write { .. }),

@@ -155,8 +155,8 @@ fn real_time_order_applies_only_to_strict_serializability() {
          at 0.000 s; these dependencies form a cycle"
     );
     assert_eq!((operations.as_slice(), *at_ns), (&[1, 0][..], Some(30)));
-    // An indeterminate transaction may take effect at any time, but an acknowledged one counts even if it is never
-    // read.
+    // An indeterminate transaction may take effect at any time. An acknowledged transaction must have taken effect,
+    // even if no read observes its writes.
     let unknown =
         timed(&[(TransactionOutcome::Unknown, (0, u64::MAX), &[append(X, 1)]), (OK, (20, 30), &[read(X, &[])])]);
     assert_eq!(anomalies(&unknown, ConsistencyLevel::StrictSerializable), []);
@@ -171,7 +171,8 @@ fn first_shortest_cycle_is_reported() {
     let micro_ops = ring.map(|(own, source)| [append(Key(own), own.into()), read(Key(source), &[source.into()])]);
     let cycles = concurrent(&micro_ops.each_ref().map(|micro_ops| (OK, &micro_ops[..])));
     assert_eq!(check(&cycles, ConsistencyLevel::ReadCommitted)[0].certificate.operations, [4, 3]);
-    // The path through the long second transaction has fewer instants but one more transaction.
+    // A path through the long second transaction visits fewer instant nodes but one more transaction, so it must not be
+    // chosen as the shortest.
     let elsewhere = [read(Y, &[])];
     let short = |start_ns| (OK, (start_ns, start_ns + 1), &elsewhere[..]);
     let (first, last) = ([append(X, 1)], [read(X, &[])]);
@@ -257,7 +258,8 @@ fn many_unread_appends_do_not_hide_an_anti_dependency() {
     }
 }
 
-/// Returns whether some commit order explains every read by an earlier snapshot, without write-write conflicts.
+/// Returns whether the transactions can commit in some order such that each reads from an earlier snapshot and there
+/// are no write-write conflicts.
 fn snapshots_explain(remaining: &[&Transaction], states: &[BTreeMap<Key, Vec<Value>>]) -> bool {
     // Indeterminate transactions need not have taken effect.
     if remaining.iter().all(|transaction| transaction.outcome == TransactionOutcome::Unknown) {

@@ -1,4 +1,4 @@
-//! Infers the version order of each key and detects invalid reads, which need no cycle search.
+//! Infers the version order of each key, and detects the anomalies that can be found without searching for cycles.
 
 use super::dependency_graph::{Dependency, PartialOrder, UnorderedWrites};
 use super::{Anomaly, DetectedAnomaly, Transaction, TransactionOutcome};
@@ -95,8 +95,8 @@ impl<'a> Observations<'a> {
         }
     }
 
-    /// Returns, by key, the appends that took effect but were never read. They follow all appends that were read. One
-    /// append per transaction suffices.
+    /// Returns the appends that took effect but were never read, grouped by key. These appends are ordered after all
+    /// appends that were read. For each key, only one append per transaction is included.
     fn unread(&self, took_effect: &BTreeSet<usize>) -> BTreeMap<Key, UnorderedWrites> {
         let seen: BTreeSet<(Key, Value)> =
             self.longest.iter().flat_map(|(key, (_, list))| list.iter().map(|value| (*key, *value))).collect();
@@ -173,7 +173,8 @@ impl<'a> Observations<'a> {
         committed.flat_map(|(by, transaction)| external_reads(by, &transaction.micro_ops)).collect()
     }
 
-    /// Returns the first read of each kind that makes the version order of a key inconsistent.
+    /// Returns the anomalies that make the version order of a key inconsistent. Only the first anomaly of each kind is
+    /// returned.
     pub(crate) fn version_order_anomalies(&self) -> Vec<DetectedAnomaly> {
         [self.find_duplicate(), self.find_garbage_read(), self.find_incompatible_order(), self.find_reordered_appends()]
             .into_iter()
@@ -192,13 +193,13 @@ impl<'a> Observations<'a> {
 
     /// Finds two transactions that read the same list and both appended to it.
     pub(crate) fn lost_update(&self) -> Option<DetectedAnomaly> {
-        // The lists of a key are prefixes of one order, so the length identifies a list.
+        // All lists read from a key are prefixes of the same version order, so two lists of equal length are identical.
         let mut read: BTreeMap<(Key, usize), usize> = BTreeMap::new();
         let updates = self.reads().into_iter().filter(|read| read.is_first && self.has_appended(read.by, read.key));
         updates.into_iter().find_map(|Read { by, key, list, .. }| {
             let before = read.insert((key, list.len()), by)?;
             let message =
-                format!("{}, as {} did, and both appended to it", self.describe_read(by, key, list), self.name(before));
+                format!("{}, {} read the same list, and both transactions appended to it", self.describe_read(by, key, list), self.name(before));
             Some(self.finding(Anomaly::LostUpdate, &[before, by], message))
         })
     }

@@ -41,8 +41,8 @@ pub(crate) struct ClassSession {
     pub phones: Router,
 }
 
-/// Creates a class with a random join code and sales that last `length_ms`. Phones connect to the socket address
-/// `join_url`.
+/// Creates a class with a random join code. Each sale lasts `length_ms` milliseconds. Phones connect to the socket
+/// address `join_url`.
 pub(crate) fn create_session(join_url: SocketAddr, length_ms: u64) -> ClassSession {
     let code: String =
         (0..JOIN_CODE_LEN).map(|_| char::from(JOIN_CODE_ALPHABET[random_range(0..JOIN_CODE_ALPHABET.len())])).collect();

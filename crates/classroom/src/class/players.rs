@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 /// The maximum number of players. Matches the playground's client limit, so that a saved round can be opened there.
 pub(crate) const MAX_PLAYERS: usize = 64;
-/// The maximum number of phones per IP address. One device cannot take every slot, but a class behind a NAT router
-/// still fits.
+/// The maximum number of phones per IP address. The limit stops one device from taking every slot, while leaving room
+/// for many phones behind one NAT router.
 const MAX_PLAYERS_PER_ADDRESS: usize = MAX_PLAYERS / 2;
 const MAX_NAME_CHARS: usize = 16;
 /// The idle time after which a phone can be evicted from a full class.

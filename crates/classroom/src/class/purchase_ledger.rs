@@ -44,8 +44,8 @@ impl PurchaseOutcome {
 }
 
 impl PurchaseLedger {
-    /// Builds the ledger of `run`. A purchase that was never sent, because its client was still waiting, has an unknown
-    /// outcome.
+    /// Builds the ledger of `run`. A purchase is never sent if its client was still waiting for an earlier response.
+    /// The outcome of such a purchase is recorded as unknown.
     pub(crate) fn from_run(run: &CompletedRun) -> PurchaseLedger {
         let script = &run.plan.load.script;
         let buyer = |purchase: u64| script.iter().find(|op| u64::from(op.id) == purchase).map(|op| op.client);
@@ -57,7 +57,8 @@ impl PurchaseLedger {
                 (Op::Cas { .. }, _) => {
                     ledger.outcomes.insert((seat, operation.client), PurchaseOutcome::from_operation(operation, buyer));
                 }
-                // After the sale, every seat is read through every server. The last read wins.
+                // After the sale, every seat is read through every server. The last read of a seat determines its
+                // owner.
                 (Op::Get { .. }, Some(Response::Value(value))) => {
                     if let Some(owner) = ledger.owners.get_mut(seat as usize) {
                         *owner = value.and_then(buyer);

@@ -69,7 +69,8 @@ struct TeacherView<'a> {
     /// The results, available after the round.
     sheet: Vec<ResultRow<'a>>,
     max_severity: FaultSeverity,
-    /// The seats that went to a different customer under Raft although no fault was active.
+    /// The seats that were sold before the first fault and went to different customers in the dual-primary and Raft
+    /// runs.
     changed_hands: Vec<&'a str>,
 }
 

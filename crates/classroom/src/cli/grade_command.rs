@@ -170,7 +170,7 @@ impl GradeArgs {
             Some((_, (other, _))) => (
                 SubmissionStatus::Duplicate,
                 None,
-                Some(format!("{} is by the same student", self.display_path(other))),
+                Some(format!("the same student also submitted {}", self.display_path(other))),
             ),
             None if !has_expected_name(file) => (
                 SubmissionStatus::Edited,
@@ -263,15 +263,16 @@ impl GradeArgs {
     }
 }
 
-/// Describes a digest mismatch, which is caused by a different build or by an edit with a recomputed checksum.
+/// Returns the error message for a digest mismatch. A mismatch means that a different build created the file, or that
+/// the file was edited and its checksum was recomputed.
 fn digest_mismatch(expected: Digest) -> String {
     format!("expected digest {expected}; the file was edited or created by a different build")
 }
 
 /// Returns every JSON file under `dir`, listing a directory's files before those of its subdirectories.
 ///
-/// Symbolic links to directories are not followed, because they can form cycles. The reader later rejects non-regular
-/// files, because reading a pipe can block forever.
+/// Symbolic links to directories are not followed, because they can form cycles. The result may include non-regular
+/// files, such as pipes. These are rejected when the submissions are read, because reading one could block forever.
 fn find_submissions(dir: &Path) -> Result<Vec<PathBuf>, CliError> {
     let read_error = |error| CliError::input(format!("cannot read {}: {error}", dir.display()));
     let (mut files, mut dirs) = (Vec::new(), Vec::new());

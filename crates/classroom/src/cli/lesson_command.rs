@@ -1,4 +1,4 @@
-//! `cargo classroom lesson`: runs a lesson, which asks for a prediction before it shows the result, or a case study.
+//! `cargo classroom lesson`: runs a lesson or a case study. A lesson asks for a prediction before it shows the result.
 
 use super::case_study_command::run_case_study;
 use super::grade_command::GradeArgs;
@@ -270,8 +270,8 @@ fn load_lesson(name: &str) -> Result<LessonFile, CliError> {
     LessonFile::parse(name, &text).map_err(CliError::from)
 }
 
-/// Renders the results as HTML. If a scenario has the lesson's name, renders that scenario's runs in the HTML viewer
-/// instead.
+/// Renders the results as HTML. If a scenario has the same name as the lesson, this renders that scenario's runs in the
+/// HTML viewer instead.
 fn render_html(name: &str, lesson_file: &LessonFile, comparison: &VariantComparison) -> Result<String, CliError> {
     let seed = comparison.seed;
     let Some(scenario) = scenario::find_built_in(name).map(scenario::Scenario::prefer_fast) else {

@@ -68,7 +68,8 @@ impl PlaygroundArgs {
         })
     }
 
-    /// Binds the port for phones: the one after the playground's, or any free port if `--port` is 0.
+    /// Binds the port that phones connect to. This is the playground's port plus one, or any free port if `--port` is
+    /// 0.
     async fn open_class(&self, port: u16) -> Result<(TcpListener, class::ClassSession), CliError> {
         let phone_port = if self.port == 0 { 0 } else { port.checked_add(1).unwrap_or(0) };
         let phone_listener = bind(Ipv4Addr::UNSPECIFIED, phone_port).await?;

@@ -4,8 +4,8 @@
 //! chooses a cause and a fix, which is simulated. Every number in the evidence is measured in the run: a test checks
 //! that evidence without a measurement contains no digits.
 //!
-//! Each wrong cause is consistent with the symptom. It names a run of another lesson that shows the same symptom, and
-//! the evidence that rules it out.
+//! Each wrong cause is consistent with the symptom. For each one, the case names a run of another lesson in which that
+//! cause produces the same symptom. The case also names the evidence that rules the cause out.
 
 use super::choice_simulation::{self, CriterionResult};
 use super::lesson_file::find_lesson;
@@ -94,7 +94,8 @@ pub struct CandidateCause {
     pub correct: bool,
     /// The 1-based numbers of the inquiries that confirm or rule out this cause.
     pub decided_by: Vec<usize>,
-    /// For an incorrect cause, a run of another lesson in which it produces the same symptom.
+    /// A run of another lesson in which this cause produces the same symptom as the case. Set only for incorrect
+    /// causes.
     pub lookalike: Option<LookalikeRun>,
 }
 
@@ -192,7 +193,7 @@ impl CaseStudy {
         self
     }
 
-    /// Checks that the student has requested evidence, without which choosing a cause is a guess.
+    /// Checks that the student has requested some evidence. Without evidence, the student could only guess the cause.
     ///
     /// # Errors
     /// Returns an error if `requested` is empty.
@@ -277,7 +278,7 @@ impl CaseStudy {
             minutes += inquiry.ok_or_else(unknown)?.minutes;
         }
         if minutes > self.minutes {
-            let help = format!("only {} are available, so request less evidence", self.minutes);
+            let help = format!("only {} minutes are available, so request less evidence", self.minutes);
             return Err(ValidationError::new(format!("the requested evidence takes {minutes} minutes"), help));
         }
         Ok(minutes)
@@ -307,7 +308,7 @@ mod tests {
                 find_choice_letter(&case.fix.choices, |choice| choice.correct),
             ]
         };
-        // For each case, the correct letters of its cause and of its fix under ten seeds.
+        // For each case, collect the letters of the correct cause and the correct fix under ten seeds.
         let letters: Vec<Vec<String>> = all_cases()
             .into_iter()
             .flat_map(|case| {

@@ -1,12 +1,12 @@
 //! The `central-or-peer` lesson: a central load balancer compared with client-side load balancing.
 //!
-//! A central balancer is a single point of failure and a bottleneck. At a request rate lambda' above its capacity C,
-//! its queue grows by lambda' - C per second, and after C T / (lambda' - C) every request that it forwards has already
-//! timed out.
+//! A central balancer is a single point of failure and a bottleneck. If the request rate R exceeds the balancer's
+//! capacity C, its queue grows by R - C requests per second. With a client timeout T, every forwarded request has
+//! already timed out after C T / (R - C) seconds.
 //!
-//! Client-side balancing avoids this, but each of the c clients must detect a crashed server through its own timeout,
-//! which costs c attempts. A balancer detects it once for all clients, at a cost of lambda / n attempts per second
-//! until its health checks fail.
+//! Client-side balancing avoids both problems, but each client must detect a crashed server through its own timeout,
+//! which costs one failed attempt per client. A balancer detects the crash once for all clients. Until its health
+//! checks fail, it keeps sending the crashed server an equal fraction of the requests.
 
 use super::components::{self, BalancingPolicy, FifoQueue, HealthCheck, ServerPicker, balancer_name, server_name};
 use super::evidence_tables::{EvidenceTable, mean};
@@ -86,8 +86,8 @@ impl CentralOrPeer {
         f64::from(MAX_ATTEMPTS) * self.timeout_s
     }
 
-    /// Returns the measurement window for an outage that starts at `at_s`. It covers requests whose attempts all end
-    /// before the restart.
+    /// Returns the measurement window for an outage that starts at `at_s`. The window covers only requests that finish
+    /// all their attempts before the machine restarts.
     fn outage_window(&self, at_s: f64) -> (f64, f64) {
         (at_s, at_s + self.down_s - self.total_timeout_s())
     }
@@ -98,8 +98,8 @@ impl CentralOrPeer {
         (f64::from(self.failed_checks) + 0.5) * self.check_interval_s
     }
 
-    /// Returns the rate of attempts that reach the crashed server before it is detected: first attempts only, and
-    /// including retries.
+    /// Returns two rates at which attempts reach the crashed server before the crash is detected. The first counts only
+    /// first attempts, and the second also counts retries.
     fn failed_attempts_per_s(&self) -> (f64, f64) {
         let first = self.requests_per_s / f64::from(self.servers);
         (first, first * (1.0 + 1.0 / f64::from(self.servers)))
@@ -120,15 +120,15 @@ impl CentralOrPeer {
     }
 }
 
-/// The simulation state. The log holds the time of each attempt at the first server, and each request records its
-/// queueing and service time in nanoseconds.
+/// The simulation state. The log holds the time of each attempt that was sent to the first server. Each request records
+/// its queueing and service time in nanoseconds.
 type Sim = components::LessonSim<CentralOrPeer, Vec<u64>, u64>;
 
 impl LessonModel for CentralOrPeer {
     fn bounds(&self) -> Vec<ParameterBound> {
         let (server_capacity, total_capacity) = (self.served_per_s, f64::from(self.servers) * self.served_per_s);
-        // Each client must reach the crashed server twice during the outage, but not again before its first attempt
-        // times out.
+        // Bound the number of clients. Each client's turn to use the crashed server must come up at least twice during
+        // the outage, and its turns must be at least one timeout apart.
         let per_server = self.requests_per_s / f64::from(self.servers);
         let clients = (2.0 * self.timeout_s * per_server).ceil()..=(self.down_s * per_server / 2.0).floor();
         vec![
@@ -170,7 +170,7 @@ impl LessonModel for CentralOrPeer {
             // The phase of the health checks and the round-robin position are unknown.
             let tolerance = Absolute(all_per_s * self.check_interval_s / 2.0 + 0.1 * failed_attempts);
             let explanation =
-                "lambda / n per second until the checks fail after (k + 1/2) I, plus 1 / n of the retries";
+                "the crashed server gets an equal fraction of all requests and retries until its health checks fail";
             claims.add(ATTEMPTS_AT_CRASHED_SERVER, variant, (failed_attempts, "attempts"), tolerance, explanation);
             let lost = retry_window_s / (self.down_s - self.total_timeout_s()) / servers.powi(2);
             let explanation = "a request fails if both attempts reach the crashed server before it is ejected";
@@ -182,26 +182,26 @@ impl LessonModel for CentralOrPeer {
             claims.add(SERVED_BALANCER_DOWN, variant, (served_percent, "%"), served, explanation);
             if let Some(late_served_percent) = self.served_in_surge(balancers) {
                 let explanation = match late_served_percent {
-                    0.0 => "lambda' > C: after C T / (lambda' - C), every forwarded request has timed out",
-                    _ => "lambda' < C for each balancer",
+                    0.0 => "the surge exceeds the balancer's capacity, so requests time out in its queue",
+                    _ => "each balancer's load is below its capacity",
                 };
                 claims.add(SERVED_IN_SURGE, variant, (late_served_percent, "%"), served, explanation);
             }
         }
         let sampled = clients * (1.0 - (-self.requests_per_s * self.down_s / servers / clients).exp());
         for (variant, failed_attempts, explanation) in [
-            (ROUND_ROBIN, clients, "c: each client tries the crashed server once and then excludes it"),
+            (ROUND_ROBIN, clients, "each client tries the crashed server once and then excludes it"),
             (
                 TWO_CHOICES,
                 sampled,
-                "c (1 - e^(-lambda D / (n c))): one attempt by each client that samples the crashed server",
+                "each client that picks the crashed server during the outage makes one attempt on it",
             ),
         ] {
             claims.add(NETWORK_TIME, variant, (2.0 * round_trip_ms, "ms"), relative, "a handshake and a request");
             claims.add(ATTEMPTS_AT_CRASHED_SERVER, variant, (failed_attempts, "attempts"), relative, explanation);
             claims.add(SERVED_SERVER_DOWN, variant, (100.0, "%"), served, "the retry goes to another server");
             claims.add(SERVED_BALANCER_DOWN, variant, (100.0, "%"), served, "no request passes through a balancer");
-            claims.add(SERVED_IN_SURGE, variant, (100.0, "%"), served, "lambda' < n mu");
+            claims.add(SERVED_IN_SURGE, variant, (100.0, "%"), served, "the surge is below the servers' total capacity");
         }
     }
 

@@ -1,9 +1,9 @@
 //! Simulates the choices of a multiple-choice question and checks them against its success criteria.
 //!
-//! Marking a choice as wrong is a claim about the system, just as a prediction is. A choice that corresponds to a
-//! variant or a parameter therefore names it, its question lists the required results, and a test runs every choice:
-//! the correct one must meet all criteria, and each wrong one must fail at least one. In a lesson with modified
-//! parameters, the runs determine which choices are correct.
+//! Marking a choice as wrong is a claim about the system, just as a prediction is, so it is tested. A choice names the
+//! variant or parameter values that it corresponds to, and its question lists the success criteria. A test then runs
+//! every choice. The correct choice must meet all criteria, and each wrong choice must fail at least one. In a lesson
+//! with modified parameters, the runs determine which choices are correct.
 
 use super::lesson_model::{LessonModel, ValidationError};
 use super::predictions::{Measurement, boolean_statement, claim_names, format_quantity, is_predicted};

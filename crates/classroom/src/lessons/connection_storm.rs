@@ -1,9 +1,13 @@
 //! The `connection-storm` lesson: a new TCP connection per request versus a connection pool.
 //!
-//! A connection is half-open for one round trip, so lambda new connections per second occupy a = lambda RTT slots of
-//! the SYN queue, and a queue of B slots drops the fraction Erlang-B(B, a) of them. The side that closes first holds
-//! the connection in TIME-WAIT, so P ephemeral ports are exhausted after P / lambda. An application that accepts mu <
-//! lambda connections per second fills its accept queue after B / (lambda - mu).
+//! Opening lambda new connections per second can exhaust three resources:
+//!
+//! * The SYN queue. A connection is half-open for one round trip (RTT), so the connections need lambda RTT slots on
+//!   average. A queue of B slots drops the fraction Erlang-B(B, lambda RTT) of them.
+//! * Ephemeral ports. The side that closes first holds the connection in TIME-WAIT, so P ports run out after P / lambda
+//!   seconds.
+//! * The accept queue. If the application accepts only mu connections per second, a queue of B slots is full after B /
+//!   (lambda - mu) seconds.
 
 use super::components;
 use super::evidence_tables::{EvidenceTable, mean, ns_to_secs_or_nan, percent};
@@ -155,7 +159,7 @@ impl ConnectionStorm {
                 SLOW_ACCEPT,
                 (queue_full_s, "s"),
                 Relative(relative_noise.max(0.1)),
-                "B / (lambda - mu)",
+                "accept queue length / (arrival rate - accept rate)",
             );
         }
     }
@@ -170,7 +174,7 @@ impl ConnectionStorm {
                 variant,
                 (0.0, "%"),
                 percent_points,
-                "B well above the number of half-open connections",
+                "the SYN queue has far more slots than there are half-open connections",
             );
             claims.add(SERVED_AT_END, variant, (100.0, "%"), percent_points, "every request gets a port");
             claims.add(
@@ -187,14 +191,14 @@ impl ConnectionStorm {
             SERVER_CLOSES,
             time_wait,
             relative,
-            "the side that closes first enters TIME-WAIT, once per port at most",
+            "the side that closes first enters TIME-WAIT, and each port is counted at most once",
         );
         claims.add(SERVER_TIME_WAIT, RESET, (0.0, "ports"), Absolute(5.0), "a reset skips TIME-WAIT");
-        claims.add(LATENCY, POOL, (1000.0 * self.pooled_latency_s(), "ms"), relative, "RTT + S");
+        claims.add(LATENCY, POOL, (1000.0 * self.pooled_latency_s(), "ms"), relative, "one round trip plus the service time");
     }
 }
 
-/// The lesson's simulation state. The detail of each request is whether it failed for lack of a port.
+/// The lesson's simulation state. Each request records whether it failed because no port was free.
 type Sim = components::LessonSim<ConnectionStorm, RunLog, bool>;
 
 /// A sample of the server's TCP stack.
@@ -248,7 +252,7 @@ impl LessonModel for ConnectionStorm {
                 variant,
                 unpooled_latency,
                 relative,
-                "2 RTT + S: one round trip to connect, one for the request",
+                "service time plus two round trips: one to connect and one for the request",
             );
         }
         claims.add(
@@ -256,7 +260,7 @@ impl LessonModel for ConnectionStorm {
             PER_REQUEST,
             (100.0 * drop_probability, "%"),
             percent_points,
-            "Erlang-B(B, lambda RTT)",
+            "Erlang-B(SYN queue length, arrival rate x RTT)",
         );
         let ports_used = offered * (1.0 - drop_probability);
         // If the ports run out as well, the two causes cannot be separated.
@@ -273,17 +277,17 @@ impl LessonModel for ConnectionStorm {
                 PER_REQUEST,
                 (ports_used, "ports"),
                 relative,
-                "each closed connection stays in TIME-WAIT beyond the storm",
+                "each closed connection stays in TIME-WAIT until after the storm",
             );
         }
-        claims.add(SYNS_DROPPED, LONGER_QUEUE, (0.0, "%"), percent_points, "B well above lambda RTT");
-        claims.add(HALF_OPEN, LONGER_QUEUE, (self.half_open(), "slots"), relative, "lambda RTT (Little's law)");
+        claims.add(SYNS_DROPPED, LONGER_QUEUE, (0.0, "%"), percent_points, "the SYN queue has far more slots than are needed");
+        claims.add(HALF_OPEN, LONGER_QUEUE, (self.half_open(), "slots"), relative, "arrival rate x RTT (Little's law)");
         claims.add(
             PORTS_EXHAUSTED_AFTER,
             LONGER_QUEUE,
             (ports / self.requests_per_s, "s"),
             Relative(0.05),
-            "P / lambda",
+            "number of ports / arrival rate",
         );
         claims.add(SERVED_AT_END, LONGER_QUEUE, (0.0, "%"), percent_points, "no port is released until TIME-WAIT ends");
         claims.add(CLIENT_TIME_WAIT, LONGER_QUEUE, (ports, "ports"), relative, "P");
@@ -296,7 +300,7 @@ impl LessonModel for ConnectionStorm {
                 FEW_CONNECTIONS,
                 (0.0, "%"),
                 percent_points,
-                "N < lambda (RTT + S): the wait grows to T",
+                "the pool is too small for the load, so the wait for a connection grows until requests time out",
             );
         }
         self.add_port_reuse_predictions(claims);
@@ -341,7 +345,8 @@ impl Sim {
             self.log().first_accepted_ns.get_or_insert(now_ns);
             host.spawn(self.clone().serve(host.clone(), stream));
             if self.variant == SLOW_ACCEPT {
-                // Track the exact time per connection, so that the rate is not rounded to timer ticks.
+                // Track exactly when each accept finishes, so that rounding to timer ticks does not change the accept
+                // rate.
                 let idle_ns = if now_ns > accept_started_ns { now_ns } else { 0 };
                 free_ns = idle_ns.max(free_ns) + secs_to_ns(1.0 / self.params.accepts_per_s);
                 sleep_until(&host, free_ns).await;

@@ -1,9 +1,9 @@
 //! The `dns-failover` lesson: a service moves to a new address, and DNS caches keep sending clients to the old one.
 //!
-//! A client that makes r requests per second and caches for TTL is a renewal process: it resolves the name, keeps the
-//! record for TTL, and resolves it again on the next request, 1 / r later on average. It therefore holds a record for a
-//! fraction r TTL / (1 + r TTL) of the time, and one with more than t left to live for a fraction r (TTL - t) / (1 + r
-//! TTL).
+//! A client that makes r requests per second is modelled as a renewal process. It resolves the name and caches the
+//! record until the TTL expires. It resolves the name again on its next request, which comes 1 / r seconds later on
+//! average. The client therefore holds a record with probability r TTL / (1 + r TTL). It holds a record that is valid
+//! for more than t further seconds with probability r (TTL - t) / (1 + r TTL).
 
 use super::components;
 use super::dns::{self, DnsResponse, IterativeResolver, host_address, host_at_address};
@@ -73,8 +73,8 @@ pub(super) struct DnsFailover {
     tick_ms: u64,
 }
 
-/// One minute of the lesson is one simulated second. Names that end in `min` are in lesson time, and the same values
-/// are passed to the simulator as seconds (`s`).
+/// One minute in the lesson is simulated as one second. A value therefore has the suffix `_min` where it is in lesson
+/// time, and `_s` where it is passed to the simulator.
 impl DnsFailover {
     fn old_ttl_s(&self) -> f64 {
         f64::from(self.old_ttl_min)
@@ -110,7 +110,7 @@ impl DnsFailover {
         let (old_s, per_s) = (self.old_ttl_s(), f64::from(self.clients) * self.requests_per_min);
         let failed = per_s * self.requests_per_min * old_s.powi(2) / 2.0 / (1.0 + self.requests_per_min * old_s);
         let rationale =
-            "summed over all minutes, c r x r TTL^2 / 2 / (1 + r TTL), whether the server is down or refuses";
+            "every request that uses a stale record fails, whether the old server is down or refuses it";
         for variant in [TTL_HOUR, CRASHED_SERVER] {
             claims.add(FAILED, variant, (failed, "lost"), Relative(0.15), rationale);
         }
@@ -120,7 +120,7 @@ impl DnsFailover {
         claims.add(FAILURE_LATENCY, CRASHED_SERVER, (self.timeout_min, "min"), Relative(0.15), rationale);
         let detection_time = (self.detection_time_s(), "min");
         let width = self.check_interval_min / 2.0 + 6.0 * self.one_way_s();
-        let rationale = "the midpoint of (k - 1) I + tau and k I + tau";
+        let rationale = "(required failed checks - 1/2) x check interval + check timeout";
         claims.add(LAST_STALE_REQUEST, CRASHED_BEHIND_BALANCER, detection_time, Absolute(width), rationale);
         // Four round trips for the lookup, and two for each of three servers.
         let network_s = 20.0 * self.one_way_s();
@@ -128,7 +128,7 @@ impl DnsFailover {
             let rationale = "the load balancer times out before its clients and retries on the other server";
             claims.add(FAILED, CRASHED_BEHIND_BALANCER, (0.0, "lost"), Absolute(1.0), rationale);
         } else if self.balancer_timeout_min > self.timeout_min {
-            let rationale = "clients time out before the load balancer: c r until its health checks fail";
+            let rationale = "clients time out before the load balancer does, so every request fails until the old server is ejected";
             let tolerance = Absolute(per_s * width + 0.15 * per_s * detection_time.0);
             claims.add(FAILED, CRASHED_BEHIND_BALANCER, (per_s * detection_time.0, "lost"), tolerance, rationale);
         }
@@ -147,7 +147,7 @@ impl DnsFailover {
             TTL_HOUR,
             (old_s, "min"),
             Relative(0.1),
-            "TTL: some client resolved the name just before the move",
+            "one full TTL, because some client resolved the name just before the move",
         );
         claims.add(
             LAST_STALE_REQUEST,
@@ -167,12 +167,12 @@ impl DnsFailover {
             BALANCER,
             detected,
             width,
-            "the midpoint of (k - 1) I and k I, minus two round trips",
+            "(required failed checks - 1/2) x check interval - two round trips",
         );
     }
 }
 
-/// The lesson's simulation state. The detail of each request is whether it went to the old address.
+/// The lesson's simulation state. Each request records whether it went to the old address.
 type Sim = components::LessonSim<DnsFailover, RunLog, bool>;
 
 /// The observations recorded during a run.
@@ -212,7 +212,7 @@ impl LessonModel for DnsFailover {
         let sampling_tolerance = |fraction: f64, min: f64| {
             Absolute(100.0 * min.max(3.3 * (fraction * (1.0 - fraction) / active_clients).sqrt()))
         };
-        let rationale = "r (TTL - t) / (1 + r TTL), t = TTL / 2";
+        let rationale = "the fraction of caches that had more than half of the TTL left at the move";
         let stale_fraction = self.cached_fraction(old_s, half_s);
         for variant in [TTL_HOUR, CRASHED_SERVER] {
             claims.add(
@@ -224,7 +224,7 @@ impl LessonModel for DnsFailover {
             );
         }
         let late_s = half_s + self.late_fraction * old_s;
-        let rationale = "only records cached before the TTL was lowered live this long: r (TTL - a - t) / (1 + r TTL)";
+        let rationale = "only records that were cached before the TTL was lowered are still valid at this time";
         let stale_fraction = self.cached_fraction(old_s, late_s);
         claims.add(
             STALE_REQUESTS,
@@ -266,7 +266,7 @@ impl LessonModel for DnsFailover {
         self.add_last_stale_request_predictions(claims, cache_expiry_s);
         for (variant, ttl_s) in [(TTL_HOUR, old_s), (TTL_MINUTE, f64::from(self.new_ttl_min))] {
             let queries = clients * self.requests_per_min / (1.0 + self.requests_per_min * ttl_s);
-            claims.add(QUERIES, variant, (queries, "1/min"), Relative(0.15), "clients x r / (1 + r TTL)");
+            claims.add(QUERIES, variant, (queries, "1/min"), Relative(0.15), "clients / (TTL + mean time between requests)");
         }
         self.predict_crashed(claims);
     }
@@ -526,8 +526,9 @@ impl Sim {
         ]
     }
 
-    /// Builds tables of the responses around the move, and of some caches ten minutes later. Responses are grouped by
-    /// completion time, as in a server log, because a request that starts before the move can be refused after it.
+    /// Builds tables of the responses around the time of the move, and of the contents of some caches after the move.
+    /// Responses are grouped by completion time, as in a server log, because a request that starts before the move can
+    /// be refused after it.
     fn evidence(&self) -> Vec<EvidenceTable> {
         let p = &self.params;
         let header = ["minutes after the move", "responses", "200", "503 from the old address"];
@@ -539,7 +540,7 @@ impl Sim {
             let minutes = format!("{from_s:.0} to {:.0}", from_s + step_s);
             errors.push_cells(&[&minutes, &responses.count(), &responses.served().count(), &refused]);
         }
-        let title = format!("dig {SERVICE_NAME} at six customers, {:.0} minutes after the move", p.old_ttl_s() / 6.0);
+        let title = format!("output of dig {SERVICE_NAME} for six customers, {:.0} minutes after the move", p.old_ttl_s() / 6.0);
         let mut caches = EvidenceTable::new(title, &["customer", "address", "minutes left"]);
         for (number, entry) in (1..).zip(&self.log().cache_samples) {
             let (address, remaining) = match entry {

@@ -1,9 +1,9 @@
 //! The `dns-outage` lesson: an authoritative server is unreachable, and retries in the layers above it amplify every
 //! query.
 //!
-//! Each of L layers makes up to A attempts on the layer below. If an attempt at the bottom fails with probability p, a
-//! request causes (1 - p^(A^L)) / (1 - p) attempts on average, or A^L if all fail. To the operator of the authoritative
-//! server, the network outage looks like an attack.
+//! Suppose that each of L layers makes up to A attempts on the layer below, and that an attempt by the lowest layer
+//! fails with probability p. One request then causes (1 - p^(A^L)) / (1 - p) queries on average, or A^L if every query
+//! fails. To the operator of the authoritative server, the network outage looks like an attack.
 
 use super::components;
 use super::dns::{self, DnsResponse, host_address, query};
@@ -103,7 +103,8 @@ impl DnsOutage {
         }
     }
 
-    /// Returns the per-attempt timeouts of the three layers. Each is longer than the layer below takes to fail.
+    /// Returns the per-attempt timeouts of the three layers. Each layer's timeout is long enough for the layer below to
+    /// use up all of its attempts.
     fn timeouts(&self, variant: &str) -> [Duration; 3] {
         let [_, stub, resolver] = self.attempts(variant);
         let slack_ms = 8 * self.latency_ms + 4 * self.tick_ms;
@@ -113,8 +114,8 @@ impl DnsOutage {
     }
 }
 
-/// The lesson's simulation state. The log holds the time of each authoritative query, and the detail of each request is
-/// the number of queries that it caused.
+/// The lesson's simulation state. The log holds the time of each query to the authoritative server. Each request
+/// records the number of queries that it caused.
 type Sim = components::LessonSim<DnsOutage, Vec<u64>, u32>;
 
 impl LessonModel for DnsOutage {
@@ -209,7 +210,8 @@ impl Sim {
         dns::serve(host, async move |host, _| DnsResponse::Address(host_address(host.id()), self.params.ttl_s)).await;
     }
 
-    /// Runs the recursive resolver. In a name `request.name.example.`, the first label identifies the request.
+    /// Runs the recursive resolver. Queried names have the form `request.name.example.`, where the first label
+    /// identifies the request.
     async fn resolver(self: Rc<Self>, host: Host) {
         let cache = RefCell::default();
         dns::serve(host, async move |host, name| self.resolve(host, &cache, &name).await).await;

@@ -60,7 +60,7 @@ pub(super) fn ns_to_secs_or_nan(duration_ns: Option<u64>) -> f64 {
     duration_ns.map_or(f64::NAN, |ns| ns as f64 / 1e9)
 }
 
-/// Returns `part / total` as a percentage. 0 / 0 is NaN, which no claim accepts.
+/// Returns `part / total` as a percentage. Returns NaN if both are 0, so that any claim about the value fails.
 pub(super) fn percent(part: usize, total: usize) -> f64 {
     100.0 * part as f64 / total as f64
 }

@@ -1,8 +1,9 @@
 //! The `five-data-centres` lesson: geographic replication increases write latency and tolerates the loss of sites.
 //!
-//! A write is committed once a majority has it, which takes the leader's round trip to the m-th nearest other voter,
-//! where m is half the number of voters, rounded down. A client adds its own round trip to the leader. A linearizable
-//! read confirms leadership with a majority, and so takes as long (Raft dissertation, section 6.4).
+//! A write is committed once a majority has stored it. This takes one round trip from the leader to its m-th nearest
+//! voting follower, where m is half the number of voters, rounded down. A client adds its own round trip to the leader.
+//! A linearizable read takes just as long, because the leader confirms its leadership with a majority (Raft
+//! dissertation, section 6.4).
 
 use super::evidence_tables::percentile;
 use super::lesson_model::{DerivedValue, HasModelDescription, LessonModel, VariantResults, VariantSetup};
@@ -41,7 +42,7 @@ const DOWN_S: f64 = 24.0;
 const DETECTION_S: f64 = 12.0;
 /// The period in which latencies are measured: after the first election and before the first fault.
 const FAULT_FREE_PERIOD_S: (f64, f64) = (8.0, 41.0);
-/// The latency quantile that is measured. At least this fraction of operations is not delayed by anything else.
+/// The latency quantile that is measured. At least this fraction of operations is delayed only by network distance.
 const UNDISTURBED_QUANTILE: f64 = 0.25;
 
 /// The lesson's parameters, documented with their symbols in `lessons/five-data-centres.toml`.
@@ -89,9 +90,9 @@ impl FiveDataCentres {
         scenario
     }
 
-    /// Materializes the script and aligns each operation with a simulator tick. A message sent within a tick travels as
-    /// if it had been sent at the tick's start, and would otherwise appear up to one tick faster than the distance
-    /// allows.
+    /// Generates the scenario's script and moves each operation to the start of a simulator tick. The simulator treats
+    /// a message sent during a tick as if it had been sent at the start of that tick. Without the alignment, a message
+    /// could appear to arrive up to one tick sooner than the distance allows.
     fn align_to_ticks(mut scenario: Scenario, seed: u64) -> Scenario {
         let step_us = scenario.timing.tick_ms * 1000;
         scenario = scenario.to_explicit(System::RAFT.name(), seed);
@@ -158,7 +159,7 @@ impl LessonModel for FiveDataCentres {
             let commit_ms = FiveDataCentres::commit_ms(&scenario, voters_by_city);
             for (claim, city) in [(WRITE_NEAR, "frankfurt"), (READ_NEAR, "frankfurt"), (WRITE_FAR, "tokyo")] {
                 let latency_ms = FiveDataCentres::round_trip_ms(&scenario, city, voters_by_city[0].0) + commit_ms;
-                let rationale = "the client's round trip to the leader plus the leader's to a quorum";
+                let rationale = "one round trip from the client to the leader, plus one from the leader to a quorum";
                 let latency = (latency_ms, "ms");
                 let tolerance = Relative(0.15);
                 claims.add(claim, variant.name, latency, tolerance, rationale);

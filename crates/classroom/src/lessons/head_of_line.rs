@@ -1,11 +1,13 @@
 //! The `head-of-line` lesson: head-of-line blocking. A page with many resources is loaded over six HTTP/1.1
 //! connections, one HTTP/2 connection and one HTTP/3 connection, first without and then with packet loss.
 //!
-//! With one request at a time on each of c connections, n requests take ceil(n / c) times as long as one. Multiplexed,
-//! they take as long as one plus their time on the shared link. On a single TCP connection, all data after a lost
-//! packet waits for its retransmission: of n interleaved responses of k packets each, the i-th to finish is blocked
-//! with probability 1 - (1 - p)^(n k - n + i). On QUIC streams or separate connections, a response waits only for its
-//! own packets: 1 - (1 - p)^k.
+//! With c connections that each carry one request at a time, n requests take ceil(n / c) times as long as one request.
+//! With multiplexing, they take as long as one request, plus their transmission time on the shared link.
+//!
+//! Suppose that each of the n responses has k packets, and that a packet is lost with probability p. On a single TCP
+//! connection, all data after a lost packet waits for the retransmission. The i-th response to finish is therefore
+//! blocked with probability 1 - (1 - p)^(n k - n + i). On QUIC streams or separate connections, a response waits only
+//! for its own packets, so it is blocked with probability 1 - (1 - p)^k.
 
 use super::components::{self, FifoQueue};
 use super::evidence_tables::{EvidenceTable, ns_to_secs_or_nan, percent, percentile_ms};
@@ -139,7 +141,8 @@ struct RunLog {
     started_ns: u64,
     /// The timings of the first page, whose resources are dynamic.
     page: Vec<ResourceTiming>,
-    /// The number of response packets sent so far. Every packet that is more than half full counts.
+    /// The number of response packets sent so far. Any packet that is more than half full is assumed to be a response
+    /// packet.
     sent: Arc<AtomicU32>,
     /// The number of response packets of one page.
     packets: Option<u32>,
@@ -173,8 +176,8 @@ impl LessonModel for HeadOfLine {
             // Losses are rare, so the variance is high. About 7 runs in 10,000 exceed this tolerance.
             let tolerance = Absolute(100.0 * (0.15 * blocked).max(3.4 * deviation));
             let rationale = match *name {
-                HTTP_2 => "mean over i of 1 - (1 - p)^(n k - n + i): blocked by any earlier packet",
-                _ => "1 - (1 - p)^k: blocked only by its own packets",
+                HTTP_2 => "a response is blocked if any packet up to its last one is lost, including those of other responses",
+                _ => "a response is blocked only if one of its own packets is lost",
             };
             claims.add(BLOCKED, name, (100.0 * blocked, "%"), tolerance, rationale);
         }

@@ -1,7 +1,7 @@
 //! The `latency-not-bandwidth` lesson: a page of many small resources is fetched sequentially from a distant server.
 //!
-//! The load time is n (RTT + wait + work + bytes / bandwidth), plus one round trip to connect. If RTT dominates, ten
-//! times the bandwidth makes almost no difference.
+//! Loading n resources takes n (RTT + queueing delay + service time + size / bandwidth), plus one round trip to
+//! connect. If the round-trip time (RTT) dominates, ten times the bandwidth makes almost no difference.
 
 use super::components::{self, FifoQueue};
 use super::evidence_tables::{EvidenceTable, mean, percentile_ms};
@@ -54,7 +54,8 @@ impl LatencyNotBandwidth {
         self.resource_kb * 8.0 / (self.mbit_per_s * bandwidth_factor)
     }
 
-    /// Returns the mean wait in an M/D/1 queue (Poisson arrivals, constant service time S): rho S / (2 (1 - rho)).
+    /// Returns the mean wait in an M/D/1 queue, which has Poisson arrivals and a constant service time S. At
+    /// utilization rho, the wait is rho S / (2 (1 - rho)).
     fn wait_ms(&self) -> f64 {
         self.utilization * self.work_ms / (2.0 * (1.0 - self.utilization))
     }
@@ -100,13 +101,13 @@ impl LessonModel for LatencyNotBandwidth {
         let relative = Relative(0.15);
         for variant in self.variants() {
             let (propagation, wait, page) = self.page_ms(variant.name);
-            let rationale = "n (RTT + wait + work + bytes / bandwidth) + RTT";
+            let rationale = "requests x (RTT + wait + work + bytes / bandwidth) + RTT";
             claims.add(PAGE_LOAD_TIME, variant.name, (page, "ms"), relative, rationale);
-            claims.add(PROPAGATION, variant.name, (propagation, "ms"), relative, "(n + 1) RTT");
+            claims.add(PROPAGATION, variant.name, (propagation, "ms"), relative, "(requests + 1) x RTT");
             // One request per page gives too few samples for a mean.
             if variant.name == FAR && self.utilization > 0.0 {
                 let tolerance = Relative(0.3);
-                let rationale = "n x rho S / (2 (1 - rho)) (M/D/1); the tail is heavy, so the tolerance is 30 %";
+                let rationale = "requests x mean wait in an M/D/1 queue; the tolerance is 30 % because waits vary widely";
                 claims.add(QUEUEING, variant.name, (wait, "ms"), tolerance, rationale);
             }
         }
@@ -127,8 +128,8 @@ impl LessonModel for LatencyNotBandwidth {
 }
 
 impl Sim {
-    /// Serves `/n`, which returns n resources in one response, alongside background load. Responses are delayed by
-    /// their transmission time.
+    /// Runs the server, which also handles background load. A request for `/n` returns n resources in one response.
+    /// Each response is delayed by its transmission time.
     async fn server(self: Rc<Self>, host: Host) {
         let (work_ns, transfer_ns) =
             ((self.params.work_ms * 1e6) as u64, (self.params.transfer_ms(self.variant) * 1e6) as u64);

@@ -1,5 +1,5 @@
-//! The format of the files in `lessons/`: a lesson's name, its parameters, a perturbation that breaks its claims, and
-//! its questions.
+//! The format of the files in `lessons/`. Each file holds a lesson's name, parameters and questions. It also holds a
+//! perturbation, which is a change of parameters under which one of the lesson's claims must fail.
 
 use super::lesson_model::{LessonModel, ValidationError};
 use super::lesson_registry::{BuiltinLesson, LESSONS, find_builtin_lesson, lesson_names};

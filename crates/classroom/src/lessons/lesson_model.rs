@@ -79,8 +79,8 @@ pub(crate) type DerivedValue = (&'static str, f64);
 /// The struct is plain data that is read from the lesson file. It uses serde's `deny_unknown_fields`, and its field
 /// names end with their units. Predictions depend only on this struct, so they cannot observe a run.
 pub trait LessonModel: ModelParameters + HasModelDescription + Send + Sync {
-    /// Returns the ranges that depend on other parameters. Constant ranges are in the description and are checked
-    /// first.
+    /// Returns the allowed ranges of the parameters whose limits depend on other parameters. Constant ranges are
+    /// defined in the lesson's file in `lessons/models/` and are checked first.
     fn bounds(&self) -> Vec<ParameterBound> {
         Vec::new()
     }
@@ -180,7 +180,7 @@ impl<M: LessonModel + Serialize + DeserializeOwned + 'static> ModelParameters fo
     fn with_parameters(&self, changes: &toml::Table) -> Result<Arc<dyn LessonModel>, ValidationError> {
         let merged: toml::Table = self.parameters().into_iter().chain(changes.clone()).collect();
         let changed: M = merged.try_into().map_err(|error: toml::de::Error| {
-            ValidationError::new(error.message(), "use the names and types of `[parameters]`")
+            ValidationError::new(error.message(), "use the parameter names and types that are listed in `[parameters]`")
         })?;
         match find_out_of_range(&changed) {
             Some((_, error)) => Err(error),
@@ -195,7 +195,7 @@ pub(super) fn parse_model<M: LessonModel + DeserializeOwned + 'static>(
     value: &Spanned<DeValue<'_>>,
 ) -> Result<Arc<dyn LessonModel>, ScenarioError> {
     let model: M = document.deserialize(value)?;
-    // Rejects integers that fit a `u64` field but not a TOML table, on which `parameters` would panic.
+    // Reject integers that fit in a `u64` field but are too large for TOML. They would make `parameters` panic.
     document.deserialize::<toml::Table>(value)?;
     if let Some((field, ValidationError { problem, help })) = find_out_of_range(&model) {
         let table = value.get_ref().as_table();

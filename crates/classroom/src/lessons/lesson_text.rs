@@ -1,7 +1,8 @@
 //! A lesson's text and questions, and the grading of answers.
 //!
-//! The text comes from the lesson file. A question is either multiple choice or numeric, in which case a run determines
-//! the answer. Solutions and explanations are available only from [`grade_answers`], which requires an answer.
+//! The text comes from the lesson file. A question is either multiple choice or numeric. The answer to a numeric
+//! question is measured in a run. Solutions and explanations are available only from [`grade_answers`], which requires
+//! the student's answers.
 
 use super::choice_simulation;
 use super::lesson_model::{LessonModel, ValidationError};
@@ -80,8 +81,8 @@ impl LessonText {
         (self.questions, self.skipped) = std::mem::take(&mut self.questions).into_iter().partition(is_answerable);
     }
 
-    /// Records which parameters differ from the built-in lesson, and marks or removes the built-in texts that may no
-    /// longer be true. Texts written for this file are unchanged.
+    /// Records which parameters differ from those of the built-in lesson. Any built-in text that may no longer be true
+    /// is removed or given a warning prefix. Text that was written for this file is left unchanged.
     pub(super) fn adapt_to_parameters(
         &mut self,
         model: &dyn LessonModel,
@@ -132,9 +133,9 @@ impl LessonText {
 
     /// Determines the correct choices of a modified lesson by running them.
     ///
-    /// A question is skipped if no choice is correct or none is wrong. A built-in question is also skipped if one of
-    /// its choices sets a parameter that the file changed, because its text ("twice as fast") may no longer match its
-    /// run.
+    /// A question is skipped if all of its choices are correct or all are wrong. A built-in question is also skipped if
+    /// one of its choices sets a parameter that the file changed. The wording of such a choice ("twice as fast") may no
+    /// longer describe what is simulated.
     ///
     /// # Errors
     /// Returns an error if a simulation cannot be run; see [`schism::run::run`].

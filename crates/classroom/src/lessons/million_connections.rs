@@ -1,10 +1,10 @@
 //! The `million-connections` lesson: each phone keeps a connection to a gateway, which forwards its messages to a
 //! backend.
 //!
-//! N idle connections cost N times as much as one in memory, file descriptors and keep-alives, and take N / (accept
-//! rate) to reconnect. A gateway that opens one backend connection per phone needs two sockets per phone, plus an
-//! ephemeral port. One source address has 28,232 ports per backend (32,768 to 60,999 on Linux), so a million phones
-//! need 36 pairs of source address and backend.
+//! Even idle connections need memory, file descriptors and keep-alives, in proportion to their number. The time to
+//! reconnect them all is their number divided by the accept rate. A gateway that opens one backend connection per phone
+//! needs two sockets and one ephemeral port per phone. One source address has 28,232 ports per backend (32,768 to
+//! 60,999 on Linux), so a million phones need 36 pairs of source address and backend.
 //!
 //! Only a sample of the phones is simulated, with the ports and the accept rate scaled down to match. The measurements
 //! are then extrapolated to all phones.
@@ -187,17 +187,18 @@ impl LessonModel for MillionConnections {
             let connected = self.connected(name);
             let rationale = match *name {
                 SHARED => "no resource is exhausted",
-                _ => "the minimum of N, 28,232 ports per address, and half of the descriptors",
+                _ => "limited by the number of phones, the 28,232 ports per address, or the file descriptors (two per \
+                 phone)",
             };
             let percent = 100.0 * connected / f64::from(self.phones);
             claims.add(CONNECTED, name, (percent, "%"), Absolute(1.0), rationale);
             // Phones that cannot connect retry forever.
             if connected >= f64::from(self.phones) {
-                claims.add(RECONNECT_TIME, name, (self.reconnect_s(), "s"), relative, "N / mu");
+                claims.add(RECONNECT_TIME, name, (self.reconnect_s(), "s"), relative, "phones / accept rate");
             }
             if *name != SHARED {
                 let pairs = (connected / self.extrapolate(f64::from(self.ports_per_address()))).ceil();
-                let rationale = "connected phones / 28,232, rounded up, since there is one backend";
+                let rationale = "connected phones / 28,232 ports per address, rounded up, because there is only one backend";
                 claims.add(ADDRESSES, name, (pairs, ""), Absolute(0.5), rationale);
             }
             let descriptors = self.descriptors(name) * connected;
@@ -208,7 +209,7 @@ impl LessonModel for MillionConnections {
             claims.add(DESCRIPTORS, name, (descriptors, "fds"), relative, rationale);
             let memory = (descriptors * self.socket_kb + connected * self.session_kb) / 1e6;
             claims.add(MEMORY, name, (memory, "GB"), relative, "descriptors x s + phones x c");
-            claims.add(KEEP_ALIVES, name, (connected / self.keep_alive_s, "/s"), relative, "connected phones / I");
+            claims.add(KEEP_ALIVES, name, (connected / self.keep_alive_s, "/s"), relative, "connected phones / keep-alive interval");
         }
     }
 
@@ -304,7 +305,8 @@ impl Sim {
         io::ErrorKind::AddrNotAvailable.into()
     }
 
-    /// Calls the backend on behalf of a phone, over a shared connection or over a dedicated one, which is returned.
+    /// Calls the backend on behalf of a phone, over either a shared or a dedicated connection. If the connection is
+    /// dedicated, it is returned to the caller.
     async fn call_backend(
         self: Rc<Self>,
         host: Host,
@@ -430,7 +432,7 @@ impl Sim {
                 &log.connected_ns.values().filter(|at_ns| **at_ns <= secs_to_ns(RESTART_S + after_s)).count(),
             ]);
         }
-        let title = format!("measured with one phone in {}, and extrapolated to all", p.one_in);
+        let title = format!("measured with 1 of every {} phones, and extrapolated to all phones", p.one_in);
         let mut scaled = EvidenceTable::new(title, &["", "measured", "extrapolated"]);
         let mut row = |name: &str, simulated: u32| {
             scaled.push_cells(&[&name, &simulated, &(u64::from(simulated) * u64::from(p.one_in))])

@@ -1,8 +1,9 @@
 //! The `one-region` lesson: some users cannot connect, most of them in one region, but the region is only a confounder.
 //!
-//! The fault is in one provider's IPv6 route. The failure rate of any group of users is the fraction that has both that
-//! provider and IPv6: P(fails | group) = P(B and IPv6 | group). A group without failures rules out everything that it
-//! has in common with the failing users, but the group with the highest failure rate need not be where the fault is.
+//! The fault is in the IPv6 route of one provider, B. The failure rate of any group of users is therefore the fraction
+//! of the group that uses both provider B and IPv6. If a group has no failures, nothing that it has in common with the
+//! failing users can be the cause. However, the group with the highest failure rate is not necessarily where the fault
+//! is.
 
 use super::components::{self, RequestLog};
 use super::dns::{self, DnsResponse, host_address, host_at_address};
@@ -68,7 +69,7 @@ pub(super) struct OneRegion {
     tick_ms: u64,
 }
 
-/// The attributes of a user, which are encoded in the kind of each request.
+/// The attributes of a user. They are encoded in the `kind` field of each of the user's requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct User {
     region: usize,
@@ -129,7 +130,7 @@ impl OneRegion {
             (EAST, self.provider_b_fraction(1) * b_v6, region, "P(B | east) P(IPv6 | B)"),
             (BY_B, b_v6, all * b, "P(IPv6 | B)"),
             (BY_V6, b * b_v6 / v6, all * v6, "P(B | IPv6) = P(B) P(IPv6 | B) / P(IPv6)"),
-            (BY_PUBLIC, b * b_v6, all * self.public_share, "as for all users: the resolver makes no difference"),
+            (BY_PUBLIC, b * b_v6, all * self.public_share, "the same rate as for all users, because the resolver makes no difference"),
         ]
     }
 }

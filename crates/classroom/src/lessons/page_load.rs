@@ -60,7 +60,8 @@ impl PageConfig {
     }
 }
 
-/// Serves resources forever. A resource is sent when the future that `ready` returns for its path completes.
+/// Serves resources forever. For each request, the server calls `ready` with the path, awaits the returned future, and
+/// then sends the resource.
 pub(crate) async fn serve<F>(host: Host, config: PageConfig, ready: impl Fn(String) -> F + Clone + 'static)
 where
     F: Future<Output = ()> + 'static,

@@ -1,9 +1,10 @@
 //! The `pool-exhaustion` lesson: some database calls become slow, exhaust the connection pool, and make unrelated calls
 //! fail.
 //!
-//! A pool of N connections serves two kinds of calls. By Little's law, a kind that arrives lambda times per second and
-//! holds a connection for W seconds keeps lambda W connections busy. When one kind slows down, the sum exceeds N. The
-//! pool then hands out N / (mean hold time) connections per second in FIFO order, to slow and fast calls alike.
+//! A pool of N connections serves two kinds of calls, fast and slow. By Little's law, calls that arrive lambda times
+//! per second and hold a connection for W seconds keep lambda W connections busy. When one kind slows down, the two
+//! kinds together need more than N connections. The pool then hands out N / (mean hold time) connections per second in
+//! FIFO order, to slow and fast calls alike.
 
 use super::components;
 use super::evidence_tables::{EvidenceTable, ns_to_secs_or_nan, percentile};
@@ -67,7 +68,7 @@ impl PoolExhaustion {
         2.0 * self.latency_ms as f64 / 1000.0
     }
 
-    /// Returns the time for which a call with this much work holds its connection.
+    /// Returns how long a call holds its connection if the database takes `work_s` seconds to execute it.
     fn hold_s(&self, work_s: f64) -> f64 {
         work_s + self.round_trip_s()
     }
@@ -91,8 +92,9 @@ impl PoolExhaustion {
     }
 }
 
-/// The lesson's simulation state. At each tick, the log records the time, the connections in use and the waiting
-/// callers of the pool that slow calls use. The detail of each call is the time at which it acquired a connection.
+/// The lesson's simulation state. The log samples the pool that slow calls use: at each tick, it records the time, the
+/// number of connections in use, and the number of waiting callers. Each call records the time at which it acquired a
+/// connection.
 type Sim = components::LessonSim<PoolExhaustion, Vec<(u64, usize, usize)>, Option<u64>>;
 
 impl LessonModel for PoolExhaustion {
@@ -119,11 +121,12 @@ impl LessonModel for PoolExhaustion {
         for (variant, connections) in [(ONE_POOL, self.connections), (BIGGER, self.bigger_connections)] {
             let (served, held_s) = self.shared_pool_throughput(connections);
             let percent_served = (100.0 * served / rate_per_kind, "%");
-            let rationale = "calls of a kind served / offered; served = min(N / (W + W'), K / W')";
+            let rationale = "throughput / offered rate; the pool size or the database's capacity for slow calls limits the \
+             throughput";
             let tolerance = if served < rate_per_kind { relative } else { Absolute(2.0) };
             claims.add(FAST, variant, percent_served, tolerance, rationale);
             claims.add(SLOW, variant, percent_served, tolerance, rationale);
-            claims.add(HOLD_TIME, variant, (held_s, "s"), relative, "W' while K suffices, else N / (K / W') - W");
+            claims.add(HOLD_TIME, variant, (held_s, "s"), relative, "execution time plus a round trip, plus any queueing in the database");
         }
         if self.shared_pool_throughput(self.connections).0 < rate_per_kind {
             let exhausted_after_s = (f64::from(self.connections) - rate_per_kind * fast_s) / rate_per_kind;
@@ -132,21 +135,21 @@ impl LessonModel for PoolExhaustion {
                 ONE_POOL,
                 (exhausted_after_s, "s"),
                 relative,
-                "(N - lambda W) / lambda, lambda of one kind",
+                "connections not used by fast calls / arrival rate of slow calls",
             );
             claims.add(
                 WAIT,
                 ONE_POOL,
                 (self.wait_timeout_s, "s"),
                 relative,
-                "FIFO: the wait grows to the pool's wait timeout",
+                "calls wait in FIFO order, so the wait grows until it reaches the pool's timeout",
             );
         }
         let busy_with_timeout = rate_per_kind * (fast_s + self.timeout_s + self.round_trip_s());
         if self.timeout_s < self.slow_work_s && busy_with_timeout < f64::from(self.connections) {
-            let rationale = "lambda (W + T) < N: the pool is never exhausted";
+            let rationale = "the timeout frees connections soon enough that the pool is never exhausted";
             claims.add(FAST, TIMEOUT, (100.0, "%"), Absolute(2.0), rationale);
-            claims.add(SLOW, TIMEOUT, (0.0, "%"), Absolute(2.0), "all of them time out");
+            claims.add(SLOW, TIMEOUT, (0.0, "%"), Absolute(2.0), "every slow call times out");
         } else if self.timeout_s >= self.slow_work_s {
             let served = 100.0 * self.shared_pool_throughput(self.connections).0 / rate_per_kind;
             claims.add(FAST, TIMEOUT, (served, "%"), relative, "the timeout is longer than the slow calls");
@@ -155,7 +158,7 @@ impl LessonModel for PoolExhaustion {
         for (claim, hold_s) in [(FAST, fast_s), (SLOW, slow_s)] {
             let served = (half / hold_s).min(rate_per_kind);
             let tolerance = if served < rate_per_kind { relative } else { Absolute(2.0) };
-            let rationale = "each half separately: (N / 2) / hold / lambda";
+            let rationale = "for each kind of call: half the pool size / hold time / arrival rate";
             claims.add(claim, BULKHEAD, (100.0 * served / rate_per_kind, "%"), tolerance, rationale);
         }
     }

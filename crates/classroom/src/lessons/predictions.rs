@@ -16,8 +16,8 @@ pub enum Tolerance {
 }
 
 impl Tolerance {
-    /// Returns the tolerance, in percentage points, for a proportion (0 to 1) measured in a random sample of the given
-    /// size: 15 % of the proportion or 3.3 standard errors, whichever is larger.
+    /// Returns the tolerance, in percentage points, for a proportion that is measured in a random sample. `proportion`
+    /// is between 0 and 1. The tolerance is 15 % of the proportion or 3.3 standard errors, whichever is larger.
     pub(super) fn for_proportion(proportion: f64, sample_size: f64) -> Tolerance {
         Tolerance::Absolute(
             100.0 * (0.15 * proportion).max(3.3 * (proportion * (1.0 - proportion) / sample_size).sqrt()),
@@ -84,7 +84,8 @@ pub struct CheckedClaim {
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DecidingClaim {
-    /// The name of the claim. Every naive variant scores worse on it than any other variant that measures it.
+    /// The name of the claim. Among the variants that measure this claim, every naive variant scores worse than every
+    /// fixed one.
     pub claim: String,
     /// Whether a higher value is better.
     pub more_is_better: bool,
@@ -162,7 +163,7 @@ impl Prediction {
             measured,
             unit: self.unit.to_string(),
             tolerance,
-            // Comparisons with NaN are false, so the mean of an empty sample never holds.
+            // Comparisons with NaN are false, so a claim about the mean of an empty sample never holds.
             holds: measured.is_some_and(|measured| (measured - self.value).abs() <= tolerance),
             rationale: self.rationale.clone(),
         }

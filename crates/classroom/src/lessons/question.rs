@@ -35,7 +35,8 @@ pub struct Question {
     /// Whether this is a built-in question in a file with modified parameters.
     #[serde(skip)]
     pub(super) is_builtin: bool,
-    /// The criteria that the correct choice, and no other, must meet when it is simulated.
+    /// The success criteria for simulated choices. The correct choice must meet all of them, and every other choice
+    /// must fail at least one.
     #[serde(default)]
     pub criteria: Vec<SuccessCriterion>,
     /// The choices, of which exactly one is correct.

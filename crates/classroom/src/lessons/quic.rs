@@ -28,8 +28,8 @@ use tls_session::{NoTokens, QuicClientCrypto, QuicServerCrypto, ResetKey};
 const PORT: u16 = 443;
 /// The length of a connection ID in bytes.
 const CID_LEN: usize = 8;
-/// The maximum number of concurrent streams. It exceeds the resources of a page, so a lost `MAX_STREAMS` frame has no
-/// effect.
+/// The maximum number of concurrent streams. It exceeds the number of resources in a page, so losing a `MAX_STREAMS`
+/// frame has no effect.
 const MAX_STREAMS: u32 = 1 << 10;
 /// A congestion window, in bytes, that is too large to fill.
 const CONGESTION_WINDOW: u64 = 1 << 30;

@@ -37,7 +37,7 @@ pub(crate) fn partition(groups: [&[&str]; 2], at_s: f64, for_s: f64) -> Fault {
     timed_fault(at_s, for_s, Partition { groups: groups.map(targets).to_vec() }.into())
 }
 
-/// The time that every node needs to react to a partition, in maximum election timeouts.
+/// The time that all nodes need to react to a partition, as a multiple of the maximum election timeout.
 pub(crate) const SETTLE_TIMEOUTS: f64 = 3.0;
 /// The time for which clients continue after the last fault, in seconds.
 const RECOVERY_S: f64 = 8.0;
@@ -47,8 +47,10 @@ pub(crate) fn timeout_s(scenario: &Scenario) -> f64 {
     scenario.timing.operation_timeout_ms as f64 / 1000.0
 }
 
-/// Returns the period of a partition in which every node has reacted to it, in seconds. The period ends one client
-/// timeout before the partition heals, so that healing cannot rescue an operation offered in it.
+/// Returns the start and end of the measurement period within a partition, in seconds.
+///
+/// The period starts once every node has reacted to the partition. It ends one client timeout before the partition
+/// heals, so that no measured operation can succeed by waiting for the partition to end.
 pub(crate) fn settled_period_s(scenario: &Scenario, partition_at_s: f64, partition_s: f64) -> (f64, f64) {
     let election_s = scenario.timing.election_max_ms as f64 / 1000.0;
     (partition_at_s + SETTLE_TIMEOUTS * election_s, partition_at_s + partition_s - timeout_s(scenario))
@@ -112,8 +114,9 @@ pub(crate) struct OperationFilter<'a> {
     pub writes: Option<bool>,
 }
 
-/// Returns the percentage of the selected operations that were acknowledged within the client timeout of their planned
-/// start. An operation that is never sent, because its client is blocked on the previous one, counts as not served.
+/// Returns the percentage of the selected operations that were acknowledged in time. The client timeout is measured
+/// from each operation's planned start. An operation counts as not served if its client was still blocked on the
+/// previous operation and never sent it.
 pub(crate) fn percent_served(run: &CompletedRun, selected: OperationFilter<'_>) -> f64 {
     let OperationFilter { sites, period_s: (from_s, until_s), writes } = selected;
     let clients = run.scenario.client_sites();
@@ -167,8 +170,8 @@ pub(crate) fn availability_table(run: &CompletedRun) -> EvidenceTable {
     table
 }
 
-/// Builds a table of the time since each node last received a message from each peer, as of `at_s`. This is all that a
-/// node knows about its peers.
+/// Builds a table that shows, at time `at_s`, how long ago each node last received a message from each peer. A node has
+/// no other information about its peers.
 pub(crate) fn last_contact_table(run: &CompletedRun, at_s: f64) -> EvidenceTable {
     let at_ns = (at_s * 1e9) as u64;
     let nodes: Vec<HostId> = run.trace.node_ids().collect();

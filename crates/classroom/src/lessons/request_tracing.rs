@@ -30,13 +30,13 @@ pub(super) enum CallKey {
     Stream(ConnectionId),
     /// A source port that sends one request at a time.
     Port(HostId, u16),
-    /// One of many requests on a connection, identified by server and path. Each path has at most one request in
-    /// flight.
+    /// A request that shares its connection with others, identified by server and path. At most one request per path
+    /// may be in flight.
     Path(HostId, String),
 }
 
-/// The result of a traced request. It must state whether it succeeded, so that completion alone does not count as
-/// success.
+/// The result of a traced request. The result must report success explicitly, because a request can complete with an
+/// error.
 pub(super) trait RequestOutcome {
     /// Returns whether the request was served.
     fn is_served(&self) -> bool;
@@ -66,7 +66,7 @@ struct SpanStart {
     t_ns: u64,
     kind: SpanKind,
     label: String,
-    /// The propagation delay, or 0 if unknown. Any time beyond it is attributed to loss.
+    /// The propagation delay, or 0 if unknown. If the span lasts longer, the excess is attributed to packet loss.
     min_ns: u64,
     /// Whether the span is shown even if it has zero length.
     is_annotation: bool,
@@ -110,8 +110,8 @@ pub(super) fn start_tracing() {
     TRACER.with(|tracer| tracer.take());
 }
 
-/// Returns the request timelines of the simulation that ran on this thread. `slack_ns` is the maximum delay that
-/// rounding to ticks adds to a propagation delay.
+/// Returns the request timelines of the simulation that ran on this thread. Message delays are rounded to simulation
+/// ticks, and `slack_ns` is the most that this rounding can add.
 pub(super) fn finish_tracing(slack_ns: u64) -> Vec<RequestTimeline> {
     TRACER.with(|tracer| tracer.take()).requests.into_iter().map(|trace| trace.into_timeline(slack_ns)).collect()
 }
@@ -206,8 +206,8 @@ pub(super) struct CallGuard {
 }
 
 impl CallGuard {
-    /// Starts a call whose message is sent now and takes `min_ns` if it is not lost or delayed. The handler that
-    /// responds on `key` inherits the trace context.
+    /// Starts tracing a call whose request is sent now. `min_ns` is the delivery time of the request if it is neither
+    /// lost nor delayed. The handler that serves the call finds the trace context under `key`.
     pub(crate) fn begin(host: &Host, key: Option<CallKey>, label: &str, min_ns: u64) -> CallGuard {
         let context = current_context().map(|outer| {
             let context = TRACER.with_borrow_mut(|tracer| {

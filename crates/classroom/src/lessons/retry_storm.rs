@@ -1,9 +1,11 @@
 //! The `retry-storm` lesson: a server stalls briefly, and its clients' retries keep it overloaded.
 //!
-//! A stall of D seconds leaves a backlog. If each client times out after T and retries up to r times, the backlog holds
-//! every attempt: lambda (D + (D - T) + (D - 2T) + ...). If the backlog takes longer than T to serve, every response is
-//! late, every client retries, and the load stays at lambda (1 + r) > mu indefinitely. This is a metastable failure
-//! (Bronson et al., HotOS 2021). Spreading the same number of attempts over more time does not change their rate.
+//! Requests arrive at rate lambda, and the server processes them at rate mu. Each client times out after T seconds and
+//! retries up to r times. A stall of D seconds then leaves a backlog of lambda (D + (D - T) + (D - 2T) + ...) attempts.
+//!
+//! If the backlog takes longer than T to serve, every response is late and every client retries. The load rises to
+//! lambda (1 + r). If this load exceeds mu, the server never recovers. This is a metastable failure (Bronson et al.,
+//! HotOS 2021). Spreading the same number of attempts over more time does not change their rate.
 
 use super::components;
 use super::evidence_tables::EvidenceTable;
@@ -94,8 +96,8 @@ impl RetryStorm {
         (until - WINDOW_S, until)
     }
 
-    /// Returns the time by which the recovering variants have recovered: without retries, the queueing delay is below T
-    /// again.
+    /// Returns the time by which a variant that avoids the retry storm has recovered. By then, the queueing delay is
+    /// below the client timeout again.
     fn recovered_s(&self) -> f64 {
         let spare_per_s = self.served_per_s - self.requests_per_s * (1.0 + self.budget_share);
         let excess = (self.backlog(0) - self.served_per_s * self.timeout_s).max(0.0);
@@ -126,10 +128,11 @@ impl LessonModel for RetryStorm {
             let name = variant.name;
             let retries = if name == NO_RETRY { 0 } else { self.retries };
             let healthy = (self.healthy_percent(retries), "%");
-            let rationale = format!("1 - p^{}, where an attempt fails with p = {}", retries + 1, self.failing_share);
+            let rationale = format!("a request fails only if all of its attempts fail (attempts: {}, failure probability of each: {})", retries + 1, self.failing_share);
             claims.add(BEFORE, name, healthy, Absolute(1.5), rationale);
             if [NO_RETRY, IMMEDIATE, DEADLINE].contains(&name) {
-                let rationale = format!("lambda x sum of max(0, D - jT) for j = 0 to {retries}");
+                let rationale = format!("the requests that arrive during the stall, plus one retry per timeout (at most {retries} per \
+                 request)");
                 let backlog = (self.backlog(retries), "attempts");
                 // Allow 15 %, or the few attempts that are in service at any time.
                 let tolerance = Absolute((0.15 * backlog.0).max(4.0));
@@ -139,15 +142,15 @@ impl LessonModel for RetryStorm {
                 // Backoff may suffice if the server has spare capacity, so predict nothing.
                 BACKOFF if self.is_metastable() && 2.0 * self.requests_per_s < self.served_per_s => continue,
                 IMMEDIATE | BACKOFF if self.is_metastable() => {
-                    let rationale = "the backlog takes longer than T to serve, and lambda (1 + r) > mu sustains it";
+                    let rationale = "the backlog outlasts the client timeout, and the resulting retries keep the server overloaded";
                     ((0.0, "%"), rationale.to_string())
                 }
-                IMMEDIATE | BACKOFF => (healthy, "the backlog is served within T, so no client retries".to_string()),
+                IMMEDIATE | BACKOFF => (healthy, "the backlog is served before any client times out and retries".to_string()),
                 // Only successes fund retries, so the system may still recover. Predict nothing.
                 BUDGET if self.requests_per_s * (1.0 + self.budget_share) >= self.served_per_s => continue,
-                BUDGET => (healthy, "lambda (1 + b) < mu: the queue shrinks".to_string()),
+                BUDGET => (healthy, "the budget keeps the load below capacity, so the queue shrinks".to_string()),
                 DEADLINE => (healthy, "the server only works on requests that can meet their deadline".to_string()),
-                _ => (healthy, "lambda < mu: the queue shrinks".to_string()),
+                _ => (healthy, "the load is below capacity, so the queue shrinks".to_string()),
             };
             claims.add(AFTER, name, after, Absolute(4.0), rationale);
         }
@@ -185,7 +188,8 @@ struct RetryPolicy {
     backoff: Option<ExponentialBackoff<Jitter>>,
 }
 
-/// A source of jitter for tower. It is a pure hash, so each request has an independent sequence.
+/// A source of jitter for tower. Each value is a hash of the seed, the request number and a counter, so each request
+/// has an independent sequence.
 #[derive(Clone)]
 struct Jitter {
     seed: u64,

@@ -17,7 +17,7 @@ use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// A factory for a host's process, which is called on every start and restart.
+/// A factory that creates a host's process each time the host starts or restarts.
 type ProcessFactory = Box<dyn Fn(Host) -> ProcessFuture>;
 
 /// A builder for a simulation of named hosts.

@@ -63,8 +63,8 @@ impl SplitBrain {
         self.east_with_witness + self.west_with_witness + 1
     }
 
-    /// Returns the fault that partitions the witness from one side. The other side's clients can still reach it,
-    /// because it may be elected, and a leader that no client can reach serves no requests.
+    /// Returns the fault that partitions the witness from one side. Clients on the other side can still reach the
+    /// witness. This is necessary because the witness may be elected leader and must then serve their requests.
     fn witness_partition(&self) -> Fault {
         let unreachable_side = if self.witness_side == Side::East { "west" } else { "east" };
         partition([&["north"], &[unreachable_side]], self.partition_at_s, self.partition_s)
@@ -86,7 +86,7 @@ impl LessonModel for SplitBrain {
             claims.add(SPLIT_BRAIN, variant, diverges, Absolute(0.0), rationale);
         };
         let has_quorum = |voters: u16, total: u16| voters >= majority(total);
-        let rationale = "the east has the primary, and the standby in the west assumes that it has crashed";
+        let rationale = "the primary keeps serving the east, while the standby in the west assumes a crash and takes over";
         predict(DUAL_PRIMARY, [true, true], true, rationale);
         let voters = self.voters();
         let rationale = format!("only a quorum of {} out of {voters} voters can commit", majority(voters));
@@ -95,7 +95,7 @@ impl LessonModel for SplitBrain {
         let witness_vote = |side| u16::from(self.witness_side == side);
         let east = self.east_with_witness + witness_vote(Side::East);
         let west = self.west_with_witness + witness_vote(Side::West);
-        let rationale = format!("with the witness: {east} of {voters} in the east, {west} in the west");
+        let rationale = format!("including the witness, the east has {east} of {voters} votes and the west has {west}");
         predict(WITNESS, [has_quorum(east, voters), has_quorum(west, voters)], false, &rationale);
         let rationale = "the surviving nodes on one side of the partition must form a quorum";
         predict(SITE_LOST, [false, has_quorum(self.west, self.voters())], false, rationale);

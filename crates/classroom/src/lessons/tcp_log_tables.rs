@@ -11,7 +11,8 @@ pub(crate) type TcpLogs = BTreeMap<String, Vec<TcpLogEntry>>;
 /// The endpoints of one connection, starting with the one that opened it.
 pub(crate) type ConnectionEndpoints = Vec<(String, SocketId)>;
 
-/// Returns both endpoints of a connection that a host opened, or only the first if no other host received its SYN.
+/// Returns the endpoints of a connection opened by the host `opened_by`. If no host received the SYN, returns only the
+/// endpoint that sent it.
 pub(crate) fn find_endpoints(logs: &TcpLogs, opened_by: &str, id: SocketId) -> ConnectionEndpoints {
     let syn = |entry: &TcpLogEntry| match entry.event {
         TcpEvent::Sent(segment) if segment.is_initial_syn() => Some(segment),

@@ -1,10 +1,11 @@
 //! The `tcp-or-udp` lesson: a live video stream over a lossy link.
 //!
-//! TCP delivers in order, so all data behind a lost packet waits for its fast retransmit, which is triggered by the
-//! third duplicate ACK. With one frame every I and a one-way delay L, the retransmission arrives 3 I + 3 L after the
-//! original was sent. With a playout delay D, each lost packet therefore makes (3 I + 3 L - D) / I frames late, and a
-//! packet that is lost twice waits for a retransmission timeout. With datagrams, each lost packet costs exactly one
-//! frame, and no frame is late.
+//! TCP delivers in order, so all data behind a lost packet waits until that packet is retransmitted. The third
+//! duplicate ACK triggers a fast retransmit. If the frame interval is I and the one-way delay is L, the retransmission
+//! arrives 3 I + 3 L after the original was sent. With a playout delay of D, each lost packet therefore makes (3 I + 3
+//! L - D) / I frames late. A packet that is lost twice must wait for a retransmission timeout.
+//!
+//! With datagrams, each lost packet costs exactly one frame, and no frame is late.
 
 use super::components;
 use super::evidence_tables::{EvidenceTable, mean, percent, percentile_ms};
@@ -62,7 +63,8 @@ pub(super) struct TcpOrUdp {
 }
 
 impl TcpOrUdp {
-    /// Builds a timeline for each frame: in flight, blocked by a lost packet, and in the playout buffer.
+    /// Builds a timeline for each frame. The timeline shows how long the frame was in flight, blocked by a lost packet,
+    /// and waiting in the playout buffer.
     fn timelines(&self, log: &RunLog) -> Vec<RequestTimeline> {
         let one_way_ns = self.latency_ms * 1_000_000;
         let timeline = |frame: &Frame| {
@@ -122,7 +124,8 @@ impl TcpOrUdp {
         f64::from(DUPLICATE_ACKS) * self.interval_ms + 3.0 * self.latency_ms as f64
     }
 
-    /// Returns the number of late frames, starting with one sent now, if none can arrive before `arrival_ms`.
+    /// Returns how many consecutive frames are late if delivery stalls until `arrival_ms`. The first frame is due at
+    /// `due_ms`. Both times are measured from when that frame was sent.
     fn late_frames(&self, arrival_ms: f64, due_ms: f64) -> f64 {
         ((arrival_ms - due_ms) / self.interval_ms).ceil().max(0.0)
     }
@@ -132,7 +135,8 @@ impl TcpOrUdp {
         let (loss, retransmit_ms) = (self.loss(), self.fast_retransmit_ms());
         let single_loss = self.late_frames(retransmit_ms, due_ms);
         let timed_out = self.late_frames(retransmit_ms + RTO.as_millis() as f64, due_ms);
-        // A second packet that is lost before the fast retransmit is retransmitted after the first.
+        // If a second packet is lost before the first is retransmitted, the two retransmissions happen one after the
+        // other.
         let wait_ms = f64::from(DUPLICATE_ACKS) * self.interval_ms + 2.0 * self.latency_ms as f64;
         let double_loss = (1..=(wait_ms / self.interval_ms) as u32).map(|second| {
             let delays_third_ack = second <= DUPLICATE_ACKS;
@@ -184,7 +188,7 @@ impl LessonModel for TcpOrUdp {
     fn add_predictions(&self, claims: &mut Predictions) {
         let (relative, near_zero) = (Relative(0.15), Absolute(0.5));
         let late = self.loss_percent * self.late_frames_per_loss(self.due_ms);
-        let rationale = "p n: n = (3 I + 3 L - D) / I frames per lost packet, more if losses repeat or overlap";
+        let rationale = "the loss rate times the number of frames that become due while a lost packet is retransmitted";
         claims.add(MISSING, TCP, (late, "%"), relative, rationale);
         claims.add(LATE, TCP, (late, "%"), relative, "every missing frame is late, not lost");
         claims.add(LOST, TCP, (0.0, "%"), Absolute(0.0), "lost packets are retransmitted");
@@ -261,7 +265,8 @@ impl Sim {
         }
     }
 
-    /// Returns the time at which a frame is captured. It is sent then, unless earlier frames are still waiting.
+    /// Returns the time at which a frame is captured. The frame is sent immediately, unless earlier frames are still
+    /// waiting to be sent.
     fn capture_time_ns(&self, stream: RequestArrival, number: u32) -> u64 {
         stream.at_us * 1000 + (f64::from(number) * self.params.interval_ms * 1e6) as u64
     }

@@ -2,8 +2,9 @@
 //! the application sees.
 //!
 //! A reachable peer reports a failure immediately: a refusal or a reset takes one round trip. An unreachable peer
-//! reports nothing, so the kernel retransmits with exponential backoff, and r + 1 unanswered transmissions take
-//! (2^(r+1) - 1) RTO. An idle connection sends nothing, so it detects a crashed peer only through keep-alive probes.
+//! reports nothing, so the kernel retransmits with exponential backoff. After r retries it gives up, which takes
+//! 2^(r+1) - 1 times the initial retransmission timeout. An idle connection sends nothing, so it detects a crashed peer
+//! only through keep-alive probes.
 
 use super::components;
 use super::evidence_tables::{EvidenceTable, ns_to_secs_or_nan, percent};
@@ -49,16 +50,16 @@ const TIME_WAIT: &str = "time in TIME-WAIT";
 const OPENED_S: f64 = 0.5;
 /// The time of the refused connection, the reset connection and the normal exchange.
 const FAULT_FREE_AT_S: f64 = 1.0;
-/// The start and length of the first, brief partition of the branch, in seconds.
+/// The start and length of the first partition, which briefly isolates the branch, in seconds.
 const BRIEF_PARTITION_AT_S: f64 = 2.0;
 const BRIEF_PARTITION_LENGTH_S: f64 = 0.5;
 /// The time of the power loss.
 const POWER_LOSS_AT_S: f64 = 3.2;
 /// The start of the long partition.
 const LONG_PARTITION_AT_S: f64 = 5.0;
-/// The maximum delay between the start of a partition and the first segment sent into it.
+/// The maximum delay between the start of a partition and the first attempt to send a segment across it.
 const MAX_SEND_DELAY_S: f64 = 0.05;
-/// The time by which a connection is opened ahead of the partition that it will send into.
+/// The time between opening a connection and the start of the partition that interrupts it.
 const OPEN_AHEAD_S: f64 = 0.8;
 /// The gap between the end of the long partition and the start of the short one.
 const PARTITION_GAP_S: f64 = 2.0;
@@ -152,8 +153,8 @@ impl TcpStates {
             + 2.0
     }
 
-    /// Returns the response time of a request sent into the short partition, or `None` if a retransmission is too close
-    /// to the partition's end to predict it.
+    /// Returns the response time of a request sent during the short partition. Returns `None` if the response time is
+    /// unpredictable because a retransmission nearly coincides with the end of the partition.
     fn short_partition_latency_s(&self) -> Option<f64> {
         let retry =
             (1..=self.retries).find(|retry| retransmission_s(*retry) > self.short_partition_s - MAX_SEND_DELAY_S)?;
@@ -269,7 +270,7 @@ impl LessonModel for TcpStates {
                     SYNS_SENT,
                     variant,
                     (f64::from(syns), "SYNs"),
-                    "one initially, and one per retransmission timeout",
+                    "one initial SYN, and another after each retransmission timeout",
                 );
             }
             // The peer sends probes too, and must not abort before the partition heals.
@@ -281,7 +282,7 @@ impl LessonModel for TcpStates {
                     SHORT_PARTITION,
                     variant,
                     (short_s, "s"),
-                    "the first retransmission after the partition heals, or the application's deadline",
+                    "the request waits for the first retransmission after the partition, unless its deadline expires",
                 );
             }
             let (dead_held, survive_partition, healthy_open) = match variant {
@@ -305,7 +306,7 @@ impl LessonModel for TcpStates {
             predict(SEGMENTS, variant, (9.0, "packets"), "three to open, two for data, four to close");
             predict(TIME_WAIT, variant, (self.time_wait_s, "s"), "the side that closes first enters TIME-WAIT");
         }
-        let rationale = "n consecutive probes go unanswered, or one is answered with a reset";
+        let rationale = "keep-alive fails when enough consecutive probes go unanswered, or when the peer sends a reset";
         let power_loss_detection_s =
             self.keep_alive_error_s(POWER_LOSS_AT_S, POWER_LOSS_AT_S + self.power_off_s) - POWER_LOSS_AT_S;
         predict(IDLE_POWER_LOSS, KEEP_ALIVE, (power_loss_detection_s, "s"), rationale);
@@ -502,8 +503,8 @@ impl Sim {
         ]
     }
 
-    /// Builds tables of the results that applications see and of the segments on the wire. The values that the
-    /// questions ask for are omitted.
+    /// Builds tables of the results that the applications see and of the segments that were sent. The tables omit
+    /// values that would reveal the answers to the lesson's questions.
     fn evidence(&self) -> Vec<EvidenceTable> {
         let log = self.log();
         let mut results =

@@ -1,11 +1,15 @@
 //! The `tls-handshake-storm` lesson: all clients lose their connections at once and reconnect together, each with a TLS
 //! handshake (a thundering herd).
 //!
-//! N clients connect to m TLS terminators, each with a fraction of a core. A handshake costs c, so the capacity is C =
-//! m cores / c handshakes per second. If N / C > T, only C T clients are served before the others time out. Their
-//! retries queue behind the abandoned handshakes, which take (N - C T) / C. That exceeds T if N > 2 C T, and then no
-//! attempt ever succeeds again. Session resumption avoids the signature, but a ticket is valid only where its key is
-//! known: with a different key on each of m machines, only 1 / m of the tickets are accepted.
+//! N clients connect to m TLS terminators, each of which has a fraction of a CPU core. Together, the terminators
+//! complete C handshakes per second. A client gives up after T seconds and retries.
+//!
+//! If N / C > T, only C T clients are served before the others time out. The retries queue behind the abandoned
+//! handshakes, which take (N - C T) / C seconds to process. If N > 2 C T, this delay exceeds the timeout, and no
+//! attempt ever succeeds again.
+//!
+//! Session resumption avoids the cost of the signature, but a terminator accepts a ticket only if it has the ticket's
+//! key. If each terminator has its own key, only one ticket in m is accepted.
 
 use super::components::{self, BalancingPolicy, FifoQueue, ServerPicker};
 use super::evidence_tables::{EvidenceTable, percent};
@@ -132,7 +136,7 @@ struct Attempt {
 #[derive(Default)]
 struct RunLog {
     attempts: Vec<Attempt>,
-    /// The time at which each handshake's CPU work finished, and whether it was resumed.
+    /// For each handshake, the time at which its CPU work finished and whether it resumed a session.
     processed: Vec<(u64, bool)>,
 }
 
@@ -158,7 +162,7 @@ impl LessonModel for TlsHandshakeStorm {
         for LessonVariant { name, .. } in self.variants() {
             let resumed = self.resumed_fraction(name);
             let rationale = match *name {
-                OWN_KEYS => "1 / m: a client rarely returns to the machine that issued its ticket",
+                OWN_KEYS => "a ticket is accepted only if the client happens to return to the machine that issued it",
                 SHARED_KEY => "every machine has the ticket key",
                 _ => "session tickets are disabled",
             };
@@ -168,10 +172,10 @@ impl LessonModel for TlsHandshakeStorm {
             claims.add(RESUMED, name, (100.0 * resumed, "%"), Absolute(tolerance), rationale);
             if *name == SPREAD {
                 if clients / self.spread_s < 0.9 * self.capacity_per_s(name) {
-                    let rationale = "N / J < C: queues stay short";
+                    let rationale = "the reconnection rate stays below capacity";
                     claims.add(IN_TIME, name, (100.0, "%"), Absolute(2.0), rationale);
                     claims.add(CONNECTED, name, (100.0, "%"), Absolute(1.0), rationale);
-                    claims.add(RECONNECT_TIME, name, (self.spread_s, "s"), Relative(0.15), "J");
+                    claims.add(RECONNECT_TIME, name, (self.spread_s, "s"), Relative(0.15), "the jitter period");
                 }
                 continue;
             }
@@ -179,20 +183,20 @@ impl LessonModel for TlsHandshakeStorm {
             let max_wait_s = self.timeout_s - self.network_s();
             let reconnect_all_s = clients / per_s;
             if reconnect_all_s < 0.9 * max_wait_s {
-                claims.add(IN_TIME, name, (100.0, "%"), Absolute(2.0), "N / C < T");
-                claims.add(CONNECTED, name, (100.0, "%"), Absolute(1.0), "N / C < T");
+                claims.add(IN_TIME, name, (100.0, "%"), Absolute(2.0), "all handshakes finish within the timeout");
+                claims.add(CONNECTED, name, (100.0, "%"), Absolute(1.0), "all handshakes finish within the timeout");
                 claims.add(
                     RECONNECT_TIME,
                     name,
                     (reconnect_all_s + self.network_s(), "s"),
                     Relative(0.15),
-                    "N / C plus the network time",
+                    "the CPU time for all handshakes, plus the network time",
                 );
             } else if reconnect_all_s > 1.1 * self.timeout_s {
                 let served = (100.0 * per_s * max_wait_s / clients, "%");
-                claims.add(IN_TIME, name, served, Relative(0.15), "C T / N: the other clients time out in the queue");
+                claims.add(IN_TIME, name, served, Relative(0.15), "only the handshakes that finish within one timeout succeed; the rest time out in the queue");
                 if reconnect_all_s > 2.2 * self.timeout_s {
-                    let rationale = "N > 2 C T: abandoned handshakes keep the queueing delay above T indefinitely";
+                    let rationale = "abandoned handshakes keep the queueing delay above the client timeout indefinitely";
                     claims.add(CONNECTED, name, served, Relative(0.15), rationale);
                 }
             }
@@ -314,7 +318,7 @@ impl Sim {
                 let stream = TappedStream::new(host.connect(&target, PORT).await?);
                 handshake.complete();
                 // Under load, queueing dominates the round trip.
-                let label = format!("TLS handshake with {target}, queued for its CPU");
+                let label = format!("TLS handshake with {target}, including the wait for its CPU");
                 request_tracing::begin_span(host, SpanKind::Queueing, &label);
                 TlsConnector::from(config).connect(tls::server_name(), stream).await
             };

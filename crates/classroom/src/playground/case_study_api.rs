@@ -1,6 +1,7 @@
 //! Case studies for the browser, as JSON for the page to render.
 //!
-//! The engine is stateless: each request repeats all previous steps, and the deterministic run gives the same results.
+//! The engine is stateless. Each request lists all previous steps, and the engine repeats them. Runs are deterministic,
+//! so the repeated steps give the same results.
 
 use super::lesson_api::{DEFAULT_SEED, build_response};
 use super::run_config::JsonSeed;

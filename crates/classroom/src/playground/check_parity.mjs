@@ -1,5 +1,5 @@
-// Checks that the WebAssembly engine produces the same digests as the native command: for every scenario with two
-// systems and one seed, and for every lesson and case (or only those named).
+// Checks that the WebAssembly engine produces the same digests as the native command. Runs every scenario with two
+// systems and one seed, and every lesson and case study. If names are given, runs only those.
 //
 // Usage: node check_parity.mjs COMMAND WASM [NAME...]
 import { spawnSync } from "node:child_process";

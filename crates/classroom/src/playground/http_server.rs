@@ -3,10 +3,12 @@
 //! The server listens on loopback and accepts only requests with a loopback `Host` header, which prevents DNS
 //! rebinding. Requiring JSON prevents cross-site form submissions.
 //!
-//! Runs are limited in size (see [`run_config`](super::run_config)) and concurrency. A few more are queued and the rest
-//! are rejected. A run is cancelled at the next simulation step once its client disconnects. Requests that need no run
-//! bypass the queue. Connections, headers and bodies are limited in number, size and duration, with one request per
-//! connection.
+//! The size of a run (see [`run_config`](super::run_config)) and the number of concurrent runs are limited. When all
+//! workers are busy, the server queues a few runs and rejects the rest. Requests that need no run bypass the queue. If
+//! a client disconnects, its run is cancelled at the next simulation step.
+//!
+//! The server also limits the number of connections, the size of headers and bodies, and the time taken to read them.
+//! Each connection carries one request.
 
 use super::run_config::MAX_REQUEST_BYTES;
 use super::{EngineRequest, error_response, handle_cancellable, parse_request};
@@ -36,7 +38,8 @@ use tower::ServiceExt;
 
 /// The number of requests that may be queued per job.
 const QUEUED_PER_JOB: usize = 4;
-/// The largest request that is read without a permit. Larger ones carry a scenario file.
+/// The size of the largest request body that is read without acquiring a semaphore permit. Only requests that contain a
+/// scenario file are larger.
 const MAX_SMALL_REQUEST_BYTES: usize = 16 << 10;
 const MAX_CONCURRENT_LARGE_READS: usize = 4;
 /// The maximum number of concurrent requests that need no simulation.
@@ -195,7 +198,8 @@ fn router(queue: Arc<RequestQueue>, extra_routes: Router) -> Router {
     router.layer(middleware::from_fn(require_loopback_host)).layer(middleware::from_fn(with_policy))
 }
 
-/// Returns the page's content security policy with `frame-ancestors` added, which is valid only in a header.
+/// Returns the page's content security policy, extended with `frame-ancestors`. That directive is valid only in an HTTP
+/// header, so the page cannot declare it.
 fn content_security_policy(index: &str) -> String {
     let declared = index.split_once("Content-Security-Policy\" content=\"").and_then(|(_, rest)| rest.split_once('"'));
     format!("{}; frame-ancestors 'none'", declared.expect("the page declares a policy").0)
@@ -255,8 +259,8 @@ async fn read_engine_request(queue: &RequestQueue, request: Request) -> Result<E
     parse_request(&text).map_err(|message| (StatusCode::OK, message))
 }
 
-/// Reads a JSON body of at most `max_bytes`. Nothing is buffered until the length is known and, for a large body, a
-/// permit from `large` has been acquired.
+/// Reads a JSON body of at most `max_bytes`. Checks the declared length before buffering any data. If the body is
+/// large, also waits for a permit from the `large` semaphore.
 ///
 /// # Errors
 /// Returns a status code and a message if the content type or length is invalid, if the body is too large or not UTF-8,
@@ -299,7 +303,8 @@ impl Drop for CancelOnDrop {
     }
 }
 
-/// Handles `request` on a blocking thread. Holds `permits` until that work ends, which is shortly after a cancellation.
+/// Handles `request` on a blocking thread. Holds `permits` until the thread finishes, even if the request is cancelled
+/// first.
 async fn run_blocking(request: EngineRequest, permits: impl Send + 'static) -> Response {
     let guard = CancelOnDrop(Arc::new(AtomicBool::new(true)));
     let should_continue = Arc::clone(&guard.0);

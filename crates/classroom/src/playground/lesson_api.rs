@@ -1,6 +1,6 @@
 //! Lessons for the browser, as JSON for the page to render.
 //!
-//! Responses before an answer include neither the claims nor the correct choices.
+//! Until the student has answered, responses reveal neither the lesson's claims nor the correct choices.
 
 use super::build_target;
 use super::run_config::JsonSeed;

@@ -126,7 +126,8 @@ struct PlannedFault {
     #[serde(flatten)]
     fault: Fault,
     description: String,
-    /// The distinct affected links, as pairs of node names. Excludes role targets, which are resolved during the run.
+    /// The links that the fault affects, as distinct pairs of node names. Targets that are given as a role, such as the
+    /// leader, are omitted because they are resolved only during the run.
     links: BTreeSet<[String; 2]>,
     /// The affected nodes.
     nodes: Vec<String>,
@@ -179,8 +180,8 @@ pub(crate) fn parse_request(request: &str) -> Result<EngineRequest, String> {
     serde_json::from_str(request).map_err(|error| format!("invalid request: {error}"))
 }
 
-/// Handles a parsed request. Calls `should_continue` before each simulation step, and returns an error response once it
-/// returns `false`.
+/// Handles a parsed request. Calls `should_continue` before each simulation step. If that call returns `false`, stops
+/// and returns an error response.
 pub(crate) fn handle_cancellable(request: &EngineRequest, should_continue: &dyn Fn() -> bool) -> String {
     dispatch(request, should_continue).unwrap_or_else(|error| error_response(&error.to_string()))
 }

@@ -18,18 +18,18 @@ mod limits {
     pub(crate) const MAX_FAULTS: usize = 200;
     /// The maximum number of systems in one comparison.
     pub(crate) const MAX_SYSTEMS: usize = 7;
-    /// The maximum number of keys. Every node stores all keys, and each is checked separately.
+    /// The maximum number of keys. Every node stores all keys, and each key's history is checked separately.
     pub(crate) const MAX_KEYS: u32 = 1_000;
     /// The maximum number of faults that target individual messages.
     pub(crate) const MAX_MESSAGE_FAULTS: usize = 10_000;
-    /// The maximum election timeout. A run waits for up to ten of them before it gives up.
+    /// The maximum election timeout. A run may wait for up to ten election timeouts before it gives up.
     pub(crate) const MAX_ELECTION_TIMEOUT_MS: u64 = 30_000;
     /// The maximum number of state changes of flapping links.
     pub(crate) const MAX_FLAPS: u64 = 10_000;
 }
 
-/// The maximum size of a request. Allows for a fork and its original, each a recording with the maximum number of
-/// operations, message faults and faults, and a long description.
+/// The maximum size of a request, in bytes. The largest request holds two recordings: a fork and its original. Each may
+/// have the maximum number of operations, faults and message faults, and a long description.
 pub(crate) const MAX_REQUEST_BYTES: usize =
     2 * (64 * (limits::MAX_OPERATIONS as usize + limits::MAX_MESSAGE_FAULTS) + 512 * limits::MAX_FAULTS + (64 << 10));
 
@@ -168,8 +168,8 @@ impl PlaygroundRunConfig {
     }
 }
 
-/// Returns a sale with additional purchases. IDs are assigned in time order, so the run is unchanged up to the first
-/// new purchase.
+/// Returns a copy of a sale scenario with `purchases` added. Operation IDs are assigned in time order, so the run is
+/// unchanged up to the first new purchase.
 fn with_purchases(scenario: &Scenario, seed: u64, purchases: &[Purchase]) -> Result<Scenario, String> {
     let workload = &scenario.workload;
     if !workload.sale {

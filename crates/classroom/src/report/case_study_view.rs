@@ -18,8 +18,8 @@ use serde_json::json;
 #[cfg_attr(feature = "cli", derive(clap::Args))]
 #[serde(default)]
 pub struct CaseStudySteps {
-    /// Comma-separated numbers of the evidence to request. Each item costs time, and the budget does not cover them
-    /// all.
+    /// Numbers of the evidence items to request, separated by commas. Each item costs time, and the time budget is too
+    /// small to request every item.
     #[cfg_attr(feature = "cli", arg(long = "ask", value_name = "NUMBERS", value_delimiter = ','))]
     pub requested_evidence: Vec<usize>,
     /// Letter of the suspected cause. Shows whether it is correct, and lists the possible fixes.
@@ -168,7 +168,8 @@ impl<'a> CaseStudyView<'a> {
         })
     }
 
-    /// Reveals the findings of inquiries. `requested` holds the 1-based numbers of all inquiries so far.
+    /// Reveals the findings of the inquiries in `requested`. The slice must list every inquiry made so far, by its
+    /// 1-based number.
     ///
     /// # Errors
     /// Returns an error if an inquiry does not exist or the time budget is exceeded.

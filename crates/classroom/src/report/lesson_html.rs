@@ -1,8 +1,8 @@
 //! Renders a lesson's results as a standalone HTML page: predictions and measurements, the load over time, and the
 //! timeline of every request.
 //!
-//! Like the HTML viewer ([`schism::report::html`]), the page makes no network requests and depends only on the runs.
-//! Its content security policy allows only its own script and style, by hash.
+//! Like the HTML viewer ([`schism::report::html`]), the page makes no network requests, and its content depends only on
+//! the runs. The content security policy lists the hashes of the page's script and style sheet, and allows no others.
 
 use super::lesson_view::LessonRunsView;
 use super::terminal_text::{format_details, split_paragraphs};

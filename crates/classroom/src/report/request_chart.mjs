@@ -2,7 +2,7 @@
 import { createElement, createSvgElement } from "../page/elements.mjs";
 import { decodeRequests, formatMicros, latencyOf, renderWaterfall } from "../page/waterfall.mjs";
 
-/** Counts the served and unserved requests in each of `bins` equal intervals of `0..until`, by issue time. */
+/** Splits `0..until` into `bins` equal intervals, and counts the served and unserved requests issued in each. */
 export function binRequests(requests, until, bins) {
   const counts = Array.from({ length: bins }, () => ({ served: 0, unserved: 0 }));
   for (const request of requests) {
@@ -54,10 +54,10 @@ const byLatency = (all) => [...all].sort((a, b) => latencyOf(a) - latencyOf(b));
 const slowest = (all) => byLatency(all).at(-1)?.number ?? 0;
 const median = (all) => byLatency(all)[Math.floor(all.length / 2)]?.number ?? 0;
 
-/** Returns the chart's scales: linear in time, and logarithmic in latency between two powers of ten. */
+/** Returns the chart's scales. Time is linear. Latency is logarithmic, and its bounds are powers of ten. */
 export function createRequestScale(all, until, width) {
   const latencies = all.map(latencyOf).filter((us) => us > 0);
-  // Avoid `Math.min(...latencies)`: a run can have more requests than a call can have arguments.
+  // Avoid `Math.min(...latencies)`, because the number of requests can exceed the limit on function arguments.
   const low = Math.floor(Math.log10(latencies.reduce((min, us) => Math.min(min, us), 1e6)));
   const high = Math.max(low + 1, Math.ceil(Math.log10(latencies.reduce((max, us) => Math.max(max, us), 10))));
   const right = Math.max(PLOT_LEFT + 40, width - 8);

@@ -24,7 +24,7 @@ pub(crate) struct Submission {
     pub answer: Vec<String>,
     /// The digest of the runs.
     pub digest: Digest,
-    /// A checksum of the other fields that detects manual edits. It is not a signature.
+    /// A checksum of the other fields, used to detect manual edits. It is not a cryptographic signature.
     pub checksum: Digest,
 }
 

@@ -32,7 +32,7 @@ pub(crate) fn format_details(file: &LessonFile, comparison: &VariantComparison) 
     TerminalStyle::PLAIN.replace_unsupported_chars(&text.join("\n"))
 }
 
-/// Formats the assumptions behind a lesson's predictions, and the parts that are modelled instead of run.
+/// Formats the assumptions behind a lesson's predictions, and lists the parts of the system that are only modelled.
 pub(crate) fn format_assumptions(file: &LessonFile) -> String {
     let bulleted = |text: &str| wrap_with_prefix("  * ", text, 4);
     let mut text = vec!["Assumptions:".to_owned()];
@@ -42,7 +42,7 @@ pub(crate) fn format_assumptions(file: &LessonFile) -> String {
     text.join("\n")
 }
 
-/// Formats the claims as a table grouped by variant, followed by the number that hold.
+/// Formats the claims as a table grouped by variant, followed by a count of the claims that hold.
 pub fn format_claims(file: &LessonFile, claims: &[CheckedClaim], style: TerminalStyle) -> String {
     let mut text = vec![style.paint(
         Highlight::Strong,
@@ -112,7 +112,8 @@ pub(crate) fn format_introduction(name: &str, title: &str, text: &[String], styl
 pub(super) fn format_grade(chosen: &str, is_correct: bool, solution: &str, style: TerminalStyle) -> String {
     let (tone, verdict) = if is_correct { (Highlight::Good, "correct") } else { (Highlight::Bad, "incorrect") };
     let summary = format!("{chosen}: {}.", style.paint(tone, verdict));
-    // Omit the solution if it is identical. A correct number may still differ from the measured value.
+    // Omit the solution if it is identical to the student's answer. A numeric answer can be correct without matching
+    // the measured value exactly.
     if chosen == solution { summary } else { format!("{summary} The answer is {solution}.") }
 }
 

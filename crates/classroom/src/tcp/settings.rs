@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-/// The kernel's TCP settings. Each corresponds to a Linux setting, and defaults to Linux's value.
+/// The kernel's TCP settings. Each field corresponds to a Linux setting and has the same default.
 #[derive(Debug, Clone)]
 pub(crate) struct TcpSettings {
     /// The maximum number of SYN retransmissions (`tcp_syn_retries`).
@@ -16,7 +16,8 @@ pub(crate) struct TcpSettings {
     pub time_wait: Duration,
     /// The maximum number of half-open connections per port (`tcp_max_syn_backlog`). Further SYNs are dropped.
     pub syn_backlog: usize,
-    /// The maximum number of connections per port that wait to be accepted (`somaxconn`, the argument of `listen`).
+    /// The maximum number of connections waiting to be accepted on each port (`somaxconn`, or the backlog argument of
+    /// `listen`).
     pub accept_backlog: usize,
     /// The ephemeral port range (`ip_local_port_range`).
     pub ports: RangeInclusive<u16>,

@@ -1,5 +1,6 @@
-//! The TCP stack of one host. It demultiplexes segments and keeps the kernel state outside the state machines:
-//! ephemeral ports, the SYN and accept queues, and connections in TIME-WAIT.
+//! The TCP stack of one host. The stack routes each segment to its connection. It also holds the kernel state that the
+//! per-connection state machines do not track: ephemeral ports, the SYN and accept queues, and connections in
+//! TIME-WAIT.
 //!
 //! The stack is sans-I/O: it takes the time and incoming packets, and returns outgoing packets.
 
@@ -250,8 +251,8 @@ impl TcpStack {
         self.outgoing.push((to, packet));
     }
 
-    /// Sends a connection's packets. If one exceeds the retry limit, the connection times out without a reset, because
-    /// the peer is not responding.
+    /// Sends a connection's packets. If a packet has been retransmitted too often, the connection times out. No reset
+    /// is sent, because the peer is not responding.
     fn send_all(&mut self, now_ns: u64, id: SocketId, packets: Vec<Vec<u8>>) {
         for packet in packets {
             let Some(segment) = Segment::parse(&packet) else { continue };
@@ -377,7 +378,7 @@ impl TcpStack {
         self.connections.get(&id).map_or(State::Closed, |connection| connection.state)
     }
 
-    /// Returns the client's port of a connection, or 0 if the connection no longer exists.
+    /// Returns the port at the client end of a connection, or 0 if the connection no longer exists.
     pub(crate) fn client_port(&self, id: SocketId) -> u16 {
         let port = |connection: &Connection| match connection.is_incoming {
             true => connection.remote.1,
@@ -396,7 +397,8 @@ impl TcpStack {
         }
     }
 
-    /// Reads the available data. An empty result means end of stream, and `None` that no data has arrived yet.
+    /// Reads the available data. Returns an empty buffer at the end of the stream, and `None` if no data has arrived
+    /// yet.
     pub(crate) fn read(&mut self, now_ns: u64, id: SocketId) -> Option<Result<Vec<u8>, TcpError>> {
         let Some(connection) = self.connections.get_mut(&id) else { return Some(Err(TcpError::Closed)) };
         let socket = connection.machine.socket();

@@ -185,13 +185,14 @@ impl TcpStateMachine {
         std::mem::take(&mut self.device.outgoing)
     }
 
-    /// Returns the time of the next timer. It is always after `now_ns`, because the socket has just been polled.
+    /// Returns the time at which the next timer fires. That time is always after `now_ns`, because the socket has just
+    /// been polled.
     pub(crate) fn next_timer_ns(&mut self, now_ns: u64) -> Option<u64> {
         let at = self.interface.poll_at(instant(now_ns), &self.sockets)?;
         Some((at.total_micros().max(0) as u64 * 1000).max(now_ns + 1))
     }
 
-    /// Counts a segment that is about to be sent, and returns whether it exceeds the retry limits.
+    /// Records that `segment` is about to be sent. Returns `true` if sending it would exceed the retry limits.
     pub(crate) fn exceeds_retry_limit(&mut self, segment: &Segment, limits: &RetryLimits) -> bool {
         if !segment.must_be_acknowledged() {
             return false;

@@ -103,7 +103,7 @@ fn states(stack: &TcpStack, id: SocketId) -> Vec<State> {
     transitions.collect()
 }
 
-/// Returns the segments that a connection sent, with their times in milliseconds after the first.
+/// Returns the segments that a connection sent, each with its send time in milliseconds since the first segment.
 fn sent(stack: &TcpStack, id: SocketId) -> Vec<(u64, String)> {
     let sent = stack.log().iter().filter(|entry| entry.id == id).filter_map(|entry| match entry.event {
         TcpEvent::Sent(segment) => Some((entry.at_ns, segment.to_string())),

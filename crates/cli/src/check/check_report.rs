@@ -85,7 +85,8 @@ pub(crate) struct Figure {
     pub is_abridged: bool,
 }
 
-/// Returns the maximum number of violated keys that are shown with a figure. The remaining keys are only counted.
+/// Returns the maximum number of failing keys for which the report shows a diagram. Further failing keys are only
+/// counted.
 pub(crate) fn max_keys_shown(detail: TimelineDetail) -> usize {
     if detail == TimelineDetail::All { usize::MAX } else { 3 }
 }

@@ -11,8 +11,9 @@ use std::time::Instant;
 /// The maximum number of characters of a value to print.
 const MAX_VALUE_WIDTH: usize = 36;
 
-/// Checks `history` against `model`. If the model was inferred (`is_inferred`) and another model would accept the
-/// history, returns an error instead of a violation.
+/// Checks `history` against `model`. `is_inferred` indicates that the model was inferred from the history. In that
+/// case, a violation that another model would accept is returned as an error, because the inferred model may be the
+/// wrong one.
 pub(crate) fn check(
     model: &NamedModel,
     is_inferred: bool,
@@ -100,7 +101,8 @@ fn violation_figure(
     }
 }
 
-/// Returns the table cells of an operation: its line, client, request with response, and times.
+/// Returns the table cells for an operation: the line number, the client, the request and its response, and the start
+/// and end times.
 fn operation_row(history: &RawHistory, operation: &RawOperation) -> [String; 4] {
     let RawOperation { line, process, f, argument, result, completion, start_ns, end_ns, .. } = operation;
     let client = history.processes.get(process).map_or(process.to_string(), ToString::to_string);

@@ -12,7 +12,8 @@ use schism::history::formats::{InitialValue, InitialValueError};
 use schism_viewer::terminal_style::{LINE_WIDTH, pluralize};
 use std::time::Instant;
 
-/// The search's step limit per key when testing whether an initial value explains a violation.
+/// The maximum number of search steps per key when testing whether an initial value would make the history
+/// linearizable.
 const INITIAL_VALUE_SEARCH_STEPS: u64 = 200_000;
 
 /// A register history and the result of checking it.
@@ -77,8 +78,7 @@ impl RegisterCheck {
         {
             let option = if value.starts_with('"') { format!("'{value}'") } else { value.clone() };
             report.notes.push(format!(
-                "with --initial {option}, the value of every key before the first operation, the history is \
-                 linearizable"
+                "the history is linearizable with --initial {option}, which sets the initial value of every key"
             ));
             report.initial = Some(value);
         }
@@ -130,7 +130,7 @@ impl RegisterCheck {
     }
 }
 
-/// Returns an initial value for all keys that makes a non-linearizable history linearizable, if one is found.
+/// Searches for an initial value, shared by all keys, that would make a non-linearizable history linearizable.
 fn infer_initial_value(
     columns: &ColumnarHistory,
     report: &linearizability::LinearizabilityReport,
@@ -144,7 +144,8 @@ fn infer_initial_value(
         | RegisterCall::CasMismatch { found: Some(observed), .. } => observed,
         _ => None,
     };
-    // Try the value that was never written, or else the first value read from the key.
+    // If a read returned a value that was never written, try that value. Otherwise, try the first value read from the
+    // key.
     let unwritten_read = match witness.reason {
         WitnessReason::NeverWritten { operation } => columns.index_of(operation).map(|index| columns.row(index)),
         _ => None,
@@ -152,7 +153,7 @@ fn infer_initial_value(
     let reads = || columns.rows().filter(|row| row.key == witness.key.0 && observed(row).is_some());
     let first = unwritten_read.or_else(|| reads().min_by_key(|row| row.end_ns))?;
     let value = observed(&first)?;
-    // A read of a failed write is a real violation, not a missing initial value.
+    // Reading the value of a failed write is a real violation. An initial value must not be suggested to explain it.
     let is_failed_write = |row: OperationRow| {
         let wrote = matches!(row.call, RegisterCall::Put(new) | RegisterCall::Cas { new, .. } if new == value);
         wrote && row.completion == CompletionType::Fail && row.key == first.key && row.start_ns < first.end_ns

@@ -34,8 +34,8 @@ fn table_row(descriptor: &FaultDescriptor) -> String {
     format!("| `{}` | {} | {} | {nemesis} |\n", descriptor.name, fields.join(", "), descriptor.summary)
 }
 
-/// Returns the generated section: a sentence that lists the fault kinds that accept roles as targets, and a table with
-/// one row per kind.
+/// Returns the generated section. It consists of a sentence listing the fault kinds that can target a role, followed by
+/// a table with one row per fault kind.
 fn render_table() -> String {
     let roles = format!("Roles are allowed in {}; the others name hosts.", FaultKind::kinds_with_roles().join(", "));
     let rows: String = FaultKind::DESCRIPTORS.iter().map(table_row).collect();

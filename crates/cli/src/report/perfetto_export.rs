@@ -104,8 +104,8 @@ fn role_slices(run: &CompletedRun) -> Vec<Value> {
     slices
 }
 
-/// Converts an event to a slice or an instant event. A delivered message also gets a flow from its send to its first
-/// delivery.
+/// Converts a trace event to a Perfetto slice or instant event. For a delivered message, also adds a flow arrow from
+/// the send to the first delivery.
 fn event_slices(
     run: &CompletedRun,
     trace_event: &Event,

@@ -59,7 +59,7 @@ impl Report for RunOutcome {
     }
 }
 
-/// Returns `format_violated_checks: ` followed by the names of the failed checks, or `None` if there are none.
+/// Returns `violated: ` followed by the names of the failed checks, or `None` if there are none.
 fn format_violated_checks<'a>(violations: impl Iterator<Item = &'a Violation>) -> Option<String> {
     let checks: BTreeSet<&str> = violations.map(|violation| violation.check.name()).collect();
     (!checks.is_empty()).then(|| format!("violated: {}", Vec::from_iter(checks).join(", ")))
@@ -96,8 +96,8 @@ fn describe_outage(outage: &WriteOutage) -> String {
     format!("{during} during {fault} at {from}, {after} after it")
 }
 
-/// Describes how many requests of each site were served in time during a period. The period is named unless it is the
-/// entire run.
+/// Describes how many requests from each site were served in time during `period`. The description includes the
+/// period's start and end, unless the period is the entire run.
 fn describe_served_in_time(outcome: &RunOutcome, period: &str) -> Option<String> {
     let periods = || outcome.availability.iter().filter(|entry| entry.during == period && entry.served.offered > 0);
     let window = periods().next()?;

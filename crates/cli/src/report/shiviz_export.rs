@@ -1,8 +1,8 @@
 //! Exports a trace as a log with vector clocks, for ShiViz (bestchai.bitbucket.io/shiviz) and similar tools.
 //!
-//! Each event takes two lines: its description, then its host and clock. ShiViz reads the first line of an uploaded
-//! file as the event regex and the second as the execution delimiter, which is empty here. The regex is ShiViz's
-//! default, so the text can also be pasted.
+//! Each event takes two lines. The first holds its description, and the second its host and vector clock. The file
+//! starts with two header lines, which ShiViz reads on upload: the regex that parses events, and the delimiter between
+//! executions (empty here). The regex is ShiViz's default, so the log can also be pasted into ShiViz.
 //!
 //! A host increments its own counter for each event, and the receiver of a message merges the clock that the sender had
 //! when sending it. This is Lamport's happened-before relation (1978), in the form of Fidge and Mattern (1988).

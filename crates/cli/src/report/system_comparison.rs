@@ -30,8 +30,8 @@ const MAX_SITE_ROWS: usize = 2;
 pub struct ComparisonReport<'a> {
     /// The runs and their differences.
     pub comparison: &'a SystemComparison,
-    /// Whether to add the remaining metrics (per node, per period, messages), every certificate, the first differences
-    /// and the faults.
+    /// Whether to include the additional metrics (per node, per period and for messages), every certificate, the first
+    /// differences between the runs, and the list of faults.
     pub verbose: bool,
 }
 
@@ -339,7 +339,8 @@ fn describe_differences(comparison: &SystemComparison) -> Vec<String> {
     }
 }
 
-/// Describes every fault of the schedule, with the host that each role resolved to under each system.
+/// Describes every fault in the schedule. For a fault that targets a role, also names the host that held the role in
+/// each system's run.
 fn describe_faults(runs: &[CompletedRun]) -> Vec<String> {
     let schedule = runs[0].plan.faults();
     let targets: Vec<_> = runs.iter().map(|run| (run.outcome.system.as_str(), resolved_role_targets(run))).collect();

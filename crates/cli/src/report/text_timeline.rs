@@ -217,8 +217,8 @@ fn mark_priority(mark: char) -> u8 {
     }
 }
 
-/// Returns a row that marks the end of each operation in a safety violation, and each period in which the system should
-/// have been available but was not.
+/// Returns a row that marks violations. A safety violation is marked at the end of each operation involved. An
+/// availability violation is marked over the period in which the system should have been available.
 fn violation_row(run: &CompletedRun, scale: TimeScale, style: TerminalStyle) -> Option<String> {
     let violations = || run.outcome.violations.iter().filter(|violation| violation.check.is_safety());
     let ids: BTreeSet<u32> =

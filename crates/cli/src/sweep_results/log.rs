@@ -1,9 +1,9 @@
 //! The log of a sweep: a JSON lines file to which each seed is written as soon as it finishes.
 //!
-//! The first line, of kind `log`, identifies the sweep and the build. It is followed by one line per seed, in any
-//! order: an `outcome`, or a `no_outcome` with a reason. Each line is written with a single call, so a sweep
-//! that is killed loses at most its last line; [`ParsedLog::read`] reports the truncation and uses the other lines.
-//! Several logs of the same sweep, whether concatenated or read one by one, count as one log.
+//! The first line has the kind `log` and identifies the sweep and the build. One line per seed follows, in any order.
+//! Its kind is `outcome`, or `no_outcome` with a reason. Each line is written with a single call, so killing a sweep
+//! can only truncate the last line. [`ParsedLog::read`] reports the truncation and uses the other lines. Several logs
+//! of the same sweep are treated as one log, whether they are concatenated or read one by one.
 
 use schism::rng::seed_range::{SeedRange, SeedShard};
 use schism::run::{RunOutcome, SimulatorKind};
@@ -14,8 +14,8 @@ use std::collections::BTreeMap;
 use std::io::{self, BufRead, Read};
 use std::ops::Range;
 
-/// The maximum line length in bytes. An outcome needs only a few thousand, so the limit guards against unbounded input
-/// that is not a log.
+/// The maximum line length, in bytes. An outcome needs only a few thousand bytes. The limit prevents unbounded memory
+/// use when the input is not a log.
 pub(crate) const MAX_LINE_BYTES: u64 = 16 << 20;
 
 /// The first line of a log, which identifies the sweep.
@@ -29,7 +29,8 @@ pub(crate) struct LogHeader {
     pub scenario_digest: Digest,
     /// The system's name.
     pub system: String,
-    /// The simulator. Logs without this field were written when `default_simulator` was the only one.
+    /// The simulator that ran the sweep. Older logs lack this field, because the fast simulator was the only one at the
+    /// time.
     #[serde(default = "default_simulator")]
     pub sim: SimulatorKind,
     /// The known limitations that the scenario declares for the system.
@@ -197,8 +198,8 @@ impl ParsedLog {
         self.read_lines(file, |_, _, _| {})
     }
 
-    /// Like [`read`](ParsedLog::read), but also calls `on_entry` for each entry with its seed, whether it has an
-    /// outcome, and its raw line.
+    /// Like [`read`](ParsedLog::read), but also calls `on_entry` for each entry. The arguments are the entry's seed,
+    /// whether the entry has an outcome, and the raw line.
     pub(super) fn read_lines(
         &mut self,
         mut file: impl BufRead,
@@ -248,7 +249,8 @@ impl ParsedLog {
         }
     }
 
-    /// Returns an error unless one of this file's headers, which start at `first_header`, covers `seed`.
+    /// Returns an error if none of this file's headers covers `seed`. `first_header` is the index of the file's first
+    /// header.
     fn ensure_covered(&self, first_header: usize, seed: u64, line: u64) -> Result<(), LogError> {
         let is_covered = self.headers[first_header..].iter().any(|header| header.contains(seed));
         if is_covered { Ok(()) } else { Err(LogError::SeedWithoutHeader { line, seed }) }

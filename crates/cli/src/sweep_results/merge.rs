@@ -14,7 +14,7 @@ use std::ops::Range;
 pub(crate) struct LogMerger {
     /// The combined log.
     pub log: ParsedLog,
-    /// The raw lines of each seed: first those with an outcome, then those without.
+    /// The raw log lines of each seed, in two sets: the lines that have an outcome and the lines that do not.
     lines: BTreeMap<u64, [BTreeSet<String>; 2]>,
 }
 
@@ -63,7 +63,8 @@ impl LogMerger {
         merged
     }
 
-    /// Returns the seed ranges in which two logs overlap without one containing the other.
+    /// Returns the seed ranges that two logs have in common. Ignores unbounded logs, and logs that are contained in
+    /// another log.
     pub(crate) fn overlaps(&self) -> Vec<Range<u64>> {
         let headers = self.headers();
         let pairs = headers.iter().enumerate().flat_map(|(index, a)| headers[index + 1..].iter().map(move |b| (a, b)));
@@ -92,12 +93,12 @@ impl LogMerger {
             .collect()
     }
 
-    /// Returns the lines of all seeds in order, without line breaks. An outcome replaces a `no_outcome` line. Two
-    /// different outcomes are both kept, because they show nondeterminism.
+    /// Returns the lines of all seeds in seed order, without line breaks. If a seed has an outcome, its `no_outcome`
+    /// lines are omitted. If a seed has two different outcomes, both are returned, because they show nondeterminism.
     pub(crate) fn lines(&self) -> impl Iterator<Item = &str> {
         self.lines.values().flat_map(|[outcomes, aborted]| {
-            // Keep only the lexicographically first reason, so that the result does not depend on the order of the
-            // logs.
+            // If a seed has no outcome, keep only the lexicographically first of its `no_outcome` lines, so that the
+            // result does not depend on the order of the logs.
             let reason = aborted.iter().take(usize::from(outcomes.is_empty()));
             outcomes.iter().chain(reason).map(String::as_str)
         })

@@ -43,7 +43,8 @@ pub(crate) struct SweepSummary {
     /// The number of seeds that crashed their worker process, for example through an abort, a stack overflow or memory
     /// exhaustion.
     pub worker_crashes: u64,
-    /// The number of seeds that were run twice to check determinism: alone in a process and after other seeds.
+    /// The number of seeds that were run twice to check determinism: once in a fresh process, and once in a process
+    /// that had already run other seeds.
     pub compared: u64,
     /// The seeds whose two runs differ, which shows that state persists between runs.
     pub differing: Vec<u64>,
@@ -72,8 +73,8 @@ pub(crate) struct SweepSummary {
     pub counters: RunCounters,
     /// The number of seeds that reached each coverage point.
     pub coverage: BTreeMap<CoveragePoint, u64>,
-    /// Pairs of fault kinds that each occurred in the sweep, but never in the same seed. The sweep cannot have found a
-    /// bug that requires both.
+    /// Pairs of fault kinds that both occurred in the sweep, but never in the same run. The sweep cannot have found a
+    /// bug that requires both kinds.
     pub fault_pairs_not_covered: Vec<[String; 2]>,
     /// The number of leader changes.
     pub leader_changes: u64,
@@ -156,7 +157,7 @@ impl SweepSummary {
         self.tolerated_count(|tolerance| tolerance.unavailable_percent)
     }
 
-    /// Returns the number of seeds that may be inconclusive. At least one seed must be conclusive.
+    /// Returns the maximum number of inconclusive seeds that the sweep tolerates. At least one seed must be conclusive.
     pub(crate) fn max_inconclusive(&self) -> u64 {
         self.tolerated_count(|tolerance| tolerance.inconclusive_percent).min(self.seeds.saturating_sub(1))
     }
@@ -170,7 +171,8 @@ impl SweepSummary {
         self.safety_violations + self.liveness_failures > 0 || self.unavailable > self.max_unavailable()
     }
 
-    /// Returns the label, the count and the tolerated count for each kind of seed that did not pass.
+    /// Returns a row for each category of seeds that did not pass. A row holds the category's label, its number of
+    /// seeds, and the maximum number tolerated.
     pub(crate) fn verdict_counts(&self) -> [(&'static str, u64, u64); 4] {
         [
             ("safety violations", self.safety_violations, 0),
@@ -242,8 +244,8 @@ impl SweepSummary {
         }
     }
 
-    /// Marks the seeds added so far as having run before the sweep was resumed, which excludes them from the throughput
-    /// figures.
+    /// Records that the seeds added so far ran before the sweep was resumed. These seeds are excluded from the
+    /// throughput figures.
     pub(crate) fn mark_resumed(&mut self) {
         (self.resumed, self.resumed_ns) = (self.seeds, self.simulated_ns);
     }

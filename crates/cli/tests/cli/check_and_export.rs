@@ -222,7 +222,7 @@ fn initial_value_that_explains_history_is_suggested() {
     dir.write("zero.edn", &(read("0") + &cas));
     let output = dir.run("check zero.edn");
     assert!(
-        output.code == 1 && collapse_whitespace(&output.out).contains("with --initial 0, the value of every key"),
+        output.code == 1 && collapse_whitespace(&output.out).contains("with --initial 0, which sets the initial value"),
         "{}",
         output.out
     );

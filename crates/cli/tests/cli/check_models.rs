@@ -18,15 +18,15 @@ fn model_is_inferred_or_given() {
     let text = output.out.split_whitespace().collect::<Vec<_>>().join(" ");
     assert_eq!(output.code, 1, "{}{}", output.out, output.err);
     assert!(text.contains("NOT linearizable, as a first-in, first-out queue"), "{text}");
-    assert!(text.contains("1, which client 0 (line 1) had enqueued, was in it and was never dequeued"), "{text}");
+    assert!(text.contains("1, which client 0 (line 1) had enqueued, was in the queue and was never dequeued"), "{text}");
     assert!(text.contains("line 3 client 1 drain -> []"), "{text}");
     assert!(output.out.lines().all(|line| line.len() <= 80), "{}", output.out);
     assert_eq!(dir.run("check sound.edn --model queue").code, 0);
     assert_eq!(dir.run("check sound.edn --model set").code, 65);
 }
 
-/// Other models have the same operations but weaker guarantees. A passing history satisfies all of those models, but a
-/// violation is reported only if the user names the model.
+/// Several models can have the same operations but different guarantees. A history that violates the strictest model
+/// may be valid under a weaker one, so the violation is reported only if the user names the model.
 #[test]
 fn ambiguous_violation_requires_model_option() {
     let dir = TestDir::new();
@@ -64,7 +64,8 @@ fn ambiguous_violation_requires_model_option() {
     assert_eq!(dir.run("check never.edn").code, 1);
 }
 
-/// If the history is one long line, as written by `jq -c`, operations are located by event number.
+/// If the whole history is on one line, as `jq -c` writes it, the report identifies operations by event number instead
+/// of line number.
 #[test]
 fn mutex_violation_shows_offending_operation() {
     let dir = TestDir::new();

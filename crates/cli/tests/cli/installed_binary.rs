@@ -1,4 +1,4 @@
-//! Tests that the binary works outside a checkout and that its hints can be pasted.
+//! Tests that the binary works outside a checkout, and that the commands it suggests can be run as printed.
 
 use super::test_dir::{CommandOutput, TestDir};
 use super::transcript::assert_transcript;

@@ -5,7 +5,8 @@ use super::transcript::assert_transcript;
 
 const SAVED_STEM: &str = "sims/regressions/small-dual-primary-3";
 
-/// Returns a directory with one saved recording, plus copies that have diverged, changed or become unreadable.
+/// Returns a directory with one saved recording and several copies of it. Each copy diverges on replay, has been
+/// changed, or is unreadable.
 fn dir_with_recordings() -> (TestDir, String) {
     let dir = TestDir::new();
     assert_eq!(dir.run("run small.toml --system dual-primary --seed 3 --save").code, 1);

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use tempfile::TempDir;
 
-/// A scenario that partitions two data centres for three seconds. It is the smallest in which dual-primary diverges and
-/// Raft rejects requests.
+/// A scenario that partitions two data centres for three seconds. This is the smallest scenario in which dual-primary
+/// diverges and Raft rejects requests.
 pub(crate) const BRIEF: &str = include_str!("../scenarios/brief.toml");
 
 /// A scenario that partitions three nodes for two seconds. Its coarse tick makes it cheap enough to run a hundred
@@ -34,8 +34,8 @@ impl TestDir {
         let directory = tempfile::tempdir().unwrap();
         let program = directory.path().join(Path::new(super::PROGRAM).file_name().unwrap());
         std::fs::copy(super::PROGRAM, &program).unwrap();
-        // Wait until the copy can be executed. A child process that another test forked during the copy keeps the file
-        // open for writing until it calls `exec`.
+        // Wait until the copy can be executed. If another test forks while the binary is being copied, the child
+        // process holds the copy open for writing until the child calls `exec`.
         let is_busy = |error: std::io::Error| error.kind() == std::io::ErrorKind::ExecutableFileBusy;
         while Command::new(&program).arg("--version").output().is_err_and(is_busy) {}
         TestDir { directory, program }

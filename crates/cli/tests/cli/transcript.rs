@@ -1,7 +1,7 @@
 //! Snapshot tests of command output.
 //!
-//! A file in `tests/transcripts/` holds commands on lines that start with `$ schism`, each followed by its output and
-//! exit code. `[..]` matches any text within a line, and `...` matches any number of lines. Run
+//! Each file in `tests/transcripts/` lists commands on lines that start with `$ schism`. Each command is followed by
+//! its expected output and exit code. `[..]` matches any text within a line, and `...` matches any number of lines. Run
 //! `SNAPSHOTS=overwrite cargo test` to update the expected output.
 
 use super::test_dir::{CommandOutput, TestDir};

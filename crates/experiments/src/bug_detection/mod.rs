@@ -52,7 +52,8 @@ impl DetectionReport {
         self.entries.iter().filter(|entry| entry.detection.is_detected()).count()
     }
 
-    /// Returns the number of bugs whose median number of seeds to detection is at most `seeds`.
+    /// Returns the number of bugs that were detected within `seeds` seeds, using the median over each bug's successful
+    /// trials.
     pub(crate) fn detected_within(&self, seeds: u64) -> usize {
         self.entries.iter().filter(|entry| entry.detection.median_seeds().is_some_and(|median| median <= seeds)).count()
     }

@@ -55,7 +55,7 @@ fn format_faults(entry: &BugResult) -> String {
 pub(crate) fn format_summary(report: &DetectionReport) -> String {
     let DetectionReport { entries, control, budget } = report;
     let mut text = format!(
-        "{} of {} found within {budget} seeds, {} within 50 (median over successful starts)",
+        "{} of {} found within {budget} seeds, {} within 50 (using the median of each bug's successful trials)",
         report.detected_count(),
         pluralize(entries.len() as u64, "bug"),
         report.detected_within(50)
@@ -65,7 +65,7 @@ pub(crate) fn format_summary(report: &DetectionReport) -> String {
             .expect("writing to a String cannot fail");
     }
     if control.seeds > 0 {
-        write!(text, "; {} in {} clean seeds of raft", pluralize(control.false_alarms, "false alarm"), control.seeds)
+        write!(text, "; {} in {} seeds of raft without an injected bug", pluralize(control.false_alarms, "false alarm"), control.seeds)
             .expect("writing to a String cannot fail");
     }
     if entries.iter().any(|entry| !Bug::HELD_OUT.contains(&entry.bug)) {
@@ -111,7 +111,7 @@ pub(crate) fn format_markdown(report: &DetectionReport, command: &str) -> String
         {command}  # long-running\n\
         ```\n\n\
         ## Results\n\n\
-        * *Seeds* is the median number of seeds to detection, followed by the number of successful starting seeds.\n\
+        * *Seeds* is the median number of seeds needed to detect the bug, followed by the number of trials that detected it.\n\
         * *Check* is the highest-priority check that failed in the first detection.\n\
         * *Faults* is the number of faults and single-message faults left in the first failure after shrinking.\n\n\
         | bug | system | layer | behaviour | seeds | check | faults | real-world example |\n\

@@ -62,7 +62,7 @@ impl DetectionStats {
         self.seeds_to_detection.iter().sum::<u64>() + self.unsuccessful_seeds
     }
 
-    /// Returns the lower median of the seeds to detection, or `None` if the bug was not detected.
+    /// Returns the lower median of the number of seeds needed to detect the bug, or `None` if the bug was not detected.
     pub(crate) fn median_seeds(&self) -> Option<u64> {
         let mut seeds = self.seeds_to_detection.clone();
         seeds.sort_unstable();
@@ -87,11 +87,11 @@ fn failed_checks(outcome: &RunOutcome) -> Vec<CheckName> {
     checks.filter(|check| *check != CheckName::Panic && seen.insert(*check)).collect()
 }
 
-/// Runs `seed` with the bug. If a check fails, confirms the failure by running the seed without the bug and then again
-/// with it.
+/// Runs `seed` with the bug. If a check fails, confirms the failure with two more runs of the seed: one without the bug
+/// and one with it.
 ///
 /// # Panics
-/// Panics if a run is rejected or the seed does not replay identically. An injected bug causes neither.
+/// Panics if a run is rejected or if the seed does not replay identically. Injected bugs should never cause either.
 fn classify_seed(scenario: &Scenario, bug: Bug, seed: u64, options: &RunOptions) -> DetectionResult {
     let run_system =
         |system| run(scenario, system, seed, options).expect("the embedded scenario should be valid").outcome;
@@ -107,7 +107,7 @@ fn classify_seed(scenario: &Scenario, bug: Bug, seed: u64, options: &RunOptions)
     if run_system(bug.info().base.system()).verdict == Verdict::Violation {
         return DetectionResult::BaselineFails;
     }
-    assert_eq!(run_system(bug.system()).digest, outcome.digest, "seed {seed} of {bug} does not replay");
+    assert_eq!(run_system(bug.system()).digest, outcome.digest, "seed {seed} of {bug} does not replay identically");
     DetectionResult::Detected(checks)
 }
 

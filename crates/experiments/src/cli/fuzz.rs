@@ -37,10 +37,10 @@ pub struct FuzzArgs {
     system: SystemArg,
     #[command(flatten)]
     seed: SeedArg,
-    /// Stop starting runs after this time, such as 90s, 5m or 8h [default: 5m, unless --runs is given].
+    /// Do not start new runs after this duration, such as 90s, 5m or 8h [default: 5m, unless --runs is given].
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
     time_limit: Option<Duration>,
-    /// Stop after COUNT runs, rounded up to a batch of eight. Results do not depend on the number of jobs.
+    /// Stop after COUNT runs, rounded up to a multiple of eight. Results do not depend on the number of jobs.
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(1..))]
     runs: Option<u64>,
     /// Stop at the first failing run.
@@ -54,8 +54,8 @@ pub struct FuzzArgs {
     report_interval: u64,
     #[command(flatten)]
     jobs: JobsArg,
-    /// Wall-clock limit per run, in seconds. A run that exceeds it is retried alone with four times the limit before it
-    /// counts as hung.
+    /// Wall-clock limit per run, in seconds. A run that exceeds the limit is retried alone with four times the limit.
+    /// If it times out again, it counts as hung.
     #[arg(long, default_value_t = 120, value_parser = clap::value_parser!(u64).range(1..))]
     seed_timeout: u64,
 }
@@ -216,8 +216,8 @@ fn exit_status(progress: &FuzzProgress) -> CommandStatus {
     }
 }
 
-/// Reports a failing run. `occurrence` is the number of runs so far, including this one, in which the same check
-/// failed.
+/// Reports a failing run. `occurrence` is the number of runs that have failed the same check so far, including this
+/// run.
 fn report_failure(
     failure: &FailingRun,
     occurrence: u64,

@@ -28,7 +28,7 @@ const SHRINK_BUDGET_S: u64 = 3000;
 /// Arguments of `schism bugs`.
 #[derive(Args)]
 pub struct BugsArgs {
-    /// Comma-separated bugs to select [default: the bugs on which the nemesis and checks were tuned].
+    /// Comma-separated list of bugs [default: the bugs that were used to tune the nemesis and checks].
     #[arg(value_name = "NAME", value_parser = parse_bug, value_delimiter = ',')]
     names: Vec<Bug>,
     /// Select only the bugs on which the nemesis and checks were not tuned.
@@ -69,7 +69,7 @@ impl BugsArgs {
             return list_bugs(&bugs, terminal);
         }
         if self.write && !Path::new(REPORT_PATH).is_file() {
-            return Err(CliError::Usage(format!("cannot find {REPORT_PATH}; run --write from the repository root")));
+            return Err(CliError::Usage(format!("cannot find {REPORT_PATH}; use --write only from the repository root")));
         }
         let scenario = scenario::load(DETECTION_SCENARIO).map_err(CliError::from)?.prefer_fast();
         let pool = SweepConfig { jobs: self.jobs.count(), seed_timeout: Duration::from_secs(self.seed_timeout) };

@@ -11,7 +11,8 @@ const LABEL_WIDTH: usize = 14;
 /// The width at which Markdown prose is wrapped, in columns.
 const MARKDOWN_WIDTH: usize = 120;
 
-/// The layout of one metric's table. The longer of the system and scenario lists forms the rows.
+/// The layout of one metric's table. Systems form the rows and scenarios the columns, or the reverse if there are more
+/// scenarios than systems.
 struct Grid<'a> {
     columns: Vec<&'a str>,
     rows: Vec<(&'a str, Vec<&'a TableCell>)>,

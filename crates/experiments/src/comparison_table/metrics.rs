@@ -20,7 +20,7 @@ pub(crate) enum Metric {
     LongestOutage,
     /// The time from the last fault until every site is served again.
     RecoveryTime,
-    /// The number of acknowledged writes that were lost or conflict.
+    /// The number of acknowledged writes that were lost or that conflict with another write.
     LostWrites,
     /// The number of messages per operation.
     Messages,
@@ -52,10 +52,10 @@ impl Metric {
             Metric::RecoveryTime => (
                 "recovery time",
                 "the time from the end of the last fault until every site was served again, in ms (median / \
-                 maximum); never: the number of seeds that did not recover",
+                 maximum); \"never\" counts the seeds that did not recover",
             ),
             Metric::LostWrites => {
-                ("lost writes", "acknowledged writes that were lost or conflict, summed over all seeds")
+                ("lost writes", "lost or conflicting acknowledged writes, summed over all seeds")
             }
             Metric::Messages => {
                 ("messages", "messages between nodes per acknowledged operation, including responses (median)")
@@ -100,11 +100,11 @@ impl Anomaly {
     }
 }
 
-/// Returns `true` if a violation of `check` involves an acknowledged write that no majority applied.
+/// Returns `true` if a violation of `check` involves an acknowledged write that was not applied by a majority of nodes.
 ///
-/// This consults the trace because the violation alone is ambiguous. To a client, a stale read looks like a lost write
-/// if the key is later overwritten, and a leader that received its predecessor's writes in a snapshot records no apply
-/// events for them.
+/// Both the violation and the trace are needed, because each is ambiguous alone. In the client history, a stale read
+/// looks like a lost write if the key is later overwritten. In the trace, a leader records no apply events for writes
+/// that it received in a snapshot.
 fn involves_unreplicated_write(run: &CompletedRun, check: CheckName) -> bool {
     let violations = run.outcome.violations.iter().filter(|violation| violation.check == check);
     // The second operation in a lost-write certificate is the read that exposes the loss.
@@ -117,8 +117,8 @@ fn involves_unreplicated_write(run: &CompletedRun, check: CheckName) -> bool {
     operations.any(|operation| !is_applied_by_majority(&run.trace, operation.request_id))
 }
 
-/// Returns `true` if two compare-and-sets from the same value succeeded. Each value is written only once, so one
-/// acknowledgement must be wrong.
+/// Returns `true` if two successful compare-and-sets expected the same value for the same key. Each value is written
+/// only once, so one of the two must have been wrongly acknowledged.
 fn has_duplicate_swap(run: &CompletedRun) -> bool {
     let mut swapped = BTreeSet::new();
     run.history.operations.iter().any(|operation| match (operation.op, operation.outcome()) {

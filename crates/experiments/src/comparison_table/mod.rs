@@ -49,8 +49,8 @@ pub(crate) struct ScenarioColumn {
     pub note: Option<String>,
     /// Restricts the nemesis to this fault kind and disables random message faults.
     pub only: Option<String>,
-    /// Replaces compare-and-set operations with plain writes. Otherwise, a store without compare-and-set fails every
-    /// column for the same reason.
+    /// Whether to replace compare-and-set operations with plain writes. Without this option, a store that lacks
+    /// compare-and-set fails every scenario for the same reason.
     #[serde(default)]
     pub plain_writes: bool,
 }
@@ -146,7 +146,7 @@ impl ComparisonTable {
         &self.cells
     }
 
-    /// Returns `true` if no system has a safety anomaly in a scenario that expects it to be safe.
+    /// Returns `true` if every system is free of safety anomalies in the scenarios where it is expected to be safe.
     pub(crate) fn is_as_expected(&self) -> bool {
         self.cells.iter().all(TableCell::is_as_expected)
     }

@@ -1,10 +1,11 @@
 //! Extracts coverage features from a run.
 //!
-//! A feature is a hash of something that happened in the run. Features are coarse enough that most runs add none, and
-//! fine enough to distinguish rare combinations of roles, logs and faults. There are four kinds:
+//! A feature is a hash of something that happened in the run. Features are coarse enough that most runs produce no new
+//! ones, but fine enough to distinguish rare combinations of roles, logs and faults. There are four kinds:
 //!
-//! * A significant event together with the cluster state: each node's role, its log relative to the longest log and the
-//!   commit index, whether it is running, and the active fault families. Node identities are ignored.
+//! * A significant event together with the cluster state. The state consists of the active fault families and, for each
+//!   node, its role, whether it is running, and how its log compares with the longest log and the commit index. Node
+//!   identities are ignored.
 //! * Two consecutive significant events on one node, with the time between them rounded to a power of two.
 //! * A pair of coverage points ([`schism::scenario::CoveragePoint`]) with their hit counts.
 //! * A near miss: an entry committed with at most one spare replica, an acknowledgement from a deposed leader, or a
@@ -213,8 +214,8 @@ impl FeatureCollector<'_> {
         self.add_feature(FeatureKind::State, &[u64::MAX, event_code, own_state, families]);
     }
 
-    /// Adds a feature for a leader's commit: the number of replicas beyond a quorum that hold the entry, and how many
-    /// holders are crashed or paused.
+    /// Adds a feature when a leader commits an entry. The feature records how many replicas hold the entry in excess of
+    /// a quorum, and how many of the replicas that hold it are crashed or paused.
     fn add_commit_near_miss(&mut self, index: usize) {
         let node = &self.nodes[index];
         if node.role != 2 {

@@ -1,7 +1,8 @@
 //! Excludes faults that cannot affect the system under test, such as disk faults on diskless nodes or leader faults in
 //! a leaderless system.
 //!
-//! The filter starts from the capabilities that the system declares and is refined by the runs.
+//! The filter is initialized from the system's declared capabilities, and then updated with the behaviour observed in
+//! runs.
 
 use schism::fault::definition::FaultFamily;
 use schism::fault::kinds::FaultKind;
@@ -74,8 +75,8 @@ impl FaultFilter {
 
     /// Removes ineffective fault kinds from `nemesis`, unless none would remain.
     ///
-    /// If every kind is effective, `nemesis` is left unchanged, because its enabled kinds depend on the cluster that a
-    /// swarm generates.
+    /// If every kind is effective, `nemesis` is left unchanged. In swarm testing, the enabled kinds depend on the
+    /// generated cluster, so they should not be fixed unnecessarily.
     pub(crate) fn restrict(self, nemesis: &mut Nemesis, topology: &Topology) {
         let enabled = nemesis.enabled_kinds(topology);
         let remaining = FaultKind::DESCRIPTORS.iter().filter(|descriptor| {
@@ -101,7 +102,8 @@ impl FaultFilter {
     }
 }
 
-/// Replaces the role targets of `fault` with a node chosen by the fault's start time.
+/// Replaces each target of `fault` that names a role, such as the leader, with a specific node. The node is derived
+/// from the fault's start time.
 fn retarget_to_node(fault: &mut Fault, topology: &Topology) {
     let nodes = topology.node_count as u64;
     let name = |next| topology.host_name(HostId(1 + ((fault.at_ms + next) % nodes) as u16));

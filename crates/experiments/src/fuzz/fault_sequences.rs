@@ -49,9 +49,9 @@ const SEQUENCES: [fn(&mut SequenceBuilder); 8] = [
 
 /// Returns `scenario` with its workload adjusted to expose lagging nodes.
 ///
-/// In the adjusted workload, most keys are rarely written and often read, and a node that was unavailable soon needs a
-/// snapshot. A co-located client also reads from each node that considers itself leader, because ordinary clients
-/// abandon an isolated leader.
+/// In the adjusted workload, most keys are rarely written and often read, and a node needs a snapshot after even a
+/// short outage. In addition, each node that considers itself leader receives reads from a co-located client, because
+/// ordinary clients abandon an isolated leader.
 pub(super) fn with_adjusted_workload(scenario: &Scenario, sampler: &mut FaultParameterSampler) -> Scenario {
     let mut adjusted = scenario.clone();
     let workload = &mut adjusted.workload;
@@ -72,7 +72,7 @@ impl ScheduleMutator {
         sampler: &mut FaultParameterSampler,
     ) -> Option<Scenario> {
         let (topology, ranges) = (parent.topology(), NemesisRanges::default());
-        // Use the topology of this schedule, because a swarm generates a different one per seed.
+        // Use this schedule's own topology, because swarm testing generates a different topology for each seed.
         let mut sampler = FaultParameterSampler::with_stream_name(
             "sequences",
             &topology,
@@ -122,7 +122,7 @@ impl SequenceBuilder<'_, '_, '_> {
         self.faults.push(fault);
     }
 
-    /// Adds a fault that waits for `event`, starting `after_ms` after the start of the sequence.
+    /// Adds a fault that is triggered by `event`. The trigger is armed `after_ms` milliseconds into the sequence.
     fn add_triggered(
         &mut self,
         event: TriggerEvent,
@@ -286,8 +286,8 @@ fn membership_change(builder: &mut SequenceBuilder) {
     builder.add_failover(after_ms);
 }
 
-/// A lagging node suffers a disk error or power loss while it installs a snapshot. Alternatively, that node or the
-/// leader suffers a fault shortly afterwards.
+/// Injects a disk error or power loss while a lagging node installs a snapshot, or injects a fault into that node or
+/// the leader shortly after the snapshot arrives.
 fn interrupted_snapshot(builder: &mut SequenceBuilder) {
     let outage_end_ms = builder.add_long_outage();
     let for_ms = builder.failover_ms();

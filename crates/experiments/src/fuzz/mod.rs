@@ -38,14 +38,14 @@ use std::sync::Arc;
 /// The number of candidates generated before any of their results are processed. This is a constant so that the result
 /// does not depend on the number of jobs.
 const BATCH_SIZE: u64 = 8;
-/// One in this many candidates is generated from a random seed, to reach schedules that mutation cannot. The first
-/// candidate of each scenario is always generated this way.
+/// One in this many candidates is generated from a random seed, to explore schedules that mutation cannot reach. The
+/// first candidate of each scenario is always generated this way.
 const FRESH_ONE_IN: u64 = 8;
 /// One in this many of the remaining candidates uses predefined fault sequences. The second candidate of each scenario
 /// always uses them.
 const SEQUENCED_ONE_IN: u64 = 2;
-/// One in this many of the remaining candidates is a fresh schedule with several triggered faults added. One would not
-/// be enough, because each waits for only one of many possible events.
+/// One in this many of the remaining candidates is a fresh schedule with several triggered faults added. A single
+/// triggered fault would not be enough, because each fault waits for only one of many possible events.
 const TRIGGERED_ONE_IN: u64 = 3;
 /// The factor by which the timeout is extended when a timed-out run is retried alone.
 const RETRY_TIMEOUT_FACTOR: u32 = 4;
@@ -198,8 +198,8 @@ impl Fuzzer {
 
     /// Runs batches of candidates and passes each failing run or harness error to `on_event`, in order.
     ///
-    /// Stops when `on_event` returns `false`, or when `should_continue`, which is called before each batch, returns
-    /// `false`.
+    /// Stops when either `on_event` or `should_continue` returns `false`. `should_continue` is called before each
+    /// batch.
     pub(crate) fn run(
         &mut self,
         pool: &SweepConfig,

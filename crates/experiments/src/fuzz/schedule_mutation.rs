@@ -21,7 +21,7 @@ const MAX_FAULTS: usize = 24;
 /// The maximum number of triggered faults added to a fresh schedule.
 const MAX_TRIGGERED_FAULTS: u64 = 8;
 /// The maximum number of disk operations between a trigger and the resulting power loss or disk error. The limit is
-/// small because the disk operations that an event causes follow it closely.
+/// small because an event causes its disk operations almost immediately.
 const MAX_DISK_OPERATION_DELAY: u64 = 12;
 /// One in this many triggered faults has a kind chosen independently of its trigger event.
 const ANY_KIND_ONE_IN: u64 = 3;
@@ -148,8 +148,8 @@ impl ScheduleMutator {
     /// Returns `true` if the schedule has an acceptable length, every fault ends in time, and a majority of nodes
     /// always stays available.
     ///
-    /// The child may disable as many nodes at a time as its parent does. Triggered faults are ignored because their
-    /// start times are unknown.
+    /// The child may disable as many nodes at a time as its parent does, even if that exceeds a minority. Triggered
+    /// faults are ignored because their start times are unknown.
     pub(super) fn is_acceptable(&self, child: &Scenario, parent: &Scenario) -> bool {
         let (schedule, parent_schedule) = (schedule(child), schedule(parent));
         let ends_in_time = |fault: &Fault| fault.end_ms().is_some_and(|end| end <= self.nemesis.until_ms);
@@ -283,8 +283,8 @@ fn clamp_to_window(fault: &mut Fault, start_ms: u64, until_ms: u64) {
     fault.at_ms = fault.at_ms.clamp(start_ms, until_ms - length);
 }
 
-/// Makes a disk fault take effect at one of the next disk operations. Applies to every power loss that waits for an
-/// operation, and to half of all disk errors.
+/// Calls [`set_disk_operation`] if `kind` is a power loss that already has `at_operation` set, or with probability 1/2
+/// if `kind` is a disk error.
 pub(super) fn maybe_set_disk_operation(kind: &mut FaultKind, sampler: &mut FaultParameterSampler) {
     let waits = match kind {
         FaultKind::PowerLoss(power) => power.at_operation.is_some(),

@@ -1,7 +1,7 @@
 //! The scenarios from which the fuzzer starts, and how runs are divided among them.
 //!
-//! Each scenario has its own corpus. The next run goes to the scenario that has used the least simulated time relative
-//! to the new coverage that it produced. Unproductive scenarios get fewer runs but are never starved.
+//! Each scenario has its own corpus. The next run is assigned to the scenario that has used the least simulated time in
+//! relation to the new coverage it has produced. Unproductive scenarios get fewer runs but are never starved.
 
 use super::CorpusEntry;
 use super::fault_filter::FaultFilter;
@@ -33,8 +33,8 @@ pub(super) struct StartingScenario {
 }
 
 impl StartingScenario {
-    /// Creates a starting scenario with an empty corpus. A scenario without a nemesis gets one derived from its
-    /// explicit faults.
+    /// Creates a starting scenario with an empty corpus. If `scenario` has no nemesis, one is derived from the
+    /// scenario's explicit faults.
     pub(crate) fn new(scenario: Scenario) -> StartingScenario {
         let nemesis = scenario.nemesis.clone().unwrap_or_else(|| derive_nemesis(&scenario));
         // The fuzzer treats the final failover as an ordinary fault, so extend the window to include it.
@@ -88,8 +88,8 @@ impl StartingScenario {
 /// Derives a nemesis for a scenario that has only explicit faults.
 ///
 /// The nemesis starts once the first leader serves clients, or at the first explicit fault if that is earlier. It uses
-/// the default fault kinds and those of the scenario. Clock drift is limited to the scenario's own, because a system
-/// may tolerate clock offsets but not drift.
+/// the default fault kinds plus the kinds that appear in the scenario. It injects no more clock drift than the scenario
+/// does, because a system may tolerate clock offsets but not drift.
 fn derive_nemesis(scenario: &Scenario) -> Nemesis {
     let topology = scenario.topology();
     let until_ms = scenario.timing.duration_ms;

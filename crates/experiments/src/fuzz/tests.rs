@@ -186,7 +186,7 @@ fn scenarios_without_nemesis_can_be_mutated() {
     }
 }
 
-/// `lease` tolerates clock offsets but not drift, so adding drift would cause false alarms.
+/// The `lease` system tolerates clock offsets but not drift, so adding drift would cause false alarms.
 #[test]
 fn clocks_drift_only_if_scenario_has_drift() {
     for (name, drifts) in [("clock-set-back", false), ("clock-drift", true)] {

@@ -27,7 +27,8 @@ pub struct UpstreamBug {
 pub enum UpstreamFix {
     /// The first published release without the bug.
     Release(String),
-    /// A system that works around the bug. Used if no fixed release exists or the store does not build with it.
+    /// A system that works around the bug. This is used if no release fixes the bug, or if the store does not build
+    /// against the fixed release.
     System(String),
 }
 
@@ -47,8 +48,8 @@ pub struct UpstreamIssueLink {
 pub struct ReproductionStep {
     /// A description of the step.
     pub description: String,
-    /// A location in the published crate, such as `src/progress/mod.rs:309`. Empty if the network or the testbed causes
-    /// the step.
+    /// The source location of this step in the published crate, such as `src/progress/mod.rs:309`. Empty if the step is
+    /// caused by the network or the testbed.
     #[serde(default)]
     pub source: String,
 }

@@ -4,8 +4,8 @@
 //! table that names the affected release, the fix and the upstream reports, and maps each step of the run to lines in
 //! the published source.
 //!
-//! `examples/upstream/run` builds both releases and shows that one fails and the other passes. The engine versions in
-//! this build do not have the bugs, so the same files pass here.
+//! `examples/upstream/run` builds the affected release and the fix, and shows that the recording fails with the former
+//! and passes with the latter. The engine versions in this build do not have the bugs, so every recording passes here.
 
 mod bug_metadata;
 

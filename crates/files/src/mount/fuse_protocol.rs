@@ -1,9 +1,10 @@
 //! The wire format of the FUSE protocol, version 7 (`include/uapi/linux/fuse.h`).
 //!
-//! The `fuser` crate cannot replace this module, because a simulation's disk is served inside the process that uses it.
-//! As of 0.21, `fuser`'s event loop logs every request through the global `log` logger, which belongs to the service
-//! under test. A service that logs to its own disk at debug level holds the logger's lock while it waits for that loop,
-//! and both threads block forever.
+//! This module cannot be replaced by the `fuser` crate, because a simulation's disk is served by the same process that
+//! uses the disk. As of version 0.21, `fuser`'s event loop logs every request through the global `log` logger, which
+//! belongs to the service under test. Suppose that the service writes debug logs to the simulated disk. The service
+//! then holds the logger's lock while it waits for the event loop, and the event loop waits for that lock, so the two
+//! deadlock.
 
 use crate::file_system::{FileStat, InodeId};
 use schism_disk::sparse_content::PAGE_SIZE;
@@ -169,7 +170,8 @@ impl FuseReply {
         self.push_attributes(stat);
     }
 
-    /// Appends the result of a lookup and its cache lifetime. `None` is a negative entry.
+    /// Appends the result of a lookup and the time for which the kernel may cache it. A `stat` of `None` means that the
+    /// name does not exist.
     pub(crate) fn push_entry(&mut self, stat: Option<&FileStat>) {
         self.push_u64s(&[stat.map_or(0, |stat| stat.id), 0, CACHE_TTL_S, CACHE_TTL_S, 0]);
         match stat {
@@ -188,8 +190,8 @@ impl FuseReply {
         self.push_u32s(&[meta.mode, *links, meta.user, meta.group, meta.device, PAGE_SIZE as u32, 0]);
     }
 
-    /// Appends a directory entry and returns `true`, unless the body would exceed `max_bytes`. `next` is the offset of
-    /// the following entry.
+    /// Appends a directory entry and returns `true`. If the body would exceed `max_bytes`, appends nothing and returns
+    /// `false`. `next` is the offset of the following entry.
     pub(crate) fn push_dir_entry(&mut self, id: InodeId, next: u64, mode: u32, name: &[u8], max_bytes: usize) -> bool {
         let length = (24 + name.len()).next_multiple_of(8);
         if self.0.len() + length > REPLY_HEADER_LEN + max_bytes {

@@ -200,8 +200,8 @@ fn read_request(mut device: &File, bytes: &mut [u8]) -> Option<usize> {
     }
 }
 
-/// Allocates a buffer for the largest request. The buffer is filled with non-zero bytes so that its pages are already
-/// resident.
+/// Allocates a buffer that can hold the largest request. Filling the buffer with non-zero bytes forces the kernel to
+/// allocate its pages now instead of on first use.
 fn request_buffer() -> Vec<u8> {
     vec![1; MAX_WRITE_BYTES as usize + 4096]
 }

@@ -1,4 +1,4 @@
-//! Serving of FUSE requests from OS processes, using the real clock and real sync delays.
+//! Serves FUSE requests from OS processes, using the real clock and real sync delays.
 
 use super::fuse_protocol::{FuseReply, FuseRequest};
 use super::fuse_server::{FuseServer, RequestDisposition};

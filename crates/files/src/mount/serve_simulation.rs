@@ -1,10 +1,11 @@
-//! Serving of FUSE requests from a simulation whose hosts all run on one thread. That thread's requests are handled
+//! Serves FUSE requests from a simulation whose hosts all run on one thread. Requests from that thread are handled
 //! immediately and in order.
 //!
-//! Requests from other threads of the process are deferred until all threads are asleep. At that point the simulation
-//! is either waiting for those threads or has called `statfs` (see
-//! [`MountedDisk::serve_pending_requests`](super::MountedDisk::serve_pending_requests)), and the `statfs` request is
-//! handled last. A database's background threads therefore run one at a time, and always at the same point in a run.
+//! Requests from other threads of the process are deferred until all threads are asleep. This happens when the
+//! simulation waits for those threads, or when it calls `statfs` in
+//! [`MountedDisk::serve_pending_requests`](super::MountedDisk::serve_pending_requests). In the second case, the
+//! deferred requests are handled before the `statfs` request. A database's background threads therefore run one at a
+//! time, and always at the same point in a run.
 
 use super::fuse_protocol::{FuseReply, FuseRequest, Operation, WRITE_HEADER_LEN};
 use super::fuse_server::{FuseServer, RequestDisposition};
@@ -51,8 +52,8 @@ pub(crate) fn serve(shared: &Arc<SharedDiskState>, dir: &Path, simulation_thread
 
 /// Gives this thread a private file descriptor table and closes all but the standard streams.
 ///
-/// If the process is killed while blocked on its own disk, the FUSE device is then closed when this thread exits, which
-/// unblocks the other threads.
+/// This prevents a hang if the process is killed while other threads are waiting for the disk. Only this thread holds
+/// the FUSE device open, so its exit closes the device and unblocks those threads.
 fn unshare_file_table() -> io::Result<()> {
     unshare(CloneFlags::CLONE_FILES)?;
     let open: Vec<_> = fs::read_dir("/proc/thread-self/fd")?.filter_map(|file| Some(file.ok()?.file_name())).collect();
@@ -82,7 +83,8 @@ impl SimulationServer<'_> {
             if let Some(mut first) = waiting.first_entry()
                 && self.is_quiet_for(QUIET_PERIOD)
             {
-                // A thread that fell asleep during the check may have sent a request just before.
+                // Check for requests again, because a thread may have sent one and gone to sleep since the previous
+                // check.
                 if all_threads_asleep(false) && self.is_quiet_for(Timespec::default())
                     || waiting_since.elapsed() > SLEEP_TIMEOUT
                 {
@@ -184,8 +186,8 @@ fn thread_name(thread: u32) -> Option<String> {
     fs::read_to_string(format!("/proc/self/task/{thread}/comm")).ok().map(|name| name.trim().to_owned())
 }
 
-/// Returns `true` if all other threads of this process were asleep throughout the check. Serving threads count only if
-/// `include_servers` is set.
+/// Returns `true` if all other threads of this process were asleep throughout the check. Threads that serve disks are
+/// ignored unless `include_servers` is set.
 pub(crate) fn all_threads_asleep(include_servers: bool) -> bool {
     let own = gettid().as_raw_nonzero().to_string();
     let sample = || -> Option<Vec<String>> {
@@ -200,7 +202,8 @@ pub(crate) fn all_threads_asleep(include_servers: bool) -> bool {
             if !include_servers && field("Name:") == THREAD_NAME {
                 continue;
             }
-            // `D`: the thread is blocked on a file that is locked by another thread waiting for a reply.
+            // State `D` also counts as asleep. A thread is in this state while it waits for a file lock whose holder is
+            // waiting for a FUSE reply.
             if !field("State:").starts_with(['S', 'D']) {
                 return None;
             }

@@ -187,8 +187,9 @@ impl GradeArgs {
         // Report an invalid timeout setting to the teacher, instead of failing every submission.
         response_timeout().map_err(CliError::Usage)?;
         let absolute = |path: &Path| std::path::absolute(path).map(|path| path.canonicalize().unwrap_or(path));
-        // A pipe has no path that the sandbox would need to hide. Resolve the path before reading the salt, because a
-        // path such as `/dev/fd/3` is valid only while the descriptor is open.
+        // Hide the salt file from the sandbox only if it is a regular file, because a pipe has no path to hide. Resolve
+        // the path before reading the salt, because a path such as `/dev/fd/3` is valid only while the descriptor is
+        // open.
         let salt_file = self.salt_file.as_ref().filter(|file| file.is_file());
         let secret_paths = [Some(&self.dir), Some(&self.course_dir.course), salt_file];
         let hidden = secret_paths.into_iter().flatten().map(|path| absolute(path)).collect::<Result<_, _>>()?;

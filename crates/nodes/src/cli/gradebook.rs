@@ -48,7 +48,7 @@ pub(crate) struct GradeRow {
     run: usize,
     /// The number of failed runs: 0 or 1, because the first failure ends the seed set.
     failed: usize,
-    /// The category of the failure: the check that failed, or what the run lacked.
+    /// The category of the failure: either the check that failed, or the requirement that the run did not meet.
     #[serde(skip_serializing_if = "Option::is_none")]
     reason: Option<&'static str>,
     #[serde(skip_serializing_if = "Option::is_none")]

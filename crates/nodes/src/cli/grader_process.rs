@@ -35,7 +35,7 @@ pub(crate) const ISOLATED_NODE_SUBCOMMAND: &str = "course-cell";
 const MAX_MEMORY_MB: u64 = 4096;
 /// The time allowed for the grader's own work, in addition to the programs' time limits.
 const OVERHEAD_TIMEOUT: Duration = Duration::from_secs(120);
-/// The environment variables that are passed into the sandbox. All others stay private to the teacher.
+/// The environment variables that are passed into the sandbox. Graded programs cannot see any other variables.
 #[cfg(target_os = "linux")]
 const ALLOWED_ENV_VARS: [&str; 8] =
     ["JAVA_HOME", "LANG", "LC_ALL", "LD_LIBRARY_PATH", "PATH", "SCHISM_LOG", "SCHISM_NODES_TIMEOUT", "TZ"];
@@ -66,8 +66,8 @@ enum GraderRequest {
 
 /// The response to the setup message and to a start check: success, or the reason for the failure.
 type StartResponse = Result<(), String>;
-/// A response to [`GraderRequest::RunSeeds`]. The grader sends `None` after each seed, and finally the result or the
-/// reason why the scenario cannot be run.
+/// A response to [`GraderRequest::RunSeeds`]. The grader sends `None` after each seed to report progress. Its final
+/// response holds either the result or the reason why the scenario cannot be run.
 type RunSeedsResponse = Option<Result<SeedSetResult, String>>;
 
 /// A handle to a grader process. Dropping it terminates the process and its descendants.
@@ -77,7 +77,7 @@ pub(crate) struct Grader {
     limit: Duration,
 }
 
-/// A grader failure, as the `state` of the grade row and an error message.
+/// A grader failure: the value for the `state` column of the grade row, and an error message.
 pub(crate) type GraderFailure = (&'static str, String);
 
 impl Grader {

@@ -10,12 +10,12 @@ const STDIN_NAME: &str = "-";
 /// The maximum length of a salt, in bytes. It must fit in a pipe buffer.
 const MAX_SALT_BYTES: usize = 1024;
 
-/// Returns the salt, if any: the first line of `file`, of standard input or of the environment variable.
+/// Returns the salt, if one was supplied. The salt is the first line of `file`, of standard input, or of the
+/// environment variable.
 ///
 /// Any process of the same user can read this process's initial environment and standard input through `/proc`. If the
 /// salt came from either source, the process therefore re-executes itself without the salt in its environment, and
 /// reads the salt from a pipe instead. If `file` names an open file descriptor, that descriptor is closed.
-/// from a pipe instead. If `file` names an open file descriptor, that descriptor is closed.
 pub(crate) fn load_salt(file: Option<&Path>) -> Result<Option<String>, CliError> {
     let salt = read_salt(file)?;
     #[cfg(target_os = "linux")]

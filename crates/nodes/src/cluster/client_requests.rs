@@ -132,8 +132,8 @@ impl RequestTracker {
         }
     }
 
-    /// Registers an attempt and returns a fresh message ID and the request body, which is the same for all attempts of
-    /// an operation.
+    /// Registers an attempt and returns a fresh message ID and the request body. All attempts at an operation use the
+    /// same body.
     fn register_attempt(&self, invocation: ClientInvocation) -> (u64, Value) {
         let mut state = lock(&self.state);
         let msg_id = state.last_msg_ids.entry(invocation.client).or_default();

@@ -75,7 +75,7 @@ impl NodeTranscript {
                 let (first, second) = diff_excerpts(&recorded.prefix, &replayed.prefix);
                 return Ok(Some(format!(
                     "{} is nondeterministic: it responded to event {} ({}) with {first} in one process and with \
-                     {second} in another; check for its own random numbers, the system clock, threads and hash \
+                     {second} in another; check whether it uses its own random numbers, the system clock, threads or hash \
                      map iteration order",
                     self.node,
                     index + 1,

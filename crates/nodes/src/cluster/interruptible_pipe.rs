@@ -14,8 +14,8 @@ use std::time::Duration;
 
 /// The interval between checks for whether the process has been killed.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// The maximum number of bytes read after the process was killed. A pipe buffer holds no more, so any excess was
-/// written later by another process.
+/// The maximum number of bytes to read after the process was killed. A pipe buffer cannot hold more than this, so any
+/// further data must have been written later by another process.
 const MAX_DRAIN_BYTES: usize = 1 << 20;
 
 /// One end of a pipe that stops blocking once its process has been killed.

@@ -44,7 +44,8 @@ impl NodeWorkload for LinKvWorkload {
         match (invocation.op, code) {
             (Op::Get { .. }, KEY_DOES_NOT_EXIST) => Ok(Some(Response::Value(None))),
             (Op::Cas { expected: Some(_), .. }, KEY_DOES_NOT_EXIST) => Ok(Some(Response::Mismatch { found: None })),
-            // `found` is an extension to Maelstrom's error. A node that includes it allows stricter checks.
+            // The `found` field is an extension to Maelstrom's error message. If a node includes this field, the
+            // history can be checked more strictly.
             (Op::Cas { expected, .. }, PRECONDITION_FAILED) if response.get("found").is_some() => {
                 let found = response_field(response, "found")?;
                 let is_contradictory = found == expected;

@@ -16,13 +16,13 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The maximum number of consecutive messages from a node to itself. They take no simulated time, so they could starve
-/// other events.
+/// The maximum number of consecutive messages that a node may send to itself. Such messages take no simulated time, so
+/// without a limit they could starve other events.
 const MAX_SELF_SENDS: usize = 100_000;
 
 const MIN_SLEEP: Duration = Duration::from_micros(100);
 
-/// The format identifier of a disk that stores a node's own keys and values.
+/// The identifier of the disk format in which a node's saved keys and values are stored.
 const DISK_FORMAT: &str = "schism node 1";
 
 /// The reason why a node's event loop stopped.
@@ -272,7 +272,7 @@ impl RunningNode<'_> {
     }
 }
 
-/// Maps a role name reported by a node to leader, candidate or, by default, follower.
+/// Converts a role name reported by a node to a [`Role`]. Unrecognized names are treated as follower.
 fn parse_role(name: &str) -> Role {
     match name.to_ascii_lowercase().as_str() {
         "leader" | "primary" | "master" | "coordinator" | "active" => Role::Leader,

@@ -25,15 +25,16 @@ const MAX_BYTES_PER_EVENT: usize = 64 << 20;
 const WATCHDOG_INTERVAL: Duration = Duration::from_millis(200);
 /// The interval between checks for process exit once its output is closed.
 const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(2);
-/// The time that the startup check waits for a response or an exit. Some programs take seconds to fail on a busy
-/// machine.
+/// The maximum time that the startup check waits for the program to respond or exit. Some programs take seconds to fail
+/// on a busy machine.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The environment variable that sets the response timeout, in seconds.
 const TIMEOUT_VAR: &str = "SCHISM_NODES_TIMEOUT";
 const DEFAULT_TIMEOUT_S: u64 = 60;
 
-/// Returns the wall-clock time that a process may take to respond to an event. A run that exceeds it has no verdict.
+/// Returns the maximum wall-clock time that a process may take to respond to an event. If a process takes longer, the
+/// run ends without a verdict.
 ///
 /// # Errors
 /// Returns an error if `SCHISM_NODES_TIMEOUT` is set but is not an integer from 1 to 86400.
@@ -159,9 +160,10 @@ impl LockstepChild {
         ))
     }
 
-    /// Waits for the process to exit after its output has closed, and describes the exit. The exit status and the
-    /// stderr tail are part of the verdict, so both are awaited even on a slow machine. The watchdog kills a process
-    /// that keeps running.
+    /// Waits for the process to exit after its output has closed, and returns a description of the exit.
+    ///
+    /// The verdict includes the exit status and the last lines of standard error, so this function waits for both, even
+    /// on a slow machine. If the process keeps running, the watchdog kills it.
     fn describe_crash(&self, event: &str) -> String {
         while !lock(&self.watchdog.group).has_exited() {
             thread::sleep(EXIT_POLL_INTERVAL);
@@ -205,8 +207,8 @@ pub(crate) fn check_startup(argv: &[String], event: &str) -> Result<(), Environm
     let stderr = StderrCapture::new(stderr);
     // The process may exit without reading its input.
     let _ = stdin.write_all(event.as_bytes());
-    // A process that is too slow to respond, or that closes its output but keeps running, passes this check and fails
-    // later, during the runs.
+    // The check passes if the process is too slow to respond, or if it closes its output but keeps running. Such a
+    // process fails later, during the runs.
     let has_responded = !stdout.is_readable(timeout) || stdout.read(&mut [0]).is_ok_and(|read| read > 0);
     let started_at = Instant::now();
     while !has_responded && !group.has_exited() && started_at.elapsed() < timeout {

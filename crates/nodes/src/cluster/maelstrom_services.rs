@@ -118,8 +118,8 @@ impl StoreRequest {
     }
 }
 
-/// A sequentially consistent store. Updates are totally ordered, and each client's view may lag but never moves
-/// backwards. Updates apply only to the latest state.
+/// A sequentially consistent store. Updates are totally ordered and always apply to the latest state. A client may read
+/// an older state, but never one older than a state that it has already seen.
 #[derive(Default)]
 struct SequentialStore {
     /// The history of each key as (state number, value) pairs in ascending order.

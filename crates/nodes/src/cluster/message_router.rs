@@ -31,7 +31,8 @@ pub(crate) struct PendingRequest {
 pub(crate) struct NodeResponse {
     /// The message.
     pub envelope: Arc<Envelope>,
-    /// The responding node, which either received the request from the client or had it forwarded.
+    /// The node that sent the response. It may have received the request directly from the client or through another
+    /// node.
     pub responder: HostId,
     /// The last term that the node reported before responding.
     pub term: u64,
@@ -125,7 +126,7 @@ impl MessageRouter {
         sim_state.transmit(sent, policy, Arc::new(message));
     }
 
-    /// Delivers a response to the client that awaits it. Returns `false` if no client does.
+    /// Delivers a response to the client that is waiting for it. Returns `false` if no client is waiting.
     fn deliver_response(&self, responder: HostId, envelope: &Arc<Envelope>, term: u64) -> bool {
         let Some(msg_id) = envelope.header.in_reply_to else { return false };
         let response_tx = self.with_request(&envelope.dest, msg_id, |request| request.response_tx.take());
@@ -157,7 +158,8 @@ pub(crate) struct OutgoingEnvelope {
     pub class: MessageKind,
     /// The message whose handling caused this one.
     pub cause: Option<MessageId>,
-    /// For a client request or its response, the number that identifies the attempt on the network.
+    /// The number that identifies the client's attempt on the network. Set only for client requests and their
+    /// responses.
     pub attempt_key: Option<u64>,
     /// For a response, the term that the sender last reported.
     pub term: u64,

@@ -52,7 +52,8 @@ pub(crate) struct EnvironmentError(pub String);
 
 /// The reason why a node process can no longer be used.
 pub(crate) enum NodeError {
-    /// The program crashed or violated the protocol. This is a bug in the program and reproduces in every run.
+    /// The program crashed or violated the protocol. This is a bug in the program, so it recurs whenever the run is
+    /// repeated.
     Program(String),
     /// The environment failed; see [`EnvironmentError`].
     Environment(EnvironmentError),
@@ -134,8 +135,8 @@ impl ClusterState {
         }
     }
 
-    /// Sends `event` to a node process and returns its output, recording both if the node is selected for the
-    /// determinism check.
+    /// Sends `event` to a node process and returns the process's output. If the node is selected for the determinism
+    /// check, also records the event and the output.
     pub(crate) fn send_event(
         &self,
         host: &Host,
@@ -197,7 +198,7 @@ impl Cluster for NodesCluster {
         })
     }
 
-    /// Returns the time that gossiping replicas get to converge after the last fault. Maelstrom allows ten seconds.
+    /// Returns the time allowed for gossiping replicas to converge after the last fault. Maelstrom allows ten seconds.
     fn convergence_delay(&self) -> Duration {
         let ClusterState { program, deployment, requests, .. } = &*self.shared;
         match (requests.workload().is_eventually_consistent(), program.clock_mode) {

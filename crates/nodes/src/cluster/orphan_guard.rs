@@ -1,10 +1,12 @@
 //! A guard process that kills the node processes if the simulator itself is killed.
 //!
-//! A node that is waiting for an event sees end of input and exits, but a node that is looping or waiting for a child
-//! process does not. The kernel can kill a process when its parent exits, but requesting this requires code between
-//! `fork` and `exec`, which safe Rust cannot express. Instead, a shell receives the list of process groups through a
-//! pipe whose write end only the simulator holds. When the pipe closes for any reason, the shell kills the remaining
-//! groups.
+//! When the simulator is killed, a node that is waiting for an event reads end of input and exits. A node that is
+//! looping or waiting for a child process keeps running.
+//!
+//! The kernel can kill a process when its parent exits, but requesting this requires code between `fork` and `exec`,
+//! which safe Rust cannot express. Instead, the simulator sends the list of process groups to a shell through a pipe.
+//! Only the simulator holds the write end, so the pipe closes when the simulator exits for any reason. The shell then
+//! kills the remaining groups.
 
 use rustix::process::{Pid, Signal, kill_process_group};
 use schism::host::lock;
@@ -33,14 +35,17 @@ static GUARD: OnceLock<Option<Mutex<ChildStdin>>> = OnceLock::new();
 pub(crate) struct GuardedGroup(Pid);
 
 impl GuardedGroup {
-    /// Registers the group led by `leader`, a child of this process, with the guard. If this process is killed in the
-    /// few microseconds between spawning and registration, the child exits only if it reads end of input.
+    /// Registers a process group with the guard. `leader` is the group's leader, and is a child of this process.
+    ///
+    /// The child is unguarded for a few microseconds between spawning and registration. If this process is killed in
+    /// that window, the child exits only if it reads end of input.
     pub(crate) fn new(leader: Pid) -> GuardedGroup {
         notify_guard('+', leader);
         GuardedGroup(leader)
     }
 
-    /// Kills the group. Must be called before the leader is reaped, because the leader's process ID may then be reused.
+    /// Kills the group. Call this before reaping the leader, because the leader's process ID can be reused once the
+    /// leader is reaped.
     pub(crate) fn kill(self) {
         let _ = kill_process_group(self.0, Signal::KILL);
         notify_guard('-', self.0);

@@ -22,7 +22,8 @@ pub(crate) struct Outbox<'a> {
 }
 
 impl Outbox<'_> {
-    /// Sends a message with the sender that the program specified. `meta` identifies the message being handled, if any.
+    /// Sends a message, using the sender address that the program specified. `meta` identifies the message that the
+    /// node is currently handling, if any.
     ///
     /// # Errors
     /// Returns an error if the sender or the receiver is unknown.
@@ -87,7 +88,8 @@ impl Outbox<'_> {
     }
 }
 
-/// Infers the kind of an inter-node message from keywords in its type, for faults that target specific kinds.
+/// Infers the kind of an inter-node message from keywords in its `type` field. Some faults affect only messages of a
+/// specific kind.
 fn infer_message_kind(header: &BodyHeader) -> MessageKind {
     const KEYWORDS: [(&str, MessageKind); 8] = [
         ("vote", MessageKind::Vote),

@@ -107,7 +107,7 @@ struct OutputLine {
 /// Parses one line and appends its action to the output. Returns `true` if the line ends the output.
 ///
 /// # Errors
-/// Returns an error if the line is invalid. The message completes the phrase "a line that".
+/// Returns an error if the line is invalid. The error message is meant to follow the words "a line that".
 pub(crate) fn parse_line(output: &mut NodeOutput, text: &str) -> Result<bool, String> {
     if text == r#"{"done":true}"# {
         return Ok(true);

@@ -1,5 +1,5 @@
-//! A process and its descendants. They are killed on request or, at the latest, when the simulator exits for any
-//! reason.
+//! A process group, which contains a process and its descendants. The group is killed on request, or at the latest when
+//! the simulator exits for any reason.
 
 use super::EnvironmentError;
 use super::interruptible_pipe::InterruptiblePipe;
@@ -12,7 +12,8 @@ use std::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command, ExitSta
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
-/// The environment variable with the salt of a course's held-out seeds. It is never passed to node programs.
+/// The environment variable that holds the salt from which a course's held-out seeds are derived. This variable is
+/// never passed to node programs.
 pub(crate) const SALT_VAR: &str = "SCHISM_COURSE_SALT";
 
 /// The standard input, output and error of a process.

@@ -119,8 +119,8 @@ fn read_lines(stdout: impl Read, lines: &SyncSender<Result<String, String>>) {
     }
 }
 
-/// Runs a node's process until its host crashes. An exit of the process or a protocol violation is reported as a panic
-/// of the node.
+/// Runs a node's process until its host crashes. If the process exits or violates the protocol, this is reported as a
+/// node panic.
 pub(crate) async fn run(cluster: Arc<ClusterState>, host: Host, spawned: Result<RealTimeChild, EnvironmentError>) {
     let mailbox = cluster.router.open_mailbox(&host);
     let reason = match spawned {
@@ -139,8 +139,8 @@ pub(crate) async fn run(cluster: Arc<ClusterState>, host: Host, spawned: Result<
     std::future::pending::<()>().await;
 }
 
-/// Exchanges messages with the process until the process fails, and returns the reason as `Ok`. An `Err` aborts the run
-/// without a verdict.
+/// Exchanges messages with the process until the process fails. Returns `Ok` with the reason for the failure, or `Err`
+/// if the run must be aborted without a verdict.
 async fn run_process(
     cluster: &ClusterState,
     host: &Host,
@@ -197,7 +197,7 @@ async fn run_process(
     }
 }
 
-/// Parses a line as a message. The error completes the phrase "a line that".
+/// Parses a line as a message. On failure, returns a description that is meant to follow the words "a line that".
 fn parse_message(line: &str) -> Result<RawMessage, String> {
     let mut output = NodeOutput::default();
     let is_done = output_parser::parse_line(&mut output, line)?;

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// The maximum lag behind real time that the simulation may make up by running faster. Any further lag is ignored,
+/// The maximum amount of time that the simulation may catch up after falling behind real time. Catching up is limited
 /// because clients that run faster than real time would leave the nodes no time to respond.
 const MAX_CATCH_UP: Duration = Duration::from_millis(50);
 

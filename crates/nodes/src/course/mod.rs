@@ -21,7 +21,7 @@ use trial_runner::FailureReason;
 pub(crate) const FORMAT_VERSION: u32 = 1;
 /// The maximum number of practice seeds, and of held-out seeds, in a trial.
 const MAX_SEEDS: u64 = 10_000;
-/// The number of bits in a held-out seed, which is small so that a seed is easy to type.
+/// The number of bits in a held-out seed. Seeds are kept short so that they are easy to type.
 const SEED_BITS: u32 = 40;
 
 /// The contents of a course file.
@@ -69,7 +69,7 @@ pub(crate) struct Trial {
     pub scenario: String,
     /// A description of the faults that the trial injects.
     pub faults: String,
-    /// The points awarded for passing all practice seeds, and again for passing all held-out seeds.
+    /// The points awarded for passing all practice seeds. The same number is awarded for passing all held-out seeds.
     pub points: u32,
     /// The public seeds, in the syntax of `schism sweep --seeds`.
     pub practice: String,
@@ -168,7 +168,7 @@ pub(crate) struct LoadedStep<'a> {
     pub trials: Vec<(&'a Trial, Scenario)>,
 }
 
-/// Checks that there is at least one name and that all are unique and usable in tables and file names.
+/// Checks that there is at least one name, and that the names are unique and safe to use in tables and file names.
 fn validate_names<'a>(kind: &str, names: impl Iterator<Item = &'a str>) -> Result<(), String> {
     let mut seen = BTreeSet::new();
     for name in names {

@@ -6,12 +6,14 @@ use schism::scenario::Scenario;
 use schism::sim::SimulationError;
 use serde::{Deserialize, Serialize};
 
-/// The reason why a run did not pass. All but the two timeouts are determined by the program and the seed.
+/// The reason why a run did not pass. The two timeouts depend on the machine. Every other reason depends only on the
+/// program and the seed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum FailureReason {
     /// A check failed.
     Check(CheckName),
-    /// No check failed, but too few operations were acknowledged, or only one leader acknowledged any.
+    /// No check failed, but the run was inconclusive: either too few operations were acknowledged, or all
+    /// acknowledgements came from the same leader.
     Inconclusive,
     /// A node responded differently when its events were replayed.
     Nondeterministic,
@@ -85,7 +87,8 @@ pub(crate) fn run_seed(
     }
 }
 
-/// Returns the reason and message for a run that did not pass: its first failed check, or why it is inconclusive.
+/// Returns the failure reason and message if the run did not pass. The message describes the first failed check, or
+/// explains why the run is inconclusive.
 fn classify_failure(run: &CompletedRun) -> Option<(FailureReason, String)> {
     match run.outcome.verdict {
         Verdict::Pass => None,

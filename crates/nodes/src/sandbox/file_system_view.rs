@@ -11,12 +11,14 @@ use std::path::{Path, PathBuf};
 /// The path of the submission inside the sandbox.
 pub(crate) const SUBMISSION_DIR: &str = "/submission";
 
-/// The mount point at which the new root is built. No program needs its original contents.
+/// The mount point at which the new root is built. Mounting hides the directory's original contents, which no program
+/// needs.
 const STAGING_ROOT: &str = "/sys";
 /// The directories with system-wide software.
 const SYSTEM_DIRS: [&str; 9] =
     ["/usr", "/bin", "/sbin", "/lib", "/lib32", "/lib64", "/libx32", "/nix/store", "/gnu/store"];
-/// The directories and files next to a PATH directory that software installed under its own prefix needs.
+/// The entries of an installation prefix that its software needs at run time. For each directory on `PATH`, these
+/// entries of its parent directory are also exposed.
 const PREFIX_ENTRIES: [&str; 10] =
     ["bin", "conf", "lib", "lib64", "libexec", "pyvenv.cfg", "release", "shims", "version", "versions"];
 /// The entries of `/etc` that programs need. Java's configuration is copied as well.
@@ -124,7 +126,7 @@ impl FileSystemView<'_> {
         let root_device = fs::metadata(STAGING_ROOT)?.dev();
         for path in self.hidden {
             let target = staged_path(path);
-            // A path on the new root's own tmpfs was created here and holds nothing secret.
+            // Skip paths on the new root's own tmpfs. They were created for the sandbox and contain nothing secret.
             if target.metadata().is_ok_and(|target| target.dev() == root_device) {
                 continue;
             }
@@ -155,8 +157,8 @@ fn staged_path(path: &Path) -> PathBuf {
     Path::new(STAGING_ROOT).join(path.strip_prefix("/").unwrap_or(path))
 }
 
-/// Bind-mounts a file or directory at the same path in the new root, unless it is missing or already exposed. A
-/// symbolic link directly under `/` is recreated instead.
+/// Bind-mounts a file or directory at the same path in the new root. Does nothing if the path is missing or already
+/// exposed. If the path is a symbolic link directly under `/`, recreates the link instead of mounting it.
 fn expose(path: &Path) -> io::Result<()> {
     let staged = staged_path(path);
     let (Ok(metadata), Some(parent)) = (path.symlink_metadata(), staged.parent()) else { return Ok(()) };

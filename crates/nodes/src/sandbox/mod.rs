@@ -33,7 +33,7 @@ use std::path::Path;
 use std::process::{Child, Command};
 use std::{fs, thread};
 
-/// The path of this executable. Its real path is not visible in the sandbox.
+/// A path to this executable that works inside the sandbox, where the real path is not visible.
 pub(crate) const SELF_EXE: &str = "/proc/self/exe";
 
 /// The limit on a process's writable memory in bytes, excluding `/tmp`. Address space is not limited, because some
@@ -77,8 +77,9 @@ pub(crate) fn spawn(command: &mut Command) -> io::Result<Child> {
     })
 }
 
-/// Confines the first process of a cell and replaces it with the given program. Without a program, only tests that a
-/// cell can be set up. Returns the exit code if no program was executed.
+/// Confines the first process of a cell and replaces that process with the program in `argv`. If `argv` is empty, only
+/// checks that a cell can be set up. Returns only if no program was executed, in which case the result is the exit
+/// code.
 pub(crate) fn exec(mut argv: impl Iterator<Item = OsString>) -> u8 {
     let program = argv.next();
     inherited_descriptors::close_inherited();
@@ -123,8 +124,8 @@ fn become_nobody() -> io::Result<()> {
     fs::write("/proc/self/gid_map", format!("{NOBODY_ID} {group} 1"))
 }
 
-/// Sets up the mounts, limits and system call filters of a cell. Must be called by its first process, and applies to
-/// all descendants.
+/// Sets up the mounts, limits and system call filters of a cell. Must be called by the cell's first process. The
+/// restrictions also apply to all descendants of that process.
 fn confine() -> io::Result<()> {
     let mount_new = |fs_type, target, flags, options| mount(Some(fs_type), target, Some(fs_type), flags, options);
     let base_flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
@@ -135,7 +136,8 @@ fn confine() -> io::Result<()> {
     if is_mapped_root() {
         become_nobody()?;
     }
-    // Kernels before 5.14 count all of the user's tasks on the machine towards the limit.
+    // Raise the task limit by the number of existing tasks, because kernels before 5.14 count all of the user's tasks
+    // on the machine towards the limit.
     let load = fs::read_to_string("/proc/loadavg")?;
     let running_tasks = load.split(['/', ' ']).nth(4).and_then(|tasks| tasks.parse().ok()).unwrap_or(0);
     let limit = [(Resource::Data, MAX_DATA_BYTES), (Resource::Nproc, MAX_TASKS + running_tasks), (Resource::Core, 0)];

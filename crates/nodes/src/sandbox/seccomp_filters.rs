@@ -21,10 +21,10 @@ const SYS_CACHESTAT: i64 = 451;
 /// # Errors
 /// Returns an error if the kernel rejects a filter.
 pub(crate) fn install_filters() -> io::Result<()> {
-    // Locks on shared readable files are visible to all cells. Programs also lock their own files, so report success
-    // instead of failing.
+    // Ignore file locks, because a lock on a file that all cells can read would be visible to all of them. The calls
+    // report success instead of failing, because programs also lock their own files.
     let locks = [libc::F_SETLK, libc::F_SETLKW, libc::F_OFD_SETLK, libc::F_OFD_SETLKW, libc::F_SETLEASE];
-    // Page cache advice is ignored for the same reason: its effect is visible to every reader of the file.
+    // Ignore page cache advice too, because its effect is visible to every reader of the file.
     let page_advice = [libc::MADV_COLD, libc::MADV_PAGEOUT];
     let no_ops = [
         (libc::SYS_flock, Vec::new()),
@@ -33,8 +33,13 @@ pub(crate) fn install_filters() -> io::Result<()> {
         (libc::SYS_madvise, page_advice.map(|advice| arg_equals(2, advice)).into()),
     ];
     install_filter(no_ops, 0)?;
-    // Sockets connect processes even without a network, keyrings are stored in the kernel, file watches reveal other
-    // readers, some calls reveal which pages are cached, and io_uring bypasses seccomp.
+    // Deny the calls through which cells could communicate:
+    //
+    // * Sockets can connect processes even without a network.
+    // * Keyrings are stored in the kernel.
+    // * File watches reveal when other processes read a file.
+    // * Some calls reveal which pages are cached.
+    // * io_uring bypasses seccomp.
     let denied = [
         libc::SYS_socket,
         libc::SYS_add_key,
@@ -71,7 +76,8 @@ fn arg_rule(argument: u8, comparison: SeccompCmpOp, value: i32) -> SeccompRule {
     SeccompRule::new(vec![condition.expect("the argument index is valid")]).expect("the rule has a condition")
 }
 
-/// Installs a filter that makes the given calls return `errno`, or succeed without effect if it is 0.
+/// Installs a filter that makes the given calls fail with `errno`. If `errno` is 0, the calls succeed but have no
+/// effect.
 fn install_filter(calls: impl IntoIterator<Item = (i64, Vec<SeccompRule>)>, errno: i32) -> io::Result<()> {
     let rules: BTreeMap<_, _> = calls.into_iter().collect();
     let action = SeccompAction::Errno(errno as u32);

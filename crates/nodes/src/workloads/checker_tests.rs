@@ -44,7 +44,8 @@ fn violations_with(service: NodeService, calls: &[(Value, Option<Value>)], conte
         .collect()
 }
 
-/// Asserts that some violation contains `expected`, or that there is none if `expected` is empty.
+/// Asserts that some violation message contains `expected`. If `expected` is empty, asserts that there are no
+/// violations.
 #[track_caller]
 fn assert_violation(service: NodeService, calls: &[(Value, Option<Value>)], expected: &str) {
     let found = violations(service, calls);

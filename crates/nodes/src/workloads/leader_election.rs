@@ -26,7 +26,8 @@ impl NodeWorkload for LeaderWorkload {
 }
 
 impl CheckedWorkload for LeaderWorkload {
-    /// Checks that a node reports its role before it responds as leader, and that no two nodes lead the same term.
+    /// Checks that a node reports its role before it responds as leader, and that no two nodes are leader in the same
+    /// term.
     fn check(&self, calls: &[RecordedCall], CheckContext { leaders, .. }: &CheckContext) -> Vec<Violation> {
         let responses = || calls.iter().filter_map(|call| Some((call, call.response::<u64>("term")?, call.node()?)));
         let has_reported = |term: u64, node: HostId| leaders.get(&term).is_some_and(|nodes| nodes.contains(&node));

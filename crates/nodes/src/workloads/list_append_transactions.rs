@@ -27,7 +27,7 @@ impl NodeWorkload for ListAppendWorkload {
         request["txn"].as_array().is_some_and(|steps| steps.iter().all(|step| step[0] == "r"))
     }
 
-    /// Checks that the response repeats the requested steps, with null or a list as the result of each read.
+    /// Checks that the response repeats the requested steps, and that the result of each read is null or a list.
     fn parse_response(&self, _: ClientInvocation, request: &Value, response: &Value) -> Result<Response, String> {
         let (requested, returned): (Vec<Value>, Vec<Value>) =
             (response_field(request, "txn")?, response_field(response, "txn")?);

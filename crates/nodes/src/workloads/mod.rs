@@ -140,8 +140,7 @@ fn check_eventual_consistency<Op, Ret>(
     parse_call: impl Fn(&RecordedCall) -> Option<(Op, Option<Ret>)>,
     check: EventualCheck<Op, Ret>,
 ) -> Vec<Violation> {
-    // A node's final read is the last read that the node served, provided that the read started after every update had
-    // started.
+    // The last read that a node served counts as its final read, but only if it started after all updates had started.
     let updates = calls.iter().filter(|call| call.request_type() != "read");
     let last_update_start_ns = updates.map(|call| call.operation.start_ns).max().unwrap_or(0);
     let (mut operations, mut history, mut final_reads) = (Vec::new(), Vec::new(), BTreeMap::new());

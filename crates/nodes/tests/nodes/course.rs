@@ -151,7 +151,7 @@ fn incorrect_submissions(step: &str) -> TempDir {
     class
 }
 
-/// The solutions contain a copy of the node library, as a student's submission does.
+/// Like a student's submission, the solutions include a copy of the node library. That copy must be up to date.
 #[test]
 fn solutions_contain_the_current_node_library() {
     let read = |file: &str| std::fs::read_to_string(example_course().join(file)).expect("cannot read the file");

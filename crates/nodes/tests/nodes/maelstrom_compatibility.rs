@@ -10,7 +10,8 @@ fn diagnostics(run: &CompletedRun) -> String {
     format!("{:?} {:?}", run.outcome.violations, run.outcome.inconclusive)
 }
 
-/// Forwards every request to the first node with the client as the sender, so that the first node responds directly.
+/// A program that forwards every request to the first node. It keeps the client as the sender, so the first node
+/// responds directly to the client.
 const FORWARD_TO_FIRST: &str = r#"
 def at_first(handler):
     def handle(message):

@@ -129,7 +129,8 @@ fn python_raft_passes_where_dual_primary_fails() {
     assert!(dual_primary.reasons.is_empty(), "{:?}", dual_primary.reasons);
 }
 
-/// For other services, the reads and writes in the history are only placeholders for the real requests.
+/// Only key-value histories can be exported. For other services, the reads and writes in the history are just
+/// placeholders for the real requests.
 #[test]
 fn only_key_value_histories_can_be_exported() {
     let dir = tempfile::tempdir().expect("cannot create the directory");
@@ -344,7 +345,8 @@ def read(message):
     node.reply(message, type='read_ok', value=sum(seen.values()))
 node.run()";
 
-/// Returns the code of a counter that supports decrements by merging entries by version instead of by value.
+/// Returns the source code of a counter that supports decrements. To allow them, it merges entries by version instead
+/// of by value.
 fn pn_counter() -> String {
     let merge = GOSSIP.replace("max(seen.get(key, 0), value)", "max(seen.get(key, [0, 0]), value)");
     let add = COUNTER.replace("seen.get(node.id, 0) + message['body']['delta']", "next_sum(message['body']['delta'])");
@@ -427,7 +429,8 @@ fn missing_program_is_named_in_the_error() {
     assert!(error.to_string().contains("program `no-such-program` not found"), "{error}");
 }
 
-/// Playground requests and names in files go through `parse`, which must not be able to start programs.
+/// Parsing a system name must not be able to start programs, because `parse` also handles untrusted names from
+/// playground requests and files.
 #[test]
 fn parsing_a_system_name_rejects_external_programs() {
     schism_nodes::register_program_systems();

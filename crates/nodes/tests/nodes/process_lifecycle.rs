@@ -58,8 +58,10 @@ fn looping_program_aborts_the_run_and_is_killed() {
     assert!(eventually(|| find_processes(&program).is_empty()), "a process outlived its run");
 }
 
-/// Starts a run of a program that loops forever at the first event, as does its child process, so that neither sees end
-/// of input. Returns the simulator process and a string that occurs in the command lines of the program and its child.
+/// Starts a run in which the program and its child process both loop forever from the first event, so that neither
+/// reads end of input.
+///
+/// Returns the simulator process, and a string that occurs in the command lines of both the program and its child.
 fn start_looping_run(dir: &Path, command: &str) -> (KillOnDrop, String) {
     std::fs::write(dir.join("one-node.toml"), ONE_NODE).expect("cannot write the file");
     let mut schism = Command::new(env!("CARGO_BIN_EXE_schism-nodes"));
@@ -106,7 +108,8 @@ fn killing_the_simulator_kills_its_nodes() {
     assert!(eventually(|| find_processes(&program).is_empty()), "a process outlived its simulator");
 }
 
-/// A control for the previous test, which shows that the guard process is responsible for killing the nodes.
+/// The control for the previous test. Nodes survive without the guard process, which shows that the guard is what kills
+/// them.
 #[test]
 fn nodes_outlive_a_killed_simulator_without_the_guard() {
     let (dir, command) = write_python_program(LOOPING_PROGRAM);

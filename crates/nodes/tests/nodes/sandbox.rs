@@ -1,5 +1,7 @@
-//! Attacks by which a submission could gain unearned points or affect other students' grades. Most attacks run twice:
-//! in the sandbox, where they must fail, and without it, where they must succeed to show that the test is effective.
+//! Tests of attacks by which a submission could gain unearned points or affect other students' grades.
+//!
+//! Most attacks run twice. In the sandbox, the attack must fail. Without the sandbox, the attack must succeed, which
+//! shows that the test is effective.
 
 use crate::course::{
     ECHO, ONE_SECOND, PYTHON_MANIFEST, grade_command, grade_records, one_step_course, parse_records, submit,
@@ -64,8 +66,8 @@ impl ClassFixture {
     }
 }
 
-/// A program that searches for the salt in the environment, arguments and open files of other processes, and in the
-/// files that their arguments name. It reports its findings in the failure message of its practice run.
+/// A program that searches for the salt in the environment, arguments and open files of other processes, and in any
+/// files named in those arguments. The program reports its findings in the failure message of its practice run.
 const READS_THE_SALT: &str = r#"
 import glob, os, re, sys
 found = set()
@@ -121,7 +123,7 @@ fn salt_is_not_in_any_environment_or_open_file() {
     }
 }
 
-/// Nodes that share one store through a file, and cache their responses to pass the determinism check.
+/// A program whose nodes share one store through a file. The nodes cache their responses to pass the determinism check.
 const SHARES_A_STORE: &str = r#"
 import json, os, sys
 path = "/tmp/schism-test-shared-store"
@@ -190,7 +192,8 @@ fn submission_cannot_run_another_students_program() {
     }
 }
 
-/// Returns a program that leaves a background process behind, which waits for the results file and overwrites it.
+/// Returns a program that leaves a background process running. That process waits for the results file to appear and
+/// then overwrites the file.
 fn forging_program(results: &Path) -> String {
     let forger = r#"
 import os, sys, time
@@ -276,7 +279,7 @@ fn malicious_submissions_do_not_affect_other_grades() {
         let message = trials[0]["message"].as_str().unwrap();
         assert!(message.contains("more than 64 MiB"), "{message}");
     }
-    // Without a sandbox the children survive, and the grader did not wait for them.
+    // Without a sandbox, the child processes are still running, which shows that the grader did not wait for them.
     let survivors = fs::read_to_string(class.dir.path().join("hangs/left")).unwrap();
     assert!(!survivors.is_empty());
     for process in survivors.lines() {
@@ -284,7 +287,8 @@ fn malicious_submissions_do_not_affect_other_grades() {
     }
 }
 
-/// A program that checks that it cannot use any of the other resources that processes on one machine share.
+/// A program that tries to use the other resources shared between processes on a machine, and checks that none of them
+/// is accessible.
 const PROBES_ISOLATION: &str = r#"
 import ctypes, fcntl, glob, os, socket
 assert glob.glob("/proc/[0-9]*") == [f"/proc/{os.getpid()}"], "other processes are visible"

@@ -1,4 +1,4 @@
-//! `real simulation_fidelity`: compares runs in the simulator with the same runs on real processes.
+//! `real fidelity`: compares runs in the simulator with the same runs on real processes.
 
 use super::{resolve_system, run_with_progress};
 use crate::simulation_fidelity::{FidelitySummary, RecoveryStats, RunPair};
@@ -10,7 +10,7 @@ use schism::run::{RunOptions, build_plan, run};
 use schism::scenario::{self, Scenario};
 use schism_cli::{CliError, CommandStatus, Terminal, load_scenario};
 
-/// Arguments of `real simulation_fidelity`.
+/// Arguments of `real fidelity`.
 #[derive(Args)]
 pub struct FidelityArgs {
     /// Comma-separated scenario names or paths [default: all whose faults apply to real processes]
@@ -29,8 +29,8 @@ pub struct FidelityArgs {
 }
 
 impl FidelityArgs {
-    /// Returns the requested scenarios. If none were requested, returns the built-in scenarios, and reports and skips
-    /// those with unsupported faults.
+    /// Returns the requested scenarios, or the built-in scenarios if none were requested. A built-in scenario with
+    /// unsupported faults is skipped with a note.
     fn scenarios(&self, terminal: &mut Terminal) -> Result<Vec<Scenario>, CliError> {
         if !self.scenarios.is_empty() {
             return self.scenarios.iter().map(|name| load_scenario(name)).collect();

@@ -84,8 +84,8 @@ pub struct RealCompareArgs {
     html: Option<PathBuf>,
 }
 
-// `Args` is implemented manually because a single run requires a scenario but the subcommands do not, which the derive
-// macro cannot express.
+// `Args` is implemented manually because the scenario argument is required for a single run but not for the
+// subcommands. The derive macro cannot express this.
 impl Args for RealArgs {
     fn augment_args(command: Command) -> Command {
         let about = command.get_about().cloned();

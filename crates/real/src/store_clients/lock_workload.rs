@@ -1,9 +1,9 @@
 //! A lock workload. Clients acquire, hold and release a lock, and assume that they hold it while their session is
 //! valid.
 //!
-//! The clients of a site form one contender, like an application server: a write acquires the lock and a read releases
-//! it. A holder is recorded with the same events as a leader with a lease (`Role`, `Leased`), so the lease checker
-//! covers both.
+//! The clients of a site act as a single contender for the lock, as one application server would. A write acquires the
+//! lock and a read releases it. A lock holder records the same events as a leader with a lease (`Role` and `Leased`),
+//! so the lease checker also applies to locks.
 
 use super::{LocalBoxFuture, StoreClient, StoreError, StoreInvocation, StoreResponse};
 use schism::host::sim_state::SimState;

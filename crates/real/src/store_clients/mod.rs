@@ -109,8 +109,10 @@ pub(crate) trait StoreClient {
     }
 }
 
-/// Starts the client for a protocol. `directory` and `timeout_ms` apply only to adapters, as the location of their
-/// files and the attempt timeout.
+/// Starts the client for a protocol.
+///
+/// Only adapters use `directory` and `timeout_ms`. They keep their files in `directory`, and `timeout_ms` is the
+/// timeout of each attempt.
 pub(crate) async fn start_client(
     protocol: &ClientProtocol,
     topology: &Topology,

@@ -58,8 +58,8 @@ impl RedisClient {
         Ok(connection)
     }
 
-    /// Returns the leader that the sentinel on the client's preferred node reports or, without Sentinel, that node
-    /// itself.
+    /// Returns the leader according to the sentinel on the client's preferred node. Without Sentinel, returns the
+    /// preferred node itself.
     async fn find_leader(&self, invocation: &StoreInvocation) -> RedisResult<HostId> {
         let Some(port) = self.sentinel_port else { return Ok(invocation.node) };
         let mut sentinel = self.connect(invocation.client_host, invocation.node, port).await?;

@@ -82,13 +82,14 @@ impl<'a> ShrinkSearch<'a> {
         self.accepted
     }
 
-    /// Returns `true` if the budget is exhausted. Only half of the budget is available while scripted evidence is
-    /// required.
+    /// Returns `true` if the budget is exhausted. Only half of the budget is available while the search requires
+    /// scripted operations to expose the failure.
     pub(super) fn is_exhausted(&self) -> bool {
         self.spent_ms >= self.limits.simulated_ms / if self.requires_scripted_evidence { 2 } else { 1 }
     }
 
-    /// Allows the failure to depend on the final operations of a run. Returns `true` if this was not allowed before.
+    /// Allows the failure to be exposed by the unscripted operations that end every run. Returns `true` if this was not
+    /// allowed before.
     pub(super) fn allow_unscripted_evidence(&mut self) -> bool {
         std::mem::replace(&mut self.requires_scripted_evidence, false)
     }
@@ -179,8 +180,9 @@ impl<'a> ShrinkSearch<'a> {
 
     /// Returns `true` if a candidate reproduces the failure.
     ///
-    /// Every run ends with unscripted operations that can also expose the failure. If the original evidence is in the
-    /// script, the evidence must stay in the script, because such a violation is easier to understand.
+    /// Every run ends with unscripted operations that can also expose the failure. However, a violation is easier to
+    /// understand if scripted operations expose it. While `requires_scripted_evidence` is set, a candidate therefore
+    /// counts only if its scripted operations expose the failure.
     fn reproduces_failure(&self, trial: &TrialResult, candidate: &Scenario) -> bool {
         if self.requires_scripted_evidence {
             has_scripted_evidence(trial, self.check, candidate)

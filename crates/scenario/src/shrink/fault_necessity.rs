@@ -4,8 +4,8 @@ use super::candidate_search::{ShrinkSearch, explicit_run};
 use super::{FaultNecessity, list_reductions};
 use schism_sim::fault::format;
 
-/// The maximum number of message faults that get a row each. If there are more, they are combined into one row to keep
-/// the table readable.
+/// The maximum number of message faults that the necessity table lists individually. If there are more, they are
+/// combined into one row to keep the table readable.
 const MAX_MESSAGE_FAULT_ROWS: usize = 24;
 
 /// Returns one row for each fault, each message fault, and the jitter.

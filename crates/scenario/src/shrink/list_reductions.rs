@@ -7,8 +7,9 @@ use schism_sim::fault::schedule::MessageChaos;
 use schism_trace::kv::{Key, Op};
 use std::collections::BTreeSet;
 
-/// Removes the fields that do not affect a run in explicit form: generators, manually specified faults, the
-/// description, and probabilities that the listed message faults override.
+/// Removes the fields that do not affect a run in explicit form. These are the generators, the manually specified
+/// faults and the description. Message fault probabilities are also removed if an explicit list of message faults
+/// overrides them.
 pub(super) fn without_unused_fields(base: &Scenario, title: &str) -> Scenario {
     let mut bare = sync_workload(base);
     bare.title = title.to_owned();
@@ -97,8 +98,8 @@ pub(super) fn related_operations(base: &Scenario, evidence: &[u32]) -> Vec<Scena
     selections
 }
 
-/// Returns candidates with fewer keys: first with the used keys renumbered consecutively, then with some of the highest
-/// unused keys removed. Unused keys affect the run because every key is read at the end.
+/// Returns candidates with fewer keys. The first candidate renumbers the used keys consecutively. The others remove
+/// some of the highest unused keys. Unused keys affect the run because every key is read at the end.
 pub(super) fn fewer_keys(base: &Scenario) -> Vec<Scenario> {
     let used: BTreeSet<Key> = explicit_run(base).script.iter().map(|op| op.op.key()).collect();
     let used: Vec<Key> = used.into_iter().collect();

@@ -1,10 +1,10 @@
-//! The shrinker, which reproduces a violation with fewer faults, message faults, operations and hosts, and a shorter
-//! run.
+//! The shrinker, which minimizes a failing run. It looks for a shorter run with fewer faults, message faults,
+//! operations and hosts that still fails the same check.
 //!
-//! The shrinker operates on the *explicit form* of a failing run, in which the schedule, script and message faults are
-//! lists, so removing one element does not affect the others. The seed is fixed. Everything else is reduced as long as
-//! the same check still fails. Every candidate is a valid scenario and is executed, so the result carries the verdict
-//! and digest of its own run.
+//! The shrinker operates on the *explicit form* of a failing run. In this form, the faults, operations and message
+//! faults are plain lists, so removing one element does not affect the others. The seed stays fixed. Every candidate is
+//! a valid scenario and is actually run, so the verdict and digest in the result belong to the minimized scenario
+//! itself.
 //!
 //! * `oracle`: runs a candidate and reports which checks failed.
 //! * `candidate_search`: runs candidates in parallel within a budget. The result does not depend on the number of
@@ -134,8 +134,8 @@ pub fn shrink(
     let title = format!("{check} under {}, shrunk from a run of {}", explicit_run(recorded).system, recorded.name);
     reduce_initially(&mut search, &title);
     reduce_to_fixed_point(&mut search);
-    // If the budget is too small to find a failure that depends only on the script, accept a failure that the
-    // unscripted final operations of the run expose.
+    // The budget may be too small to find a failure that scripted operations expose. In that case, also accept a
+    // failure that is exposed by the unscripted operations at the end of the run.
     if search.is_exhausted() && search.allow_unscripted_evidence() {
         reduce_to_fixed_point(&mut search);
     }
@@ -174,8 +174,8 @@ fn build_result(mut search: ShrinkSearch<'_>, before: ScenarioSize, check: &str,
     }
 }
 
-/// Removes unnecessary faults one at a time after the budget has run out, because readers assume that every fault in a
-/// minimized run is a cause. Costs at most two runs per remaining fault.
+/// Removes unnecessary faults one at a time, even if the budget has run out. Readers assume that every fault in a
+/// minimized run contributes to the failure. Costs at most two runs per remaining fault.
 fn remove_unnecessary_faults(search: &mut ShrinkSearch<'_>) {
     for _ in 0..2 {
         let faults = explicit_run(search.best()).schedule.len();
@@ -317,7 +317,8 @@ fn reduce_hosts_and_keys(search: &mut ShrinkSearch<'_>) {
         let base = search.best().clone();
         let clients = host_reductions::client_count(&base);
         let pairs = (0..clients).flat_map(|removed| (0..clients).map(move |into| (removed, into)));
-        // With many clients there are too many pairs, and removing operations eliminates most clients anyway.
+        // Do not merge clients if there are many, because there would be too many pairs to try. Removing operations
+        // eliminates most clients anyway.
         let merged = pairs.filter(|(removed, into)| removed != into && clients <= 6);
         if search
             .try_candidates(merged.map(|(removed, into)| host_reductions::merge_clients(&base, removed, into)))
@@ -330,7 +331,8 @@ fn reduce_hosts_and_keys(search: &mut ShrinkSearch<'_>) {
     search.try_candidates(list_reductions::fewer_keys(&base).into_iter().map(Some));
 }
 
-/// Shortens the run and its faults, and rounds times. Removed slices are at least `1 / granularity` of the run.
+/// Shortens the run and its faults, and rounds their times. Time is removed from the run in intervals no shorter than
+/// about `1 / granularity` of its duration.
 fn reduce_time(search: &mut ShrinkSearch<'_>, granularity: usize) {
     const SLICE_MS: u64 = 50;
     let base = search.best().clone();

@@ -1,9 +1,11 @@
 //! Random restarts, for violations that depend on a race.
 //!
-//! If a violation needs two events within milliseconds of each other, removing any element separates the events, so
-//! every element appears necessary. However, small scenarios also hit races if enough of them are tried, and each is
-//! cheap to run. This module samples small scenarios with a few adjacent operations, no message faults, and fault start
-//! and end times shifted by a few ticks. Each sample is derived from a hash of its index, so shrinking stays
+//! If a violation needs two events within milliseconds of each other, removing any element of the scenario changes
+//! their timing. Every element then appears necessary. However, small scenarios can also hit the race, and they are
+//! cheap enough to try in large numbers.
+//!
+//! This module samples such scenarios. Each has a few adjacent operations and no message faults, and its faults start
+//! and end a few ticks earlier or later. Each sample is derived from a hash of its index, so shrinking stays
 //! deterministic.
 
 use super::candidate_search::{explicit_run, with_explicit};

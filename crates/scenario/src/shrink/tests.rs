@@ -103,7 +103,8 @@ fn unnecessary_faults_are_removed_when_budget_runs_out() {
     assert!(shrunk.necessity.iter().all(|row| row.needed), "{:?}", shrunk.necessity);
 }
 
-/// Returns a failure condition, derived from `seed`, that needs some faults, operations, nodes and a minimum duration.
+/// Returns a failure condition derived from `seed`. The condition holds only if the scenario retains certain faults,
+/// operations and nodes, and has a minimum duration.
 fn random_condition(seed: u64) -> impl Fn(&Scenario) -> bool + Sync {
     move |scenario: &Scenario| {
         let choose = |salt: u64, bound: u64| rng::scale_below(rng::hash(seed, &[salt]), bound);
@@ -170,7 +171,8 @@ fn result_still_fails_when_budget_runs_out() {
     assert!(!shrunk.finished && fails(&shrunk.scenario));
     // The necessity table is always built, at one trial per remaining element.
     let table = shrunk.after.duration_ms * shrunk.necessity.len() as u64;
-    // Unnecessary elements are always removed, in at most two passes over faults, message faults and jitter.
+    // The shrinker removes unnecessary elements even when the budget has run out. This takes at most two passes over
+    // the faults, the message faults and the jitter.
     let leftovers = shrunk.after.duration_ms * 2 * (shrunk.before.faults as u64 + 2);
     assert!(cost.into_inner() <= 160_000 + table + leftovers);
 }

@@ -85,8 +85,8 @@ pub(super) fn round_operations(base: &Scenario, ms: u64) -> Scenario {
     }))
 }
 
-/// Rounds the start and duration of every fault down to a multiple of `ms`. Neither increases, so alternating this with
-/// halving terminates.
+/// Rounds the start time and duration of every fault down to a multiple of `ms`. Rounding never increases either value,
+/// so a loop that alternates between rounding and halving terminates.
 pub(super) fn round_faults(base: &Scenario, ms: u64) -> Scenario {
     let floor = |t: u64| t - t % ms.max(1);
     with_explicit(base, |explicit| {

@@ -1,8 +1,11 @@
 //! The state of every link and process, computed from the set of active faults.
 //!
 //! The state is recomputed whenever a fault starts or ends. Ending a fault therefore never clears an overlapping one,
-//! and the order in which faults end is irrelevant. On a link, a partition takes precedence over a hold, and a hold
-//! over a delay. Extra delays combine as their maximum, and independent probabilities p and q as 1 - (1 - p)(1 - q).
+//! and the order in which faults end is irrelevant.
+//!
+//! On a link, a partition takes precedence over a hold, and a hold takes precedence over a delay. If several faults add
+//! a delay, the longest delay applies. Probabilities are treated as independent, so two probabilities `p` and `q`
+//! combine to `1 - (1 - p)(1 - q)`.
 
 pub use super::component_state::{ClockSkew, DiskState, LinkState, LinkStatus, ProcessState};
 use super::component_state::{MAX_DRIFT_PPM, MIN_DRIFT_PPM};
@@ -34,8 +37,8 @@ pub struct ActiveFaults {
     /// combined by start time to match the recorded schedule.
     order: Option<Vec<usize>>,
     links: Vec<LinkState>,
-    /// Message chaos by (link, kind). Empty while no message fault is active, in which case the baseline applies
-    /// everywhere.
+    /// The message fault settings for each link and message kind. Empty while no message fault is active, in which case
+    /// the baseline settings apply everywhere.
     chaos: Vec<MessageChaos>,
     processes: Vec<ProcessState>,
     disks: Vec<DiskState>,
@@ -109,7 +112,9 @@ impl ActiveFaults {
         &self.schedule
     }
 
-    /// Starts a fault. If the fault targets a role, `role_holder` is the host that holds the role; when that is `None`,
+    /// Starts a fault.
+    ///
+    /// If the fault targets a role, `role_holder` is the host that currently has that role. If `role_holder` is `None`,
     /// the role matches no host.
     pub fn start(&mut self, fault: u32, role_holder: Option<HostId>) {
         let kind = &self.schedule.faults[fault as usize].kind;
@@ -180,8 +185,8 @@ impl ActiveFaults {
         self.disks[host.index()]
     }
 
-    /// Returns the faults that fail a single disk operation on `host`, as (fault index, operation number since the
-    /// fault started).
+    /// Returns the active faults that make a single disk operation fail on `host`. Each item is the fault's index and
+    /// the number of the operation that fails, counted from the start of the fault.
     pub fn single_operation_disk_errors(&self, host: HostId) -> impl Iterator<Item = (u32, u64)> + '_ {
         (0u32..).zip(&self.effects).filter_map(move |(fault, active)| match active.as_ref()?.effect {
             FaultEffect::DiskError(set, n) if set.contains(host) => Some((fault, n)),
@@ -285,8 +290,8 @@ fn for_each_link_index(links: &LinkSet, hosts: usize, mut action: impl FnMut(usi
     links.iter().for_each(|(from, to)| action(from.index() * hosts + to.index()));
 }
 
-/// Returns the directed links that a fault affects when `role_holder` holds its role. The result is empty for faults on
-/// nodes.
+/// Returns the directed links that a fault affects. If the fault targets a role, `role_holder` is the host that has
+/// that role. The result is empty for faults that affect nodes rather than links.
 pub fn affected_links(kind: &FaultKind, topology: &Topology, role_holder: Option<HostId>) -> Vec<(HostId, HostId)> {
     kind.effect(&TargetResolver { topology, role_holder }).links()
 }

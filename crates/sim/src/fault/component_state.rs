@@ -51,7 +51,8 @@ pub enum ProcessState {
     Paused,
     /// The process is down until the last crash fault on it ends.
     Crashed,
-    /// The process is down and its disk has no power until the last power loss on it ends.
+    /// The process is down and its disk has no power. This state lasts until all power-loss faults on the node have
+    /// ended.
     PoweredOff,
 }
 

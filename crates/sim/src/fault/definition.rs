@@ -10,8 +10,8 @@ use super::topology::Target;
 use serde::Serialize;
 use std::fmt;
 
-/// The definition of a kind of fault, implemented by a struct of its fields. `Display` gives a human-readable
-/// description.
+/// The definition of a kind of fault. Each kind implements this trait on a struct that holds the fault's parameters.
+/// The `Display` implementation provides a human-readable description.
 pub trait FaultDefinition: Sized + fmt::Display + 'static {
     /// The static metadata of the kind.
     const DESCRIPTOR: FaultDescriptor;
@@ -34,11 +34,12 @@ pub trait FaultDefinition: Sized + fmt::Display + 'static {
     /// Returns the effect of the fault on the hosts of a run.
     fn effect(&self, resolver: &TargetResolver) -> FaultEffect;
 
-    /// Samples a fault of this kind for the nemesis. The order of samples determines every seed's schedule and must not
-    /// change.
+    /// Samples a fault of this kind for the nemesis. Do not change the order in which values are sampled, because that
+    /// would change the schedule of every seed.
     fn sample(sampler: &mut FaultParameterSampler) -> Self;
 
-    /// Returns the fault restricted to the remaining hosts, or `None` if it affects none of them.
+    /// Returns a copy of this fault that targets only the hosts remaining after shrinking, or `None` if it affects none
+    /// of them.
     fn restrict_to(&self, remaining: &RemainingHosts) -> Option<Self>;
 
     /// Returns the target, if the fault has exactly one.
@@ -51,7 +52,7 @@ pub trait FaultDefinition: Sized + fmt::Display + 'static {
         self.target().into_iter().collect()
     }
 
-    /// Returns the groups of a plain partition to which the shrinker may simplify this fault, if there is one.
+    /// If the shrinker may replace this fault with a plain partition, returns the groups of that partition.
     fn simplified_partition(&self) -> Option<Vec<Vec<Target>>> {
         None
     }

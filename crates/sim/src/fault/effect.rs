@@ -27,7 +27,7 @@ pub enum FaultEffect {
     Process(HostSet, ProcessState),
     /// Disks are slow or faulty.
     Disk(HostSet, DiskState),
-    /// Only the operation with the given number fails on each of these hosts' disks.
+    /// A single disk operation fails on each of these hosts. The second field is the number of that operation.
     DiskError(HostSet, u64),
     /// Nodes lose power, immediately or at a given disk operation.
     PowerLoss {
@@ -35,7 +35,7 @@ pub enum FaultEffect {
         set: HostSet,
         /// Whether unsynced writes may be torn.
         torn: bool,
-        /// The disk operation at which power is lost, or `None` to lose it immediately.
+        /// The number of the disk operation at which power is lost, or `None` if power is lost immediately.
         at_operation: Option<u64>,
         /// Whether operations are counted from the disk's next seek.
         from_seek: bool,
@@ -80,12 +80,12 @@ impl FaultEffect {
     }
 }
 
-/// A set of directed links, stored as the set of receivers of each sender.
+/// A set of directed links. For each sender, it stores the set of receivers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LinkSet(Vec<HostSet>);
 
 impl LinkSet {
-    /// Adds a link from each host in `from` to each other host in `to`.
+    /// Adds a link from every host in `from` to every host in `to`, except from a host to itself.
     pub(crate) fn add(&mut self, from: HostSet, to: HostSet) {
         for host in from.iter() {
             self.0[host.index()] = self.0[host.index()].union(to.difference(HostSet::singleton(host)));
@@ -109,7 +109,8 @@ impl LinkSet {
 pub struct TargetResolver<'a> {
     /// The hosts of the run.
     pub topology: &'a Topology,
-    /// The host that holds the fault's role, if the fault targets a role and some host holds it.
+    /// The host that holds the targeted role, such as the leader. `None` if the fault does not target a role or no host
+    /// holds it.
     pub role_holder: Option<HostId>,
 }
 

@@ -1,7 +1,7 @@
 //! Conversion of triggered faults into timed faults.
 //!
-//! Once a trigger has fired, its time and node are known. [`resolve_triggers`] builds a schedule without triggers,
-//! which is stored in run results and recordings, so replay and shrinking do not depend on triggers.
+//! Once a trigger has fired, its time and node are known, so [`resolve_triggers`] can build an equivalent schedule
+//! without triggers. Run results and recordings store that schedule, so replay and shrinking do not depend on triggers.
 
 use super::kinds::FaultKind;
 use super::schedule::{Fault, FaultSchedule};
@@ -17,8 +17,8 @@ pub struct TriggerFiring {
     pub node: HostId,
 }
 
-/// Converts a triggered fault into a timed fault that starts at the firing time, with `@there` replaced by the node.
-/// The fault ends no later than `duration_ms`, when the load ends.
+/// Converts a triggered fault into a timed fault that starts at the firing time. The target `@there` is replaced by the
+/// node on which the trigger fired. The fault ends no later than `duration_ms`, which is when the workload ends.
 pub fn to_timed_fault(fault: &Fault, firing: TriggerFiring, topology: &Topology, duration_ms: u64) -> Fault {
     let for_ms = fault.for_ms.map(|length| length.min(duration_ms - firing.at_ms));
     let node_name = topology.host_name(firing.node);
@@ -61,17 +61,18 @@ impl FaultKind {
         serde_json::from_value(value).expect("replacing a target name keeps the fault valid")
     }
 
-    /// Returns a copy of this fault that targets the node on which its trigger fires. Faults without a single target
-    /// are unchanged.
+    /// Returns a copy of this fault that targets the node on which the trigger fires. If the fault does not have
+    /// exactly one target, the copy is unchanged.
     #[must_use]
     pub fn with_trigger_node_target(&self) -> FaultKind {
         self.with_target(&Target(TargetRole::There.name().to_owned()))
     }
 
-    /// Returns a copy of this fault with the given target. Faults without a single target are unchanged.
+    /// Returns a copy of this fault with the given target. If the fault does not have exactly one target, the copy is
+    /// unchanged.
     ///
     /// # Panics
-    /// Panics if the kind keeps its single target in a field other than `target`.
+    /// Panics if the fault has a single target but stores it in a field that is not named `target`.
     #[must_use]
     pub fn with_target(&self, target: &Target) -> FaultKind {
         if self.target().is_none() {

@@ -8,7 +8,8 @@ use std::ops::RangeInclusive;
 /// An error in one field of a fault, as (field name, problem, hint on the allowed values).
 pub type FieldValidationError = (&'static str, String, String);
 
-/// The valid range of durations and counts. The upper bound, one day in milliseconds, prevents overflow in nanoseconds.
+/// The valid range of durations and counts. The upper bound is one day in milliseconds, so converting a duration to
+/// nanoseconds cannot overflow.
 pub(crate) const POSITIVE_RANGE: RangeInclusive<u64> = 1..=86_400_000;
 /// The valid range of probabilities, in parts per million.
 pub(crate) const PROBABILITY_RANGE_PPM: RangeInclusive<u32> = 0..=1_000_000;

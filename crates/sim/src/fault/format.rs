@@ -37,9 +37,10 @@ pub(crate) fn format_chaos_rates(chaos: &MessageChaos) -> String {
     parts.join(", ")
 }
 
-/// Formats a message fault as in `append_entries 17 from n1 to n3 lost`.
+/// Formats a message fault, for example `append_entries 17 from n1 to n3 lost`.
 ///
-/// The message is identified by its kind and number on the link, or by its operation and attempt.
+/// A message between nodes is identified by its kind and its number on the link. A client message is identified by its
+/// operation and attempt.
 pub fn format_message_fault(message_fault: &MessageFault, topology: &Topology) -> String {
     let key = message_fault.key;
     let message = match AttemptId::from_message_number(key.n) {

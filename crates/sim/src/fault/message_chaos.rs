@@ -36,8 +36,9 @@ pub struct MessageKey {
     pub to: HostId,
     /// The message kind.
     pub kind: MessageKind,
-    /// Between nodes, the number of earlier messages of this kind on this directed link. On client links, the message
-    /// number of an [`AttemptId`](schism_trace::AttemptId).
+    /// The number that identifies the message. For a message between nodes, this is the number of earlier messages of
+    /// the same kind on the same directed link. For a client message, it is the message number of the
+    /// [`AttemptId`](schism_trace::AttemptId).
     pub n: u64,
 }
 
@@ -119,8 +120,8 @@ impl MessageChaos {
     pub const NONE: MessageChaos =
         MessageChaos { loss_ppm: 0, reorder_ppm: 0, reorder_ms: 0, duplicate_ppm: 0, jitter_ms: 0 };
 
-    /// Combines two sets of rates. Independent probabilities p and q combine as 1 - (1 - p)(1 - q), and delays as their
-    /// maximum.
+    /// Combines two sets of rates. Probabilities are treated as independent, so p and q combine to 1 - (1 - p)(1 - q).
+    /// For delays, the larger value is used.
     pub fn combine(&self, other: &MessageChaos) -> MessageChaos {
         let union_ppm = |p: u32, q: u32| {
             let (p, q) = (u64::from(p.min(1_000_000)), u64::from(q.min(1_000_000)));

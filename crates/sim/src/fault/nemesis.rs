@@ -1,9 +1,11 @@
 //! The nemesis: a generator of fault schedules.
 //!
 //! Faults may overlap, but a majority of nodes always stays up and every fault ends, so the cluster is expected to
-//! recover. If the kinds are unrestricted, every schedule of eight or more faults contains an isolation of the leader,
-//! a crash, a one-way partition and a partition. The first fault of such a schedule removes the leader while no other
-//! fault is active, so leadership changes at least once.
+//! recover.
+//!
+//! If the fault kinds are not restricted, every schedule of eight or more faults contains an isolation of the leader, a
+//! crash, a one-way partition and a partition. The first fault of such a schedule makes the leader unavailable while no
+//! other fault is active, so leadership changes at least once.
 
 use super::definition::{FaultDefinition, FaultDescriptor, NemesisPolicy, NodeImpact};
 use super::kinds::{Crash, Isolate, Latency, OneWay, Partition, PowerLoss};
@@ -46,8 +48,8 @@ pub struct Nemesis {
     /// other fault, and starts during or just before it.
     #[serde(skip_serializing_if = "is_zero")]
     pub correlated_percent: u64,
-    /// The duration of a final isolation of the leader at `until_ms`, in milliseconds, or 0 for none. This forces a
-    /// failover for every seed, and exposes state that the other faults left only on the leader.
+    /// How long to isolate the leader at `until_ms`, in milliseconds, or 0 to skip this final isolation. The isolation
+    /// forces a failover in every run, which reveals any state that only the leader holds after the other faults.
     #[serde(skip_serializing_if = "is_zero")]
     pub failover_ms: u64,
 }
@@ -76,19 +78,20 @@ impl Default for Nemesis {
 /// The minimum number of faults for which a schedule is guaranteed to contain the [`REQUIRED_KINDS`].
 const MIN_FAULTS_FOR_REQUIRED_KINDS: usize = 8;
 
-/// The kinds that a sufficiently long schedule always contains, if they are enabled. One of the first two starts the
-/// schedule.
+/// The fault kinds that a sufficiently long schedule always contains, provided that they are enabled. The schedule
+/// starts with one of the first two kinds.
 const REQUIRED_KINDS: [&str; 4] = [ISOLATE, CRASH, OneWay::DESCRIPTOR.name, Partition::DESCRIPTOR.name];
 const ISOLATE: &str = Isolate::DESCRIPTOR.name;
 const CRASH: &str = Crash::DESCRIPTOR.name;
 
-/// The maximum time by which a correlated fault may precede the fault that it is correlated with.
+/// How much earlier than its partner a correlated fault may start, in milliseconds.
 const MAX_LEAD_MS: u64 = 500;
 
-/// The time within which a disk that is written continuously usually performs a seek.
+/// A disk under continuous writes usually performs a seek within this many milliseconds.
 const SEEK_WITHIN_MS: u64 = 6000;
 
-/// The number of attempts to place a fault without taking down a majority, before a latency fault is substituted.
+/// The maximum number of attempts to place a fault without taking down a majority. If all attempts fail, a latency
+/// fault is used instead.
 const MAX_PLACEMENT_ATTEMPTS: usize = 64;
 
 impl Nemesis {
@@ -116,8 +119,8 @@ impl Nemesis {
             .collect()
     }
 
-    /// Moves the start of each power loss that waits for a seek to an earlier time, because seeks are rare. End times
-    /// are unchanged, and a majority of nodes stays up.
+    /// Starts each power loss that waits for a seek earlier, so that a seek is more likely to occur while the fault is
+    /// active. End times are unchanged, and a majority of nodes stays up.
     fn extend_seek_windows(&self, faults: &mut [Fault], topology: &Topology) {
         for index in 1..faults.len() {
             let FaultKind::PowerLoss(PowerLoss { from_seek: true, .. }) = &faults[index].kind else { continue };
@@ -152,9 +155,11 @@ impl Nemesis {
         }
     }
 
-    /// Correlates some faults with others, using a separate random stream. Some bugs need two faults on one node, such
-    /// as a slow clock on an isolated leader. The first fault must depose the leader, so faults correlated with it must
-    /// leave the node available.
+    /// Moves some faults to the same node and about the same time as another fault, using a separate random stream.
+    /// Some bugs need two faults on one node, such as a slow clock on an isolated leader.
+    ///
+    /// The first fault must depose the leader, so a fault that makes its node unavailable is never correlated with the
+    /// first fault.
     fn correlate(&self, faults: &mut [Fault], topology: &Topology, seed: u64) {
         let mut sampler = FaultParameterSampler::with_stream_name("join", topology, &self.ranges, seed);
         let max_down = (topology.node_count - 1) / 2;
@@ -230,7 +235,7 @@ impl Nemesis {
         for (kind, guaranteed) in required.chain(others.into_iter().map(|kind| (kind, false))) {
             let targets_leader = match kind {
                 ISOLATE => guaranteed,
-                // A later crash needs a concrete target, because there may be no leader at that time.
+                // A crash targets the leader only if it is the first fault. Later, there may be no leader to crash.
                 CRASH => guaranteed && faults.is_empty(),
                 _ => false,
             };
@@ -289,8 +294,8 @@ impl Nemesis {
         faults
     }
 
-    /// Returns the required kinds and the remaining kinds. The remaining kinds come from repeated shuffles of all
-    /// kinds, so that no kind is rare.
+    /// Returns two lists of fault kinds: the required kinds, and the kinds for the rest of the schedule. The second
+    /// list is built from repeated shuffles of `kinds`, so that all kinds occur about equally often.
     fn choose_kinds(
         &self,
         kinds: &[&'static str],

@@ -20,8 +20,8 @@ pub struct NemesisRanges {
     pub pause_ms: Option<[u64; 2]>,
     /// The downtime of a node that a supervisor restarts, in milliseconds.
     ///
-    /// Applies to half of the crashes and power losses, but never to the first fault. All others last from `min_ms` to
-    /// `max_ms`.
+    /// Applies to half of the crashes and power losses, but never to the first fault. The other crashes and power
+    /// losses last between `min_ms` and `max_ms`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restart_ms: Option<[u64; 2]>,
     /// Extra latency of each operation on a slow disk, in milliseconds.
@@ -110,7 +110,8 @@ impl NemesisRanges {
         }
         let message_ranges = [self.loss_ppm, self.reorder_ppm, self.duplicate_ppm, self.jitter_ms];
         if message_ranges.iter().all(|[min, _]| *min == 0) {
-            let help = "allowed: a minimum of at least 1 for one of `loss_ppm`, `reorder_ppm`, `duplicate_ppm` and `jitter_ms`";
+            let help = "allowed: at least one of `loss_ppm`, `reorder_ppm`, `duplicate_ppm` and `jitter_ms` must have a \
+             positive minimum";
             return Err((
                 "loss_ppm",
                 "a message fault sampled from these ranges might have no effect".into(),

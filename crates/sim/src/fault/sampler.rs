@@ -77,8 +77,8 @@ impl<'a> FaultParameterSampler<'a> {
         self.shuffled_nodes().swap_remove(0)
     }
 
-    /// Samples the leader, a follower or a named node. The leader is the most likely, because faults there are the most
-    /// disruptive.
+    /// Samples a target: the leader, a follower or a named node. The leader is chosen most often, because faults on the
+    /// leader are the most disruptive.
     pub fn random_node_or_role(&mut self) -> Target {
         match self.uniform_between(1, 4) {
             1 | 2 => FaultParameterSampler::leader_target(),
@@ -87,8 +87,8 @@ impl<'a> FaultParameterSampler<'a> {
         }
     }
 
-    /// Samples two disjoint groups: either whole sites with their clients, or only nodes, so that clients can reach
-    /// both sides.
+    /// Samples two disjoint groups. The groups consist either of whole sites, including their clients, or of nodes
+    /// only. In the second case, clients can reach both groups.
     pub(crate) fn bipartition(&mut self) -> (Vec<Target>, Vec<Target>) {
         let by_site = self.topology.sites.len() >= 2 && self.one_in(2);
         let all = if by_site { self.shuffled_sites() } else { self.shuffled_nodes() };

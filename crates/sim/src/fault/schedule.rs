@@ -53,7 +53,8 @@ impl fmt::Display for Fault {
     }
 }
 
-/// A fault that could not affect its target. The run does not show whether the system tolerates this fault.
+/// A fault that could not take effect on its target. The run therefore does not show whether the system tolerates this
+/// fault.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct IneffectiveFault {
     /// A sentence that explains why the fault had no effect.

@@ -37,7 +37,8 @@ pub struct FaultTimeline {
 const NS_PER_MS: u64 = 1_000_000;
 
 impl FaultTimeline {
-    /// Compiles a schedule. An open-ended fault has no end transition, and flaps until `until_ms`.
+    /// Builds the timeline of `schedule`. A fault without a duration has no end transition. If such a fault flaps, it
+    /// does so until `until_ms`.
     pub fn from_schedule(schedule: &FaultSchedule, until_ms: u64) -> FaultTimeline {
         let mut transitions = Vec::new();
         // The start time of a triggered fault is unknown until its trigger fires.

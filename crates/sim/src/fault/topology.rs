@@ -6,9 +6,14 @@ use std::fmt;
 
 /// A named set of hosts.
 ///
-/// A target is a node (`n2`), a site with its nodes and clients (`east`), the clients of a site (`east.clients`), the
-/// nodes of a site (`east.nodes`), or a role (`@leader`, `@follower` or, in a triggered fault, `@there`). A role is
-/// resolved when the fault starts, and the result is recorded in the trace.
+/// A target is one of the following:
+///
+/// * A node (`n2`).
+/// * A site, including its nodes and clients (`east`).
+/// * The clients of a site (`east.clients`).
+/// * The nodes of a site (`east.nodes`).
+/// * A role (`@leader`, `@follower` or, in a triggered fault, `@there`). A role is resolved when the fault starts, and
+///   the result is recorded in the trace.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Target(pub String);
@@ -41,7 +46,7 @@ pub struct SiteHosts {
     pub nodes: Vec<HostId>,
     /// The host on which the site's clients run, if it has any.
     pub client_host: Option<HostId>,
-    /// Whether the site is a witness, which only votes and is not the home site of any key.
+    /// Whether the site is a witness. A witness site only votes, and is not the home site of any key.
     pub is_witness: bool,
 }
 

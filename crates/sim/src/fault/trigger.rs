@@ -86,7 +86,8 @@ impl TriggerEvent {
     /// and clocks for them.
     pub fn firing_host(self, event: &Event) -> Option<HostId> {
         match event.kind {
-            // Fire when the chunk is sent, because a small snapshot is installed in the step in which it arrives.
+            // Fire when the chunk is sent. Firing on arrival would be too late, because a small snapshot is installed
+            // in the step in which it arrives.
             EventKind::Send { to, class: MessageKind::InstallSnapshot, .. } if self == TriggerEvent::SnapshotSent => {
                 Some(to)
             }
@@ -105,7 +106,8 @@ impl TriggerEvent {
             | (TriggerEvent::SnapshotArriving, EventKind::Deliver { class: MessageKind::InstallSnapshot, .. })
             | (TriggerEvent::SnapshotInstalled, EventKind::SnapshotInstalled { .. })
             | (TriggerEvent::CommandAcknowledged, EventKind::Acknowledge { .. })
-            // The simulator checks that the sender is a client and that a segment carries data.
+            // The simulator separately checks that the sender is a client and, for a segment, that the segment carries
+            // data.
             | (TriggerEvent::RequestArriving, EventKind::Deliver { class: MessageKind::Request | MessageKind::Segment, .. }) => true,
             (TriggerEvent::MembersJoint, EventKind::Members { joint, .. }) => !joint.is_empty(),
             (TriggerEvent::ReplySent, EventKind::Send { class, .. }) => {

@@ -1,9 +1,10 @@
 //! Opening and closing of RPC connections.
 //!
-//! Connecting takes one round trip, after which a host without a serving process refuses the connection. A partition
-//! drops the handshake, so the attempt times out. A hold does not affect handshakes. When a process crashes, its
-//! connections are closed as a kernel would close them, and the peer is notified after the link latency. See
-//! [`super::link_model`] for the effect of a lost frame on its connection.
+//! Connecting takes one round trip. If the destination has no listening process, the connection is then refused. A
+//! partition drops the handshake, so the attempt times out. A hold does not affect handshakes.
+//!
+//! When a process crashes, its connections are closed as a kernel would close them, and each peer is notified after the
+//! link latency. See [`super::link_model`] for the effect of a lost frame on its connection.
 
 use super::connection_table::Endpoints;
 use super::link_model::ConnectionId;

@@ -29,8 +29,8 @@ impl DeliveryDecider {
         DeliveryDecider { seed, explicit, counts: BTreeMap::new(), message_faults: Vec::new() }
     }
 
-    /// Returns the key of the next message of `kind` on a link. The message number is `n` if given, as on client links,
-    /// and otherwise a per-link, per-kind counter.
+    /// Returns the key of the next message of `kind` on a link. On client links, the caller supplies the message number
+    /// as `n`. If `n` is `None`, the number comes from a counter that is kept per link and kind.
     pub(crate) fn next_key(&mut self, from: HostId, to: HostId, kind: MessageKind, n: Option<u64>) -> MessageKey {
         let n = n.unwrap_or_else(|| {
             let count = self.counts.entry((from, to, kind)).or_insert(0);

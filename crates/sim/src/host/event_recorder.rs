@@ -12,8 +12,8 @@ use tokio::time::Instant;
 
 /// A source of time other than the simulator's.
 pub trait RecorderClock: Send + Sync {
-    /// Returns the nanoseconds since the start of the run, or `None` if the run has not started, in which case events
-    /// are discarded.
+    /// Returns the nanoseconds since the start of the run, or `None` if the run has not started. Events are discarded
+    /// until the run starts.
     fn now_ns(&self) -> Option<u64>;
 }
 
@@ -35,8 +35,9 @@ pub struct EventRecorder {
     log: Mutex<Log>,
     /// The number of messages sent by each host.
     messages: Vec<AtomicU32>,
-    /// The start time of the next step, and whether that step is still pending. Between steps, host clocks are ignored:
-    /// crashes and starts happen outside any host's time, even though turmoil has a current host.
+    /// The start time of the next step. While `is_between_steps` is set, this time is used instead of host clocks.
+    /// Processes crash and start between steps, where no host's clock applies even though turmoil reports a current
+    /// host.
     step_ns: AtomicU64,
     is_between_steps: AtomicBool,
     /// The cached time of the current poll, or [`UNKNOWN_TIME`] if no task is being polled or the time has not been read
@@ -46,7 +47,8 @@ pub struct EventRecorder {
     polled: AtomicU16,
     /// The running host if it has its own runtime, and [`HostId::WORLD`] otherwise.
     running: AtomicU16,
-    /// A reference instant, and for each host the simulated time at that instant on its runtime's clock.
+    /// A reference instant. `offsets_ns` holds, for each host, the simulated time at which its runtime's clock reads
+    /// this instant.
     epoch: Instant,
     offsets_ns: Vec<AtomicU64>,
     /// A clock that replaces simulated time.
@@ -172,13 +174,15 @@ impl EventRecorder {
         elapsed.map_or_else(|| self.step_ns.load(Ordering::Relaxed), |elapsed| elapsed.as_nanos() as u64)
     }
 
-    /// Returns the simulated time of `host`, from its runtime's clock, which advances at the simulator's rate.
+    /// Returns the simulated time of `host`. The time is read from the clock of the host's runtime, which advances at
+    /// the same rate as the simulator.
     fn now_at_ns(&self, host: HostId) -> u64 {
         self.since_epoch_ns().wrapping_add(self.offsets_ns[host.index()].load(Ordering::Relaxed))
     }
 
-    /// Returns the current runtime's time since `epoch`, wrapping if it is negative. Each runtime has its own clock,
-    /// and the one that created the recorder may be ahead.
+    /// Returns the nanoseconds from `epoch` to the current runtime's time, using wrapping arithmetic. The difference
+    /// can be negative, because each runtime has its own clock and `epoch` was read from the runtime that created the
+    /// recorder.
     fn since_epoch_ns(&self) -> u64 {
         let now = Instant::now();
         match now.checked_duration_since(self.epoch) {
@@ -193,7 +197,7 @@ impl EventRecorder {
         self.offsets_ns[host.index()].store(offset_ns, Ordering::Relaxed);
     }
 
-    /// Sets the running host if it has its own runtime. Pass [`HostId::WORLD`] for hosts on the shared runtime.
+    /// Records which host is running. If the host uses the shared runtime instead of its own, pass [`HostId::WORLD`].
     pub fn set_running_host(&self, host: HostId) {
         self.running.store(host.0, Ordering::Relaxed);
     }
@@ -233,8 +237,8 @@ impl EventRecorder {
             }
             None => self.now_ns(),
         };
-        // The simulator records only finitely many events between steps, such as drops caused by a partition, so those
-        // cannot be a livelock.
+        // Events recorded between steps, such as drops caused by a partition, come from the simulator. Their number is
+        // finite, so they cannot indicate a livelock.
         let by_process = !self.is_between_steps.load(Ordering::Relaxed);
         if let Some(listener) = &self.listener {
             return listener(&Event { t_ns, host, seq: 0, kind });
@@ -284,7 +288,8 @@ impl EventRecorder {
         lock(&self.log).last_writer = Some(node);
     }
 
-    /// Returns the leader with the highest term for all keys or the first shard, breaking ties by lowest ID.
+    /// Returns the current leader. If several nodes claim to lead, returns the one with the highest term, breaking ties
+    /// by lowest ID. In a sharded system, returns the leader of the first shard that has one.
     ///
     /// If no host has ever reported a role, returns the node that last acknowledged a write.
     pub fn leader(&self) -> Option<HostId> {

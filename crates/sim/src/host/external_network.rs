@@ -1,7 +1,8 @@
 //! The interface between the links and an external datagram network, such as turmoil's.
 //!
-//! The links apply message faults and holds, and then hand each request and reply off as one datagram. The external network
-//! supplies latency and partitions. A receiver gets only what was decoded from a datagram that the network delivered.
+//! The links apply message faults and holds, and then pass each request or reply to the external network as one
+//! datagram. The external network supplies latency and partitions. A receiver sees only data that was decoded from a
+//! delivered datagram.
 //!
 //! A datagram is the encoded frame, followed by the frame's number on its link (8 bytes, little-endian).
 

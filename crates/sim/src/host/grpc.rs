@@ -36,7 +36,7 @@ use tonic::service::Routes;
 use tonic::transport::server::Connected;
 use tonic::transport::{Channel, Endpoint};
 
-/// The time for which h2 remembers a reset stream, chosen to exceed any run.
+/// How long h2 remembers a stream that has been reset. The duration is longer than any run.
 const RESET_STREAM_DURATION: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The remote host of a connection, available in the extensions of every request.
@@ -104,8 +104,9 @@ pub fn channel(host: &Host, endpoint: Endpoint) -> Channel {
 
 /// Configures `endpoint` to run its tasks on `host` and not to depend on real time.
 ///
-/// Dropping a request, for example after a timeout, resets its stream. h2 ignores frames for a reset stream only while
-/// it remembers the stream, by default for one second of real time, and responds with an error afterwards.
+/// Dropping a request, for example after a timeout, resets its stream. h2 ignores late frames for a reset stream only
+/// while it remembers the stream, and treats them as errors afterwards. By default, h2 remembers a stream for one
+/// second of real time, so this function extends that period beyond the end of the run.
 fn make_deterministic(host: &Host, endpoint: Endpoint) -> Endpoint {
     endpoint.executor(HostExecutor::new(host.clone())).http2_reset_stream_duration(RESET_STREAM_DURATION)
 }

@@ -1,8 +1,8 @@
 //! Tasks that belong to a host and do not run while the host is paused.
 //!
-//! All tasks are started with `spawn_local`. Tokio shards `tokio::spawn` tasks by a process-global ID and drops them
-//! shard by shard, so the effects of a crash would otherwise depend on how many tasks the OS process had spawned
-//! before.
+//! All tasks are started with `spawn_local`. Tokio assigns `tokio::spawn` tasks to shards by a process-global ID, and
+//! drops them shard by shard. With `tokio::spawn`, the effects of a crash would therefore depend on how many tasks the
+//! OS process had spawned earlier.
 
 use super::task_order::RandomYield;
 use super::{Host, lock, output_attribution, panic_capture};
@@ -52,7 +52,8 @@ pub fn current_cause() -> Option<MessageId> {
     CAUSE.try_with(|cause| *cause).ok()
 }
 
-/// Runs `future` as the handler of `message`, which becomes the cause of every message that `future` sends.
+/// Runs `future` as the handler of `message`. Every message that `future` sends is recorded as having been caused by
+/// `message`.
 pub(crate) async fn with_cause<F: Future>(message: MessageId, future: F) -> F::Output {
     CAUSE.scope(message, future).await
 }
@@ -112,7 +113,7 @@ impl PauseGate {
 /// task machinery is compiled once per output type, not once per task.
 struct HostTask<T> {
     host: Host,
-    /// A second handle to the host. During a poll, this field holds the previous value of [`HOST`] instead.
+    /// A second handle to the host. It is swapped with [`HOST`] for the duration of each poll.
     current: Option<Host>,
     yielder: RandomYield,
     /// `None` only during drop.

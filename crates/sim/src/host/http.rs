@@ -1,7 +1,7 @@
 //! Support for hyper over simulated streams: a connector, an executor and the required stream traits.
 //!
-//! * For a server, use `http1::Builder::new().auto_date_header(false)`, because the header would contain the real time,
-//!   and serve `TokioIo::new(listener.accept().await)`.
+//! * For a server, serve `TokioIo::new(listener.accept().await)` with `http1::Builder::new().auto_date_header(false)`.
+//!   The `Date` header must be disabled because it would contain the real time.
 //! * For a client, use [`HttpConnector`] with `hyper_util`'s pooled client, or a [`Stream`](super::stream::Stream) with
 //!   `hyper::client::conn`.
 //! * For tonic, see `schism::host::grpc` (feature `tonic`).

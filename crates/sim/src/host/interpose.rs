@@ -1,7 +1,7 @@
 //! Overrides for the operating system's clocks and entropy.
 //!
-//! With the `interpose` feature, the simulation handles these calls on the run's thread. Without the feature, the
-//! functions in this module do nothing.
+//! With the `interpose` feature, the simulation answers the clock and entropy calls that are made on the run's thread.
+//! Without the feature, the functions in this module do nothing.
 
 #[cfg(feature = "interpose")]
 pub use schism_interpose::{

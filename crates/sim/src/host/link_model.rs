@@ -22,9 +22,9 @@
 //! | receiver crashes | lost                        | continues                      | lost      |
 //!
 //! A frame with [`DeliveryPolicy::External`] travels on an external network (turmoil's), which performs step 4 and
-//! supplies the latency of step 6. The link hands the frame off (`DirectedLink::hand_off`) even during a partition, and
-//! is notified of its delivery ([`DirectedLink::record_external_delivery`]). The link never drops such a frame because
-//! of a partition, but detects that the frame was not delivered (`DirectedLink::expire`).
+//! supplies the latency of step 6. The link passes the frame to that network (`DirectedLink::hand_off`) even during a
+//! partition, and is notified when the frame is delivered ([`DirectedLink::record_external_delivery`]). If a partition
+//! drops the frame, the link notices only that the frame is overdue (`DirectedLink::expire`).
 //!
 //! This module is independent of simulators, clocks and tasks. The caller supplies the time, the link state and the
 //! delivery decision, so a link can also be driven in real time.
@@ -46,11 +46,11 @@ pub struct ConnectionId(pub u64);
 /// The delivery semantics of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DeliveryPolicy {
-    /// A request or reply on the given connection. A lost frame silently breaks the connection, and later frames are
-    /// lost until the caller abandons it.
+    /// A request or reply on the given connection. A lost frame silently breaks the connection, and all later frames
+    /// are lost until the caller abandons the connection.
     Frame(ConnectionId),
-    /// A frame carried by an external network. It is handed off after its jitter and any fault latency, and is lost if
-    /// the sender crashes before then.
+    /// A frame carried by an external network. The frame is passed to that network once its jitter and any latency
+    /// added by faults have elapsed. It is lost if the sender crashes before then.
     External(ConnectionId),
     /// A segment of the given byte stream, which the sender's kernel retransmits.
     Segment(ConnectionId),
@@ -151,7 +151,8 @@ impl<M> TimedQueue<M> {
         self.0.iter().map(|(_, copy)| copy)
     }
 
-    /// Removes all copies for which `predicate` holds, given the copy and its due time.
+    /// Removes and returns all message copies that match `predicate`. The predicate receives each copy and the time at
+    /// which the copy is due.
     fn extract(&mut self, predicate: impl Fn(&MessageCopy<M>, u64) -> bool) -> Vec<MessageCopy<M>> {
         if !self.0.iter().any(|(at_ns, copy)| predicate(copy, *at_ns)) {
             return Vec::new();
@@ -348,8 +349,8 @@ impl<M: Clone> DirectedLink<M> {
         self.outbound.next_ns()
     }
 
-    /// Takes the next external frame whose handoff is due by `until_ns`, with the number by which [`DirectedLink::record_external_delivery`]
-    /// identifies it. The caller sends it on the external network.
+    /// Takes the next frame that is due to be passed to the external network by `until_ns`. The caller must send the
+    /// frame on that network. The returned number identifies the frame in [`DirectedLink::record_external_delivery`].
     pub(crate) fn hand_off(&mut self, now_ns: u64, until_ns: u64) -> Option<(u64, M)> {
         let (at_ns, copy) = self.outbound.pop_due(until_ns)?;
         let frame = (copy.number, copy.message.clone());
@@ -374,7 +375,8 @@ impl<M: Clone> DirectedLink<M> {
         self.handed_off.next_ns().is_some_and(|due_ns| due_ns < now_ns)
     }
 
-    /// Reports as lost every frame that was due before `now_ns` and that the external network has not delivered.
+    /// Reports overdue frames as lost. A frame is overdue if it was due before `now_ns` and the external network has
+    /// not delivered it.
     pub(crate) fn expire(&mut self, now_ns: u64) -> Vec<LinkEffect<M>> {
         let mut effects = Vec::new();
         while let Some((due_ns, copy)) = now_ns.checked_sub(1).and_then(|before_ns| self.handed_off.pop_due(before_ns))
@@ -532,7 +534,8 @@ impl<M: Clone> DirectedLink<M> {
     }
 }
 
-/// Returns the first retransmission time, at or after `now_ns`, of a segment first sent at `sent_ns`.
+/// Returns the next retransmission time of a segment that was first sent at `sent_ns`. The result is at or after
+/// `now_ns`.
 fn next_retransmission_ns(sent_ns: u64, now_ns: u64) -> u64 {
     let (mut at_ns, mut wait_ns) = (sent_ns, RETRANSMISSION_TIMEOUT_NS);
     while at_ns < now_ns {

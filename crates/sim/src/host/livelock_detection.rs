@@ -1,9 +1,11 @@
 //! Detection of livelocks, in which a process runs forever without letting time advance.
 //!
 //! A simulator step ends when all hosts are idle, so a process that keeps responding to its own messages would prevent
-//! the step from ending. Such a process differs from a busy one in that its work has no external cause. A frame takes
-//! at least one step to travel between hosts, so within a step a host can react only to earlier frames, timers and
-//! client operations. Each of these inputs adds to an event budget, and exceeding the budget is treated as a livelock.
+//! the step from ending. Unlike a process that is merely busy, such a process does work that has no external cause.
+//!
+//! A frame takes at least one step to travel between hosts, so within a step a host can react only to earlier frames,
+//! timers and client operations. Each of these inputs increases the number of events that the host may record.
+//! Exceeding this budget is treated as a livelock.
 
 use schism_trace::{EventKind, HostId};
 
@@ -12,7 +14,8 @@ const BASE_EVENT_BUDGET: usize = 100_000;
 /// The additional budget per operation in the run. A node that catches up may append, commit and apply every entry in
 /// one step, and all clients may time out and retry together.
 const EVENTS_PER_OPERATION: usize = 8;
-/// The additional budget per frame from another host, which may be handled, answered and forwarded to every peer.
+/// The additional budget per frame received from another host. The receiver may handle the frame, respond to it, and
+/// forward it to every peer.
 const EVENTS_PER_FRAME: usize = 64;
 
 /// A counter of each host's events at the current instant.
@@ -22,7 +25,7 @@ pub(crate) struct LivelockDetector {
     hosts: Vec<HostActivity>,
 }
 
-/// The activity of a host at the last instant at which it recorded an event.
+/// A host's activity during the most recent instant at which the host recorded an event.
 #[derive(Clone)]
 struct HostActivity {
     t_ns: u64,
@@ -71,7 +74,7 @@ mod tests {
         EventKind::Deliver { from: host, message: MessageId { host, number: 1 }, class: MessageKind::Request }
     }
 
-    /// Returns whether `events` events, every tenth of which is `tenth`, stay within the budget.
+    /// Counts `events` events and returns `true` if they stay within the budget. Every tenth event is of kind `tenth`.
     fn is_within_budget(livelock: &mut LivelockDetector, events: usize, tenth: EventKind) -> bool {
         let t_ns = livelock.hosts[NODE.index()].t_ns.wrapping_add(1);
         (0..events).all(|index| {

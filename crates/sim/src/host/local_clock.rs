@@ -1,7 +1,8 @@
 //! A node's local clock, which equals the simulator's true time unless a clock fault is active.
 //!
 //! Drift changes the rate of the clock, and therefore affects measured durations and new timers. An existing timer
-//! keeps the rate at which it was set. An offset changes only the wall-clock time and does not affect timers.
+//! keeps the rate that applied when the timer was set. An offset changes only the wall-clock time and does not affect
+//! timers.
 
 use super::{Host, lock};
 use schism_trace::HostId;

@@ -1,9 +1,9 @@
 //! Faults that test code starts and ends directly, instead of through a schedule.
 //!
-//! Link faults take effect immediately, including for messages sent later at the same instant. The simulator applies
-//! process faults at the end of its current step. Every
-//! [`ProcessStateChange`](super::process_table::ProcessStateChange) is queued for the simulator, so a process that is
-//! crashed and restarted at the same instant goes through both transitions.
+//! Link faults take effect immediately, so they also affect messages that are sent later in the same instant. Process
+//! faults take effect at the end of the simulator's current step. Every
+//! [`ProcessStateChange`](super::process_table::ProcessStateChange) is queued, so a process that is crashed and
+//! restarted in the same instant goes through both transitions.
 
 use super::sim_state::SimState;
 use crate::fault::component_state::ProcessState;
@@ -43,7 +43,8 @@ impl SimState {
         self.update_faults(|sim_state| sim_state.with_active_faults(|active| active.flap(fault, is_down)));
     }
 
-    /// Returns the host that currently holds `role`. The follower is the running non-leader node with the lowest ID.
+    /// Returns the host that currently holds `role`. If there are several running followers, the follower role refers
+    /// to the one with the lowest ID.
     pub fn role_holder(&self, role: TargetRole) -> Option<HostId> {
         let leader = self.recorder().leader();
         match role {

@@ -237,7 +237,7 @@ impl Host {
         self.record(EventKind::Role { role, scope, term });
     }
 
-    /// Records that a command took effect in this node's store, in a system without a log.
+    /// Records that a command took effect in this node's store. Intended for systems that have no log.
     pub fn record_apply(&self, request_id: RequestId, key: Key) {
         self.record(EventKind::Apply { request_id, key, entry: None });
     }

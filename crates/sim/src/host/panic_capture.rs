@@ -48,7 +48,7 @@ pub(crate) fn catch_panic_including_nested<T>(f: impl FnOnce() -> T) -> Result<T
     }
 }
 
-/// Stores a panic message. A runtime's follow-up panic at shutdown does not replace the original cause.
+/// Stores a panic message. If the runtime panics again while shutting down, the original message is kept.
 fn store_panic(panic: String) {
     LAST_PANIC.with_borrow_mut(|message| {
         if message.is_empty() || !panic.ends_with("on unhandled panic") {

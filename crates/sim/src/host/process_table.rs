@@ -102,7 +102,8 @@ impl ProcessTable {
         std::mem::take(&mut lock(&self.changes))
     }
 
-    /// Queues a power loss whose disk operation has been reached. The simulator applies it in its next step.
+    /// Queues a deferred power loss once the disk operation that triggers it has been reached. The simulator applies
+    /// the power loss in its next step.
     pub(super) fn push_power_loss(&self, fault: u32) {
         lock(&self.due_power_losses).push(fault);
         self.has_updates.store(true, Ordering::Relaxed);

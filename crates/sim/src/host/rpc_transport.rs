@@ -21,12 +21,12 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
-/// The time that a connection attempt may take in addition to one round trip.
+/// The timeout of a connection attempt, excluding the round-trip time.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(300);
 /// The backoff after a failed connection attempt, which doubles up to [`MAX_BACKOFF`].
 const MIN_BACKOFF: Duration = Duration::from_millis(50);
 const MAX_BACKOFF: Duration = Duration::from_millis(400);
-/// The number of consecutive timeouts, with nothing received in between, after which a connection is closed.
+/// The number of consecutive timeouts after which a connection is closed. Receiving anything resets the count.
 const MAX_CONSECUTIVE_TIMEOUTS: u32 = 2;
 
 /// The sender for a process's queue of incoming requests.
@@ -54,7 +54,7 @@ pub struct RpcTransport {
 #[derive(Serialize, Deserialize)]
 struct Request {
     connection: ConnectionId,
-    /// The call number, which matches the reply and is unique within the calling process.
+    /// The call number, which is unique within the calling process. The reply carries the same number.
     call: u64,
     attempt_number: Option<u64>,
     #[serde(with = "serde_bytes")]
@@ -286,7 +286,7 @@ struct PeerState {
     /// The calls that are waiting for a reply.
     waiting: BTreeMap<u64, oneshot::Sender<Result<Vec<u8>, RpcError>>>,
     connection: Connection,
-    /// The backoff after the last failed attempt, and the time at which it ends.
+    /// The length and end time of the backoff that follows the last failed connection attempt.
     backoff: Duration,
     backoff_until_ns: u64,
     last_received_ns: u64,
@@ -312,7 +312,7 @@ impl Peer {
         };
         let request = request(connection);
         let (call, is_lost) = (request.call, sent.decision.lost);
-        // A randomly lost frame needs no connection, because the sender cannot observe the loss.
+        // Do not open a connection for a frame that is randomly lost. The sender sees only a timeout for such a frame.
         let may_connect = !is_lost && self.sim_state.recorder().now_ns() >= state.backoff_until_ns;
         if state.connection == Connection::None && may_connect {
             state.connection = Connection::Opening(connection, Vec::new());
@@ -361,8 +361,8 @@ impl Peer {
         refused.into_iter().for_each(|reply| drop(reply.send(Err(RpcError::NotSent))));
     }
 
-    /// Handles a timeout. A partition silences a connection without closing it, so repeated timeouts with nothing
-    /// received close the connection.
+    /// Handles a call timeout. A partition does not close a connection, so this method closes it after several
+    /// consecutive timeouts during which nothing was received.
     fn on_timeout(&self, sent_ns: u64) {
         let dead_connection = {
             let mut state = lock(&self.state);

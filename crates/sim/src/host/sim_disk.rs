@@ -2,8 +2,8 @@
 //!
 //! The crash model comes from [`schism_disk`], which the simulated file system (`crates/files`) also uses. A **process
 //! crash** keeps all writes, because the operating system still flushes them. A **power loss** discards writes that
-//! were not durable. If the power loss tears writes, some sectors of the unsynced writes and of the write in flight
-//! still reach the disk.
+//! were not durable. If torn writes are enabled, some sectors of those writes still reach the disk, including sectors
+//! of a write that was in progress.
 //!
 //! In both cases the process's handle becomes invalid. Otherwise a database that flushes on drop would turn a power
 //! loss into a clean shutdown.
@@ -176,7 +176,8 @@ impl SimulatedDiskHandle {
         Ok(faults)
     }
 
-    /// Counts and applies a change that needs a disk of at least `end` bytes. `written` is the byte range of a write.
+    /// Applies a change to the disk and counts it as one operation. `end` is the minimum disk size that the change
+    /// needs, in bytes. If the change is a write, `written` is its byte range.
     fn apply_change(
         &self,
         end: u64,
@@ -189,7 +190,7 @@ impl SimulatedDiskHandle {
             return Err(io::Error::from(io::ErrorKind::StorageFull));
         }
         let outcome = self.disk.record_operation(&faults, written);
-        // With torn writes, part of the write in flight at the power loss may reach the disk.
+        // If torn writes are enabled, a write that is interrupted by a power loss may partly reach the disk.
         if outcome == IoOutcome::Done || outcome == IoOutcome::PowerLost && faults.torn {
             let mut state = lock(&self.disk.state);
             let now = state.counter.operation_count();
@@ -269,7 +270,7 @@ impl BlockDevice for SimulatedDiskHandle {
     }
 
     fn set_len(&self, length: u64) -> io::Result<()> {
-        // As with a journalling file system, a length change is durable before any later write, or not at all.
+        // As in a journalling file system, a later write can survive a power loss only if this length change does too.
         self.apply_change(length, None, |content, now| content.set_length(length, CrashModel::Ext4, now))
     }
 
@@ -316,8 +317,8 @@ impl Host {
 
     /// Returns a copy of the content that would survive a power loss without torn writes.
     ///
-    /// Returns `None` if the disk is real, is already powered off or has lost a sync, because the content then gives no
-    /// information about the node's correctness.
+    /// Returns `None` if the disk is real, is already powered off or has lost a sync. In these cases, the content
+    /// cannot show whether the node behaved correctly.
     pub fn durable_disk_copy(&self) -> Option<MemoryDevice> {
         if self.sim_state().real_io().is_some() {
             return None;

@@ -102,8 +102,8 @@ struct NetworkState {
     due: DueTimes,
 }
 
-/// The times of the next departures and arrivals on all links, cached because every step and every receiving task needs
-/// them.
+/// A cache of the next departure and arrival times on all links. Every simulator step and every receiving task reads
+/// these times.
 struct DueTimes {
     hosts: usize,
     /// The next departure on each link.
@@ -112,7 +112,7 @@ struct DueTimes {
     arrivals: Vec<Deadlines>,
 }
 
-/// A list of deadlines in nanoseconds, with its minimum. [`NEVER`] marks an absent deadline.
+/// A list of deadlines in nanoseconds, together with the earliest of them. [`NEVER`] marks an absent deadline.
 #[derive(Clone)]
 struct Deadlines {
     all_ns: Vec<u64>,
@@ -174,7 +174,7 @@ impl Network {
     pub(crate) fn new(recorder: Arc<EventRecorder>, latency_ns: &[u64]) -> Network {
         let links: Vec<_> = latency_ns.iter().map(|latency_ns| DirectedLink::new(*latency_ns)).collect();
         let hosts = links.len().isqrt();
-        assert_eq!(hosts * hosts, links.len(), "one latency per directed pair of hosts");
+        assert_eq!(hosts * hosts, links.len(), "expected one latency for each ordered pair of hosts");
         let receivers = (0..hosts).map(|_| ReceiverState::default()).collect();
         let state = NetworkState { links, receivers, senders: vec![None; hosts], due: DueTimes::new(hosts) };
         Network { hosts, recorder, state: Mutex::new(state) }
@@ -187,8 +187,8 @@ impl Network {
         self.with_link(meta.from, meta.to, |link, now_ns| link.send(now_ns, packet, policy, &decision, jitter_ns));
     }
 
-    /// Notifies the receiver that the sender has closed a connection. The frame is not traced and is exempt from
-    /// message chaos.
+    /// Notifies the receiver that the sender has closed a connection. The notification is not traced, and random
+    /// message faults do not affect it.
     pub(crate) fn send_close_frame(
         &self,
         from: HostId,
@@ -265,8 +265,8 @@ impl Network {
         lock(&self.state).due.departures.first_ns()
     }
 
-    /// Polls for the next frame that `from` must hand to the external network by `until_ns`. Returns its receiver,
-    /// number and body.
+    /// Polls for the next frame that host `from` must pass to the external network no later than `until_ns`. Returns
+    /// the frame's receiver, number and body.
     pub(super) fn poll_handoff(
         &self,
         from: HostId,
@@ -373,7 +373,7 @@ impl Network {
         }
     }
 
-    /// Polls for the next message to `host`, arming `timer` for the next arrival if none is due.
+    /// Polls for the next message to `host`. If no message is due yet, sets `timer` to the time of the next arrival.
     fn poll_arrival(&self, host: HostId, context: &mut Context<'_>, timer: &mut ArrivalTimer) -> Poll<Packet> {
         loop {
             let now_ns = self.recorder.now_ns();

@@ -57,7 +57,7 @@ pub struct SimState {
     decider: Mutex<DeliveryDecider>,
     /// The faults that could not take effect.
     ineffective: Mutex<BTreeSet<IneffectiveFault>>,
-    /// The time and host of each disk failure or corrupt read. These are kept here because the trace shows only their
+    /// The time and host of each disk failure or corrupt read. The trace does not record these failures, only their
     /// consequences.
     disk_failures: Mutex<Vec<(u64, HostId)>>,
     /// The number of payload bytes sent between nodes.
@@ -80,8 +80,8 @@ pub struct OutgoingMessage<'a> {
     pub cause: Option<MessageId>,
     /// The payload, whose hash is recorded in the trace.
     pub payload: &'a [u8],
-    /// On client links, the message number of the operation attempt. Message faults use this number to identify the
-    /// message.
+    /// The number of the operation attempt that the message belongs to. Set only on client links, where message faults
+    /// use it to identify the message.
     pub attempt_number: Option<u64>,
 }
 
@@ -95,7 +95,7 @@ impl SimState {
         assert_eq!(
             config.latency_ns.len(),
             host_names.len() * host_names.len(),
-            "one latency per directed pair of hosts"
+            "expected one latency for each ordered pair of hosts"
         );
         SimState {
             seed: config.seed,
@@ -205,7 +205,7 @@ impl SimState {
         &self.processes
     }
 
-    /// Samples a number that decides the order of a host's tasks. Returns `None` if the host uses tokio's order.
+    /// Returns a random number for reordering the tasks of `host`, or `None` if that host keeps tokio's task order.
     pub(super) fn sample_task_order(&self, host: HostId) -> Option<u64> {
         self.recorder.is_running_on_own_runtime(host).then(|| self.processes.sample_task_order(host))
     }
@@ -222,7 +222,7 @@ impl SimState {
         self.processes.report_panic(NodePanic { host, t_ns: self.recorder.now_ns(), message });
     }
 
-    /// Records that a fault could not take effect, which makes the run inconclusive about that fault.
+    /// Records that a fault could not take effect. The run then does not show whether the system tolerates that fault.
     pub fn report_ineffective_fault(&self, ineffective: IneffectiveFault) {
         lock(&self.ineffective).insert(ineffective);
     }
@@ -246,8 +246,10 @@ impl SimState {
         std::mem::take(&mut lock(&self.disk_failures))
     }
 
-    /// Calls `f` with the active faults. After changing them between steps, the simulator calls
-    /// [`SimState::apply_fault_state`] and, for each crashed process, [`SimState::on_crash`].
+    /// Calls `f` with the active faults.
+    ///
+    /// If the simulator changes the faults between steps, it must then call [`SimState::apply_fault_state`]. It must
+    /// also call [`SimState::on_crash`] for each process that crashed.
     pub fn with_active_faults<T>(&self, f: impl FnOnce(&mut ActiveFaults) -> T) -> T {
         f(&mut lock(&self.active_faults))
     }
@@ -312,7 +314,8 @@ impl SimState {
     pub fn transmit(&self, sent: SentMessage, policy: DeliveryPolicy, body: Arc<dyn MessageBody>) {
         assert!(
             !self.has_external_network || matches!(policy, DeliveryPolicy::External(_)),
-            "turmoil carries only the calls of `Host::transport`: use `--sim fast`, or return false from `Cluster::runs_on_turmoil`"
+            "turmoil carries only RPCs sent through `Host::transport`; use `--sim fast`, or return false from \
+             `Cluster::runs_on_turmoil`"
         );
         self.network.transmit(sent, policy, body);
     }

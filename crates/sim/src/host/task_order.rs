@@ -8,7 +8,8 @@ use std::task::Context;
 
 /// A woken task yields with a probability of one in this number.
 const YIELD_ONE_IN: u64 = 4;
-/// A task yields 2^k times, with k below this bound, because a competing task may need several polls.
+/// The exclusive upper bound on `k`, where a delayed task yields 2^k times. Yielding once is not always enough, because
+/// a competing task may need several polls to make progress.
 const YIELD_EXPONENT_BOUND: u64 = 6;
 
 /// The number of times that a task must still yield before it runs, or `None` if not yet decided.
@@ -16,8 +17,10 @@ const YIELD_EXPONENT_BOUND: u64 = 6;
 pub(crate) struct RandomYield(Option<u32>);
 
 impl RandomYield {
-    /// Returns whether the task must yield. If so, the task has already been woken again. Call this before each poll,
-    /// and return `Pending` if the result is `true`. `sample` returns a random number, or `None` to keep tokio's order.
+    /// Returns whether the task must yield to other tasks.
+    ///
+    /// Call this method before each poll. If it returns `true`, return `Pending`; the task has already been scheduled
+    /// to run again. `sample` must return a random number, or `None` to keep tokio's order.
     pub(crate) fn should_yield(&mut self, sample: impl FnOnce() -> Option<u64>, context: &Context<'_>) -> bool {
         if self.0.is_none() {
             let Some(random) = sample() else { return false };

@@ -7,12 +7,13 @@
 //! use schism::net::{TcpListener, TcpStream};
 //! ```
 //!
-//! A socket belongs to the host whose code creates it, whether a node or a client. Hosts have IP addresses and take
-//! their names from the scenario (`n1:80`); a node binds to `0.0.0.0`. See [`crate::host::stream`] and
-//! [`crate::host::datagram_socket`] for the effects of network faults. Readiness methods such as `readable` and `try_read`,
-//! and kernel socket options, are not supported.
+//! A socket belongs to the node or client host whose code creates it. Each host has an IP address and a name from the
+//! scenario, so `n1:80` is a valid address. A node binds to `0.0.0.0`. See [`crate::host::stream`] and
+//! [`crate::host::datagram_socket`] for the effects of network faults.
 //!
-//! With the `axum_listener` feature, a [`TcpListener`] can be passed to `axum_listener::serve`.
+//! Kernel socket options are not supported, and neither are readiness methods such as `readable` and `try_read`.
+//!
+//! With the `axum` feature, a [`TcpListener`] can be passed to `axum::serve`.
 
 #[cfg(feature = "axum")]
 mod axum_listener;

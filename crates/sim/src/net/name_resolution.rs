@@ -91,7 +91,7 @@ pub async fn lookup_host(host: impl ToSocketAddrs) -> io::Result<impl Iterator<I
     host.to_socket_addr().map(std::iter::once)
 }
 
-/// Returns the host that `from` reaches at an IP address. 127.0.0.1 and 0.0.0.0 refer to `from` itself.
+/// Resolves an IP address to a host, as seen from the host `from`. 127.0.0.1 and 0.0.0.0 refer to `from` itself.
 pub(super) fn resolve_ip(from: &Host, ip: IpAddr) -> io::Result<HostId> {
     if ip.is_loopback() || ip.is_unspecified() {
         return Ok(from.id());

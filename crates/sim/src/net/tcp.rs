@@ -79,9 +79,10 @@ struct Connection {
 }
 
 impl TcpStream {
-    /// Creates a stream. `port` is the remote port on the connecting side, and `None` on the accepting side. The
-    /// connecting side gets an ephemeral port derived from the connection ID, which is unique in the run until the
-    /// ports wrap around.
+    /// Creates a stream. `port` is the remote port on the connecting side, and `None` on the accepting side.
+    ///
+    /// The connecting side gets an ephemeral port that is derived from the connection ID. No port is reused until the
+    /// run has exhausted the ephemeral range.
     fn new(stream: Stream, local_addr: SocketAddr, peer: HostId, port: Option<u16>) -> TcpStream {
         let ephemeral_port =
             FIRST_EPHEMERAL_PORT + (stream.connection_id().0 % u64::from(u16::MAX - FIRST_EPHEMERAL_PORT)) as u16;

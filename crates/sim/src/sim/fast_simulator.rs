@@ -1,9 +1,9 @@
 //! The `fast` simulator. All hosts share one runtime, whose clock jumps from event to event, so idle time costs
 //! nothing. turmoil provides only that seeded runtime; [`crate::host::link_model`] delivers the messages.
 //!
-//! Each host has a `LocalSet`, which a crash drops along with all tasks started by `Host::spawn`. A task started by
-//! `tokio::spawn` would outlive its node. At each instant, faults and external input are applied first, and then the
-//! ready hosts are polled in an order determined by the seed.
+//! Each host has a `LocalSet`. A crash drops the set, and with it all tasks started by `Host::spawn`. A task started by
+//! `tokio::spawn` would outlive its node. At each instant, faults and external input are applied first. The ready hosts
+//! are then polled in an order determined by the seed.
 
 use super::run_controller::RunController;
 use super::simulation_spec::SimulationSpec;

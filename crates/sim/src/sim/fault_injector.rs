@@ -65,8 +65,8 @@ impl FaultInjector {
             let [before, after] = change.map(|states| self.with_panicked(states));
             self.apply_process_states(processes, &before, &after);
         }
-        // Apply power losses before the transitions, because power was lost in the previous tick and the fault may end
-        // now.
+        // Apply pending power losses before the transitions. They occurred in the previous tick, and a transition that
+        // is due now may end the fault that caused them.
         for fault in self.sim_state.processes().take_power_losses() {
             self.update_faults(processes, |active, _| active.apply_deferred_power_loss(fault));
         }
@@ -102,7 +102,8 @@ impl FaultInjector {
             self.transitions.extend(FaultTimeline::fault_transitions(fault, &fired, self.duration_ms));
             self.sim_state.with_active_faults(|active| active.replace_triggered(fault, fired));
         }
-        // Order transitions of the same time and kind by the start of their fault, as in the recorded schedule.
+        // If transitions have the same time and kind, order them by when their faults started, as the recorded schedule
+        // does.
         let order = self.sim_state.with_active_faults(|active| executed_schedule::start_order(active.schedule()));
         let rank = |fault: u32| order.iter().position(|index| *index == fault as usize);
         self.transitions

@@ -59,15 +59,16 @@ trait ProcessControl {
 
 /// The results of a simulation.
 pub struct SimOutput {
-    /// The simulator that was used. `None` for a user's service, which has its own executor, and for real processes.
+    /// The simulator that was used. `None` if the run used real processes, or tested a user's service on the per-host
+    /// executor.
     pub simulator: Option<SimulatorKind>,
     /// Every event, in order.
     pub trace: Trace,
-    /// The faults as executed. Triggered faults appear at the time they fired, or not at all.
+    /// The faults as executed. A triggered fault is listed at the time it fired, and is omitted if it never fired.
     pub schedule: FaultSchedule,
     /// The individual message faults that were applied.
     pub message_faults: Vec<MessageFault>,
-    /// The faults that could not take effect. The run is inconclusive with respect to them.
+    /// The faults that could not take effect. The run does not show whether the system tolerates them.
     pub ineffective: Vec<IneffectiveFault>,
     /// The time in nanoseconds and the host of each injected disk error or corrupt read.
     pub disk_failures: Vec<(u64, HostId)>,
@@ -75,7 +76,7 @@ pub struct SimOutput {
     pub panics: Vec<NodePanic>,
     /// The time at which the simulation ended, in nanoseconds.
     pub ended_ns: u64,
-    /// The number of bytes sent between nodes. Not part of the digest, which covers the hash of each message instead.
+    /// The number of bytes sent between nodes. The digest excludes this count, but includes the hash of each message.
     pub bytes_between_nodes: u64,
 }
 
@@ -208,7 +209,7 @@ fn new_local_set() -> LocalSet {
     tasks
 }
 
-/// A message that is still undelivered at the end of the run counts as lost if it is older than this.
+/// The minimum age at which an undelivered message counts as lost when the run ends.
 const DELIVERY_GRACE_PERIOD: Duration = Duration::from_secs(5);
 
 fn finish<W: SimWorkload>(

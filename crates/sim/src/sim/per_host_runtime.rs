@@ -37,7 +37,7 @@ struct IsolatedHost<'a> {
     runtime: Option<OwnedRuntime>,
     /// The time at which the process was paused, if it is paused.
     paused_since: Option<Duration>,
-    /// The start and end of the current stall on a slow disk, if any.
+    /// The start and end of the stall that a slow disk is currently causing, if any.
     stalled: Option<(Duration, Duration)>,
 }
 
@@ -54,8 +54,8 @@ impl OwnedRuntime {
         builder
             .unhandled_panic(tokio::runtime::UnhandledPanic::ShutdownRuntime)
             .rng_seed(tokio::runtime::RngSeed::from_bytes(&seed.to_le_bytes()));
-        // Without `tokio_unstable`, tokio gets its randomness from libc, which is seeded through interposition, so
-        // `seed` is unused.
+        // Without `tokio_unstable`, the runtime cannot be seeded directly. tokio then gets its randomness from libc,
+        // whose entropy functions the simulator overrides.
         let _ = seed;
         let runtime = builder.enable_time().start_paused(true).build().expect("a runtime without I/O should build");
         let owned = OwnedRuntime { runtime, tasks: new_local_set() };

@@ -64,7 +64,7 @@ impl SimulationSpec {
         ActiveFaults::new(&self.topology, &self.schedule, self.baseline, self.duration_ms)
     }
 
-    /// Returns the start of the quiet period, when the workload and all finite faults have ended.
+    /// Returns the start of the quiet period, which is when the workload and all faults of finite duration have ended.
     pub fn quiet_period_start_ns(&self) -> u64 {
         (self.duration_ms * 1_000_000).max(self.timeline().last_end_ns().unwrap_or(0))
     }

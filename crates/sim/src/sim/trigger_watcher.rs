@@ -32,7 +32,8 @@ struct PendingTrigger {
     fault: u32,
     spec: Fault,
     trigger: Trigger,
-    /// Once the trigger event has occurred, the node at which it occurred and the time at which the fault starts.
+    /// The node at which the trigger event occurred, and the time at which the fault starts. `None` until the event
+    /// occurs.
     due: Option<(HostId, Duration)>,
 }
 
@@ -59,8 +60,9 @@ impl TriggerWatcher {
 
     /// Returns the next time at which to check for trigger events.
     ///
-    /// A fault triggered by an event of this instant starts a millisecond later. Otherwise the fault would start after
-    /// the hosts' actions in this run, but before them in a replay.
+    /// A triggered fault starts one millisecond after the event that triggered it. Without this delay, a replay would
+    /// differ from the original run: within one instant, a triggered fault is applied after the hosts run, but a
+    /// replayed fault is applied before.
     pub(crate) fn next_check(&self, sim_state: &SimState, now: Duration) -> Option<Duration> {
         if !self.is_active(now) {
             return None;
@@ -111,7 +113,7 @@ impl TriggerWatcher {
         let TriggerWatcher { topology, pending, examined_events, last_heard_ns, stream_closes, .. } = self;
         let nodes = 1..=topology.node_count;
         let is_node = |host: HostId| nodes.contains(&host.index());
-        // A trigger at a message's receiver requires that the receiver is neither partitioned nor down.
+        // A message can fire a trigger at its receiver only if the link is open and the receiver is running.
         let arrives =
             |from: HostId, to: HostId| from == to || (sim_state.is_link_open(from, to) && !sim_state.is_down(to));
         let now_ns = now.as_nanos() as u64;

@@ -27,8 +27,8 @@ use turmoil::net::UdpSocket;
 
 /// The UDP port of every host.
 const PORT: u16 = 7000;
-/// The maximum number of datagrams that a socket may queue. turmoil silently drops the excess; sockets are drained in
-/// every tick.
+/// The maximum number of datagrams that a socket may queue. turmoil silently drops any further datagrams, so the limit
+/// is far more than a socket receives in one tick.
 const SOCKET_CAPACITY: usize = 1 << 24;
 
 /// Runs the hosts tick by tick until the controller ends the run.
@@ -133,8 +133,10 @@ impl ProcessControl for TurmoilCluster<'_> {
 }
 
 impl UdpNetwork {
-    /// Sends and receives the datagrams of a host until the host crashes. Like a kernel, this keeps working while the
-    /// host's process is paused, so its tasks are not started with [`Host::spawn`].
+    /// Sends and receives the datagrams of a host until the host crashes.
+    ///
+    /// This models the kernel, which keeps working while a process is paused. The tasks are therefore not started with
+    /// [`Host::spawn`].
     async fn serve(self: Rc<Self>, host: Host) -> turmoil::Result {
         let socket = Rc::new(UdpSocket::bind((Ipv4Addr::UNSPECIFIED, PORT)).await?);
         let sender = tokio::task::spawn_local(self.clone().send(host.clone(), socket.clone()));
@@ -171,8 +173,10 @@ impl UdpNetwork {
     }
 }
 
-/// Returns the longest tick of at most `simulation_spec.tick_ms` that divides every latency. turmoil delivers only at the start of
-/// a tick, so this ensures that each datagram reaches its socket in the tick in which it is due.
+/// Returns the longest tick that divides every latency and does not exceed `spec.tick_ms`.
+///
+/// turmoil delivers datagrams only at the start of a tick. With this tick length, each datagram reaches its socket in
+/// the tick in which it is due.
 fn tick_duration(spec: &SimulationSpec) -> Duration {
     let divides_all = |ms: &u64| spec.latency_ns.iter().all(|ns| ns.is_multiple_of(ms * 1_000_000));
     Duration::from_millis((1..=spec.tick_ms).rev().find(divides_all).unwrap_or(1))

@@ -8,7 +8,8 @@ use std::time::Duration;
 
 /// The processes that run on the simulated hosts, with their completion condition and result.
 ///
-/// A closure that maps a host to its process is also a workload, and is done as soon as the quiet period starts.
+/// A closure that maps a host to its process is also a workload. Such a workload is done as soon as the quiet period
+/// starts.
 pub trait SimWorkload {
     /// The result of the workload.
     type Output;
@@ -16,7 +17,8 @@ pub trait SimWorkload {
     /// Returns the process of a node. Called again on each restart.
     fn node_process(&self, host: Host) -> ProcessFuture;
 
-    /// Returns `true` if each host needs its own runtime, because its tasks may be spawned in any way.
+    /// Returns `true` if each host needs its own runtime. This is the case if the workload may spawn tasks without
+    /// `Host::spawn`.
     fn needs_runtime_per_host(&self) -> bool {
         false
     }
@@ -26,7 +28,8 @@ pub trait SimWorkload {
         Box::pin(std::future::pending())
     }
 
-    /// Returns the approximate number of client operations, which scales the limit on events per step.
+    /// Returns the approximate number of client operations. The simulator allows more events per step for larger
+    /// workloads.
     fn expected_operations(&self) -> usize {
         0
     }
@@ -42,7 +45,7 @@ pub trait SimWorkload {
         true
     }
 
-    /// Returns the maximum length of the quiet period if the workload does not finish earlier.
+    /// Returns how long the quiet period may last before the run ends with the workload unfinished.
     fn drain_timeout(&self) -> Duration {
         Duration::ZERO
     }

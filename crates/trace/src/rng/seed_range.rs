@@ -48,7 +48,7 @@ pub fn parse_seed(text: &str) -> Result<u64, SeedError> {
         Some(digits) => (digits, 16),
         None => (trimmed, 10),
     };
-    // `from_str_radix` would accept a sign, and an underscore may separate digits but not come first.
+    // Require a leading digit. This rejects a sign, which `from_str_radix` would accept, and a leading underscore.
     if !digits.starts_with(|first: char| first.is_digit(radix)) {
         return Err(invalid());
     }
@@ -103,7 +103,7 @@ impl SeedRange {
     ) -> Result<SeedRange, SeedError> {
         if let Some(text) = single_seed {
             let start = parse_seed(text)?;
-            // `u64::MAX` cannot be expressed as a half-open range, but is unlikely to occur by accident.
+            // No half-open range contains `u64::MAX`, so that seed is rejected. It is unlikely to occur in practice.
             return SeedRange::new(start, start.saturating_add(1)).ok_or_else(|| SeedError::Empty(text.to_string()));
         }
         seed_range.map_or(Ok(SeedRange::with_count(default)), str::parse)
@@ -187,7 +187,8 @@ impl FromStr for SeedRange {
                 };
                 SeedRange::new(start, end).ok_or_else(empty)
             }
-            // As a count, a SHA would request about 10^18 runs, so it must be a seed passed to the wrong option.
+            // Reject a bare SHA. Read as a count, it would request about 10^18 runs, so the user probably meant a
+            // single seed.
             None if text.trim().len() == 40 => Err(SeedError::Range(text.to_string())),
             None => SeedRange::new(0, seed(text)?).ok_or_else(empty),
         }

@@ -1,5 +1,5 @@
-//! A node whose threads write to one file concurrently. The test passes only if they interleave identically in every
-//! run of a seed.
+//! A node whose threads write to one file concurrently. The test passes only if the threads interleave in the same way
+//! in every run with the same seed.
 
 use crate::line_protocol::{send_request, serve};
 use crate::logs::{append, read};

@@ -20,7 +20,8 @@ trait Database: Send + Sized + 'static {
     fn read(&self) -> Result<Vec<u64>, Box<dyn Error>>;
 }
 
-/// SQLite with a rollback journal or, if `WAL` is set, with a write-ahead log indexed through shared memory.
+/// A SQLite database. It uses a rollback journal by default. If `WAL` is set, it uses a write-ahead log, whose index is
+/// in shared memory.
 struct Sqlite<const WAL: bool>(rusqlite::Connection);
 
 impl<const WAL: bool> Database for Sqlite<WAL> {
@@ -111,8 +112,8 @@ impl<D: Database> Service for DatabaseLog<D> {
     }
 }
 
-/// Cuts the power fifty times, each at a random write or sync and with torn writes. The database must recover all
-/// acknowledged records every time. `SCHISM_SEEDS=20` gives a thousand power losses.
+/// Causes fifty power losses with torn writes, each during a randomly chosen write or sync. The database must recover
+/// all acknowledged records every time. `SCHISM_SEEDS=20` gives a thousand power losses in total.
 async fn fifty_power_losses<D: Database>(cluster: Cluster<DatabaseLog<D>>) -> Result<(), ClientError> {
     let mut record = 0;
     for _ in 0..50 {

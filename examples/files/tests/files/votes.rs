@@ -2,9 +2,10 @@
 //!
 //! SQLite commits a transaction by deleting its journal. "EXTRA synchronous is like FULL with the addition that the
 //! directory containing a rollback journal is synced after that journal is unlinked to commit a transaction in DELETE
-//! mode" (<https://www.sqlite.org/pragma.html#pragma_synchronous>). The default is FULL, so after a power loss shortly
-//! after a commit, the journal reappears and rolls the transaction back. This happens within 5 s on ext4 with default
-//! options, and on any file system that requires directories to be synced.
+//! mode" (<https://www.sqlite.org/pragma.html#pragma_synchronous>). The default is FULL, which does not sync the
+//! directory. If power is lost shortly after a commit, the journal therefore reappears and the transaction is rolled
+//! back. On ext4 with default options, this can happen for up to 5 s after the commit. It can also happen on any file
+//! system that requires directories to be synced.
 
 use crate::line_protocol::{send_request, serve};
 use rusqlite::Connection;

@@ -91,7 +91,7 @@ impl Edn {
 /// The bound below which `f64` represents every integer exactly.
 const MAX_EXACT_INTEGER: f64 = (1u64 << 53) as f64;
 
-/// The number of decimal digits up to which distinct decimals map to distinct `f64` values.
+/// The maximum number of digits that a decimal may have while still being guaranteed a distinct `f64` value.
 const MAX_EXACT_DIGITS: usize = 15;
 
 /// The maximum nesting depth.

@@ -1,9 +1,11 @@
 //! Recovers the order of events when a file lists them out of order, as in concatenated per-client logs.
 //!
-//! An `:index` is authoritative because it numbers events in the order in which they happened. Timestamps are not:
-//! Jepsen takes them before it logs an event, and clients may use different clocks. Without an index, line order is
-//! trusted as long as the timestamps agree on which operations completed before others were invoked. If they disagree,
-//! the order is ambiguous and parsing fails.
+//! If events have an `:index`, the index determines their order, because it numbers them in the order in which they
+//! happened. Timestamps are less reliable: Jepsen reads the clock before it logs an event, and clients may use
+//! different clocks.
+//!
+//! Without an index, the parser uses the order of the lines. The timestamps must then agree with the line order on
+//! which operations completed before others were invoked. Otherwise, the order is ambiguous and parsing fails.
 
 use super::FormatError;
 use super::edn_parser::Edn;
@@ -76,10 +78,10 @@ impl OrderValidator {
         {
             let (other_verb, verb) = if is_completion { ("starts", "ends") } else { ("ends", "starts") };
             let reason = format!(
-                "ambiguous event order: this operation {verb} before the one on line {other_line} {other_verb} by \
-                 timestamp, but after it by line order; sort the events by time if all clients shared a clock \
-                 (for JSON Lines: `jq -sc 'sort_by(.time)[]'`), or remove the timestamps if the lines are in \
-                 order"
+                "ambiguous event order: the timestamps show that this operation {verb} before the one on line \
+                 {other_line} {other_verb}, but the lines are in the opposite order; sort the events by time if \
+                 all clients shared a clock (for JSON Lines: `jq -sc 'sort_by(.time)[]'`), or remove the \
+                 timestamps if the lines are in order"
             );
             self.time_conflict = Some(FormatError::new(line, reason));
         }

@@ -3,8 +3,9 @@
 //! An event is `process :type :f value error`, separated by tabs, or by spaces if the text was pasted. In a log, the
 //! logger name `jepsen.util` precedes the event, followed by a dash (until 2016), a colon (in the log file) or nothing.
 //!
-//! Other log lines are skipped, but a line that could be an event and cannot be parsed is an error. A completion on an
-//! unterminated last line is also an error, since its value may be truncated: `1` may have been `12`.
+//! Other log lines are skipped. However, if a line looks like an event and cannot be parsed, the parser returns an
+//! error. It also returns an error if the input ends with a completion that has no final line break, because the value
+//! may be truncated: `1` may have been `12`.
 
 use super::FormatError;
 use super::edn_parser::{Edn, EdnReader};
@@ -85,15 +86,16 @@ fn after_logger(line: &[u8]) -> Option<&[u8]> {
 fn split_event(line: &[u8]) -> Option<EventLine<'_>> {
     let logged = after_logger(line);
     let message = logged.unwrap_or_else(|| log_message(line).trim_ascii());
-    // This is either an event in another format or not an event. A line embedded in a JSON string is escaped and cannot
-    // be parsed here.
+    // A line that starts with a bracket or `#` is either an event in another format or not an event at all. If it is a
+    // JSON object that wraps a log line, the wrapped text is escaped and cannot be parsed here.
     if matches!(message.first(), Some(b'{' | b'[' | b'(' | b'#')) || line.trim_ascii_start().starts_with(b"{") {
         return None;
     }
     let is_jepsen_process =
         |process: &[u8]| process == b":nemesis" || !process.is_empty() && process.iter().all(u8::is_ascii_digit);
     let type_offset = type_offsets(message).next();
-    // Without a logger name, other lines may also contain a type. Only a line number may precede an event.
+    // Ordinary output may also contain a type such as `:ok`. On a line without a logger name, accept the type only if
+    // it follows a tab, a Jepsen process, or a line number and a tab.
     let type_offset = type_offset.filter(|at| {
         let before = &message[..*at];
         let process = before.trim_ascii();

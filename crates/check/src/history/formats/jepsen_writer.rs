@@ -8,9 +8,9 @@ use std::fmt::Write;
 
 /// Formats a history as Jepsen events with independent keys.
 ///
-/// Some operations have no Jepsen equivalent. A delete becomes a write of nil. A cas that found a different value
-/// becomes a read of that value, with the arguments under `:cas`, because Jepsen's `:fail` would not report the value.
-/// After an indeterminate outcome, a client continues as a new process.
+/// Some operations have no Jepsen equivalent. A delete becomes a write of nil. A cas that found an unexpected value
+/// becomes a read of that value, because Jepsen's `:fail` cannot report the value. The arguments of such a cas are kept
+/// under `:cas`. After an indeterminate outcome, a client continues as a new process.
 pub fn write(columns: &ColumnarHistory) -> String {
     let format_interned = |interned: &InternedValue| match interned {
         InternedValue::Text(text) => format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\"")),

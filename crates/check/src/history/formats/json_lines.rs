@@ -6,14 +6,14 @@
 //! * `get`: `out` (a value or null).
 //! * `put`: `val`.
 //! * `del`: optionally `found` (true or false).
-//! * `cas`: `old` (a value or null) and `val`. If acknowledged, also `ok`; if it did not match, also `seen` (a value or
-//!   null).
+//! * `cas`: `old` (a value or null) and `val`. An acknowledged cas also has `ok`. A cas that did not match also has
+//!   `seen` (a value or null).
 //! * `append`: `val` (a string).
 //!
-//! Keys and values are integers, strings, booleans, or `{"edn": ":a"}` for EDN-only values. A string never equals the
-//! number that it spells. `start` and `end` are in nanoseconds. `end` is null if the outcome is indeterminate
-//! (`"status":"info"`), and `"status":"fail"` means that the operation did not take effect. Fields may appear in any
-//! order, and unknown fields are ignored.
+//! Keys and values are integers, strings, booleans, or `{"edn": ":a"}` for EDN-only values. Strings and numbers are
+//! always distinct, so `"5"` does not equal `5`. `start` and `end` are in nanoseconds. `end` is null if the outcome is
+//! indeterminate (`"status":"info"`), and `"status":"fail"` means that the operation did not take effect. Fields may
+//! appear in any order, and unknown fields are ignored.
 
 use super::edn_parser::{Edn, EdnReader};
 use super::{FormatError, Interner, check_time, sort_by_invocation};

@@ -1,13 +1,17 @@
 //! Filters out log lines that are not events, such as program output and multi-line values.
 //!
 //! Skipping an operation would mean checking an incomplete history, so a line is skipped only if it cannot be an
-//! operation. The filter rejects a map with an operation's fields, a list of such maps, words that name a process, an
-//! outcome and an operation, and any of these embedded in a string, as JSON loggers produce.
+//! operation. The filter reports an error if a line contains any of the following:
+//!
+//! * A map with the fields of an operation, or a list of such maps.
+//! * Words that name a process, an outcome and an operation.
+//! * Either of the above embedded in a string, as in the output of a JSON logger.
 
 use super::edn_parser::{Edn, EdnReader};
 use super::raw_history::EventType;
 
-/// The number of bytes to spend on unterminated values before falling back to examining single lines.
+/// Limits the total number of bytes scanned in values that turn out to be unterminated. Beyond this limit, the filter
+/// parses only one line at a time.
 const MAX_WASTED_BYTES: usize = 64 << 20;
 /// Words that only label the word that follows.
 const LABELS: [&str; 9] = ["process", "client", "type", "status", "f", "op", "index", "time", "value"];
@@ -158,7 +162,7 @@ fn reader_for(text: &[u8]) -> EdnReader<'_> {
     }
 }
 
-/// Returns a value as a lower-case name, also accepting `'read'` and `read:` as other languages print them.
+/// Converts a value to a lower-case name. Also accepts the spellings `'read'` and `read:`, which other languages print.
 fn lowercase_name(value: &Edn) -> Option<String> {
     let quoted = match value {
         Edn::Other(symbol) => {
@@ -238,8 +242,8 @@ fn strip_timestamps(message: &[u8]) -> &[u8] {
     }
 }
 
-/// Returns `true` if a message starts with a process, an outcome and an operation, with any separators, or contains
-/// fields such as `op=read status=ok`.
+/// Returns `true` if a message reads like an event. Such a message either starts with a process, an outcome and an
+/// operation (with any separators), or contains fields such as `op=read status=ok`.
 fn has_event_words(message: &[u8], is_name: &dyn Fn(&str) -> bool) -> bool {
     let message = strip_timestamps(message);
     let text = String::from_utf8_lossy(&message[..message.len().min(200)]).to_ascii_lowercase();

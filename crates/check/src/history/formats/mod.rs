@@ -30,7 +30,7 @@ pub enum HistoryFormat {
     Json,
     /// EDN, with one map per event. Includes porcupine's key-value format, whose maps have a `:key`.
     Edn,
-    /// Log lines such as `INFO jepsen_writer.util - 3 :invoke :write 4`, or Jepsen's `history.txt`.
+    /// Log lines such as `INFO jepsen.util - 3 :invoke :write 4`, or Jepsen's `history.txt`.
     Log,
 }
 
@@ -150,7 +150,7 @@ struct Interner {
 }
 
 impl Interner {
-    /// Returns the ID of a value. A [`InternedValue::Other`] may hold a small integer, which is its own ID.
+    /// Returns the ID of a value. If an [`InternedValue::Other`] holds a small integer, that integer is the ID.
     fn value(&mut self, interned: InternedValue) -> u64 {
         if let Some(number) = literal_number(&interned) {
             return number;
@@ -159,7 +159,8 @@ impl Interner {
         *self.values.entry(interned).or_insert(next)
     }
 
-    /// Returns the ID of a key. Numbers below 2^31 represent themselves, and other IDs count down from `u32::MAX`.
+    /// Returns the ID of a key. A number below 2^31 is its own ID. All other keys are assigned IDs that count down from
+    /// `u32::MAX`.
     fn key(&mut self, interned: InternedValue) -> u32 {
         match literal_number(&interned) {
             Some(number) if number < 1 << 31 => number as u32,
@@ -170,7 +171,8 @@ impl Interner {
         }
     }
 
-    /// Returns the ID of a client. Numbers below 2^31 represent themselves, and other IDs count up from 2^31.
+    /// Returns the ID of a client. A number below 2^31 is its own ID. All other clients are assigned IDs that count up
+    /// from 2^31.
     fn client(&mut self, interned: InternedValue) -> u32 {
         match literal_number(&interned) {
             Some(number) if number < 1 << 31 => number as u32,

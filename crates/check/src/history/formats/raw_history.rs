@@ -53,8 +53,8 @@ pub struct RawOperation {
     pub process: u32,
     /// The operation name (Jepsen's `:f`) without the colon, such as `enqueue`. Defaults to `txn`.
     pub f: Arc<str>,
-    /// The key, if events have a key field or every value is a `[key value]` pair, as with Jepsen's independent keys.
-    /// The key is removed from the values.
+    /// The key that the operation accesses, if any. It comes from the event's key field. Alternatively, if every value
+    /// is a `[key value]` pair, as with Jepsen's independent keys, the key is split off from the value.
     pub key: Option<Edn>,
     /// The value of the invocation.
     pub argument: Edn,
@@ -244,7 +244,7 @@ impl HistoryBuilder {
             }
             (_, Some(open)) if key.is_some() && open.key != key => {
                 return invalid(format!(
-                    "process {} completes on a different key than it invoked at {unit} {}",
+                    "process {} completes an operation whose key differs from that of its invocation at {unit} {}",
                     process_name.to_edn_string(),
                     open.line
                 ));
@@ -261,8 +261,8 @@ impl HistoryBuilder {
         Ok(())
     }
 
-    /// Returns the value of an event of the operation at index `at`. If the value is missing and `is_required` is set,
-    /// records that a later event must supply it.
+    /// Returns `value`, or nil if it is missing, and tracks whether the operation at index `at` still needs a value. If
+    /// `value` is missing and `is_required` is set, a later event must supply the value.
     fn track_value(&mut self, at: usize, value: Option<Edn>, is_required: bool) -> Edn {
         if value.is_some() {
             self.missing_values.remove(&at);
@@ -303,8 +303,8 @@ impl HistoryBuilder {
             self.history.operations.iter().find(|update| update.has_false_result())
         {
             let reason = format!(
-                "this {f} completed with :ok and the value false; use :fail if it did not take effect, or remove \
-                 the false if it did"
+                "this {f} completed with :ok and the value false; use :fail if the operation did not take \
+                 effect, and otherwise remove the value"
             );
             return Err(FormatError::new(*line, reason));
         }
@@ -369,7 +369,8 @@ fn canonicalize(operation: &mut RawOperation) {
 ///
 /// The value of a cas is always a pair, so it has a key only if its second element is also a pair.
 fn separate_keys(operations: &mut [RawOperation], unit: &str) -> Result<(), FormatError> {
-    // `[[:row 3] nil]` queries a key that is a vector. A transaction's micro-operations look similar.
+    // Detect keys that are themselves vectors: `[[:row 3] nil]` is a query of the key `[:row 3]`. Exclude transactions,
+    // whose micro-operations have a similar shape.
     let has_vector_key = |operation: &RawOperation| {
         let is_open =
             matches!(&operation.argument, Edn::Vector(pair) if matches!(pair[..], [Edn::Vector(_), Edn::Nil]));

@@ -1,8 +1,8 @@
 //! Interprets a [`RawHistory`] as operations on one or more registers.
 //!
-//! Other data types also have reads and writes, often under the same names. A history is therefore assumed to be a
-//! register history only if nothing suggests otherwise: it contains writes, no value is a collection, and writes only
-//! echo their argument. Callers can skip this heuristic with `assume_register`.
+//! Other data types also have reads and writes, often under the same names. A history is therefore treated as a
+//! register history only if it contains writes, none of its values is a collection, and no write returns anything other
+//! than its argument. Callers can skip this heuristic with `assume_register`.
 
 use super::edn_parser::Edn;
 use super::raw_history::{RawHistory, RawOperation, locate_error};
@@ -200,7 +200,8 @@ fn find_ambiguity(history: &RawHistory) -> Option<FormatError> {
             RegisterOpKind::Read if *response != Edn::Nil => first_read = first_read.or(Some(operation)),
             RegisterOpKind::Write | RegisterOpKind::Cas | RegisterOpKind::Append if !echoes => {
                 return reason(format!(
-                    "a {f} of {} returned {}, which a register does not do; choose a model with --model",
+                    "a {f} of {} returned {}, but a register would not return that value; choose a model with \
+                     --model",
                     abbreviate(argument),
                     abbreviate(response)
                 ));

@@ -59,7 +59,7 @@ fn json_lines_allow_strings_unknown_fields_and_any_field_order() {
     assert_eq!(verdict(&columns), Some(true));
 }
 
-/// A string never equals the value that it spells, and every format preserves the distinction.
+/// A string stays distinct from a non-string value with the same spelling, such as `"5"` and `5`, in every format.
 #[test]
 fn values_of_different_types_stay_distinct_in_every_format() {
     let literals = [
@@ -344,7 +344,8 @@ fn history_fragments() -> impl Strategy<Value = Vec<u8>> {
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// Parsers return on any input, and any accepted history can be checked, written and parsed again.
+    /// Parsers terminate without panicking on any input. Every history that they accept can be checked, written and
+    /// parsed again.
     #[test]
     fn history_fragments_never_panic_a_parser(text in history_fragments()) {
         for format in [None, Some(HistoryFormat::Json), Some(HistoryFormat::Edn), Some(HistoryFormat::Log)] {

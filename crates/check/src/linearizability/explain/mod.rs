@@ -290,7 +290,8 @@ impl Explainer<'_> {
             };
         }
         format!(
-            "{} and completed at {}, but the cas values order it after {}, which was not invoked until {}.",
+            "{} and completed at {}, but the cas values show that this happened after {}, which was not invoked \
+             until {}.",
             self.describe_action(later),
             format_time_ns(later.end_ns),
             self.describe_action(earlier),
@@ -332,7 +333,7 @@ impl Explainer<'_> {
             }
         };
         format!(
-            "Two values would have to be live at the same time: {}; but {}.",
+            "The key would have to hold two values at the same time: {}; but {}.",
             describe(first_chain),
             describe(second_chain)
         )
@@ -413,7 +414,8 @@ impl Explainer<'_> {
         let [need] = needs else {
             let reads: Vec<String> = needs.iter().map(|need| self.describe_action(&self.row(need.read))).collect();
             return format!(
-                "Each of {} reads of absence on {} needs its own delete, but only {deletes} can serve them: {}.",
+                "Each of {} reads that found {} absent needs its own delete, but only {deletes} could have taken \
+                 effect in time: {}.",
                 needs.len(),
                 self.key,
                 reads.join(", "),

@@ -22,7 +22,8 @@ impl TimelineDetail {
     /// The maximum number of operations in an abridged timeline.
     pub const MAX_OPERATIONS: usize = 24;
 
-    /// The number of writes of the observed value that take priority over operations that are close in time.
+    /// The maximum number of writes of the observed value that are chosen first. The remaining rows go to the
+    /// operations that are closest in time.
     const MAX_PRIORITY_WRITES: usize = 3;
 }
 
@@ -117,7 +118,8 @@ impl Timeline {
         Timeline::new(columns, &all, &shown, "")
     }
 
-    /// Lays out operations on an axis with one step per distinct time, which shows their order but not their duration.
+    /// Lays out operations on a time axis that advances one step for each distinct timestamp. The axis shows the order
+    /// of the operations but not their duration.
     fn new(columns: &ColumnarHistory, all: &[u32], shown: &[(u32, Option<u64>)], gap_suffix: &str) -> Timeline {
         let row = |(id, point): &(u32, Option<u64>)| columns.index_of(*id).map(|at| (columns.row(at), *point));
         let rows: Vec<(OperationRow, Option<u64>)> = shown.iter().filter_map(row).collect();

@@ -102,7 +102,8 @@ impl Model for Log {
     }
 }
 
-/// Creates 1,000 operations, of which every `unknown`th is an indeterminate append. Half of those took effect.
+/// Creates 1,000 operations. One in every `unknown` operations is an indeterminate append, and half of these appends
+/// take effect.
 fn long_history(unknown: u64) -> Vec<Invocation<Option<u64>, Vec<String>>> {
     let mut log = Vec::new();
     let call = |record: u64| {

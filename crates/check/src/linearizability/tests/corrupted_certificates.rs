@@ -86,7 +86,8 @@ fn make_linearizable(columns: &ColumnarHistory) -> Option<ColumnarHistory> {
     others.map(|(at, seen)| other(at, seen)).find(brute_force)
 }
 
-/// Some corrupted witnesses remain valid for the original history, so the verifier's results are pinned by a hash.
+/// A corrupted witness may still be valid for the original history, so the test cannot require rejection. Instead, it
+/// compares a hash of the verifier's results with a known value.
 #[test]
 fn corrupted_witness_never_refutes_a_linearizable_history() {
     let (mut accepted, mut rejected, mut hash, mut fixable) = (0, 0, 0, 0);

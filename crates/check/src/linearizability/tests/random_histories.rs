@@ -12,7 +12,8 @@ struct SmallHistoryConfig {
     cas: bool,
     /// Whether a cas may expect absence.
     creates: bool,
-    /// Whether to include deletes that report a result and failed cas operations that do not.
+    /// Whether to include deletes that report if the key existed, and failed cas operations that do not report the
+    /// value found.
     unusual_results: bool,
     unknown: bool,
     /// Whether responses come from a simulated store, with one occasionally corrupted.
@@ -24,8 +25,8 @@ pub(super) fn small_history(seed: u64) -> ColumnarHistory {
     small_history_with(seed, false)
 }
 
-/// Like [`small_history`]. If `creates` is set, the history targets the presence algorithm: unique values, deletes, and
-/// cas operations that expect absence.
+/// Like [`small_history`], but if `creates` is set, the history exercises the presence sweep. Such a history has unique
+/// values, deletes, and cas operations that expect the key to be absent.
 pub(super) fn small_history_with(seed: u64, creates: bool) -> ColumnarHistory {
     let mut random = rng::stream(seed, "linearizability/small");
     let mut flag = |chance| random.random_bool(chance);
@@ -92,8 +93,8 @@ pub(super) fn small_history_with(seed: u64, creates: bool) -> ColumnarHistory {
     rows.into_iter().collect()
 }
 
-/// Generates a history that is often not linearizable. It has more reads of absence than deletes or, with `repeats`,
-/// reads of values that are written more than once.
+/// Generates a history that is often not linearizable. If `repeats` is set, the history reads values that are written
+/// more than once. Otherwise, it has more reads that find the key absent than deletes.
 pub(super) fn contradictory_history(seed: u64, repeats: bool) -> ColumnarHistory {
     let mut random = rng::stream(seed, "linearizability/contradictory");
     let operation = |id: u32| {

@@ -14,7 +14,8 @@ const MAX_OPERATIONS: usize = 5_000;
 
 /// Returns whether `rows`, the operations on one key, are linearizable.
 ///
-/// Returns `None` if the work exceeds `limit`, measured in search states examined times operations.
+/// Returns `None` if the work exceeds `limit`. Work is the number of search states examined multiplied by the number of
+/// operations.
 pub(crate) fn is_linearizable(rows: &[OperationRow], intern_table: &InternTable, limit: u64) -> Option<bool> {
     let mut search = BruteForce { rows, remaining_work: limit, dead_ends: BTreeSet::new() };
     // The intern table is cloned at every step, and only appends need it.
@@ -57,11 +58,12 @@ impl BruteForce<'_> {
     }
 }
 
-/// Verifies that `rows` are not linearizable, even if operations in flight at `until_ns` are indeterminate, and that
-/// they include every relevant operation of `all`.
+/// Verifies that `rows` are not linearizable and that they include every relevant operation of `all`. Operations still
+/// in flight at `until_ns` are treated as indeterminate.
 ///
-/// If the read `since` is given, the key held the returned value at that read's linearization point. Earlier operations
-/// are then irrelevant, and concurrent ones may have preceded the read.
+/// If `since` is given, the proof starts at that read, which reveals the key's value at its linearization point.
+/// Operations that completed before the read are irrelevant, and operations concurrent with the read may have preceded
+/// it.
 pub(super) fn verify_no_linearization(
     columns: &ColumnarHistory,
     rows: &[OperationRow],
@@ -84,8 +86,8 @@ pub(super) fn verify_no_linearization(
     let is_before_start = |row: &OperationRow| since.is_some_and(|since| precedes(row, &since));
     let is_concurrent = |row: &OperationRow| since.is_some_and(|since| !precedes(&since, row));
     let rows: Vec<OperationRow> = rows.iter().filter(|row| !is_before_start(row)).copied().collect();
-    // An operation that observed a value depends on every write of that value. One that only excludes a value depends
-    // on every write.
+    // An operation that observed a value depends on every write of that value. An operation that only reveals which
+    // value the key did not hold depends on all writes.
     let is_ambiguous = |row: &OperationRow| {
         let excludes_only = matches!(
             row.call,
@@ -104,8 +106,8 @@ pub(super) fn verify_no_linearization(
     if let Some(row) = relevant.into_iter().find(|row| !rows.iter().any(|witness_row| witness_row.id == row.id)) {
         return Err(format!("operation {} writes an observed value but is missing from the witness", row.id).into());
     }
-    // Operations that were still in flight, or concurrent with the starting read, become indeterminate. Such reads
-    // constrain nothing.
+    // Operations that were in flight at `until_ns`, or concurrent with the starting read, become indeterminate.
+    // Indeterminate reads constrain nothing.
     let prefix: Vec<OperationRow> = rows
         .iter()
         .map(|row| match row.end_ns <= until_ns && row.end_ns != NEVER_NS {

@@ -165,7 +165,8 @@ impl ReferenceRegister {
     }
 }
 
-/// Returns the state that an operation observed, where `Some(None)` is absence. A failed cas may not report a state.
+/// Returns the state that an operation observed. `Some(None)` means that the key was absent. Returns `None` if the
+/// operation reports no state, as a failed cas sometimes does.
 fn observed_state(row: &OperationRow) -> Option<Option<u64>> {
     match row.call {
         RegisterCall::Get(out) => Some(out),

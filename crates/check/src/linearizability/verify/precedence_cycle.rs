@@ -1,6 +1,6 @@
 //! Verifies a witness by deriving precedence constraints until they form a cycle.
 //!
-//! For a value `v` that only `w` writes and that the operations `O` observe:
+//! Suppose that `w` is the only write of a value `v`, and `O` is the set of operations that observe `v`. Then:
 //! 1. An operation that completed before another was invoked precedes it, and `w` precedes every operation in `O`.
 //! 2. Consider an operation `x` that cannot take effect while `v` is live, because `x` writes or observed another
 //!    value. If `x` follows `w`, then `x` follows all of `O`. If `x` precedes any of `O`, then `x` precedes `w`.
@@ -11,7 +11,8 @@
 use super::{observed_state, precedes, written_state};
 use crate::history::columnar::{CompletionType, OperationRow, RegisterCall};
 
-/// A node of the precedence graph: the index of an operation, or one past the last for the initial absence.
+/// A node of the precedence graph, identified by an operation's index. The index after the last operation represents
+/// the key's initial, absent state.
 type Node = usize;
 
 /// Verifies that `rows`, a subset of the key's operations `all`, are contradictory.
@@ -60,8 +61,8 @@ pub(super) fn verify_contradiction(rows: &[OperationRow], all: &[OperationRow]) 
     }
 }
 
-/// Returns which operations certainly took effect: those that were acknowledged, and the unique writers of values that
-/// such operations observed.
+/// Returns, for each operation, whether it certainly took effect. An operation did if it was acknowledged, or if it is
+/// the only write of a value observed by an operation that took effect.
 pub(super) fn took_effect(rows: &[OperationRow], all: &[OperationRow]) -> Vec<bool> {
     let mut happened: Vec<bool> = rows.iter().map(|row| row.completion == CompletionType::Ok).collect();
     loop {
@@ -92,8 +93,8 @@ struct UniqueValue {
     observers: Vec<Node>,
 }
 
-/// Returns the values that exactly one operation writes. Absence is included if there are no deletes, with the initial
-/// state as its writer.
+/// Returns the values that exactly one operation writes. If the key has no deletes, absence counts as such a value,
+/// written by the node `initial`.
 fn unique_values(rows: &[OperationRow], all: &[OperationRow], initial: Node) -> Vec<UniqueValue> {
     let observers = |value: Option<u64>| -> Vec<Node> {
         (0..rows.len()).filter(|at| observed_state(&rows[*at]) == Some(value)).collect()

@@ -1,4 +1,4 @@
-//! Verifies a witness in which more reads of absence need their own delete than there are deletes available.
+//! Verifies a witness that claims there are too few deletes to explain the reads that found the key absent.
 
 use super::super::{ChainLifetime, RequiredDelete};
 use super::{OperationRow, observed_state, precedence_cycle, written_state};
@@ -12,8 +12,8 @@ struct Interval {
     high: u64,
 }
 
-/// Verifies that the reads in `needs` compete for too few deletes. `rows` holds the witness's operations, and `all`
-/// holds the key's.
+/// Verifies that each read in `needs` requires a separate delete, and that too few deletes are available. `rows` holds
+/// the witness's operations, and `all` holds all operations on the key.
 pub(super) fn verify_too_few_deletes(
     rows: &[OperationRow],
     all: &[OperationRow],
@@ -30,7 +30,8 @@ pub(super) fn verify_too_few_deletes(
     if lifetimes.iter().any(|lifetime| lifetime.low >= lifetime.high) {
         return Err("a chain that fits into a single point cannot exclude other operations".to_owned());
     }
-    // Only the chain's own operations can take effect during its lifetime, so clamp other intervals to exclude it.
+    // While a chain is live, only its own operations can take effect. Clamp all other intervals to lie outside these
+    // lifetimes.
     let outside = |low: u64, high: u64| {
         let inside = |instant: u64| lifetimes.iter().find(|lifetime| lifetime.low < instant && instant < lifetime.high);
         Interval {
@@ -47,7 +48,8 @@ pub(super) fn verify_too_few_deletes(
         let read = outside(read.start_ns, read.end_ns);
         let chain = chain_interval(rows, all, &need.after)?;
         let (follows_chain, delete_after) = match chain.low < chain.high {
-            // A forward zone: a read that is not invoked before its end follows it.
+            // The chain has a forward zone. The read follows the chain if it is invoked at or after the end of the
+            // zone.
             true => (read.low >= chain.high, chain.high),
             // A backward zone: the chain lies at one point between the last invocation and the first completion.
             false => {

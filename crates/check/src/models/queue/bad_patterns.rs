@@ -8,12 +8,12 @@
 //!   invoked.
 //! * A dequeue found the queue empty, although at every instant of its interval some value was certainly in the queue.
 //!
-//! Checking pairs is sufficient: the real-time orders of enqueues and of dequeues are each interval orders, so any
-//! cycle in their union contains a cycle of length two.
+//! It is sufficient to check pairs of values. The real-time order of enqueues and the real-time order of dequeues are
+//! both interval orders, so if their union has a cycle, it also has a cycle of length two.
 //!
-//! A `drain` dequeues until the queue is empty. An indeterminate dequeue may have removed any one value, and is
-//! assigned to the value with the earliest deadline. Repeated values are left to the search. By comparison, Jepsen's
-//! `total-queue` checker ignores order.
+//! A `drain` dequeues until the queue is empty. An indeterminate dequeue may have removed any one value, so the checker
+//! assumes that it removed the value that had to leave the queue soonest. Histories with repeated values are left to
+//! the search. Unlike this checker, Jepsen's `total-queue` checker ignores order.
 //!
 //! Sources: Henzinger, Sezgin and Vafeiadis, "Aspect-Oriented Linearizability Proofs", CONCUR 2013, section 3, for the
 //! patterns; Lee and Mathur, "Efficient Decrease-and-Conquer Linearizability Monitoring", arXiv 2410.04581, and Abdulla
@@ -163,10 +163,11 @@ impl QueueHistory<'_> {
         self.find_contradiction(&items).is_none().then_some(Ok(()))
     }
 
-    /// Returns the time by which each item must be dequeued, considering only pairs of operations.
+    /// Returns the deadline by which each item must be dequeued. Only constraints between pairs of operations are
+    /// considered.
     fn deadlines(&self, items: &[QueueItem]) -> Vec<u64> {
-        // Each item or empty result, as `(start, deadline)`: every item enqueued before `start` must be dequeued by
-        // `deadline`.
+        // Each item, and each dequeue that found the queue empty, imposes a limit `(start, deadline)`: every item
+        // enqueued before `start` must be dequeued by `deadline`.
         let emptied = self.ops.empty.iter().map(|(at, _)| (self.timeline.start(*at), self.timeline.end(*at)));
         let mut limits: Vec<(u64, u64)> = items.iter().map(|item| (item.in_from, item.out_by)).chain(emptied).collect();
         limits.cold_sort();
@@ -240,8 +241,9 @@ impl QueueHistory<'_> {
         })
     }
 
-    /// Describes Jepsen's `total-queue` model if the history satisfies it: every dequeued value was enqueued, and every
-    /// acknowledged value is dequeued before the queue is found empty.
+    /// Returns a description of Jepsen's weaker `total-queue` model if the history satisfies that model. The model
+    /// requires that every dequeued value was enqueued, and that every acknowledged value is dequeued before the queue
+    /// is found empty.
     fn weaker_model(&self) -> Option<String> {
         let (ops, timeline) = (self.ops, self.timeline);
         let (mut enqueued, mut dequeued) = (vec![0; ops.values.names.len()], vec![0; ops.values.names.len()]);
@@ -286,7 +288,8 @@ impl QueueHistory<'_> {
 }
 
 impl QueueItem {
-    /// Returns the item as if it were dequeued at or after `instant`, unless it has a known dequeue.
+    /// Returns a copy of the item that is assumed to be dequeued at or after `instant`. An item with a known dequeue is
+    /// returned unchanged.
     fn taken_from(&self, instant: u64) -> QueueItem {
         let is_left = self.dequeue.is_none();
         QueueItem { out_from: if is_left { instant.max(self.in_from) } else { self.out_from }, ..*self }
@@ -351,8 +354,8 @@ impl QueueHistory<'_> {
                 format!("{} dequeued {later_name}, and {first_name} was never dequeued", client(dequeuer))
             }
             None => format!(
-                "{} dequeued {later_name}, and {first_name} was never dequeued, nor can an indeterminate dequeue have \
-                 removed it earlier",
+                "{} dequeued {later_name}, but {first_name} was never dequeued, and no indeterminate dequeue \
+                 could have removed it earlier",
                 client(dequeuer)
             ),
         };
@@ -364,11 +367,13 @@ impl QueueHistory<'_> {
         ViolationEvidence::new(message, &operations)
     }
 
-    /// Explains why the queue was not empty. `present` starts with the first item of the non-empty span.
+    /// Explains why the queue cannot have been empty during operation `at`. The first item in `present` must be the one
+    /// that began the period in which the queue was non-empty.
     fn describe_false_empty(&self, at: usize, present: &[&QueueItem]) -> ViolationEvidence {
         let (start, end) = (self.timeline.start(at), self.timeline.end(at));
         let client = |at: usize| self.timeline.describe(at);
-        // Cover the interval with as few items as possible by always choosing the one that stayed longest.
+        // List as few items as possible to cover the operation's interval. At each step, choose the item that left the
+        // queue last.
         let (mut instant, mut chain) = (start, Vec::new());
         while instant <= end && chain.len() < MAX_LISTED_ITEMS {
             let enqueued = present.iter().take_while(|item| item.in_by < instant);
@@ -395,7 +400,7 @@ impl QueueHistory<'_> {
                     None if item.out_from == u64::MAX => "and was never dequeued".to_owned(),
                     None => "and can only have been removed later, by an indeterminate dequeue".to_owned(),
                 };
-                format!("{name}, which {} had enqueued, was in it {outcome}", client(item.enqueue))
+                format!("{name}, which {} had enqueued, was in the queue {outcome}", client(item.enqueue))
             })
             .collect();
         let more = if instant <= end { "; and so on, without a gap" } else { "" };
@@ -424,7 +429,8 @@ impl QueueHistory<'_> {
 #[derive(Debug, Clone, Copy)]
 enum Op {
     Enqueue(u32),
-    /// A dequeue. If it is part of a drain, holds the drain's index and this dequeue's ordinal within it.
+    /// A dequeue. If the dequeue is part of a drain, the payload is the index of the drain and the position of this
+    /// dequeue within the drain.
     Dequeue(Option<(usize, u32)>),
 }
 

@@ -49,7 +49,8 @@ const CASES: &[Case] = &[
         Some(false),
         "2 was lost: client 0 (line 3) had appended it, but it was absent from a later read by client 1 (line 5)",
     ),
-    // An indeterminate append can fill an earlier index only if it was invoked in time.
+    // An indeterminate append can account for an earlier log index only if it was invoked before the later append
+    // completed.
     ("invoke 1 append 2; invoke 0 append 1; ok 0 append [1 1]; info 1 append 2", Some("log"), Some(true), "log"),
     (
         "invoke 0 append 1; ok 0 append [1 1]; invoke 1 append 2; info 1 append 2",
@@ -76,7 +77,7 @@ const CASES: &[Case] = &[
         "invoke 0 enqueue 1; ok 0 enqueue 1; invoke 0 enqueue 2; ok 0 enqueue 2; invoke 1 drain nil; ok 1 drain [1]",
         None,
         Some(false),
-        "drained the queue until it was empty, but 2, which client 0 (line 3) had enqueued, was in it and was \
+        "drained the queue until it was empty, but 2, which client 0 (line 3) had enqueued, was in the queue and was \
          never dequeued",
     ),
     (
@@ -119,7 +120,7 @@ const CASES: &[Case] = &[
         "1 was lost: client 1 (line 5) did not see 1, which client 0 (line 1) had added earlier",
     ),
     ("invoke 0 add 1; ok 0 add 1", Some("set"), None, "the set was never read"),
-    // A client may choose the element itself, in which case only the response reports it.
+    // A client may choose the element to add. In that case, the element appears only in the response.
     ("invoke 0 add nil; ok 0 add [1 14]; invoke 1 read nil; ok 1 read [[1 14]]", None, Some(true), "set"),
     (
         "invoke 0 add nil; info 0 add nil; invoke 2 add nil; ok 2 add 5; invoke 1 read nil; ok 1 read [5 17]",
@@ -147,7 +148,7 @@ const CASES: &[Case] = &[
         Some(true),
         "",
     ),
-    // Adds may return the total before or after, but must be consistent about it.
+    // An add may return either the old total or the new total, but all adds must follow the same convention.
     ("invoke 0 add 1; ok 0 add 1; invoke 0 add 1; ok 0 add 2; invoke 1 read nil; ok 1 read 2", None, Some(true), ""),
     ("invoke 0 add 1; ok 0 add 0; invoke 0 add 1; ok 0 add 1; invoke 1 read nil; ok 1 read 2", None, Some(true), ""),
     (
@@ -347,7 +348,7 @@ fn unsupported_workloads_suggest_another_checker() {
         let error = parse_history(events(text, false).as_bytes(), None).unwrap_err();
         assert!(error.line == line && error.reason.contains(checker), "{text}: {error}");
     }
-    // Without a write, only the value that was read shows that the keys are registers.
+    // The history has no writes, so the value that was read is the only sign that the keys are registers.
     let reads = read(&events("invoke 0 txn [[:r :x nil]]; ok 0 txn [[:r :x 1]]", false));
     let lists = MODELS.iter().find(|model| model.name == "list-append").unwrap();
     assert!(lists.check(&reads, SearchBudget::default()).unwrap_err().reason.contains("Elle"));

@@ -8,13 +8,14 @@ use schism_trace::kv::{self, Key, Response};
 use schism_trace::rng::{self, RngStream};
 use std::fmt::Debug;
 
-/// Generates a client's next request from a unique value (for writes) and its last response.
+/// Generates a client's next request. The arguments are a unique value to write (`None` for a read) and the last
+/// response that the client received.
 type RequestFn<M> = fn(Option<u64>, Option<&<M as Model>::Ret>) -> <M as Model>::Op;
 /// A correct implementation, which updates the state and returns the response.
 type ExecuteFn<M> = fn(&mut <M as Model>::State, &<M as Model>::Op) -> <M as Model>::Ret;
 
-/// Generates operations of three clients, each taking effect at one instant. Some have no response. If `is_corrupted`
-/// is set, one response is replaced with another's.
+/// Generates a history of three clients in which each operation takes effect at a single instant. Some operations have
+/// no response. If `is_corrupted` is set, one operation is given the response of another.
 fn random_history<M>(
     model: &M,
     request: RequestFn<M>,

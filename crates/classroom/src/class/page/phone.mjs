@@ -54,7 +54,7 @@ function render(view) {
 /** Returns the status to display, as `[kind, headline, detail]`. */
 function statusMessage({ phase, plays: isPlaying, seat, outcome: result, receipts, raft }) {
   if (phase === "joining") return ["", "You have joined.", "Look at the screen: the sale begins soon."];
-  if (!isPlaying) return ["", "You play in the next sale.", "Look at the screen."];
+  if (!isPlaying) return ["", "You will play in the next sale.", "Look at the screen."];
   if (phase === "selling") {
     return {
       asking: () => ["", "Waiting …", seat],

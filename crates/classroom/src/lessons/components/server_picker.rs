@@ -136,7 +136,8 @@ impl ServerPicker {
         self.in_flight[server].update(|requests| requests - 1);
     }
 
-    /// Health-checks every server until the run ends, starting each at a random offset within the first interval.
+    /// Runs health checks on every server until the run ends. Each server's first check occurs at a random time within
+    /// the first interval.
     pub(crate) fn start_checks(self: &Rc<Self>, host: &Host, check: HealthCheck) {
         for server in 0..self.in_flight.len() {
             host.spawn(self.clone().check(host.clone(), server, check));

@@ -11,10 +11,11 @@ use schism::run::RunError;
 use std::cell::{RefCell, RefMut};
 use std::rc::Rc;
 
-/// The shared state of a run of a lesson with parameters `P`. The lesson implements its hosts as methods of this type.
+/// The state that the hosts of a lesson's run share. `P` is the type of the lesson's parameters. The lesson implements
+/// its hosts as methods of this type.
 ///
-/// The state includes a log of type `L`, and a detail of type `D` for each request. Neither is part of the simulated
-/// system.
+/// The state includes a log of type `L` and, for each request, lesson-specific data of type `D`. Neither is part of the
+/// simulated system.
 pub(crate) struct LessonSim<P, L = (), D = ()> {
     pub params: P,
     pub variant: &'static str,

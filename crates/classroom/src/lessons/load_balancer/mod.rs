@@ -1,11 +1,13 @@
 //! The `load-balancer` lesson: how each balancing policy handles a slow server, a fast-failing server and a server that
 //! is removed, and what happens when the load balancer itself crashes or is overloaded.
 //!
-//! Least connections equalizes the number of requests in flight, so a server's request rate is inversely proportional
-//! to its response time. A server that is f times slower gets 1 / (1 + f (n - 1)) of the requests, and one that fails
-//! immediately gets nearly all of them. A load balancer with a fraction of a core has a capacity of C = cores /
-//! (c_tls + c_pass) requests per second. Under a load lambda' > C, the first request times out after C (T - W) /
-//! (lambda' - C) + T.
+//! The least-connections policy equalizes the number of requests in flight, so a server's request rate is inversely
+//! proportional to its response time. If one of n servers is f times slower, it gets 1 / (1 + f (n - 1)) of the
+//! requests. A server that fails immediately gets nearly all of them.
+//!
+//! The load balancer's capacity C is its number of cores divided by the CPU time that one request needs for TLS and
+//! forwarding. Let T be the client timeout and W the response time without queueing. If the request rate R exceeds C,
+//! the first timeout occurs after C (T - W) / (R - C) + T seconds.
 
 mod simulated_hosts;
 
@@ -116,8 +118,8 @@ impl LoadBalancer {
         self.fails_in_s + self.network_s()
     }
 
-    /// Returns the fraction of requests that least connections sends to the one server whose response time is
-    /// `latency_s`.
+    /// Returns the fraction of requests that the least-connections policy sends to a server whose response time is
+    /// `latency_s`, if all other servers respond at normal speed.
     fn least_connections_fraction(&self, latency_s: f64) -> f64 {
         1.0 / (1.0 + latency_s / self.response_s(1.0) * f64::from(self.servers - 1))
     }
@@ -232,10 +234,10 @@ impl LoadBalancer {
         let (from_s, until_s) = self.slow_window_s();
         let requests = self.requests_per_s * (until_s - from_s);
         let (sent, rationale) = match policy {
-            BalancingPolicy::RoundRobin => (1.0 / servers, "1 / n"),
+            BalancingPolicy::RoundRobin => (1.0 / servers, "1 / number of servers"),
             BalancingPolicy::LeastConnections => (
                 self.least_connections_fraction(self.response_s(self.slow_factor)),
-                "equal numbers in flight: 1 / (1 + f (n - 1))",
+                "a server's request rate is inversely proportional to its response time",
             ),
             BalancingPolicy::IpHash | BalancingPolicy::ConsistentHash => {
                 (self.hashed_fraction(policy, SLOW_SERVER).unwrap_or_default(), "the clients that hash to this server")
@@ -259,7 +261,7 @@ impl LoadBalancer {
                 BalancingPolicy::IpHash | BalancingPolicy::ConsistentHash => sent * (1.0 - (-per_client).exp()),
                 BalancingPolicy::RoundRobin | BalancingPolicy::LeastConnections => 1.0 - (-per_client * sent).exp(),
             };
-            (sent, affected, "the server gets more than w / (f s), so its clients time out before it responds")
+            (sent, affected, "the slow server gets more requests than it can handle, so its clients time out before it responds")
         } else {
             return;
         };
@@ -270,7 +272,7 @@ impl LoadBalancer {
         claims.add(SERVED_WHILE_SLOW, name, (100.0 * (1.0 - lost), "%"), served, rationale);
         let rationale = match policy {
             BalancingPolicy::IpHash | BalancingPolicy::ConsistentHash => "always the same clients",
-            _ => "1 - (1 - 1 / n)^k for a client with k requests, where k is about lambda t / c",
+            _ => "a client is affected if any of its requests goes to the slow server",
         };
         let tolerance =
             if affected == 0.0 { Absolute(2.0) } else { Tolerance::for_proportion(affected, f64::from(self.clients)) };
@@ -282,10 +284,10 @@ impl LoadBalancer {
         let (from_s, until_s) = self.failing_window_s();
         let requests = self.requests_per_s * (until_s - from_s);
         let (sent, rationale) = match config.policy {
-            BalancingPolicy::RoundRobin => (1.0 / f64::from(self.servers), "1 / n"),
+            BalancingPolicy::RoundRobin => (1.0 / f64::from(self.servers), "1 / number of servers"),
             BalancingPolicy::LeastConnections => (
                 self.least_connections_fraction(self.error_s()),
-                "the fastest responder gets the most requests: 1 / (1 + f (n - 1)), f < 1",
+                "the failing server responds fastest, so it gets the most requests",
             ),
             policy => (
                 self.hashed_fraction(policy, FAILING_SERVER).unwrap_or_default(),
@@ -306,7 +308,7 @@ impl LoadBalancer {
         let errors = per_s * (f64::from(self.failed_checks) - 0.5) * self.check_interval_s;
         // The phase of the health checks is random.
         let tolerance_width = Absolute(per_s * (self.check_interval_s / 2.0 + self.network_s()) + 0.15 * errors);
-        let rationale = "the server's fraction of lambda, for between (k - 1) I and k I";
+        let rationale = "the failing server's request rate x (required failed checks - 1/2) x check interval";
         claims.add(ERRORS_UNTIL_EJECTED, name, (errors, "errors"), tolerance_width, rationale);
     }
 
@@ -320,17 +322,18 @@ impl LoadBalancer {
         let capacity = self.capacity_per_s(config);
         let each_per_s = self.surge_per_s / config.balancers as f64;
         if each_per_s <= 0.95 * capacity {
-            let rationale = "lambda' (c_tls + c_pass) < cores per load balancer";
+            let rationale = "each load balancer has enough CPU capacity for its part of the surge";
             return claims.add(SERVED_IN_SURGE, name, (100.0, "%"), Absolute(2.0), rationale);
         }
         let max_wait_s = self.timeout_s - self.response_s(1.0) - self.network_s();
         let first_s = capacity * max_wait_s / (each_per_s - capacity);
         if each_per_s > capacity && 1.2 * first_s + WINDOW_S <= self.surge_s {
             let rationale =
-                "C (T - W) / (lambda' - C) until the request arrives, plus T, where C = cores / (c_tls + c_pass)";
+                "the time until the load balancer's queue is too long for a response to arrive in time, plus the \
+                 client timeout";
             let first_timeout = (first_s + self.timeout_s, "s");
             claims.add(FIRST_TIMEOUT, name, first_timeout, Absolute(0.15 * first_s), rationale);
-            let rationale = "the queueing delay exceeds T - W, and abandoned requests stay in the queue";
+            let rationale = "requests time out in the load balancer's queue, and stay in the queue after they are abandoned";
             claims.add(SERVED_IN_SURGE, name, (0.0, "%"), Absolute(2.0), rationale);
         }
     }
@@ -381,9 +384,9 @@ impl LessonModel for LoadBalancer {
                     (Some(1.0 - 1.0 / f64::from(self.servers)), "round-robin has no client affinity")
                 }
                 (BalancingPolicy::IpHash, moved) => {
-                    (moved, "a hash modulo n and modulo n - 1 agree for 1 / n of the addresses")
+                    (moved, "with n servers, only 1 / n of the addresses hash to the same server after one is removed")
                 }
-                (_, moved) => (moved, "only the clients of the removed server, about 1 / n"),
+                (_, moved) => (moved, "only the clients of the removed server are remapped"),
             };
             if let Some(moved) = moved {
                 let tolerance = Tolerance::for_proportion(moved, f64::from(self.clients));

@@ -73,9 +73,10 @@ impl Sim {
         host.sleep(Duration::from_secs_f64(factor * self.params.work_s + tls_s)).await;
     }
 
-    /// Returns the servers that pass their health checks and are not in maintenance. If there are none, fails open and
-    /// returns every server that is not in maintenance, because the fault is then more likely in the load balancer's
-    /// own connectivity.
+    /// Returns the servers that pass their health checks and are not in maintenance.
+    ///
+    /// If no server passes, this returns every server that is not in maintenance. In that case, the fault is more
+    /// likely to be in the load balancer's own connectivity than in all of the servers.
     fn candidates(&self, host: &Host, picker: &ServerPicker) -> Vec<usize> {
         let present =
             self.params.servers as usize - usize::from(is_during(host, self.params.leaves_at_s(), MAINTENANCE_S));
@@ -83,8 +84,8 @@ impl Sim {
         if passed.is_empty() { (0..present).collect() } else { passed }
     }
 
-    /// Runs a load balancer, which spends CPU time on each request for `/number/client`, picks a server, and relays the
-    /// response.
+    /// Runs a load balancer. For each request, it spends CPU time, picks a server, and relays the server's response.
+    /// Request paths have the form `/number/client`.
     pub(super) async fn balancer(self: Rc<Self>, host: Host) {
         let (config, queue) = (variant_config(self.variant), FifoQueue::default());
         let picker = Rc::new(ServerPicker::new(config.policy, self.params.servers as usize, 0));

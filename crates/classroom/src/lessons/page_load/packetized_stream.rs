@@ -17,7 +17,8 @@ pub(crate) struct PacketizedStream {
 }
 
 impl PacketizedStream {
-    /// Wraps `stream` in packets of at most `max_packet_bytes` bytes, and calls `on_sent` for each.
+    /// Wraps `stream` so that data is written in packets of at most `max_packet_bytes` bytes. `on_sent` is called for
+    /// each packet.
     pub(crate) fn new(stream: Stream, max_packet_bytes: u16, on_sent: PacketCallback) -> PacketizedStream {
         PacketizedStream { stream, max_packet_bytes: usize::from(max_packet_bytes), buffer: Vec::new(), on_sent }
     }
@@ -76,8 +77,8 @@ mod tests {
     use std::sync::Arc;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-    /// Performs writes, each given as a length and whether to flush. Returns the packet lengths and the number of bytes
-    /// received.
+    /// Performs `writes`, each of which is a length and a flag that requests a flush. Returns the packet lengths and
+    /// the number of bytes received.
     fn packetize(writes: &'static [(usize, bool)]) -> (Vec<usize>, usize) {
         let log = SharedValue::new((Vec::new(), 0));
         let (sender, receiver) = (log.clone(), log.clone());

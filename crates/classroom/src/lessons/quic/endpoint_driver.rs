@@ -298,8 +298,8 @@ impl QuicConnection {
         .await
     }
 
-    /// Calls `get` on the connection, and registers the task for `interest` if it returns `None`. Data that arrived
-    /// before the connection was lost is still returned.
+    /// Calls `get` on the connection. If `get` returns `None`, the task is woken when the event given by `interest`
+    /// occurs. Data that arrived before the connection was lost is still returned.
     pub(super) fn poll<T>(
         &self,
         context: &Context<'_>,

@@ -198,8 +198,8 @@ impl Session for TlsSession {
     }
 }
 
-/// The header protection key of one direction. The sample starts 4 bytes after the start of the packet number, which is
-/// its maximum length.
+/// The header protection key of one direction. Packet numbers are at most 4 bytes long, so the sample starts 4 bytes
+/// after the packet number's offset.
 struct HeaderProtection(Box<dyn HeaderProtectionKey>);
 
 impl HeaderProtection {

@@ -1,8 +1,8 @@
 //! A pure-Rust rustls provider for TLS 1.3 with AES-128-GCM, X25519 and Ed25519. All randomness comes from the current
 //! task's host, so a handshake is byte-for-byte identical in every run of a seed.
 //!
-//! The built-in providers of rustls use the operating system's entropy and need a C compiler, which the WebAssembly
-//! build lacks.
+//! The built-in providers of rustls are unsuitable: they use the operating system's entropy, and they need a C
+//! compiler, which is not available for the WebAssembly build.
 
 use super::{TAG_LEN, cipher, quic_packet_protection};
 use aes_gcm::Aes128Gcm;

@@ -34,7 +34,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 pub(crate) const SERVER_NAME: &str = "shop.example";
 /// The Unix time at which every run starts. It is within the certificate's validity period.
 const START_TIME: Duration = Duration::from_secs(1_700_000_000);
-/// The lifetime of a ticket in seconds, which is the maximum that TLS 1.3 allows (RFC 8446, section 4.6.1).
+/// The lifetime of a ticket, in seconds. This is the maximum that TLS 1.3 allows (RFC 8446, section 4.6.1).
 const TICKET_LIFETIME_S: u32 = 604_800;
 /// The length of a ticket's nonce in bytes.
 const NONCE_LEN: usize = 12;
@@ -165,8 +165,8 @@ pub(crate) fn server_name() -> ServerName<'static> {
 
 /// Performs the server side of a handshake.
 ///
-/// `work` is awaited between the `ClientHello` and the response, and receives whether the session is resumed. It models
-/// the CPU cost, because the real cryptography takes no simulated time.
+/// After the `ClientHello` arrives, calls `work` and awaits the result before responding. The argument of `work` is
+/// `true` if the session is resumed. `work` models the CPU cost, because the real cryptography takes no simulated time.
 ///
 /// # Errors
 /// Returns an error if the connection closes first or the client violates the protocol.

@@ -1,5 +1,5 @@
-// The page of a diagnostic case: the student spends a time budget on evidence, names the cause, and runs a fix.
-// Progress is stored in the URL, and the engine reveals only what that progress allows.
+// The page of a diagnostic case. The student gathers evidence within a time budget, names the cause, and runs a fix.
+// Progress is stored in the URL, and the engine reveals only the results of steps that the student has taken.
 import { toCaseHash } from "./lesson_url.mjs";
 import { createElement } from "./page/elements.mjs";
 import { renderRequestChart } from "./report/request_chart.mjs";
@@ -33,7 +33,7 @@ export function renderCase(main, progress, caseData, advance) {
   );
 }
 
-/** Renders one inquiry: a button with its cost in minutes or, once requested, its finding. */
+/** Renders one inquiry. Shows its finding if it has been requested, and otherwise a button with its cost in minutes. */
 function renderInquiry({ prompt: question, minutes, finds: finding }, number, { progress, left, isOpen, step: advance }) {
   const item = createElement("li", {}, createElement("span", { textContent: question }));
   if (finding !== null) {

@@ -1,4 +1,5 @@
-// The actions available on a node or link at a given time. Each action edits the run configuration, which forks there.
+// The actions available on a node or link at a given time. Each action edits the run configuration, so that the run
+// forks at that time.
 import { faultsOf, faultTemplates, stoppingKinds, withFault, withFaultEnd } from "./run_config.mjs";
 
 const LEADER = "@leader";
@@ -36,7 +37,7 @@ export function availableActions(config, run, target, ms, kinds) {
   return active.length ? [...repairs, ...(target.link ? [] : injections)] : [...injections.slice(0, 1), ...sitePartitions, ...injections.slice(1)];
 }
 
-/** Returns the first node action, which is a crash, targeted at whichever node is leader at time `ms`. */
+/** Returns the action that crashes whichever node is the leader at time `ms`. */
 export function crashLeaderAction(ms, kinds) {
   const [first] = faultTemplates(kinds, "node");
   return { label: first.label, edit: (now) => withFault(now, { at_ms: ms, ...first.fault(LEADER) }, stoppingKinds(kinds)) };

@@ -1,5 +1,5 @@
-// The headline of a sale: a prediction question before playback, the current faults during it, and the outcome at the
-// end. All text is derived from the displayed runs, so it stays correct after a fork.
+// The headline of a sale. It shows a prediction question before playback, the active faults during playback, and the
+// outcome at the end. All text is derived from the displayed runs, so it stays correct after a fork.
 import { buildElement } from "./page/inspector.mjs";
 import { partitionSides } from "./page/run_model.mjs";
 import { summarizeRuns, systemTitle } from "./page/ring_scene.mjs";
@@ -8,9 +8,9 @@ import { summarizeRuns, systemTitle } from "./page/ring_scene.mjs";
 const canAsk = (runs, t) => runs.length === 2 && runs.every(({ scene }) => scene.featured) && runs[0].faults.some(({ is_partition: isPartition, from }) => isPartition && from > t);
 
 /**
- * The headline above the rings. Runs without a sale show their outcome from the start. `onGuess()` is called after a
- * prediction.
- */
+* The headline above the ring diagrams. If the scenario is not a sale, the headline shows the outcome immediately.
+* `onGuess()` is called when the user makes a prediction.
+*/
 export class Headline {
   constructor(onGuess) {
     this.onGuess = onGuess;
@@ -62,7 +62,7 @@ export class Headline {
   }
 }
 
-/** Returns instructions for buying a seat, by click or with the initial letter of a site. */
+/** Returns instructions for buying a seat, either by clicking a customer or by pressing a site's initial letter. */
 function buyingInstructions({ scene, sites }) {
   const letters = sites.filter(({ clients }) => clients.length).map(({ name }) => name[0].toUpperCase());
   return scene.featured ? `Want a seat yourself? Click a customer, or press ${letters.join(" or ")}.` : "";

@@ -36,8 +36,9 @@ export function buildLessonRequest({ lesson, student, seed }, kind) {
 }
 
 /**
- * Range of a logarithmic slider, in powers of ten. It is fixed so that it does not reveal the magnitude of the answer.
- */
+* The range of a logarithmic slider, in powers of ten. All questions use the same range, so that the slider does not
+* reveal the magnitude of the answer.
+*/
 const SLIDER_DECADES = [-1, 5];
 
 /** Converts a slider position (0 to 1000) to a value. Percentages are linear; other units are logarithmic. */

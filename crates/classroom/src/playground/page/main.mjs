@@ -134,9 +134,9 @@ function selectScenario(name) {
 }
 
 /**
- * Requests the plan of the current configuration, with its generated faults and their descriptions. Returns whether the
- * configuration is valid and still current.
- */
+* Requests the plan of the current configuration, which lists the generated faults and their descriptions. Returns
+* whether the configuration is valid and was not replaced while the request was in flight.
+*/
 async function refreshPlan() {
   const requested = config;
   // Ignore an engine failure here: the next run fails too and reports it.
@@ -266,7 +266,7 @@ function setViewerUrl(url) {
   if (byId("page").getAttribute("src")) byId("page").src = url;
 }
 
-/** Shows a run in the ring player, unless another run is selected while it is being decoded. */
+/** Decodes a run and shows it in the ring player. Shows nothing if the user selects another run in the meantime. */
 async function showInRingPlayer(run, display) {
   const before = currentRun && { run: currentRun, decoded: ringPlayer.runs };
   currentRun = run;
@@ -311,7 +311,8 @@ async function forkCurrentRun({ edit }, ms) {
   isNewEntry = true;
   loadConfig(fork);
   if (!(await refreshPlan())) return;
-  // Compute the common prefix here, because the engine would have to repeat the original run.
+  // The page computes the common prefix of the two runs itself. The engine could do so only by repeating the original
+  // run.
   await executeRun(config, buildRunRequest({ ...config, fork: null }), { t: ms, autoplay: true });
 }
 
@@ -374,7 +375,10 @@ async function openLink(recorded = null) {
   if (linkError) showError(`${linkError} Showing \`${linkConfig.plan.scenario}\` instead.`);
 }
 
-/** Shows the run recorded at build time, so that the page has content before the engine loads. Returns it, or null. */
+/**
+* Shows the run that was recorded at build time, so that the page has content before the engine loads. Returns that
+* run, or null if it is not shown.
+*/
 async function showRecordedRun() {
   if (isNative || location.hash) return null;
   const found = await fetch("opening.json").then((response) => (response.ok ? response.json() : null)).catch(() => null);

@@ -3,7 +3,7 @@ import { activeFaultsAt, sitesWithNodeNames } from "./run_config.mjs";
 
 const SVG_NAMESPACE = "http://www.w3.org/2000/svg";
 const [BOX, GAP, TOP] = [{ width: 210, pad: 24 }, 150, 34];
-/** Rotation between the rings of successive sites, in radians, so that no node lies on a link between two others. */
+/** The angle by which each site's ring is rotated from the previous one, in radians. Keeps nodes clear of links. */
 const SITE_ROTATION = 0.35;
 
 function svgElement(name, attributes = {}, text = "") {
@@ -27,9 +27,9 @@ function button(label, className, shapes, onActivate) {
 }
 
 /**
- * Computes the positions of sites and nodes. Two sites are placed side by side and more on a ring, so that no link
- * hides another. Each site's nodes form a ring of their own.
- */
+* Computes the positions of sites and nodes. Two sites are placed side by side. Three or more are placed on a ring, so
+* that no link hides another. Each site's nodes form a ring of their own.
+*/
 export function layoutNetwork(sites) {
   const max = Math.max(1, ...sites.map(({ names }) => names.length));
   const radius = max === 1 ? 0 : Math.max(42, max * 13);
@@ -74,7 +74,7 @@ export function drawNetwork(svg, config, at_ms, { onLink, onNode }) {
   const focused = document.activeElement?.getAttribute("aria-label");
   const { boxes, positions, width, height } = layoutNetwork(sitesWithNodeNames(config));
   const faulty = activeFaultsAt(config, at_ms);
-  // If every site has one node, the node links already are the site links.
+  // If every site has only one node, links between sites would duplicate the links between nodes.
   const between = boxes.some(({ names }) => names.length > 1) ? pairs(boxes) : [];
   const beside = boxes.length === 2;
   const perRow = Math.max(1, Math.floor(width / 134));

@@ -32,7 +32,7 @@ export function commonEventPrefix({ events: a }, { events: b }) {
   return { events: i, until: Math.min(a.t[i] ?? Infinity, b.t[i] ?? Infinity) };
 }
 
-/** Fields whose hashes are renumbered per run, and so cannot be compared between runs. */
+/** Event fields that hold hashes. Each run renumbers its hashes, so these fields cannot be compared between runs. */
 const HASH_FIELDS = new Set(["payload", "outcome", "state"]);
 
 /**
@@ -78,10 +78,10 @@ export function createRingPlayer({ getActions, onBuy, onSeek }) {
     if (site) buy(site.clients.find((client) => isClientAvailable(ringPlayer.runs, client, ringPlayer.view.t)) ?? site.clients[0]);
   };
 
-  /**
-   * Shows runs from time `t`, or from the start of playback. With `isAsking`, first asks for a prediction if one
-   * applies.
-   */
+ /**
+  * Shows runs from time `t`, or from the start of playback if `t` is null. If `isAsking` is set and the prediction
+  * question applies to these runs, asks the question first.
+  */
   ringPlayer.show = (title, runs, { t = null, autoplay = false, isAsking = false, seat } = {}) => {
     closeMenu();
     ringPlayer.player.stop();

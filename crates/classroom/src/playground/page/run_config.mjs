@@ -19,13 +19,13 @@ export function faultTemplates(kinds, targetType) {
   }));
 }
 
-/** Returns the names of the fault kinds that stop a node. While one is active, another has no effect on that node. */
+/** Returns the names of the fault kinds that stop a node. These have no effect on an already stopped node. */
 export const stoppingKinds = (kinds) => new Set(kinds.filter(({ impact }) => impact === "stopped").map(({ name }) => name));
 
 /** Returns a fault without the fields that the engine derived, in the form that the engine accepts. */
 export const withoutDerivedFields = ({ description, links, nodes, ...fault }) => fault;
 
-/** Creates the unedited configuration of a scenario plan. `title` is set once the configuration has been edited. */
+/** Creates a configuration from a scenario plan. Its `title` is null until the configuration is edited. */
 export function createConfig(plan, seed, toml) {
   return { plan, toml, seed, sites: null, faults: null, purchases: null, title: null, systems: [...plan.systems], fork: null };
 }
@@ -46,9 +46,9 @@ export function sitesWithNodeNames(config) {
 }
 
 /**
- * Returns whether a configuration differs from its scenario, whose title, description and expectations then do not
- * apply.
- */
+* Returns whether a configuration differs from its scenario. If it does, the scenario's title, description and
+* expectations no longer apply.
+*/
 export const isEdited = (config) => config.sites !== null || config.faults !== null || config.purchases !== null;
 
 const byStartTime = (a, b) => a.at_ms - b.at_ms;

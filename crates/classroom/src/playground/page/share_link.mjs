@@ -2,9 +2,9 @@
 //
 //   #run=split-brain&seed=7&systems=raft,dual-primary&sites=[...]&faults=[...]&t=8.45
 //
-// `sites` and `faults` are present if they differ from the scenario's, and `purchases` if users made any. A scenario
-// loaded from a file is stored, compressed, in `toml`. `t` is the current time in seconds. A bare name such as
-// `#split-brain` selects a scenario.
+// `sites` and `faults` are present only if they differ from those of the scenario. `purchases` is present only if the
+// user bought a seat. If the scenario was loaded from a file, `toml` holds the compressed file. `t` is the playback
+// position in seconds. A bare name such as `#split-brain` selects a scenario.
 import { isLessonHash } from "./lesson_url.mjs";
 
 const encodeBase64Url = (bytes) => btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(""))

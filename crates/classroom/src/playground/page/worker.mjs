@@ -6,7 +6,7 @@ const compiled = fetch("schism-engine.wasm").then(async (response) => {
   // Avoid `compileStreaming`, which fails if a server does not send the type `application/wasm`.
   return WebAssembly.compile(await response.arrayBuffer());
 });
-// The next request reports the error. Until then, it must not count as an unhandled rejection.
+// If compilation fails, the next request reports the error. This handler prevents an unhandled rejection until then.
 compiled.catch(() => {});
 
 // Handle requests strictly in order, because responses carry no request ID.

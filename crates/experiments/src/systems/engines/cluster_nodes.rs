@@ -42,7 +42,7 @@ impl<E: EngineTypes + 'static> ClusterNodes<E> {
         }))
     }
 
-    /// Returns the current key-value map of `node_event_loop`, even if its process is not running.
+    /// Returns the current key-value map of `node`, even if its process is not running.
     pub(crate) fn values(&self, node: HostId) -> BTreeMap<Key, Value> {
         let machine = self.state_machines[&node].borrow().clone();
         machine.map_or_else(BTreeMap::new, |machine| lock(&machine).store.values().clone())

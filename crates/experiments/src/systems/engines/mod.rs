@@ -1,4 +1,5 @@
-//! The store on third-party engines, with the same commands, sessions, storage and clients as the openraft systems.
+//! The key-value store, implemented on third-party consensus engines. It uses the same commands, sessions, storage and
+//! clients as the openraft systems.
 //!
 //! These engines perform no I/O. A node feeds them messages and ticks, persists their state, and sends their output.
 //!

@@ -1,8 +1,8 @@
 //! Carries an engine's one-way messages over the host's request-response transport.
 //!
-//! A message that starts an exchange is sent as a request. The response carries whatever the receiving engine sends
-//! back before it processes its next batch of input. A node therefore sends as many frames as an RPC-based one, and the
-//! transport can detect a dead connection from a missing response.
+//! A message that starts an exchange is sent as a request. The response contains all messages that the receiving engine
+//! sends back before processing its next batch of input. A node therefore sends the same number of frames as an
+//! RPC-based node, and the transport can detect a broken connection from a missing response.
 
 use schism::host::Host;
 use schism::host::rpc_transport::RpcRequest;
@@ -135,7 +135,8 @@ pub(crate) struct ResponseBatch {
 }
 
 impl ResponseBatch {
-    /// Adds `message` to the response if its destination is waiting for one, and otherwise sends it as a request.
+    /// Sends `message`. If the destination has a request pending, the message is added to the response. Otherwise, it
+    /// is sent as a new request.
     pub(crate) fn send(&mut self, mailbox: &Rc<Mailbox>, message: OutgoingMessage) {
         if message.is_response && self.callers.iter().any(|caller| caller.peer == message.to) {
             self.responses.entry(message.to).or_default().push(message.bytes);
@@ -144,7 +145,8 @@ impl ResponseBatch {
         }
     }
 
-    /// Responds to every call. All messages for a peer go into the response to its first call.
+    /// Responds to every pending call. If a peer has several calls pending, the first response carries all messages for
+    /// that peer.
     pub(crate) fn reply(mut self) {
         for Caller { peer, reply } in self.callers {
             let responses = self.responses.remove(&peer).unwrap_or_default();

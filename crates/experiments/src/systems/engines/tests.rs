@@ -119,7 +119,8 @@ at_ms = 1015
 for_ms = 1500
 "#;
 
-/// With this seed, the removed leader's last follower is also removed and knows of no other leader.
+/// With this seed, both the leader and one of its followers are removed, and that follower never learns of another
+/// leader.
 #[test]
 fn removed_node_does_not_redirect_to_removed_leader() {
     let scenario = Scenario::parse("removed.toml", REMOVED_MEMBERS_SCENARIO).unwrap();

@@ -12,7 +12,7 @@ use schism::systems::storage::write_queue::FlushFailurePolicy;
 use std::collections::BTreeMap;
 
 /// Opens the database on the host's disk, falling back to an empty in-memory database ([`Bug::BlankStart`]). This
-/// models an unmounted volume whose mount point is an empty directory.
+/// models a volume that is not mounted, so that its mount point appears as an empty directory.
 pub(crate) fn open_or_empty<E: EngineTypes>(host: &Host) -> Result<Database, DatabaseOpenError> {
     disk_layout::open_database::<E>(host.disk()).or_else(|_| disk_layout::open_database::<E>(MemoryDevice::default()))
 }

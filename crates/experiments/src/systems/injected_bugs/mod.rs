@@ -391,8 +391,9 @@ impl Bug {
         self.info().name
     }
 
-    /// The held-out bugs. They were added after the nemesis and checks were tuned, and must never be used for tuning.
-    /// Their detection rate therefore predicts that of unknown bugs better than the rate of the tuned bugs does.
+    /// The held-out bugs, which were added after the nemesis and checks were tuned and must never be used for tuning.
+    ///
+    /// These bugs therefore give a better estimate than the tuning set of how often an unknown bug would be detected.
     pub(crate) const HELD_OUT: &'static [Bug] = &[
         Bug::AppliedIndexFirst,
         Bug::CommitPastMatch,

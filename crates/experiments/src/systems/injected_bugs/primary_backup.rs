@@ -62,7 +62,8 @@ impl PrimaryBackupRules for BuggyRules {
     }
 
     fn compares_epochs(&self) -> bool {
-        // Bug: a deposed primary can have the same number of updates but a different suffix.
+        // Bug: only the number of updates is compared. A deposed primary can have the same number of updates as the
+        // current primary, although its latest updates differ.
         self.0 != Bug::HistoryComparedByLength
     }
 

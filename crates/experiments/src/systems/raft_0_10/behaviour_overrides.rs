@@ -13,9 +13,10 @@ pub(crate) struct Raft010Hooks {
     /// Returns the reply for a command whose entry was replaced by another leader's. The argument is that leader, if
     /// known.
     pub on_discarded: fn(Option<HostId>) -> ClientReply,
-    /// Whether a restarted leader resumes leading in the same term, which is openraft's default. This can violate
-    /// safety: a leader sends entries before they are durable locally, so it can lose an entry and reuse its index in
-    /// the same term.
+    /// Whether a restarted leader resumes leading in the same term, which is openraft's default.
+    ///
+    /// This can violate safety. A leader sends entries before they are durable locally, so it can lose an entry in a
+    /// crash and then append a different entry with the same index and term.
     pub restores_leader: bool,
 }
 

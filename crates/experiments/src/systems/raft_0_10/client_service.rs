@@ -116,8 +116,8 @@ impl ClientService {
         for id in voters.difference(&known) {
             self.raft.add_learner(*id, EmptyNode {}, false).await?;
         }
-        // If the membership is unchanged, this commits it again in a new entry, which proves that this node is still
-        // leader.
+        // Change the membership even if the voters are the same. Committing the new entry proves that this node is
+        // still leader.
         self.raft.change_membership(voters, false).await?;
         Ok(())
     }

@@ -1,11 +1,11 @@
 //! A node's log, vote and commit index, read from memory and persisted through a [`WriteQueue`].
 //!
-//! openraft 0.10 continues while entries are being written, and counts a node towards a majority only once they are
-//! durable. An append therefore returns immediately, and the queue invokes its callback. Saving a vote waits for the
-//! disk.
+//! openraft 0.10 does not wait for entries to be written. Instead, it counts a node towards a majority only once that
+//! node's entries are durable. An append therefore returns immediately, and the queue invokes the append's callback
+//! when the write completes. Saving a vote, in contrast, waits for the disk.
 //!
-//! The commit index is made durable before an entry is applied. This is one of the options that
-//! `RaftLogStorage::save_committed` allows for a state machine that can lose applied entries.
+//! The state machine can lose applied entries in a crash, so the commit index is made durable before an entry is
+//! applied. This is one of the approaches that `RaftLogStorage::save_committed` allows.
 
 use super::type_config::{Change, Disk, Entry, LogId, TypeConfig, Vote};
 use crate::systems::bug_injection_hooks::NodeHooks;

@@ -1,9 +1,16 @@
 //! The store on an alpha release of openraft 0.10, with the same state machine, storage and clients as on 0.9.
 //!
-//! In 0.10, appends do not wait for the disk, heartbeats use a separate client, snapshots are sent in one piece, a
-//! removed leader transfers leadership, and errors say whether a rejected command was appended. No fence is needed,
-//! because a replication task discards the entries it has read once another leader is accepted
-//! (`replication/stream_state.rs:86` in 0.10.0-alpha.37).
+//! openraft 0.10 differs from 0.9 in these ways:
+//!
+//! * Appends do not wait for the disk.
+//! * Heartbeats use a separate client.
+//! * Snapshots are sent in one piece.
+//! * A leader that is removed from the cluster transfers its leadership.
+//! * Errors report whether a rejected command was appended.
+//! * A deposed leader does not need to be fenced. Once the node accepts another leader, its replication tasks discard
+//!   the entries that they have read (`replication/stream_state.rs:86` in 0.10.0-alpha.37).
+//!
+//! The modules are:
 //!
 //! * [`node`]: node startup and request dispatch.
 //! * [`client_service`]: client and membership requests.

@@ -63,8 +63,8 @@ impl PeerClient {
         request: impl Serialize,
         option: RPCOption,
     ) -> RpcResult<T> {
-        // openraft drops this future at the hard limit. Timing out at the soft limit lets the transport count the
-        // missed deadline.
+        // openraft has a soft and a hard timeout, and drops this future at the hard one. Use the soft timeout, so that
+        // the transport can still record that the request timed out.
         let deadline = option.soft_ttl();
         let reply = self.host.transport().call(self.target, kind, encode(&request), deadline, None).await;
         let bytes = reply.map_err(|error| match error {

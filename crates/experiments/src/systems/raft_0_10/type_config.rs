@@ -1,5 +1,5 @@
-//! openraft's type parameters, their mapping to the persistent state ([`schism::systems::storage::state_types`]), and
-//! conversions to trace IDs.
+//! openraft's type parameters, and conversions from openraft's types to the persistent state
+//! ([`schism::systems::storage::state_types`]) and to trace IDs.
 
 use super::async_runtime::HostRuntime;
 use openraft_0_10::type_config::alias::{EntryOf, LogIdOf, SnapshotMetaOf, StoredMembershipOf, VoteOf};

@@ -265,7 +265,8 @@ impl AdapterSession {
     /// Sends a request in this session. Returns the response and the session's expiry time.
     async fn call(&self, mut request: Json) -> io::Result<(AdapterResponse, Instant)> {
         request["session"] = self.id.into();
-        // Measure the validity from before the request is sent, so that a slow adapter cannot extend a lease.
+        // Count the session's lifetime from just before the request is sent, so that a slow adapter cannot extend a
+        // lease.
         let sent = Instant::now();
         let completion = call(&self.process, request).await?;
         let valid_ms: u32 = required_field(&self.process, &completion, "valid_ms")?;
@@ -284,7 +285,8 @@ impl LockSession for AdapterSession {
 }
 
 impl Drop for AdapterSession {
-    /// Closes the session. Otherwise the client library would keep the session alive, and with it the lock.
+    /// Closes the session. Otherwise, the client library would keep renewing the session, and the lock would never be
+    /// released.
     fn drop(&mut self) {
         drop(self.process.send(json!({ "f": "close", "session": self.id })));
     }

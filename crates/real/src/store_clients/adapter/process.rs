@@ -50,8 +50,8 @@ pub(crate) struct AdapterProcess {
 
 #[derive(Default)]
 struct ResponseDispatcher {
-    /// The requests without a response. Timed-out requests remain, to distinguish a late response from an unsolicited
-    /// one.
+    /// The requests that have not received a response. Requests stay here after they time out, so that a late response
+    /// can be distinguished from an unsolicited one.
     pending: RefCell<BTreeMap<u64, oneshot::Sender<AdapterResponse>>>,
     failure: OnceCell<String>,
 }
@@ -129,7 +129,7 @@ impl ResponseDispatcher {
             };
             let Some(caller) = self.pending.borrow_mut().remove(&completion.id) else {
                 break format!(
-                    "responded to request {}, which was never sent or already had a response",
+                    "responded to request {}, which either was never sent or had already received a response",
                     completion.id
                 );
             };

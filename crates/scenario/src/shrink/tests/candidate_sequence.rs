@@ -66,7 +66,8 @@ fn needs_reported_operations(scenario: &Scenario) -> Option<Evidence> {
     fails.then(|| Evidence(vec![vec![40, 90], vec![7]], Some(21_000)))
 }
 
-/// Requires a fault and one operation. Without two further operations, only a final read exposes the failure.
+/// Fails if the scenario has a fault and operation 40. The failure is exposed by scripted operations if operations 90
+/// and 120 are also present, and otherwise only by a final read.
 fn may_need_final_reads(scenario: &Scenario) -> Option<Evidence> {
     let fails = ScenarioSize::from_scenario(scenario).faults > 0 && has_operation(scenario, 40);
     let second = if has_operation(scenario, 90) && has_operation(scenario, 120) { 90 } else { 1_000_000 };

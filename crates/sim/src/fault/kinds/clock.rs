@@ -13,7 +13,7 @@ pub struct Clock {
     /// The offset added to the wall-clock time, in milliseconds.
     #[serde(default)]
     pub offset_ms: i64,
-    /// The drift relative to true time, in parts per million. Negative values run slow.
+    /// The drift relative to true time, in parts per million. A negative value makes the clock run slow.
     #[serde(default)]
     pub drift_ppm: i64,
 }

@@ -4,7 +4,8 @@ use super::prelude::*;
 use crate::fault::component_state::DiskState;
 use crate::fault::field_validation::validate_disk_operation_number;
 
-/// A disk fault that fails every operation, or a single one, with an I/O error. Failed operations change nothing.
+/// A disk fault that makes operations fail with an I/O error. It affects either all operations or a single one. A
+/// failed operation does not change the disk.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DiskErrors {

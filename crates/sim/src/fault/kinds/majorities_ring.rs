@@ -9,8 +9,8 @@ const MIN_NODES: usize = 3;
 
 /// Jepsen's "majorities ring": a partition in which every node sees a different majority.
 ///
-/// Each node is connected only to as many of its nearest neighbours in the ring as it needs for a majority. Clients are
-/// not affected.
+/// Each node is connected only to its nearest neighbours in the ring, and to just enough of them to form a majority.
+/// Clients are not affected.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct MajoritiesRing {
@@ -60,7 +60,8 @@ impl FaultDefinition for MajoritiesRing {
     }
 
     fn effect(&self, resolver: &TargetResolver) -> FaultEffect {
-        // As in Jepsen, each node receives messages only from the majority-sized window centred on it.
+        // As in Jepsen, each node receives messages only from its nearest neighbours on both sides, which together with
+        // the node form a majority.
         let ring: Vec<HostSet> = self.order.iter().map(|target| resolver.resolve(target)).collect();
         let majority = ring.len() / 2 + 1;
         let mut links = resolver.empty_links();

@@ -50,7 +50,8 @@ impl FaultDefinition for Membership {
 
     fn sample(sampler: &mut FaultParameterSampler) -> Self {
         let mut voters = sampler.shuffled_nodes();
-        // Keep at least two voters and a majority of all nodes, so that some voter is up whenever a minority is down.
+        // The voters must include at least two nodes and a majority of all nodes. Some voter is then running whenever
+        // only a minority of nodes is down.
         let max = voters.len() - 1;
         voters.truncate(sampler.uniform_between((max / 2 + 1).max(2) as u64, max as u64) as usize);
         Membership { voters: sorted_targets(voters) }

@@ -41,8 +41,8 @@ pub struct PlaygroundMenuItem {
     pub on: &'static str,
     /// The menu label.
     pub label: &'static str,
-    /// The fault, with [`PlaygroundMenuItem::A`] as a placeholder for the node, or [`PlaygroundMenuItem::A`] and [`PlaygroundMenuItem::B`] for the
-    /// ends of the link.
+    /// The fault to inject. In a node's menu, [`PlaygroundMenuItem::A`] is a placeholder for the node. In a link's
+    /// menu, [`PlaygroundMenuItem::A`] and [`PlaygroundMenuItem::B`] are placeholders for the two ends.
     pub fault: FaultKind,
 }
 
@@ -153,14 +153,15 @@ macro_rules! kinds {
                match self { $(FaultKind::$Kind(definition) => definition.flap_intervals(),)* }
            }
 
-           /// Returns a plain partition to which the shrinker may simplify this fault, if there is one.
+           /// Returns a plain partition that the shrinker may substitute for this fault, if there is one.
            pub fn simplified_partition(&self) -> Option<FaultKind> {
                let groups = match self { $(FaultKind::$Kind(definition) => definition.simplified_partition(),)* };
                groups.map(|groups| Partition { groups }.into())
            }
 
-           /// Returns the fault restricted to the remaining hosts, or its simplified partition if the fault itself is
-           /// no longer possible. Returns `None` if it affects none of the remaining hosts.
+           /// Returns a copy of this fault that targets only the remaining hosts. If this kind of fault is no longer
+           /// possible with those hosts, returns its simplified partition instead. Returns `None` if the fault affects
+           /// none of the remaining hosts.
            pub fn restrict_to(&self, remaining_hosts: &RemainingHosts) -> Option<FaultKind> {
                let same = match self { $(FaultKind::$Kind(definition) => definition.restrict_to(remaining_hosts).map(FaultKind::$Kind),)* };
                same.or_else(|| self.simplified_partition()?.restrict_to(remaining_hosts))

@@ -84,7 +84,8 @@ mod tests {
         let partition = || OneWay { from: targets(&["@leader"]), to: targets(&["west.nodes"]) };
         assert_eq!(started(partition(), None).target_role(0), Some(TargetRole::Leader));
         assert_eq!(partitioned_links(&started(partition(), Some(2))), [(2, 4), (2, 5)]);
-        // A leader among the receivers is not partitioned from itself. A role without a holder has no effect.
+        // If the leader is also listed as a receiver, it is not partitioned from itself. If no node is leader, the
+        // fault has no effect.
         assert_eq!(partitioned_links(&started(partition(), Some(4))), [(4, 5)]);
         assert_eq!(partitioned_links(&started(partition(), None)), []);
     }

@@ -3,8 +3,8 @@
 use super::prelude::*;
 use crate::fault::field_validation::validate_disk_operation_number;
 
-/// The number of disk operations after a seek at which a sampled power loss may occur: the data write, the header
-/// write, and the sync of each.
+/// A sampled power loss that waits for a seek occurs within this many disk operations of the seek. The four operations
+/// are a data write, a header write, and a sync after each.
 const OPERATIONS_AFTER_SEEK: u64 = 4;
 
 /// A power loss. The process crashes, unsynced writes are lost, and the node restarts from its disk when the fault
@@ -74,7 +74,7 @@ impl FaultDefinition for PowerLoss {
     fn validate(&self, validator: &TargetValidator) -> Result<(), FieldValidationError> {
         validate_disk_operation_number(self.at_operation)?;
         if self.from_seek && self.at_operation.is_none() {
-            let help = "set `at_operation` to the number of the operation after the seek";
+            let help = "set `at_operation` to choose which operation after the seek loses power";
             return Err(("from_seek", "`from_seek` requires `at_operation`".into(), help.into()));
         }
         validator.validate_node_or_role(&self.target)
@@ -88,9 +88,9 @@ impl FaultDefinition for PowerLoss {
     fn sample(sampler: &mut FaultParameterSampler) -> Self {
         let at_operation = if sampler.one_in(2) { Some(sampler.uniform_between(1, 60)) } else { None };
         let (target, torn) = (sampler.random_node_or_role(), sampler.one_in(2));
-        // Torn writes do the most damage right after a seek, but seeks are rare, so three in four torn power losses
-        // wait for a seek. The choice is derived from `n` because an additional sample would change the rest of the
-        // schedule.
+        // Torn writes do the most damage right after a seek. Seeks are rare, so three in four power losses with torn
+        // writes wait for one. The choice is derived from `n`, because sampling another value would change the rest of
+        // the schedule.
         let near_seek = at_operation.filter(|n| torn && n % 4 != 0).map(|n| 1 + n / 4 % OPERATIONS_AFTER_SEEK);
         PowerLoss { target, torn, at_operation: near_seek.or(at_operation), from_seek: near_seek.is_some() }
     }

@@ -13,7 +13,7 @@ pub(super) use serde::{Deserialize, Serialize};
 pub(super) use std::fmt;
 
 /// Implements [`FaultDefinition::target`] and [`FaultDefinition::restrict_to`] for a kind whose only host field is
-/// `target`. Default trait methods cannot access fields.
+/// `target`. This is a macro because default trait methods cannot access fields.
 macro_rules! single_target {
     () => {
         fn target(&self) -> Option<&Target> {

@@ -22,7 +22,7 @@ pub(crate) fn targets(names: &[&str]) -> Vec<Target> {
     names.iter().map(|name| target(name)).collect()
 }
 
-/// Starts a single fault whose role, if it has one, is held by `role_holder`.
+/// Starts a single fault. If the fault targets a role, `role_holder` is the host that holds the role.
 pub(crate) fn started_in(topology: &Topology, kind: impl Into<FaultKind>, role_holder: Option<u16>) -> ActiveFaults {
     let faults = vec![Fault { at_ms: 0, for_ms: None, kind: kind.into(), when: None }];
     let mut active = ActiveFaults::new(topology, &FaultSchedule { faults }, MessageChaos::NONE, 1000).unwrap();
@@ -35,7 +35,7 @@ pub(crate) fn started(kind: impl Into<FaultKind>, role_holder: Option<u16>) -> A
     started_in(&two_sites(), kind, role_holder)
 }
 
-/// Asserts that the fault puts the disk of n2 into `component_state` and leaves the disk of n1 unaffected.
+/// Asserts that the fault puts the disk of n2 into `state` and leaves the disk of n1 unaffected.
 pub(crate) fn assert_affects_only_disk_of_n2(kind: impl Into<FaultKind>, state: DiskState) {
     let active = started(kind, None);
     assert_eq!(active.disk_state(HostId(2)), state);
@@ -203,7 +203,7 @@ fn declared_ranges_match_validation() {
     }
 }
 
-/// A role is accepted, and then resolved, exactly where the field type allows one.
+/// A field accepts and resolves a role if and only if the field's type allows roles.
 #[test]
 fn roles_are_accepted_where_declared() {
     for descriptor in FaultKind::DESCRIPTORS {

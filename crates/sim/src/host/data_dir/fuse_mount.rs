@@ -1,8 +1,9 @@
 //! A data directory backed by an in-memory file system (`schism_files`) that is mounted only for the current process.
 //!
 //! Each system call blocks the node's thread until the file system's server thread responds, so operations happen in
-//! the node's order. The server thread is unaware of the simulation. It receives the time and the active faults before
-//! each step of the node, and is queried for activity afterwards.
+//! the order in which the node issues them. The server thread is unaware of the simulation. Before each step of the
+//! node, the simulator passes it the time and the active faults. After the step, the simulator queries it for disk
+//! activity.
 //!
 //! The destructors of a crashed process cannot write. The next process gets a new mount, so leftover handles cannot
 //! reach its files and the kernel retains no cached state.
@@ -26,7 +27,8 @@ use std::time::Duration;
 const CAPACITY_BYTES: u64 = 4 << 30;
 
 thread_local! {
-    /// The root of the data directories of this thread's run, if they are enabled, and their diagnostics.
+    /// The state of this thread's run: the root under which data directories are mounted (`None` if they are disabled),
+    /// and their diagnostics.
     static RUN_STATE: RefCell<(Option<PathBuf>, DataDirDiagnostics)> = RefCell::default();
     /// Whether any host has run since the last check for activity by other threads.
     static HOSTS_HAVE_RUN: Cell<bool> = const { Cell::new(false) };
@@ -124,8 +126,8 @@ impl DataDir {
         }
     }
 
-    /// Records the activity of the last step. Returns the latency of the step's system calls, and the fault that caused
-    /// a power loss during one of those calls, if any.
+    /// Records the disk activity of the last step and returns the latency of the step's system calls. If power was lost
+    /// during one of those calls, also returns the ID of the fault that caused it.
     pub(crate) fn end_step(&self) -> (Duration, Option<u32>) {
         let mut mount = lock(&self.mount);
         let Some(mount) = mount.as_mut().filter(|mount| !mount.is_detached) else { return (Duration::ZERO, None) };

@@ -99,7 +99,8 @@ const fn same_for_all(steps: &'static [(u64, Step)], expected: &'static str) -> 
 const TABLE: [Row; 22] = [
     same_for_all(&[(0, Send(NONE))], "arrives 10"),
     same_for_all(&[(0, SendJittered)], "arrives 13"),
-    // The extra latency at departure applies, even if it changes while the message is in flight.
+    // A message keeps the extra latency that applied when it departed, even if the latency changes while it is in
+    // flight.
     same_for_all(&[(0, SetState(SLOW)), (0, Send(NONE)), (5, SetState(OPEN))], "arrives 17"),
     same_for_all(&[(0, Send(NONE)), (5, SetState(SLOW))], "arrives 10"),
     (&[(0, Send(LOST))], ["loss 0", "late by 200, arrives 210", "loss 0"]),
@@ -119,8 +120,8 @@ const TABLE: [Row; 22] = [
         ["late by 30, partition 30", "late by 30, held 30, arrives 210", "late by 30, partition 30"],
     ),
     same_for_all(&[(0, SetState(PARTITIONED)), (0, Send(LATE)), (20, SetState(OPEN))], "late by 30, arrives 40"),
-    // A partition before the send, and while the message is in flight. A segment is retransmitted 200 and 600 ms after
-    // it was sent.
+    // The partition starts either before the message is sent or while it is in flight. A segment is retransmitted 200
+    // ms and 600 ms after it was first sent.
     (
         &[(0, SetState(PARTITIONED)), (0, Send(NONE)), (300, SetState(OPEN))],
         ["partition 0", "held 0, arrives 610", "partition 0"],
@@ -137,7 +138,7 @@ const TABLE: [Row; 22] = [
     same_for_all(&[(0, Send(NONE)), (5, SetState(HELD))], "arrives 10"),
     // A copy that departs at the instant of a link change sees the new state.
     same_for_all(&[(0, Send(LATE)), (30, SetState(HELD)), (100, SetState(OPEN))], "late by 30, held 30, arrives 110"),
-    // A partition overrides a hold, and a hold that outlasts the partition holds later messages.
+    // A partition overrides a hold. If the hold outlasts the partition, it applies to later messages.
     (
         &[(0, SetState(HELD)), (0, Send(NONE)), (50, SetState(BOTH)), (80, SetState(HELD)), (100, SetState(OPEN))],
         ["held 0, partition 50", "held 0, arrives 110", "held 0, partition 50"],
@@ -292,8 +293,8 @@ fn external_frame_in_partition_is_dropped_only_by_external_network() {
     }
     let (first, second) = (link.hand_off(0, 0).unwrap(), link.hand_off(0, 0).unwrap());
     assert_eq!((first.1, second.1, link.next_arrival_ns(LinkEnd::Receiver)), (1, 2, None));
-    // The external network delivers the first frame despite the partition, and the receiver gets the payload that it
-    // carried.
+    // The external network delivers the first frame despite the partition. The receiver gets the payload that the
+    // network delivered.
     link.record_external_delivery(first.0, |frame| *frame = 7);
     assert_eq!(link.take_arrived(LATENCY_MS * MS - 1, LinkEnd::Receiver), None);
     assert_eq!(link.take_arrived(LATENCY_MS * MS, LinkEnd::Receiver), Some(7));

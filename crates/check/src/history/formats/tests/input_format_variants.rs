@@ -21,7 +21,7 @@ fn raw(text: &str) -> RawHistory {
     history
 }
 
-/// The read of an unwritten value is detected in every format that Jepsen and Maelstrom print.
+/// The checker detects a read of a value that was never written, in every format that Jepsen and Maelstrom print.
 #[test]
 fn logs_are_parsed_with_any_line_prefix() {
     let formats = [
@@ -45,7 +45,7 @@ fn logs_are_parsed_with_any_line_prefix() {
     }
 }
 
-/// The colon of `:nemesis` must not be taken for the colon after the logger name.
+/// The parser must not mistake the colon of `:nemesis` for the colon after the logger name.
 #[test]
 fn nemesis_events_are_parsed_from_logs() {
     for logger in ["jepsen.util ", "jepsen.util: ", "jepsen.util - "] {

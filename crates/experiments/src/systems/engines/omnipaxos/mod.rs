@@ -1,11 +1,12 @@
-//! The store on OmniPaxos: Sequence Paxos with ballot leader election among the nodes that are connected to a majority.
+//! The key-value store, implemented on OmniPaxos. OmniPaxos combines Sequence Paxos with ballot leader election, which
+//! elects one of the nodes that are connected to a majority.
 //!
 //! Reads go through the log, like writes. Membership is fixed, because OmniPaxos reconfigures by ending one log and
 //! starting another with a new cluster. The engine uses neither randomness nor a clock.
 //!
-//! Ballots are recorded as votes and terms. An entry does not belong to one leader, since a later ballot may propose it
-//! again, so appends are not recorded and the checks that need them do not apply. The decided index and applied entries
-//! are recorded as usual.
+//! The trace records ballots as votes and terms. An entry does not belong to a single leader, because a later ballot
+//! may propose the entry again. Appends are therefore not recorded, and the checks that depend on appends do not apply.
+//! The decided index and applied entries are recorded as usual.
 //!
 //! * `driver`: adapts OmniPaxos to the node's event loop.
 //! * `storage`: the persistent state.

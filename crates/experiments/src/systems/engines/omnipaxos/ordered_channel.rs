@@ -4,9 +4,9 @@
 //! duplicated and dropped. Each node therefore numbers its messages to a peer and resends them until they are
 //! acknowledged, and the receiver delivers them once and in order.
 //!
-//! If no acknowledgement arrives in time, the sender starts a new session, like opening a new connection. Both ends are
-//! then notified of the loss, because a follower whose promise was lost requests a new prepare only after such a
-//! notification.
+//! If no acknowledgement arrives in time, the sender starts a new session, which is like opening a new connection.
+//! OmniPaxos is then notified on both nodes that messages were lost. Without this notification, a follower whose
+//! promise was lost would never request a new prepare message.
 //!
 //! Heartbeats are useful only when fresh, so they are neither ordered nor resent.
 
@@ -32,7 +32,8 @@ struct SequencedMessage {
     session: u64,
     /// The sequence number, starting at 1. Heartbeats use 0.
     number: u64,
-    /// The session in the opposite direction, and the last sequence number delivered from it.
+    /// An acknowledgement of the messages sent in the opposite direction: their session ID and the last sequence number
+    /// delivered.
     ack: (u64, u64),
     message: Message<Proposal>,
 }

@@ -34,7 +34,7 @@ pub(crate) struct Ballots {
     pub accepted: Option<Ballot>,
 }
 
-/// A log entry. It records no leader, because Paxos may propose it again in a later ballot.
+/// A log entry. The entry does not name a leader, because Paxos may propose it again in a later ballot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct PaxosEntry {
     /// The log index, starting at 1.
@@ -52,8 +52,8 @@ pub(crate) fn log_position(index: u64) -> LogPosition {
     LogPosition { term: 0, leader: HostId(0), index }
 }
 
-/// OmniPaxos builds snapshots from entries alone, without the preceding state. That cannot express a compare-and-set,
-/// so snapshots are disabled and the log is never compacted.
+/// OmniPaxos builds snapshots from entries alone, without the preceding state. The result of a compare-and-set depends
+/// on that state, so snapshots are disabled and the log is never compacted.
 impl Entry for Proposal {
     type Snapshot = NoSnapshot;
 }

@@ -22,8 +22,8 @@ use std::io;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 
-/// Pending reads, by stage: not yet passed to raft-rs, awaiting confirmation by a majority, and waiting for the read
-/// index to be applied.
+/// Pending reads, grouped into three stages: not yet passed to raft-rs, awaiting confirmation by a majority, and
+/// waiting for the read index to be applied.
 #[derive(Default)]
 struct PendingReads {
     last_id: u64,

@@ -5,8 +5,8 @@ use super::storage::{Disk, Vote};
 use crate::systems::bug_injection_hooks;
 use crate::systems::injected_bugs::{Bug, engine_independent};
 
-/// Discards the stored vote. The term is reset to that of the last entry, because raft-rs requires the current term to
-/// be at least as high as any in the log.
+/// Discards the stored vote. The current term is reset to the term of the last log entry, because raft-rs requires the
+/// current term to be at least as high as every term in the log.
 fn forget_vote(disk: Disk) -> Disk {
     let vote = disk.last_position().map(|last| Vote { term: last.term, candidate: 0 });
     Disk { vote, ..disk }

@@ -26,16 +26,16 @@ pub(crate) struct MembershipChanges {
 }
 
 impl MembershipChanges {
-    /// Proposes `voters` as the new voter set. Commits an entry even if the set is unchanged, which proves that this
-    /// node is still leader.
+    /// Proposes `voters` as the new voter set. An entry is committed even if the set is unchanged, because the commit
+    /// proves that this node is still leader.
     pub(crate) fn propose(&mut self, replica: &mut Replica, voters: HostSet, reply_to: ResponseSender) {
         if !replica.is_leader() || replica.raw.raft.has_pending_conf() {
             return reply(reply_to, ReconfigureResult::Refused { hint: replica.leader_hint() });
         }
         let mut current: Vec<u64> = replica.raw.raft.prs().conf().voters().ids().iter().collect();
         current.sort_unstable();
-        // Like TiKV, refuse to remove the leader, which raft-rs does not handle (see
-        // `Replica::apply_membership_change`). Transfer leadership instead.
+        // raft-rs does not handle the removal of the leader (see `Replica::apply_membership_change`). Like TiKV, refuse
+        // the change and transfer leadership instead.
         if !voters.contains(replica.host_id()) {
             let successor = current.into_iter().find(|node| voters.contains(host_id(*node)));
             successor.into_iter().for_each(|node| replica.raw.transfer_leader(node));

@@ -39,7 +39,7 @@ pub(crate) struct Replica {
     hooks: RaftRsHooks,
     leaders: LeadersByTerm,
     recorder: TraceRecorder,
-    /// The term, role and leader for which the election timeout was last chosen, and that timeout in ticks.
+    /// The election timeout in ticks, preceded by the term, role and leader at the time it was chosen.
     election_timeout: (ElectionState, usize),
     /// The minimum and maximum election timeout, in ticks.
     election_ticks: (usize, usize),
@@ -115,8 +115,8 @@ impl Replica {
         self.raw.raft.state == StateRole::Leader
     }
 
-    /// Returns the node to which a rejected client should be redirected. A removed node returns `None`, because its
-    /// last known leader may also have been removed.
+    /// Returns the node to which a rejected client should be redirected. Returns `None` if this node has been removed
+    /// from the cluster, because its last known leader may also have been removed.
     pub(crate) fn leader_hint(&self) -> Option<HostId> {
         let (own_id, leader) = (self.raw.raft.id, self.raw.raft.leader_id);
         let is_member = self.raw.raft.prs().get(own_id).is_some();
@@ -164,9 +164,9 @@ impl Replica {
 
     /// Overrides the election timeout and records the role. Must be called after every step of raft-rs.
     ///
-    /// raft-rs samples a timeout from its own generator whenever the term, role or leader changes (`Raft::reset`). This
-    /// replaces it with a sample from the host's seeded stream. A reset cannot be detected by comparing timeouts,
-    /// because the unseeded generator may return the same value twice.
+    /// raft-rs samples a timeout from its own unseeded generator whenever the term, role or leader changes
+    /// (`Raft::reset`). This method replaces that timeout with a sample from the host's seeded stream. Comparing
+    /// timeouts would not reliably detect a reset, because the generator may return the same value twice.
     pub(crate) fn after_step(&mut self) {
         let raft = &mut self.raw.raft;
         let key = (raft.term, raft.state, raft.leader_id);

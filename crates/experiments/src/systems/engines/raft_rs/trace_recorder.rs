@@ -58,8 +58,9 @@ impl TraceRecorder {
         self.host.record_role(role, KeyScope::All, term);
     }
 
-    /// Records that a vote is durable or, if `committed` is set, that its candidate is known to be leader. A raft-rs
-    /// node can enter a term in either way. A vote that is not greater than the last recorded one is ignored.
+    /// Records that a vote is durable or, if `committed` is set, that `candidate` is known to be leader. Either event
+    /// can start a new term on a raft-rs node. Does nothing unless `(term, candidate, committed)` is greater than the
+    /// last recorded vote.
     pub(crate) fn record_vote(&mut self, term: u64, candidate: HostId, committed: bool) {
         let vote = (term, candidate, committed);
         if vote > self.vote {

@@ -33,10 +33,11 @@ pub(crate) struct BuggyService {
     /// Per-key write locks, for [`Bug::CasUnderLeadersLock`].
     locks: RefCell<BTreeMap<Key, Rc<tokio::sync::Mutex<()>>>>,
     appended: AppendedCommands,
-    /// The time for which a follower elects no other leader after hearing from the current one.
+    /// The lease duration. After hearing from the current leader, a follower does not vote for another node for this
+    /// long.
     lease: Duration,
-    /// The cached leadership status: its expiry on the local clock, in nanoseconds, and the term in which this node is
-    /// leader, if any.
+    /// The cached leadership status, as `(expiry, term)`. The expiry is in nanoseconds on the local clock. The term is
+    /// `None` if this node is not leader.
     cached_leadership: Cell<(u64, Option<u64>)>,
     bug: Bug,
 }
@@ -68,7 +69,8 @@ impl BuggyService {
         Some(encode(&reply))
     }
 
-    /// Writes while holding the key's local lock. A compare-and-set that matches is proposed as an unconditional write.
+    /// Performs a write while holding a local lock on the key. If a compare-and-set finds its expected value in the
+    /// local state, it is proposed as an unconditional write.
     async fn write_with_lock(&self, command: Command) -> ClientReply {
         let key = command.op.key();
         let key_lock = self.locks.borrow_mut().entry(key).or_default().clone();
@@ -81,7 +83,8 @@ impl BuggyService {
             op => op,
         };
         let reply = self.write(Command { op, ..command }).await;
-        // A retry that is proposed unchanged may still get the stored result of the earlier unconditional write.
+        // An earlier attempt at this compare-and-set may have been proposed as an unconditional write. A retry then
+        // gets the stored reply to that write, so convert the reply even if this attempt was not rewritten.
         if matches!(command.op, Op::Cas { .. }) { to_cas_reply(reply) } else { reply }
     }
 
@@ -125,8 +128,8 @@ impl BuggyService {
         }
     }
 
-    /// Waits until `command` is appended and any entry at its index is applied. Returns the term in which this node
-    /// appended it.
+    /// Waits until `command` has been appended and an entry is applied at its log index, even if that entry is a
+    /// different one. Returns the term in which this node appended the command.
     async fn wait_for_index_applied(&self, command: Command) -> Option<u64> {
         let term = self.wait_for_append(command).await;
         let is_command = |entry: &&Entry| matches!(&entry.payload, EntryPayload::Normal(found) if found.request_id == command.request_id);
@@ -170,8 +173,8 @@ impl BuggyService {
             return ClientReply::Refused { hint };
         }
         if uses_lease {
-            // Bug: a lease that starts when the response arrives outlasts the followers' promise, which started when
-            // they received the request.
+            // Bug: the lease starts when the response arrives. The followers started their timers earlier, when they
+            // received the request, so they can elect another leader before the lease expires.
             let from_ns = if self.bug == Bug::LeaseFromAnswer { self.host.local_ns() } else { requested_ns };
             self.cached_leadership.set((from_ns + self.lease.as_nanos() as u64, self.leader_term()));
         }

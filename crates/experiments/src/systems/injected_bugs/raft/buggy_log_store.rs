@@ -31,7 +31,8 @@ fn leave_joint(entry: &mut Entry) {
     if let EntryPayload::Membership(members) = &mut entry.payload
         && let [_, new] = members.get_joint_config().as_slice()
     {
-        // Bug: until a majority of the old members has this entry, they can elect their own leader.
+        // Bug: the old members are ignored too early. Until a majority of them has this entry, they can still elect a
+        // leader of their own.
         *members = Membership::new(vec![new.clone()], ());
     }
 }
@@ -87,7 +88,8 @@ impl RaftLogReader<TypeConfig> for BuggyLogStore {
     ) -> Result<Vec<Entry>, StorageError> {
         let mut entries = read_contiguous(&mut self.inner, range).await?;
         if self.is_starting && self.bug == Bug::AppendedMembersForgotten {
-            // Bug: a membership entry is in effect even if it is not known to be committed.
+            // Bug: these membership entries are hidden from openraft. In Raft, a membership entry takes effect as soon
+            // as it is appended, even if it is not known to be committed.
             let changes = entries.iter_mut().filter(|entry| matches!(entry.payload, EntryPayload::Membership(_)));
             changes.for_each(|entry| entry.payload = EntryPayload::Blank);
         }

@@ -46,7 +46,8 @@ pub(crate) fn rewrite_rpc(incoming: RpcRequest, disk: &Mutex<RaftDurableLog>, bu
             rpc.last_log_id = Some(LogId::new(*rpc.vote.leader_id(), u64::MAX));
             encode(&rpc)
         }
-        // Bug: the term of the candidate's last entry always appears recent enough, so only the index is compared.
+        // Bug: the candidate's last entry is relabelled with the term of the election, so the voter never rejects the
+        // log because of an old term.
         MessageKind::Vote if bug == Bug::VoteComparesLength => {
             let mut rpc: VoteRequest<NodeId> = decode(&incoming.payload)?;
             let leader = *rpc.vote.leader_id();
@@ -75,8 +76,8 @@ fn assumed_match(heartbeat: &AppendEntriesRequest<TypeConfig>, disk: &RaftDurabl
     }
 }
 
-/// A network whose clients match any response to the latest request, like a connection without request IDs
-/// ([`Bug::ReplyToWrongRequest`]).
+/// A network for [`Bug::ReplyToWrongRequest`]. Its clients treat any response as the response to their latest request,
+/// like a connection without request IDs.
 pub(crate) struct UncorrelatedNetwork {
     host: Host,
 }

@@ -201,8 +201,8 @@ impl BuggyStateMachine {
 }
 
 impl BuggyStateMachine {
-    /// Erases the disk, for [`Bug::InstallClearsFirst`]. A crash before the next commit, which writes the snapshot,
-    /// loses all state.
+    /// Erases the disk, for [`Bug::InstallClearsFirst`]. The snapshot is not written until the next disk commit, so a
+    /// crash before that commit loses all state.
     async fn clear(&self, meta: &SnapshotMeta<NodeId, EmptyNode>) -> Result<(), StorageError> {
         let start = LogId::default();
         let blank = RaftAppliedState {

@@ -16,14 +16,15 @@ use schism::systems::raft::type_config::{NodeId, TypeConfig};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-/// For each peer, the leader's vote and the last entry acknowledged under that vote.
+/// The acknowledgements of each peer: the leader's `Vote`, which identifies its term, and the last entry that the peer
+/// acknowledged in that term.
 type AckedEntries = Arc<Mutex<BTreeMap<NodeId, (Vote<NodeId>, Option<LogId<NodeId>>)>>>;
 
 /// A network factory whose clients panic if a peer rejects an entry that it has acknowledged.
 pub(crate) struct LostAckDetector<F> {
     inner: F,
-    /// Shared between clients, because openraft recreates its clients on a membership change but keeps each peer's
-    /// progress.
+    /// The acknowledged entries, shared between all clients. They must outlive each client, because openraft recreates
+    /// its clients on a membership change but keeps each peer's replication progress.
     acked: AckedEntries,
 }
 

@@ -103,11 +103,13 @@ async fn start(
         disk.vote = None;
     }
     if bug == Bug::TermFromLog {
-        // Bug: the node may since have voted for a leader from which it has no entry.
+        // Bug: the vote is derived from the last log entry. This loses any later vote for a candidate from which the
+        // node has received no entries.
         disk.vote = disk.last_position().map(|last| Vote::new(last.leader_id.term, last.leader_id.node_id));
     }
     if bug == Bug::WholeLogCommitted {
-        // Bug: the log suffix may exist on no other node, and the next leader may overwrite it.
+        // Bug: the whole log is treated as committed. Its last entries may exist on no other node, so the next leader
+        // may overwrite them.
         disk.committed = disk.last_position();
     }
     // Bug: a restarted leader is treated like a newly elected one.
