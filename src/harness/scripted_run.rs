@@ -53,7 +53,7 @@ pub(super) fn without_workload_and_faults(scenario: Scenario) -> Scenario {
     }
 }
 
-/// Creates a test instance that runs `test_fn` against `service_traits`.
+/// Creates a test instance that runs `test_fn` against `service`.
 pub(super) fn instantiate<S, F>(name: &str, service: S, test_fn: TestFn<S, F>) -> TestInstance
 where
     S: Service,

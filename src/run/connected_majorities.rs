@@ -184,7 +184,7 @@ fn is_majority(nodes: HostSet, voters: &[HostSet]) -> bool {
     voters.iter().all(|voters| nodes.intersection(*voters).len() * 2 > voters.len())
 }
 
-/// Returns `true` if `message_chaos` is at most negligibly worse than `baseline_chaos`.
+/// Returns `true` if `chaos` is at most negligibly worse than `baseline_chaos`.
 fn is_negligibly_worse(chaos: MessageChaos, baseline: MessageChaos, slack_ns: u64) -> bool {
     let delay_ms = |chaos: MessageChaos| chaos.jitter_ms + if chaos.reorder_ppm > 0 { chaos.reorder_ms } else { 0 };
     chaos.loss_ppm <= baseline.loss_ppm + NEGLIGIBLE_PPM

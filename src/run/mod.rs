@@ -74,7 +74,7 @@ pub enum RunError {
     ExternalFailure(String),
 }
 
-/// Runs `scenario` on `system_registry` with `seed`, and checks the result.
+/// Runs `scenario` on `system` with `seed`, and checks the result.
 ///
 /// # Errors
 /// Returns an error if the schedule is invalid for the topology, or if the build is not deterministic.

@@ -221,10 +221,7 @@ fn unknown_range() -> FailoverCounter {
 #[test]
 fn coverage_point_missed_by_all_seeds_fails() {
     let lines = failure_output("third_party_services::never_crashed", &[]);
-    assert!(
-        lines[0].contains("inconclusive: no failures, but all 3 seeds failed to meet a requirement"),
-        "{lines:#?}"
-    );
+    assert!(lines[0].contains("inconclusive: no failures, but all 3 seeds failed to meet a requirement"), "{lines:#?}");
     assert!(lines[1].contains("required coverage point leader_crashed was not hit"), "{lines:#?}");
     // A single seed need not reach the coverage point.
     assert!(run("third_party_services::never_crashed", &[("SCHISM_SEED", "1")]).status.success());

@@ -45,10 +45,12 @@ impl Proposer {
         match self.change(&lock, change).await {
             Ok(status) => Ok(Response::new(status)),
             // gRPC never generates this status itself, so the client knows that the service sent it.
-            Err(ChangeError::NotApplied) => Err(Status::aborted("cannot reach a majority; the request did not take effect")),
-            Err(ChangeError::Unknown) => {
-                Err(Status::unknown("no majority responded in time; the request may have taken effect, or may take effect later"))
+            Err(ChangeError::NotApplied) => {
+                Err(Status::aborted("cannot reach a majority; the request did not take effect"))
             }
+            Err(ChangeError::Unknown) => Err(Status::unknown(
+                "no majority responded in time; the request may have taken effect, or may take effect later",
+            )),
         }
     }
 }

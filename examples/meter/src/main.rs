@@ -1,4 +1,4 @@
-//! Usage: `usage_accounts serve ADDRESS` or `usage_accounts gateway ADDRESS METER_ADDRESS`.
+//! Usage: `meter serve ADDRESS` or `meter gateway ADDRESS METER_ADDRESS`.
 
 use meter::gateway::{RetryPolicy, forward};
 use meter::serve;

@@ -79,7 +79,7 @@ impl fmt::Display for RowKey {
     }
 }
 
-/// Opens the database on `block_device`, or creates one if the device is blank.
+/// Opens the database on `device`, or creates one if the device is blank.
 ///
 /// # Errors
 /// Returns an error if the device holds another format, is corrupt or cannot be accessed. Data in another format is

@@ -39,7 +39,9 @@ const COMPACTION_SLACK: u64 = 32 << 10;
 #[derive(Debug, thiserror::Error)]
 pub enum DatabaseOpenError {
     /// The device holds data in another format.
-    #[error("expected the storage of a schism node, found {found}; use an empty disk or one that this node has written")]
+    #[error(
+        "expected the storage of a schism node, found {found}; use an empty disk or one that this node has written"
+    )]
     WrongFormat {
         /// A description of the data that was found.
         found: String,

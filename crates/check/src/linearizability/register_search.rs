@@ -1,4 +1,7 @@
 //! Adapts a register to the exhaustive linearization search.
+//!
+//! Handles the cases that the zone algorithm cannot: repeated values, failed cas operations that do not report the
+//! value found, deletes that report whether the key existed, and appends.
 
 use super::exhaustive_search::{Interval, SearchMachine, SearchOutcome, search};
 use super::minimize_violation;

@@ -1,7 +1,18 @@
-//! The zone algorithm, which checks a key in O(n log n) time if all written values are unique.
+//! The zone algorithm: checks one key with unique written values in O(n log n) time.
 //!
-//! Every delete writes the same value, absence, so blind deletes are handled separately by
-//! [`super::blind_delete_placement`].
+//! A *cluster* is the write of a value together with its reads. A successful cas observes one value and writes another,
+//! which links two clusters. Linked clusters form a *chain*, and because values are unique, a chain is contiguous in
+//! every linearization.
+//!
+//! Let `f` be the earliest completion and `s` the latest invocation in a chain. If `f < s`, the chain is live
+//! throughout `[f, s]`, a *forward zone*. Otherwise it fits into a single point anywhere in `[s, f]`, a *backward
+//! zone*. A linearization exists if and only if each chain respects real-time order, no two forward zones overlap, and
+//! no backward zone lies inside a forward zone.
+//!
+//! Blind deletes make absence a value that is written many times. [`super::blind_delete_placement`] handles those.
+//!
+//! Sources: Gibbons and Korach, "Testing Shared Memories" (SIAM J. Comput. 26(4), 1997, section 4.2) for zones; Fan and
+//! Golab (IPL, 2018) for read-modify-write operations.
 
 use super::partition_by_key::{EventTime, NEVER, PackedOp};
 use super::value_to_write_index::{NO_INDEX, ValueIndex};

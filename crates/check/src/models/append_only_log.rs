@@ -299,7 +299,11 @@ impl<'a> LogHistory<'a> {
                 let message = match by == at {
                     true => format!("{} read {name} twice, at index {known_index} and at {index}", client(at)),
                     false => {
-                        format!("{name} was observed at index {known_index} by {} but at index {index} by {}", client(by), client(at))
+                        format!(
+                            "{name} was observed at index {known_index} by {} but at index {index} by {}",
+                            client(by),
+                            client(at)
+                        )
                     }
                 };
                 return Err(evidence(message, &[by, at]));

@@ -15,7 +15,7 @@ const MAX_EXPLANATION_WORK: usize = 20_000;
 
 type Call<M> = Invocation<<M as Model>::Op, <M as Model>::Ret>;
 
-/// Checks whether `history` is linearizable with respect to `sequential_model` (Herlihy and Wing, TOPLAS 12(3), 1990).
+/// Checks whether `history` is linearizable with respect to `model` (Herlihy and Wing, TOPLAS 12(3), 1990).
 ///
 /// The operations may be in any order. Each key ([`Model::key`]) is checked independently with its own `budget`.
 /// [`ModelVerdict::Invalid`] contains one piece of evidence for each non-linearizable key. The result is

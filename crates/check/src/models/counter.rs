@@ -27,6 +27,8 @@ use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};
 
+/// A model of a counter that starts at 0 and only increases.
+///
 /// A response is the total after the operation, or `None` for an add whose total the service does not report.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Counter;

@@ -198,8 +198,11 @@ impl<'a> Observations<'a> {
         let updates = self.reads().into_iter().filter(|read| read.is_first && self.has_appended(read.by, read.key));
         updates.into_iter().find_map(|Read { by, key, list, .. }| {
             let before = read.insert((key, list.len()), by)?;
-            let message =
-                format!("{}, {} read the same list, and both transactions appended to it", self.describe_read(by, key, list), self.name(before));
+            let message = format!(
+                "{}, {} read the same list, and both transactions appended to it",
+                self.describe_read(by, key, list),
+                self.name(before)
+            );
             Some(self.finding(Anomaly::LostUpdate, &[before, by], message))
         })
     }

@@ -201,7 +201,13 @@ impl LessonModel for CentralOrPeer {
             claims.add(ATTEMPTS_AT_CRASHED_SERVER, variant, (failed_attempts, "attempts"), relative, explanation);
             claims.add(SERVED_SERVER_DOWN, variant, (100.0, "%"), served, "the retry goes to another server");
             claims.add(SERVED_BALANCER_DOWN, variant, (100.0, "%"), served, "no request passes through a balancer");
-            claims.add(SERVED_IN_SURGE, variant, (100.0, "%"), served, "the surge is below the servers' total capacity");
+            claims.add(
+                SERVED_IN_SURGE,
+                variant,
+                (100.0, "%"),
+                served,
+                "the surge is below the servers' total capacity",
+            );
         }
     }
 

@@ -194,7 +194,13 @@ impl ConnectionStorm {
             "the side that closes first enters TIME-WAIT, and each port is counted at most once",
         );
         claims.add(SERVER_TIME_WAIT, RESET, (0.0, "ports"), Absolute(5.0), "a reset skips TIME-WAIT");
-        claims.add(LATENCY, POOL, (1000.0 * self.pooled_latency_s(), "ms"), relative, "one round trip plus the service time");
+        claims.add(
+            LATENCY,
+            POOL,
+            (1000.0 * self.pooled_latency_s(), "ms"),
+            relative,
+            "one round trip plus the service time",
+        );
     }
 }
 
@@ -280,7 +286,13 @@ impl LessonModel for ConnectionStorm {
                 "each closed connection stays in TIME-WAIT until after the storm",
             );
         }
-        claims.add(SYNS_DROPPED, LONGER_QUEUE, (0.0, "%"), percent_points, "the SYN queue has far more slots than are needed");
+        claims.add(
+            SYNS_DROPPED,
+            LONGER_QUEUE,
+            (0.0, "%"),
+            percent_points,
+            "the SYN queue has far more slots than are needed",
+        );
         claims.add(HALF_OPEN, LONGER_QUEUE, (self.half_open(), "slots"), relative, "arrival rate x RTT (Little's law)");
         claims.add(
             PORTS_EXHAUSTED_AFTER,

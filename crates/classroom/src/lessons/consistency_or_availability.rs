@@ -102,7 +102,9 @@ impl LessonModel for ConsistencyOrAvailability {
             for (names, requirement) in [(READS, *reads), (WRITES, *writes)] {
                 let rationale = match requirement {
                     NodeRequirement::One => "each side has a node that responds",
-                    NodeRequirement::Primary => "the primary is in the east and needs no other node to respond, and there is no failover",
+                    NodeRequirement::Primary => {
+                        "the primary is in the east and needs no other node to respond, and there is no failover"
+                    }
                     NodeRequirement::All => "neither side has every node",
                     NodeRequirement::Majority => "at most one side has a majority",
                 };

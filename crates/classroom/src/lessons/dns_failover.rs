@@ -109,8 +109,7 @@ impl DnsFailover {
     fn predict_crashed(&self, claims: &mut Predictions) {
         let (old_s, per_s) = (self.old_ttl_s(), f64::from(self.clients) * self.requests_per_min);
         let failed = per_s * self.requests_per_min * old_s.powi(2) / 2.0 / (1.0 + self.requests_per_min * old_s);
-        let rationale =
-            "every request that uses a stale record fails, whether the old server is down or refuses it";
+        let rationale = "every request that uses a stale record fails, whether the old server is down or refuses it";
         for variant in [TTL_HOUR, CRASHED_SERVER] {
             claims.add(FAILED, variant, (failed, "lost"), Relative(0.15), rationale);
         }
@@ -266,7 +265,13 @@ impl LessonModel for DnsFailover {
         self.add_last_stale_request_predictions(claims, cache_expiry_s);
         for (variant, ttl_s) in [(TTL_HOUR, old_s), (TTL_MINUTE, f64::from(self.new_ttl_min))] {
             let queries = clients * self.requests_per_min / (1.0 + self.requests_per_min * ttl_s);
-            claims.add(QUERIES, variant, (queries, "1/min"), Relative(0.15), "clients / (TTL + mean time between requests)");
+            claims.add(
+                QUERIES,
+                variant,
+                (queries, "1/min"),
+                Relative(0.15),
+                "clients / (TTL + mean time between requests)",
+            );
         }
         self.predict_crashed(claims);
     }
@@ -540,7 +545,10 @@ impl Sim {
             let minutes = format!("{from_s:.0} to {:.0}", from_s + step_s);
             errors.push_cells(&[&minutes, &responses.count(), &responses.served().count(), &refused]);
         }
-        let title = format!("output of dig {SERVICE_NAME} for six customers, {:.0} minutes after the move", p.old_ttl_s() / 6.0);
+        let title = format!(
+            "output of dig {SERVICE_NAME} for six customers, {:.0} minutes after the move",
+            p.old_ttl_s() / 6.0
+        );
         let mut caches = EvidenceTable::new(title, &["customer", "address", "minutes left"]);
         for (number, entry) in (1..).zip(&self.log().cache_samples) {
             let (address, remaining) = match entry {

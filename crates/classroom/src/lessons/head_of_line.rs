@@ -176,7 +176,9 @@ impl LessonModel for HeadOfLine {
             // Losses are rare, so the variance is high. About 7 runs in 10,000 exceed this tolerance.
             let tolerance = Absolute(100.0 * (0.15 * blocked).max(3.4 * deviation));
             let rationale = match *name {
-                HTTP_2 => "a response is blocked if any packet up to its last one is lost, including those of other responses",
+                HTTP_2 => {
+                    "a response is blocked if any packet up to its last one is lost, including those of other responses"
+                }
                 _ => "a response is blocked only if one of its own packets is lost",
             };
             claims.add(BLOCKED, name, (100.0 * blocked, "%"), tolerance, rationale);

@@ -107,7 +107,8 @@ impl LessonModel for LatencyNotBandwidth {
             // One request per page gives too few samples for a mean.
             if variant.name == FAR && self.utilization > 0.0 {
                 let tolerance = Relative(0.3);
-                let rationale = "requests x mean wait in an M/D/1 queue; the tolerance is 30 % because waits vary widely";
+                let rationale =
+                    "requests x mean wait in an M/D/1 queue; the tolerance is 30 % because waits vary widely";
                 claims.add(QUEUEING, variant.name, (wait, "ms"), tolerance, rationale);
             }
         }

@@ -13,7 +13,7 @@ type ParseModel = fn(TomlDocument<'_>, &Spanned<DeValue<'_>>) -> Result<Arc<dyn 
 /// An entry of the lesson registry.
 #[derive(Debug)]
 pub struct BuiltinLesson {
-    /// The name used on the command line, as the file stem, and as the value of `lesson_model` in lesson files.
+    /// The name used on the command line, as the file stem, and as the value of `model` in lesson files.
     pub name: &'static str,
     /// The contents of the lesson's file in `lessons/`.
     pub text: &'static str,

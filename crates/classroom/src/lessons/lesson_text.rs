@@ -73,7 +73,7 @@ impl LessonText {
         Ok(())
     }
 
-    /// Skips the questions that have an answer under the built-in parameters but not under those of `lesson_model`.
+    /// Skips the questions that have an answer under the built-in parameters but not under those of `model`.
     pub(super) fn skip_unanswerable(&mut self, model: &dyn LessonModel, builtin: &dyn LessonModel) {
         let is_answerable = |question: &Question| {
             validate_question(question, model).is_ok() || validate_question(question, builtin).is_err()
@@ -182,7 +182,7 @@ impl LessonText {
     }
 }
 
-/// Checks that a question is well-formed and has an answer under `lesson_model`.
+/// Checks that a question is well-formed and has an answer under `model`.
 fn validate_question(question: &Question, model: &dyn LessonModel) -> Result<(), ValidationError> {
     let invalid = |problem: &str, help: &str| Err(ValidationError::new(problem, help));
     if question.explanation.is_some() != question.as_numeric().is_some() {

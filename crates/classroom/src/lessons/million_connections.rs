@@ -187,8 +187,10 @@ impl LessonModel for MillionConnections {
             let connected = self.connected(name);
             let rationale = match *name {
                 SHARED => "no resource is exhausted",
-                _ => "limited by the number of phones, the 28,232 ports per address, or the file descriptors (two per \
-                 phone)",
+                _ => {
+                    "limited by the number of phones, the 28,232 ports per address, or the file descriptors (two per \
+                 phone)"
+                }
             };
             let percent = 100.0 * connected / f64::from(self.phones);
             claims.add(CONNECTED, name, (percent, "%"), Absolute(1.0), rationale);
@@ -198,7 +200,8 @@ impl LessonModel for MillionConnections {
             }
             if *name != SHARED {
                 let pairs = (connected / self.extrapolate(f64::from(self.ports_per_address()))).ceil();
-                let rationale = "connected phones / 28,232 ports per address, rounded up, because there is only one backend";
+                let rationale =
+                    "connected phones / 28,232 ports per address, rounded up, because there is only one backend";
                 claims.add(ADDRESSES, name, (pairs, ""), Absolute(0.5), rationale);
             }
             let descriptors = self.descriptors(name) * connected;
@@ -209,7 +212,13 @@ impl LessonModel for MillionConnections {
             claims.add(DESCRIPTORS, name, (descriptors, "fds"), relative, rationale);
             let memory = (descriptors * self.socket_kb + connected * self.session_kb) / 1e6;
             claims.add(MEMORY, name, (memory, "GB"), relative, "descriptors x s + phones x c");
-            claims.add(KEEP_ALIVES, name, (connected / self.keep_alive_s, "/s"), relative, "connected phones / keep-alive interval");
+            claims.add(
+                KEEP_ALIVES,
+                name,
+                (connected / self.keep_alive_s, "/s"),
+                relative,
+                "connected phones / keep-alive interval",
+            );
         }
     }
 

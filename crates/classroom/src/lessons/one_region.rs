@@ -130,7 +130,12 @@ impl OneRegion {
             (EAST, self.provider_b_fraction(1) * b_v6, region, "P(B | east) P(IPv6 | B)"),
             (BY_B, b_v6, all * b, "P(IPv6 | B)"),
             (BY_V6, b * b_v6 / v6, all * v6, "P(B | IPv6) = P(B) P(IPv6 | B) / P(IPv6)"),
-            (BY_PUBLIC, b * b_v6, all * self.public_share, "the same rate as for all users, because the resolver makes no difference"),
+            (
+                BY_PUBLIC,
+                b * b_v6,
+                all * self.public_share,
+                "the same rate as for all users, because the resolver makes no difference",
+            ),
         ]
     }
 }

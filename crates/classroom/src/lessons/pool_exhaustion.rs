@@ -126,7 +126,13 @@ impl LessonModel for PoolExhaustion {
             let tolerance = if served < rate_per_kind { relative } else { Absolute(2.0) };
             claims.add(FAST, variant, percent_served, tolerance, rationale);
             claims.add(SLOW, variant, percent_served, tolerance, rationale);
-            claims.add(HOLD_TIME, variant, (held_s, "s"), relative, "execution time plus a round trip, plus any queueing in the database");
+            claims.add(
+                HOLD_TIME,
+                variant,
+                (held_s, "s"),
+                relative,
+                "execution time plus a round trip, plus any queueing in the database",
+            );
         }
         if self.shared_pool_throughput(self.connections).0 < rate_per_kind {
             let exhausted_after_s = (f64::from(self.connections) - rate_per_kind * fast_s) / rate_per_kind;

@@ -128,11 +128,17 @@ impl LessonModel for RetryStorm {
             let name = variant.name;
             let retries = if name == NO_RETRY { 0 } else { self.retries };
             let healthy = (self.healthy_percent(retries), "%");
-            let rationale = format!("a request fails only if all of its attempts fail (attempts: {}, failure probability of each: {})", retries + 1, self.failing_share);
+            let rationale = format!(
+                "a request fails only if all of its attempts fail (attempts: {}, failure probability of each: {})",
+                retries + 1,
+                self.failing_share
+            );
             claims.add(BEFORE, name, healthy, Absolute(1.5), rationale);
             if [NO_RETRY, IMMEDIATE, DEADLINE].contains(&name) {
-                let rationale = format!("the requests that arrive during the stall, plus one retry per timeout (at most {retries} per \
-                 request)");
+                let rationale = format!(
+                    "the requests that arrive during the stall, plus one retry per timeout (at most {retries} per \
+                 request)"
+                );
                 let backlog = (self.backlog(retries), "attempts");
                 // Allow 15 %, or the few attempts that are in service at any time.
                 let tolerance = Absolute((0.15 * backlog.0).max(4.0));
@@ -142,10 +148,13 @@ impl LessonModel for RetryStorm {
                 // Backoff may suffice if the server has spare capacity, so predict nothing.
                 BACKOFF if self.is_metastable() && 2.0 * self.requests_per_s < self.served_per_s => continue,
                 IMMEDIATE | BACKOFF if self.is_metastable() => {
-                    let rationale = "the backlog outlasts the client timeout, and the resulting retries keep the server overloaded";
+                    let rationale =
+                        "the backlog outlasts the client timeout, and the resulting retries keep the server overloaded";
                     ((0.0, "%"), rationale.to_string())
                 }
-                IMMEDIATE | BACKOFF => (healthy, "the backlog is served before any client times out and retries".to_string()),
+                IMMEDIATE | BACKOFF => {
+                    (healthy, "the backlog is served before any client times out and retries".to_string())
+                }
                 // Only successes fund retries, so the system may still recover. Predict nothing.
                 BUDGET if self.requests_per_s * (1.0 + self.budget_share) >= self.served_per_s => continue,
                 BUDGET => (healthy, "the budget keeps the load below capacity, so the queue shrinks".to_string()),

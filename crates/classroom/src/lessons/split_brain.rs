@@ -86,7 +86,8 @@ impl LessonModel for SplitBrain {
             claims.add(SPLIT_BRAIN, variant, diverges, Absolute(0.0), rationale);
         };
         let has_quorum = |voters: u16, total: u16| voters >= majority(total);
-        let rationale = "the primary keeps serving the east, while the standby in the west assumes a crash and takes over";
+        let rationale =
+            "the primary keeps serving the east, while the standby in the west assumes a crash and takes over";
         predict(DUAL_PRIMARY, [true, true], true, rationale);
         let voters = self.voters();
         let rationale = format!("only a quorum of {} out of {voters} voters can commit", majority(voters));

@@ -194,9 +194,16 @@ impl LessonModel for TlsHandshakeStorm {
                 );
             } else if reconnect_all_s > 1.1 * self.timeout_s {
                 let served = (100.0 * per_s * max_wait_s / clients, "%");
-                claims.add(IN_TIME, name, served, Relative(0.15), "only the handshakes that finish within one timeout succeed; the rest time out in the queue");
+                claims.add(
+                    IN_TIME,
+                    name,
+                    served,
+                    Relative(0.15),
+                    "only the handshakes that finish within one timeout succeed; the rest time out in the queue",
+                );
                 if reconnect_all_s > 2.2 * self.timeout_s {
-                    let rationale = "abandoned handshakes keep the queueing delay above the client timeout indefinitely";
+                    let rationale =
+                        "abandoned handshakes keep the queueing delay above the client timeout indefinitely";
                     claims.add(CONNECTED, name, served, Relative(0.15), rationale);
                 }
             }

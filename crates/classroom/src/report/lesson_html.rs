@@ -42,7 +42,7 @@ pub fn render_lesson_report(lesson_file: &LessonFile, comparison: &VariantCompar
         .replacen("{{strip}}", &render_header(lesson_file, comparison, command), 1)
 }
 
-/// Escapes `terminal_text` line by line, because `escape_html` also escapes newlines.
+/// Escapes `text` line by line, because `escape_html` also escapes newlines.
 fn escaped_lines(text: &str) -> String {
     text.lines().map(|line| escape_html(line) + "\n").collect()
 }

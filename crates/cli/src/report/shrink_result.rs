@@ -101,8 +101,7 @@ impl Report for ShrinkReport<'_> {
         );
         write_list(text, "operations", explicit.script.iter().map(|op| describe_operation(op, scenario)).collect());
         if explicit.script.is_empty() {
-            let closing =
-                "none from the script; the violation appears in each client's last get and put and in the final \
+            let closing = "none from the script; the violation appears in each client's last get and put and in the final \
                  reads";
             text.prefixed_paragraph(None, "operations: ", closing, 2);
         }

@@ -18,7 +18,10 @@ fn model_is_inferred_or_given() {
     let text = output.out.split_whitespace().collect::<Vec<_>>().join(" ");
     assert_eq!(output.code, 1, "{}{}", output.out, output.err);
     assert!(text.contains("NOT linearizable, as a first-in, first-out queue"), "{text}");
-    assert!(text.contains("1, which client 0 (line 1) had enqueued, was in the queue and was never dequeued"), "{text}");
+    assert!(
+        text.contains("1, which client 0 (line 1) had enqueued, was in the queue and was never dequeued"),
+        "{text}"
+    );
     assert!(text.contains("line 3 client 1 drain -> []"), "{text}");
     assert!(output.out.lines().all(|line| line.len() <= 80), "{}", output.out);
     assert_eq!(dir.run("check sound.edn --model queue").code, 0);

@@ -65,8 +65,13 @@ pub(crate) fn format_summary(report: &DetectionReport) -> String {
             .expect("writing to a String cannot fail");
     }
     if control.seeds > 0 {
-        write!(text, "; {} in {} seeds of raft without an injected bug", pluralize(control.false_alarms, "false alarm"), control.seeds)
-            .expect("writing to a String cannot fail");
+        write!(
+            text,
+            "; {} in {} seeds of raft without an injected bug",
+            pluralize(control.false_alarms, "false alarm"),
+            control.seeds
+        )
+        .expect("writing to a String cannot fail");
     }
     if entries.iter().any(|entry| !Bug::HELD_OUT.contains(&entry.bug)) {
         write!(text, "; {TUNING_CAVEAT}").expect("writing to a String cannot fail");

@@ -69,7 +69,9 @@ impl BugsArgs {
             return list_bugs(&bugs, terminal);
         }
         if self.write && !Path::new(REPORT_PATH).is_file() {
-            return Err(CliError::Usage(format!("cannot find {REPORT_PATH}; use --write only from the repository root")));
+            return Err(CliError::Usage(format!(
+                "cannot find {REPORT_PATH}; use --write only from the repository root"
+            )));
         }
         let scenario = scenario::load(DETECTION_SCENARIO).map_err(CliError::from)?.prefer_fast();
         let pool = SweepConfig { jobs: self.jobs.count(), seed_timeout: Duration::from_secs(self.seed_timeout) };

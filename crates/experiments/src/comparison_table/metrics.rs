@@ -54,9 +54,7 @@ impl Metric {
                 "the time from the end of the last fault until every site was served again, in ms (median / \
                  maximum); \"never\" counts the seeds that did not recover",
             ),
-            Metric::LostWrites => {
-                ("lost writes", "lost or conflicting acknowledged writes, summed over all seeds")
-            }
+            Metric::LostWrites => ("lost writes", "lost or conflicting acknowledged writes, summed over all seeds"),
             Metric::Messages => {
                 ("messages", "messages between nodes per acknowledged operation, including responses (median)")
             }

@@ -19,7 +19,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use std::path::PathBuf;
 
-/// The output options of `course trial_runner`.
+/// The output options of `course grade`.
 #[derive(Args)]
 pub(crate) struct GradeOutputArgs {
     /// Print CSV, with one row per seed set of each trial.

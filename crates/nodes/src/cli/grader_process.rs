@@ -81,6 +81,9 @@ pub(crate) struct Grader {
 pub(crate) type GraderFailure = (&'static str, String);
 
 impl Grader {
+    /// Starts a grader process.
+    ///
+    /// # Errors
     /// Returns an error if the process cannot be started or cannot enter the submission's directory.
     pub(crate) fn start(setup: &GraderSetup, limit: Duration) -> Result<Grader, GraderFailure> {
         let command = grader_process_command(setup.use_sandbox).map_err(|error| ("grader_ended", error.to_string()))?;

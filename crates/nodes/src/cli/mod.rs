@@ -15,7 +15,7 @@ pub(crate) enum NodesCommand {
     /// Show the course on writing distributed nodes, or grade submissions.
     #[command(after_help = "Example:\n  schism-nodes course list")]
     Course(course_command::CourseArgs),
-    /// Grade one student's program (started internally by `course_command grade`).
+    /// Grade one student's program (started internally by `course grade`).
     #[command(hide = true)]
     CourseGrader,
 }

@@ -261,7 +261,11 @@ impl LoadBalancer {
                 BalancingPolicy::IpHash | BalancingPolicy::ConsistentHash => sent * (1.0 - (-per_client).exp()),
                 BalancingPolicy::RoundRobin | BalancingPolicy::LeastConnections => 1.0 - (-per_client * sent).exp(),
             };
-            (sent, affected, "the slow server gets more requests than it can handle, so its clients time out before it responds")
+            (
+                sent,
+                affected,
+                "the slow server gets more requests than it can handle, so its clients time out before it responds",
+            )
         } else {
             return;
         };
@@ -328,12 +332,12 @@ impl LoadBalancer {
         let max_wait_s = self.timeout_s - self.response_s(1.0) - self.network_s();
         let first_s = capacity * max_wait_s / (each_per_s - capacity);
         if each_per_s > capacity && 1.2 * first_s + WINDOW_S <= self.surge_s {
-            let rationale =
-                "the time until the load balancer's queue is too long for a response to arrive in time, plus the \
+            let rationale = "the time until the load balancer's queue is too long for a response to arrive in time, plus the \
                  client timeout";
             let first_timeout = (first_s + self.timeout_s, "s");
             claims.add(FIRST_TIMEOUT, name, first_timeout, Absolute(0.15 * first_s), rationale);
-            let rationale = "requests time out in the load balancer's queue, and stay in the queue after they are abandoned";
+            let rationale =
+                "requests time out in the load balancer's queue, and stay in the queue after they are abandoned";
             claims.add(SERVED_IN_SURGE, name, (0.0, "%"), Absolute(2.0), rationale);
         }
     }
