@@ -1,7 +1,7 @@
 //! Tests that the determinism check detects nondeterminism. When a source of nondeterminism is injected into a small
 //! cluster, repeated runs must differ. Without one, they must be identical.
 
-use schism::clients::{ClientLoadConfig, ClientWorkload};
+use schism::clients::{ClientLoadConfig, ClusterSimulation};
 use schism::fault::active_faults::{SiteSpec, Topology};
 use schism::fault::kinds::Crash;
 use schism::fault::schedule::{Fault, FaultSchedule, MessageChaos, Target};
@@ -180,7 +180,7 @@ fn simulate_with(leak: NondeterminismSource, seed: u64) -> Trace {
     let plan = plan(seed);
     let nodes = plan.spec.topology.node_ids().collect();
     let cluster = LeakyCluster { leak, nodes, store: Arc::default(), started: Instant::now() };
-    let clients = ClientWorkload::new(&plan.spec, &plan.load, Arc::new(cluster), None);
+    let clients = ClusterSimulation::new(&plan.spec, &plan.load, Arc::new(cluster), None);
     simulate(&plan.spec, &Rc::new(clients)).unwrap().0.trace
 }
 

@@ -42,7 +42,7 @@ use ticket_sale::SaleDispatcher;
 const CONVERGENCE_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The simulation workload that consists of a cluster and its clients.
-pub struct ClientWorkload {
+pub struct ClusterSimulation {
     topology: Topology,
     tick: Duration,
     load: ClientLoadConfig,
@@ -52,19 +52,19 @@ pub struct ClientWorkload {
     next_poll_ns: Cell<u64>,
 }
 
-impl ClientWorkload {
+impl ClusterSimulation {
     /// Creates the workload. In a ticket sale, `customers` replaces the script if given.
     pub fn new(
         spec: &SimulationSpec,
         load: &ClientLoadConfig,
         cluster: Arc<dyn Cluster>,
         customers: Option<Rc<dyn InteractiveCustomers>>,
-    ) -> ClientWorkload {
+    ) -> ClusterSimulation {
         let changes_members =
             spec.schedule.faults.iter().any(|fault| matches!(fault.kind, FaultKind::Membership { .. }));
         let administrator = spec.topology.client_hosts().next().map(|(_, host)| host).filter(|_| changes_members);
         let shared = Rc::new(SharedClientState::new(load, cluster, spec.quiet_period_start_ns(), customers));
-        ClientWorkload {
+        ClusterSimulation {
             topology: spec.topology.clone(),
             tick: Duration::from_millis(spec.tick_ms),
             load: load.clone(),
@@ -117,7 +117,7 @@ impl ClientWorkload {
     }
 }
 
-impl SimWorkload for ClientWorkload {
+impl SimWorkload for ClusterSimulation {
     type Output = History;
 
     fn node_process(&self, host: Host) -> ProcessFuture {

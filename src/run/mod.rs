@@ -56,7 +56,7 @@ pub use target_and_checker::{ModelCheckResult, ModelChecker, RunTarget};
 
 pub use crate::sim::SimulatorKind;
 
-use crate::clients::{ClientWorkload, InteractiveCustomers};
+use crate::clients::{ClusterSimulation, InteractiveCustomers};
 use crate::scenario::Scenario;
 use crate::sim::{SimulationError, simulate_while};
 use std::rc::Rc;
@@ -169,7 +169,7 @@ fn run_plan(
         plan.spec.simulator = SimulatorKind::Fast;
     }
     let is_interactive = customers.is_some();
-    let clients = Rc::new(ClientWorkload::new(&plan.spec, &plan.load, target.cluster.clone(), customers));
+    let clients = Rc::new(ClusterSimulation::new(&plan.spec, &plan.load, target.cluster.clone(), customers));
     let cluster = &target.cluster;
     let keep_running = || should_continue() && cluster.external_failure().is_none();
     let simulated = simulate_while(&plan.spec, &clients, &keep_running);

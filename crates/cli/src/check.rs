@@ -17,7 +17,7 @@ use schism::check::linearizability::explain::TimelineDetail;
 use schism::check::linearizability::{CheckOptions, SearchBudget};
 use schism::check::models::{MODELS, NamedModel, infer_model};
 use schism::history::ColumnarHistory;
-use schism::history::formats::{FormatError, InitialValue, ParsedHistory, RawHistory};
+use schism::history::formats::{FormatError, InitialValue, HistoryFileContents, RawHistory};
 use schism::report::atomic_file::write_atomic;
 use schism::report::json_lines;
 use serde::Serialize;
@@ -143,13 +143,13 @@ impl CheckArgs {
             CheckReport { file: file.to_owned(), read_s, keys_omitted, ..report }
         };
         let columns = match (self.input.read(file, terminal)?, model_name) {
-            (ParsedHistory::Register(columns), None | Some("register")) => Ok(columns),
-            (ParsedHistory::Register(_), Some(name)) => {
+            (HistoryFileContents::Register(columns), None | Some("register")) => Ok(columns),
+            (HistoryFileContents::Register(_), Some(name)) => {
                 let reason =
                     format!("this format holds only register operations, not {name} operations; use an event format");
                 Err(FormatError { line: 1, reason })
             }
-            (ParsedHistory::Events(history), _) => {
+            (HistoryFileContents::Events(history), _) => {
                 let model = model_name
                     .map_or_else(|| infer_model(&history), |name| MODELS.iter().find(|model| model.name == name));
                 if let Some(model) = model {

@@ -8,7 +8,7 @@ use crate::report::perfetto_export::to_perfetto;
 use crate::report::shiviz_export::to_shiviz;
 use clap::{Args, ValueEnum};
 use schism::history::ColumnarHistory;
-use schism::history::formats::{self, FormatError, ParsedHistory};
+use schism::history::formats::{self, FormatError, HistoryFileContents};
 use schism::report::atomic_file::write_atomic;
 use schism::run::System;
 use schism::run::{CompletedRun, RunOptions, create_target, run};
@@ -87,8 +87,8 @@ impl ExportArgs {
             Some(run) => Ok(ColumnarHistory::from(&run.history)),
             // The history is only converted, not checked.
             None => match self.input.read(&self.source, terminal)? {
-                ParsedHistory::Register(columns) => Ok(columns),
-                ParsedHistory::Events(history) => {
+                HistoryFileContents::Register(columns) => Ok(columns),
+                HistoryFileContents::Events(history) => {
                     history.into_register(true).map_err(|FormatError { line, reason }| {
                         let reason = format!("{reason}; only register histories can be converted");
                         history_error(&self.source, FormatError { line, reason })

@@ -4,7 +4,7 @@ use super::exit_status::CliError;
 use super::terminal::Terminal;
 use clap::{Args, ValueEnum};
 use flate2::read::MultiGzDecoder;
-use schism::history::formats::{self, FormatError, HistoryFormat, ParsedHistory};
+use schism::history::formats::{self, FormatError, HistoryFormat, HistoryFileContents};
 use std::fs::File;
 use std::io::{BufReader, Cursor, Read, stdin};
 
@@ -47,7 +47,7 @@ pub(crate) struct HistoryInputArgs {
 
 impl HistoryInputArgs {
     /// Reads a history from `file`, or from standard input if `file` is `-`.
-    pub(crate) fn read(&self, file: &str, terminal: &Terminal) -> Result<ParsedHistory, CliError> {
+    pub(crate) fn read(&self, file: &str, terminal: &Terminal) -> Result<HistoryFileContents, CliError> {
         let bytes = read_bytes(file, self.input_format, self.input_limit, terminal)?;
         formats::parse_history(&bytes, self.input_format.map(HistoryFormat::from))
             .map_err(|error| history_error(file, error))

@@ -9,7 +9,7 @@ use super::node_processes::{NodeFailure, NodePollResult, NodeProcesses};
 use super::packet_router::PacketRouter;
 use super::run_clock::RunClock;
 use super::store_clients::{NodeStatus, StoreClient};
-use schism::clients::ClientWorkload;
+use schism::clients::ClusterSimulation;
 use schism::fault::active_faults::{ActiveFaults, FaultTransition, ProcessState, TargetRole, TransitionKind};
 use schism::host::Host;
 use schism::host::process_table::NodePanic;
@@ -58,7 +58,7 @@ impl RunDriver<'_> {
     ///
     /// # Errors
     /// Returns an error if a process cannot be started or exits unexpectedly, or if the nodes do not become ready.
-    pub(crate) async fn run(self: Rc<Self>, clients: &ClientWorkload) -> Result<Vec<NodePanic>, RealRunError> {
+    pub(crate) async fn run(self: Rc<Self>, clients: &ClusterSimulation) -> Result<Vec<NodePanic>, RealRunError> {
         self.update_disk_faults();
         self.start_nodes().await?;
         for node in self.spec.topology.node_ids() {
@@ -136,7 +136,7 @@ impl RunDriver<'_> {
     /// Applies faults and checks the nodes until the clients finish or their drain timeout expires.
     async fn main_loop(
         &self,
-        clients: &ClientWorkload,
+        clients: &ClusterSimulation,
         tasks: &[tokio::task::JoinHandle<()>],
     ) -> Result<(), RealRunError> {
         let mut transitions = self.spec.timeline().transitions.into_iter().peekable();

@@ -16,7 +16,7 @@ use super::system_spec::{self, ClusterLayout, ProcessSpec, SystemSpec, SystemSpe
 use super::tcp_rpc::TcpRpc;
 use super::unsupported_faults;
 use nix::mount::{MsFlags, mount};
-use schism::clients::ClientWorkload;
+use schism::clients::ClusterSimulation;
 use schism::fault::active_faults::Topology;
 use schism::fault::message_chaos::MessageFault;
 use schism::fault::schedule::IneffectiveFault;
@@ -165,7 +165,7 @@ fn supervise(request: &RunRequest) -> Result<SupervisorOutput, RealRunError> {
 
 async fn run(request: &RunRequest, scenario: &Scenario, plan: &RunPlan) -> Result<SupervisorOutput, RealRunError> {
     let (driver, cluster) = set_up(request, scenario, plan).await?;
-    let clients = ClientWorkload::new(&plan.spec, &plan.load, cluster, None);
+    let clients = ClusterSimulation::new(&plan.spec, &plan.load, cluster, None);
     let (sim_state, router) = (driver.fabric.clone(), driver.router.clone());
     for reason in unsupported_faults::classify_unsupported(
         scenario,
@@ -311,7 +311,7 @@ fn build_fabric(
     Ok(Arc::new(SimState::new(recorder, names, config).with_real_io(external_io)))
 }
 
-fn collect_output(sim_state: &SimState, router: &PacketRouter, clients: &ClientWorkload) -> SupervisorOutput {
+fn collect_output(sim_state: &SimState, router: &PacketRouter, clients: &ClusterSimulation) -> SupervisorOutput {
     let ended_ns = sim_state.recorder().now_ns();
     let history = clients.finish(sim_state.recorder());
     let delivery_lag = router.stop();

@@ -3,7 +3,7 @@
 use crate::check::linearizability::{self, SearchBudget};
 use crate::check::split_brain::{self, NonLinearizableKey};
 use crate::check::{Violation, liveness_after_faults, lost_write, replica_convergence};
-use crate::clients::{ClientLoadConfig, ClientWorkload};
+use crate::clients::{ClientLoadConfig, ClusterSimulation};
 use crate::fault::active_faults::{SiteSpec, Topology};
 use crate::fault::kinds::{Crash, Partition, Pause};
 use crate::fault::schedule::{Fault, FaultKind, FaultSchedule, MessageChaos, Target};
@@ -117,7 +117,7 @@ impl TestSetup {
             disk_bytes: None,
         };
         let cluster: Box<dyn Cluster> = Box::new(DualPrimaryCluster::new(&deployment));
-        let clients = ClientWorkload::new(&plan.spec, &plan.load, cluster.into(), None);
+        let clients = ClusterSimulation::new(&plan.spec, &plan.load, cluster.into(), None);
         let (SimOutput { trace, .. }, history) =
             simulate(&plan.spec, &Rc::new(clients)).expect("the simulation should complete");
         CheckedRun::new(trace, &history, &plan)

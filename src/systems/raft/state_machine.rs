@@ -84,7 +84,7 @@ impl KvStateMachine {
     pub async fn save_snapshot(&self, snapshot: StoredSnapshot) -> Result<(), StorageError> {
         lock(&self.disk).snapshot = Some(snapshot.clone());
         let meta = snapshot.meta.clone();
-        self.write_snapshot_changes(&meta, [RaftStateChange::Snapshot(snapshot)]).await
+        self.persist_with_snapshot(&meta, [RaftStateChange::Snapshot(snapshot)]).await
     }
 
     /// Replaces the applied state with the state from an installed snapshot. The state and the snapshot become durable
@@ -96,7 +96,7 @@ impl KvStateMachine {
         lock(&self.machine).clone_from(&machine);
         lock(&self.disk).snapshot = Some(snapshot.clone());
         let meta = snapshot.meta.clone();
-        self.write_snapshot_changes(
+        self.persist_with_snapshot(
             &meta,
             [RaftStateChange::ReplaceState(Box::new(machine)), RaftStateChange::Snapshot(snapshot)],
         )
@@ -107,7 +107,7 @@ impl KvStateMachine {
     ///
     /// # Errors
     /// Returns an error if the write fails.
-    pub async fn write_snapshot_changes(
+    pub async fn persist_with_snapshot(
         &self,
         meta: &SnapshotMeta<NodeId, EmptyNode>,
         changes: impl IntoIterator<Item = RaftStateChange>,

@@ -85,7 +85,6 @@ impl FiveDataCentres {
         }
         scenario.timing.duration_ms = ((TWO_DOWN_S + DOWN_S + 4.0) * 1000.0) as u64;
         scenario.workload.operations = (self.operations_per_s * scenario.timing.duration_ms as f64 / 1000.0) as u32;
-        // Operations are so far apart that they rarely overlap, so separate keys would make no difference.
         scenario.workload.cas = 0;
         scenario
     }

@@ -93,7 +93,7 @@ pub fn detect_format(text: &[u8]) -> Option<HistoryFormat> {
 /// The parsed contents of a history file.
 #[derive(Debug, Clone, PartialEq)]
 #[expect(clippy::large_enum_variant, reason = "only one value exists per file")]
-pub enum ParsedHistory {
+pub enum HistoryFileContents {
     /// Register operations, from a format that supports only registers.
     Register(ColumnarHistory),
     /// Uninterpreted events, to be converted with [`RawHistory::into_register`] or a model.
@@ -104,19 +104,19 @@ pub enum ParsedHistory {
 ///
 /// # Errors
 /// Returns an error if the input is empty, its format is not recognized, or a line is malformed.
-pub fn parse_history(text: &[u8], format: Option<HistoryFormat>) -> Result<ParsedHistory, FormatError> {
+pub fn parse_history(text: &[u8], format: Option<HistoryFormat>) -> Result<HistoryFileContents, FormatError> {
     let unknown = "unrecognized format: expected JSON, Jepsen EDN, a Jepsen log or porcupine's key-value format";
     // Skip the byte order mark that some editors add.
     let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text);
     match format.or_else(|| detect_format(text)) {
         Some(HistoryFormat::Json) => match json_lines::JsonSchema::detect(text) {
-            Some(json_lines::JsonSchema::Operations) => json_lines::read(text).map(ParsedHistory::Register),
-            Some(json_lines::JsonSchema::Porcupine) => porcupine_json::read(text).map(ParsedHistory::Register),
-            Some(json_lines::JsonSchema::Events) => event_parser::read(text, true).map(ParsedHistory::Events),
+            Some(json_lines::JsonSchema::Operations) => json_lines::read(text).map(HistoryFileContents::Register),
+            Some(json_lines::JsonSchema::Porcupine) => porcupine_json::read(text).map(HistoryFileContents::Register),
+            Some(json_lines::JsonSchema::Events) => event_parser::read(text, true).map(HistoryFileContents::Events),
             None => Err(FormatError::new(1, "the JSON input contains neither events nor operations")),
         },
-        Some(HistoryFormat::Edn) => event_parser::read(text, false).map(ParsedHistory::Events),
-        Some(HistoryFormat::Log) => jepsen_log::read(text).map(ParsedHistory::Events),
+        Some(HistoryFormat::Edn) => event_parser::read(text, false).map(HistoryFileContents::Events),
+        Some(HistoryFormat::Log) => jepsen_log::read(text).map(HistoryFileContents::Events),
         None if text.trim_ascii().is_empty() => Err(FormatError::new(1, "the input is empty")),
         None => Err(FormatError::new(1, unknown)),
     }
@@ -128,8 +128,8 @@ pub fn parse_history(text: &[u8], format: Option<HistoryFormat>) -> Result<Parse
 /// Returns an error if the input cannot be parsed, or if its operations could belong to a model other than a register.
 pub fn parse_register_history(text: &[u8], format: Option<HistoryFormat>) -> Result<ColumnarHistory, FormatError> {
     match parse_history(text, format)? {
-        ParsedHistory::Register(columns) => Ok(columns),
-        ParsedHistory::Events(history) => history.into_register(false),
+        HistoryFileContents::Register(columns) => Ok(columns),
+        HistoryFileContents::Events(history) => history.into_register(false),
     }
 }
 

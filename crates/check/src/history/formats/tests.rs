@@ -25,7 +25,7 @@ fn verdict(columns: &ColumnarHistory) -> Option<bool> {
 
 /// Parses events and forces their interpretation as register operations.
 fn register(text: &str) -> ColumnarHistory {
-    let Ok(ParsedHistory::Events(history)) = parse_history(text.as_bytes(), None) else {
+    let Ok(HistoryFileContents::Events(history)) = parse_history(text.as_bytes(), None) else {
         panic!("expected events: {text}")
     };
     history.into_register(true).unwrap()
@@ -350,8 +350,8 @@ proptest! {
     fn history_fragments_never_panic_a_parser(text in history_fragments()) {
         for format in [None, Some(HistoryFormat::Json), Some(HistoryFormat::Edn), Some(HistoryFormat::Log)] {
             let columns = parse_history(&text, format).and_then(|content| match content {
-                ParsedHistory::Register(columns) => Ok(columns),
-                ParsedHistory::Events(history) => history.into_register(true),
+                HistoryFileContents::Register(columns) => Ok(columns),
+                HistoryFileContents::Events(history) => history.into_register(true),
             });
             if let Ok(columns) = columns {
                 let reparsed = parse_register_history(write_json(&columns).as_bytes(), Some(HistoryFormat::Json));

@@ -2,7 +2,7 @@
 
 use super::super::{MODELS, infer_model};
 use crate::ModelVerdict;
-use crate::history::formats::{ParsedHistory, RawHistory, parse_history};
+use crate::history::formats::{HistoryFileContents, RawHistory, parse_history};
 use crate::linearizability::SearchBudget;
 
 /// The events, the model name (`None` to infer it), the expected validity (`None` for inconclusive), and a fragment of
@@ -291,8 +291,8 @@ fn events(text: &str, json: bool) -> String {
 
 fn read(text: &str) -> RawHistory {
     match parse_history(text.as_bytes(), None).unwrap() {
-        ParsedHistory::Events(history) => history,
-        ParsedHistory::Register(_) => panic!("expected events: {text}"),
+        HistoryFileContents::Events(history) => history,
+        HistoryFileContents::Register(_) => panic!("expected events: {text}"),
     }
 }
 

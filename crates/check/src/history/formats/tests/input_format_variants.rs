@@ -1,7 +1,7 @@
 //! Tests of the input variants seen in practice, and of histories that must not be mistaken for register histories.
 
 use super::{
-    ColumnarHistory, CompletionType, HistoryFormat, InternedValue, NEVER_NS, ParsedHistory, RegisterCall,
+    ColumnarHistory, CompletionType, HistoryFormat, InternedValue, NEVER_NS, HistoryFileContents, RegisterCall,
     assert_rejected, detect_format, parse_history, parse_register_history, verdict,
 };
 use super::{register, write_jepsen, write_json, write_porcupine};
@@ -15,7 +15,7 @@ fn lines(prefix: &str, separator: &str) -> String {
 }
 
 fn raw(text: &str) -> RawHistory {
-    let Ok(ParsedHistory::Events(history)) = parse_history(text.as_bytes(), None) else {
+    let Ok(HistoryFileContents::Events(history)) = parse_history(text.as_bytes(), None) else {
         panic!("expected events: {text}")
     };
     history

@@ -218,7 +218,7 @@ impl BuggyStateMachine {
             RaftStateChange::Vote(Vote::default()),
         ];
         let state = [RaftStateChange::ReplaceState(Box::new(blank)), RaftStateChange::Snapshot(empty_snapshot)];
-        self.inner.write_snapshot_changes(meta, log.into_iter().chain(state)).await?;
+        self.inner.persist_with_snapshot(meta, log.into_iter().chain(state)).await?;
         // Queue the vote and log again for the next commit.
         let disk = lock(&self.disk);
         disk.vote.into_iter().for_each(|vote| self.queue.push(RaftStateChange::Vote(vote)));
@@ -253,7 +253,7 @@ impl RaftSnapshotBuilder<TypeConfig> for BuggyStateMachine {
         let mut snapshot = snapshot.map_err(|error| StorageIOError::write_snapshot(None, &error))?;
         if self.bug == Bug::SnapshotBehindItsLabel {
             let meta = snapshot.meta.clone();
-            self.inner.write_snapshot_changes(&meta, [RaftStateChange::Snapshot(snapshot.clone())]).await?;
+            self.inner.persist_with_snapshot(&meta, [RaftStateChange::Snapshot(snapshot.clone())]).await?;
             let machine = self.inner.shared_state();
             let machine = lock(&machine);
             snapshot.meta.last_log_id = machine.applied;
@@ -261,7 +261,7 @@ impl RaftSnapshotBuilder<TypeConfig> for BuggyStateMachine {
         }
         if self.bug == Bug::OlderSnapshotKept {
             // Bug: after this write, the snapshot becomes current even if a newer one was installed meanwhile.
-            self.inner.write_snapshot_changes(&snapshot.meta, []).await?;
+            self.inner.persist_with_snapshot(&snapshot.meta, []).await?;
         }
         self.inner.save_snapshot(snapshot.clone()).await?;
         Ok(snapshot.into())
