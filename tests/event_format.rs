@@ -21,13 +21,13 @@ fn divergence_names_first_differing_event() {
     changed.events[5].kind = EventKind::Truncate { from: 9 };
     let description = describe_divergence(&original, &changed).unwrap();
     assert!(
-        description.starts_with("event 5 was ") && description.contains("truncates its log from entry 9"),
+        description.starts_with("event 5 differs: expected ") && description.contains("truncates its log from entry 9"),
         "{description}"
     );
     changed = original.clone();
     changed.events.truncate(100);
     assert_eq!(first_difference(&original, &changed), Some(100));
-    assert!(describe_divergence(&original, &changed).unwrap().ends_with("and is `end of trace`"));
+    assert!(describe_divergence(&original, &changed).unwrap().ends_with("found `end of trace`"));
 }
 
 #[test]
@@ -56,7 +56,7 @@ fn event_description_uses_names_from_trace() {
         ),
         (
             EventKind::Members { at, voters, joint, learners: HostSet::EMPTY },
-            "has voters n1, n2, n3, and also n1, n4 as of entry 118 of term 3 by n1",
+            "has voters n1, n2, n3, in joint consensus with n1, n4 as of entry 118 of term 3 by n1",
         ),
         (EventKind::Final { state: 255 }, "holds state 00000000000000ff at the end of the run"),
         (EventKind::Ok { operation: 341, outcome: 1 }, "#341 is acknowledged"),

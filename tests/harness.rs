@@ -296,7 +296,7 @@ fn nondeterministic_run_is_reported() {
         assert!(lines[0].contains("is not deterministic"), "{lines:#?}");
         // The report shows both versions of the first differing event.
         let all = lines.join(" ");
-        assert!(all.contains("s n1 syncs") && all.contains("` and is `"), "{all}");
+        assert!(all.contains("s n1 syncs") && all.contains("`, found `"), "{all}");
     }
 }
 

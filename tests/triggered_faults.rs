@@ -160,7 +160,7 @@ fn invalid_triggers_are_rejected() {
     assert!(error_for(triggered_fault(1000, (TriggerEvent::Candidacy, 4001), crash())).contains("longer than the run"));
     assert!(
         error_for(triggered_fault(1000, (TriggerEvent::LeaderSilence, 0), crash()))
-            .contains("the duration of the silence is zero")
+            .contains("the `leader_silence` trigger requires a nonzero duration")
     );
     let text = small_scenario(vec![triggered_fault(1000, (TriggerEvent::Candidacy, 0), crash())])
         .to_toml()

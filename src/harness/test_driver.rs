@@ -107,7 +107,7 @@ impl TestDriver {
         }
         let names = match first.file_threads.join("`, `") {
             names if names.is_empty() => names,
-            names => format!(" (`{names}` in host.data_dir())"),
+            names => format!(" (`{names}` accessed host.data_dir())"),
         };
         let threads = format!(
             "the nodes start threads{names}, which the seed does not control; do that work on the node's own thread"

@@ -165,7 +165,7 @@ test("every control has a keyboard shortcut", async () => {
 test("filters hide messages and report how many", async () => {
   const { page, context } = await openSplitBrain({ hash: "#t=5&zoom=4.8-5.2" });
   const counts = page.locator(".counts").first();
-  assert.match(await counts.textContent(), /each an arrow\. \d+ heartbeats and AppendEntries that had no effect are collapsed\./);
+  assert.match(await counts.textContent(), /shown as arrows\. \d+ heartbeats and AppendEntries that had no effect are collapsed\./);
   await page.locator(".menu summary").click();
   await page.locator('[data-kind="append_entries"]').uncheck();
   await waitForRedraw(page);

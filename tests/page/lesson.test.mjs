@@ -165,7 +165,7 @@ testWithEngine("wasm", "the split-brain lesson shows an animation once it is ans
   assert.match(await page.locator("#outcome").innerText(), /3 of 3 correct/);
   const caption = page.locator('#film .ring[data-system="dual-primary"] .caption');
   await caption.waitFor({ timeout: 60_000 });
-  assert.equal(await caption.textContent(), "The primary sells. A standby has a replica.");
+  assert.equal(await caption.textContent(), "The primary sells seats. A standby keeps a copy.");
   await page.locator("#film").getByRole("button", { name: "Play", exact: true }).click();
   await caption.getByText("Finn wants seat 14B.").waitFor();
   assert.deepEqual(await accessibilityViolations(page, "#film"), []);

@@ -105,7 +105,7 @@ test("the class report shows the distribution of predictions", async () => {
   await page.goto(`file://${pagePath("class")}`);
   const text = await page.locator("body").innerText();
   assert.match(text, /1 of 2 right/);
-  assert.match(text, /their runs measured 0\.0 to \d+\.\d %/);
+  assert.match(text, /measured values range from 0\.0 to \d+\.\d %/);
   assert.equal(await page.locator("tbody tr").count(), 2);
   await context.close();
 });

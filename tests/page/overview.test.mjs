@@ -128,7 +128,7 @@ for (const viewport of SCREENS) {
     assert.ok(lessons.y >= 0 && lessons.y + lessons.height <= viewport.height, "the lessons link is visible");
     // The question is shown without revealing the answer.
     assert.match(await headline(page), /^The network is about to be partitioned\. Which system will sell a seat twice\?$/);
-    assert.deepEqual([await caption(page, "raft"), await caption(page, "dual-primary")], ["A sale needs a quorum: 3 of 5 servers.", "The primary sells. A standby has a replica."]);
+    assert.deepEqual([await caption(page, "raft"), await caption(page, "dual-primary")], ["A sale needs a quorum: 3 of 5 servers.", "The primary sells seats. A standby keeps a copy."]);
     assert.doesNotMatch(await page.locator("#first").innerText(), /sold|nothing\./);
     await page.keyboard.press("2");
     assert.match(await page.locator(".vote").textContent(), /^You predicted: Dual-primary\. Want a seat/);
@@ -178,7 +178,7 @@ testWithEngine("wasm", "a key press buys the seat on sale, forks the run and upd
   await triggerRun(page, () => page.keyboard.press("e"));
   await triggerRun(page, () => page.keyboard.press("w"));
   await page.locator("#play").filter({ hasText: "Pause" }).click();
-  assert.match(await page.locator("#partings").textContent(), /raft: the same \d+ events until 10 s\. dual-primary: the same \d+ events until 10 s/);
+  assert.match(await page.locator("#partings").textContent(), /raft: both runs have the same \d+ events until 10 s\. dual-primary: both runs have the same \d+ events until 10 s/);
   await seek(page, 11_500);
   assert.equal(await caption(page, "dual-primary"), "Seat 14D is sold twice: to Eva and Finn.");
   await page.click("#step");
@@ -215,7 +215,7 @@ testWithEngine("native", "an action on a node or link forks the run, and playbac
   // The fork is identical to the original until the crash.
   const past = await page.locator("#partings").textContent();
   for (const system of ["raft", "dual-primary"]) {
-    const [, events, until_s] = new RegExp(`${system}: the same (\\d+) events until ([\\d.]+) s`).exec(past) ?? assert.fail(past);
+    const [, events, until_s] = new RegExp(`${system}: both runs have the same (\\d+) events until ([\\d.]+) s`).exec(past) ?? assert.fail(past);
     assert.ok(Number(events) > 100 && Math.abs(Number(until_s) - at) < 0.002, past);
   }
   assert.match(await headline(page), /^(A server is down|The network is partitioned, and a server is down)\.$/);

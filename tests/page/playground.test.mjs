@@ -66,7 +66,7 @@ testWithEngine("native", "a fork is identical to the original run up to the fork
   await run(page);
   await page.fill("#fork-at", "9");
   await page.click("#fork");
-  assert.match(await page.locator("#forking").textContent(), /A fork at 9 s/);
+  assert.match(await page.locator("#forking").textContent(), /This run is forked at 9 s/);
   assert.ok(await page.locator("#faults li button", { hasText: "Remove" }).isDisabled(), "the partition starts before the fork");
   await page.fill("#at-s", "5");
   await page.getByRole("button", { name: "the node n1", exact: true }).click();
@@ -76,7 +76,7 @@ testWithEngine("native", "a fork is identical to the original run up to the fork
   await run(page);
   const partings = await page.locator("#partings").textContent();
   for (const system of ["raft", "dual-primary"]) {
-    assert.match(partings, new RegExp(`${system}: the same \\d+ events until 9 s`));
+    assert.match(partings, new RegExp(`${system}: both runs have the same \\d+ events until 9 s`));
   }
   // All three runs remain available: the initial run, the manual rerun and the fork.
   assert.equal(await page.locator("#runs button").count(), 3);
@@ -99,7 +99,7 @@ testWithEngine("native", "an edited run shows its own fork time, title and verdi
   await page.click("#instant");
   assert.equal(await page.locator("#fork-at").inputValue(), (t / 1000).toFixed(3));
   await page.click("#fork");
-  assert.match(await page.locator("#forking").textContent(), new RegExp(`A fork at ${formatShortSeconds(Number((t / 1000).toFixed(3)) * 1000).replace(".", "\\.")}`));
+  assert.match(await page.locator("#forking").textContent(), new RegExp(`This run is forked at ${formatShortSeconds(Number((t / 1000).toFixed(3)) * 1000).replace(".", "\\.")}`));
   await page.getByRole("button", { name: "the node n2", exact: true }).click();
   await page.getByText(/^split-brain with other faults\. 2[\d.]+ simulated/).waitFor();
   assert.equal(await page.locator("#story").isVisible(), false);

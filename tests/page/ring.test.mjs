@@ -149,7 +149,7 @@ const ticketsOf = (index, t) => saleScene(index, t).tickets.map(({ client, text,
 test("dual-primary has one leader before the partition and two during it", () => {
   for (const t of [4300, 6400, 7400]) assert.deepEqual([leading(saleScene(0, t)), leading(saleScene(1, t))], [[[1, 1]], [[1, 1]]], `${t}`);
   assert.deepEqual([leading(saleScene(0, 8500)), leading(saleScene(1, 8500))], [[[1, 1]], [[1, 1], [4, 1]]]);
-  assert.equal(saleScene(1, 7530).caption, "The standby takes over. Split-brain: two servers sell.");
+  assert.equal(saleScene(1, 7530).caption, "The standby takes over. Split-brain: two servers sell seats.");
   assert.deepEqual([leading(saleScene(0, featured.until)), leading(saleScene(1, featured.until))], [[[1, 1]], [[1, 1]]], "each system ends with one leader");
 });
 

@@ -32,8 +32,8 @@ pub fn check(history: &History, trace: &Trace, params: &CatchUpParams) -> Option
     let node = members_at(trace, until_ns).find(|node| applied.get(node).is_none_or(|at| *at < committed))?;
     let progress = applied.get(&node).map_or("nothing".to_owned(), |at| format!("index {at}"));
     let explanation = format!(
-        "{node} had applied {progress} at {}, but not index {committed}, which was committed by {}; there were no requests \
-         or faults in between",
+        "{node} did not catch up: it had applied {progress} at {}, although index {committed} was committed by \
+         {} and there were no requests or faults in between",
         format_seconds(until_ns),
         format_seconds(from_ns)
     );
@@ -161,7 +161,7 @@ mod tests {
         assert_eq!(lagging_nodes(&restarted, &[], &PARAMS), Some(vec![HostId(2)]), "a restart may lose applied state");
         let Certificate { explanation, at_ns, .. } = certificate(&[], &[], &PARAMS).unwrap();
         assert!(
-            explanation.starts_with("n3 had applied index 1 at") && explanation.contains("not index 2"),
+            explanation.starts_with("n3 did not catch up: it had applied index 1 at") && explanation.contains("although index 2"),
             "{explanation}"
         );
         assert_eq!(at_ns, Some(PARAMS.last_fault_end_ns + PARAMS.limit_ns));

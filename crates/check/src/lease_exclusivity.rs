@@ -163,8 +163,8 @@ fn check_grantors(trace: &Trace) -> Option<Violation> {
                 granted.get(&host).filter(|(.., expiry_ns)| free_ns < *expiry_ns)
             {
                 let explanation = format!(
-                    "{host} started at {} and was willing to grant a new lease {} before its lease to {holder} \
-                     expired",
+                    "{host} started at {} and was willing to grant a new lease too early, {} before its lease to \
+                     {holder} expired",
                     format_seconds(event.t_ns),
                     format_seconds(expiry_ns - free_ns)
                 );

@@ -70,7 +70,8 @@ pub fn check(history: &History, trace: &Trace, params: &ConnectedMajorityParams)
     let names = if others.is_empty() { last.clone() } else { format!("{} and {last}", others.join(", ")) };
     let (from, until) = (format_seconds(outage.from_ns), format_seconds(outage.until_ns));
     let explanation = format!(
-        "{names} were connected from {} to {until} but served none of their clients: {} operations were attempted",
+        "{names} formed a connected majority from {} to {until} but served none of the {} operations that their \
+         clients attempted",
         from.trim_end_matches(" s"),
         outage.attempted
     );
@@ -160,8 +161,8 @@ mod tests {
         let certificate = run_check(&timed_out(8, 28), HostId(3)).unwrap();
         assert_eq!(
             certificate.explanation,
-            "n2, n3 and n4 were connected from 8.000 to 28.000 s but served none of their clients: 10 operations \
-             were attempted"
+            "n2, n3 and n4 formed a connected majority from 8.000 to 28.000 s but served none of the 10 operations \
+             that their clients attempted"
         );
         assert_eq!(certificate.nodes, [2, 3, 4].map(HostId));
         assert_eq!((certificate.since_ns, certificate.at_ns), (Some(8_000_000_000), Some(28_000_000_000)));

@@ -27,8 +27,8 @@ pub fn check(trace: &Trace) -> Option<Violation> {
             let previous = stored.insert((key, event.host), version);
             if let Some((counter, writer)) = previous.filter(|previous| version < *previous) {
                 let explanation = format!(
-                    "{} had stored version {counter} of {key}, written by {writer}, but has an older version or \
-                     none at {}",
+                    "{} lost version {counter} of {key}, written by {writer}: it had stored that version, but \
+                     has an older one or none at {}",
                     event.host,
                     format_seconds(event.t_ns)
                 );
@@ -41,8 +41,8 @@ pub fn check(trace: &Trace) -> Option<Violation> {
         if holders.len() * 2 <= trace.nodes {
             let holder_names = if holders.is_empty() { "no node".to_owned() } else { format!("only {holders}") };
             let explanation = format!(
-                "{} returned version {counter} of {key}, written by {writer}, to a client at {}, when \
-                 {holder_names} of the {} nodes had stored it",
+                "{} returned version {counter} of {key}, written by {writer}, to a client at {}, before a \
+                 majority had stored it ({holder_names} of the {} nodes had)",
                 event.host,
                 format_seconds(event.t_ns),
                 trace.nodes
@@ -80,7 +80,7 @@ mod tests {
         );
         assert_eq!(
             violation_message(&[(1, 1, false), (2, 1, false), (2, 2, false), (3, 2, true)]).unwrap(),
-            "n3 returned version 2 of k1, written by p7#2, to a client at 0.000 s, when only n2 of the 3 nodes had stored it"
+            "n3 returned version 2 of k1, written by p7#2, to a client at 0.000 s, before a majority had stored it (only n2 of the 3 nodes had)"
         );
         assert!(violation_message(&[(1, 1, false), (1, 1, false), (1, 1, true)]).is_some(), "a node counts once");
     }

@@ -124,7 +124,7 @@ fn render_markdown(summary: &SweepSummary, results: &SeedResults) -> String {
         let _ = writeln!(text, "{} did not run.\n", pluralize(summary.not_run, "seed"));
     }
     if failures > 0 {
-        text.push_str("| failure | seeds | reproduce the first |\n|---|---|---|\n");
+        text.push_str("| failure | seeds | command to reproduce the first seed |\n|---|---|---|\n");
     }
     for (name, group) in group_failures(results) {
         let mut seeds: Vec<String> =

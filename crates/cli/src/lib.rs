@@ -106,8 +106,8 @@ struct Cli<M: CliExtension> {
 }
 
 const AFTER_HELP: &str = "\
-Seeds are decimal, 0x hex, or a 40-digit git SHA. Seed ranges are 0..500 (500
-excluded), a count, or 17+500.
+Seeds are decimal, 0x hex, or a 40-digit git SHA. Seed ranges are 0..500 (end
+excluded), 500 (a count), or 17+500 (a start and a count).
 Exit codes: 0 as expected, 1 violation, 2 inconclusive, 64 usage error, 65
 invalid input file, 70 nondeterminism or internal error.
 Set SCHISM_LOG=info (or a filter such as openraft=debug) to log to stderr, and

@@ -63,7 +63,7 @@ impl ReplayArgs {
             }
             (_, true) => replay_batch::replay_all(&self.files, &options, self.update, terminal),
             _ => {
-                Err(CliError::Usage("these options require a single file and cannot be combined with --update".into()))
+                Err(CliError::Usage("options for a single replay cannot be used with multiple recordings or with --update".into()))
             }
         }
     }

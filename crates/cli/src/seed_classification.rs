@@ -154,7 +154,7 @@ pub(crate) fn classify_log(
     }
     for seed in &log.nondeterministic_seeds {
         summary.add_determinism_check(*seed, false);
-        let reason = "not deterministic: this seed was logged with two different digests".into();
+        let reason = "not deterministic: the logs contain two runs of this seed with different digests".into();
         results.failures.push(SeedFailure::harness_error(*seed, reason, replay(*seed)));
     }
     results

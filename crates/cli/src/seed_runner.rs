@@ -155,7 +155,7 @@ impl SeedRunner {
         let digest = format!("digest {digest}");
         let (alone, after) = if self.mode == IsolationMode::Workers(1) { (digest, other) } else { (other, digest) };
         Err(format!(
-            "not deterministic: alone in a process: {alone}; after other seeds in one process: {after}. State \
+            "the run is not deterministic (in a fresh process: {alone}; after other seeds: {after}). State \
              persists between runs: look for a static, a thread-local or a process-wide counter"
         ))
     }
@@ -233,7 +233,7 @@ mod tests {
                 assert_eq!(comparison.len(), 1);
                 assert_eq!(comparison[0].is_err(), leaks);
                 if let Err(message) = &comparison[0] {
-                    let alone = "alone in a process: digest 00000000000000000000000000000001; after other";
+                    let alone = "in a fresh process: digest 00000000000000000000000000000001; after other";
                     assert!(message.contains(alone) && message.matches("digest 0").count() == 2, "{message}");
                 }
             }

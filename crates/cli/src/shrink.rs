@@ -107,7 +107,7 @@ impl ShrinkArgs {
         let rerun = run(&shrunk.scenario, oracle.system, explicit_run(&shrunk.scenario).seed, &oracle.options)?;
         let replay_s = started.elapsed().as_secs_f64();
         if rerun.to_recording() != shrunk.scenario {
-            return Err(CliError::Harness("the shrunk run diverged when it was repeated".into()));
+            return Err(CliError::Harness("the shrunk run is not deterministic: repeating it gave a different result".into()));
         }
         let path = write_with_fallback(path, |path| recording_files::save_with_trace(&rerun, path), write_errors)?;
         if self.save {
@@ -174,7 +174,7 @@ impl ShrinkArgs {
         };
         if recorded_verdict == "violation" && file.exists() && same_build()? {
             return Err(CliError::Harness(format!(
-                "{}: not deterministic: this build recorded a violation, but now the run {}",
+                "{}: the run is not deterministic: the same build recorded a violation, but now the run {}",
                 file.display(),
                 first.verdict
             )));

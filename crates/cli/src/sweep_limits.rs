@@ -111,10 +111,12 @@ fn resolve_job_index(text: &str, variable: &dyn Fn(&str) -> Option<String>) -> R
     match (kubernetes, slurm) {
         (Some(index), None) | (None, Some(index)) => Ok(format!("{index}/{shard_count}")),
         (None, None) => {
-            Err("neither JOB_COMPLETION_INDEX nor SLURM_ARRAY_TASK_ID is set; give an index, such as 3/8".into())
+            Err("cannot determine the shard index: neither JOB_COMPLETION_INDEX nor SLURM_ARRAY_TASK_ID is set; \
+             specify it, as in 3/8".into())
         }
         (Some(_), Some(_)) => {
-            Err("both JOB_COMPLETION_INDEX and SLURM_ARRAY_TASK_ID are set; give an index, such as 3/8".into())
+            Err("the shard index is ambiguous: both JOB_COMPLETION_INDEX and SLURM_ARRAY_TASK_ID are set; specify \
+             it, as in 3/8".into())
         }
     }
 }

@@ -162,7 +162,7 @@ fn read_log(path: &Path, merge: &mut LogMerger) -> Result<u64, CliError> {
     }
     let unreadable_lines = std::mem::take(&mut merge.log.unparsable_lines);
     if unreadable_lines > 0 {
-        warn(&format!("{name}: ignoring unreadable lines, possibly caused by a full disk: {unreadable_lines}"));
+        warn(&format!("{name}: ignoring {unreadable_lines} unreadable line(s); the disk may have been full"));
     }
     Ok(unreadable_lines)
 }

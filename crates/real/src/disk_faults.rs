@@ -36,7 +36,7 @@ impl CrashModelArg {
         match self {
             CrashModelArg::Ext4 => "as on ext4 with default options",
             CrashModelArg::Posix => {
-                "in the worst way that POSIX allows, which loses more than ext4 with default options"
+                "in the worst way that POSIX allows (harsher than ext4 with default options)"
             }
         }
     }

@@ -87,8 +87,8 @@ fn lost_item_violation(enqueue: &Operation, item: Value, empty: &Operation, inde
     let others = match indeterminate {
         0 => String::new(),
         _ => format!(
-            "; another {indeterminate} items are missing, but {indeterminate} dequeues with unknown outcomes may \
-             have removed those"
+            "; another {indeterminate} missing items are not counted as lost, because {indeterminate} dequeues \
+             with unknown outcomes may have removed them"
         ),
     };
     let message = format!(

@@ -158,7 +158,7 @@ fn with_remedy(error: RealRunError, system: &SystemUnderTest) -> RealRunError {
             ))
         }
         (RealRunError::Node(reason), SystemUnderTest::ThirdParty(spec)) if reason.starts_with("program `") => {
-            RealRunError::Node(format!("{reason}; {} requires it: {}", spec.name, spec.install))
+            RealRunError::Node(format!("{reason}; to install it for {}: {}", spec.name, spec.install))
         }
         (error, _) => error,
     }

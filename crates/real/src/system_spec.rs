@@ -217,13 +217,14 @@ impl SystemSpec {
                 return Err(invalid("the adapter needs a `command`".to_owned()));
             }
             if config.model == DataModel::Queue && config.lock_session_ms.is_some() {
-                return Err(invalid("a queue cannot have a lock; remove `model` or `lock_session_ms`".to_owned()));
+                return Err(invalid("locks are not supported with the queue model; remove `model` or `lock_session_ms`".to_owned()));
             }
         }
         let is_plain = |name: &String| !name.is_empty() && !name.contains(['/', '\0']) && name != "." && name != "..";
         if let Some(name) = spec.process.iter().flat_map(|program| program.files.keys()).find(|name| !is_plain(name)) {
             return Err(invalid(format!(
-                "invalid file name `{name}`; expected a plain name within the data directory"
+                "invalid file name `{name}`; expected a name without a path (the file is created in the data \
+                 directory)"
             )));
         }
         spec.check_placeholders().map_err(invalid)?;

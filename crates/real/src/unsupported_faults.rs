@@ -13,12 +13,13 @@ pub(crate) fn find_unsupported_faults(sim_spec: &SimulationSpec, is_builtin: boo
     for fault in &sim_spec.schedule.faults {
         let name = fault.kind.name();
         let reason = match fault.kind.descriptor().family {
-            _ if fault.when.is_some() => "trigger events are only observable in a simulated run",
+            _ if fault.when.is_some() => "faults with a `when` trigger are only supported in simulated runs",
             FaultFamily::Clock => "real processes share the machine's clock",
             FaultFamily::Members if is_builtin => continue,
             FaultFamily::Members => "the membership of a third-party cluster can only be changed with its own tools",
             FaultFamily::Messages if !targets_packets(&fault.kind) => {
-                "the router sees only packets, so a message fault must target `segment` or `other` messages"
+                "only packets are visible outside the simulator, so a message fault must target `segment` or \
+                 `other` messages"
             }
             FaultFamily::Partition
             | FaultFamily::Delay

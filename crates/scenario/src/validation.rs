@@ -179,7 +179,7 @@ fn validate_schedule(schedule: &[Fault], topology: &Topology, duration_ms: u64) 
     let flaps = max_flap_transitions(schedule, duration_ms);
     let first = schedule.iter().position(|fault| fault.kind.flap_intervals().is_some());
     match first.filter(|_| flaps > size_limits::MAX_FLAPS) {
-        Some(first) => limit_error(first, format!("too many link state changes ({flaps})"), size_limits::MAX_FLAPS),
+        Some(first) => limit_error(first, format!("flapping faults would change the link state too many times ({flaps})"), size_limits::MAX_FLAPS),
         None => validate_faults(schedule, topology, duration_ms),
     }
 }
@@ -310,7 +310,7 @@ fn validate_latency(scenario: &Scenario) -> ValidationResult {
     }
     for (value_path, ms) in &latencies {
         if !(1..=DAY_MS).contains(ms) {
-            let help = format!("allowed: 1 to {DAY_MS}; a message cannot arrive in the step in which it is sent");
+            let help = format!("allowed: 1 to {DAY_MS}; messages cannot be delivered instantly");
             return invalid(value_path.clone(), format!("a latency of {ms} ms is out of range"), help);
         }
     }
@@ -390,7 +390,7 @@ fn validate_nemesis(nemesis: &Nemesis, topology: &Topology, duration_ms: u64) ->
     }
     let window = nemesis.until_ms.saturating_sub(nemesis.start_ms);
     if nemesis.max_ms > window {
-        let problem = format!("maximum fault duration ({} ms) exceeds the fault window", nemesis.max_ms);
+        let problem = format!("maximum fault duration ({} ms) exceeds the time from `start_ms` to `until_ms`", nemesis.max_ms);
         return invalid(
             field_path("max_ms"),
             problem,
@@ -448,7 +448,7 @@ fn validate_expectation(system: &str, expectation: &SystemExpectation, sites: &[
             (None, None) => {
                 return invalid(
                     field_path("site"),
-                    "availability bound has no limits",
+                    "availability bound has neither a minimum nor a maximum",
                     "set `at_least`, `at_most` or both",
                 );
             }

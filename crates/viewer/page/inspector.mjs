@@ -68,7 +68,7 @@ function nodesTable(run, states, view) {
 /** Describes which of a node's data would survive a power loss, according to the recorded events. */
 function diskText({ synced, lost, log }, raft) {
   const parts = [];
-  if (synced !== null) parts.push(raft && log.length ? `log durable to ${log.length - 1}` : `synced at ${formatSeconds(synced)}`);
+  if (synced !== null) parts.push(raft && log.length ? `log durable up to entry ${log.length - 1}` : `synced at ${formatSeconds(synced)}`);
   if (lost !== null) parts.push(`lost ${lost} unsynced writes`);
   return parts.join(", ") || "not recorded";
 }

@@ -196,7 +196,7 @@ function hostLabel(run, row, view, rows) {
 
 function countsText({ shown, routine, filtered, arrows }) {
   const parts = [arrows
-    ? `${formatCount(shown.length, "message")} in view, each an arrow.`
+    ? `${formatCount(shown.length, "message")} in view, shown as arrows.`
     : `${formatCount(shown.length, "message")} in view, shown as counts over time: zoom in for arrows.`];
   if (routine) parts.push(`${routine.toLocaleString("en")} heartbeats and AppendEntries that had no effect are collapsed.`);
   if (filtered) parts.push(`${filtered.toLocaleString("en")} are hidden by the filters.`);

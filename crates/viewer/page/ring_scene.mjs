@@ -197,13 +197,13 @@ function captionOf(run, { t, sides, active, states, unavailable, pair, conflicts
   if (active.length === 0 && lostWritesAt(run, t)) return { tone: "bad", caption: `${formatCount(lostWritesAt(run, t), "acknowledged write")} ${lostWritesAt(run, t) === 1 ? "was" : "were"} lost.` };
   const overlap = run.overlaps.find(({ from, until }) => from <= t && t < until);
   if (overlap && !run.areOverlapsHarmless) {
-    const more = conflicts ? ` ${formatCount(conflicts, "pair")} of acknowledgements in conflict.` : "";
+    const more = conflicts ? ` ${formatCount(conflicts, "pair")} of acknowledged operations in conflict.` : "";
     return { tone: "bad", caption: `${named(overlap.nodes)} are both leader (split-brain).${more}` };
   }
   const oldest = overlap?.nodes.reduce((a, b) => (states.get(b).term < states.get(a).term ? b : a));
   const stale = overlap && `${run.name(oldest)} is a stale leader.`;
   const stall = run.stalls.find(({ from, until }) => from <= t && t < until);
-  if (stall) return { tone: "grey", caption: `${named(stall.nodes)} are connected but serve no client.` };
+  if (stall) return { tone: "grey", caption: `${named(stall.nodes)} are connected but are not serving any clients.` };
   if (sides.length > 1 && unavailable.size && leaders.length) {
     const waiting = sides.filter((nodes) => nodes.every((node) => unavailable.has(node)));
     const isQuorum = (side) => side.length * 2 > run.nodes.length;

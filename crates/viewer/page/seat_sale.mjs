@@ -160,7 +160,7 @@ function buildSaleCaptions(run, featured) {
   const { purchases, doubleSales } = run.scene.sale;
   const quorum = Math.floor(run.nodes.length / 2) + 1;
   const standby = run.sites.find((site) => site.standby);
-  const captions = [{ t: 0, key: null, tone: "", caption: run.isRaft ? `A sale needs a quorum: ${quorum} of ${run.nodes.length} servers.` : standby ? "The primary sells. A standby has a replica." : "" }];
+  const captions = [{ t: 0, key: null, tone: "", caption: run.isRaft ? `A sale needs a quorum: ${quorum} of ${run.nodes.length} servers.` : standby ? "The primary sells seats. A standby keeps a copy." : "" }];
   const addCaption = (t, caption, tone = "", key = null) => captions.push({ t, caption, tone, key });
   for (const purchase of purchases) {
     const { clientName, seat, key, start, end } = purchase;
@@ -189,7 +189,7 @@ function buildSaleCaptions(run, featured) {
   const leaders = run.roles.filter(({ role }) => role === "leader").slice(1);
   for (const { node, from } of leaders) {
     const other = run.overlaps.some((overlap) => overlap.nodes.includes(node) && overlap.from <= from && from < overlap.until);
-    if (other) addCaption(from, `${standby ? "The standby" : run.name(node)} takes over. Split-brain: two servers sell.`, "bad");
+    if (other) addCaption(from, `${standby ? "The standby" : run.name(node)} takes over. Split-brain: two servers sell seats.`, "bad");
   }
   const [sold] = featured.purchases.map(({ id }) => run.byId.get(id)).filter((purchase) => purchase && isSold(purchase));
   if (sold && !doubleSales.some(({ key }) => key === featured.key)) addCaption(Math.max(sold.end, featured.until - STABLE_LEADER_MS), `Seat ${sold.seat} is sold once: to ${sold.clientName}.`, "good", featured.key);

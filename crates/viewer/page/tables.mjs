@@ -10,7 +10,7 @@ export function renderTables(container, runs, onSelect) {
     ...runs.map((run) => collapsibleSection(`${run.system}: leaders over time`, rolesTable(run))),
     ...runs.filter((run) => run.evidence.size).map((run) => collapsibleSection(`${run.system}: operations that witness a violation`, evidenceTable(run, onSelect))),
     ...runs.flatMap((run) => run.minorityOutages.filter(({ operations }) => operations.length).map((outage) =>
-      collapsibleSection(`${run.system}: not served during the ${outage.fault.name} from ${formatSeconds(outage.fault.from)}`, minorityOutageTable(run, outage, onSelect)))),
+      collapsibleSection(`${run.system}: operations not served during the ${outage.fault.name} from ${formatSeconds(outage.fault.from)}`, minorityOutageTable(run, outage, onSelect)))),
   );
 }
 
@@ -61,7 +61,7 @@ export function renderMinorityOutageNotes(run, onSelect) {
     return buildElement("details", { class: "refusal", open: run.minorityOutages.filter(({ planned }) => planned).length < 2 },
       buildElement("summary", {}, `Why ${formatList(outage.sites)} ${outage.sites.length > 1 ? "were" : "was"} not served from ${formatSeconds(outage.fault.from)}: ${outage.votes} of ${outage.voters.length} voters are not a quorum`),
       buildElement("p", {}, explainMinorityOutage(run, outage)),
-      operations.length ? buildElement("p", {}, `${formatCount(operations.length, "operation")} in flight there received no acknowledgement: `,
+      operations.length ? buildElement("p", {}, `${formatCount(operations.length, "operation")} in flight on this side received no acknowledgement: `,
         shown.flatMap((operation, i) => [i ? ", " : "", operationButton(operation, onSelect), ` ${formatOperation(operation)}`]),
         rest > 0 ? ` and ${rest} more (in the tables below).` : ".") : null);
   });

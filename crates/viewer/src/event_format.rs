@@ -56,7 +56,7 @@ pub fn describe_divergence(recorded: &Trace, current: &Trace) -> Option<String> 
     let index = first_difference(recorded, current)?;
     let text =
         |trace: &Trace| trace.events.get(index).map_or("end of trace".into(), |found| format_event(trace, found));
-    Some(format!("event {index} was `{}` and is `{}`", text(recorded), text(current)))
+    Some(format!("event {index} differs: expected `{}`, found `{}`", text(recorded), text(current)))
 }
 
 /// Describes how two runs with different digests differ. Like [`describe_divergence`], but also handles the case in

@@ -100,9 +100,9 @@ fn members_template(is_joint: bool, has_learners: bool) -> &'static str {
     match (is_joint, has_learners) {
         (false, false) => concat!("has voters {voters:nodes} as of ", entry!("at")),
         (false, true) => concat!("has voters {voters:nodes}; learners {learners:nodes} as of ", entry!("at")),
-        (true, false) => concat!("has voters {voters:nodes}, and also {joint:nodes} as of ", entry!("at")),
+        (true, false) => concat!("has voters {voters:nodes}, in joint consensus with {joint:nodes} as of ", entry!("at")),
         (true, true) => {
-            concat!("has voters {voters:nodes}, and also {joint:nodes}; learners {learners:nodes} as of ", entry!("at"))
+            concat!("has voters {voters:nodes}, in joint consensus with {joint:nodes}; learners {learners:nodes} as of ", entry!("at"))
         }
     }
 }
@@ -120,8 +120,8 @@ fn lease_template(to: HostId, requested: bool) -> &'static str {
 fn version_template(counter: u64, is_response: bool) -> &'static str {
     match (counter, is_response) {
         (0, _) => "has no version of k{key}",
-        (_, true) => "responds with version {counter} of k{key}, by p{writer.session}#{writer.sequence}",
-        (_, false) => "has version {counter} of k{key}, by p{writer.session}#{writer.sequence}",
+        (_, true) => "responds with version {counter} of k{key}, written by p{writer.session}#{writer.sequence}",
+        (_, false) => "has version {counter} of k{key}, written by p{writer.session}#{writer.sequence}",
     }
 }
 

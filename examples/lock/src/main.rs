@@ -30,7 +30,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     for (holder, channel) in (1..).zip(channels) {
         let request = Request { lock: "billing".into(), holder, session: holder, sequence: 1 };
         let status = LocksClient::new(channel).acquire(request).await?.into_inner();
-        println!("{holder} requested `billing`: held by {:?}, token {}", status.holder, status.token);
+        println!("client {holder} requested the lock `billing`: held by {:?}, token {}", status.holder, status.token);
     }
     Ok(())
 }

@@ -128,14 +128,15 @@ fn summarize(outcome: &RunOutcome) -> String {
         Verdict::Violation if outcome.conflicting_acks + outcome.lost_acked_writes > 0 => {
             let (conflicting, lost) = (outcome.conflicting_acks, outcome.lost_acked_writes);
             let conflicting = (conflicting > 0).then(|| format!("{conflicting} conflict with each other"));
-            let lost = (lost > 0).then(|| format!("{lost} were for lost writes"));
+            let lost = (lost > 0).then(|| format!("{lost} were for writes that were later lost"));
             let problems: Vec<String> = conflicting.into_iter().chain(lost).collect();
             format!("Safety violated: of {} acknowledgements, {}.", outcome.acked, problems.join(", and "))
         }
         Verdict::Violation => {
             let checks: Vec<String> = outcome.failed_checks().iter().map(|name| name.replace('_', " ")).collect();
             format!(
-                "Checks failed: {} of {operations} operations completed in time{worst_site}. Violated checks: {}.",
+                "The run failed, with {} of {operations} operations completed in time{worst_site}. Violated \
+                 checks: {}.",
                 all.served_in_time,
                 checks.join(", ")
             )
@@ -158,7 +159,7 @@ mod tests {
             "data-verdict=\"violation\"",
             "violation, as expected",
             "<b>Witness (split brain).</b> client 0 put k0=1264",
-            "2 conflict with each other, and 31 were for lost writes",
+            "2 conflict with each other, and 31 were for writes that were later lost",
             "schism run split-brain --seed 7",
             &run.outcome.digest.to_string(),
         ] {

@@ -134,7 +134,7 @@ impl ExerciseCheck<'_> {
             (_, false) => ", but no written value was read",
         };
         let activity = if count == 1 { "1 operation".to_owned() } else { format!("{count} operations") };
-        (!is_exercised).then(|| format!("not exercised: {fault}: {activity}{message}"))
+        (!is_exercised).then(|| format!("not exercised: {fault}: the fault overlapped {activity}{message}"))
     }
 
     /// Adds an operation to the activity of its key. Operations must be added in order of start time. The fault's
@@ -210,7 +210,7 @@ mod tests {
         assert_eq!(reasons_for(&[(0, 1, true, 6), (1, 1, false, 9)]), "");
         assert_eq!(
             reasons_for(&[(0, 1, true, 6)]),
-            "not exercised: partition n1 | n2, from 5.000 s to 17.000 s: 1 operation, of which none could contradict \
+            "not exercised: partition n1 | n2, from 5.000 s to 17.000 s: the fault overlapped 1 operation, of which none could contradict \
              another"
         );
         let too_little: [&[(u32, u32, bool, u64)]; 5] = [
@@ -281,7 +281,7 @@ mod tests {
         );
         assert_eq!(
             reasons(crash, &[(0, 1, true, 5)]),
-            "not exercised: crash of n1, from 4.500 s to 4.501 s: 1 operation"
+            "not exercised: crash of n1, from 4.500 s to 4.501 s: the fault overlapped 1 operation"
         );
     }
 

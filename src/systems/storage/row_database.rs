@@ -299,7 +299,7 @@ impl Journal {
 
     fn write_at(&mut self, at: u64, bytes: &[u8]) -> io::Result<()> {
         if self.is_poisoned {
-            return Err(io::Error::other("the disk failed during journal compaction"));
+            return Err(io::Error::other("cannot write: the disk failed during an earlier journal compaction"));
         }
         let end = at + bytes.len() as u64;
         if end > self.length {

@@ -175,7 +175,7 @@ fn read_of_value_replaced_by_cas_is_explained_as_stale() {
         row(1, 2, RegisterCall::Cas { expected: Some(1), new: 2 }, 1_010 * MS, 1_020 * MS + 3),
         row(2, 3, RegisterCall::Get(Some(1)), 1_030 * MS, 1_040 * MS),
     ]);
-    let expected = "client 3 read 1 at 1.030 s, but 2 had replaced 1 at 1.020 s, acknowledged to client 2.";
+    let expected = "client 3 read 1 at 1.030 s, but 2 had replaced 1 at 1.020 s in a cas acknowledged to client 2.";
     assert_eq!(witness.explanation, expected);
 }
 

@@ -179,7 +179,7 @@ impl<'a> LogHistory<'a> {
         let by_record: BTreeMap<u32, usize> = self.appends.iter().map(|append| (append.record, append.at)).collect();
         if by_record.len() < self.appends.len() {
             return ModelVerdict::Inconclusive(
-                "a record is appended twice, so reads cannot identify the writer".to_owned(),
+                "a record is appended twice, so a read of it cannot be traced to one append".to_owned(),
             );
         }
         let slots = match self.find_unexpected(&by_record).map_or_else(|| self.resolve_slots(), Err) {
@@ -403,7 +403,7 @@ impl<'a> LogHistory<'a> {
                 )
             }
             (Some(stale), Some(fresh)) => format!(
-                "{} read {} records, and then {} read only {}",
+                "the log shrank: {} read {} records, and then {} read only {}",
                 client(after),
                 fresh.from + fresh.records.len(),
                 client(before),
@@ -423,7 +423,7 @@ impl<'a> LogHistory<'a> {
                 let (old_name, new_name) = (self.record_name(old.record), self.record_name(new.record));
                 let (at, later) = (index(old), index(new));
                 format!(
-                    "{} had appended {old_name}{at} before {} appended {new_name}{later}",
+                    "the log is out of order: {} had appended {old_name}{at} before {} appended {new_name}{later}",
                     client(after),
                     client(before)
                 )

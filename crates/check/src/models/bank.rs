@@ -203,7 +203,7 @@ fn total_below_transfer(events: &KeyEvents, reads: &[Read]) -> Option<ViolationE
     let (amount, transfer) = moved.max()?;
     let read = reads.iter().find(|read| read.total < amount)?;
     let message = format!(
-        "{} read a total balance of {}, but {} had transferred {amount}",
+        "{} read a total balance of {}, which is too low: {} had transferred {amount}",
         events.describe(read.at),
         read.total,
         events.describe(transfer)

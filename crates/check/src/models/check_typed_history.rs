@@ -92,7 +92,7 @@ where
     };
     let context = match (named.iter().map(describe).collect::<Vec<_>>().join(", or with "), known.len()) {
         (others, _) if !named.is_empty() => format!("which is inconsistent with {others}"),
-        (_, 1) => "although no operation preceded it".to_owned(),
+        (_, 1) => "which is impossible in the initial state".to_owned(),
         (_, count) => format!("and no order of the {} preceding operations explains this response", count - 1),
     };
     named.push(last);

@@ -152,7 +152,7 @@ impl PnCounter {
         let out_of_range = out_of_range.map(|((at, sum), min, max)| {
             let bound = if sum > max { format!("at most {max}") } else { format!("at least {min}") };
             ViolationEvidence::new(
-                format!("{} read {sum}, but {bound} had been added", timeline.describe_response(at)),
+                format!("{} read {sum}, but the counter must have been {bound}", timeline.describe_response(at)),
                 &[at],
             )
         });
@@ -228,7 +228,7 @@ fn check_events(events: &KeyEvents, budget: SearchBudget) -> Result<ModelVerdict
         && counter.without_totals(events).is_some_and(|counter| counter.decide(budget) == ModelVerdict::Valid)
     {
         return Ok(ModelVerdict::Inconclusive(
-            "an inc returned 1, which could be either the amount added or the total".to_owned(),
+            "an inc returned 1, but it is unclear whether that is the amount added or the new total".to_owned(),
         ));
     }
     let lacks_amount =
@@ -537,7 +537,7 @@ impl<'a> CounterHistory<'a> {
             })
         };
         let message = format!(
-            "{}, and then {}, but {} adds of 1 were invoked and acknowledged in between",
+            "{}, and later {}, although {} increments started and completed in between",
             describe(first),
             describe(second),
             between.len()

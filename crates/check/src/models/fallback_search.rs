@@ -84,8 +84,8 @@ where
     let is_prefix_valid = |instant_ns| is_linearizable_until(model, timeline, calls, instant_ns, budget) != Some(false);
     let (breaking, operations) = find_breaking_response(timeline, involved, is_prefix_valid);
     let message = format!(
-        "{} received a response that no linearization explains; the history before that response is linearizable \
-         (every order was tried)",
+        "{} received a response that no linearization explains (every order was tried); the history is \
+         linearizable up to that response",
         timeline.describe(breaking)
     );
     ModelVerdict::Invalid(vec![ViolationEvidence::new(message, &operations)])

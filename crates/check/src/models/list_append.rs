@@ -32,7 +32,7 @@ fn check_events(events: &KeyEvents, _: SearchBudget) -> Result<ModelVerdict, For
         return Ok(ModelVerdict::Inconclusive("no transaction was acknowledged".to_owned()));
     }
     if let Some(duplicate) = reader.duplicate {
-        return Ok(ModelVerdict::Inconclusive(format!("{duplicate}, so reads cannot identify the writer")));
+        return Ok(ModelVerdict::Inconclusive(format!("{duplicate}, so the writer of a value that was read cannot be identified")));
     }
     let evidence = |Violation { certificate, .. }: Violation| {
         let involved: BTreeSet<usize> = certificate.operations.iter().map(|id| *id as usize).collect();

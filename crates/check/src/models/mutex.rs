@@ -76,7 +76,7 @@ fn first_illegal_response(events: &KeyEvents, budget: SearchBudget) -> Violation
     let (verb, state) =
         if &*events.operations[breaking].f == "acquire" { ("acquired", "free") } else { ("released", "held") };
     let message = format!(
-        "{} {verb} the lock, but it was not {state} in any order of the preceding operations",
+        "{} {verb} the lock, but no order of the preceding operations leaves the lock {state}",
         events.describe(breaking)
     );
     ViolationEvidence::new(message, &operations)
@@ -141,8 +141,8 @@ fn check_fences(events: &KeyEvents, fences: &[(usize, i64)], budget: SearchBudge
         if let Some((first, other)) = greatest.filter(|(_, other)| *other >= fence) {
             let (earlier, later) = (events.describe(first), events.describe(at));
             let message = format!(
-                "{earlier} acquired the lock with fencing token {other}, and afterwards {later} acquired it with \
-                 token {fence}"
+                "fencing tokens must increase, but {earlier} acquired the lock with token {other}, and \
+                 afterwards {later} acquired it with token {fence}"
             );
             return ModelVerdict::Invalid(vec![ViolationEvidence {
                 message,

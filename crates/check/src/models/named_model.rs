@@ -72,8 +72,8 @@ impl NamedModel {
             if let (ModelVerdict::Invalid(evidence), Some(at)) = (&verdict, valueless.first()) {
                 let RawOperation { f, line, .. } = &history.operations[*at];
                 verdict = ModelVerdict::Inconclusive(format!(
-                    "the value of the indeterminate {f} at {} {line} is unknown; if that operation is ignored, \
-                     there is a violation: {}",
+                    "the {f} at {} {line} has an unknown outcome and value, which could affect the verdict; \
+                     without it, the history is invalid: {}",
                     history.location_unit(),
                     evidence[0].message
                 ));

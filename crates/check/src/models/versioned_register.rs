@@ -203,7 +203,8 @@ impl<'a> VersionedHistory<'a> {
             let before = held.get(&below);
             let value = if below == 0 { None } else { before?.value };
             let message = format!(
-                "{} swapped {} for {} and created version {version}, but version {below} held {}",
+                "{} swapped {} for {} to create version {version}, but the swap should have failed: version \
+                 {below} held {}",
                 client(cas),
                 self.name(cas.expected),
                 self.name(cas.value),

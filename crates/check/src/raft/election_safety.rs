@@ -86,8 +86,8 @@ impl Property for ElectionSafety {
         let both_won = |r: &&VoteRegression| self.won.contains(&r.higher) && self.won.contains(&r.granted);
         let regression = self.regressions.iter().find(both_won)?;
         let message = format!(
-            "{} participated in the election of {} at {}, then at {} voted for {}, which has a lower leader ID; \
-             both candidates were elected",
+            "{} took part in the election of {} at {}, but at {} voted for {}, which has a lower leader ID; as a \
+             result, both candidates were elected",
             regression.voter,
             regression.higher,
             format_seconds(regression.at_ns),

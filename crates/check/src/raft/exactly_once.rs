@@ -27,7 +27,7 @@ impl Property for ExactlyOnce {
             return None;
         }
         let message = format!(
-            "command {request_id} took effect at index {index} on {} at {}, and at index {first} on {by}",
+            "command {request_id} took effect twice: at index {index} on {} at {}, and at index {first} on {by}",
             event.host,
             format_seconds(event.t_ns)
         );

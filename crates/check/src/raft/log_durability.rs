@@ -47,8 +47,8 @@ impl LogDurability {
             _ => return None,
         };
         let message = format!(
-            "{} would have recovered its state at index {applied} after a power loss at {}, but it had {action} up \
-             to index {index}",
+            "{} would have lost state in a power loss at {}: it would have recovered only up to index {applied}, \
+             but had {action} up to index {index}",
             event.host,
             format_seconds(event.t_ns)
         );
@@ -62,8 +62,8 @@ fn check_recovered_log_is_durable(event: &Event, surviving: Option<LogPosition>,
     let message = || {
         let (host, at) = (event.host, format_seconds(event.t_ns));
         format!(
-            "{host} recovered a log up to index {recovered}, but only entries up to index {surviving} would have survived \
-             a power loss at {at}"
+            "{host} recovered a log up to index {recovered} without making it durable: only entries up to index \
+             {surviving} would have survived a power loss at {at}"
         )
     };
     (surviving < recovered).then(|| violation(CheckName::LogDurability, event, &[event.host], &[], message()))
@@ -87,7 +87,8 @@ fn check_log_end(
         format!("index {} from {}", recovered.index, LeaderId::from(recovered))
     });
     let message = format!(
-        "{} {action} {description} at the end of its log at {}, but index {index} from {leader} was durable",
+        "{} {action} {description} at the end of its log at {}, losing index {index} from {leader}, which was \
+         durable",
         event.host,
         format_seconds(event.t_ns),
     );

@@ -36,7 +36,8 @@ impl Property for Monotonic {
                 let has_regressed = (term, candidate, committed) < (leader.term, leader.node, was_committed);
                 has_regressed.then(|| {
                     let message = format!(
-                        "{} voted for {candidate} in term {term} at {}, after it had voted for {leader}",
+                        "the vote of {} went backwards: it voted for {candidate} in term {term} at {}, after it \
+                         had voted for {leader}",
                         event.host,
                         format_seconds(event.t_ns)
                     );

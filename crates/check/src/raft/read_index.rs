@@ -62,8 +62,8 @@ impl ReadIndex {
             return None;
         }
         let message = format!(
-            "{} served a read at {} with entries applied up to index {applied}, but {} had acknowledged index {} \
-             at {}, before the read started",
+            "{} served a stale read at {}: it had applied entries only up to index {applied}, but {} had \
+             acknowledged index {} at {}, before the read started",
             event.host,
             format_seconds(event.t_ns),
             required.by,

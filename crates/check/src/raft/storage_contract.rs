@@ -31,16 +31,18 @@ impl Property for StorageContract {
                 format!("the storage of {node} returned {} at {at}, but had stored {}", entry(found), entry(expected))
             }
             (StorageItem::Entry, _) => {
-                format!("the storage of {node} returned {} with different content at {at}", entry(expected))
+                format!("the storage of {node} returned {} at {at}, but its content differs from what was stored", entry(expected))
             }
             (StorageItem::Members, Some(found)) if found != expected => format!(
-                "the storage of {node} returned the membership of {} at {at}, but its state has the membership of {}",
+                "the storage of {node} returned the wrong membership at {at}: it is from {}, but the stored \
+                 state has the membership of {}",
                 entry(found),
                 entry(expected)
             ),
             (StorageItem::Members, _) => {
                 format!(
-                    "the storage of {node} did not return the membership of {} with its state at {at}",
+                    "the storage of {node} returned its state at {at} without the matching membership, which was \
+                     set at {}",
                     entry(expected)
                 )
             }
@@ -67,10 +69,10 @@ mod tests {
         assert_eq!(vote(None), "n2 read no vote from its storage at 0.001 s, but had saved a vote for n2 of term 3");
         assert!(vote(Some(at(1, 1, 0))).contains("a vote for n1 of term 1"));
         assert!(message(StorageItem::Entry, Some(old), new).ends_with("but had stored index 7 from n2 of term 3"));
-        assert!(message(StorageItem::Entry, Some(new), new).contains("with different content"));
+        assert!(message(StorageItem::Entry, Some(new), new).contains("content differs from what was stored"));
         assert!(
             message(StorageItem::Members, Some(old), new).ends_with("has the membership of index 7 from n2 of term 3")
         );
-        assert!(message(StorageItem::Members, None, new).contains("did not return the membership of index 7"));
+        assert!(message(StorageItem::Members, None, new).contains("membership, which was set at index 7"));
     }
 }

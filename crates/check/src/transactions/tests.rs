@@ -225,7 +225,7 @@ fn violation_names_reader_value_and_time() {
     assert_eq!(
         message,
         "read-committed is violated by G1b, an intermediate read: client 1's #1 read k0 as [1] at 0.000 s, which \
-         ends with 1, but client 0's #0 appended further values in the same transaction"
+         ends with 1, but that is an intermediate state: client 0's #0 appended further values in the same transaction"
     );
     assert_eq!((operations.as_slice(), at_ns), (&[1, 0][..], Some(100)));
     // The conflict is reported against the first reader of the longest list.

@@ -199,7 +199,7 @@ impl<'a> Observations<'a> {
         updates.into_iter().find_map(|Read { by, key, list, .. }| {
             let before = read.insert((key, list.len()), by)?;
             let message = format!(
-                "{}, {} read the same list, and both transactions appended to it",
+                "{}, {} read the same list, and both then appended to it, so neither saw the other's update",
                 self.describe_read(by, key, list),
                 self.name(before)
             );
@@ -239,8 +239,8 @@ impl<'a> Observations<'a> {
             let &(reader, longest) = self.longest.get(&key)?;
             let at = list.iter().zip(longest).position(|(left, other)| left != other)?;
             let message = format!(
-                "{}, and {}: after {at} common elements, one list continues with {} and the other with {}, but \
-                 lists are append-only",
+                "{}, and {}: lists are append-only, but these diverge after {at} elements, one with {} and the \
+                 other with {}",
                 self.describe_read(by, key, list),
                 self.describe_read(reader, key, longest),
                 list[at],
@@ -293,7 +293,8 @@ impl<'a> Observations<'a> {
             let value = list.last()?;
             let append = self.appends.get(&(key, *value)).filter(|append| !append.is_last && append.by != by)?;
             let message = format!(
-                "{}, which ends with {value}, but {} appended further values in the same transaction",
+                "{}, which ends with {value}, but that is an intermediate state: {} appended further values in \
+                 the same transaction",
                 self.describe_read(by, key, list),
                 self.name(append.by)
             );

@@ -71,7 +71,7 @@ fn prompt_for_evidence(
     let mut requested: Vec<usize> = Vec::new();
     terminal.line("")?;
     loop {
-        let text = format!("{} minutes left. Evidence number (empty to choose a cause): ", case.minutes - view.used);
+        let text = format!("{} minutes left. Evidence number (or press Enter to choose a cause): ", case.minutes - view.used);
         let number = prompt(terminal, &text, |text| {
             if text.is_empty() {
                 return case.require_evidence(&requested).map(|()| None);

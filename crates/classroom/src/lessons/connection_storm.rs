@@ -159,7 +159,7 @@ impl ConnectionStorm {
                 SLOW_ACCEPT,
                 (queue_full_s, "s"),
                 Relative(relative_noise.max(0.1)),
-                "accept queue length / (arrival rate - accept rate)",
+                "accept queue capacity / (arrival rate - accept rate)",
             );
         }
     }
@@ -276,7 +276,7 @@ impl LessonModel for ConnectionStorm {
                 PER_REQUEST,
                 (100.0 * (1.0 - drop_probability), "%"),
                 percent_points,
-                "the requests whose SYN was not dropped",
+                "a request is served only if its SYN is not dropped",
             );
             claims.add(
                 CLIENT_TIME_WAIT,
@@ -302,7 +302,7 @@ impl LessonModel for ConnectionStorm {
             "number of ports / arrival rate",
         );
         claims.add(SERVED_AT_END, LONGER_QUEUE, (0.0, "%"), percent_points, "no port is released until TIME-WAIT ends");
-        claims.add(CLIENT_TIME_WAIT, LONGER_QUEUE, (ports, "ports"), relative, "P");
+        claims.add(CLIENT_TIME_WAIT, LONGER_QUEUE, (ports, "every available port ends up in TIME-WAIT"), relative, "P");
         self.add_accept_queue_prediction(claims);
         let timeouts_start_s =
             1.2 * self.timeout_s / (self.required_pool_size() / f64::from(self.small_pool_size) - 1.0);

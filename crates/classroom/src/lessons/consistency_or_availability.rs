@@ -115,7 +115,7 @@ impl LessonModel for ConsistencyOrAvailability {
             }
             // If only one side writes, the other cannot contradict it.
             let both_sides_write = self.available_sides(*writes) == [true, true];
-            let rationale = if both_sides_write { "both sides write" } else { "at most one side writes" };
+            let rationale = if both_sides_write { "both sides accept writes, so their data diverges" } else { "at most one side accepts writes, so they cannot conflict" };
             let linearizable = (indicator(!both_sides_write), "");
             claims.add(LINEARIZABLE, variant.name, linearizable, Absolute(0.0), rationale);
         }

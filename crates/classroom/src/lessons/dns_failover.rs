@@ -153,7 +153,7 @@ impl DnsFailover {
             RESOLVER,
             (cache_expiry_s, "min"),
             Relative(0.1),
-            "when the shared cached record expires",
+            "requests go to the old address until the shared cached record expires",
         );
         let checks = f64::from(self.failed_checks);
         // A health check's result takes one one-way delay to arrive. A request starts five one-way delays before the
@@ -211,7 +211,7 @@ impl LessonModel for DnsFailover {
         let sampling_tolerance = |fraction: f64, min: f64| {
             Absolute(100.0 * min.max(3.3 * (fraction * (1.0 - fraction) / active_clients).sqrt()))
         };
-        let rationale = "the fraction of caches that had more than half of the TTL left at the move";
+        let rationale = "the fraction of caches whose record had more than half of its TTL left at the move";
         let stale_fraction = self.cached_fraction(old_s, half_s);
         for variant in [TTL_HOUR, CRASHED_SERVER] {
             claims.add(
@@ -249,7 +249,7 @@ impl LessonModel for DnsFailover {
             sampling_tolerance(connected_fraction, 0.02),
             rationale,
         );
-        let rationale = "no cached record lives that long";
+        let rationale = "every cached record of the old address has expired by then";
         for variant in [TTL_MINUTE, LOWERED_IN_TIME] {
             claims.add(STALE_REQUESTS, variant, as_percent(0.0), one_point, rationale);
         }

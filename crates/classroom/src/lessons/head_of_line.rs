@@ -171,7 +171,7 @@ impl LessonModel for HeadOfLine {
             };
             claims.add(PAGE_LOAD_TIME, name, (self.page_s(name), "s"), Relative(0.15), rationale);
             let packets = f64::from(self.resources * self.packets);
-            claims.add(PACKETS, name, (packets, ""), Relative(0.1), "n k");
+            claims.add(PACKETS, name, (packets, ""), Relative(0.1), "resources per page x packets per resource");
             let (blocked, deviation) = self.blocked_fraction(name);
             // Losses are rare, so the variance is high. About 7 runs in 10,000 exceed this tolerance.
             let tolerance = Absolute(100.0 * (0.15 * blocked).max(3.4 * deviation));

@@ -101,7 +101,7 @@ impl LessonModel for LatencyNotBandwidth {
         let relative = Relative(0.15);
         for variant in self.variants() {
             let (propagation, wait, page) = self.page_ms(variant.name);
-            let rationale = "requests x (RTT + wait + work + bytes / bandwidth) + RTT";
+            let rationale = "requests x (RTT + queueing time + service time + bytes / bandwidth) + RTT";
             claims.add(PAGE_LOAD_TIME, variant.name, (page, "ms"), relative, rationale);
             claims.add(PROPAGATION, variant.name, (propagation, "ms"), relative, "(requests + 1) x RTT");
             // One request per page gives too few samples for a mean.

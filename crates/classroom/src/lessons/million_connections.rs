@@ -201,7 +201,8 @@ impl LessonModel for MillionConnections {
             if *name != SHARED {
                 let pairs = (connected / self.extrapolate(f64::from(self.ports_per_address()))).ceil();
                 let rationale =
-                    "connected phones / 28,232 ports per address, rounded up, because there is only one backend";
+                    "connected phones / 28,232, rounded up: each address has that many ports for connecting to \
+                     the only backend";
                 claims.add(ADDRESSES, name, (pairs, ""), Absolute(0.5), rationale);
             }
             let descriptors = self.descriptors(name) * connected;
@@ -211,7 +212,7 @@ impl LessonModel for MillionConnections {
             };
             claims.add(DESCRIPTORS, name, (descriptors, "fds"), relative, rationale);
             let memory = (descriptors * self.socket_kb + connected * self.session_kb) / 1e6;
-            claims.add(MEMORY, name, (memory, "GB"), relative, "descriptors x s + phones x c");
+            claims.add(MEMORY, name, (memory, "GB"), relative, "descriptors x memory per socket + phones x memory per session");
             claims.add(
                 KEEP_ALIVES,
                 name,

@@ -125,11 +125,11 @@ impl OneRegion {
         let v6 = b * b_v6 + (1.0 - b) * self.a_ipv6_share;
         let region = all / REGIONS.len() as f64;
         vec![
-            (ALL, b * b_v6, all, "P(B) P(IPv6 | B)"),
-            (NORTH, self.provider_b_fraction(0) * b_v6, region, "P(B | north) P(IPv6 | B)"),
-            (EAST, self.provider_b_fraction(1) * b_v6, region, "P(B | east) P(IPv6 | B)"),
-            (BY_B, b_v6, all * b, "P(IPv6 | B)"),
-            (BY_V6, b * b_v6 / v6, all * v6, "P(B | IPv6) = P(B) P(IPv6 | B) / P(IPv6)"),
+            (ALL, b * b_v6, all, "the fraction of all users who use IPv6 through provider B"),
+            (NORTH, self.provider_b_fraction(0) * b_v6, region, "the fraction of northern users who use IPv6 through provider B"),
+            (EAST, self.provider_b_fraction(1) * b_v6, region, "the fraction of eastern users who use IPv6 through provider B"),
+            (BY_B, b_v6, all * b, "the fraction of provider B's users who use IPv6"),
+            (BY_V6, b * b_v6 / v6, all * v6, "the fraction of IPv6 users whose provider is B"),
             (
                 BY_PUBLIC,
                 b * b_v6,
@@ -175,7 +175,7 @@ impl LessonModel for OneRegion {
             claims.add(claim, V6_FIRST, (100.0 * rate, "%"), Tolerance::for_proportion(*rate, *group_size), *rationale);
         }
         let (_, rate, group_size, _) = groups[0];
-        let rationale = "neither the resolver nor the servers are on the failed route";
+        let rationale = "the broken route is at the user's provider, so changing the resolver or the servers does not help";
         for variant in [PUBLIC, OTHER_REGION] {
             claims.add(ALL, variant, (100.0 * rate, "%"), Tolerance::for_proportion(rate, group_size), rationale);
         }
@@ -198,8 +198,8 @@ impl LessonModel for OneRegion {
             (EYEBALLS, 1000.0 * self.fallback_s + connect_ms, "IPv6's head start, then a round trip over IPv4"),
             (NO_V6, connect_ms, "a round trip over IPv4"),
         ] {
-            claims.add(ALL, variant, (0.0, "%"), Absolute(1.0), "IPv4 works");
-            claims.add(CONNECTED, variant, (100.0, "%"), Absolute(1.0), "IPv4 works");
+            claims.add(ALL, variant, (0.0, "%"), Absolute(1.0), "the affected users connect over IPv4 instead");
+            claims.add(CONNECTED, variant, (100.0, "%"), Absolute(1.0), "the affected users connect over IPv4 instead");
             claims.add(CONNECT_TIME, variant, (connect_time_ms, "ms"), Relative(0.15), rationale);
         }
     }

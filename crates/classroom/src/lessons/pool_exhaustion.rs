@@ -121,8 +121,8 @@ impl LessonModel for PoolExhaustion {
         for (variant, connections) in [(ONE_POOL, self.connections), (BIGGER, self.bigger_connections)] {
             let (served, held_s) = self.shared_pool_throughput(connections);
             let percent_served = (100.0 * served / rate_per_kind, "%");
-            let rationale = "throughput / offered rate; the pool size or the database's capacity for slow calls limits the \
-             throughput";
+            let rationale = "throughput / offered rate, where throughput is limited by the pool size or by the database's \
+             capacity for slow calls";
             let tolerance = if served < rate_per_kind { relative } else { Absolute(2.0) };
             claims.add(FAST, variant, percent_served, tolerance, rationale);
             claims.add(SLOW, variant, percent_served, tolerance, rationale);
@@ -158,13 +158,13 @@ impl LessonModel for PoolExhaustion {
             claims.add(SLOW, TIMEOUT, (0.0, "%"), Absolute(2.0), "every slow call times out");
         } else if self.timeout_s >= self.slow_work_s {
             let served = 100.0 * self.shared_pool_throughput(self.connections).0 / rate_per_kind;
-            claims.add(FAST, TIMEOUT, (served, "%"), relative, "the timeout is longer than the slow calls");
+            claims.add(FAST, TIMEOUT, (served, "%"), relative, "slow calls finish before the timeout, so it has no effect");
         }
         let half = f64::from(self.connections / 2);
         for (claim, hold_s) in [(FAST, fast_s), (SLOW, slow_s)] {
             let served = (half / hold_s).min(rate_per_kind);
             let tolerance = if served < rate_per_kind { relative } else { Absolute(2.0) };
-            let rationale = "for each kind of call: half the pool size / hold time / arrival rate";
+            let rationale = "each kind of call gets half the pool: (pool size / 2) / (hold time x arrival rate)";
             claims.add(claim, BULKHEAD, (100.0 * served / rate_per_kind, "%"), tolerance, rationale);
         }
     }

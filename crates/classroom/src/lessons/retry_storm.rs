@@ -149,7 +149,8 @@ impl LessonModel for RetryStorm {
                 BACKOFF if self.is_metastable() && 2.0 * self.requests_per_s < self.served_per_s => continue,
                 IMMEDIATE | BACKOFF if self.is_metastable() => {
                     let rationale =
-                        "the backlog outlasts the client timeout, and the resulting retries keep the server overloaded";
+                        "serving the backlog takes longer than the client timeout, so retries keep the server \
+                         overloaded";
                     ((0.0, "%"), rationale.to_string())
                 }
                 IMMEDIATE | BACKOFF => {

@@ -98,7 +98,7 @@ impl LessonModel for SplitBrain {
         let west = self.west_with_witness + witness_vote(Side::West);
         let rationale = format!("including the witness, the east has {east} of {voters} votes and the west has {west}");
         predict(WITNESS, [has_quorum(east, voters), has_quorum(west, voters)], false, &rationale);
-        let rationale = "the surviving nodes on one side of the partition must form a quorum";
+        let rationale = "with the east lost, the west can serve requests only if it has a quorum by itself";
         predict(SITE_LOST, [false, has_quorum(self.west, self.voters())], false, rationale);
     }
 

@@ -249,8 +249,8 @@ impl LessonModel for TcpStates {
         let round_trip_ms = 1000.0 * self.round_trip_s();
         for variant in [KERNEL_ONLY, KEEP_ALIVE, DEADLINE] {
             let has_deadline = variant == DEADLINE;
-            predict(REFUSED, variant, (round_trip_ms, "ms"), "one round trip: the peer responds");
-            predict(RESET, variant, (round_trip_ms, "ms"), "one round trip: the peer responds");
+            predict(REFUSED, variant, (round_trip_ms, "ms"), "one round trip, because the peer replies immediately with a reset");
+            predict(RESET, variant, (round_trip_ms, "ms"), "one round trip, because the peer replies immediately with a reset");
             let lost_ms = 1000.0 * retransmission_s(1) + round_trip_ms;
             predict(LOST_SYN, variant, (lost_ms, "ms"), "one retransmission timeout plus a round trip");
             let (syn_s, request_s) = match has_deadline {
@@ -301,7 +301,7 @@ impl LessonModel for TcpStates {
                 HEALTHY_IDLE_KEPT,
                 variant,
                 (healthy_open, "%"),
-                "a deadline cannot tell an idle peer from a crashed one",
+                "only a deadline closes healthy connections, because it cannot tell an idle peer from a crashed one",
             );
             predict(SEGMENTS, variant, (9.0, "packets"), "three to open, two for data, four to close");
             predict(TIME_WAIT, variant, (self.time_wait_s, "s"), "the side that closes first enters TIME-WAIT");

@@ -486,7 +486,7 @@ mod tests {
         let rejected = run(bought(8100, 6), None);
         assert!(rejected["message"].as_str().unwrap().contains("unknown seat 6"), "{rejected}");
         let none = json!({"scenario": "split-brain", "seed": 7, "purchases": []});
-        assert!(run(none, None)["message"].as_str().unwrap().contains("not a sale"));
+        assert!(run(none, None)["message"].as_str().unwrap().contains("not a ticket sale"));
     }
 
     #[test]

@@ -173,7 +173,7 @@ impl PlaygroundRunConfig {
 fn with_purchases(scenario: &Scenario, seed: u64, purchases: &[Purchase]) -> Result<Scenario, String> {
     let workload = &scenario.workload;
     if !workload.sale {
-        return Err(format!("`{}` is not a sale scenario", scenario.name));
+        return Err(format!("cannot add purchases: `{}` is not a ticket sale scenario", scenario.name));
     }
     if let Some(purchase) = purchases.iter().find(|purchase| purchase.key >= workload.keys) {
         return Err(format!("unknown seat {}; expected 0 to {}", purchase.key, workload.keys - 1));

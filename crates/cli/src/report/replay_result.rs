@@ -138,9 +138,9 @@ impl Report for ReplayVerdict {
         let unknown = "the first differing event is unknown because the recording has no trace file";
         text.line(entry.first_diverging_event.as_deref().unwrap_or(unknown));
         if !self.is_deterministic {
-            text.line("real-time runs are not deterministic");
+            text.line("differences are expected, because real-time runs are not deterministic");
         } else if entry.same_build == Some(true) {
-            text.line("not deterministic: the recording was made by this same build");
+            text.line("the run is not deterministic: the replay differs from a recording made by the same build");
         }
     }
 }

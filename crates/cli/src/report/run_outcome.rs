@@ -108,7 +108,7 @@ fn describe_served_in_time(outcome: &RunOutcome, period: &str) -> Option<String>
     let (from, until) = (format_seconds(window.from_ms * 1_000_000), format_seconds(window.until_ms * 1_000_000));
     Some(match period {
         "run" => sites,
-        _ => format!("in time {sites} (after three election timeouts, {from} to {until})"),
+        _ => format!("served in time: {sites} (excluding the first three election timeouts; {from} to {until})"),
     })
 }
 

@@ -101,15 +101,15 @@ impl Report for ShrinkReport<'_> {
         );
         write_list(text, "operations", explicit.script.iter().map(|op| describe_operation(op, scenario)).collect());
         if explicit.script.is_empty() {
-            let closing = "none from the script; the violation appears in each client's last get and put and in the final \
-                 reads";
+            let closing = "none from the script; each client's closing get and put and the final reads are enough to show the \
+             violation";
             text.prefixed_paragraph(None, "operations: ", closing, 2);
         }
         if let Some(explanation) = &shrunk.explanation {
             text.paragraph(Highlight::Bad, format!("{check}: {explanation}"));
         }
         if !shrunk.necessity.is_empty() {
-            text.line("result of removing each one:");
+            text.line("result of removing each fault:");
         }
         for FaultNecessity { description, verdict_without, needed } in &shrunk.necessity {
             let (highlight, note) = if *needed { (Highlight::Good, "") } else { (Highlight::Warn, " (not needed)") };

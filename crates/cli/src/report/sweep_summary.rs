@@ -86,7 +86,7 @@ impl Report for SweepSummary {
         );
         if self.compared > 0 && self.differing.is_empty() {
             let compared = seeds(self.compared);
-            metric("determinism", format!("{compared} repeated in another process with the same digest"));
+            metric("determinism", format!("{compared} gave the same digest when rerun in another process"));
         }
         if self.seeds == 0 {
             metric("result", "inconclusive: no seed ran".into());

@@ -17,7 +17,7 @@ fn model_is_inferred_or_given() {
     let output = dir.run("check lost.edn");
     let text = output.out.split_whitespace().collect::<Vec<_>>().join(" ");
     assert_eq!(output.code, 1, "{}{}", output.out, output.err);
-    assert!(text.contains("NOT linearizable, as a first-in, first-out queue"), "{text}");
+    assert!(text.contains("NOT linearizable (checked as a first-in, first-out queue)"), "{text}");
     assert!(
         text.contains("1, which client 0 (line 1) had enqueued, was in the queue and was never dequeued"),
         "{text}"

@@ -92,7 +92,7 @@ fn diverged_replay_names_first_differing_event() {
     let (output, result) = replay(&dir);
     assert_eq!((output.code, result.as_str()), (1, "diverged"), "{}", output.out);
     let event = output.last()["first_diverging_event"].as_str().unwrap().to_string();
-    assert!(event.starts_with("event ") && event.contains(" was `") && event.contains("` and is `"), "{event}");
+    assert!(event.starts_with("event ") && event.contains(" differs: expected `") && event.contains("`, found `"), "{event}");
     let output = dir.run(&format!("replay {RECORDED}"));
     let text = output.out.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(text.contains(&event.split_whitespace().collect::<Vec<_>>().join(" ")), "{}", output.out);
@@ -114,8 +114,8 @@ fn mismatched_trace_shows_both_events_and_corrupt_trace_is_rejected() {
     dir.write(RECORDED, &text.replace(digest, &"0".repeat(32)));
     let event = replay(&dir).0.last()["first_diverging_event"].as_str().unwrap().to_string();
     let (recorded_event, replayed_event) =
-        event.split_once("` and is `").unwrap_or_else(|| panic!("expected both events in {event}"));
-    let recorded_event = recorded_event.split_once(" was `").unwrap().1;
+        event.split_once("`, found `").unwrap_or_else(|| panic!("expected both events in {event}"));
+    let recorded_event = recorded_event.split_once(" differs: expected `").unwrap().1;
     assert!(
         recorded_event.contains(" s ")
             && replayed_event.contains(" s ")

@@ -55,7 +55,7 @@ fn format_faults(entry: &BugResult) -> String {
 pub(crate) fn format_summary(report: &DetectionReport) -> String {
     let DetectionReport { entries, control, budget } = report;
     let mut text = format!(
-        "{} of {} found within {budget} seeds, {} within 50 (using the median of each bug's successful trials)",
+        "{} of {} found within {budget} seeds, {} within 50 seeds (median over the trials that found the bug)",
         report.detected_count(),
         pluralize(entries.len() as u64, "bug"),
         report.detected_within(50)

@@ -295,7 +295,7 @@ impl Report for FuzzSummary<'_> {
             Some(first) => {
                 let checks: Vec<String> = checks.iter().map(|(check, runs)| format!("{check} {runs}")).collect();
                 format!(
-                    "{}, the first in run {first}: {}",
+                    "{} (first at run {first}); failures by check: {}",
                     pluralize(progress.violations, "failing run"),
                     checks.join(", ")
                 )

@@ -363,7 +363,8 @@ impl<'a> Gradebook<'a> {
                 self.terminal.line(&wrap_with_prefix("", note, 0))?;
             }
             if !is_sandboxed {
-                let note = "The programs ran without a sandbox, so they could have forged these points (see docs/guides/course.md).";
+                let note = "The programs ran without a sandbox, so they could have tampered with their scores (see \
+                 docs/guides/course.md).";
                 self.terminal.line(&wrap_with_prefix("", note, 0))?;
             }
         }

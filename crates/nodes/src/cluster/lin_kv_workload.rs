@@ -50,7 +50,7 @@ impl NodeWorkload for LinKvWorkload {
                 let found = response_field(response, "found")?;
                 let is_contradictory = found == expected;
                 if is_contradictory {
-                    Err("rejects a cas although `found` equals the expected value".into())
+                    Err("reports a cas mismatch although `found` equals the expected value".into())
                 } else {
                     Ok(Some(Response::Mismatch { found }))
                 }

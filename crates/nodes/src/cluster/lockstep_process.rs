@@ -102,9 +102,8 @@ impl LockstepChild {
         self.watchdog.deadline_ms.store(0, Ordering::SeqCst);
         if self.watchdog.has_timed_out.load(Ordering::SeqCst) {
             return Err(NodeError::Environment(EnvironmentError(format!(
-                "did not respond within {} s of real time to event {} ({}); it may be looping or blocked, may \
-                 not have written `done`, or may have closed its output; on a slow machine, raise \
-                 SCHISM_NODES_TIMEOUT (seconds)",
+                "did not respond within {} s of real time to event {} ({}); check that it does not hang, omit \
+                 `done` or close its output, or raise SCHISM_NODES_TIMEOUT (seconds) on a slow machine",
                 self.timeout.as_secs(),
                 self.event_count,
                 abbreviate(event)

@@ -33,7 +33,8 @@ impl CheckedWorkload for LeaderWorkload {
         let has_reported = |term: u64, node: HostId| leaders.get(&term).is_some_and(|nodes| nodes.contains(&node));
         if let Some((call, term, node)) = responses().find(|(_, term, node)| !has_reported(*term, *node)) {
             let message = format!(
-                "{} received a response from {node} as leader of term {term}, but {node} had not reported that role",
+                "{} received a response in which {node} claimed to be leader of term {term}, but {node} had not \
+                 reported becoming leader",
                 call.describe_client()
             );
             return vec![service_violation(message, &[call])];

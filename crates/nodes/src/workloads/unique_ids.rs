@@ -35,7 +35,7 @@ impl CheckedWorkload for UniqueIdsWorkload {
             let earlier = seen.insert(id.clone(), call)?;
             Some(service_violation(
                 format!(
-                    "{} received the ID {id}, which {} had already received",
+                    "duplicate ID: {} received {id}, which {} had already received",
                     call.describe_client(),
                     earlier.describe_client()
                 ),

@@ -265,7 +265,7 @@ fn program_errors_are_reported_with_the_offending_line() {
         ("print('{\"dset\": 1}', flush=True)\nnode.run()", "unknown field `dset`"),
         (
             "print('{\"src\": \"n9\", \"dest\": \"n1\", \"body\": {\"type\": \"x\"}}')\nnode.run()",
-            "sends as `n9`, which is neither a node nor a client",
+            "sent a message with `src` set to `n9`, which is neither a node nor a client",
         ),
     ];
     // Keep the run short, because the program is restarted every second.

@@ -130,7 +130,7 @@ fn print_run_notes(real: &RealRun, terminal: &mut Terminal) -> Result<(), CliErr
     let DeliveryLag { packets, median_ns, p99_ns } = real.delivery_lag;
     let ms = |ns: u64| ns as f64 / 1e6;
     terminal.print_note(&format!(
-        "routed: {packets} packets, median lag {:.3} ms, 99th percentile {:.3} ms",
+        "routed: {packets} packets, delivered late by {:.3} ms (median) and {:.3} ms (99th percentile)",
         ms(median_ns),
         ms(p99_ns)
     ))?;

@@ -222,5 +222,5 @@ fn invalid_system_is_rejected_before_the_run() {
 fn missing_program_is_reported_with_install_instructions() {
     let system = "version = 1\nname = \"mine\"\ntitle = \"\"\ninstall = \"make it\"\n\
                    protocol = { kind = \"redis\", port = 1 }\n[[process]]\ncommand = [\"no-such-program\"]\n";
-    assert_refused("mine.toml", system, 70, "program `no-such-program` not found; mine requires it: make it");
+    assert_refused("mine.toml", system, 70, "program `no-such-program` not found; to install it for mine: make it");
 }

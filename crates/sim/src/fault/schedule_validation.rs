@@ -57,8 +57,8 @@ fn validate_timing(fault: &Fault, duration_ms: u64) -> Result<(), FieldValidatio
             return field_error("when", format!("a delay of {delay_ms} ms is longer than the run"), help);
         }
         if event == TriggerEvent::LeaderSilence && delay_ms == 0 {
-            let help = "set `delay_ms` to the duration of the silence, which must be at least 1 ms";
-            return field_error("when", "the duration of the silence is zero", help);
+            let help = "set `delay_ms` to how long the leader must receive no messages (at least 1 ms)";
+            return field_error("when", "the `leader_silence` trigger requires a nonzero duration", help);
         }
     }
     if fault.at_ms >= duration_ms {

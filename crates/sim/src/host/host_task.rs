@@ -69,7 +69,7 @@ where
     F::Output: 'static,
 {
     let spawner = HOST.with_borrow(|current| current.as_ref().map_or(host.id(), Host::id));
-    assert!(spawner == host.id(), "a task of {spawner} cannot spawn a task of {host:?}");
+    assert!(spawner == host.id(), "a task on host {spawner} cannot spawn a task on another host ({host:?})");
     let (current, yielder, future) = (Some(host.clone()), RandomYield::default(), Some(Box::pin(future) as _));
     tokio::task::spawn_local(HostTask::<F::Output> { host, current, yielder, future })
 }

@@ -86,8 +86,9 @@ pub struct SimOutput {
 pub enum SimulationError {
     /// The crate was built without `--cfg tokio_unstable`, and libc interposition is unavailable.
     #[error(
-        "seeds cannot be replayed: built without `--cfg tokio_unstable`, and another part of this program \
-         overrides libc's clock; add\n[build]\nrustflags = [\"--cfg\", \"tokio_unstable\"]\nto .cargo/config.toml"
+        "runs would not be deterministic: this program was built without `--cfg tokio_unstable`, and another \
+         part of it overrides libc's clock; add\n[build]\nrustflags = [\"--cfg\", \"tokio_unstable\"]\nto \
+         .cargo/config.toml"
     )]
     NotDeterministic,
     /// The schedule does not fit the topology.

@@ -108,7 +108,7 @@ fn parse_event<'a>(
         return Err(invalid(":process is missing"));
     }
     let kind = kind.or(is_nemesis.then_some(EventType::Info));
-    let kind = kind.ok_or_else(|| invalid(":type is not :invoke, :ok, :fail or :info"))?;
+    let kind = kind.ok_or_else(|| invalid(":type must be :invoke, :ok, :fail or :info"))?;
     let time_ns = match &time {
         Edn::Integer(-1) => None,
         Edn::Integer(time) => Some(u64::try_from(*time).map_err(|_| invalid(":time is negative"))?),

@@ -419,7 +419,7 @@ fn separate_keys(operations: &mut [RawOperation], unit: &str) -> Result<(), Form
                 let (line, key) = (operation.line, pair[0].to_edn_string());
                 return Err(FormatError::new(
                     line,
-                    format!("the operation invoked here completes on a different key, {key}"),
+                    format!("the operation invoked here has a different key, {key}, in its completion"),
                 ));
             }
             _ => {}

@@ -172,7 +172,7 @@ fn malformed_events_are_rejected_with_line_and_reason() {
     assert_rejected(&format!("{invoke}\n{invoke}"), 2, "at line 1 is still pending");
     assert_rejected("{:type :ok, :f :read, :value 1, :process 0}", 1, "did not invoke");
     assert_rejected("{:type :invoke, :f :read, :value nil}", 1, ":process is missing");
-    assert_rejected("{:type :begin, :f :read, :process 0}", 1, ":type is not");
+    assert_rejected("{:type :begin, :f :read, :process 0}", 1, ":type must be");
     assert_rejected("\n{:type :invoke, :f :scan, :value 1, :process 0}", 2, ":f :scan");
     assert_rejected(
         &format!("{invoke}\n{{:type :ok, :f :cas, :value 1, :process 0}}"),

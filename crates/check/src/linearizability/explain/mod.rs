@@ -154,7 +154,8 @@ impl Explainer<'_> {
             WitnessReason::Circular { cas } => {
                 let steps: Vec<String> = cas.iter().map(|id| self.describe_action(&self.row(*id))).collect();
                 format!(
-                    "These operations form a cycle in which each depends on the previous one: {}.",
+                    "No order is possible, because each of these operations must follow the previous one in a \
+                     cycle: {}.",
                     steps.join(", ")
                 )
             }
@@ -191,7 +192,7 @@ impl Explainer<'_> {
         let note = self.search_note(&rows);
         match breaking_operation.map(|id| self.row(id)) {
             Some(row) => format!(
-                "{} ({}), and no order of {number} on {}{from} explains that{note}.",
+                "{} ({}), but no order of {number} on {}{from} explains that{note}.",
                 self.describe_action(&row),
                 self.describe_interval(&row),
                 self.key,
@@ -225,8 +226,8 @@ impl Explainer<'_> {
             )
         };
         match rows.iter().any(is_ambiguous) {
-            _ if written.len() < writes => " (every order was tried: values repeat)",
-            true => " (every order was tried: some responses do not identify the write they observed)",
+            _ if written.len() < writes => " (every order was tried because some values were written more than once)",
+            true => " (every order was tried because some responses do not identify the write they observed)",
             false => "",
         }
     }
@@ -275,7 +276,7 @@ impl Explainer<'_> {
             return match later.call {
                 RegisterCall::Cas { .. } => {
                     format!(
-                        "{action} at {at}, but {new} had replaced {old} at {}, acknowledged to {}.",
+                        "{action} at {at}, but {new} had replaced {old} at {} in a cas acknowledged to {}.",
                         format_time_ns(later.end_ns),
                         self.columns.format_client(later.client)
                     )
@@ -290,8 +291,8 @@ impl Explainer<'_> {
             };
         }
         format!(
-            "{} and completed at {}, but the cas values show that this happened after {}, which was not invoked \
-             until {}.",
+            "{} and completed at {}, but the chain of cas operations requires this to happen after {}, which was \
+             not invoked until {}.",
             self.describe_action(later),
             format_time_ns(later.end_ns),
             self.describe_action(earlier),

@@ -266,7 +266,7 @@ impl QueueHistory<'_> {
 
     pub(crate) fn search(&self, budget: SearchBudget) -> ModelVerdict {
         if !self.ops.indeterminate_drains.is_empty() {
-            return ModelVerdict::Inconclusive("an indeterminate drain may have removed anything".to_owned());
+            return ModelVerdict::Inconclusive("a drain has an unknown outcome, so it is not known which values remained in the queue".to_owned());
         }
         let calls = self.calls();
         fallback_search::check_calls(&Fifo, self.timeline, &calls, budget)
@@ -403,7 +403,7 @@ impl QueueHistory<'_> {
                 format!("{name}, which {} had enqueued, was in the queue {outcome}", client(item.enqueue))
             })
             .collect();
-        let more = if instant <= end { "; and so on, without a gap" } else { "" };
+        let more = if instant <= end { "; and so on, so the queue was never empty" } else { "" };
         let message = format!("{} {found}, but {}{more}", client(at), clauses.join("; and "));
         ViolationEvidence::new(message, &operations)
     }

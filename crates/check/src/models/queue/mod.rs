@@ -140,7 +140,7 @@ fn check_events(events: &KeyEvents, budget: SearchBudget) -> Result<ModelVerdict
             "[]" => "if the queue was empty, return nil",
             _ => "if this dequeue removed several values, write one dequeue for each",
         };
-        let reason = format!("{result} was never enqueued as a single value; {hint}");
+        let reason = format!("a dequeue returned {result}, which was never enqueued as a single value; {hint}");
         return events.reject(at, reason);
     }
     Ok(QueueHistory { timeline: events, ops: &ops }.check(budget))

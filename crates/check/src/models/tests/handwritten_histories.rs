@@ -39,7 +39,7 @@ const CASES: &[Case] = &[
          ok 1 read {}",
         None,
         Some(false),
-        "read a total balance of 0, but client 0 (line 1) had transferred 5",
+        "read a total balance of 0, which is too low: client 0 (line 1) had transferred 5",
     ),
     // Logs.
     ("invoke 0 append 7; ok 0 append [7 0]; invoke 1 read nil; ok 1 read [7]", None, Some(true), "log"),
@@ -126,7 +126,7 @@ const CASES: &[Case] = &[
         "invoke 0 add nil; info 0 add nil; invoke 2 add nil; ok 2 add 5; invoke 1 read nil; ok 1 read [5 17]",
         None,
         None,
-        "the value of the indeterminate add at line 1 is unknown",
+        "the add at line 1 has an unknown outcome and value",
     ),
     // The keys are `[1 2]` and `[3 4]`.
     (
@@ -213,7 +213,7 @@ const CASES: &[Case] = &[
          ok 1 acquire {:fence 3}",
         None,
         Some(false),
-        "client 0 (line 1) acquired the lock with fencing token 4, and afterwards client 1 (line 5) acquired it \
+        "fencing tokens must increase, but client 0 (line 1) acquired the lock with token 4, and afterwards client 1 (line 5) acquired it \
          with token 3",
     ),
     // The acquires overlap, but their order is known.
@@ -231,7 +231,7 @@ const CASES: &[Case] = &[
          invoke 0 acquire nil; ok 0 acquire nil",
         None,
         Some(false),
-        "client 0 (line 11) acquired the lock, but it was not free in any order of the preceding operations",
+        "client 0 (line 11) acquired the lock, but no order of the preceding operations leaves the lock free",
     ),
     (
         "invoke 0 acquire nil; ok 0 acquire nil; invoke 0 release nil; ok 0 release nil; invoke 1 acquire nil; ok 1 acquire nil",

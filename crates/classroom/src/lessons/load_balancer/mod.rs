@@ -71,7 +71,7 @@ fn variant_config(variant: &str) -> VariantConfig {
         "consistent-hash" => VariantConfig { policy: BalancingPolicy::ConsistentHash, ..deep },
         "tls-at-servers" => VariantConfig { tls_at_servers: true, ..deep },
         "two-balancers" => VariantConfig { balancers: 2, ..deep },
-        _ => unreachable!("the description has no variant `{variant}`"),
+        _ => unreachable!("the lesson has no variant `{variant}`"),
     }
 }
 
@@ -240,7 +240,7 @@ impl LoadBalancer {
                 "a server's request rate is inversely proportional to its response time",
             ),
             BalancingPolicy::IpHash | BalancingPolicy::ConsistentHash => {
-                (self.hashed_fraction(policy, SLOW_SERVER).unwrap_or_default(), "the clients that hash to this server")
+                (self.hashed_fraction(policy, SLOW_SERVER).unwrap_or_default(), "the fraction of clients that hash to this server")
             }
         };
         claims.add(
@@ -275,7 +275,7 @@ impl LoadBalancer {
         };
         claims.add(SERVED_WHILE_SLOW, name, (100.0 * (1.0 - lost), "%"), served, rationale);
         let rationale = match policy {
-            BalancingPolicy::IpHash | BalancingPolicy::ConsistentHash => "always the same clients",
+            BalancingPolicy::IpHash | BalancingPolicy::ConsistentHash => "only the clients that hash to the slow server are affected",
             _ => "a client is affected if any of its requests goes to the slow server",
         };
         let tolerance =
@@ -295,7 +295,7 @@ impl LoadBalancer {
             ),
             policy => (
                 self.hashed_fraction(policy, FAILING_SERVER).unwrap_or_default(),
-                "the clients that hash to this server",
+                "the fraction of clients that hash to this server",
             ),
         };
         if !config.has_deep_checks {
@@ -337,7 +337,7 @@ impl LoadBalancer {
             let first_timeout = (first_s + self.timeout_s, "s");
             claims.add(FIRST_TIMEOUT, name, first_timeout, Absolute(0.15 * first_s), rationale);
             let rationale =
-                "requests time out in the load balancer's queue, and stay in the queue after they are abandoned";
+                "abandoned requests stay in the load balancer's queue, so new requests time out behind them";
             claims.add(SERVED_IN_SURGE, name, (0.0, "%"), Absolute(2.0), rationale);
         }
     }

@@ -103,7 +103,7 @@ function renderLesson(params, lesson) {
 function renderStudentForm(params) {
   const field = createElement("input", { id: "student", value: params.student ?? "", autocomplete: "off", spellcheck: false, size: 12 });
   const form = createElement("form", { className: "who", noValidate: true },
-    createElement("label", {}, "Student ID (to submit): ", field), createElement("button", { type: "submit", textContent: "Use this ID" }),
+    createElement("label", {}, "Student ID (required to submit): ", field), createElement("button", { type: "submit", textContent: "Use this ID" }),
     createElement("span", { className: "faint", textContent: params.student ? "These runs are specific to your ID." : "Without an ID you can practise but not submit." }));
   form.onsubmit = (event) => {
     event.preventDefault();
@@ -220,7 +220,7 @@ function renderAnimation({ animation: scenario, seed }) {
     play.onclick = () => player.toggle();
   };
   load().catch((error) => container.replaceChildren(`Cannot show the animation: ${error.message}`));
-  return createElement("section", { id: "film" }, createElement("h3", { textContent: "The same partition during the sale of one seat" }), container, createElement("p", { className: "go" }, play));
+  return createElement("section", { id: "film" }, createElement("h3", { textContent: "How the same partition affects the sale of one seat" }), container, createElement("p", { className: "go" }, play));
 }
 
 /** Renders the request chart of one variant at a time, with a menu to select the variant. */

@@ -76,7 +76,7 @@ function renderForm() {
   byId("forking").hidden = !config.fork;
   if (config.fork) {
     const leaveButton = createElement("button", { type: "button", textContent: "Leave the fork", onclick: () => applyEdit((current) => ({ ...current, fork: null })) });
-    byId("forking").replaceChildren(`A fork at ${formatShortSeconds(config.fork.at_ms)}: earlier faults cannot be changed. `, leaveButton);
+    byId("forking").replaceChildren(`This run is forked at ${formatShortSeconds(config.fork.at_ms)}: earlier faults cannot be changed. `, leaveButton);
   }
 }
 
@@ -242,7 +242,7 @@ function showRun(index, display = { t: ringPlayer.view.t }) {
   }));
   byId("partings").textContent = response.divergences.map(({ system, shared_events, at_ns }) => at_ns === null
     ? `${system}: all ${shared_events} events are identical.`
-    : `${system}: the same ${shared_events} events until ${formatShortSeconds(at_ns / 1e6)}, where the fork diverges.`).join(" ");
+    : `${system}: both runs have the same ${shared_events} events until ${formatShortSeconds(at_ns / 1e6)}, where the fork diverges.`).join(" ");
   Object.assign(byId("save"), { href: file, download: response.file });
   byId("whole").href = url;
   byId("command").textContent = response.command;
@@ -287,7 +287,7 @@ const runTitle = (runConfig) => (runConfig.fork ? `Your run, changed at ${format
 /** Describes, for each system, how long two runs are identical. */
 const describeCommonPrefixes = (before, after) => after.map((run, index) => {
   const shared = before[index]?.system === run.system ? commonEventPrefix(before[index], run) : null;
-  return shared ? `${run.system}: the same ${shared.events} events until ${formatShortSeconds(shared.until)}. ` : "";
+  return shared ? `${run.system}: both runs have the same ${shared.events} events until ${formatShortSeconds(shared.until)}. ` : "";
 }).join("");
 
 /** Loads a configuration into the form. */

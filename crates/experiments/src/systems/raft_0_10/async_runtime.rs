@@ -135,6 +135,6 @@ impl AsyncRuntime for HostRuntime {
 
     /// Used only by openraft's own tests.
     fn block_on<F: Future<Output = T>, T>(&mut self, _future: F) -> T {
-        unreachable!("a host's tasks run on the host's runtime")
+        unreachable!("`block_on` is not supported: tasks must run on the simulated host's runtime")
     }
 }

@@ -20,7 +20,7 @@ pub struct Clock {
 
 impl fmt::Display for Clock {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "clock of {} off by {} ms and {} ppm", self.target.0, self.offset_ms, self.drift_ppm)
+        write!(f, "clock of {} offset by {} ms and drifting by {} ppm", self.target.0, self.offset_ms, self.drift_ppm)
     }
 }
 
@@ -32,13 +32,13 @@ impl FaultDefinition for Clock {
         summary: "the clock has an offset or a drift; drift also affects timers",
         fields: &[
             FieldDescriptor::TARGET,
-            FieldDescriptor::number("offset_ms", i64::MIN, i64::MAX, "offset in milliseconds; negative is behind")
+            FieldDescriptor::number("offset_ms", i64::MIN, i64::MAX, "offset in milliseconds; negative sets the clock back")
                 .optional(),
             FieldDescriptor::number(
                 "drift_ppm",
                 MIN_DRIFT_PPM,
                 MAX_DRIFT_PPM,
-                "drift in parts per million; negative is slow",
+                "drift in parts per million; a negative value slows the clock",
             )
             .optional(),
         ],

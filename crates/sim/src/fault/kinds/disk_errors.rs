@@ -31,10 +31,10 @@ impl FaultDefinition for DiskErrors {
         name: "disk_errors",
         family: FaultFamily::Disk,
         title: "bad disk",
-        summary: "every disk operation fails, or only the n-th write or sync",
+        summary: "every disk operation fails, or only the nth write or sync",
         fields: &[
             FieldDescriptor::TARGET,
-            FieldDescriptor::positive("at_operation", "the number of the write or sync that fails (default: all)")
+            FieldDescriptor::positive("at_operation", "fail only the nth write or sync (default: fail every operation)")
                 .optional(),
         ],
         nemesis_policy: NemesisPolicy::IfNamed,

@@ -26,8 +26,8 @@ impl FaultDefinition for Hold {
         title: "hold",
         summary: "messages are held until the fault ends",
         fields: &[
-            FieldDescriptor::new("a", FieldType::Hosts, "one end"),
-            FieldDescriptor::new("b", FieldType::Hosts, "the other end"),
+            FieldDescriptor::new("a", FieldType::Hosts, "the hosts at one end of the link"),
+            FieldDescriptor::new("b", FieldType::Hosts, "the hosts at the other end of the link"),
         ],
         nemesis_policy: NemesisPolicy::ByDefault,
         min_nodes: 2,

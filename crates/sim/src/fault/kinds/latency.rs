@@ -35,8 +35,8 @@ impl FaultDefinition for Latency {
         title: "latency",
         summary: "messages are delayed in both directions",
         fields: &[
-            FieldDescriptor::new("a", FieldType::Hosts, "one end"),
-            FieldDescriptor::new("b", FieldType::Hosts, "the other end"),
+            FieldDescriptor::new("a", FieldType::Hosts, "the hosts at one end of the link"),
+            FieldDescriptor::new("b", FieldType::Hosts, "the hosts at the other end of the link"),
             FieldDescriptor::positive("extra_ms", "extra one-way delay of each message, in milliseconds"),
         ],
         nemesis_policy: NemesisPolicy::ByDefault,

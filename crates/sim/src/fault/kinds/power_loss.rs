@@ -42,20 +42,20 @@ impl FaultDefinition for PowerLoss {
         name: "power_loss",
         family: FaultFamily::Disk,
         title: "power",
-        summary: "the process crashes and unsynced writes are lost or torn, immediately or at the n-th write or sync",
+        summary: "the process crashes and unsynced writes are lost or torn, immediately or at the nth write or sync",
         fields: &[
             FieldDescriptor::TARGET,
             FieldDescriptor::new("torn", FieldType::Flag, "whether unsynced writes may partially reach the disk")
                 .optional(),
             FieldDescriptor::positive(
                 "at_operation",
-                "the number of the write or sync at which power is lost (default: immediately)",
+                "lose power at the nth write or sync (default: immediately)",
             )
             .optional(),
             FieldDescriptor::new(
                 "from_seek",
                 FieldType::Flag,
-                "whether operations are counted from the next non-sequential write",
+                "whether `at_operation` counts from the next non-sequential write",
             )
             .optional(),
         ],

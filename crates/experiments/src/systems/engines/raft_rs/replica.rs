@@ -137,7 +137,7 @@ impl Replica {
             let has_lost_entries = message.commit > self.raw.raft.raft_log.last_index();
             assert!(
                 !has_lost_entries || !message_codec::is_heartbeat(&message),
-                "committed entry {} is missing from the local log",
+                "the local log has lost committed entry {}, which this node had acknowledged",
                 message.commit
             );
             let _ = self.raw.step(message);

@@ -75,7 +75,7 @@ impl<N: RaftNetwork<TypeConfig>> RaftNetwork<TypeConfig> for LostAckDetectorClie
             AppendEntriesResponse::PartialSuccess(upto) => self.record_ack(vote, *upto),
             AppendEntriesResponse::Conflict => {
                 let (acked, target) = (self.last_acked(vote), self.target);
-                assert!(prev > acked, "n{target} rejected an entry that it had acknowledged");
+                assert!(prev > acked, "n{target} lost log data: it rejected an entry that it had acknowledged");
             }
             AppendEntriesResponse::HigherVote(_) => {}
         }
