@@ -78,7 +78,11 @@ fn errors_state_the_exceeded_limit() {
     Scenario::parse("lesson.toml", &text).unwrap();
     let longer = text.replacen("duration_ms = 20000\n", "duration_ms = 120000\n", 1);
     let error = Scenario::parse("lesson.toml", &longer).unwrap_err().to_plain_text();
-    assert!(error.contains("flapping faults would change the link state too many times (120002)") && error.contains("allowed: 100000"), "{error}");
+    assert!(
+        error.contains("flapping faults would change the link state too many times (120002)")
+            && error.contains("allowed: 100000"),
+        "{error}"
+    );
 }
 
 #[test]

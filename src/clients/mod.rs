@@ -1,7 +1,7 @@
 //! Clients that execute a script against a cluster and record the history. This workload is used for all built-in
 //! systems and third-party services.
 //!
-//! * [`load_config`]: the client configuration and script.
+//! * [`workload_config`]: the client configuration and script.
 //! * `client`: a single client.
 //! * `shared_state`: the state shared by all clients.
 //! * `stale_read_probe`: a client co-located with a node that probes for stale reads.
@@ -9,14 +9,14 @@
 //! * `membership_admin`: performs the membership changes that faults request.
 
 mod client;
-pub mod load_config;
 mod membership_admin;
 mod shared_state;
 mod stale_read_probe;
 pub mod ticket_sale;
+pub mod workload_config;
 
-pub use load_config::ClientLoadConfig;
 pub use ticket_sale::InteractiveCustomers;
+pub use workload_config::ClientLoadConfig;
 
 use crate::fault::schedule::FaultKind;
 use crate::fault::topology::Topology;

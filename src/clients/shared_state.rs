@@ -1,7 +1,7 @@
 //! The state shared by the clients of a run: the cluster, the history, and their progress.
 
-use super::load_config::ClientLoadConfig;
 use super::ticket_sale::{InteractiveCustomers, SaleDispatcher};
+use super::workload_config::ClientLoadConfig;
 use crate::history::{History, Operation};
 use crate::systems::Cluster;
 use std::cell::{Cell, RefCell};

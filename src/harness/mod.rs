@@ -30,8 +30,8 @@ mod scripted_run;
 mod scripted_test_state;
 mod service_adapter;
 mod service_traits;
-mod simulation_test;
 mod system_adapter;
+mod test_builder;
 mod test_driver;
 mod test_failure;
 mod test_settings;
@@ -44,5 +44,5 @@ pub use service_adapter::TestTarget;
 #[doc(hidden)]
 pub use service_adapter::{TestInstance, run_target_for_service};
 pub use service_traits::{CallRequest, CallResult, ClientError, Service, WorkloadModel};
-pub use simulation_test::SimulationTest;
+pub use test_builder::SimulationTest;
 pub use test_settings::{Isolation, TestLocation};

@@ -312,7 +312,9 @@ fn describe_missed_bound(bound: &AvailabilityBound, outcome: &RunOutcome) -> Opt
         })
     };
     let Some(availability) = availability("faults") else {
-        return Some(format!("{system}: cannot check availability because no operation was offered at {site} while a fault was active"));
+        return Some(format!(
+            "{system}: cannot check availability because no operation was offered at {site} while a fault was active"
+        ));
     };
     let (in_time, offered) = (availability.served.served_in_time, availability.served.offered);
     let fraction = in_time as f64 / offered as f64;

@@ -437,8 +437,14 @@ faults = [{{ at_ms = 5000, for_ms = 15000, fault = "slow_disk", target = "@leade
             violations(""),
             violations(&during(r#"fault = "partition", groups = [["n5"], ["east.clients", "west.clients"]]"#)),
         );
-        assert!(alone.starts_with("n2, n3, n4 and n5 formed a connected majority") && alone.ends_with(expected_suffix), "{alone}");
-        assert!(hidden.starts_with("n2, n3 and n4 formed a connected majority") && hidden.ends_with(expected_suffix), "{hidden}");
+        assert!(
+            alone.starts_with("n2, n3, n4 and n5 formed a connected majority") && alone.ends_with(expected_suffix),
+            "{alone}"
+        );
+        assert!(
+            hidden.starts_with("n2, n3 and n4 formed a connected majority") && hidden.ends_with(expected_suffix),
+            "{hidden}"
+        );
         let crashes = ["n4", "n5"].map(|node| during(&format!(r#"fault = "crash", target = "{node}""#)));
         assert_eq!(violations(&crashes.concat()), "", "without the slow node there is no majority");
     }

@@ -55,7 +55,7 @@ impl CheckInput<'_> {
         };
         violations.extend(check::raft::check(trace));
         violations.extend(check::lease_exclusivity::check(trace, self.first_clock_fault_ns()));
-        violations.extend(check::version_quorum::check(trace));
+        violations.extend(check::majority_durability::check(trace));
         let all_nodes = self.plan.spec.topology.all_nodes();
         let (node_panics, test_panics): (Vec<NodePanic>, Vec<NodePanic>) =
             self.output.panics.iter().cloned().partition(|panic| all_nodes.contains(panic.host));

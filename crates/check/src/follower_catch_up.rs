@@ -161,7 +161,8 @@ mod tests {
         assert_eq!(lagging_nodes(&restarted, &[], &PARAMS), Some(vec![HostId(2)]), "a restart may lose applied state");
         let Certificate { explanation, at_ns, .. } = certificate(&[], &[], &PARAMS).unwrap();
         assert!(
-            explanation.starts_with("n3 did not catch up: it had applied index 1 at") && explanation.contains("although index 2"),
+            explanation.starts_with("n3 did not catch up: it had applied index 1 at")
+                && explanation.contains("although index 2"),
             "{explanation}"
         );
         assert_eq!(at_ns, Some(PARAMS.last_fault_end_ns + PARAMS.limit_ns));

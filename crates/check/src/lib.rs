@@ -21,13 +21,13 @@ pub mod lost_write;
 #[doc(hidden)]
 pub mod majority_availability;
 #[doc(hidden)]
+pub mod majority_durability;
+#[doc(hidden)]
 pub mod raft;
 #[doc(hidden)]
 pub mod replica_convergence;
 #[doc(hidden)]
 pub mod split_brain;
-#[doc(hidden)]
-pub mod version_quorum;
 
 pub use linearizability::SearchBudget;
 pub use linearizability::sequential_model::{Invocation, Model, ModelVerdict, OperationTimes, ViolationEvidence};

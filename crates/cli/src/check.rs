@@ -1,14 +1,14 @@
 //! `schism check`: checks histories from any system for linearizability.
 
 mod check_report;
-mod model_report;
+mod non_register_report;
 mod register_report;
 
 use super::JobsArg;
 use super::exit_status::{CliError, CommandStatus};
 use super::history_input::{HistoryInputArgs, history_error};
+use super::output_file_errors::DeferredWriteErrors;
 use super::terminal::Terminal;
-use super::write_errors::DeferredWriteErrors;
 use check_report::{CheckReport, CheckVerdict, max_keys_shown};
 use clap::Args;
 use clap::builder::{PossibleValue, PossibleValuesParser};
@@ -17,7 +17,7 @@ use schism::check::linearizability::explain::TimelineDetail;
 use schism::check::linearizability::{CheckOptions, SearchBudget};
 use schism::check::models::{MODELS, NamedModel, infer_model};
 use schism::history::ColumnarHistory;
-use schism::history::formats::{FormatError, InitialValue, HistoryFileContents, RawHistory};
+use schism::history::formats::{FormatError, HistoryFileContents, InitialValue, RawHistory};
 use schism::report::atomic_file::write_atomic;
 use schism::report::json_lines;
 use serde::Serialize;
@@ -198,8 +198,14 @@ impl CheckArgs {
                 model.description
             )));
         }
-        model_report::check(model, self.model.is_none(), history, self.check_options().budget, self.timeline_detail())
-            .map_err(|error| history_error(file, error))
+        non_register_report::check(
+            model,
+            self.model.is_none(),
+            history,
+            self.check_options().budget,
+            self.timeline_detail(),
+        )
+        .map_err(|error| history_error(file, error))
     }
 
     fn timeline_detail(&self) -> TimelineDetail {

@@ -1,9 +1,9 @@
 //! Sweep reports for CI systems: JUnit XML, Markdown and GitHub annotations.
 
 use super::exit_status::CliError;
+use super::output_file_errors::{DeferredWriteErrors, UNWRITABLE_DIR_HINT};
 use super::seed_classification::{FailureClass, SeedFailure, SeedResults};
 use super::terminal::Terminal;
-use super::write_errors::{DeferredWriteErrors, UNWRITABLE_DIR_HINT};
 use crate::report::sweep_summary::verdict_lines;
 use crate::sweep_results::SweepSummary;
 use clap::Args;

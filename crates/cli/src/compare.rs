@@ -1,10 +1,10 @@
 //! `schism compare`: runs several systems with the same faults and workload.
 
 use super::exit_status::{CliError, CommandStatus};
+use super::output_file_errors::DeferredWriteErrors;
 use super::recording_files::{self, shell_quote};
 use super::terminal::Terminal;
 use super::warn::warn;
-use super::write_errors::DeferredWriteErrors;
 use super::{ScenarioArgs, SeedArg, SimArg, ensure_program_starts, parse_system, scenario_program};
 use crate::report::system_comparison::ComparisonReport;
 use clap::Args;

@@ -99,7 +99,10 @@ impl ExportArgs {
         let export_run = |format: fn(&CompletedRun) -> String| {
             let run = simulated.as_ref();
             run.map(format).ok_or_else(|| {
-                CliError::Usage("this format requires a simulated run, not a history; pass a recording, or a scenario and --system".into())
+                CliError::Usage(
+                    "this format requires a simulated run, not a history; pass a recording, or a scenario and --system"
+                        .into(),
+                )
             })
         };
         let text = match self.to {

@@ -4,7 +4,7 @@ use super::exit_status::CliError;
 use super::terminal::Terminal;
 use clap::{Args, ValueEnum};
 use flate2::read::MultiGzDecoder;
-use schism::history::formats::{self, FormatError, HistoryFormat, HistoryFileContents};
+use schism::history::formats::{self, FormatError, HistoryFileContents, HistoryFormat};
 use std::fs::File;
 use std::io::{BufReader, Cursor, Read, stdin};
 

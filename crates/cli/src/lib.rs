@@ -41,9 +41,10 @@ mod compare;
 mod determinism_check;
 mod exit_status;
 mod export;
-mod external_commands;
 mod history_input;
 mod list;
+mod other_binary_stubs;
+pub mod output_file_errors;
 pub mod recording_files;
 mod replay;
 mod replay_batch;
@@ -65,7 +66,6 @@ mod terminal;
 mod test_fixtures;
 pub mod warn;
 mod worker_process;
-pub mod write_errors;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::error::ErrorKind;
@@ -79,7 +79,7 @@ use std::process::ExitCode;
 
 pub use compare::comparison_status as comparison_exit;
 pub use exit_status::{CliError, CommandStatus};
-pub use external_commands::ExternalCommand;
+pub use other_binary_stubs::ExternalCommand;
 pub use seed_arg::SeedArg;
 pub use terminal::Terminal;
 #[cfg(target_os = "linux")]
@@ -97,7 +97,7 @@ pub trait CliExtension: Subcommand {
 /// A deterministic testbed for consensus and replication under network failures.
 #[derive(Parser)]
 #[command(name = "schism", version, max_term_width = schism_viewer::terminal_style::LINE_WIDTH)]
-#[command(after_help = format!("{AFTER_HELP}\n{}", external_commands::programs_help()))]
+#[command(after_help = format!("{AFTER_HELP}\n{}", other_binary_stubs::programs_help()))]
 struct Cli<M: CliExtension> {
     #[command(subcommand)]
     command: Command<M>,
@@ -266,7 +266,7 @@ impl SystemArg {
 /// Looks up the system that a recording names.
 fn recorded_system(name: &str) -> Result<System, CliError> {
     let unknown = |_| {
-        CliError::input(format!("the recording uses the unknown system `{name}`{}", external_commands::systems_hint()))
+        CliError::input(format!("the recording uses the unknown system `{name}`{}", other_binary_stubs::systems_hint()))
     };
     System::from_trusted_name(name).map_err(unknown)
 }
@@ -311,7 +311,7 @@ impl JobsArg {
 fn parse_system(text: &str) -> Result<System, String> {
     System::from_trusted_name(text).map_err(|error| match text.contains(':') {
         true => error.to_string(),
-        false => unknown_name_message("system", text, System::names()) + &external_commands::systems_hint(),
+        false => unknown_name_message("system", text, System::names()) + &other_binary_stubs::systems_hint(),
     })
 }
 

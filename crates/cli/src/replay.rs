@@ -62,9 +62,9 @@ impl ReplayArgs {
                 replay(&self.files[0].display().to_string(), &self.overrides, &options, &self.show, terminal)
             }
             (_, true) => replay_batch::replay_all(&self.files, &options, self.update, terminal),
-            _ => {
-                Err(CliError::Usage("options for a single replay cannot be used with multiple recordings or with --update".into()))
-            }
+            _ => Err(CliError::Usage(
+                "options for a single replay cannot be used with multiple recordings or with --update".into(),
+            )),
         }
     }
 }

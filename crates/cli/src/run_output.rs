@@ -2,9 +2,9 @@
 
 use super::determinism_check::DeterminismCheck;
 use super::exit_status::{CliError, CommandStatus};
+use super::output_file_errors::{DeferredWriteErrors, UNWRITABLE_DIR_HINT};
 use super::recording_files;
 use super::terminal::Terminal;
-use super::write_errors::{DeferredWriteErrors, UNWRITABLE_DIR_HINT};
 use crate::report::text_timeline;
 use clap::Args;
 use schism::report::html::render_html_report;

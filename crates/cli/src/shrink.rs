@@ -1,9 +1,9 @@
 //! `schism shrink`: reproduces a violation with fewer faults, message faults, operations and hosts.
 
 use super::exit_status::{CliError, CommandStatus};
+use super::output_file_errors::DeferredWriteErrors;
 use super::recording_files::{self, RECORDINGS_DIR};
 use super::terminal::Terminal;
-use super::write_errors::DeferredWriteErrors;
 use super::{JobsArg, ScenarioArgs, SeedArg, SimArg, SystemArg};
 use crate::report::shrink_result::{ShrinkReport, explicit_run};
 use clap::Args;
@@ -107,7 +107,9 @@ impl ShrinkArgs {
         let rerun = run(&shrunk.scenario, oracle.system, explicit_run(&shrunk.scenario).seed, &oracle.options)?;
         let replay_s = started.elapsed().as_secs_f64();
         if rerun.to_recording() != shrunk.scenario {
-            return Err(CliError::Harness("the shrunk run is not deterministic: repeating it gave a different result".into()));
+            return Err(CliError::Harness(
+                "the shrunk run is not deterministic: repeating it gave a different result".into(),
+            ));
         }
         let path = write_with_fallback(path, |path| recording_files::save_with_trace(&rerun, path), write_errors)?;
         if self.save {

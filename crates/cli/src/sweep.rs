@@ -2,6 +2,7 @@
 
 use super::ci_reports::CiReportArgs;
 use super::exit_status::{CliError, CommandStatus};
+use super::output_file_errors::{DeferredWriteErrors, UNWRITABLE_DIR_HINT};
 use super::recording_files::{self, RECORDINGS_DIR, build_id, format_run_command, shell_quote};
 use super::seed_classification::{ExpectedVerdict, SeedFailure, SeedResults, classify_log};
 use super::seed_runner::{CompletedSeed, DeterminismSample, IsolationMode, MAX_RECORDINGS, SeedError, SeedRunner};
@@ -9,7 +10,6 @@ use super::stop_signals::InterruptFlag;
 use super::sweep_limits::SweepLimits;
 use super::sweep_log_writer::LogWriter;
 use super::terminal::Terminal;
-use super::write_errors::{DeferredWriteErrors, UNWRITABLE_DIR_HINT};
 use super::{JobsArg, ScenarioArgs, SimArg, SystemArg};
 use crate::sweep_results::SweepSummary;
 use crate::sweep_results::log::{AbortReason, AbortedSeed, LogHeader, ParsedLog};

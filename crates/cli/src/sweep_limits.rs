@@ -112,11 +112,13 @@ fn resolve_job_index(text: &str, variable: &dyn Fn(&str) -> Option<String>) -> R
         (Some(index), None) | (None, Some(index)) => Ok(format!("{index}/{shard_count}")),
         (None, None) => {
             Err("cannot determine the shard index: neither JOB_COMPLETION_INDEX nor SLURM_ARRAY_TASK_ID is set; \
-             specify it, as in 3/8".into())
+             specify it, as in 3/8"
+                .into())
         }
         (Some(_), Some(_)) => {
             Err("the shard index is ambiguous: both JOB_COMPLETION_INDEX and SLURM_ARRAY_TASK_ID are set; specify \
-             it, as in 3/8".into())
+             it, as in 3/8"
+                .into())
         }
     }
 }

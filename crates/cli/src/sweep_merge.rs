@@ -2,12 +2,12 @@
 
 use super::ci_reports::CiReportArgs;
 use super::exit_status::{CliError, CommandStatus};
+use super::output_file_errors::DeferredWriteErrors;
 use super::recording_files::{format_run_command, shell_quote};
 use super::seed_classification::{ExpectedVerdict, classify_log};
 use super::sweep::SweepArgs;
 use super::terminal::Terminal;
 use super::warn::warn;
-use super::write_errors::DeferredWriteErrors;
 use crate::sweep_results::SweepSummary;
 use crate::sweep_results::log::{LogHeader, SeedEntry};
 use crate::sweep_results::merge::{LogMerger, MissingShard};

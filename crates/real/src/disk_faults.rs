@@ -35,9 +35,7 @@ impl CrashModelArg {
     pub(crate) fn description(self) -> &'static str {
         match self {
             CrashModelArg::Ext4 => "as on ext4 with default options",
-            CrashModelArg::Posix => {
-                "in the worst way that POSIX allows (harsher than ext4 with default options)"
-            }
+            CrashModelArg::Posix => "in the worst way that POSIX allows (harsher than ext4 with default options)",
         }
     }
 }

@@ -2,7 +2,7 @@
 //! simulator. Linux only. See `docs/guides/real-processes.md` for the design and results.
 //!
 //! * [`cli`]: the `real` command.
-//! * `system_spec`: the file that describes a third-party system.
+//! * `third_party_store_spec`: the file that describes a third-party system.
 //! * `store_clients`: clients for etcd and Redis, and adapters for other stores.
 //! * `queue_checker`: the checker for queues.
 //! * `run_launcher`: starts the supervisor in its own namespaces and collects the result.
@@ -41,8 +41,8 @@ mod run_launcher;
 mod simulation_fidelity;
 mod store_clients;
 mod supervisor;
-mod system_spec;
 mod tcp_rpc;
+mod third_party_store_spec;
 mod unsupported_faults;
 
 use disk_faults::{CrashModelArg, DiskFaultStats};

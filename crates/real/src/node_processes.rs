@@ -4,7 +4,7 @@
 use super::builtin_node::{self, PANIC_EXIT_CODE};
 use super::network_namespaces::NetworkNamespaces;
 use super::run_clock::monotonic_ns;
-use super::system_spec::ProcessSpec;
+use super::third_party_store_spec::ProcessSpec;
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use schism::trace::HostId;

@@ -5,7 +5,7 @@ use super::error::RealRunError;
 use super::packet_router::DeliveryLag;
 use super::queue_checker::QueueChecker;
 use super::supervisor::{self, RunRequest, SupervisorOutput, SystemUnderTest};
-use super::system_spec::{ClientProtocol, DataModel};
+use super::third_party_store_spec::{ClientProtocol, DataModel};
 use super::unsupported_faults;
 use schism::check::lease_exclusivity;
 use schism::check::linearizability::SearchBudget;

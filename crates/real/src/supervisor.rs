@@ -12,8 +12,8 @@ use super::packet_router::{DeliveryLag, PacketRouter};
 use super::run_clock::RunClock;
 use super::run_driver::RunDriver;
 use super::store_clients::{self, StoreClient, ThirdPartyCluster};
-use super::system_spec::{self, ClusterLayout, ProcessSpec, SystemSpec, SystemSpecError};
 use super::tcp_rpc::TcpRpc;
+use super::third_party_store_spec::{self, ClusterLayout, ProcessSpec, SystemSpec, SystemSpecError};
 use super::unsupported_faults;
 use nix::mount::{MsFlags, mount};
 use schism::clients::ClusterSimulation;
@@ -78,9 +78,8 @@ impl SystemUnderTest {
     pub(crate) fn resolve(name_or_path: &str) -> Result<SystemUnderTest, SystemSpecError> {
         match name_or_path.parse() {
             Ok(system) => Ok(SystemUnderTest::Builtin(system)),
-            Err(_) => {
-                system_spec::load_system_spec(name_or_path).map(|spec| SystemUnderTest::ThirdParty(Box::new(spec)))
-            }
+            Err(_) => third_party_store_spec::load_system_spec(name_or_path)
+                .map(|spec| SystemUnderTest::ThirdParty(Box::new(spec))),
         }
     }
 

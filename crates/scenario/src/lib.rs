@@ -10,12 +10,12 @@
 //! * [`shrink`](mod@shrink) minimizes a failing scenario.
 
 pub mod client_script;
+mod compact_row_format;
 mod coverage_points;
 mod display_names;
 mod materialize;
 pub mod name_suggestions;
 mod parse;
-mod recording_rows;
 mod serialize;
 pub mod shrink;
 pub mod size_limits;

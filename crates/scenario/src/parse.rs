@@ -1,7 +1,7 @@
 //! Scenario parsing, with errors that point to the offending line.
 
+use super::compact_row_format;
 use super::name_suggestions::allowed_names_help;
-use super::recording_rows;
 use super::size_limits;
 use super::validation::{PathSegment, ValidationError, validate};
 use super::{ExplicitRun, FORMAT_VERSION, RecordedVerdict, Scenario};
@@ -244,20 +244,21 @@ impl TomlDocument<'_> {
             rest.insert(key.clone(), value.clone());
         }
         let head: ExplicitHead = self.deserialize(&Spanned::new(value.span(), DeValue::Table(rest)))?;
-        let row_error =
-            |row: &Spanned<DeValue>, (problem, help): recording_rows::RowError| self.error(row.span(), problem, help);
+        let row_error = |row: &Spanned<DeValue>, (problem, help): compact_row_format::RowError| {
+            self.error(row.span(), problem, help)
+        };
         let missing = |field: &str| {
             self.error(value.span(), format!("missing field `{field}`"), format!("write `{field} = [...]` here"))
         };
         let seed = self.parse_seed(table.get("seed").ok_or_else(|| missing("seed"))?)?;
         let script = self.rows(table, "script")?.ok_or_else(|| missing("script"))?;
         let script =
-            script.iter().map(|row| recording_rows::read_op(row.get_ref()).map_err(|error| row_error(row, error)));
+            script.iter().map(|row| compact_row_format::read_op(row.get_ref()).map_err(|error| row_error(row, error)));
         // Message faults cannot be parsed without valid sites. Validation reports invalid sites later.
         let topology = super::validation::validate_sites(scenario).is_ok().then(|| scenario.topology());
         let message_faults = self.rows(table, "message_faults")?.zip(topology).map(|(rows, topology)| {
             let read = |row: &Spanned<DeValue>| {
-                recording_rows::read_message_fault(row.get_ref(), &topology).map_err(|error| row_error(row, error))
+                compact_row_format::read_message_fault(row.get_ref(), &topology).map_err(|error| row_error(row, error))
             };
             rows.iter().map(read).collect::<Result<Vec<_>, _>>()
         });
@@ -290,7 +291,7 @@ impl TomlDocument<'_> {
             None => Err(self.error(
                 value.span(),
                 format!("expected `{field}` to be a list of rows"),
-                recording_rows::ROW_FORMAT_HELP,
+                compact_row_format::ROW_FORMAT_HELP,
             )),
         }
     }

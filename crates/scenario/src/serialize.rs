@@ -1,6 +1,6 @@
 //! Serialization to canonical TOML, as written by `--save`. The output is stable, so diffs are readable.
 
-use super::{ExplicitRun, Scenario, recording_rows};
+use super::{ExplicitRun, Scenario, compact_row_format};
 use serde::Serialize;
 use std::fmt::Write;
 
@@ -33,7 +33,7 @@ impl Scenario {
         }
         out.push_str("]\n# [id, client, scheduled time in microseconds, operation]; `?` is the last value observed.\n");
         out.push_str("script = [\n");
-        explicit.script.iter().for_each(|op| recording_rows::write_op(op, out));
+        explicit.script.iter().for_each(|op| compact_row_format::write_op(op, out));
         out.push_str("]\n");
         if let Some(message_faults) = &explicit.message_faults {
             let topology = self.topology();
@@ -41,7 +41,7 @@ impl Scenario {
             out.push_str("message_faults = [\n");
             message_faults
                 .iter()
-                .for_each(|message_fault| recording_rows::write_message_fault(message_fault, &topology, out));
+                .for_each(|message_fault| compact_row_format::write_message_fault(message_fault, &topology, out));
             out.push_str("]\n");
         }
         Ok(())

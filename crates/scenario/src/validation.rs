@@ -179,7 +179,11 @@ fn validate_schedule(schedule: &[Fault], topology: &Topology, duration_ms: u64) 
     let flaps = max_flap_transitions(schedule, duration_ms);
     let first = schedule.iter().position(|fault| fault.kind.flap_intervals().is_some());
     match first.filter(|_| flaps > size_limits::MAX_FLAPS) {
-        Some(first) => limit_error(first, format!("flapping faults would change the link state too many times ({flaps})"), size_limits::MAX_FLAPS),
+        Some(first) => limit_error(
+            first,
+            format!("flapping faults would change the link state too many times ({flaps})"),
+            size_limits::MAX_FLAPS,
+        ),
         None => validate_faults(schedule, topology, duration_ms),
     }
 }
@@ -390,7 +394,8 @@ fn validate_nemesis(nemesis: &Nemesis, topology: &Topology, duration_ms: u64) ->
     }
     let window = nemesis.until_ms.saturating_sub(nemesis.start_ms);
     if nemesis.max_ms > window {
-        let problem = format!("maximum fault duration ({} ms) exceeds the time from `start_ms` to `until_ms`", nemesis.max_ms);
+        let problem =
+            format!("maximum fault duration ({} ms) exceeds the time from `start_ms` to `until_ms`", nemesis.max_ms);
         return invalid(
             field_path("max_ms"),
             problem,

@@ -100,9 +100,14 @@ fn members_template(is_joint: bool, has_learners: bool) -> &'static str {
     match (is_joint, has_learners) {
         (false, false) => concat!("has voters {voters:nodes} as of ", entry!("at")),
         (false, true) => concat!("has voters {voters:nodes}; learners {learners:nodes} as of ", entry!("at")),
-        (true, false) => concat!("has voters {voters:nodes}, in joint consensus with {joint:nodes} as of ", entry!("at")),
+        (true, false) => {
+            concat!("has voters {voters:nodes}, in joint consensus with {joint:nodes} as of ", entry!("at"))
+        }
         (true, true) => {
-            concat!("has voters {voters:nodes}, in joint consensus with {joint:nodes}; learners {learners:nodes} as of ", entry!("at"))
+            concat!(
+                "has voters {voters:nodes}, in joint consensus with {joint:nodes}; learners {learners:nodes} as of ",
+                entry!("at")
+            )
         }
     }
 }

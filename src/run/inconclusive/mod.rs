@@ -3,17 +3,17 @@
 //!
 //! * `reason`: the kinds of reason.
 //! * `too_few_acks`: too few operations were acknowledged.
-//! * [`ineffective_faults`]: faults that cannot affect this system.
-//! * `unfired_faults`: faults that started but had no effect.
+//! * [`inapplicable_faults`]: faults that cannot affect this system.
+//! * `no_effect_faults`: faults that started but had no effect.
 //! * `unexercised_faults`: faults that no client operation could expose.
 //! * `seed_tally`: aggregates reasons across the seeds of a test.
 
-pub mod ineffective_faults;
+pub mod inapplicable_faults;
+mod no_effect_faults;
 mod reason;
 pub(crate) mod seed_tally;
 mod too_few_acks;
 mod unexercised_faults;
-mod unfired_faults;
 
 pub use reason::{InconclusiveReason, UnmetRequirement};
 
@@ -64,12 +64,13 @@ pub(super) fn find_reasons(
         .ineffective
         .iter()
         .map(|fault| InconclusiveReason::from_fault(UnmetRequirement::FaultEffective, fault.clone()));
-    let faults = reported.chain(ineffective_faults::check(&plan.spec, &output.trace));
+    let faults = reported.chain(inapplicable_faults::check(&plan.spec, &output.trace));
     let capabilities = target.cluster.capabilities();
-    reasons
-        .extend(faults.filter(|reason| !ineffective_faults::is_excused(reason, scenario, plan.faults(), capabilities)));
+    reasons.extend(
+        faults.filter(|reason| !inapplicable_faults::is_excused(reason, scenario, plan.faults(), capabilities)),
+    );
     if !is_replay {
-        let not_fired = unfired_faults::find(&plan.spec, output);
+        let not_fired = no_effect_faults::find(&plan.spec, output);
         reasons.extend(unexercised_faults::check(scenario, plan, history, target.checker.is_none(), &not_fired));
     }
 

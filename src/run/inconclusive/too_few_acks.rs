@@ -51,7 +51,10 @@ pub(super) fn check(history: &History, params: &AckRequirements) -> Vec<Inconclu
     if params.needs_two_leaders {
         let leaders: BTreeSet<_> = acked.clone().filter_map(|operation| operation.acknowledger()).collect();
         if leaders.len() < 2 {
-            let message = format!("this test needs acknowledgements from at least two leaders, but got them from {}", leaders.len());
+            let message = format!(
+                "this test needs acknowledgements from at least two leaders, but got them from {}",
+                leaders.len()
+            );
             reasons.push(InconclusiveReason::new(UnmetRequirement::SecondLeader, message));
         }
     }
@@ -62,8 +65,10 @@ pub(super) fn check(history: &History, params: &AckRequirements) -> Vec<Inconclu
     }
     if let Some((key, _)) = served_after.iter().find(|(_, served)| !**served) {
         let count = served_after.values().filter(|served| !**served).count();
-        let message = format!("recovery was not tested: no operation on {key} was acknowledged after the last fault (keys affected: \
-         {count})");
+        let message = format!(
+            "recovery was not tested: no operation on {key} was acknowledged after the last fault (keys affected: \
+         {count})"
+        );
         reasons.push(InconclusiveReason::new(UnmetRequirement::Acknowledgements, message));
     }
     reasons
@@ -122,7 +127,8 @@ mod tests {
         assert_eq!(reasons(&half), 0, "half is enough");
         let params = AckRequirements { planned: 3, last_planned: 0, last_fault_end_ns: 100, needs_two_leaders: false };
         let two_keys = History { operations: vec![get(1, 100, a), get(2, 99, a), get(3, 0, a)] };
-        let message = "recovery was not tested: no operation on k2 was acknowledged after the last fault (keys affected: 2)";
+        let message =
+            "recovery was not tested: no operation on k2 was acknowledged after the last fault (keys affected: 2)";
         assert_eq!(
             check(&two_keys, &params),
             [InconclusiveReason::new(UnmetRequirement::Acknowledgements, message.to_owned())]

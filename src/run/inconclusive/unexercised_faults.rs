@@ -3,7 +3,7 @@
 //!
 //! A fault is exercised if all of the following hold:
 //!
-//! 1. It took effect (see `unfired_faults`).
+//! 1. It took effect (see `no_effect_faults`).
 //! 2. It was detectable. Crashes, disk errors and clock faults are detectable immediately. Link faults, pauses and slow
 //!    disks are detected only by a timeout, so they must last for at least the minimum election timeout.
 //! 3. Clients issued operations that could expose an error. A single response cannot contradict anything, and a write

@@ -7,7 +7,7 @@
 //!
 //! * `zone_algorithm` takes O(n log n) time and requires unique written values. It supports put, get, cas, blind
 //!   deletes and indeterminate operations.
-//! * `presence_sweep` also takes O(n log n) time. It extends the zone algorithm to keys that have both a delete and a
+//! * `key_existence_check` also takes O(n log n) time. It extends the zone algorithm to keys that have both a delete and a
 //!   cas that expects the key to be absent.
 //! * `exhaustive_search` runs within a budget and handles everything else.
 //!
@@ -24,12 +24,12 @@ mod build_witness;
 mod exhaustive_search;
 pub mod explain;
 pub mod history_generator;
+mod key_existence_check;
 mod minimize_violation;
+mod model_state_interner;
 mod partition_by_key;
-mod presence_sweep;
 mod register_search;
 pub mod sequential_model;
-mod state_cache;
 mod string_state_interner;
 mod value_to_write_index;
 pub mod verify;
@@ -206,7 +206,7 @@ fn check_key(columns: &ColumnarHistory, key: u32, operations: &[PackedOp], optio
         }
         ZoneOutcome::NeedsPresence(layout) => (
             CheckAlgorithm::Presence,
-            KeySearchResult { verdict: presence_sweep::decide(operations, &layout).map(Some), steps: 0 },
+            KeySearchResult { verdict: key_existence_check::decide(operations, &layout).map(Some), steps: 0 },
         ),
         ZoneOutcome::NotApplicable => {
             (CheckAlgorithm::Search, register_search::decide(columns, operations, options.budget))

@@ -2,8 +2,8 @@
 
 use super::SearchBudget;
 use super::exhaustive_search::{Interval, SearchMachine, SearchOutcome, search};
+use super::model_state_interner::{StateCache, StateSet};
 use super::partition_by_key::{EventTime, NEVER};
-use super::state_cache::{StateCache, StateSet};
 use crate::history::Operation;
 use crate::history::columnar::MAX_TIME_NS;
 use crate::{Certificate, CheckName, Violation};

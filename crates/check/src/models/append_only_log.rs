@@ -9,8 +9,8 @@
 //! indeterminate append took effect if its record was observed. Otherwise, the append may account for an index that no
 //! operation observed.
 
-use super::named_model::{KeyEvents, NamedModel};
-use super::operation_timeline::{OperationTimeline, ValueInterner};
+use super::check_by_model_name::{KeyEvents, NamedModel};
+use super::operation_intervals::{OperationTimeline, ValueInterner};
 use crate::cold_sort::ColdSort;
 use crate::history::columnar::CompletionType;
 use crate::history::formats::{Edn, FormatError, RawOperation};

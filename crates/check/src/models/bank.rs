@@ -4,8 +4,8 @@
 //! history does not record the correct total, so the checker uses the total that was read most often. This total must
 //! be at least as large as the largest transfer.
 
-use super::named_model::{KeyEvents, NamedModel};
-use super::operation_timeline::OperationTimeline;
+use super::check_by_model_name::{KeyEvents, NamedModel};
+use super::operation_intervals::OperationTimeline;
 use crate::history::columnar::CompletionType;
 use crate::history::formats::{Edn, FormatError, RawOperation};
 use crate::linearizability::SearchBudget;

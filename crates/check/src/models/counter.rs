@@ -15,9 +15,9 @@
 //! the add also counts as a read. A contradiction among these reads is a violation. If there is no contradiction, the
 //! search decides.
 
+use super::check_by_model_name::{KeyEvents, NamedModel};
 use super::fallback_search::{self, IndexedCall};
-use super::named_model::{KeyEvents, NamedModel};
-use super::operation_timeline::OperationTimeline;
+use super::operation_intervals::OperationTimeline;
 use crate::cold_sort::ColdSort;
 use crate::history::columnar::CompletionType;
 use crate::history::formats::{Edn, FormatError, RawOperation};

@@ -1,7 +1,7 @@
 //! The fallback search for histories that no specialized algorithm handles. This module also identifies the operation
 //! that breaks linearizability.
 
-use super::operation_timeline::OperationTimeline;
+use super::operation_intervals::OperationTimeline;
 use crate::cold_sort::ColdSort;
 use crate::history::columnar::NEVER_NS;
 use crate::linearizability::SearchBudget;

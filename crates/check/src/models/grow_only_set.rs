@@ -9,9 +9,9 @@
 //! By comparison, Jepsen's `set` checker examines only the last read, and `set-full` allows elements to appear late
 //! unless configured to require linearizability. Histories with repeated elements are left to the search.
 
+use super::check_by_model_name::{KeyEvents, NamedModel, has_plain_acknowledgements};
 use super::fallback_search::{self, IndexedCall};
-use super::named_model::{KeyEvents, NamedModel, has_plain_acknowledgements};
-use super::operation_timeline::{OperationTimeline, ValueInterner};
+use super::operation_intervals::{OperationTimeline, ValueInterner};
 use crate::cold_sort::ColdSort;
 use crate::history::columnar::CompletionType;
 use crate::history::formats::{Edn, FormatError, RawOperation};

@@ -1,6 +1,6 @@
 //! Elle's `list-append` workload: transactions that append to lists and read them. Checked by [`crate::transactions`].
 
-use super::named_model::{KeyEvents, NamedModel};
+use super::check_by_model_name::{KeyEvents, NamedModel};
 use crate::Violation;
 use crate::history::columnar::{CompletionType, InternTable};
 use crate::history::formats::{Edn, FormatError, RawOperation};
@@ -32,7 +32,9 @@ fn check_events(events: &KeyEvents, _: SearchBudget) -> Result<ModelVerdict, For
         return Ok(ModelVerdict::Inconclusive("no transaction was acknowledged".to_owned()));
     }
     if let Some(duplicate) = reader.duplicate {
-        return Ok(ModelVerdict::Inconclusive(format!("{duplicate}, so the writer of a value that was read cannot be identified")));
+        return Ok(ModelVerdict::Inconclusive(format!(
+            "{duplicate}, so the writer of a value that was read cannot be identified"
+        )));
     }
     let evidence = |Violation { certificate, .. }: Violation| {
         let involved: BTreeSet<usize> = certificate.operations.iter().map(|id| *id as usize).collect();

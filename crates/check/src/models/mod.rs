@@ -10,6 +10,7 @@
 
 mod append_only_log;
 mod bank;
+mod check_by_model_name;
 pub(crate) mod check_typed_history;
 mod counter;
 mod fallback_search;
@@ -17,8 +18,7 @@ mod fenced_lock;
 mod grow_only_set;
 mod list_append;
 mod mutex;
-mod named_model;
-mod operation_timeline;
+mod operation_intervals;
 mod per_key;
 mod queue;
 mod register;
@@ -28,10 +28,10 @@ mod versioned_register;
 
 pub use append_only_log::{Log, LogOp, LogResponse};
 pub use bank::{Bank, BankOp, BankResponse};
+pub use check_by_model_name::{KeyModelVerdict, NamedModel};
 pub use counter::{Counter, CounterOp, PnCounter, PnCounterOp};
 pub use fenced_lock::{Lock, LockOp, LockResponse, LockState};
 pub use grow_only_set::{Set, SetOp, SetResponse};
-pub use named_model::{KeyModelVerdict, NamedModel};
 pub use per_key::PerKey;
 pub use queue::{Queue, QueueOp, QueueResponse};
 pub use register::{KeyValue, Register};

@@ -6,8 +6,8 @@
 //! (Hazelcast's `FencedLock`; Kleppmann, "How to do distributed locking", 2016). In that case, the search must find a
 //! linearization in which the tokens increase.
 
+use super::check_by_model_name::{KeyEvents, NamedModel};
 use super::fallback_search::{self, IndexedCall as SearchCall};
-use super::named_model::{KeyEvents, NamedModel};
 use crate::cold_sort::ColdSort;
 use crate::history::ColumnarHistory;
 use crate::history::columnar::{CompletionType, NEVER_NS, OperationRow, RegisterCall};

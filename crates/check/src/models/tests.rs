@@ -4,7 +4,7 @@
 mod handwritten_histories;
 mod typed_models;
 
-use super::named_model::KeyEvents;
+use super::check_by_model_name::KeyEvents;
 use super::*;
 use crate::history::columnar::{CompletionType, NEVER_NS};
 use crate::history::formats::{Edn, FormatError, RawOperation};

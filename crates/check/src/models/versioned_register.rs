@@ -9,9 +9,9 @@
 //! about a version or the version order contradicts real time. If some version can only have come from an indeterminate
 //! update, the history is left to the search. The search tries indeterminate updates only for such versions.
 
+use super::check_by_model_name::{KeyEvents, NamedModel};
 use super::fallback_search::{self, IndexedCall};
-use super::named_model::{KeyEvents, NamedModel};
-use super::operation_timeline::ValueInterner;
+use super::operation_intervals::ValueInterner;
 use crate::cold_sort::ColdSort;
 use crate::history::columnar::CompletionType;
 use crate::history::formats::{Edn, FormatError, RawOperation};

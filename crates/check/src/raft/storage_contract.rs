@@ -31,7 +31,10 @@ impl Property for StorageContract {
                 format!("the storage of {node} returned {} at {at}, but had stored {}", entry(found), entry(expected))
             }
             (StorageItem::Entry, _) => {
-                format!("the storage of {node} returned {} at {at}, but its content differs from what was stored", entry(expected))
+                format!(
+                    "the storage of {node} returned {} at {at}, but its content differs from what was stored",
+                    entry(expected)
+                )
             }
             (StorageItem::Members, Some(found)) if found != expected => format!(
                 "the storage of {node} returned the wrong membership at {at}: it is from {}, but the stored \

@@ -2,7 +2,7 @@
 
 use super::terminal_io::{print_text, prompt, usage_error, with_progress};
 use crate::lessons::case_study::CaseStudy;
-use crate::lessons::lesson_model::ValidationError;
+use crate::lessons::model_trait::ValidationError;
 use crate::lessons::question::parse_choice;
 use crate::report::case_study_view::{CaseStudySteps, CaseStudyView};
 use crate::report::terminal_text::format_introduction;
@@ -71,7 +71,8 @@ fn prompt_for_evidence(
     let mut requested: Vec<usize> = Vec::new();
     terminal.line("")?;
     loop {
-        let text = format!("{} minutes left. Evidence number (or press Enter to choose a cause): ", case.minutes - view.used);
+        let text =
+            format!("{} minutes left. Evidence number (or press Enter to choose a cause): ", case.minutes - view.used);
         let number = prompt(terminal, &text, |text| {
             if text.is_empty() {
                 return case.require_evidence(&requested).map(|()| None);

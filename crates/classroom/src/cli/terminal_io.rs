@@ -1,6 +1,6 @@
 //! Terminal input and output shared by lessons and case studies.
 
-use crate::lessons::lesson_model::ValidationError;
+use crate::lessons::model_trait::ValidationError;
 use schism_cli::warn::warn;
 use schism_cli::{CliError, Terminal};
 use std::io::{IsTerminal, stderr, stdin};

@@ -9,7 +9,7 @@
 
 use super::choice_simulation::{self, CriterionResult};
 use super::lesson_file::find_lesson;
-use super::lesson_model::{LessonModel, ValidationError};
+use super::model_trait::{LessonModel, ValidationError};
 use super::predictions::format_quantity;
 use super::question::{ChoiceSimulation, Question, SuccessCriterion, shuffle};
 use super::variant_comparison::run_variant;

@@ -11,7 +11,7 @@
 use super::components::{self, BalancingPolicy, FifoQueue, HealthCheck, ServerPicker, balancer_name, server_name};
 use super::evidence_tables::{EvidenceTable, mean};
 use super::http::{HttpResponse, get_ok, serve};
-use super::lesson_model::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
+use super::model_trait::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
 use super::predictions::Tolerance::{Absolute, Relative};
 use super::predictions::{Measurement, Predictions};
 use super::simulation_helpers::{

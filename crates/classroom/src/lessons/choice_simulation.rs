@@ -5,7 +5,7 @@
 //! every choice. The correct choice must meet all criteria, and each wrong choice must fail at least one. In a lesson
 //! with modified parameters, the runs determine which choices are correct.
 
-use super::lesson_model::{LessonModel, ValidationError};
+use super::model_trait::{LessonModel, ValidationError};
 use super::predictions::{Measurement, boolean_statement, claim_names, format_quantity, is_predicted};
 use super::question::{AnswerChoice, ChoiceSimulation, Question, SuccessCriterion};
 use super::variant_comparison::run_variant;

@@ -11,7 +11,7 @@
 
 use super::components;
 use super::evidence_tables::{EvidenceTable, mean, ns_to_secs_or_nan, percent};
-use super::lesson_model::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
+use super::model_trait::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
 use super::predictions::Tolerance::{Absolute, Relative};
 use super::predictions::{Measurement, Predictions};
 use super::request_tracing::{self, CallGuard, CallKey};

@@ -6,10 +6,10 @@
 //! on a write that cannot be acknowledged, and its reads would appear to fail. Half of each site's clients therefore
 //! only read, and the others only write.
 
-use super::lesson_model::{DerivedValue, HasModelDescription, LessonModel, VariantResults, VariantSetup};
+use super::model_trait::{DerivedValue, HasModelDescription, LessonModel, VariantResults, VariantSetup};
 use super::predictions::Tolerance::Absolute;
 use super::predictions::{Measurement, Predictions};
-use super::replicated_systems::{
+use super::replication_helpers::{
     OperationFilter, availability_table, builtin_scenario, fit_duration, indicator, majority, partition,
     partition_derived_values, percent_served, run_checked, settled_period_s, site,
 };
@@ -115,7 +115,11 @@ impl LessonModel for ConsistencyOrAvailability {
             }
             // If only one side writes, the other cannot contradict it.
             let both_sides_write = self.available_sides(*writes) == [true, true];
-            let rationale = if both_sides_write { "both sides accept writes, so their data diverges" } else { "at most one side accepts writes, so they cannot conflict" };
+            let rationale = if both_sides_write {
+                "both sides accept writes, so their data diverges"
+            } else {
+                "at most one side accepts writes, so they cannot conflict"
+            };
             let linearizable = (indicator(!both_sides_write), "");
             claims.add(LINEARIZABLE, variant.name, linearizable, Absolute(0.0), rationale);
         }

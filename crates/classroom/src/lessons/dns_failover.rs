@@ -9,7 +9,7 @@ use super::components;
 use super::dns::{self, DnsResponse, IterativeResolver, host_address, host_at_address};
 use super::evidence_tables::{EvidenceTable, ns_to_secs_or_nan, percentile};
 use super::http::{HttpConnection, HttpResponse, get, get_ok, serve};
-use super::lesson_model::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
+use super::model_trait::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
 use super::predictions::Tolerance::{Absolute, Relative};
 use super::predictions::{Measurement, Predictions};
 use super::request_tracing;

@@ -8,7 +8,7 @@
 use super::components;
 use super::dns::{self, DnsResponse, host_address, query};
 use super::evidence_tables::{EvidenceTable, mean};
-use super::lesson_model::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
+use super::model_trait::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
 use super::predictions::Tolerance::{Absolute, Relative};
 use super::predictions::{Measurement, Predictions};
 use super::request_tracing;
@@ -145,9 +145,13 @@ impl LessonModel for DnsOutage {
                 } else {
                     f64::from(max_attempts)
                 };
-                let rationale = format!("(1 - p^{max_attempts}) / (1 - p), where the failure probability p is {failure_probability}");
+                let rationale = format!(
+                    "(1 - p^{max_attempts}) / (1 - p), where the failure probability p is {failure_probability}"
+                );
                 claims.add(QUERIES[outage], variant, (queries, "queries"), Relative(0.15), rationale);
-                let rationale = format!("1 - {failure_probability}^{max_attempts}, because a request fails only if all of its attempts fail");
+                let rationale = format!(
+                    "1 - {failure_probability}^{max_attempts}, because a request fails only if all of its attempts fail"
+                );
                 let served = (100.0 * (1.0 - all_attempts_fail), "%");
                 claims.add(SERVED[outage], variant, served, Absolute(7.0), rationale);
             }

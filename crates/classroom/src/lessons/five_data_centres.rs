@@ -6,10 +6,10 @@
 //! dissertation, section 6.4).
 
 use super::evidence_tables::percentile;
-use super::lesson_model::{DerivedValue, HasModelDescription, LessonModel, VariantResults, VariantSetup};
+use super::model_trait::{DerivedValue, HasModelDescription, LessonModel, VariantResults, VariantSetup};
 use super::predictions::Tolerance::{Absolute, Relative};
 use super::predictions::{Measurement, Predictions};
-use super::replicated_systems::{
+use super::replication_helpers::{
     OperationFilter, availability_table, builtin_scenario, majority, percent_served, run_checked, site, timeout_s,
 };
 use super::simulation_helpers::timed_fault;

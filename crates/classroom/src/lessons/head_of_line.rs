@@ -11,10 +11,10 @@
 
 use super::components::{self, FifoQueue};
 use super::evidence_tables::{EvidenceTable, ns_to_secs_or_nan, percent, percentile_ms};
-use super::lesson_model::{
+use super::model_description::LessonVariant;
+use super::model_trait::{
     DerivedValue, HasModelDescription, LessonModel, ParameterBound, VariantResults, VariantSetup,
 };
-use super::model_description::LessonVariant;
 use super::page_load::{Browser, HttpVersion, PACKET_OVERHEAD_BYTES, PageConfig, ResourceTiming, serve};
 use super::predictions::Tolerance::{Absolute, Relative};
 use super::predictions::{Measurement, Predictions};

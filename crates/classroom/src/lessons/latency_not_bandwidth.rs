@@ -6,7 +6,7 @@
 use super::components::{self, FifoQueue};
 use super::evidence_tables::{EvidenceTable, mean, percentile_ms};
 use super::http::{HttpConnection, HttpResponse, parse_numbers, serve};
-use super::lesson_model::{
+use super::model_trait::{
     HasModelDescription, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup,
 };
 use super::predictions::Tolerance::Relative;

@@ -1,9 +1,9 @@
 //! The format of the files in `lessons/`. Each file holds a lesson's name, parameters and questions. It also holds a
 //! perturbation, which is a change of parameters under which one of the lesson's claims must fail.
 
-use super::lesson_model::{LessonModel, ValidationError};
 use super::lesson_registry::{BuiltinLesson, LESSONS, find_builtin_lesson, lesson_names};
 use super::lesson_text::LessonText;
+use super::model_trait::{LessonModel, ValidationError};
 use super::predictions::{DecidingClaim, claim_names, is_predicted};
 use schism::scenario::name_suggestions::allowed_names_help;
 use schism::scenario::size_limits::{MAX_TOML_VALUES, estimate_value_count};

@@ -1,7 +1,7 @@
 //! The registry of built-in lessons, which maps each name to its model and its file.
 
-use super::lesson_model::{HasModelDescription, LessonModel, parse_model};
 use super::model_description::ModelDescription;
+use super::model_trait::{HasModelDescription, LessonModel, parse_model};
 use schism::scenario::{ScenarioError, TomlDocument};
 use std::sync::{Arc, LazyLock};
 use toml::Spanned;

@@ -5,7 +5,7 @@
 //! the student's answers.
 
 use super::choice_simulation;
-use super::lesson_model::{LessonModel, ValidationError};
+use super::model_trait::{LessonModel, ValidationError};
 use super::predictions::CheckedClaim;
 use super::question::{GradedAnswer, Question, shuffle};
 use schism::rng;

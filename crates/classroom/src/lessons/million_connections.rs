@@ -11,10 +11,10 @@
 
 use super::components::{self, BalancingPolicy, ServerPicker};
 use super::evidence_tables::{EvidenceTable, ns_to_secs_or_nan, percent};
-use super::lesson_model::{
+use super::model_description::LessonVariant;
+use super::model_trait::{
     DerivedValue, HasModelDescription, LessonModel, ParameterBound, VariantResults, VariantSetup,
 };
-use super::model_description::LessonVariant;
 use super::predictions::Tolerance::{Absolute, Relative};
 use super::predictions::{Measurement, Predictions};
 use super::request_tracing::{self, CallGuard, CallKey, TraceContext};
@@ -200,8 +200,7 @@ impl LessonModel for MillionConnections {
             }
             if *name != SHARED {
                 let pairs = (connected / self.extrapolate(f64::from(self.ports_per_address()))).ceil();
-                let rationale =
-                    "connected phones / 28,232, rounded up: each address has that many ports for connecting to \
+                let rationale = "connected phones / 28,232, rounded up: each address has that many ports for connecting to \
                      the only backend";
                 claims.add(ADDRESSES, name, (pairs, ""), Absolute(0.5), rationale);
             }
@@ -212,7 +211,13 @@ impl LessonModel for MillionConnections {
             };
             claims.add(DESCRIPTORS, name, (descriptors, "fds"), relative, rationale);
             let memory = (descriptors * self.socket_kb + connected * self.session_kb) / 1e6;
-            claims.add(MEMORY, name, (memory, "GB"), relative, "descriptors x memory per socket + phones x memory per session");
+            claims.add(
+                MEMORY,
+                name,
+                (memory, "GB"),
+                relative,
+                "descriptors x memory per socket + phones x memory per session",
+            );
             claims.add(
                 KEEP_ALIVES,
                 name,

@@ -2,7 +2,7 @@
 //! measurements with an independent prediction.
 //!
 //! * [`lesson_registry`]: the list of lessons.
-//! * [`lesson_model`]: the trait that a lesson's code implements.
+//! * [`model_trait`]: the trait that a lesson's code implements.
 //! * [`predictions`]: predictions paired with measurements.
 //! * [`lesson_file`], `model_description`: the TOML formats.
 //! * [`lesson_text`]: the text and questions for a class.
@@ -17,16 +17,16 @@
 //! * `page_load`: page loads over HTTP/1.1, HTTP/2 and HTTP/3.
 //! * `tcp_log_tables`: TCP stack logs as tables.
 //! * `components`: a reusable client, load balancer, queue and request log.
-//! * `replicated_systems`: the testbed's own systems as variants.
+//! * `replication_helpers`: the testbed's own systems as variants.
 
 pub mod case_study;
 pub mod choice_simulation;
 pub mod evidence_tables;
 pub mod lesson_file;
-pub mod lesson_model;
 pub mod lesson_registry;
 pub mod lesson_text;
 pub(crate) mod model_description;
+pub mod model_trait;
 pub mod predictions;
 pub mod question;
 mod request_tracing;
@@ -37,7 +37,7 @@ mod dns;
 mod http;
 mod page_load;
 mod quic;
-mod replicated_systems;
+mod replication_helpers;
 mod simulation_helpers;
 mod tcp_log_tables;
 mod tls;

@@ -9,10 +9,10 @@ use super::components::{self, RequestLog};
 use super::dns::{self, DnsResponse, host_address, host_at_address};
 use super::evidence_tables::{EvidenceTable, percentile};
 use super::http::{HttpConnection, HttpResponse, serve};
-use super::lesson_model::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
+use super::model_trait::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
 use super::predictions::Tolerance::{Absolute, Relative};
 use super::predictions::{Measurement, Predictions, Tolerance};
-use super::replicated_systems::partition;
+use super::replication_helpers::partition;
 use super::simulation_helpers::{host_id, paced_arrivals, with_timeout, workload_rng};
 use rand::RngExt;
 use schism::fault::schedule::Fault;
@@ -126,8 +126,18 @@ impl OneRegion {
         let region = all / REGIONS.len() as f64;
         vec![
             (ALL, b * b_v6, all, "the fraction of all users who use IPv6 through provider B"),
-            (NORTH, self.provider_b_fraction(0) * b_v6, region, "the fraction of northern users who use IPv6 through provider B"),
-            (EAST, self.provider_b_fraction(1) * b_v6, region, "the fraction of eastern users who use IPv6 through provider B"),
+            (
+                NORTH,
+                self.provider_b_fraction(0) * b_v6,
+                region,
+                "the fraction of northern users who use IPv6 through provider B",
+            ),
+            (
+                EAST,
+                self.provider_b_fraction(1) * b_v6,
+                region,
+                "the fraction of eastern users who use IPv6 through provider B",
+            ),
             (BY_B, b_v6, all * b, "the fraction of provider B's users who use IPv6"),
             (BY_V6, b * b_v6 / v6, all * v6, "the fraction of IPv6 users whose provider is B"),
             (
@@ -175,7 +185,8 @@ impl LessonModel for OneRegion {
             claims.add(claim, V6_FIRST, (100.0 * rate, "%"), Tolerance::for_proportion(*rate, *group_size), *rationale);
         }
         let (_, rate, group_size, _) = groups[0];
-        let rationale = "the broken route is at the user's provider, so changing the resolver or the servers does not help";
+        let rationale =
+            "the broken route is at the user's provider, so changing the resolver or the servers does not help";
         for variant in [PUBLIC, OTHER_REGION] {
             claims.add(ALL, variant, (100.0 * rate, "%"), Tolerance::for_proportion(rate, group_size), rationale);
         }

@@ -9,7 +9,7 @@
 use super::components;
 use super::evidence_tables::{EvidenceTable, ns_to_secs_or_nan, percentile};
 use super::http::{HttpConnection, HttpResponse, serve};
-use super::lesson_model::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
+use super::model_trait::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
 use super::predictions::Tolerance::{Absolute, Relative};
 use super::predictions::{Measurement, Predictions};
 use super::request_tracing;
@@ -158,7 +158,13 @@ impl LessonModel for PoolExhaustion {
             claims.add(SLOW, TIMEOUT, (0.0, "%"), Absolute(2.0), "every slow call times out");
         } else if self.timeout_s >= self.slow_work_s {
             let served = 100.0 * self.shared_pool_throughput(self.connections).0 / rate_per_kind;
-            claims.add(FAST, TIMEOUT, (served, "%"), relative, "slow calls finish before the timeout, so it has no effect");
+            claims.add(
+                FAST,
+                TIMEOUT,
+                (served, "%"),
+                relative,
+                "slow calls finish before the timeout, so it has no effect",
+            );
         }
         let half = f64::from(self.connections / 2);
         for (claim, hold_s) in [(FAST, fast_s), (SLOW, slow_s)] {

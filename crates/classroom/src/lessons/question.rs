@@ -1,6 +1,6 @@
 //! A lesson's questions, their possible answers, and the grading of one answer.
 
-use super::lesson_model::ValidationError;
+use super::model_trait::ValidationError;
 use super::predictions::{CheckedClaim, Prediction};
 use schism::rng;
 use serde::{Deserialize, Serialize};

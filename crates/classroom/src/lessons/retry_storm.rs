@@ -10,7 +10,7 @@
 use super::components;
 use super::evidence_tables::EvidenceTable;
 use super::http::{HttpResponse, get_ok, parse_numbers, serve};
-use super::lesson_model::{
+use super::model_trait::{
     DerivedValue, HasModelDescription, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup,
 };
 use super::predictions::Tolerance::Absolute;
@@ -148,8 +148,7 @@ impl LessonModel for RetryStorm {
                 // Backoff may suffice if the server has spare capacity, so predict nothing.
                 BACKOFF if self.is_metastable() && 2.0 * self.requests_per_s < self.served_per_s => continue,
                 IMMEDIATE | BACKOFF if self.is_metastable() => {
-                    let rationale =
-                        "serving the backlog takes longer than the client timeout, so retries keep the server \
+                    let rationale = "serving the backlog takes longer than the client timeout, so retries keep the server \
                          overloaded";
                     ((0.0, "%"), rationale.to_string())
                 }

@@ -1,6 +1,6 @@
 //! Builds and runs a lesson's simulation from named hosts, and provides helpers for time, faults and workloads.
 
-use super::lesson_model::{RequestArrival, VariantResults};
+use super::model_trait::{RequestArrival, VariantResults};
 use super::request_tracing;
 use rand::RngExt;
 use schism::fault::active_faults::{SiteHosts, Topology};

@@ -5,10 +5,10 @@
 //! node for dual-primary. At most one side can have a majority, so under consensus at most one side is available and no
 //! responses conflict.
 
-use super::lesson_model::{DerivedValue, LessonModel, VariantResults, VariantSetup};
+use super::model_trait::{DerivedValue, LessonModel, VariantResults, VariantSetup};
 use super::predictions::Tolerance::Absolute;
 use super::predictions::{Measurement, Predictions};
-use super::replicated_systems::{
+use super::replication_helpers::{
     OperationFilter, builtin_scenario, fit_duration, has_split_brain, indicator, last_contact_table, majority,
     partition, partition_derived_values, percent_served, run_checked, settled_period_s, site,
 };

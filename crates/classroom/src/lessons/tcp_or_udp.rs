@@ -9,7 +9,7 @@
 
 use super::components;
 use super::evidence_tables::{EvidenceTable, mean, percent, percentile_ms};
-use super::lesson_model::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
+use super::model_trait::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
 use super::predictions::Tolerance::{Absolute, Relative};
 use super::predictions::{Measurement, Predictions};
 use super::simulation_helpers::{host_id, packet_loss, sleep_until, workload_rng};
@@ -207,19 +207,49 @@ impl LessonModel for TcpOrUdp {
             "even a packet that is lost twice arrives before it is due",
         );
         claims.add(LOST, TCP_BUFFERED, (0.0, "%"), Absolute(0.0), "lost packets are retransmitted");
-        claims.add(MISSING, DATAGRAMS, (self.loss_percent, "%"), relative, "the packet loss rate, because nothing is retransmitted");
-        claims.add(LOST, DATAGRAMS, (self.loss_percent, "%"), relative, "the packet loss rate, because nothing is retransmitted");
+        claims.add(
+            MISSING,
+            DATAGRAMS,
+            (self.loss_percent, "%"),
+            relative,
+            "the packet loss rate, because nothing is retransmitted",
+        );
+        claims.add(
+            LOST,
+            DATAGRAMS,
+            (self.loss_percent, "%"),
+            relative,
+            "the packet loss rate, because nothing is retransmitted",
+        );
         let both_lost = self.loss() * self.loss_percent;
         // Only about ten frames are affected, so the tolerance is wide.
         let tolerance = Absolute(3.0 * both_lost);
-        claims.add(MISSING, DATAGRAMS_TWICE, (both_lost, "%"), tolerance, "the packet loss rate squared, because both copies must be lost");
-        claims.add(LOST, DATAGRAMS_TWICE, (both_lost, "%"), tolerance, "the packet loss rate squared, because both copies must be lost");
+        claims.add(
+            MISSING,
+            DATAGRAMS_TWICE,
+            (both_lost, "%"),
+            tolerance,
+            "the packet loss rate squared, because both copies must be lost",
+        );
+        claims.add(
+            LOST,
+            DATAGRAMS_TWICE,
+            (both_lost, "%"),
+            tolerance,
+            "the packet loss rate squared, because both copies must be lost",
+        );
         for variant in [DATAGRAMS, DATAGRAMS_TWICE] {
             claims.add(LATE, variant, (0.0, "%"), Absolute(0.0), "no frame waits for another");
         }
         for variant in [TCP, TCP_BUFFERED, DATAGRAMS, DATAGRAMS_TWICE] {
             let due = (self.playout_delay_ms(variant), "ms");
-            claims.add(PLAYOUT_DELAY, variant, due, Absolute(2.0), "the configured delay between sending a frame and showing it");
+            claims.add(
+                PLAYOUT_DELAY,
+                variant,
+                due,
+                Absolute(2.0),
+                "the configured delay between sending a frame and showing it",
+            );
         }
         for (variant, bytes) in [(DATAGRAMS, 1.0), (DATAGRAMS_TWICE, 2.0)] {
             claims.add(BYTES, variant, (bytes, "bytes"), Relative(0.05), "the number of copies of each frame");

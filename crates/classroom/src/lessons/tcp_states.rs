@@ -8,7 +8,7 @@
 
 use super::components;
 use super::evidence_tables::{EvidenceTable, ns_to_secs_or_nan, percent};
-use super::lesson_model::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
+use super::model_trait::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
 use super::predictions::Tolerance::{Absolute, Relative};
 use super::predictions::{Measurement, Predictions};
 use super::request_tracing::{self, CallGuard};
@@ -249,8 +249,9 @@ impl LessonModel for TcpStates {
         let round_trip_ms = 1000.0 * self.round_trip_s();
         for variant in [KERNEL_ONLY, KEEP_ALIVE, DEADLINE] {
             let has_deadline = variant == DEADLINE;
-            predict(REFUSED, variant, (round_trip_ms, "ms"), "one round trip, because the peer replies immediately with a reset");
-            predict(RESET, variant, (round_trip_ms, "ms"), "one round trip, because the peer replies immediately with a reset");
+            let rationale = "one round trip, because the peer replies immediately with a reset";
+            predict(REFUSED, variant, (round_trip_ms, "ms"), rationale);
+            predict(RESET, variant, (round_trip_ms, "ms"), rationale);
             let lost_ms = 1000.0 * retransmission_s(1) + round_trip_ms;
             predict(LOST_SYN, variant, (lost_ms, "ms"), "one retransmission timeout plus a round trip");
             let (syn_s, request_s) = match has_deadline {

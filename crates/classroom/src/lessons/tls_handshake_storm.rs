@@ -13,10 +13,10 @@
 
 use super::components::{self, BalancingPolicy, FifoQueue, ServerPicker};
 use super::evidence_tables::{EvidenceTable, percent};
-use super::lesson_model::{
+use super::model_description::LessonVariant;
+use super::model_trait::{
     DerivedValue, HasModelDescription, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup,
 };
-use super::model_description::LessonVariant;
 use super::predictions::Tolerance::{Absolute, Relative};
 use super::predictions::{Measurement, Predictions};
 use super::request_tracing::{self, CallGuard};

@@ -1,7 +1,7 @@
 //! Runs a lesson's variants and compares the measurements with the predictions.
 
-use super::lesson_model::{LessonModel, VariantResults, VariantSetup};
 use super::model_description::LessonVariant;
+use super::model_trait::{LessonModel, VariantResults, VariantSetup};
 use super::predictions::{CheckedClaim, check_predictions};
 use schism::run::RunError;
 use schism::sim::SimulationError;

@@ -3,7 +3,7 @@
 use super::terminal_text::{format_choices, format_grade, split_paragraphs};
 use crate::lessons::case_study::{CaseRun, CaseStudy};
 use crate::lessons::choice_simulation::CriterionResult;
-use crate::lessons::lesson_model::ValidationError;
+use crate::lessons::model_trait::ValidationError;
 use crate::lessons::question::{choice_letter, parse_choice};
 use schism::report::json_lines::to_json_line;
 use schism::run::RunError;

@@ -114,7 +114,9 @@ fn write_histogram(question: &Question, grades: &[&GradedAnswer], html: &mut Str
     let highest = bins.iter().copied().max().unwrap_or(0).max(1);
     let (low, high) = (measured.iter().copied().fold(max, f64::min), measured.iter().copied().fold(0.0, f64::max));
     let x = |value: f64| 10.0 + 300.0 * value / max;
-    let label = format!("Predictions on a scale from 0 to {max} {unit}; measured values range from {low:.1} to {high:.1} {unit}");
+    let label = format!(
+        "Predictions on a scale from 0 to {max} {unit}; measured values range from {low:.1} to {high:.1} {unit}"
+    );
     write(
         html,
         &format!("<svg class=\"bins\" viewBox=\"0 0 320 120\" role=\"img\" aria-label=\"{}\">", escape_html(&label)),
@@ -222,7 +224,10 @@ mod tests {
             submission("eve", ["100", "Give the pool"], [false, false]),
         ];
         let html = render(&all);
-        assert!(html.contains("<b>1 of 3 correct</b>") && html.contains("measured values range from 0.4 to 0.4 %"), "{html}");
+        assert!(
+            html.contains("<b>1 of 3 correct</b>") && html.contains("measured values range from 0.4 to 0.4 %"),
+            "{html}"
+        );
         // One prediction falls in the first of ten bins, and two in the last.
         assert!(html.contains("y=\"57.0\">1</text>") && html.contains("y=\"17.0\">2</text>"), "{html}");
         let counts: Vec<&str> = html.split("</svg><b>").skip(1).map(|rest| &rest[..1]).collect();

@@ -37,7 +37,10 @@ fn table_row(descriptor: &FaultDescriptor) -> String {
 /// Returns the generated section. It consists of a sentence listing the fault kinds that can target a role, followed by
 /// a table with one row per fault kind.
 fn render_table() -> String {
-    let roles = format!("Only {} can target a role; the other faults must name hosts.", FaultKind::kinds_with_roles().join(", "));
+    let roles = format!(
+        "Only {} can target a role; the other faults must name hosts.",
+        FaultKind::kinds_with_roles().join(", ")
+    );
     let rows: String = FaultKind::DESCRIPTORS.iter().map(table_row).collect();
     let head = "| fault | fields | effect | used by the nemesis |\n|---|---|---|---|\n";
     format!("\n{}\n\n{head}{rows}\n", wrap_text(&roles, DOCUMENT_WIDTH, 0))

@@ -92,7 +92,10 @@ fn diverged_replay_names_first_differing_event() {
     let (output, result) = replay(&dir);
     assert_eq!((output.code, result.as_str()), (1, "diverged"), "{}", output.out);
     let event = output.last()["first_diverging_event"].as_str().unwrap().to_string();
-    assert!(event.starts_with("event ") && event.contains(" differs: expected `") && event.contains("`, found `"), "{event}");
+    assert!(
+        event.starts_with("event ") && event.contains(" differs: expected `") && event.contains("`, found `"),
+        "{event}"
+    );
     let output = dir.run(&format!("replay {RECORDED}"));
     let text = output.out.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(text.contains(&event.split_whitespace().collect::<Vec<_>>().join(" ")), "{}", output.out);

@@ -9,7 +9,7 @@ use schism::fault::kinds::FaultKind;
 use schism::fault::nemesis::Nemesis;
 use schism::fault::schedule::Fault;
 use schism::fault::topology::{TargetRole, Topology};
-use schism::run::inconclusive::{InconclusiveReason, UnmetRequirement, ineffective_faults};
+use schism::run::inconclusive::{InconclusiveReason, UnmetRequirement, inapplicable_faults};
 use schism::scenario::Scenario;
 use schism::systems::SystemCapabilities;
 use schism::trace::{EventKind, HostId, Role, Trace};
@@ -81,7 +81,7 @@ impl FaultFilter {
         let enabled = nemesis.enabled_kinds(topology);
         let remaining = FaultKind::DESCRIPTORS.iter().filter(|descriptor| {
             enabled.contains(&descriptor.name)
-                && ineffective_faults::supports_family(self.capabilities(), descriptor.family)
+                && inapplicable_faults::supports_family(self.capabilities(), descriptor.family)
         });
         let remaining: Vec<String> = remaining.map(|descriptor| descriptor.name.to_owned()).collect();
         if !remaining.is_empty() && remaining.len() < enabled.len() {
@@ -94,7 +94,7 @@ impl FaultFilter {
         let topology = scenario.topology();
         if let Some(explicit) = &mut scenario.explicit {
             explicit.schedule.retain(|fault| {
-                ineffective_faults::supports_family(self.capabilities(), fault.kind.descriptor().family)
+                inapplicable_faults::supports_family(self.capabilities(), fault.kind.descriptor().family)
             });
             let is_leaderless = !self.capabilities().leader;
             explicit.schedule.iter_mut().filter(|_| is_leaderless).for_each(|fault| retarget_to_node(fault, &topology));

@@ -10,12 +10,12 @@
 //! * [`coverage_features`]: extracts coverage features from a run.
 //! * [`schedule_mutation`]: mutates schedules.
 //! * `starting_scenarios`: divides the runs among the starting scenarios.
-//! * `fault_sequences`: generates fault sequences that are likely to expose bugs.
+//! * `predefined_fault_sequences`: generates fault sequences that are likely to expose bugs.
 //! * `fault_filter`: excludes faults that cannot affect the system.
 
 pub(crate) mod coverage_features;
 mod fault_filter;
-mod fault_sequences;
+mod predefined_fault_sequences;
 pub(crate) mod schedule_mutation;
 mod starting_scenarios;
 
@@ -267,7 +267,10 @@ impl Fuzzer {
             None
         } else if start.runs == 2 || sampler.one_in(SEQUENCED_ONE_IN) {
             start.mutator.generate_sequences(
-                &to_explicit(&fault_sequences::with_adjusted_workload(&scenario.sample_for_seed(seed), &mut sampler)),
+                &to_explicit(&predefined_fault_sequences::with_adjusted_workload(
+                    &scenario.sample_for_seed(seed),
+                    &mut sampler,
+                )),
                 &mut sampler,
             )
         } else if start.corpus.is_empty() || sampler.one_in(TRIGGERED_ONE_IN) {

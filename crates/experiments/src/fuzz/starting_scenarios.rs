@@ -6,7 +6,7 @@
 use super::CorpusEntry;
 use super::fault_filter::FaultFilter;
 use super::schedule_mutation::ScheduleMutator;
-use schism::fault::component_state::MIN_DRIFT_PPM;
+use schism::fault::combined_effects::MIN_DRIFT_PPM;
 use schism::fault::kinds::FaultKind;
 use schism::fault::nemesis::Nemesis;
 use schism::fault::nemesis_ranges::NemesisRanges;

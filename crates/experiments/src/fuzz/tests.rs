@@ -219,7 +219,8 @@ fn sequences_respect_nemesis_limits_in_every_default_scenario() {
         let (topology, ranges) = (scenario.topology(), NemesisRanges::default());
         let mut sampler = FaultParameterSampler::with_stream_name("test", &topology, &ranges, 7);
         let mut sequenced = |number| {
-            let parent = fault_sequences::with_adjusted_workload(&scenario, &mut sampler).to_explicit("raft", number);
+            let parent =
+                predefined_fault_sequences::with_adjusted_workload(&scenario, &mut sampler).to_explicit("raft", number);
             start
                 .mutator
                 .generate_sequences(&parent, &mut sampler)

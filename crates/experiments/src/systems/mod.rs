@@ -4,13 +4,13 @@
 //! * `engines` (feature `engines`): the store on raft-rs and OmniPaxos.
 //! * `raft_0_10` (feature `openraft-0-10`): the store on an alpha release of openraft 0.10.
 //! * `bug_injection_hooks`: the engine-independent node behaviour that injected bugs override.
-//! * `ported_bugs`: a subset of the injected bugs on the additional engines.
+//! * `injected_bug_ports`: a subset of the injected bugs on the additional engines.
 
 pub(crate) mod bug_injection_hooks;
 #[cfg(feature = "engines")]
 mod engines;
+mod injected_bug_ports;
 pub mod injected_bugs;
-mod ported_bugs;
 #[cfg(feature = "openraft-0-10")]
 mod raft_0_10;
 
@@ -70,5 +70,5 @@ fn system_with_bug(
 pub fn register_systems() {
     System::register(ENGINES.iter().copied());
     System::register(injected_bugs::systems_with_bugs());
-    System::register(ported_bugs::SYSTEMS.iter().copied());
+    System::register(injected_bug_ports::SYSTEMS.iter().copied());
 }

@@ -1,6 +1,6 @@
 //! The `course` command, which lists a course's steps and grades submissions.
 
-use super::gradebook::{GradeOutputArgs, GradeRow, Gradebook, GradebookSettings};
+use super::grade_report::{GradeOutputArgs, GradeRow, Gradebook, GradebookSettings};
 use super::grader_process::{Grader, GraderFailure, GraderSetup, check_sandbox};
 use super::grading_salt::load_salt;
 use super::student_submission::{Submission, find_submissions};

@@ -1,7 +1,7 @@
 //! The subcommands that this crate adds to the command line.
 
 mod course_command;
-mod gradebook;
+mod grade_report;
 pub(crate) mod grader_process;
 mod grading_salt;
 mod student_submission;

@@ -206,8 +206,7 @@ pub(crate) fn check_startup(argv: &[String], event: &str) -> Result<(), Environm
     let stderr = StderrCapture::new(stderr);
     // The process may exit without reading its input.
     let _ = stdin.write_all(event.as_bytes());
-    // The check passes if the process is too slow to respond, or if it closes its output but keeps running. Such a
-    // process fails later, during the runs.
+    // Only an early exit fails this check. A process that hangs or closes stdout is reported later, during a run.
     let has_responded = !stdout.is_readable(timeout) || stdout.read(&mut [0]).is_ok_and(|read| read > 0);
     let started_at = Instant::now();
     while !has_responded && !group.has_exited() && started_at.elapsed() < timeout {

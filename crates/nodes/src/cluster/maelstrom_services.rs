@@ -57,7 +57,9 @@ impl BuiltinServices {
                 self.replicas[from] = gossip;
                 self.replicas[replica].handle(store_request)
             }
-            (service, _) => error_body(10, format!("{service} does not support requests of type {}", request.header.kind)),
+            (service, _) => {
+                error_body(10, format!("{service} does not support requests of type {}", request.header.kind))
+            }
         };
         body["in_reply_to"] = in_reply_to.into();
         let kind = body["type"].as_str().unwrap_or_default().to_owned();

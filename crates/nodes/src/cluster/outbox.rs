@@ -34,7 +34,10 @@ impl Outbox<'_> {
         let src = from.unwrap_or_else(|| own_name.to_owned());
         if node(&src).is_none() && router.client_host(&src).is_none() && !is_service(&src) {
             let body = abbreviate(body.get());
-            return Err(format!("sent a message with `src` set to `{}`, which is neither a node nor a client: `{body}`", abbreviate(&src)));
+            return Err(format!(
+                "sent a message with `src` set to `{}`, which is neither a node nor a client: `{body}`",
+                abbreviate(&src)
+            ));
         }
         let envelope = Envelope { src, dest: to, body, header };
         let to = envelope.dest.as_str();
@@ -60,7 +63,10 @@ impl Outbox<'_> {
         }
         let Some(client) = router.client_host(to) else {
             let body = abbreviate(envelope.body.get());
-            return Err(format!("sent a message to `{}`, which is not a node, client or service: `{body}`", abbreviate(to)));
+            return Err(format!(
+                "sent a message to `{}`, which is not a node, client or service: `{body}`",
+                abbreviate(to)
+            ));
         };
         let attempt_number = self.acknowledge(&envelope);
         let (class, term) = (MessageKind::RequestReply, self.term);

@@ -43,7 +43,9 @@ impl NodeWorkload for ListAppendWorkload {
             return Err("has a `txn` with a different number of steps than the request".to_owned());
         }
         match requested.iter().zip(&returned).find(|(requested, actual)| !is_match(requested, actual)) {
-            Some((requested, actual)) => Err(format!("returns `{actual}`, which does not match the requested step {requested}")),
+            Some((requested, actual)) => {
+                Err(format!("returns `{actual}`, which does not match the requested step {requested}"))
+            }
             None => Ok(Response::Done),
         }
     }

@@ -9,7 +9,7 @@ mod lock_workload;
 mod redis_client;
 
 use super::network_namespaces::NetworkNamespaces;
-use super::system_spec::ClientProtocol;
+use super::third_party_store_spec::ClientProtocol;
 use crate::error::RealRunError;
 use lock_workload::{LockSession, LockWorkload};
 use schism::fault::active_faults::Topology;

@@ -5,8 +5,8 @@ use super::list_reductions::sync_workload;
 use crate::Scenario;
 use crate::{ScriptedOp, SiteConfig};
 use schism_sim::fault::message_chaos::MessageFault;
-use schism_sim::fault::remaining_hosts::RemainingHosts;
 use schism_sim::fault::schedule::{Fault, Target};
+use schism_sim::fault::target_remapping::RemainingHosts;
 use schism_sim::fault::topology::Topology;
 use schism_trace::HostId;
 

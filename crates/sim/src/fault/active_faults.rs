@@ -7,8 +7,8 @@
 //! a delay, the longest delay applies. Probabilities are treated as independent, so two probabilities `p` and `q`
 //! combine to `1 - (1 - p)(1 - q)`.
 
-pub use super::component_state::{ClockSkew, DiskState, LinkState, LinkStatus, ProcessState};
-use super::component_state::{MAX_DRIFT_PPM, MIN_DRIFT_PPM};
+pub use super::combined_effects::{ClockSkew, DiskState, LinkState, LinkStatus, ProcessState};
+use super::combined_effects::{MAX_DRIFT_PPM, MIN_DRIFT_PPM};
 pub use super::schedule_validation::{ScheduleError, validate_schedule};
 pub use super::timeline::{FaultTimeline, FaultTransition, TransitionKind};
 pub use super::topology::{ParsedTarget, SiteHosts, SiteSpec, TargetRole, Topology, UnknownTargetError};

@@ -1,6 +1,6 @@
 //! The effect of a single fault, with its targets resolved to hosts.
 
-use super::component_state::{ClockSkew, DiskState, ProcessState};
+use super::combined_effects::{ClockSkew, DiskState, ProcessState};
 use super::message_chaos::MessageChaos;
 use super::topology::{ParsedTarget, Target, Topology};
 use schism_trace::{HostId, HostSet, MessageKind};

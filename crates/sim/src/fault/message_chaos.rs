@@ -15,13 +15,13 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct MessageChaos {
-    /// Probability that a message is lost.
+    /// The probability that a message is lost, in parts per million.
     pub loss_ppm: u32,
-    /// Probability that a message is delayed by up to `reorder_ms`, so that later ones overtake it.
+    /// The probability that a message is delayed by up to `reorder_ms`, so that later ones overtake it, in parts per million.
     pub reorder_ppm: u32,
     /// Maximum extra delay of a reordered message or of a duplicate, in milliseconds.
     pub reorder_ms: u64,
-    /// Probability that a message is delivered twice.
+    /// The probability that a message is delivered twice, in parts per million.
     pub duplicate_ppm: u32,
     /// Maximum jitter added to every message, in milliseconds.
     pub jitter_ms: u64,

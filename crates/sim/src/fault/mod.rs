@@ -3,7 +3,7 @@
 //! * [`schedule`]: faults and schedules. A schedule is generated before the run starts.
 //! * [`kinds`]: one module per kind of fault. Each implements the trait in [`definition`] and describes its fields with
 //!   [`field_descriptor`].
-//! * [`active_faults`]: combines the [`effect`] of each active fault into the [`component_state`] of every link,
+//! * [`active_faults`]: combines the [`effect`] of each active fault into the [`combined_effects`] of every link,
 //!   process, disk and clock.
 //! * [`topology`]: resolves node, site and role names to hosts.
 //! * [`schedule_validation`]: validates a schedule against a topology, using the helpers in [`field_validation`].
@@ -12,10 +12,10 @@
 //! * [`trigger`]: event-triggered faults, which [`executed_schedule`] converts to timed faults for recording.
 //! * [`format`](mod@format): human-readable descriptions of faults.
 //! * [`nemesis`]: generates schedules, using [`sampler`] and the limits in [`nemesis_ranges`].
-//! * [`remaining_hosts`]: rewrites targets after shrinking removes hosts.
+//! * [`target_remapping`]: rewrites targets after shrinking removes hosts.
 
 pub mod active_faults;
-pub mod component_state;
+pub mod combined_effects;
 pub mod definition;
 pub mod effect;
 pub mod executed_schedule;
@@ -26,10 +26,10 @@ pub mod kinds;
 pub mod message_chaos;
 pub mod nemesis;
 pub mod nemesis_ranges;
-pub mod remaining_hosts;
 pub mod sampler;
 pub mod schedule;
 pub mod schedule_validation;
+pub mod target_remapping;
 pub mod timeline;
 pub mod topology;
 pub mod trigger;

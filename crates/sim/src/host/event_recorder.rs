@@ -248,8 +248,10 @@ impl EventRecorder {
         if by_process && let Some(events) = log.livelock.count_event(host, t_ns, &kind) {
             let name = log.trace.names.get(host.index()).cloned().unwrap_or_default();
             drop(log);
-            panic!("livelock: {name} recorded {events} events at one instant; it appears to be looping without letting \
-             simulated time advance");
+            panic!(
+                "livelock: {name} recorded {events} events at one instant; it appears to be looping without letting \
+             simulated time advance"
+            );
         }
     }
 

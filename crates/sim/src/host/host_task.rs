@@ -4,7 +4,7 @@
 //! drops them shard by shard. With `tokio::spawn`, the effects of a crash would therefore depend on how many tasks the
 //! OS process had spawned earlier.
 
-use super::task_order::RandomYield;
+use super::task_reordering::RandomYield;
 use super::{Host, lock, output_attribution, panic_capture};
 use schism_trace::MessageId;
 use std::cell::RefCell;

@@ -6,7 +6,7 @@
 //! restarted in the same instant goes through both transitions.
 
 use super::sim_state::SimState;
-use crate::fault::component_state::ProcessState;
+use crate::fault::combined_effects::ProcessState;
 use crate::fault::schedule::{Fault, FaultKind};
 use crate::fault::schedule_validation::ScheduleError;
 use crate::fault::topology::TargetRole;

@@ -17,7 +17,7 @@
 //! * [`data_dir`]: a directory on the simulated disk, for services that use ordinary files. [`linux_namespaces`] lets a
 //!   program mount the directory.
 //! * `local_clock`: a node's local time.
-//! * [`host_task`] and `task_order`: pausable tasks and their seeded scheduling order.
+//! * [`host_task`] and `task_reordering`: pausable tasks and their seeded scheduling order.
 //! * [`process_table`]: the paused and panicked processes.
 //! * [`manual_faults`]: faults injected by test code.
 //! * [`panic_capture`] and `livelock_detection`: detection of panics and of processes that never let time advance.
@@ -59,7 +59,7 @@ pub mod sim_network;
 pub mod sim_state;
 pub mod stream;
 mod stream_table;
-mod task_order;
+mod task_reordering;
 
 use rpc_transport::RpcTransport;
 use schism_trace::kv::{Key, RequestId};

@@ -2,7 +2,7 @@
 
 use super::host_task::PauseGate;
 use super::lock;
-use crate::fault::component_state::ProcessState;
+use crate::fault::combined_effects::ProcessState;
 use rand::Rng;
 use schism_trace::HostId;
 use schism_trace::rng::{self, RngStream};

@@ -14,7 +14,7 @@ use super::link_model::{ConnectionId, DeliveryPolicy};
 use super::sim_network::{MessageBody, MessageMeta};
 use super::sim_state::{OutgoingMessage, SimState};
 use super::stream_table::{Backlog, PendingConnection, Pipe, Port, ReceivedSegment};
-use super::task_order::RandomYield;
+use super::task_reordering::RandomYield;
 use super::{Host, lock};
 use schism_trace::{HostId, MessageKind};
 use std::future::poll_fn;

@@ -8,20 +8,20 @@
 //! * `per_host_runtime`: the executor for users' services.
 //! * `trigger_watcher`: fires event-triggered faults.
 //! * `fault_injector`: applies each transition of the fault schedule.
-//! * `step_counter`: a step counter for detecting hangs from another thread.
+//! * `hang_detection`: a step counter for detecting hangs from another thread.
 
 mod fast_simulator;
 mod fault_injector;
+mod hang_detection;
 mod per_host_runtime;
 mod run_controller;
 pub mod simulation_spec;
-mod step_counter;
 mod trigger_watcher;
 mod turmoil_simulator;
 pub mod workload;
 
+pub use hang_detection::StepCounter;
 pub use simulation_spec::{SimulationSpec, SimulatorKind};
-pub use step_counter::StepCounter;
 pub use workload::SimWorkload;
 
 use crate::fault::message_chaos::MessageFault;

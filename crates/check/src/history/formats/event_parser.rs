@@ -5,7 +5,7 @@
 
 use super::FormatError;
 use super::edn_parser::{Edn, EdnReader};
-use super::event_order::{self, EventPosition, OrderValidator};
+use super::event_order_recovery::{self, EventPosition, OrderValidator};
 use super::raw_history::{EventType, HistoryBuilder, RawEvent, RawHistory, locate_error};
 use std::borrow::Cow;
 
@@ -28,7 +28,7 @@ pub(super) fn read(text: &[u8], is_json: bool) -> Result<RawHistory, FormatError
         let mut events = Vec::new();
         for_each_event(text, is_json, is_one_line, |position, event| events.push((position, event)))?;
         builder = HistoryBuilder::new(is_one_line);
-        let sorted = event_order::sort(events, |event| (event.line, event.is_nemesis())).map_err(locate)?;
+        let sorted = event_order_recovery::sort(events, |event| (event.line, event.is_nemesis())).map_err(locate)?;
         sorted.into_iter().try_for_each(|event| builder.push(event)).map_err(locate)?;
     } else {
         order.into_error().map_or(paired, Err).map_err(locate)?;

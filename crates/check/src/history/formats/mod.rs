@@ -6,7 +6,7 @@
 //! can read. Compression and file I/O are left to the caller.
 
 mod edn_parser;
-mod event_order;
+mod event_order_recovery;
 mod event_parser;
 mod initial_values;
 mod jepsen_log;

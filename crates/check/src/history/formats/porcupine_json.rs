@@ -76,9 +76,11 @@ fn parse_row(id: u32, operation: &Edn, interner: &mut Interner) -> Result<Operat
     };
     // Go's `porcupine.Event` has an application-defined `Value`.
     if operation.get("Kind").is_some() || operation.get("Input").is_some_and(|input| input.get("op").is_none()) {
-        return Err("unsupported porcupine `Input`: only the format written by `schism export` can be read; convert the \
+        return Err(
+            "unsupported porcupine `Input`: only the format written by `schism export` can be read; convert the \
          operations to events or to JSON Lines"
-            .to_owned());
+                .to_owned(),
+        );
     }
     let (input, output) = (require(operation, "Input")?, require(operation, "Output")?);
     let key =

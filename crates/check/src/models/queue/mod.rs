@@ -1,14 +1,14 @@
-//! The FIFO queue model. Its specialized checker is in the `bad_patterns` module.
+//! The FIFO queue model. Its specialized checker is in the `fifo_checker` module.
 
-mod bad_patterns;
+mod fifo_checker;
 
-use super::named_model::{KeyEvents, NamedModel, has_plain_acknowledgements};
-use super::operation_timeline::OperationTimeline;
+use super::check_by_model_name::{KeyEvents, NamedModel, has_plain_acknowledgements};
+use super::operation_intervals::OperationTimeline;
 use crate::history::columnar::CompletionType;
 use crate::history::formats::{Edn, FormatError, RawOperation};
 use crate::linearizability::SearchBudget;
 use crate::linearizability::sequential_model::{Invocation, Model, ModelVerdict};
-use bad_patterns::{QueueHistory, QueueOps};
+use fifo_checker::{QueueHistory, QueueOps};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeSet, VecDeque};
 

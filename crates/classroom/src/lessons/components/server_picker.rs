@@ -56,7 +56,7 @@ pub(crate) fn balancer_name(index: usize) -> String {
     format!("balancer-{}", index + 1)
 }
 
-/// A periodic request that decides whether a server is used.
+/// Configuration for the periodic probe that excludes unhealthy servers.
 #[derive(Clone, Copy)]
 pub(crate) struct HealthCheck {
     pub path: &'static str,

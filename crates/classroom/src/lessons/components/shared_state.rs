@@ -1,7 +1,7 @@
 //! The state that the hosts of a run share, and the client that offers the load.
 
 use super::super::evidence_tables::EvidenceTable;
-use super::super::lesson_model::{RequestArrival, VariantResults, VariantSetup};
+use super::super::model_trait::{RequestArrival, VariantResults, VariantSetup};
 use super::super::predictions::Measurement;
 use super::super::request_tracing;
 use super::super::simulation_helpers::{SimulationBuilder, sleep_until};

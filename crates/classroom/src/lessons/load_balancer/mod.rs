@@ -12,10 +12,10 @@
 mod simulated_hosts;
 
 use super::components::{BalancingPolicy, balancer_name, server_name};
-use super::lesson_model::{
+use super::model_description::LessonVariant;
+use super::model_trait::{
     DerivedValue, HasModelDescription, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup,
 };
-use super::model_description::LessonVariant;
 use super::predictions::Tolerance::{Absolute, Relative};
 use super::predictions::{Predictions, Tolerance};
 use super::simulation_helpers::{assign_random_kinds, blackhole, paced_arrivals_with_surge, timed_fault, workload_rng};
@@ -239,9 +239,10 @@ impl LoadBalancer {
                 self.least_connections_fraction(self.response_s(self.slow_factor)),
                 "a server's request rate is inversely proportional to its response time",
             ),
-            BalancingPolicy::IpHash | BalancingPolicy::ConsistentHash => {
-                (self.hashed_fraction(policy, SLOW_SERVER).unwrap_or_default(), "the fraction of clients that hash to this server")
-            }
+            BalancingPolicy::IpHash | BalancingPolicy::ConsistentHash => (
+                self.hashed_fraction(policy, SLOW_SERVER).unwrap_or_default(),
+                "the fraction of clients that hash to this server",
+            ),
         };
         claims.add(
             SENT_TO_SLOW,
@@ -275,7 +276,9 @@ impl LoadBalancer {
         };
         claims.add(SERVED_WHILE_SLOW, name, (100.0 * (1.0 - lost), "%"), served, rationale);
         let rationale = match policy {
-            BalancingPolicy::IpHash | BalancingPolicy::ConsistentHash => "only the clients that hash to the slow server are affected",
+            BalancingPolicy::IpHash | BalancingPolicy::ConsistentHash => {
+                "only the clients that hash to the slow server are affected"
+            }
             _ => "a client is affected if any of its requests goes to the slow server",
         };
         let tolerance =

@@ -1,8 +1,8 @@
 //! End-to-end tests of the store on raft-rs and OmniPaxos.
 
 use crate::systems;
+use crate::systems::injected_bug_ports;
 use crate::systems::injected_bugs::Bug;
-use crate::systems::ported_bugs;
 use schism::check::CheckName;
 use schism::run::System;
 use schism::run::{CompletedRun, RunOptions, Verdict, run};
@@ -67,7 +67,7 @@ fn raft_log_checks_are_inapplicable_to_omnipaxos() {
 #[test]
 fn reads_without_read_index_are_detected() {
     let checks = |system, seed| run_scenario("clock-drift", system, seed).outcome.failed_checks();
-    let buggy = ported_bugs::system("raft-rs", Bug::ReadWithoutReadIndex);
+    let buggy = injected_bug_ports::system("raft-rs", Bug::ReadWithoutReadIndex);
     let seed = (0..20).find(|seed| !checks(buggy, *seed).is_empty());
     let seed = seed.expect("a leader with a slow clock should serve a stale read within twenty seeds");
     assert_eq!(checks(systems::RAFT_RS, seed), Vec::<String>::new());

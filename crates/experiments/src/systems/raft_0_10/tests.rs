@@ -1,8 +1,8 @@
 //! End-to-end tests of the store on openraft 0.10.
 
 use crate::systems;
+use crate::systems::injected_bug_ports;
 use crate::systems::injected_bugs::Bug;
-use crate::systems::ported_bugs;
 use crate::upstream;
 use schism::check::CheckName;
 use schism::run::System;
@@ -16,7 +16,7 @@ fn run_scenario(scenario: &str, system: System, seed: u64) -> CompletedRun {
 }
 
 fn system_with(bug: Bug) -> System {
-    ported_bugs::system("raft-0.10", bug)
+    injected_bug_ports::system("raft-0.10", bug)
 }
 
 #[test]

@@ -11,7 +11,7 @@ use super::lock_workload::{LockRequest, LockResponse, LockSession};
 use super::{LocalBoxFuture, NetworkNamespaces, NodeStatus, StoreClient, StoreError, StoreInvocation, StoreResponse};
 use crate::error::RealRunError;
 use crate::node_processes::last_lines;
-use crate::system_spec::{AdapterConfig, DataModel};
+use crate::third_party_store_spec::{AdapterConfig, DataModel};
 use process::{AdapterProcess, AdapterResponse, CompletionStatus};
 use schism::fault::active_faults::Topology;
 use schism::host::ip_address::host_address;

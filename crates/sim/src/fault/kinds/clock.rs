@@ -1,7 +1,7 @@
 //! The `clock` fault: clock offset and drift.
 
 use super::prelude::*;
-use crate::fault::component_state::{ClockSkew, MAX_DRIFT_PPM, MIN_DRIFT_PPM};
+use crate::fault::combined_effects::{ClockSkew, MAX_DRIFT_PPM, MIN_DRIFT_PPM};
 use crate::fault::nemesis_ranges::NemesisRanges;
 
 /// Clock skew on a node. The offset affects wall-clock time, and the drift also affects timers.
@@ -32,8 +32,13 @@ impl FaultDefinition for Clock {
         summary: "the clock has an offset or a drift; drift also affects timers",
         fields: &[
             FieldDescriptor::TARGET,
-            FieldDescriptor::number("offset_ms", i64::MIN, i64::MAX, "offset in milliseconds; negative sets the clock back")
-                .optional(),
+            FieldDescriptor::number(
+                "offset_ms",
+                i64::MIN,
+                i64::MAX,
+                "offset in milliseconds; negative sets the clock back",
+            )
+            .optional(),
             FieldDescriptor::number(
                 "drift_ppm",
                 MIN_DRIFT_PPM,

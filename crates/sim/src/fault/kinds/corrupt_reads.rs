@@ -1,7 +1,7 @@
 //! The `corrupt_reads` fault: bit flips in disk reads.
 
 use super::prelude::*;
-use crate::fault::component_state::DiskState;
+use crate::fault::combined_effects::DiskState;
 
 /// A disk fault that flips one bit in some reads.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

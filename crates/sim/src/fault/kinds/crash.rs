@@ -1,7 +1,7 @@
 //! The `crash` fault: a process crashes and later restarts.
 
 use super::prelude::*;
-use crate::fault::component_state::ProcessState;
+use crate::fault::combined_effects::ProcessState;
 
 /// A process crash. All completed disk writes survive, and the process restarts when the fault ends.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,7 +1,7 @@
 //! The `disk_errors` fault: I/O errors on all disk operations or on a single one.
 
 use super::prelude::*;
-use crate::fault::component_state::DiskState;
+use crate::fault::combined_effects::DiskState;
 use crate::fault::field_validation::validate_disk_operation_number;
 
 /// A disk fault that makes operations fail with an I/O error. It affects either all operations or a single one. A
@@ -34,8 +34,11 @@ impl FaultDefinition for DiskErrors {
         summary: "every disk operation fails, or only the nth write or sync",
         fields: &[
             FieldDescriptor::TARGET,
-            FieldDescriptor::positive("at_operation", "fail only the nth write or sync (default: fail every operation)")
-                .optional(),
+            FieldDescriptor::positive(
+                "at_operation",
+                "fail only the nth write or sync (default: fail every operation)",
+            )
+            .optional(),
         ],
         nemesis_policy: NemesisPolicy::IfNamed,
         min_nodes: 3,

@@ -1,7 +1,7 @@
 //! The `full_disk` fault: a disk without free space.
 
 use super::prelude::*;
-use crate::fault::component_state::DiskState;
+use crate::fault::combined_effects::DiskState;
 
 /// A full disk. Writes that need more space fail, but existing data remains readable.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

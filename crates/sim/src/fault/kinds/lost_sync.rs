@@ -1,7 +1,7 @@
 //! The `lost_sync` fault: a disk acknowledges syncs without persisting data.
 
 use super::prelude::*;
-use crate::fault::component_state::DiskState;
+use crate::fault::combined_effects::DiskState;
 
 /// A disk fault in which syncs report success without persisting data. The affected writes survive a crash but not a
 /// power loss.

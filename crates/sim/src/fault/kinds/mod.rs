@@ -28,8 +28,8 @@ use super::definition::{FaultDefinition, FaultDescriptor, FaultFamily, FlapInter
 use super::effect::{FaultEffect, TargetResolver};
 use super::field_validation::{FieldValidationError, TargetValidator};
 use super::nemesis_ranges::NemesisRanges;
-use super::remaining_hosts::RemainingHosts;
 use super::sampler::FaultParameterSampler;
+use super::target_remapping::RemainingHosts;
 use super::topology::Target;
 use serde::{Deserialize, Serialize};
 use std::fmt;

@@ -1,7 +1,7 @@
 //! The `pause` fault: a process is suspended.
 
 use super::prelude::*;
-use crate::fault::component_state::ProcessState;
+use crate::fault::combined_effects::ProcessState;
 use crate::fault::nemesis_ranges::NemesisRanges;
 
 /// A process pause, as if by SIGSTOP. The process resumes when the fault ends.

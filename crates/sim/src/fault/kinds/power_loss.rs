@@ -47,11 +47,8 @@ impl FaultDefinition for PowerLoss {
             FieldDescriptor::TARGET,
             FieldDescriptor::new("torn", FieldType::Flag, "whether unsynced writes may partially reach the disk")
                 .optional(),
-            FieldDescriptor::positive(
-                "at_operation",
-                "lose power at the nth write or sync (default: immediately)",
-            )
-            .optional(),
+            FieldDescriptor::positive("at_operation", "lose power at the nth write or sync (default: immediately)")
+                .optional(),
             FieldDescriptor::new(
                 "from_seek",
                 FieldType::Flag,
@@ -101,7 +98,7 @@ impl FaultDefinition for PowerLoss {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fault::component_state::{DiskState, ProcessState};
+    use crate::fault::combined_effects::{DiskState, ProcessState};
     use crate::fault::kinds::tests::{started, target, validation_error};
     use schism_disk::faults::PowerLossPoint;
     use schism_trace::HostId;

@@ -6,8 +6,8 @@ pub(super) use crate::fault::definition::{
 pub(super) use crate::fault::effect::{FaultEffect, TargetResolver};
 pub(super) use crate::fault::field_descriptor::{FieldDescriptor, FieldType};
 pub(super) use crate::fault::field_validation::{FieldValidationError, TargetValidator, field_error};
-pub(super) use crate::fault::remaining_hosts::RemainingHosts;
 pub(super) use crate::fault::sampler::FaultParameterSampler;
+pub(super) use crate::fault::target_remapping::RemainingHosts;
 pub(super) use crate::fault::topology::Target;
 pub(super) use serde::{Deserialize, Serialize};
 pub(super) use std::fmt;

@@ -1,7 +1,7 @@
 //! The `slow_disk` fault: extra disk latency.
 
 use super::prelude::*;
-use crate::fault::component_state::DiskState;
+use crate::fault::combined_effects::DiskState;
 use crate::fault::field_validation::validate_positive;
 
 /// Extra latency on every operation of a node's disk.

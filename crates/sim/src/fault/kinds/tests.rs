@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::fault::active_faults::{ActiveFaults, ProcessState};
-use crate::fault::component_state::DiskState;
+use crate::fault::combined_effects::DiskState;
 use crate::fault::definition::{NemesisPolicy, NodeImpact};
 use crate::fault::field_descriptor::{FieldDescriptor, FieldType};
 use crate::fault::nemesis::Nemesis;

@@ -1,7 +1,7 @@
 //! Tests of the input variants seen in practice, and of histories that must not be mistaken for register histories.
 
 use super::{
-    ColumnarHistory, CompletionType, HistoryFormat, InternedValue, NEVER_NS, HistoryFileContents, RegisterCall,
+    ColumnarHistory, CompletionType, HistoryFileContents, HistoryFormat, InternedValue, NEVER_NS, RegisterCall,
     assert_rejected, detect_format, parse_history, parse_register_history, verdict,
 };
 use super::{register, write_jepsen, write_json, write_porcupine};

@@ -104,7 +104,7 @@ pub(crate) struct AdapterConfig {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum DataModel {
-    /// Keys with get, put, delete and compare-and-set.
+    /// A key-value store that supports get, put, delete and compare-and-set.
     #[default]
     Kv,
     /// One FIFO queue.
@@ -217,7 +217,9 @@ impl SystemSpec {
                 return Err(invalid("the adapter needs a `command`".to_owned()));
             }
             if config.model == DataModel::Queue && config.lock_session_ms.is_some() {
-                return Err(invalid("locks are not supported with the queue model; remove `model` or `lock_session_ms`".to_owned()));
+                return Err(invalid(
+                    "locks are not supported with the queue model; remove `model` or `lock_session_ms`".to_owned(),
+                ));
             }
         }
         let is_plain = |name: &String| !name.is_empty() && !name.contains(['/', '\0']) && name != "." && name != "..";

@@ -23,7 +23,7 @@ use crate::cold_sort::ColdSort;
 use crate::linearizability::SearchBudget;
 use crate::linearizability::sequential_model::{Model, ModelVerdict, ViolationEvidence};
 use crate::models::fallback_search::{self, IndexedCall};
-use crate::models::operation_timeline::{OperationTimeline, ValueInterner};
+use crate::models::operation_intervals::{OperationTimeline, ValueInterner};
 use std::collections::{BTreeMap, VecDeque};
 
 /// The maximum number of values to list when explaining why the queue was not empty.
@@ -266,7 +266,9 @@ impl QueueHistory<'_> {
 
     pub(crate) fn search(&self, budget: SearchBudget) -> ModelVerdict {
         if !self.ops.indeterminate_drains.is_empty() {
-            return ModelVerdict::Inconclusive("a drain has an unknown outcome, so it is not known which values remained in the queue".to_owned());
+            return ModelVerdict::Inconclusive(
+                "a drain has an unknown outcome, so it is not known which values remained in the queue".to_owned(),
+            );
         }
         let calls = self.calls();
         fallback_search::check_calls(&Fifo, self.timeline, &calls, budget)

@@ -65,8 +65,12 @@ pub(crate) fn check(
     let unknown_reason =
         unknown.as_deref().or((report.keys == 0).then_some("the history contains no client operations"));
     (report.verdict, report.headline) = match unknown_reason {
-        _ if report.keys_violated > 0 => (CheckVerdict::Violation, format!("NOT {consistency} (checked as {description})")),
-        Some(unknown_reason) => (CheckVerdict::Unknown, format!("unknown (checked as {description}): {unknown_reason}")),
+        _ if report.keys_violated > 0 => {
+            (CheckVerdict::Violation, format!("NOT {consistency} (checked as {description})"))
+        }
+        Some(unknown_reason) => {
+            (CheckVerdict::Unknown, format!("unknown (checked as {description}): {unknown_reason}"))
+        }
         None => (CheckVerdict::Holds(consistency), format!("{consistency} (checked as {description})")),
     };
     let violations = violations_found.into_iter().map(|(key, ViolationEvidence { message, operations, .. })| {

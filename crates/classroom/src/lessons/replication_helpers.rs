@@ -2,7 +2,7 @@
 //! and faults, and use the standard checkers.
 
 use super::evidence_tables::{EvidenceTable, percent};
-use super::lesson_model::{DerivedValue, VariantResults, VariantSetup};
+use super::model_trait::{DerivedValue, VariantResults, VariantSetup};
 use super::predictions::Measurement;
 use super::simulation_helpers::{secs_to_ns, timed_fault};
 use schism::fault::kinds::Partition;

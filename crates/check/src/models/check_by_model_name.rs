@@ -1,6 +1,6 @@
 //! Checks events from a file against a model selected by name.
 
-use super::operation_timeline::OperationTimeline;
+use super::operation_intervals::OperationTimeline;
 use crate::history::columnar::CompletionType;
 use crate::history::formats::{Edn, FormatError, RawHistory, RawOperation};
 use crate::linearizability::SearchBudget;

@@ -4,7 +4,7 @@
 //! the fault is redundant, such as a clock offset on a crashed node.
 
 use crate::fault::active_faults::ActiveFaults;
-use crate::fault::component_state::{ClockSkew, DiskState};
+use crate::fault::combined_effects::{ClockSkew, DiskState};
 use crate::fault::effect::{FaultEffect, TargetResolver};
 use crate::run::fault_spans::{FaultSpan, fault_spans};
 use crate::sim::{SimOutput, SimulationSpec};

@@ -10,8 +10,8 @@ use schism::history::text_escaping::{escape_control_chars, escape_spreadsheet_ce
 use schism::report::atomic_file::write_atomic;
 use schism::report::json_lines;
 use schism::run::System;
+use schism_cli::output_file_errors::DeferredWriteErrors;
 use schism_cli::recording_files::shell_quote;
-use schism_cli::write_errors::DeferredWriteErrors;
 use schism_cli::{CliError, CommandStatus, Terminal};
 use schism_viewer::Program;
 use schism_viewer::terminal_style::{Highlight, wrap_with_prefix};
