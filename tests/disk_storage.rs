@@ -94,7 +94,7 @@ fn foreign_data_is_rejected_and_left_unchanged() {
     {
         let before = std::fs::read(&path).unwrap();
         let error = open_error(&path);
-        assert!(error.contains(found) && error.contains("give the node an empty disk"), "{error}");
+        assert!(error.contains(found) && error.contains("use an empty disk"), "{error}");
         assert!(std::fs::read(&path).unwrap() == before, "{found}");
     }
 }

@@ -424,7 +424,11 @@ mod tests {
         };
         runs[0].outcome.availability = vec![availability("west", 189), availability("east", 21)];
         let both = unmet(&scenario, &runs[0]);
-        assert!(both.contains("at least 95.0 % at west") && both.contains("at most 10.0 % at east"), "{both}");
+        assert!(
+            both.contains("at least 95.0 % of the operations at west")
+                && both.contains("at most 10.0 % of the operations at east"),
+            "{both}"
+        );
         runs[0].outcome.availability = vec![availability("west", 190), availability("east", 20)];
         assert_eq!(unmet(&scenario, &runs[0]), "");
         runs[0].outcome.availability.pop();

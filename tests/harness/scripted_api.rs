@@ -308,7 +308,7 @@ fn endless_wait_times_out() {
 #[test]
 fn unknown_target_name_fails_test() {
     let lines = failure_output("scripted_api::partitioning_unknown_node", &[]).join(" ");
-    assert!(lines.contains("unknown node or site `n4`; allowed:") && lines.contains("n1, n2, n3, lan"), "{lines}");
+    assert!(lines.contains("unknown node or site `n4`;") && lines.contains("allowed: n1, n2, n3, lan"), "{lines}");
 }
 
 #[test]

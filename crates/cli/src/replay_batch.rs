@@ -83,8 +83,8 @@ fn replay_file(file: &Path, options: &RunOptions) -> Result<(ReplayEntry, Comple
     );
     entry.reason = match entry.result {
         ReplayStatus::Identical => return Ok((entry, replayed)),
-        ReplayStatus::Diverged => Some(format!("the verdict is as recorded ({expected}), but the events differ")),
-        _ => Some(format!("recorded {expected}, now {actual}")),
+        ReplayStatus::Diverged => Some(format!("the verdict is as recorded ({expected}), but the digest differs")),
+        _ => Some(format!("recorded: {expected}; now: {actual}")),
     };
     entry.first_diverging_event = entry.first_diverging_event.or(error);
     Ok((entry, replayed))

@@ -412,7 +412,7 @@ title = "a store of mine"
 install = "make install"
 initial_leader = "smallest_site"
 protocol = { kind = "redis", port = 6379 }
-lists = { all = "{node}={ip_address}" }
+lists = { all = "{node}={address}" }
 
 [[process]]
 command = ["store", "--me", "{node}", "--of", "{all}", "--dir", "{data}"]

@@ -15,7 +15,7 @@
 //! vote in the request must equal the vote that this node has saved.
 
 use super::rpc_network::RpcResult;
-use super::state_types::RaftDurableLog;
+use super::state_types::RaftPersistentState;
 use super::type_config::{NodeId, TypeConfig};
 use crate::host::lock;
 use openraft::EmptyNode;
@@ -31,12 +31,12 @@ use std::sync::{Arc, Mutex};
 pub struct FencedNetwork<N> {
     inner: N,
     /// The state that holds this node's saved vote.
-    disk: Arc<Mutex<RaftDurableLog>>,
+    disk: Arc<Mutex<RaftPersistentState>>,
 }
 
 impl<N> FencedNetwork<N> {
     /// Wraps `inner` so that entries are sent only if the request's vote equals the vote saved in `disk`.
-    pub fn new(inner: N, disk: Arc<Mutex<RaftDurableLog>>) -> FencedNetwork<N> {
+    pub fn new(inner: N, disk: Arc<Mutex<RaftPersistentState>>) -> FencedNetwork<N> {
         FencedNetwork { inner, disk }
     }
 }

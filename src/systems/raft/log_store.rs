@@ -12,7 +12,7 @@
 //! it has applied its entire recovered log, which contains every acknowledged entry (see
 //! [`RaftClientService`](super::client_requests::RaftClientService)).
 
-use super::state_types::{RaftDurableLog, RaftStateChange};
+use super::state_types::{RaftPersistentState, RaftStateChange};
 use super::type_config::{Entry, NodeId, StorageError, TypeConfig};
 use crate::host::lock;
 use crate::systems::storage::write_queue::WriteQueue;
@@ -23,16 +23,16 @@ use std::io;
 use std::ops::RangeBounds;
 use std::sync::{Arc, Mutex};
 
-/// An implementation of openraft's log storage on a [`RaftDurableLog`].
+/// An implementation of openraft's log storage on a [`RaftPersistentState`].
 #[derive(Clone)]
 pub struct LogStore {
-    disk: Arc<Mutex<RaftDurableLog>>,
+    disk: Arc<Mutex<RaftPersistentState>>,
     queue: Option<WriteQueue<RaftStateChange>>,
 }
 
 impl LogStore {
     /// Creates a log store on `disk`. Without a queue, the state is kept in memory only.
-    pub fn new(disk: Arc<Mutex<RaftDurableLog>>, queue: Option<WriteQueue<RaftStateChange>>) -> LogStore {
+    pub fn new(disk: Arc<Mutex<RaftPersistentState>>, queue: Option<WriteQueue<RaftStateChange>>) -> LogStore {
         LogStore { disk, queue }
     }
 

@@ -7,7 +7,7 @@ use super::log_store::LogStore;
 use super::observed_storage::{ObservedLog, ObservedStateMachine};
 use super::rpc_network::HostNetworkFactory;
 use super::state_machine::{KvStateMachine, restore};
-use super::state_types::{RaftAppliedState, RaftDurableLog, RaftStateChange};
+use super::state_types::{RaftAppliedState, RaftPersistentState, RaftStateChange};
 use super::type_config::{NodeId, Raft, TypeConfig, node_id};
 use super::{membership_changes, rpc_network};
 use crate::host::rpc_transport::RpcRequest;
@@ -50,7 +50,7 @@ pub struct RaftClusterConfig {
 #[derive(Default, Clone)]
 pub struct PersistentState {
     /// The node's state if the medium is [`StorageMedium::Memory`].
-    pub memory: Arc<Mutex<RaftDurableLog>>,
+    pub memory: Arc<Mutex<RaftPersistentState>>,
     /// The state machine of the most recent process, for inspecting the node from outside.
     pub applied_state: Arc<Mutex<Option<Arc<Mutex<RaftAppliedState>>>>>,
 }

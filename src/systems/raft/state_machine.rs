@@ -1,7 +1,7 @@
 //! openraft's state machine for the key-value store. Reads are served from memory, and writes are made durable through
 //! a [`WriteQueue`].
 
-use super::state_types::{RaftAppliedState, RaftApplyEffects, RaftDurableLog, RaftStateChange, StoredSnapshot};
+use super::state_types::{RaftAppliedState, RaftApplyEffects, RaftPersistentState, RaftStateChange, StoredSnapshot};
 use super::type_config::{Entry, NodeId, StorageError, TypeConfig};
 use crate::host::lock;
 use crate::kv::ApplyResult;
@@ -21,17 +21,17 @@ const APPLY_BATCH_SIZE: usize = 64;
 ///
 /// # Errors
 /// Returns an error if the snapshot cannot be decoded.
-pub(crate) fn restore(disk: &Mutex<RaftDurableLog>) -> Result<RaftAppliedState, postcard::Error> {
+pub(crate) fn restore(disk: &Mutex<RaftPersistentState>) -> Result<RaftAppliedState, postcard::Error> {
     let snapshot = lock(disk).snapshot.clone();
     snapshot.map_or_else(|| Ok(RaftAppliedState::default()), |snapshot| snapshot.decode_state())
 }
 
 /// An implementation of openraft's state machine on a [`RaftAppliedState`]. Snapshots are stored in a
-/// [`RaftDurableLog`].
+/// [`RaftPersistentState`].
 #[derive(Clone)]
 pub struct KvStateMachine {
     machine: Arc<Mutex<RaftAppliedState>>,
-    disk: Arc<Mutex<RaftDurableLog>>,
+    disk: Arc<Mutex<RaftPersistentState>>,
     queue: Option<WriteQueue<RaftStateChange>>,
     /// The effects of the entries applied since the last [`RaftStateChange::Apply`].
     unwritten: Arc<Mutex<RaftApplyEffects>>,
@@ -41,7 +41,7 @@ impl KvStateMachine {
     /// Creates a state machine with the initial state `machine`. Without a queue, the state is kept in memory only.
     pub fn new(
         machine: RaftAppliedState,
-        disk: Arc<Mutex<RaftDurableLog>>,
+        disk: Arc<Mutex<RaftPersistentState>>,
         queue: Option<WriteQueue<RaftStateChange>>,
     ) -> KvStateMachine {
         KvStateMachine { machine: Arc::new(Mutex::new(machine)), disk, queue, unwritten: Arc::default() }

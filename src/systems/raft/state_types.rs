@@ -7,7 +7,7 @@ use openraft::{EmptyNode, EntryPayload, LogId, Snapshot, SnapshotMeta, StoredMem
 use std::io::Cursor;
 
 /// A node's persistent state other than the state machine.
-pub type RaftDurableLog = state_types::DurableLog<TypeConfig>;
+pub type RaftPersistentState = state_types::DurableLog<TypeConfig>;
 /// A snapshot on disk.
 pub type StoredSnapshot = state_types::StoredSnapshot<TypeConfig>;
 /// The applied state of the state machine.
@@ -66,7 +66,7 @@ pub struct PriorLeadership {
     pub last_index: u64,
 }
 
-impl RaftDurableLog {
+impl RaftPersistentState {
     /// Returns the term and last index if `node`, the owner of this state, was leader when its process ended.
     pub fn prior_leadership(&self, node: NodeId) -> Option<PriorLeadership> {
         let vote = self.vote.filter(|vote| vote.committed && vote.leader_id.node_id == node)?;

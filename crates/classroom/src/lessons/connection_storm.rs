@@ -302,7 +302,13 @@ impl LessonModel for ConnectionStorm {
             "number of ports / arrival rate",
         );
         claims.add(SERVED_AT_END, LONGER_QUEUE, (0.0, "%"), percent_points, "no port is released until TIME-WAIT ends");
-        claims.add(CLIENT_TIME_WAIT, LONGER_QUEUE, (ports, "every available port ends up in TIME-WAIT"), relative, "P");
+        claims.add(
+            CLIENT_TIME_WAIT,
+            LONGER_QUEUE,
+            (ports, "ports"),
+            relative,
+            "every available port ends up in TIME-WAIT",
+        );
         self.add_accept_queue_prediction(claims);
         let timeouts_start_s =
             1.2 * self.timeout_s / (self.required_pool_size() / f64::from(self.small_pool_size) - 1.0);

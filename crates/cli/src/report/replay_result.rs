@@ -15,7 +15,7 @@ use serde::Serialize;
 pub(crate) enum ReplayStatus {
     /// Every event, verdict and counter is the same.
     Identical,
-    /// The verdict is the same, but the events differ.
+    /// The verdict is the same, but the digest differs.
     Diverged,
     /// Different checks fail than in the recording.
     DifferentViolation,
@@ -125,7 +125,7 @@ impl Report for ReplayVerdict {
         text.line(match entry.result {
             ReplayStatus::Identical => "identical: all events, verdicts and counters match the recording".into(),
             ReplayStatus::Diverged => {
-                format!("diverged: the verdict is as recorded ({recorded}), but the events differ")
+                format!("diverged: the verdict is as recorded ({recorded}), but the digest differs")
             }
             ReplayStatus::DifferentViolation => format!("different violation (recorded: {recorded})"),
             ReplayStatus::Passes => format!("now passes (recorded: {recorded})"),

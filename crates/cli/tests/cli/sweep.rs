@@ -72,7 +72,11 @@ fn outcomes_recordings_and_replay_commands_name_the_simulator() {
         digests.push(outcome["digest"].clone());
     }
     assert_ne!(digests[0], digests[1]);
-    assert_eq!(dir.run("logs from different simulators should not merge").code, 65, "they are different sweeps");
+    assert_eq!(
+        dir.run("sweep merge turmoil.jsonl fast.jsonl").code,
+        65,
+        "logs from different simulators should not merge"
+    );
     let unnamed = dir.read("fast.toml").replace("sim = \"fast\"\n", "");
     assert!(!unnamed.contains("sim ="));
     dir.write("unnamed.toml", &unnamed);
@@ -96,9 +100,9 @@ fn declared_limitation_is_reported_and_does_not_fail_sweep() {
     assert_transcript(&dir, "sweep-tolerated");
     assert!(dir.read("report.xml").contains(r#"skipped="1" errors="0" failures="0""#));
     assert_eq!(
-        dir.run("the sweep should fail if the limitation occurs more often than declared").code,
+        dir.run("sweep known.toml --seeds 2 --determinism-samples 0").code,
         1,
-        "more often than declared"
+        "the sweep should fail if the limitation occurs more often than declared"
     );
 }
 
@@ -223,7 +227,7 @@ fn unbounded_sweep_stops_on_time_or_failure_limit() {
     assert!(output.out.contains("\n  stopped      by --time-limit 1s\n"), "{}", output.out);
     let resume = "resume: schism sweep busy.toml --time-limit 1s --jobs 1 --out log.jsonl --resume";
     assert!(output.out.ends_with(&format!("{resume}\n")), "{}", output.out);
-    assert_eq!(dir.run("no seed should be missing").code, 0, "no seed is missing");
+    assert_eq!(dir.run("sweep merge log.jsonl").code, 0, "no seed should be missing");
     // Simulate being killed before the first seed finished.
     dir.write("begun.jsonl", &(dir.read("log.jsonl").lines().next().unwrap().to_owned() + "\n"));
     let empty = dir.run("sweep merge begun.jsonl");

@@ -99,7 +99,7 @@ fn counter_reads_must_match_the_added_deltas() {
         assert_violation(service, &[add(2), read(2), (request(3), None), read(5)], "");
         assert_violation(service, &[add(2), read(3)], "at most 2");
         assert_violation(service, &[add(2), add(1), read(2)], "the acknowledged adds sum to 3");
-        assert_violation(service, &[add(2), (request(3), None), read(4)], "does not explain");
+        assert_violation(service, &[add(2), (request(3), None), read(4)], "do not explain");
     }
     assert_violation(NodeService::PnCounter, &[add(2), add(-3), read(-3), add(1), read(0)], "");
     assert_violation(NodeService::PnCounter, &[add(2), add(-3), read(-4)], "at least -3");

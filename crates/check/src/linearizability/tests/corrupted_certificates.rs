@@ -119,7 +119,7 @@ fn corrupted_witness_never_refutes_a_linearizable_history() {
         }
     }
     let result = format!("{accepted} accepted, {rejected} rejected, {fixable} healed, {hash:016x}");
-    assert_eq!(result, "89306 accepted, 75471 rejected, 730 healed, eb416c363067bcd8");
+    assert_eq!(result, "89306 accepted, 75471 rejected, 730 healed, 78227ffcd7a07e43");
 }
 
 /// An operation invoked at the same time as another's completion may be linearized before it.

@@ -102,5 +102,5 @@ fn results_match_snapshot() {
                 .line(&format!("{mix:?} of {}", values.map_or("unique values".into(), |n| format!("{n} values"))));
         }
     }
-    assert_eq!(table, include_str!("answers.txt"), "the results changed; the new table is:\n{table}");
+    assert_eq!(table, include_str!("output_snapshot.txt"), "the results changed; the new table is:\n{table}");
 }

@@ -9,7 +9,7 @@ use schism::systems::client_protocol::{ClientReply, ClientRequest};
 use schism::systems::raft::appended_commands::AppendedCommands;
 use schism::systems::raft::client_requests::RaftClientService;
 use schism::systems::raft::node::RaftClusterConfig;
-use schism::systems::raft::state_types::{RaftAppliedState, RaftDurableLog};
+use schism::systems::raft::state_types::{RaftAppliedState, RaftPersistentState};
 use schism::systems::raft::type_config::{Entry, Raft, host_id};
 use schism::systems::wire_codec::{decode, encode};
 use schism::trace::HostId;
@@ -27,7 +27,7 @@ pub(crate) struct BuggyService {
     inner: RaftClientService,
     host: Host,
     raft: Raft,
-    disk: Arc<Mutex<RaftDurableLog>>,
+    disk: Arc<Mutex<RaftPersistentState>>,
     machine: Arc<Mutex<RaftAppliedState>>,
     values: ValueCache,
     /// Per-key write locks, for [`Bug::CasUnderLeadersLock`].
@@ -48,7 +48,7 @@ impl BuggyService {
         inner: RaftClientService,
         host: Host,
         raft: Raft,
-        (disk, machine, values): (Arc<Mutex<RaftDurableLog>>, Arc<Mutex<RaftAppliedState>>, ValueCache),
+        (disk, machine, values): (Arc<Mutex<RaftPersistentState>>, Arc<Mutex<RaftAppliedState>>, ValueCache),
         appended: AppendedCommands,
         config: &RaftClusterConfig,
         bug: Bug,

@@ -6,7 +6,7 @@ use openraft::storage::{LogFlushed, LogState, RaftLogStorage};
 use openraft::{EntryPayload, LogId, Membership, OptionalSend, RaftLogReader, StorageIOError, Vote};
 use schism::host::{Host, lock};
 use schism::systems::raft::log_store::LogStore;
-use schism::systems::raft::state_types::{RaftDurableLog, RaftStateChange};
+use schism::systems::raft::state_types::{RaftPersistentState, RaftStateChange};
 use schism::systems::raft::type_config::{Entry, NodeId, StorageError, TypeConfig};
 use schism::systems::storage::state_types::LOGS_KEPT_AFTER_SNAPSHOT;
 use schism::systems::storage::write_queue::WriteQueue;
@@ -41,7 +41,7 @@ fn leave_joint(entry: &mut Entry) {
 pub(crate) struct BuggyLogStore {
     inner: LogStore,
     host: Host,
-    disk: Arc<Mutex<RaftDurableLog>>,
+    disk: Arc<Mutex<RaftPersistentState>>,
     queue: WriteQueue<RaftStateChange>,
     cache: Option<EntryCache>,
     /// Whether openraft is still recovering, which is the case until its first commit after startup.
@@ -54,7 +54,7 @@ impl BuggyLogStore {
     pub(crate) fn new(
         inner: LogStore,
         host: Host,
-        disk: Arc<Mutex<RaftDurableLog>>,
+        disk: Arc<Mutex<RaftPersistentState>>,
         queue: WriteQueue<RaftStateChange>,
         bug: Bug,
     ) -> BuggyLogStore {

@@ -11,7 +11,7 @@ use openraft::{EmptyNode, LogId};
 use schism::host::rpc_transport::{RpcError, RpcRequest};
 use schism::host::{Host, lock};
 use schism::systems::raft::rpc_network::{RpcResult, UNREACHABLE_BACKOFF, decode_reply};
-use schism::systems::raft::state_types::RaftDurableLog;
+use schism::systems::raft::state_types::RaftPersistentState;
 use schism::systems::raft::type_config::{NodeId, TypeConfig, host_id};
 use schism::systems::wire_codec::{decode, encode};
 use schism::trace::{HostId, MessageKind};
@@ -26,7 +26,7 @@ const ENTRIES_PER_READ: usize = 8;
 
 /// Rewrites an incoming RPC so that the correct implementation behaves as if it had `bug`. Returns `None` if the RPC
 /// cannot be decoded.
-pub(crate) fn rewrite_rpc(incoming: RpcRequest, disk: &Mutex<RaftDurableLog>, bug: Bug) -> Option<RpcRequest> {
+pub(crate) fn rewrite_rpc(incoming: RpcRequest, disk: &Mutex<RaftPersistentState>, bug: Bug) -> Option<RpcRequest> {
     let payload = match incoming.kind {
         MessageKind::AppendEntries if bug == Bug::TruncatedFrameAccepted => {
             let mut rpc: AppendEntriesRequest<TypeConfig> = decode(&incoming.payload)?;
@@ -61,7 +61,7 @@ pub(crate) fn rewrite_rpc(incoming: RpcRequest, disk: &Mutex<RaftDurableLog>, bu
 
 /// Returns the last entry that a follower with [`Bug::CommitPastMatch`] assumes to match the leader's log after a
 /// heartbeat.
-fn assumed_match(heartbeat: &AppendEntriesRequest<TypeConfig>, disk: &RaftDurableLog) -> Option<LogId<NodeId>> {
+fn assumed_match(heartbeat: &AppendEntriesRequest<TypeConfig>, disk: &RaftPersistentState) -> Option<LogId<NodeId>> {
     let local_id = |index: u64| disk.log.get(&index).map(|entry| entry.log_id);
     let prev_log_id = heartbeat.prev_log_id;
     if prev_log_id.is_some_and(|prev_log_id| local_id(prev_log_id.index).or(disk.purged) != Some(prev_log_id)) {

@@ -12,7 +12,7 @@ use schism::kv::{ApplyResult, Command, Key, KvStore, Op, Response, Value};
 use schism::systems::raft::node::RaftClusterConfig;
 use schism::systems::raft::state_machine::KvStateMachine;
 use schism::systems::raft::state_types::{
-    RaftAppliedState, RaftApplyEffects, RaftDurableLog, RaftStateChange, StoredSnapshot,
+    RaftAppliedState, RaftApplyEffects, RaftPersistentState, RaftStateChange, StoredSnapshot,
 };
 use schism::systems::raft::type_config::{Entry, NodeId, StorageError, TypeConfig};
 use schism::systems::storage::write_queue::WriteQueue;
@@ -31,7 +31,7 @@ const MAX_SESSIONS: usize = 8;
 pub(crate) struct BuggyStateMachine {
     inner: KvStateMachine,
     host: Host,
-    disk: Arc<Mutex<RaftDurableLog>>,
+    disk: Arc<Mutex<RaftPersistentState>>,
     queue: WriteQueue<RaftStateChange>,
     initial_membership: StoredMembership<NodeId, EmptyNode>,
     /// The time at which each session was last used, by this node's clock.
@@ -53,7 +53,7 @@ fn initial_membership(cluster_config: &RaftClusterConfig) -> StoredMembership<No
 /// * [`Bug::SessionsLostAtRestart`] drops the sessions.
 pub(crate) fn recover(
     mut machine: RaftAppliedState,
-    disk: &RaftDurableLog,
+    disk: &RaftPersistentState,
     cluster_config: &RaftClusterConfig,
     bug: Bug,
 ) -> RaftAppliedState {
@@ -108,7 +108,7 @@ impl BuggyStateMachine {
     pub(crate) fn new(
         inner: KvStateMachine,
         host: Host,
-        (disk, queue): (Arc<Mutex<RaftDurableLog>>, WriteQueue<RaftStateChange>),
+        (disk, queue): (Arc<Mutex<RaftPersistentState>>, WriteQueue<RaftStateChange>),
         cluster_config: &RaftClusterConfig,
         bug: Bug,
     ) -> BuggyStateMachine {

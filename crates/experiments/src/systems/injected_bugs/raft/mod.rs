@@ -33,7 +33,7 @@ use schism::systems::raft::leader_fence::FencedNetwork;
 use schism::systems::raft::log_store::LogStore;
 use schism::systems::raft::node::{PersistentState, RaftClusterConfig, RaftNode, start_raft};
 use schism::systems::raft::state_machine::KvStateMachine;
-use schism::systems::raft::state_types::RaftDurableLog;
+use schism::systems::raft::state_types::RaftPersistentState;
 use schism::systems::raft::type_config::{TypeConfig, node_id};
 use schism::systems::raft::{RaftCluster, RaftVariant};
 use schism::systems::storage::durability_probe::durability_probe;
@@ -85,7 +85,7 @@ impl Cluster for BuggyRaftCluster {
 
 struct BuggyNode {
     node: Rc<RaftNode>,
-    disk: Arc<Mutex<RaftDurableLog>>,
+    disk: Arc<Mutex<RaftPersistentState>>,
     service: BuggyService,
     bug: Bug,
 }
@@ -98,7 +98,7 @@ async fn start(
     bug: Bug,
 ) -> Result<Rc<BuggyNode>, Box<dyn Error>> {
     let database = open::<TypeConfig>(host, bug)?;
-    let (mut disk, machine): (RaftDurableLog, _) = disk_layout::load_node_state(&database)?;
+    let (mut disk, machine): (RaftPersistentState, _) = disk_layout::load_node_state(&database)?;
     if bug == Bug::RaftAmnesia {
         disk.vote = None;
     }
