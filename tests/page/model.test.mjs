@@ -165,7 +165,7 @@ test("seeking backwards reproduces the earlier state", () => {
 
 test("the tour covers the partition, the split-brain, the conflict, the lost write and Raft's outage", () => {
   const stops = buildTour(pages["split-brain"], [raft, dual]);
-  assert.deepEqual(stops.slice(0, 5).map(({ title }) => title), ["The partition", "Two leaders", "Two conflicting acknowledgements", "A lost write", "Why Raft was unavailable"]);
+  assert.deepEqual(stops.slice(0, 5).map(({ title }) => title), ["The partition", "Two leaders", "Conflicting operations", "A lost write", "Why Raft was unavailable"]);
   const split = dual.outcome.violations.find(({ check }) => check === "split_brain").certificate;
   assert.deepEqual(stops[2].operations, split.operations);
   assert.deepEqual(stops[1].nodes, [1, 3]);

@@ -70,7 +70,7 @@ function conflictStop(run) {
   const operations = operationsOf(run, certificate);
   const split = check === "split_brain";
   return {
-    title: split ? "Two conflicting acknowledgements" : `The violation: ${formatCheckName(check)}`,
+    title: split ? "Conflicting operations" : `The violation: ${formatCheckName(check)}`,
     text: `${capitalizeSentence(run.substituteNames(certificate.explanation).replace(/\.$/, ""))}.${split ? " A line joins the two acknowledgements in the clients' rows." : ""}`,
     system: run.index, t: instantOf(certificate, operations), ...windowOf(certificate, operations), operations: certificate.operations ?? [],
     nodes: certificate.nodes ?? [],

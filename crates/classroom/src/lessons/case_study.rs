@@ -1,8 +1,8 @@
 //! Case studies: incidents that a student diagnoses from evidence.
 //!
-//! A case is a hidden run of a lesson. The student sees a symptom, spends a time budget on further evidence, and then
-//! chooses a cause and a fix, which is simulated. Every number in the evidence is measured in the run: a test checks
-//! that evidence without a measurement contains no digits.
+//! A case study is based on a lesson run whose configuration is hidden from the student. The student sees a symptom,
+//! spends a time budget on further evidence, and then chooses a cause and a fix, which is simulated. All numbers in the
+//! evidence come from that run; a test rejects hard-coded ones.
 //!
 //! Each wrong cause is consistent with the symptom. For each one, the case names a run of another lesson in which that
 //! cause produces the same symptom. The case also names the evidence that rules the cause out.
