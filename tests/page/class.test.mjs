@@ -108,7 +108,7 @@ async function checkSavedRecording(page) {
   const file = path.join(scratch, download.suggestedFilename());
   await download.saveAs(file);
   const { stdout, stderr } = spawnSync(classroomBinary, ["replay", file], { encoding: "utf8" });
-  assert.match(stdout, /^identical: every event/m, stderr);
+  assert.match(stdout, /^identical: all events/m, stderr);
 }
 
 /** Checks that the runs open in the viewer, and that the copied link opens them in the playground. */

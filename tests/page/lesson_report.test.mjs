@@ -64,7 +64,7 @@ test("a request can be selected by mouse and by keyboard to show its waterfall",
   assert.notEqual(after, before);
   assert.match(after, /and was served/);
   const spans = await first.locator(".spans li").allInnerTexts();
-  for (const expected of ["connects to server", "the request to server", "the server works", "the answer from server"]) {
+  for (const expected of ["connecting to server", "request to server", "server processing", "response from server"]) {
     assert.ok(spans.some((text) => text.includes(expected)), `${expected} in ${spans.join()}`);
   }
   await first.getByRole("button", { name: "Later" }).focus();
@@ -104,7 +104,7 @@ test("the class report shows the distribution of predictions", async () => {
   const page = await context.newPage();
   await page.goto(`file://${pagePath("class")}`);
   const text = await page.locator("body").innerText();
-  assert.match(text, /1 of 2 right/);
+  assert.match(text, /1 of 2 correct/);
   assert.match(text, /measured values range from 0\.0 to \d+\.\d %/);
   assert.equal(await page.locator("tbody tr").count(), 2);
   await context.close();

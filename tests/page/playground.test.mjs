@@ -94,7 +94,7 @@ testWithEngine("native", "an edited run shows its own fork time, title and verdi
   // Seek to the tour's third stop and fork at that time.
   const frame = page.frames().find((item) => item !== page.mainFrame());
   await frame.locator("#stops button").nth(2).click();
-  const t = await frame.evaluate(() => classroomBinary.view.t);
+  const t = await frame.evaluate(() => schism.view.t);
   assert.ok(t > 6000);
   await page.click("#instant");
   assert.equal(await page.locator("#fork-at").inputValue(), (t / 1000).toFixed(3));
