@@ -146,6 +146,21 @@ impl ConnectionStorm {
         }
     }
 
+    /// Predicts that an undersized connection pool eventually serves nothing in time.
+    fn add_small_pool_prediction(&self, claims: &mut Predictions) {
+        let timeouts_start_s =
+            1.2 * self.timeout_s / (self.required_pool_size() / f64::from(self.small_pool_size) - 1.0);
+        if timeouts_start_s + FINAL_WINDOW_S < self.storm_s {
+            claims.add(
+                SERVED_AT_END,
+                FEW_CONNECTIONS,
+                (0.0, "%"),
+                Absolute(3.0),
+                "the pool is too small for the load, so the wait for a connection grows until requests time out",
+            );
+        }
+    }
+
     /// Predicts when the accept queue of a slow server fills up.
     fn add_accept_queue_prediction(&self, claims: &mut Predictions) {
         let ports = f64::from(self.ports);
@@ -310,17 +325,7 @@ impl LessonModel for ConnectionStorm {
             "every available port ends up in TIME-WAIT",
         );
         self.add_accept_queue_prediction(claims);
-        let timeouts_start_s =
-            1.2 * self.timeout_s / (self.required_pool_size() / f64::from(self.small_pool_size) - 1.0);
-        if timeouts_start_s + FINAL_WINDOW_S < self.storm_s {
-            claims.add(
-                SERVED_AT_END,
-                FEW_CONNECTIONS,
-                (0.0, "%"),
-                percent_points,
-                "the pool is too small for the load, so the wait for a connection grows until requests time out",
-            );
-        }
+        self.add_small_pool_prediction(claims);
         self.add_port_reuse_predictions(claims);
     }
 
