@@ -1,0 +1,1 @@
+//! A Raft store with a write-ahead log.
