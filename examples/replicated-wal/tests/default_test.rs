@@ -1,0 +1,56 @@
+//! Runs schism's default test against the correct store and against each bug.
+
+use replicated_wal::{Bug, Store};
+
+#[schism::test]
+fn correct_store_passes() -> Store {
+    Store::default()
+}
+
+#[schism::test]
+#[ignore = "fails by design"]
+fn never_syncs() -> Store {
+    Store::with_bug(Bug::NeverSyncs)
+}
+
+#[schism::test]
+#[ignore = "fails by design"]
+fn acknowledges_before_sync() -> Store {
+    Store::with_bug(Bug::AcknowledgesBeforeSync)
+}
+
+#[schism::test]
+#[ignore = "fails by design"]
+fn forgets_vote() -> Store {
+    Store::with_bug(Bug::ForgetsVote)
+}
+
+#[schism::test]
+#[ignore = "fails by design"]
+fn rejects_torn_tail() -> Store {
+    Store::with_bug(Bug::RejectsTornTail)
+}
+
+#[schism::test]
+#[ignore = "fails by design"]
+fn reads_locally() -> Store {
+    Store::with_bug(Bug::ReadsLocally)
+}
+
+#[schism::test]
+#[ignore = "fails by design"]
+fn compares_log_length_only() -> Store {
+    Store::with_bug(Bug::ComparesLogLengthOnly)
+}
+
+#[schism::test]
+#[ignore = "fails by design"]
+fn counts_stale_votes() -> Store {
+    Store::with_bug(Bug::CountsStaleVotes)
+}
+
+#[schism::test]
+#[ignore = "fails by design"]
+fn deduplicates_on_arrival_only() -> Store {
+    Store::with_bug(Bug::DeduplicatesOnArrivalOnly)
+}
