@@ -160,6 +160,7 @@ fn plan(seed: u64) -> RunPlan {
         latency_ns: vec![1_000_000; hosts * hosts],
         baseline: MessageChaos { loss_ppm: 20_000, reorder_ppm: 50_000, reorder_ms: 20, ..MessageChaos::default() },
         schedule: FaultSchedule { faults: vec![crash] },
+        patterns: Default::default(),
         message_faults: None,
         topology,
     };

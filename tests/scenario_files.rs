@@ -315,6 +315,7 @@ fn any_nemesis() -> impl Strategy<Value = Nemesis> {
         triggered_percent: 30,
         correlated_percent: u64::from(faults % 3),
         failover_ms: u64::from(faults % 2),
+        patterns: Vec::new(),
         kinds: kinds.into_iter().map(str::to_string).collect(),
     })
 }

@@ -4,6 +4,7 @@ use crate::check::format_seconds;
 use crate::history::{History, Operation};
 use crate::host::lock;
 use crate::systems::OperationAttempt;
+use crate::systems::client_protocol::ClientReply;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
@@ -27,6 +28,8 @@ pub(super) struct AttemptRecord {
     pub start_ns: u64,
     /// A description of the response and its arrival time, or `None` if the run ended first.
     pub response: Option<(String, u64)>,
+    /// Whether the attempt definitely had no effect.
+    pub is_refused: bool,
 }
 
 /// The attempts of a run, keyed by operation ID.
@@ -40,43 +43,81 @@ pub(super) fn record_start(
     request: impl FnOnce() -> String,
 ) {
     let node = attempt.client.sim_state().host_name(attempt.node).to_owned();
-    let record = AttemptRecord { node, start_ns: attempt.client.now_ns(), response: None };
+    let record = AttemptRecord { node, start_ns: attempt.client.now_ns(), response: None, is_refused: false };
     let new = || OperationLog { key, request: request(), attempts: Vec::new() };
     lock(attempts).entry(attempt.operation).or_insert_with(new).attempts.push(record);
 }
 
 /// Records the result of an attempt.
-pub(super) fn record_result(attempts: &AttemptLog, attempt: &OperationAttempt<'_>, description: String) {
+pub(super) fn record_result(
+    attempts: &AttemptLog,
+    attempt: &OperationAttempt<'_>,
+    reply: &ClientReply,
+    description: String,
+) {
     if let Some(record) = lock(attempts).get_mut(&attempt.operation).and_then(|log| log.attempts.last_mut()) {
         record.response = Some((description, attempt.client.now_ns()));
+        record.is_refused = matches!(reply, ClientReply::Refused { .. } | ClientReply::Failed);
     }
 }
 
-/// The maximum number of attempts listed per operation. Further attempts are only counted.
-const MAX_LISTED_ATTEMPTS: usize = 6;
-
-/// Formats the attempts of an operation on one line, with the node, times and response of each.
-fn format_attempts(operation: &Operation, attempts: &[AttemptRecord]) -> String {
-    let parts = attempts.iter().take(MAX_LISTED_ATTEMPTS).map(|attempt| {
+/// Formats the attempts of an operation on one line.
+///
+/// Two attempts are listed, and the others are counted. The last attempt decided the operation. The other is the first
+/// that may have taken effect or, if there is none, the first.
+fn format_attempts(operation: &Operation, attempts: &[AttemptRecord]) -> Option<String> {
+    let (last, earlier) = attempts.split_last()?;
+    let first = earlier.iter().find(|attempt| !attempt.is_refused).or(earlier.first())?;
+    let [first, last] = [first, last].map(|attempt| {
         let response = match &attempt.response {
             Some((response, at_ns)) => format!("{} at {}", abbreviate(response), format_seconds(*at_ns)),
             None => "no response before the end of the run".into(),
         };
         format!("sent to {} at {}: {response}", attempt.node, format_seconds(attempt.start_ns))
     });
-    let mut parts: Vec<String> = parts.collect();
-    if attempts.len() > MAX_LISTED_ATTEMPTS {
-        parts.push(format!("and {} more attempts", attempts.len() - MAX_LISTED_ATTEMPTS));
-    }
-    format!("client {}'s #{} {}", operation.client, operation.id, parts.join("; "))
+    let count = if attempts.len() > 2 { format!(" ({} attempts)", attempts.len()) } else { String::new() };
+    Some(format!("client {}'s #{}{count} {first}; {last}", operation.client, operation.id))
 }
 
-/// Returns one line for each of the `implicated` operations that was retried.
-pub(super) fn format_retries(history: &History, attempts: &AttemptLog, implicated: &[u32]) -> Vec<String> {
+/// Returns one line for each of the `implicated` operations that was retried. If `duplicate` is set, the first line
+/// says that this write was applied twice.
+pub(super) fn format_retries(
+    history: &History,
+    attempts: &AttemptLog,
+    implicated: &[u32],
+    duplicate: Option<u32>,
+) -> Vec<String> {
     let attempts = lock(attempts);
-    let implicated = history.operations.iter().filter(|operation| implicated.contains(&operation.id));
-    let with_attempts = implicated.filter_map(|operation| Some((operation, &attempts.get(&operation.id)?.attempts)));
-    with_attempts.filter(|(_, all)| all.len() > 1).map(|(operation, all)| format_attempts(operation, all)).collect()
+    let describe = |id: u32| {
+        let (operation, log) = (history.operations.iter().find(|operation| operation.id == id)?, attempts.get(&id)?);
+        let line = format_attempts(operation, &log.attempts)?;
+        Some(match duplicate == Some(id) {
+            true => format!(
+                "the history is explained if this retried write was applied twice: {}, {line}",
+                abbreviate(&log.request)
+            ),
+            false => line,
+        })
+    };
+    let others = implicated.iter().copied().filter(|id| duplicate != Some(*id));
+    duplicate.into_iter().chain(others).filter_map(describe).collect()
+}
+
+/// Returns the operations on the key of the `implicated` ones, and those of its writes that more than one attempt may
+/// have applied.
+pub(super) fn retried_writes(
+    history: &History,
+    attempts: &AttemptLog,
+    implicated: &[u32],
+) -> (History, Vec<Operation>) {
+    let attempts = lock(attempts);
+    let key = implicated.iter().find_map(|id| attempts.get(id)).map(|log| log.key);
+    let mut on_key = history.clone();
+    on_key.operations.retain(|operation| attempts.get(&operation.id).is_some_and(|log| Some(log.key) == key));
+    let unrefused = |id: u32| attempts[&id].attempts.iter().filter(|attempt| !attempt.is_refused).count();
+    let retried = on_key.operations.iter().filter(|operation| operation.op.is_write() && unrefused(operation.id) > 1);
+    let retried = retried.copied().collect();
+    (on_key, retried)
 }
 
 const MAX_ROWS: usize = 6;

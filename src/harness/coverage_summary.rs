@@ -19,7 +19,8 @@ const REPORTED_POINTS: [(CoveragePoint, &str, &str); 7] = [
     (CoveragePoint::CrashWithRequestInFlight, "crash with a request in flight", DEFAULT_SCENARIO_HINT),
     (CoveragePoint::ResponseAfterTimeout, "response after client timeout", DEFAULT_SCENARIO_HINT),
     (CoveragePoint::TwoLeadersAtOnce, "two concurrent leaders", "host.record_role"),
-    (CoveragePoint::PowerLostBeforeSync, "power loss before sync", "host.data_dir"),
+    // Replication hides a power loss on a minority, even from a service that never syncs.
+    (CoveragePoint::PowerLostOnMajority, "power loss on a majority", "host.data_dir"),
     (CoveragePoint::ClockWrongOnLeader, "leader clock skew", "scenario `swarm`"),
 ];
 const DEFAULT_SCENARIO_HINT: &str = "scenario `service`";
@@ -97,7 +98,7 @@ mod tests {
         assert_eq!(lines[0], "shop: 2 seeds passed. Covered: leader change (5), response after client timeout (1)");
         let all: Vec<&str> = lines.iter().flat_map(|line| line.split_whitespace()).collect();
         let uncovered = "Not covered: request to a deposed leader, crash with a request in flight (use scenario `service`); two \
-         concurrent leaders (use host.record_role); power loss before sync (use host.data_dir); leader clock \
+         concurrent leaders (use host.record_role); power loss on a majority (use host.data_dir); leader clock \
          skew (use scenario `swarm`)";
         assert!(all.join(" ").ends_with(uncovered) && lines.len() <= MAX_LINES, "{lines:#?}");
         assert!(summary.format_lines("shop", "service").iter().all(|line| !line.contains("`service`")));

@@ -15,8 +15,8 @@ use std::path::Path;
 const MAX_LINES: usize = 22;
 const LINE_WIDTH: usize = 100;
 const MAX_EVIDENCE_LINES: usize = 4;
-/// The maximum number of retried operations shown, and the maximum number of lines for each.
-const RETRY_LIMITS: (usize, usize) = (2, 2);
+/// The maximum number of retried operations shown.
+const MAX_RETRIES: usize = 2;
 
 /// Prints the failure report and fails the test.
 ///
@@ -109,8 +109,8 @@ fn format_failing_run(test: &TestSettings, failing: &FailingRun) -> Vec<String> 
         lines.extend(shrunk.explanation.iter().flat_map(|message| wrap_lines(message, MAX_EVIDENCE_LINES, 2)));
     }
     lines.extend(failing.result.table.iter().cloned());
-    let attempts = failing.result.attempts.iter().take(RETRY_LIMITS.0);
-    lines.extend(attempts.flat_map(|attempts| wrap_lines(attempts, RETRY_LIMITS.1, 2)));
+    let attempts = failing.result.attempts.iter().take(MAX_RETRIES);
+    lines.extend(attempts.flat_map(|attempts| wrap_lines(attempts, MAX_EVIDENCE_LINES, 2)));
     if let Some(shrunk) = shrink_result {
         let shown =
             (MAX_LINES - 4 - usize::from(failing.result.html_report.is_some())).saturating_sub(lines.len()).max(1);

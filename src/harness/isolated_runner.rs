@@ -6,16 +6,18 @@
 //! tasks with `Host::spawn` can share a process, which is faster.
 
 use super::attempt_log::{self, AttemptLog};
+use super::duplicate_writes::find_duplicate_write;
 use super::progress_line::ProgressLine;
 use super::service_adapter::TestInstance;
 use super::test_settings::{HTML_VAR, Isolation, REPLAY_VAR, TestSettings};
 use super::{node_logs, repro_command};
+use crate::check::{CheckName, SearchBudget};
 use crate::host::linux_namespaces::{check_can_mount, mount_namespace_command};
 use crate::host::{data_dir, interpose, lock, output_attribution, panic_capture};
 use crate::report::html::render_html_report;
 use crate::report::recording_file;
 use crate::rng::seed_range::SEED_ENV_VAR;
-use crate::run::{CompletedRun, InconclusiveReason, RunError, RunOptions, Verdict, run_target};
+use crate::run::{CompletedRun, InconclusiveReason, RunError, RunOptions, RunTarget, Verdict, run_target};
 use crate::scenario::{CoveragePoint, Scenario};
 use crate::shrink::{FailedCheck, PANIC_CHECK, ShrinkOracle, TrialResult, join_check_names};
 use crate::sim::{SimulationError, StepCounter};
@@ -69,14 +71,19 @@ pub(super) struct RunResult {
     pub threads: u32,
     /// The names of the threads that accessed the nodes' data directories.
     pub file_threads: Vec<String>,
-    /// The run in explicit form as TOML, or `None` if it did not complete.
+    /// The run in explicit form as TOML, if it completed and failed.
     pub explicit: Option<String>,
     /// The path of the HTML report, if requested.
     pub html_report: Option<PathBuf>,
 }
 
 impl RunResult {
-    fn from_run(run: CompletedRun, attempts: &AttemptLog, capture: CaptureOptions) -> RunResult {
+    fn from_run(
+        run: CompletedRun,
+        attempts: &AttemptLog,
+        duplicate: Option<u32>,
+        capture: CaptureOptions,
+    ) -> RunResult {
         let first_certificate = run.outcome.violations.first().map(|violation| &violation.certificate);
         let implicated = first_certificate.map_or(&[][..], |certificate| &certificate.operations);
         let until_ns = first_certificate.and_then(|certificate| certificate.at_ns).unwrap_or(u64::MAX);
@@ -84,7 +91,7 @@ impl RunResult {
             reasons: if first_certificate.is_some() { Vec::new() } else { run.reasons.clone() },
             coverage: run.outcome.coverage.clone(),
             table: attempt_log::format_table(&run.history, attempts, implicated, until_ns),
-            attempts: attempt_log::format_retries(&run.history, attempts, implicated),
+            attempts: attempt_log::format_retries(&run.history, attempts, implicated, duplicate),
             trace: capture.trace.then(|| recording_file::encode_trace(&run.trace, "")),
             digest: Some(run.outcome.digest),
             threads: interpose::spawned_thread_count(),
@@ -92,13 +99,26 @@ impl RunResult {
             ..RunResult::default()
         };
         let TrialResult { failed, at_ns, simulated_ms, explicit, .. } = TrialResult::from(run);
-        RunResult { failed, at_ns, simulated_ms, explicit: explicit.map(|explicit| explicit.to_toml()), ..partial }
+        let explicit = explicit.filter(|_| !failed.is_empty()).map(|explicit| explicit.to_toml());
+        RunResult { failed, at_ns, simulated_ms, explicit, ..partial }
     }
 
     /// Returns the result of a run that did not complete.
     fn aborted(check: &str, message: String) -> RunResult {
         RunResult { failed: vec![FailedCheck::new(check, message)], ..RunResult::default() }
     }
+}
+
+/// Returns the ID of a retried write that explains the run's first linearizability violation if it was applied twice.
+fn explain_by_duplicate(
+    run: &CompletedRun,
+    attempts: &AttemptLog,
+    target: &RunTarget,
+    budget: SearchBudget,
+) -> Option<u32> {
+    let violation = run.outcome.violations.iter().find(|violation| violation.check == CheckName::Linearizability)?;
+    let (history, retried) = attempt_log::retried_writes(&run.history, attempts, &violation.certificate.operations);
+    find_duplicate_write(&history, &retried, target, budget)
 }
 
 /// The artifacts to capture from a run.
@@ -108,6 +128,8 @@ pub(super) struct CaptureOptions {
     pub trace: bool,
     /// Whether to print the output of the nodes. Requires process isolation.
     pub echo: bool,
+    /// Whether to skip the search for the cause of a violation, because no report will show it.
+    pub skips_diagnosis: bool,
 }
 
 /// The input of a run: a seed for the test's scenario, or a scenario in explicit form.
@@ -215,14 +237,19 @@ impl IsolatedRunner {
                     Some(driver) => driver(scenario, &target, seed, &options),
                     None => run_target(scenario, &target, seed, &options),
                 };
-                run.map(|run| (run, attempts))
+                run.map(|run| (run, attempts, target))
             };
             // Capture panics silently. They are reported as results, and shrinking can cause hundreds.
             let run_result = match panic_capture::catch_panic(run) {
-                Ok(Ok((run, attempts))) => {
+                Ok(Ok((run, attempts, target))) => {
+                    let duplicate = (!capture.skips_diagnosis)
+                        .then(|| explain_by_duplicate(&run, &attempts, &target, runner.settings.budget));
                     let html = (writes_html && run.outcome.verdict == Verdict::Violation)
                         .then(|| runner.write_html_report(&run));
-                    Ok(RunResult { html_report: html.flatten(), ..RunResult::from_run(run, &attempts, capture) })
+                    Ok(RunResult {
+                        html_report: html.flatten(),
+                        ..RunResult::from_run(run, &attempts, duplicate.flatten(), capture)
+                    })
                 }
                 // A node process that exits or fails is a failure of the service. Any other error is a problem with the
                 // test.
@@ -328,7 +355,7 @@ impl ShrinkOracle for HarnessOracle<'_> {
         self.progress.record_shrink_run(&self.runner.settings.libtest_name());
         let result = self
             .runner
-            .run(RunInput::Explicit(candidate), CaptureOptions::default())
+            .run(RunInput::Explicit(candidate), CaptureOptions { skips_diagnosis: true, ..CaptureOptions::default() })
             .unwrap_or_else(|error| RunResult::aborted("error", error));
         let verdict = match (result.failed.is_empty(), result.reasons.is_empty()) {
             (false, _) => join_check_names(&result.failed),

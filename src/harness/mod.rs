@@ -17,6 +17,7 @@
 
 mod attempt_log;
 mod coverage_summary;
+mod duplicate_writes;
 mod failure_report;
 mod isolated_runner;
 mod linearizability_checker;

@@ -86,21 +86,23 @@ impl<S: Service> ServiceCluster<S> {
         lock(&self.calls).get(&operation)?.ret.clone()
     }
 
+    /// Records and converts the result of an attempt. The trace gets a hash of its `description`. Serializing the
+    /// response instead would be slow, because generic code is compiled with the test, usually without optimization.
     fn convert_result(
         &self,
         attempt: &OperationAttempt<'_>,
         result: CallResult<<S::Model as Model>::Ret>,
+        description: &str,
     ) -> systems::AttemptResult {
         match result {
             CallResult::Ok(ret) => {
                 let outcome = self.model.to_kv_response(&ret);
-                let json = serde_json::to_string(&ret).expect("a response should serialize to JSON");
                 lock(&self.last_responses).insert((attempt.client_id, attempt.command.op.key()), ret.clone());
                 let calls = &mut lock(&self.calls);
                 calls.get_mut(&attempt.operation).expect("an operation should be registered before it completes").ret =
                     Some(ret);
                 let reply = ClientReply::Ok { outcome, acknowledged_by: attempt.node, term: 0 };
-                systems::AttemptResult { reply, hash: rng::hash_bytes(0, json.as_bytes()) }
+                systems::AttemptResult { reply, hash: rng::hash_bytes(0, description.as_bytes()) }
             }
             CallResult::Refused { leader_hint } => {
                 let hint = leader_hint.and_then(|name| attempt.client.sim_state().host_by_name(&name));
@@ -133,8 +135,9 @@ impl<S: Service> Cluster for ServiceCluster<S> {
                 Ok(CallResult::Unknown) => "unknown".into(),
                 Err(_) => "timed out (outcome unknown)".into(),
             };
-            attempt_log::record_result(&self.attempts, &attempt, description);
-            self.convert_result(&attempt, response.unwrap_or(CallResult::Unknown))
+            let result = self.convert_result(&attempt, response.unwrap_or(CallResult::Unknown), &description);
+            attempt_log::record_result(&self.attempts, &attempt, &result.reply, description);
+            result
         })
     }
 

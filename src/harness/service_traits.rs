@@ -3,7 +3,6 @@
 use crate::check::linearizability::sequential_model::Model;
 use crate::host::Host;
 use crate::kv::{self, RequestId, Response};
-use serde::Serialize;
 use std::fmt::Debug;
 use std::future::Future;
 use std::io;
@@ -23,7 +22,11 @@ pub trait Service: 'static {
 
     /// Runs one node until it crashes. Called again after each restart.
     ///
-    /// The node must listen and connect through `host`, and should start tasks with [`Host::spawn`].
+    /// The node must listen and connect through `host`, and should start tasks with [`Host::spawn`]. [`Host::nodes`]
+    /// returns the members of the cluster.
+    ///
+    /// A panic fails the test. If the future returns, the tasks that it spawned keep running, and the node is not
+    /// restarted until a fault crashes it.
     fn run_node(self: Arc<Self>, host: Host) -> impl Future<Output = ()> + 'static;
 
     /// Makes one attempt at an operation from the `client` host, as the service's client library would.
@@ -50,7 +53,7 @@ pub trait Service: 'static {
 /// A sequential model, together with a mapping from scripted key-value operations to the model's operations.
 ///
 /// See [`models`](super::models) for built-in implementations.
-pub trait WorkloadModel: Model<Op: Clone + Debug, Ret: Clone + Debug + Serialize> + 'static {
+pub trait WorkloadModel: Model<Op: Clone + Debug, Ret: Clone + Debug> + 'static {
     /// Maps a scripted operation to an operation of this model. Must be a pure function.
     ///
     /// A script consists of get, put, delete and CAS operations with unique values. For example, a queue could
@@ -95,13 +98,16 @@ pub struct CallRequest<'a, Op> {
 
 /// The result of one attempt at an operation.
 ///
-/// Return `Refused` only if the operation definitely had no effect. Client libraries often report a definite failure
+/// Return `Refused` only if the attempt definitely had no effect. Client libraries often report a definite failure
 /// when the outcome is in fact unknown.
+///
+/// A result describes only its own attempt. After an `Unknown` attempt, the operation's outcome stays unknown even if
+/// all later attempts are refused.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum CallResult<Ret> {
     /// The operation took effect and returned this value (Jepsen's `ok`).
     Ok(Ret),
-    /// The operation did not and will not take effect (Jepsen's `fail`). The client may retry at another node.
+    /// This attempt did not and will not take effect (Jepsen's `fail`). The client may retry at another node.
     Refused {
         /// The node to try instead, if known.
         leader_hint: Option<String>,

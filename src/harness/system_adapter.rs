@@ -62,7 +62,7 @@ impl Cluster for LoggingCluster {
                 ClientReply::Failed => "failed".into(),
                 ClientReply::Unknown => "outcome unknown".into(),
             };
-            attempt_log::record_result(&self.attempts, &attempt, description);
+            attempt_log::record_result(&self.attempts, &attempt, &result.reply, description);
             result
         })
     }

@@ -118,12 +118,12 @@ pub fn compare_while(
     should_continue: &dyn Fn() -> bool,
 ) -> Result<SystemComparison, RunError> {
     let mut runs: Vec<CompletedRun> = Vec::new();
-    // Triggered faults would fire at different times on each system, so pin them to the times from the first run.
+    // Triggers and patterns would act at different times on each system, so pin their faults to those of the first run.
     let mut pinned = None;
     for system in systems {
         let run = run_while(pinned.as_ref().unwrap_or(scenario), *system, seed, options, should_continue)?;
-        if pinned.is_none() && materialize(&run.scenario, seed).schedule.faults.iter().any(|fault| fault.when.is_some())
-        {
+        let has_triggers = || materialize(&run.scenario, seed).schedule.faults.iter().any(|fault| fault.when.is_some());
+        if pinned.is_none() && (has_triggers() || !run.plan.spec.patterns.patterns.is_empty()) {
             let mut explicit = run.scenario.to_explicit(system.name(), seed).with_simulator(scenario.simulator());
             explicit.explicit.as_mut().expect("the scenario was just converted to explicit form").schedule =
                 run.plan.faults().to_vec();

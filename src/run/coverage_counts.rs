@@ -45,6 +45,8 @@ struct NodeState {
     last_index: u64,
     commit_index: u64,
     is_receiving_snapshot: bool,
+    has_used_disk: bool,
+    is_powered_off: bool,
     /// The latest configuration in the node's log.
     members: Option<(HostSet, HostSet)>,
 }
@@ -123,6 +125,16 @@ impl CoverageTracker<'_> {
         }
     }
 
+    fn on_power_off(&mut self, index: usize, lost_writes: u32) {
+        self.hit_if(lost_writes > 0, CoveragePoint::PowerLostBeforeSync);
+        let node = &mut self.nodes[index];
+        node.has_used_disk |= lost_writes > 0;
+        node.is_powered_off = node.has_used_disk;
+        let off = self.nodes.iter().filter(|node| node.is_powered_off).count();
+        let majority = self.node_ids().count() / 2 + 1;
+        self.hit_if(self.nodes[index].is_powered_off && off == majority, CoveragePoint::PowerLostOnMajority);
+    }
+
     fn observe_node(&mut self, event: &Event) {
         let index = event.host.index();
         match event.kind {
@@ -156,7 +168,9 @@ impl CoverageTracker<'_> {
                 let is_learner = newest.is_some_and(|(voters, joint)| !voters.union(joint).contains(event.host));
                 self.hit_if(is_learner, CoveragePoint::LearnerBySnapshot);
             }
-            EventKind::PowerOff { lost } => self.hit_if(lost > 0, CoveragePoint::PowerLostBeforeSync),
+            EventKind::Sync { .. } => self.nodes[index].has_used_disk = true,
+            EventKind::Start => self.nodes[index].is_powered_off = false,
+            EventKind::PowerOff { lost } => self.on_power_off(index, lost),
             EventKind::Crash => {
                 self.hit_if(self.nodes[index].is_leader, CoveragePoint::LeaderCrashed);
                 // If no active fault crashed the node, it stopped on its own.

@@ -1,6 +1,7 @@
 //! The full input of a run: the simulation configuration and the client workload.
 
 use crate::clients::ClientLoadConfig;
+use crate::fault::pattern::PatternSchedule;
 use crate::fault::schedule::Fault;
 use crate::scenario::{Scenario, materialize};
 use crate::sim::SimulationSpec;
@@ -9,6 +10,9 @@ use std::time::Duration;
 
 /// The recovery deadline after the last fault, as a multiple of the maximum election timeout.
 pub(crate) const RECOVERY_ELECTION_TIMEOUTS: u64 = 10;
+
+/// The time for which a fault pattern waits for an election, as a multiple of the maximum election timeout.
+const PATTERN_WAIT_ELECTION_TIMEOUTS: u64 = 4;
 
 /// The full input of a run, with all faults and operations generated.
 #[derive(Debug, Clone)]
@@ -40,6 +44,15 @@ pub fn build_plan(scenario: &Scenario, seed: u64) -> RunPlan {
         leader_read_interval_ms: scenario.workload.reads_at_leaders.then_some(timing.heartbeat_ms),
         recovery_ms: RECOVERY_ELECTION_TIMEOUTS * timing.election_max_ms,
     };
+    // An explicit run lists the faults that its patterns injected.
+    let nemesis = scenario.nemesis.as_ref().filter(|_| scenario.explicit.is_none());
+    let patterns = nemesis.map_or_else(PatternSchedule::default, |nemesis| PatternSchedule {
+        patterns: nemesis.patterns.clone(),
+        start_ms: nemesis.start_ms,
+        until_ms: nemesis.until_ms,
+        max_wait_ms: PATTERN_WAIT_ELECTION_TIMEOUTS * timing.election_max_ms,
+        attempt_timeout_ms: timing.attempt_timeout_ms,
+    });
     let spec = SimulationSpec {
         seed,
         simulator: scenario.simulator(),
@@ -50,6 +63,7 @@ pub fn build_plan(scenario: &Scenario, seed: u64) -> RunPlan {
         }),
         baseline: scenario.messages,
         schedule: materialized.schedule,
+        patterns,
         message_faults: materialized.message_faults,
         topology,
     };

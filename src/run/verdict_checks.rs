@@ -54,6 +54,10 @@ impl CheckInput<'_> {
             }
         };
         violations.extend(check::raft::check(trace));
+        // Only a user's service promises that its terms are unique. Dual-primary, for example, counts takeovers per node.
+        if self.target.cluster.needs_runtime_per_host() {
+            violations.extend(check::one_leader_per_term::check(trace));
+        }
         violations.extend(check::lease_exclusivity::check(trace, self.first_clock_fault_ns()));
         violations.extend(check::majority_durability::check(trace));
         let all_nodes = self.plan.spec.topology.all_nodes();

@@ -23,6 +23,8 @@ pub mod majority_availability;
 #[doc(hidden)]
 pub mod majority_durability;
 #[doc(hidden)]
+pub mod one_leader_per_term;
+#[doc(hidden)]
 pub mod raft;
 #[doc(hidden)]
 pub mod replica_convergence;

@@ -10,6 +10,10 @@ use schism::trace::MessageKind;
 /// built-in systems.
 pub(crate) fn find_unsupported_faults(sim_spec: &SimulationSpec, is_builtin: bool) -> Vec<IneffectiveFault> {
     let mut reasons = Vec::new();
+    if !sim_spec.patterns.patterns.is_empty() {
+        let reason = "fault patterns are only supported in simulated runs".to_owned();
+        reasons.push(IneffectiveFault { reason, kind: "pattern".to_owned() });
+    }
     for fault in &sim_spec.schedule.faults {
         let name = fault.kind.name();
         let reason = match fault.kind.descriptor().family {

@@ -57,6 +57,7 @@ coverage_points! {
         "A client sends a request to a deposed leader that has not heard from any other node since it was deposed.";
     CrashWithRequestInFlight = "crash_with_request_in_flight", "A node crashes with a client request in flight.";
     ResponseAfterTimeout = "response_after_timeout", "A response arrives after the client has timed out.";
+    PowerLostOnMajority = "power_lost_on_majority", "A majority of the nodes have used their disks and are without power.";
 }
 
 #[cfg(test)]

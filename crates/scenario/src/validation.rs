@@ -3,6 +3,7 @@
 use super::name_suggestions::allowed_names_help;
 use super::{ExplicitRun, Scenario, SiteConfig, SwarmConfig, SystemExpectation, size_limits};
 use schism_sim::fault::nemesis::Nemesis;
+use schism_sim::fault::pattern::PatternSchedule;
 use schism_sim::fault::schedule::Fault;
 use schism_sim::fault::schedule_validation::{
     ScheduleError, validate_message_chaos, validate_schedule as validate_faults,
@@ -371,9 +372,16 @@ fn validate_workload(scenario: &Scenario) -> ValidationResult {
 
 fn validate_nemesis(nemesis: &Nemesis, topology: &Topology, duration_ms: u64) -> ValidationResult {
     let field_path = |field| path!["nemesis", field];
-    if !(1..=1000).contains(&nemesis.faults) {
+    if nemesis.faults > 1000 || nemesis.faults == 0 && nemesis.patterns.is_empty() {
         let problem = format!("number of faults ({}) is out of range", nemesis.faults);
         return invalid(field_path("faults"), problem, "allowed: 1 to 1000; omit `[nemesis]` to generate no faults");
+    }
+    if !nemesis.patterns.is_empty() && topology.node_count < PatternSchedule::MIN_NODES {
+        return invalid(
+            field_path("patterns"),
+            "patterns need at least three nodes",
+            "add nodes, or remove `patterns`",
+        );
     }
     if nemesis.until_ms > duration_ms {
         let help = format!("allowed: up to `timing.duration_ms`, which is {duration_ms}");

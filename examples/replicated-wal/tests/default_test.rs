@@ -1,5 +1,8 @@
 //! Runs schism's default test against the correct store and against each bug.
 
+#[path = "../../failing/mod.rs"]
+mod failing;
+
 use replicated_wal::{Bug, Store};
 
 #[schism::test]

@@ -19,9 +19,10 @@ pub use reason::{InconclusiveReason, UnmetRequirement};
 
 use super::plan::RunPlan;
 use super::target_and_checker::RunTarget;
-use crate::history::History;
+use crate::history::{History, Operation};
 use crate::scenario::{CoveragePoint, Scenario};
 use crate::sim::SimOutput;
+use crate::trace::EventKind;
 use std::collections::BTreeMap;
 
 const BUDGET_EXHAUSTED_MESSAGE: &str = "not checked: the linearizability search exhausted its budget of steps or memory; raise check_steps or \
@@ -64,7 +65,13 @@ pub(super) fn find_reasons(
         .ineffective
         .iter()
         .map(|fault| InconclusiveReason::from_fault(UnmetRequirement::FaultEffective, fault.clone()));
-    let faults = reported.chain(inapplicable_faults::check(&plan.spec, &output.trace));
+    // Without roles, the last writer is the leader. A generated fault may just have started while there was none.
+    let infers_leader = scenario.nemesis.as_ref().is_some_and(|nemesis| !nemesis.patterns.is_empty())
+        && history.operations.iter().any(Operation::is_acknowledged_write)
+        && !output.trace.events.iter().any(|event| matches!(event.kind, EventKind::Role { .. }));
+    let mut inapplicable = inapplicable_faults::check(&plan.spec, &output.trace);
+    inapplicable.retain(|reason| !(infers_leader && reason.requirement == UnmetRequirement::RoleReported));
+    let faults = reported.chain(inapplicable);
     let capabilities = target.cluster.capabilities();
     reasons.extend(
         faults.filter(|reason| !inapplicable_faults::is_excused(reason, scenario, plan.faults(), capabilities)),

@@ -74,6 +74,7 @@ impl TestSetup {
             latency_ns,
             baseline: self.chaos,
             schedule: FaultSchedule { faults: self.faults.clone() },
+            patterns: Default::default(),
             message_faults: None,
             topology,
         };

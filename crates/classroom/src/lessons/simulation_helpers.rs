@@ -83,6 +83,7 @@ impl SimulationBuilder {
             latency_ns: sim::SimulationSpec::latency_matrix(&topology, |_, _| self.latency_ms * 1_000_000),
             baseline: MessageChaos::default(),
             schedule: FaultSchedule { faults: self.faults },
+            patterns: Default::default(),
             message_faults: None,
             topology,
         };

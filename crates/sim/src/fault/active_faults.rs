@@ -94,17 +94,27 @@ impl ActiveFaults {
 
     /// Ends an open-ended fault at `now_ms` and records its duration.
     pub(crate) fn end_at(&mut self, fault: u32, now_ms: u64) {
+        self.set_end(fault, now_ms);
+        self.end(fault);
+    }
+
+    /// Records the end time of an open-ended fault, without ending it.
+    pub(crate) fn set_end(&mut self, fault: u32, end_ms: u64) {
         let ended = &mut self.schedule.faults[fault as usize];
         // A fault's duration must be positive.
-        ended.for_ms = Some((now_ms - ended.at_ms).max(1));
-        self.end(fault);
+        ended.for_ms = Some((end_ms - ended.at_ms).max(1));
     }
 
     /// Replaces a fault whose trigger has fired with the result of [`executed_schedule::to_timed_fault`]. Call
     /// [`ActiveFaults::start`] to start the replacement.
     pub fn replace_triggered(&mut self, fault: u32, timed: Fault) {
         self.schedule.faults[fault as usize] = timed;
-        self.order = Some(executed_schedule::start_order(&self.schedule));
+    }
+
+    /// From now on, combines faults in order of start time, as a replay of the recorded schedule does. Returns that
+    /// order. Call this after replacing or registering a fault.
+    pub(crate) fn order_by_start(&mut self) -> Vec<usize> {
+        self.order.insert(executed_schedule::start_order(&self.schedule)).clone()
     }
 
     /// Returns the schedule, with actual start times for the triggers that have fired.

@@ -12,6 +12,7 @@
 //! * [`trigger`]: event-triggered faults, which [`executed_schedule`] converts to timed faults for recording.
 //! * [`format`](mod@format): human-readable descriptions of faults.
 //! * [`nemesis`]: generates schedules, using [`sampler`] and the limits in [`nemesis_ranges`].
+//! * [`pattern`]: sequences of faults that follow the cluster's reactions.
 //! * [`target_remapping`]: rewrites targets after shrinking removes hosts.
 
 pub mod active_faults;
@@ -26,6 +27,7 @@ pub mod kinds;
 pub mod message_chaos;
 pub mod nemesis;
 pub mod nemesis_ranges;
+pub mod pattern;
 pub mod sampler;
 pub mod schedule;
 pub mod schedule_validation;

@@ -10,6 +10,7 @@
 use super::definition::{FaultDefinition, FaultDescriptor, NemesisPolicy, NodeImpact};
 use super::kinds::{Crash, Isolate, Latency, OneWay, Partition, PowerLoss};
 use super::nemesis_ranges::NemesisRanges;
+use super::pattern::FaultPattern;
 use super::sampler::FaultParameterSampler;
 use super::schedule::{Fault, FaultKind};
 use super::topology::Topology;
@@ -52,6 +53,10 @@ pub struct Nemesis {
     /// forces a failover in every run, which reveals any state that only the leader holds after the other faults.
     #[serde(skip_serializing_if = "is_zero")]
     pub failover_ms: u64,
+    /// The patterns to run between `start_ms` and `until_ms`, in addition to the generated faults. A pattern that is
+    /// listed twice runs twice as often. Patterns may take down all nodes.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub patterns: Vec<FaultPattern>,
 }
 
 fn is_zero(number: &u64) -> bool {
@@ -71,6 +76,7 @@ impl Default for Nemesis {
             triggered_percent: 0,
             correlated_percent: 0,
             failover_ms: 0,
+            patterns: Vec::new(),
         }
     }
 }

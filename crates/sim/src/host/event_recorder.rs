@@ -72,6 +72,7 @@ struct Log {
     has_roles: bool,
     /// The running node that last acknowledged a client's write.
     last_writer: Option<HostId>,
+    write_ack_count: u64,
 }
 
 impl Log {
@@ -104,6 +105,7 @@ impl EventRecorder {
             roles: BTreeMap::new(),
             has_roles: false,
             last_writer: None,
+            write_ack_count: 0,
         };
         EventRecorder {
             log: Mutex::new(log),
@@ -288,7 +290,15 @@ impl EventRecorder {
     /// Records that `node` acknowledged a client's write. If the system never reports roles, this node is treated as
     /// the leader.
     pub fn record_write_ack(&self, node: HostId) {
-        lock(&self.log).last_writer = Some(node);
+        let mut log = lock(&self.log);
+        log.last_writer = Some(node);
+        log.write_ack_count += 1;
+    }
+
+    /// Returns the number of acknowledged writes, and the node that acknowledged the last one unless it has crashed.
+    pub(crate) fn write_acks(&self) -> (u64, Option<HostId>) {
+        let log = lock(&self.log);
+        (log.write_ack_count, log.last_writer)
     }
 
     /// Returns the current leader. If several nodes claim to lead, returns the one with the highest term, breaking ties

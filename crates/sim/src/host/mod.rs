@@ -233,6 +233,9 @@ impl Host {
     }
 
     /// Records that this node changed its role.
+    ///
+    /// A service test fails if two nodes report that they lead the same `scope` in the same `term`. Pass 0 if the
+    /// service has no terms.
     pub fn record_role(&self, role: Role, scope: KeyScope, term: u64) {
         self.record(EventKind::Role { role, scope, term });
     }

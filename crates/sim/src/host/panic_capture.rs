@@ -10,8 +10,8 @@ use std::sync::Once;
 thread_local! {
     /// Whether this thread is inside [`catch_panic`].
     static IS_CATCHING: Cell<bool> = const { Cell::new(false) };
-    /// The location and message of the last panic.
-    static LAST_PANIC: RefCell<String> = const { RefCell::new(String::new()) };
+    /// The location and message of the first panic that has not been reported. Later ones are usually its consequences.
+    static FIRST_PANIC: RefCell<String> = const { RefCell::new(String::new()) };
 }
 
 /// A caught panic, formatted as `location: message`.
@@ -33,25 +33,28 @@ pub fn catch_panic<T>(f: impl FnOnce() -> T) -> Result<T, CaughtPanic> {
         }));
     });
     let was_catching = IS_CATCHING.replace(true);
+    if !was_catching {
+        FIRST_PANIC.take();
+    }
     let result = catch_unwind(AssertUnwindSafe(f));
     IS_CATCHING.set(was_catching);
-    result.map_err(|_| CaughtPanic(LAST_PANIC.take()))
+    result.map_err(|_| CaughtPanic(FIRST_PANIC.take()))
 }
 
 /// Like [`catch_panic`], but also reports panics that were caught inside `f`, such as those of tokio tasks.
 pub(crate) fn catch_panic_including_nested<T>(f: impl FnOnce() -> T) -> Result<T, CaughtPanic> {
-    LAST_PANIC.take();
+    FIRST_PANIC.take();
     let result = catch_panic(f)?;
-    match LAST_PANIC.take() {
+    match FIRST_PANIC.take() {
         message if message.is_empty() => Ok(result),
         message => Err(CaughtPanic(message)),
     }
 }
 
-/// Stores a panic message. If the runtime panics again while shutting down, the original message is kept.
+/// Stores a panic message, unless there is an earlier one.
 fn store_panic(panic: String) {
-    LAST_PANIC.with_borrow_mut(|message| {
-        if message.is_empty() || !panic.ends_with("on unhandled panic") {
+    FIRST_PANIC.with_borrow_mut(|message| {
+        if message.is_empty() {
             *message = panic;
         }
     });
@@ -82,6 +85,19 @@ mod tests {
         let message = catch_panic(|| panic!("sixty is\ntoo much")).unwrap_err().0;
         assert!(message.starts_with(file!()) && message.ends_with(": sixty is too much"), "{message}");
         assert!(catch_panic(|| Vec::<u8>::new()[1]).unwrap_err().0.contains("index out of bounds"));
+    }
+
+    #[test]
+    fn first_panic_is_reported() {
+        let swallow = || drop(catch_unwind(|| panic!("cause")));
+        let twice = || {
+            swallow();
+            panic!("consequence")
+        };
+        assert!(catch_panic(twice).unwrap_err().0.ends_with(": cause"));
+        assert!(catch_panic_including_nested(twice).unwrap_err().0.ends_with(": cause"));
+        assert_eq!(catch_panic(swallow), Ok(()));
+        assert!(catch_panic(|| panic!("unrelated")).unwrap_err().0.ends_with(": unrelated"));
     }
 
     #[test]

@@ -4,6 +4,7 @@
 //! are crashed or started according to the difference between their states before and after a transition.
 
 use super::ProcessControl;
+use super::pattern_runner::PatternRunner;
 use super::simulation_spec::SimulationSpec;
 use super::trigger_watcher::TriggerWatcher;
 use crate::fault::active_faults::{ActiveFaults, FaultTimeline, FaultTransition, ProcessState, TransitionKind};
@@ -25,8 +26,9 @@ pub(crate) struct FaultInjector {
     transitions: Vec<FaultTransition>,
     duration_ms: u64,
     triggers: TriggerWatcher,
-    /// Whether the initial schedule has triggered faults.
-    has_triggers: bool,
+    patterns: PatternRunner,
+    /// Whether triggers or patterns change the schedule during the run.
+    is_dynamic: bool,
     sim_state: Arc<SimState>,
     hosts: Vec<Host>,
     /// The panics so far.
@@ -40,11 +42,13 @@ impl FaultInjector {
     pub(crate) fn new(spec: &SimulationSpec, sim_state: Arc<SimState>, hosts: Vec<Host>) -> FaultInjector {
         let FaultTimeline { mut transitions } = spec.timeline();
         transitions.reverse();
+        let patterns = PatternRunner::new(spec, sim_state.clone());
         FaultInjector {
             names: spec.topology.host_names.clone(),
             transitions,
             duration_ms: spec.duration_ms,
-            has_triggers: spec.schedule.faults.iter().any(|fault| fault.when.is_some()),
+            is_dynamic: patterns.is_active() || spec.schedule.faults.iter().any(|fault| fault.when.is_some()),
+            patterns,
             triggers: TriggerWatcher::new(&spec.schedule, &spec.topology, spec.duration_ms),
             sim_state,
             hosts,
@@ -70,7 +74,7 @@ impl FaultInjector {
         for fault in self.sim_state.processes().take_power_losses() {
             self.update_faults(processes, |active, _| active.apply_deferred_power_loss(fault));
         }
-        self.schedule_fired_triggers(now);
+        self.schedule_reactions(now);
         let now_ns = now.as_nanos() as u64;
         while let Some(transition) = self.transitions.pop_if(|transition| transition.t_ns <= now_ns) {
             self.apply(processes, &transition);
@@ -89,22 +93,25 @@ impl FaultInjector {
     pub(crate) fn next_change(&self, now: Duration) -> Option<Duration> {
         let transition = self.transitions.last().map(|transition| Duration::from_nanos(transition.t_ns));
         let restart = self.restart_times.values().min().copied();
-        [transition, restart, self.triggers.next_check(&self.sim_state, now)].into_iter().flatten().min()
+        let pattern = self.patterns.is_active().then_some(now);
+        [transition, restart, pattern, self.triggers.next_check(&self.sim_state, now)].into_iter().flatten().min()
     }
 
-    /// Adds the transitions of the triggered faults that fire now.
-    fn schedule_fired_triggers(&mut self, now: Duration) {
+    /// Adds the transitions of the triggered faults that fire now, and those of the current pattern.
+    fn schedule_reactions(&mut self, now: Duration) {
         let fired = self.triggers.take_fired(&self.sim_state, &self.hosts, now);
-        if fired.is_empty() {
+        let from_pattern = self.patterns.poll(now);
+        if fired.is_empty() && from_pattern.is_empty() {
             return;
         }
+        self.transitions.extend(from_pattern);
         for (fault, fired) in fired {
             self.transitions.extend(FaultTimeline::fault_transitions(fault, &fired, self.duration_ms));
             self.sim_state.with_active_faults(|active| active.replace_triggered(fault, fired));
         }
         // If transitions have the same time and kind, order them by when their faults started, as the recorded schedule
         // does.
-        let order = self.sim_state.with_active_faults(|active| executed_schedule::start_order(active.schedule()));
+        let order = self.sim_state.with_active_faults(ActiveFaults::order_by_start);
         let rank = |fault: u32| order.iter().position(|index| *index == fault as usize);
         self.transitions
             .sort_by_key(|transition| std::cmp::Reverse((transition.t_ns, transition.kind, rank(transition.fault))));
@@ -112,7 +119,7 @@ impl FaultInjector {
 
     /// Returns the schedule as executed, and renumbers the fault events in `trace` to match that schedule's indices.
     pub(crate) fn executed_schedule(&self, trace: &mut Trace) -> FaultSchedule {
-        if !self.has_triggers {
+        if !self.is_dynamic {
             return self.sim_state.with_active_faults(|active| active.schedule().clone());
         }
         let (executed, new_index) =

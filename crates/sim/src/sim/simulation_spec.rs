@@ -2,6 +2,7 @@
 
 use crate::fault::active_faults::{ActiveFaults, FaultTimeline, ScheduleError, Topology};
 use crate::fault::message_chaos::MessageFault;
+use crate::fault::pattern::PatternSchedule;
 use crate::fault::schedule::{FaultSchedule, MessageChaos};
 use schism_trace::HostId;
 use serde::{Deserialize, Serialize};
@@ -38,6 +39,8 @@ pub struct SimulationSpec {
     pub baseline: MessageChaos,
     /// The fault schedule.
     pub schedule: FaultSchedule,
+    /// The fault patterns, which add to the schedule during the run.
+    pub patterns: PatternSchedule,
     /// Explicit per-message faults, which replace the seeded ones.
     pub message_faults: Option<Vec<MessageFault>>,
 }

@@ -1,0 +1,67 @@
+//! Election safety for services that report only their roles: a term has at most one leader (Raft paper, section 5.2).
+//!
+//! Each key scope has its own terms. Term 0 is exempt, because services that have no terms report it. A trace with
+//! votes or applied entries is left to [`crate::raft`]: openraft and Paxos order leaders by number and node, so two of
+//! them may share a number.
+
+use crate::{CheckName, Violation, format_seconds};
+use schism_trace::{EventKind, Role, Trace};
+use std::collections::BTreeMap;
+
+/// Returns a violation for the first term in which two nodes reported that they were leader, at any times.
+pub fn check(trace: &Trace) -> Option<Violation> {
+    if trace.events.iter().any(|event| matches!(event.kind, EventKind::Vote { .. } | EventKind::ApplyEntry { .. })) {
+        return None;
+    }
+    let mut first_claims = BTreeMap::new();
+    trace.events.iter().find_map(|event| {
+        let EventKind::Role { role: Role::Leader, scope, term: term @ 1.. } = event.kind else { return None };
+        let first = *first_claims.entry((scope, term)).or_insert(event);
+        (first.host != event.host).then(|| {
+            let message = format!(
+                "term {term} has two leaders: {} (at {}) and {} (at {}); if the service has no terms, or lets leaders \
+                 share one, pass 0 to record_role",
+                first.host,
+                format_seconds(first.t_ns),
+                event.host,
+                format_seconds(event.t_ns)
+            );
+            Violation::from_event(CheckName::ElectionSafety, event, &[first.host, event.host], &[term, term], message)
+        })
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use schism_trace::{Event, HostId, KeyScope};
+
+    fn is_violated(steps: &[(u16, EventKind)]) -> bool {
+        let event =
+            |(seq, (node, kind)): (u32, &(u16, EventKind))| Event { t_ns: 0, host: HostId(*node), seq, kind: *kind };
+        check(&Trace { events: (0..).zip(steps).map(event).collect(), ..Trace::default() }).is_some()
+    }
+
+    fn leader(scope: KeyScope, term: u64) -> EventKind {
+        EventKind::Role { role: Role::Leader, scope, term }
+    }
+
+    #[test]
+    fn two_leaders_of_one_term_and_scope_are_a_violation() {
+        for claim in [leader(KeyScope::All, 7), leader(KeyScope::Shard(1), 7)] {
+            assert!(is_violated(&[(1, claim), (2, claim)]));
+            assert!(is_violated(&[(1, claim), (1, EventKind::Crash), (2, claim)]), "the tenures need not overlap");
+            assert!(!is_violated(&[(1, claim), (1, EventKind::Crash), (1, claim)]));
+        }
+    }
+
+    #[test]
+    fn other_terms_and_scopes_and_services_without_terms_pass() {
+        let claim = leader(KeyScope::All, 7);
+        assert!(!is_violated(&[(1, claim), (2, leader(KeyScope::All, 8))]));
+        assert!(!is_violated(&[(1, leader(KeyScope::Shard(0), 7)), (2, leader(KeyScope::Shard(1), 7))]));
+        assert!(!is_violated(&[(1, leader(KeyScope::All, 0)), (2, leader(KeyScope::All, 0))]));
+        let vote = EventKind::Vote { term: 7, candidate: HostId(1), committed: true };
+        assert!(!is_violated(&[(1, vote), (1, claim), (2, claim)]));
+    }
+}

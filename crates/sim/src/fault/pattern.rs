@@ -1,0 +1,54 @@
+//! Fault patterns: short sequences of faults in which each step waits for the cluster to react to the previous one.
+//!
+//! The common bugs of replicated services need several faults in a particular order, within a few milliseconds of an
+//! election or a write. Independent random faults rarely achieve that, and a fixed schedule fits only one set of
+//! timeouts. A run records the faults of its patterns as timed faults, so replay and shrinking do not depend on
+//! patterns.
+
+use serde::{Deserialize, Serialize};
+
+/// A fault pattern.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum FaultPattern {
+    /// The leader is isolated, and usually paused, until its successor has acknowledged writes.
+    StaleLeader,
+    /// The voters restart just after an election, and hold another without the winner.
+    VoterRestart,
+    /// The votes for a candidate are delayed until another node has been elected.
+    DelayedVotes,
+    /// Each new leader is isolated early in its term, as its predecessor rejoins (Raft paper, figure 8).
+    LeaderChurn,
+    /// A follower misses writes, and rejoins as the leader is isolated.
+    LaggingFollower,
+    /// The leader receives nothing from its followers until clients have retried.
+    StalledCommit,
+    /// Messages are delayed and duplicated, and then the leader crashes.
+    ReorderedMessages,
+    /// A node crashes while it handles a request.
+    CrashDuringRequest,
+    /// All nodes lose power just after an acknowledgement.
+    PowerLossAfterAck,
+    /// Nodes lose power between a write and its sync, and then the others lose power too.
+    PowerLossDuringWrite,
+}
+
+/// The patterns of a run. They run one at a time, in an order that the seed determines, for as long as time remains.
+#[derive(Debug, Clone, Default)]
+pub struct PatternSchedule {
+    /// The patterns. Unless the list is empty, the cluster must have at least [`PatternSchedule::MIN_NODES`] nodes.
+    pub patterns: Vec<FaultPattern>,
+    /// The earliest start time of a fault, in milliseconds.
+    pub start_ms: u64,
+    /// The time by which every fault has ended, in milliseconds.
+    pub until_ms: u64,
+    /// The time after which a pattern stops waiting for an election, in milliseconds.
+    pub max_wait_ms: u64,
+    /// The clients' timeout for one attempt, in milliseconds.
+    pub attempt_timeout_ms: u64,
+}
+
+impl PatternSchedule {
+    /// The size of the smallest cluster that can replace its leader.
+    pub const MIN_NODES: usize = 3;
+}

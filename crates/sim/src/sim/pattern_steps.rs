@@ -1,0 +1,245 @@
+//! The steps of each [`FaultPattern`], with the bugs that it exposes.
+//!
+//! A fault lasts until its guard is dropped. A pattern ends early, and returns `None`, if the cluster does not react.
+//! No pattern does anything that a correct service need not tolerate: disks keep what was synced, and clocks are right.
+
+use super::pattern_runner::{FaultGuard, PatternContext};
+use crate::fault::kinds::{Crash, Hold, Isolate, Messages, OneWay, Pause, PowerLoss};
+use crate::fault::pattern::FaultPattern;
+use crate::fault::sampler::FaultParameterSampler;
+use crate::fault::schedule::{MessageChaos, Target};
+use schism_trace::{EventKind, HostId};
+
+/// The range of the downtime of a node that a supervisor restarts immediately, in milliseconds.
+const RESTART_MS: [u64; 2] = [10, 60];
+/// The range of the time for which clients can observe a state before the pattern continues, in milliseconds.
+const OBSERVATION_MS: [u64; 2] = [100, 400];
+/// The range of a delay that lets a few messages pass, in milliseconds.
+const ROUND_TRIPS_MS: [u64; 2] = [0, 50];
+
+/// Runs `pattern` on a cluster that `leader` leads.
+pub(super) async fn run(
+    pattern: FaultPattern,
+    context: &PatternContext,
+    leader: HostId,
+    sampler: &mut FaultParameterSampler<'_>,
+) {
+    let mut steps = Steps { context, leader, sampler };
+    match pattern {
+        FaultPattern::StaleLeader => steps.stale_leader().await,
+        FaultPattern::VoterRestart => steps.voter_restart().await,
+        FaultPattern::DelayedVotes => steps.delayed_votes().await,
+        FaultPattern::LeaderChurn => steps.leader_churn().await,
+        FaultPattern::LaggingFollower => steps.lagging_follower().await,
+        FaultPattern::StalledCommit => steps.stalled_commit().await,
+        FaultPattern::ReorderedMessages => steps.reordered_messages().await,
+        FaultPattern::CrashDuringRequest => steps.crash_during_request().await,
+        FaultPattern::PowerLossAfterAck => steps.power_loss_after_ack().await,
+        FaultPattern::PowerLossDuringWrite => steps.power_loss_during_write().await,
+    };
+}
+
+struct Steps<'a, 'b> {
+    context: &'a PatternContext,
+    /// The leader at the start of the pattern.
+    leader: HostId,
+    sampler: &'a mut FaultParameterSampler<'b>,
+}
+
+// The patterns.
+impl Steps<'_, '_> {
+    /// Exposes reads and acknowledgements without a quorum, and leases that last too long.
+    async fn stale_leader(&mut self) -> Option<()> {
+        // A paused leader cannot step down, and finds old responses from its followers when it resumes.
+        self.context.peer_message(Some(self.leader)).await;
+        let pause = (!self.sampler.one_in(3)).then(|| self.context.inject(Pause { target: self.target(self.leader) }));
+        self.sleep(ROUND_TRIPS_MS).await;
+        let _isolation = self.isolate(self.leader);
+        self.observe_successor(self.leader).await;
+        drop(pause);
+        self.context.sleep(self.context.schedule.attempt_timeout_ms).await;
+        Some(())
+    }
+
+    /// Exposes a term or a vote that is not durable. The old leader is down during the election, so its next campaign
+    /// is for the term that the winner already holds.
+    async fn voter_restart(&mut self) -> Option<()> {
+        let crash = self.crash(self.leader);
+        let winner = if self.context.has_roles() {
+            self.context.new_leader(self.leader).await?
+        } else {
+            let (candidate, voter) = self.vote_request().await?;
+            self.context.peer_message(Some(voter)).await?;
+            candidate
+        };
+        // Unlike a partition, a hold lets a vote that is in flight arrive.
+        let _hold = self.hold(winner);
+        let voters = self.context.peers(winner).into_iter().filter(|node| *node != self.leader);
+        let restarts: Vec<_> = voters.map(|voter| self.power_off(voter, None)).collect();
+        drop(crash);
+        self.sleep(RESTART_MS).await;
+        drop(restarts);
+        self.observe_successor(winner).await
+    }
+
+    /// Exposes a candidate that accepts responses from an earlier term.
+    async fn delayed_votes(&mut self) -> Option<()> {
+        let crash = self.crash(self.leader);
+        let (candidate, _) = self.vote_request().await?;
+        let _hold = self.hold(candidate);
+        drop(crash);
+        self.context.new_leader(candidate).await.map(drop)
+    }
+
+    /// Exposes mistakes in comparing, repairing and committing logs that diverge, and reads by a leader that has not
+    /// yet committed an entry.
+    async fn leader_churn(&mut self) -> Option<()> {
+        let mut leader = self.leader;
+        let mut _isolation = self.isolate(leader);
+        for _ in 0..self.sampler.uniform_between(2, 3) {
+            let old = leader;
+            leader = self.context.new_leader(old).await?;
+            match self.sampler.uniform_between(1, 3) {
+                1 => {}
+                2 if self.context.has_roles() => drop(self.context.write_ack(Some(old)).await),
+                _ => self.sleep(ROUND_TRIPS_MS).await,
+            }
+            _isolation = self.isolate(leader);
+        }
+        self.context.new_leader(leader).await.map(drop)
+    }
+
+    /// Exposes the election of a node that lacks committed writes.
+    async fn lagging_follower(&mut self) -> Option<()> {
+        let mut followers = self.context.peers(self.leader);
+        self.sampler.shuffle(&mut followers);
+        let lag = if self.sampler.one_in(2) { self.isolate(followers[0]) } else { self.crash(followers[0]) };
+        self.sleep(OBSERVATION_MS).await;
+        self.context.write_ack(None).await;
+        let _isolation = self.isolate(self.leader);
+        drop(lag);
+        self.context.new_leader(self.leader).await.map(drop)
+    }
+
+    /// Exposes retries that take effect twice, and responses that reach the wrong request.
+    async fn stalled_commit(&mut self) -> Option<()> {
+        let _loss =
+            self.context.inject(OneWay { from: self.peer_targets(self.leader), to: vec![self.target(self.leader)] });
+        let timeout_ms = self.context.schedule.attempt_timeout_ms;
+        self.sleep([timeout_ms * 3 / 2, timeout_ms * 5 / 2]).await;
+        Some(())
+    }
+
+    /// Exposes an old message that undoes a newer one. The crash makes the followers' state visible.
+    async fn reordered_messages(&mut self) -> Option<()> {
+        let reorder_ms = self.sampler.uniform_between(20, 20 + 2 * self.context.schedule.attempt_timeout_ms);
+        let chaos = MessageChaos { reorder_ppm: 200_000, reorder_ms, duplicate_ppm: 200_000, ..MessageChaos::NONE };
+        let _chaos = self.context.inject(Messages { from: Vec::new(), to: Vec::new(), kinds: Vec::new(), chaos });
+        self.sleep([reorder_ms, reorder_ms + OBSERVATION_MS[1]]).await;
+        self.context.write_ack(None).await;
+        let _crash = self.crash(self.leader);
+        self.sleep(OBSERVATION_MS).await;
+        Some(())
+    }
+
+    /// Exposes requests that are applied in part, or again after a restart.
+    async fn crash_during_request(&mut self) -> Option<()> {
+        self.context.request(self.leader).await;
+        if self.sampler.one_in(3) {
+            self.sleep(ROUND_TRIPS_MS).await;
+        }
+        let _crash = self.crash(self.leader);
+        self.sleep(RESTART_MS).await;
+        Some(())
+    }
+
+    /// Exposes acknowledgements of writes that are not durable.
+    async fn power_loss_after_ack(&mut self) -> Option<()> {
+        // A response that is still in flight leaves the least time for a late sync, but it may belong to a read.
+        if self.sampler.one_in(2) {
+            self.context.response(self.leader).await;
+        } else {
+            self.context.write_ack(None).await;
+        }
+        self.power_cycle(Vec::new()).await
+    }
+
+    /// Exposes recovery that cannot handle a torn write, and a reply that is sent just before its sync.
+    async fn power_loss_during_write(&mut self) -> Option<()> {
+        let mut nodes = self.context.peers(self.leader);
+        // If the leader keeps running, it can act on the followers' last replies.
+        nodes.extend(self.sampler.one_in(2).then_some(self.leader));
+        // The first operation is a write. Any of the next few may be its sync.
+        let operation = self.sampler.uniform_between(2, 4);
+        let losses = nodes.into_iter().map(|node| self.power_off(node, Some(operation))).collect();
+        let timeout_ms = self.context.schedule.attempt_timeout_ms;
+        self.context.event(timeout_ms, |event| matches!(event.kind, EventKind::PowerOff { .. }).then_some(())).await?;
+        self.sleep([ROUND_TRIPS_MS[1] / 2, ROUND_TRIPS_MS[1]]).await;
+        self.power_cycle(losses).await
+    }
+}
+
+// The steps that patterns share.
+impl<'a> Steps<'a, '_> {
+    /// Takes power from all nodes, and then restores it and ends the `earlier` faults. In half of the cases the leader
+    /// returns only after it has been replaced, so that its disk cannot make up for the others.
+    async fn power_cycle(&mut self, earlier: Vec<FaultGuard<'a>>) -> Option<()> {
+        let _leader = self.power_off(self.leader, None);
+        let followers: Vec<_> =
+            self.context.peers(self.leader).into_iter().map(|node| self.power_off(node, None)).collect();
+        self.sleep(RESTART_MS).await;
+        drop((earlier, followers));
+        if self.sampler.one_in(2) {
+            self.context.new_leader(self.leader).await?;
+        }
+        Some(())
+    }
+
+    /// Waits until a request for a vote is probably in flight, and returns the candidate and the voter. Followers are
+    /// silent while the leader is down, so the first message is such a request, or the third if there is a pre-vote.
+    async fn vote_request(&mut self) -> Option<(HostId, HostId)> {
+        let (candidate, voter) = self.context.peer_message(None).await?;
+        if self.sampler.one_in(3) {
+            self.context.peer_message(Some(voter)).await?;
+            self.context.peer_message(Some(candidate)).await?;
+        }
+        Some((candidate, voter))
+    }
+
+    /// Waits until a node other than `old` has served writes for a while.
+    async fn observe_successor(&mut self, old: HostId) -> Option<()> {
+        self.context.write_ack(Some(old)).await?;
+        self.sleep(OBSERVATION_MS).await;
+        Some(())
+    }
+
+    async fn sleep(&mut self, range_ms: [u64; 2]) {
+        self.context.sleep(self.sampler.uniform_in(range_ms)).await;
+    }
+
+    fn target(&self, node: HostId) -> Target {
+        self.context.target(node)
+    }
+
+    fn peer_targets(&self, node: HostId) -> Vec<Target> {
+        self.context.peers(node).into_iter().map(|peer| self.target(peer)).collect()
+    }
+
+    fn crash(&self, node: HostId) -> FaultGuard<'a> {
+        self.context.inject(Crash { target: self.target(node) })
+    }
+
+    fn isolate(&self, node: HostId) -> FaultGuard<'a> {
+        self.context.inject(Isolate { target: self.target(node), from_clients: false })
+    }
+
+    fn hold(&self, node: HostId) -> FaultGuard<'a> {
+        self.context.inject(Hold { a: vec![self.target(node)], b: self.peer_targets(node) })
+    }
+
+    /// Takes power from `node`. A power loss at a disk operation tears writes, and half of the others do.
+    fn power_off(&mut self, node: HostId, at_operation: Option<u64>) -> FaultGuard<'a> {
+        let torn = at_operation.is_some() || self.sampler.one_in(2);
+        self.context.inject(PowerLoss { target: self.target(node), torn, at_operation, from_seek: false })
+    }
+}

@@ -1,0 +1,37 @@
+//! Finds retried writes that explain a violation if they took effect twice.
+
+use crate::check::{SearchBudget, linearizability};
+use crate::history::{History, Operation, OperationStatus};
+use crate::run::RunTarget;
+
+/// Returns the ID of a write that makes `history` linearizable if it took effect twice, possibly along with other
+/// writes. Returns `None` if duplicates do not explain the violation.
+///
+/// `candidates` are the writes that were retried after an attempt with an unknown outcome.
+pub(super) fn find_duplicate_write(
+    history: &History,
+    candidates: &[Operation],
+    target: &RunTarget,
+    budget: SearchBudget,
+) -> Option<u32> {
+    let explains = |duplicates: &[Operation]| {
+        let mut history = history.clone();
+        for (index, write) in (0..).zip(duplicates) {
+            // The checker of a user's model looks up requests by ID. The key-value checker needs unique IDs.
+            let id = if target.checker.is_some() { write.id } else { u32::MAX - index };
+            history.operations.push(Operation { id, status: OperationStatus::Info, ..*write });
+        }
+        history.operations.sort_by_key(|operation| operation.start_ns);
+        let linearizable = match &target.checker {
+            Some(checker) => checker.check(&history, budget).linearizable,
+            None => linearizability::check(&history, budget).is_linearizable(),
+        };
+        linearizable == Some(true)
+    };
+    if candidates.is_empty() || !explains(candidates) {
+        return None;
+    }
+    // The last write of the shortest sufficient prefix is necessary.
+    let lengths: Vec<usize> = (1..candidates.len()).collect();
+    Some(candidates[lengths.partition_point(|length| !explains(&candidates[..*length]))].id)
+}
