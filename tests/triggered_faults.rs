@@ -85,6 +85,23 @@ fn fault_starts_at_trigger_and_recording_replays_without_trigger() {
     }
 }
 
+#[test]
+fn patterns_are_recorded_as_timed_faults_that_replay_exactly() {
+    let mut scenario = load("service").unwrap();
+    (scenario.timing.duration_ms, scenario.workload.operations) = (10_000, 200);
+    let nemesis = scenario.nemesis.as_mut().unwrap();
+    (nemesis.faults, nemesis.until_ms) = (0, 9_003);
+    for (simulator, seed) in [(SimulatorKind::Turmoil, 0), (SimulatorKind::Fast, 1)] {
+        let first = run_raft(&scenario.clone().with_simulator(simulator), seed);
+        let faults = first.plan.faults();
+        assert!(faults.len() > 3 && faults.iter().all(|fault| fault.end_ms().unwrap() <= 9_003), "{faults:?}");
+        let replayed = run_raft(&Scenario::parse("again", &first.to_recording().to_toml()).unwrap(), seed);
+        assert_eq!(replayed.outcome, first.outcome);
+    }
+    scenario.sites.truncate(1);
+    assert!(scenario.validate().unwrap_err().to_string().contains("patterns need at least three nodes"));
+}
+
 /// Every trigger event must occur in one of these runs; otherwise no fault could ever wait for it.
 #[test]
 fn every_trigger_event_is_reachable() {

@@ -139,6 +139,7 @@ fn failure_report_lists_attempts() {
     assert!(lines[0].contains("linearizability"), "{lines:#?}");
     let all = lines.join(" ");
     assert!(all.contains("sent to n1 at ") && all.contains("timed out (outcome unknown) at "), "{all}");
+    assert!(all.contains("this retried write was applied twice: Add("), "{all}");
 }
 
 #[test]

@@ -10,6 +10,23 @@ fn correct_store_passes() -> Store {
     Store::default()
 }
 
+#[test]
+fn each_bug_is_found() {
+    for (test, evidence) in [
+        ("never_syncs", "linearizability"),
+        ("acknowledges_before_sync", "linearizability"),
+        ("forgets_vote", "has two leaders"),
+        ("rejects_torn_tail", "wal is corrupt"),
+        ("reads_locally", "linearizability"),
+        ("compares_log_length_only", "linearizability"),
+        ("counts_stale_votes", "has two leaders"),
+        ("deduplicates_on_arrival_only", "this retried write was applied twice"),
+    ] {
+        let report = failing::failure(test);
+        assert!(report.contains(evidence), "{report}");
+    }
+}
+
 #[schism::test]
 #[ignore = "fails by design"]
 fn never_syncs() -> Store {

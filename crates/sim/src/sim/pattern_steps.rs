@@ -74,8 +74,9 @@ impl Steps<'_, '_> {
         };
         // Unlike a partition, a hold lets a vote that is in flight arrive.
         let _hold = self.hold(winner);
-        let voters = self.context.peers(winner).into_iter().filter(|node| *node != self.leader);
-        let restarts: Vec<_> = voters.map(|voter| self.power_off(voter, None)).collect();
+        let mut voters = self.context.peers(winner);
+        voters.retain(|node| *node != self.leader);
+        let restarts: Vec<_> = voters.into_iter().map(|voter| self.power_off(voter, None)).collect();
         drop(crash);
         self.sleep(RESTART_MS).await;
         drop(restarts);
