@@ -33,7 +33,7 @@ pub struct SimFileSystem {
     pub(super) journal_committed: u64,
     /// The directories with entries that are not durable.
     pub(super) dirty_dirs: BTreeSet<InodeId>,
-    /// The number of pages in use.
+    /// The number of pages in memory, including those of deleted files that the kernel still references.
     pub(super) pages: u64,
     pub(super) max_pages: u64,
     pub(super) faults: DiskFaults,
@@ -53,11 +53,20 @@ pub(super) struct Inode {
     pub link_count: u32,
     /// The number of subdirectories.
     pub subdir_count: u32,
-    /// The number of references to the inode other than directory entries. These come from lookups and from unsynced
-    /// changes that may need to be undone.
-    pub ref_count: u64,
+    /// The number of unsynced directory changes that would link the inode again if they were undone.
+    pub undo_count: u64,
+    /// The number of references that the kernel holds. It drops them asynchronously, so nothing that a program can
+    /// observe may depend on this number.
+    pub lookup_count: u64,
     /// The time of the last change of any kind.
     pub last_change: u64,
+}
+
+impl Inode {
+    /// Returns `true` if the inode has a name, or could have one after a power loss.
+    pub(super) fn is_reachable(&self) -> bool {
+        self.link_count > 0 || self.undo_count > 0
+    }
 }
 
 pub(super) enum InodeKind {
@@ -160,7 +169,18 @@ impl SimFileSystem {
 
     /// Returns the total and the free number of pages.
     pub fn total_and_free_pages(&self) -> (u64, u64) {
-        (self.max_pages, if self.faults.full { 0 } else { self.max_pages.saturating_sub(self.pages) })
+        (self.max_pages, if self.faults.full { 0 } else { self.max_pages.saturating_sub(self.used_pages()) })
+    }
+
+    /// Returns the number of pages of all reachable files.
+    fn used_pages(&self) -> u64 {
+        let pages = |node: &Inode| if let InodeKind::File(file) = &node.kind { file.page_count() } else { 0 };
+        self.inodes.values().filter(|node| node.is_reachable()).map(pages).sum()
+    }
+
+    fn is_out_of_space(&self) -> bool {
+        // The first condition is implied by the second, but is much faster.
+        self.pages >= self.max_pages && self.used_pages() >= self.max_pages
     }
 
     /// Returns the current duration of a sync.
@@ -178,7 +198,9 @@ impl SimFileSystem {
         let (id, now) = (self.next_inode, self.now);
         self.next_inode += 1;
         let meta = FileAttributes { accessed: now, modified: now, changed: now, ..meta };
-        self.inodes.insert(id, Inode { kind, meta, link_count: 0, subdir_count: 0, ref_count: 0, last_change: now });
+        let node =
+            Inode { kind, meta, link_count: 0, subdir_count: 0, undo_count: 0, lookup_count: 0, last_change: now };
+        self.inodes.insert(id, node);
         id
     }
 
@@ -305,7 +327,7 @@ impl SimFileSystem {
         for (id, is_new) in before.map(|id| (id, false)).into_iter().chain(to.map(|id| (id, true))) {
             let node = self.inodes.get_mut(&id).expect("directory entries refer to existing inodes");
             node.link_count = if is_new { node.link_count + 1 } else { node.link_count - 1 };
-            node.ref_count += u64::from(!is_new);
+            node.undo_count += u64::from(!is_new);
             (node.last_change, node.meta.changed) = (now, now);
             if let InodeKind::Directory(inner) = &mut node.kind {
                 inner.parent = if is_new { dir } else { inner.parent };
@@ -445,9 +467,9 @@ impl SimFileSystem {
         if grows && self.faults.full {
             return Err(self.inject_failure(Errno::ENOSPC));
         }
-        if grows && self.pages >= self.max_pages {
+        if grows && self.is_out_of_space() {
             self.sync_directories();
-            if self.pages >= self.max_pages {
+            if self.is_out_of_space() {
                 return Err(Errno::ENOSPC);
             }
         }
@@ -516,26 +538,33 @@ impl SimFileSystem {
         }
     }
 
-    /// Adds a reference that keeps an inode alive even without any links.
+    /// Adds a reference of the kernel, which keeps an inode alive even without any links.
     pub fn retain_inode(&mut self, id: InodeId) {
         if let Some(node) = self.inodes.get_mut(&id) {
-            node.ref_count += 1;
+            node.lookup_count += 1;
         }
     }
 
-    /// Drops `count` references to an inode, and frees the inode if it is then unused.
-    pub fn release_inode(&mut self, id: InodeId, count: u64) {
+    /// Drops `count` references of the kernel, and frees the inode if it is then unused.
+    pub fn forget_inode(&mut self, id: InodeId, count: u64) {
         if let Some(node) = self.inodes.get_mut(&id) {
-            node.ref_count = node.ref_count.saturating_sub(count);
+            node.lookup_count = node.lookup_count.saturating_sub(count);
+            self.free_if_unused(id);
+        }
+    }
+
+    /// Records that the removal of a link has become durable, and frees the inode if it is then unused.
+    pub(super) fn release_inode(&mut self, id: InodeId) {
+        if let Some(node) = self.inodes.get_mut(&id) {
+            node.undo_count -= 1;
             self.free_if_unused(id);
         }
     }
 
     /// Frees an inode if it has no links and no references.
     fn free_if_unused(&mut self, id: InodeId) {
-        let Some(node) = self.inodes.get(&id).filter(|node| node.link_count == 0 && node.ref_count == 0) else {
-            return;
-        };
+        let is_unused = |node: &&Inode| !node.is_reachable() && node.lookup_count == 0;
+        let Some(node) = self.inodes.get(&id).filter(is_unused) else { return };
         if let InodeKind::File(file) = &node.kind {
             self.pages -= file.page_count();
         }

@@ -54,7 +54,7 @@ impl SimFileSystem {
             }
             _ => {}
         }
-        released.into_iter().for_each(|id| self.release_inode(id, 1));
+        released.into_iter().for_each(|id| self.release_inode(id));
         if needs_journal && crash_model == CrashModel::Ext4 {
             self.journal_committed = self.now;
             self.discard_durable_undo();
@@ -80,7 +80,7 @@ impl SimFileSystem {
         self.journal_committed = self.now;
         for id in std::mem::take(&mut self.dirty_dirs) {
             if let Some(InodeKind::Directory(dir)) = self.inodes.get_mut(&id).map(|node| &mut node.kind) {
-                dir.sync().into_iter().for_each(|id| self.release_inode(id, 1));
+                dir.sync().into_iter().for_each(|id| self.release_inode(id));
             }
         }
     }
@@ -94,7 +94,7 @@ impl SimFileSystem {
             if dir.is_dirty(&durable_up_to) {
                 self.dirty_dirs.insert(id);
             }
-            released.into_iter().for_each(|id| self.release_inode(id, 1));
+            released.into_iter().for_each(|id| self.release_inode(id));
         }
     }
 
@@ -111,7 +111,7 @@ impl SimFileSystem {
             InodeKind::Directory(dir) => dir.is_dirty(&durable_up_to),
             _ => false,
         };
-        self.inodes.values().any(is_dirty)
+        self.inodes.values().filter(|node| node.is_reachable()).any(is_dirty)
     }
 
     /// Switches the power on or off without discarding data. All changes fail while the power is off.
@@ -135,6 +135,9 @@ impl SimFileSystem {
         }
         let mut lost = LostChanges::default();
         for (id, node) in &mut self.inodes {
+            if !node.is_reachable() {
+                continue;
+            }
             match &mut node.kind {
                 InodeKind::File(file) => {
                     lost.writes += file.lose_power(&durable_up_to, torn.map(|seed| keyed_random(seed, *id)))
@@ -142,7 +145,7 @@ impl SimFileSystem {
                 InodeKind::Directory(dir) => lost.dir_entries += dir.lose_power(&durable_up_to, torn),
                 _ => {}
             }
-            (node.link_count, node.subdir_count, node.ref_count) = (0, 0, 0);
+            (node.link_count, node.subdir_count, node.undo_count, node.lookup_count) = (0, 0, 0, 0);
         }
         self.rebuild_link_counts();
         self.is_off = false;

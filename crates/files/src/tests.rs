@@ -367,6 +367,21 @@ fn torn_power_loss_keeps_any_subset_of_sectors() {
 }
 
 #[test]
+fn deleted_file_has_no_effect_whether_or_not_the_kernel_has_forgotten_it() {
+    let observe = |is_forgotten: bool| {
+        let mut files = SimFileSystem::new(CrashModel::Ext4, 1 << 20);
+        let id = files.create(ROOT_INODE, b"f", FILE, None).unwrap();
+        files.retain_inode(id);
+        files.write(id, 0, &[1; 1 << 20]).unwrap();
+        files.remove(ROOT_INODE, b"f", false).unwrap();
+        files.sync(ROOT_INODE, false).unwrap();
+        files.forget_inode(id, is_forgotten.into());
+        (files.total_and_free_pages(), files.is_dirty(), files.lose_power(0))
+    };
+    assert_eq!([true, false].map(observe), [((256, 256), false, LostChanges::default()); 2]);
+}
+
+#[test]
 fn ext4_replace_by_rename_never_leaves_an_empty_file() {
     let replace = |crash_model: CrashModel, wait_s: u64| {
         let mut files = SimFileSystem::new(crash_model, 1 << 30);

@@ -35,31 +35,24 @@ macro_rules! operations {
 
 operations! {
     Lookup = 1, Forget = 2, GetAttr = 3, SetAttr = 4, ReadLink = 5, SymLink = 6, MkNod = 8, MkDir = 9, Unlink = 10, RmDir = 11,
-    Rename = 12, Link = 13, Open = 14, Read = 15, Write = 16, StatFs = 17, Release = 18, FSync = 20, Init = 26, OpenDir = 27,
-    ReadDir = 28, ReleaseDir = 29, FSyncDir = 30, Create = 35, Interrupt = 36, Destroy = 38, BatchForget = 42, FAllocate = 43,
-    Rename2 = 45, LSeek = 46,
+    Rename = 12, Link = 13, Open = 14, Read = 15, Write = 16, StatFs = 17, Release = 18, FSync = 20, Flush = 25, Init = 26,
+    OpenDir = 27, ReadDir = 28, ReleaseDir = 29, FSyncDir = 30, Create = 35, Interrupt = 36, Destroy = 38,
+    BatchForget = 42, FAllocate = 43, Rename2 = 45, LSeek = 46,
 }
 
 impl Operation {
-    /// Returns `true` if the operation may modify the file system.
+    /// Returns `true` if the operation may modify the file system in a way that a program can observe.
     pub(crate) fn may_modify(self) -> bool {
-        use Operation::{BatchForget, Forget, GetAttr, LSeek, Lookup, Open, OpenDir, Read, ReadDir, ReadLink};
-        use Operation::{ReleaseDir, StatFs};
-        !matches!(
-            self,
-            BatchForget
-                | Forget
-                | GetAttr
-                | LSeek
-                | Lookup
-                | Open
-                | OpenDir
-                | Read
-                | ReadDir
-                | ReadLink
-                | ReleaseDir
-                | StatFs
-        )
+        use Operation::{Create, FAllocate, FSync, FSyncDir, Flush, Link, MkDir, MkNod, Rename, Rename2, RmDir};
+        use Operation::{SetAttr, SymLink, Unlink, Write};
+        matches!(self, Create | MkNod | MkDir | SymLink | Link | Unlink | RmDir | Rename | Rename2)
+            || matches!(self, SetAttr | Write | FAllocate | Flush | FSync | FSyncDir)
+    }
+
+    /// Returns `true` if no system call waits for the operation, so that it can arrive at any time.
+    pub(crate) fn is_asynchronous(self) -> bool {
+        use Operation::{BatchForget, Destroy, Forget, Init, Interrupt, Release, ReleaseDir};
+        matches!(self, Init | Destroy | Interrupt | Release | ReleaseDir | Forget | BatchForget)
     }
 }
 

@@ -9,10 +9,14 @@ use std::collections::BTreeMap;
 
 /// The maximum size of one write, in bytes.
 pub(crate) const MAX_WRITE_BYTES: u32 = 1 << 20;
-/// `FUSE_ASYNC_READ | FUSE_BIG_WRITES | FUSE_PARALLEL_DIROPS | FUSE_MAX_PAGES`.
-const INIT_FLAGS: u32 = 1 | 1 << 5 | 1 << 18 | 1 << 22;
-/// `FOPEN_KEEP_CACHE | FOPEN_NOFLUSH`: keep cached pages after a file is closed, and send no flush on close.
-const OPEN_FLAGS: u32 = 1 << 1 | 1 << 5;
+/// `FUSE_BIG_WRITES | FUSE_PARALLEL_DIROPS | FUSE_MAX_PAGES`.
+const INIT_FLAGS: u32 = 1 << 5 | 1 << 18 | 1 << 22;
+/// Lets the kernel read ahead in the background.
+const FUSE_ASYNC_READ: u32 = 1;
+/// Keeps cached pages after a file is closed.
+const FOPEN_KEEP_CACHE: u64 = 1 << 1;
+/// Makes `close(2)` return without sending a flush.
+const FOPEN_NOFLUSH: u64 = 1 << 5;
 
 /// The action to take after handling a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,12 +32,20 @@ pub(crate) enum RequestDisposition {
 /// The FUSE request handler and its open directory handles.
 #[derive(Default)]
 pub(crate) struct FuseServer {
+    /// Whether only requests for which a system call waits may have an effect. The kernel then does not read ahead in
+    /// the background, and a file counts as closed on `Flush` instead of on the asynchronous `Release`.
+    is_synchronous: bool,
     /// A snapshot of each directory that is being listed, by handle.
     listings: BTreeMap<u64, Vec<(FileName, InodeId, u32)>>,
     last_handle: u64,
 }
 
 impl FuseServer {
+    /// Creates a handler whose results do not depend on when asynchronous requests arrive.
+    pub(crate) fn synchronous() -> FuseServer {
+        FuseServer { is_synchronous: true, ..FuseServer::default() }
+    }
+
     /// Handles a request and writes the body of the reply.
     ///
     /// # Errors
@@ -45,15 +57,19 @@ impl FuseServer {
         reply_buffer: &mut FuseReply,
     ) -> Result<RequestDisposition, Errno> {
         let id = request.id;
+        let (init_flags, open_flags, close) = match self.is_synchronous {
+            true => (INIT_FLAGS, FOPEN_KEEP_CACHE, Operation::Flush),
+            false => (INIT_FLAGS | FUSE_ASYNC_READ, FOPEN_KEEP_CACHE | FOPEN_NOFLUSH, Operation::Release),
+        };
         match request.operation {
-            Operation::Init => init(request, reply_buffer),
+            Operation::Init => init(request, reply_buffer, init_flags),
             Operation::Forget => {
-                files.release_inode(id, request.read_u64());
+                files.forget_inode(id, request.read_u64());
                 return Ok(RequestDisposition::NoReply);
             }
             Operation::BatchForget => {
                 let count = request.read_u64() as u32;
-                (0..count).for_each(|_| files.release_inode(request.read_u64(), request.read_u64()));
+                (0..count).for_each(|_| files.forget_inode(request.read_u64(), request.read_u64()));
                 return Ok(RequestDisposition::NoReply);
             }
             Operation::FSync | Operation::FSyncDir => {
@@ -63,8 +79,12 @@ impl FuseServer {
             Operation::GetAttr => reply_buffer.push_stat(&files.stat(id)?),
             Operation::SetAttr => set_attributes(files, request, reply_buffer)?,
             Operation::ReadLink => reply_buffer.0.extend(files.read_link(id)?),
-            Operation::Open => reply_buffer.push_u64s(&[0, OPEN_FLAGS.into()]),
-            Operation::Release => files.close(id),
+            Operation::Open => reply_buffer.push_u64s(&[0, open_flags]),
+            Operation::Create => {
+                handle_namespace_op(files, request, reply_buffer)?;
+                reply_buffer.push_u64s(&[0, open_flags]);
+            }
+            operation if operation == close => files.close(id),
             Operation::Read | Operation::Write | Operation::FAllocate | Operation::LSeek => {
                 handle_data_op(files, request, reply_buffer)?;
             }
@@ -79,7 +99,7 @@ impl FuseServer {
             }
             Operation::ReadDir => self.read_dir(files, request, reply_buffer)?,
             Operation::ReleaseDir => drop(self.listings.remove(&request.read_u64())),
-            Operation::Destroy => {}
+            Operation::Flush | Operation::Release | Operation::Destroy => {}
             // After `ENOSYS`, the kernel stops sending this request and uses its fallback.
             Operation::Interrupt | Operation::Unknown => return Err(Errno::ENOSYS),
             _ => handle_namespace_op(files, request, reply_buffer)?,
@@ -108,10 +128,10 @@ impl FuseServer {
     }
 }
 
-fn init(request: &mut FuseRequest, reply_buffer: &mut FuseReply) {
+fn init(request: &mut FuseRequest, reply_buffer: &mut FuseReply, flags: u32) {
     let (_, minor, read_ahead, offered) =
         (request.read_u32(), request.read_u32(), request.read_u32(), request.read_u32());
-    reply_buffer.push_u32s(&[7, minor.min(38), read_ahead, offered & INIT_FLAGS]);
+    reply_buffer.push_u32s(&[7, minor.min(38), read_ahead, offered & flags]);
     // `max_background` and `congestion_threshold` are packed as two 16-bit numbers.
     reply_buffer.push_u32s(&[
         64 | 48 << 16,
@@ -179,9 +199,6 @@ fn handle_namespace_op(
     };
     files.retain_inode(found);
     reply_buffer.push_entry(Some(&files.stat(found)?));
-    if request.operation == Operation::Create {
-        reply_buffer.push_u64s(&[0, OPEN_FLAGS.into()]);
-    }
     Ok(())
 }
 

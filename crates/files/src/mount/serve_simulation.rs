@@ -6,6 +6,9 @@
 //! [`MountedDisk::serve_pending_requests`](super::MountedDisk::serve_pending_requests). In the second case, the
 //! deferred requests are handled before the `statfs` request. A database's background threads therefore run one at a
 //! time, and always at the same point in a run.
+//!
+//! Asynchronous requests, such as `Release` and `Forget`, race with the simulation. They only free memory: they do not
+//! advance the time, and change nothing that a program or the simulator can observe.
 
 use super::fuse_protocol::{FuseReply, FuseRequest, Operation, WRITE_HEADER_LEN};
 use super::fuse_server::{FuseServer, RequestDisposition};
@@ -40,7 +43,7 @@ pub(crate) fn serve(shared: &Arc<SharedDiskState>, dir: &Path, simulation_thread
             Err(error) => return drop(ready_sender.send(Err(error))),
         };
         let (server, reply_buffer, mut deferred) =
-            (FuseServer::default(), FuseReply(Vec::with_capacity(4096)), request_buffer());
+            (FuseServer::synchronous(), FuseReply(Vec::with_capacity(4096)), request_buffer());
         deferred.clear();
         let _ = ready_sender.send(Ok(()));
         SimulationServer { shared: &shared, device: &device, server, reply_buffer, deferred }.serve(simulation_thread);
@@ -104,6 +107,14 @@ impl SimulationServer<'_> {
                 self.defer_write_back(&bytes[..length]);
                 continue;
             }
+            if request.operation.is_asynchronous() {
+                // A deferred write needs its inode. If that is never forgotten, the next power loss frees it.
+                if self.deferred.is_empty() || !matches!(request.operation, Operation::Forget | Operation::BatchForget)
+                {
+                    self.handle(&bytes[..length]);
+                }
+                continue;
+            }
             self.apply_deferred();
             let is_simulation = request.thread == simulation_thread;
             let must_wait = match is_simulation {
@@ -113,7 +124,13 @@ impl SimulationServer<'_> {
                         lock(&self.shared.other_threads).insert(name);
                         true
                     }
-                    // The request comes from the kernel, another process or a serving thread.
+                    // A serving thread or a child process closes its copy of a descriptor, so the file is still open.
+                    _ if request.operation == Operation::Flush => {
+                        self.reply_buffer.reset();
+                        send_reply(self.device, &mut self.reply_buffer, request.unique, Ok(()));
+                        continue;
+                    }
+                    // The request comes from the kernel or another process.
                     _ => false,
                 },
             };
