@@ -15,13 +15,17 @@ pub enum CrashModel {
     /// * Data is written back within 30 s (`vm.dirty_expire_centisecs`), or when its file is synced.
     /// * If a file replaces another through `rename`, or is truncated to zero and closed, its data is written before
     ///   the journal records the change. The result is the old or the new content, never an empty file.
+    /// * A torn append may end at any block boundary (Pillai et al., OSDI 2014, table 1). Only newly allocated blocks
+    ///   are written before the length. Bytes that were appended to the file's last block may therefore read as zeros,
+    ///   however short the append is (Bornholt et al., ASPLOS 2016, the prefix-append litmus test).
     ///
     /// Sources: the options `commit`, `data` and `auto_da_alloc` in the kernel's `Documentation/admin-guide/ext4.rst`;
-    /// ext4(5); `fs/ext4/fsync.c`.
+    /// ext4(5); `fs/ext4/fsync.c`; `ext4_da_should_update_i_disksize` in `fs/ext4/inode.c`.
     #[default]
     Ext4,
     /// Only the guarantees of POSIX: nothing is durable until it is synced. A file's name belongs to its directory,
-    /// which must be synced separately (fsync(2), *Description*).
+    /// which must be synced separately (fsync(2), *Description*). A torn append may end at any byte, and any sector of
+    /// it may hold zeros or garbage, as on ext2 or with `data=writeback`.
     Posix,
 }
 
@@ -72,7 +76,7 @@ pub struct DurableHorizon {
     pub journal_time: u64,
     /// The time up to which data has been written back.
     pub writeback_time: u64,
-    /// Whether data is written before the length of its file is updated.
+    /// Whether newly allocated blocks are written before the length of their file is updated.
     pub is_ordered: bool,
 }
 

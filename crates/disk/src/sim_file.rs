@@ -8,8 +8,12 @@ use super::keyed_random::{keyed_random, scale_below};
 use super::sparse_content::{Extent, PAGE_SIZE, SparseContent};
 use std::collections::{BTreeMap, VecDeque};
 
-/// The unit of atomic writes. A torn write ends at a sector boundary.
+/// The unit of atomic writes.
 const SECTOR_SIZE: u64 = 512;
+/// The keys of a power loss's random choices. Smaller keys are sector numbers.
+const LENGTH_KEY: u64 = u64::MAX;
+const PREFIX_KEY: u64 = u64::MAX - 1;
+const GARBAGE_KEY: u64 = u64::MAX - 2;
 /// The limits of the undo log, in bytes and in changes. When a limit is exceeded, the oldest changes become durable,
 /// just as a kernel starts writeback when too much data is dirty.
 const MAX_UNDO_BYTES: usize = 64 << 20;
@@ -65,6 +69,15 @@ impl UnsyncedChange {
             ChangeKind::Write { at, end } | ChangeKind::Clear { at, end } => (at, end),
             ChangeKind::Length(to) => (to.min(self.length), to.max(self.length)),
         }
+    }
+
+    /// Returns the length of the file if this change is an append of which only a prefix reaches the disk. The prefix
+    /// ends at a multiple of `unit`. Half of all values of `random` select no prefix.
+    fn torn_length(&self, unit: u64, random: u64) -> Option<u64> {
+        let ChangeKind::Write { at, end } = self.kind else { return None };
+        let boundaries = at.max(self.length) / unit + 1..end.div_ceil(unit);
+        let chosen = boundaries.start + scale_below(random, 2 * boundaries.end.saturating_sub(boundaries.start));
+        boundaries.contains(&chosen).then_some(chosen * unit)
     }
 }
 
@@ -194,65 +207,75 @@ impl SimFile {
     }
 
     /// Simulates a power loss and returns the number of changes that were completely or partially lost. To simulate
-    /// torn writes, set `torn` to a seed, which selects the sectors that survive.
+    /// torn writes, set `torn` to a seed, which selects the length and the sectors that survive; see [`CrashModel`].
     pub fn lose_power(&mut self, durable_up_to: &DurableHorizon, torn: Option<u64>) -> u64 {
         self.discard_durable_undo(durable_up_to);
         let undone = self.undo_all();
-        let durable: Vec<bool> = undone
-            .iter()
-            .map(|UndoneChange { change, .. }| durable_up_to.is_durable(change.time, change.journal_time))
-            .collect();
+        let is_durable = |change: &UnsyncedChange| durable_up_to.is_durable(change.time, change.journal_time);
         // If a length change is lost, later changes are lost too, because they were written to different blocks.
-        let is_lost = |at: &usize| !matches!(undone[*at].change.kind, ChangeKind::Write { .. }) && !durable[*at];
-        let limit = (0..undone.len()).find(is_lost).unwrap_or(undone.len()) as u64;
-        let cutoff = |key: u64| torn.map_or(0, |seed| scale_below(keyed_random(seed, key), limit + 1));
-        let (length_cutoff, synced_length) = (cutoff(u64::MAX), self.length);
+        let is_lost = |change: &UnsyncedChange| !matches!(change.kind, ChangeKind::Write { .. }) && !is_durable(change);
+        let limit = undone.iter().position(|undone| is_lost(&undone.change)).unwrap_or(undone.len()) as u64;
+        let random = |key: u64| torn.map(|seed| keyed_random(seed, key));
+        // The length and each sector keep the changes before their own cutoff.
+        let cutoff = |key: u64| random(key).map_or(0, |random| scale_below(random, limit + 1));
+        let (length_cutoff, synced_length, is_ordered) = (cutoff(LENGTH_KEY), self.length, durable_up_to.is_ordered);
+        let garbage = random(GARBAGE_KEY).filter(|random| !is_ordered && random & 1 == 0);
         // With torn writes, a partially zeroed sector is written before the journal records the change (see
         // ext4_block_truncate_page in the kernel).
         let mut rewritten = BTreeMap::new();
-        for (index, UndoneChange { change, .. }) in
-            undone.iter().enumerate().filter(|(index, _)| torn.is_some() && durable[*index])
-        {
+        for (index, UndoneChange { change, .. }) in (0..).zip(&undone) {
             let boundaries = match change.kind {
-                ChangeKind::Write { .. } => continue,
-                ChangeKind::Clear { at, end } => [at, end],
-                ChangeKind::Length(to) => [to, to],
+                ChangeKind::Clear { at, end } if torn.is_some() && is_durable(change) => [at, end],
+                ChangeKind::Length(to) if torn.is_some() && is_durable(change) => [to, to],
+                _ => continue,
             };
-            rewritten.extend(boundaries.map(|boundary| (boundary / SECTOR_SIZE, index as u64)));
+            rewritten.extend(boundaries.map(|boundary| (boundary / SECTOR_SIZE, index)));
         }
         let mut lost = 0;
-        for (index, UndoneChange { change, bytes }) in undone.iter().enumerate() {
-            let has_length = durable[index] || (index as u64) < length_cutoff;
+        for (index, UndoneChange { change, bytes }) in (0..).zip(&undone) {
+            let has_length = is_durable(change) || index < length_cutoff;
             let is_within = matches!(change.kind, ChangeKind::Write { end, .. } if end <= synced_length);
             let mut is_complete = has_length || is_within;
             match change.kind {
-                ChangeKind::Length(to) if durable[index] => {
+                ChangeKind::Length(to) if is_durable(change) => {
                     // Also clear the bytes beyond the current length. A write may have survived there even though the
                     // matching length update was lost.
                     self.content.clear(to, u64::MAX);
                     self.length = to;
                 }
-                ChangeKind::Clear { at, end } if durable[index] => self.content.clear(at, end),
+                ChangeKind::Clear { at, end } if is_durable(change) => self.content.clear(at, end),
                 ChangeKind::Length(_) | ChangeKind::Clear { .. } => {}
                 ChangeKind::Write { at, end } => {
+                    let unit = if is_ordered { PAGE_SIZE } else { 1 };
+                    let prefix = random(PREFIX_KEY).filter(|_| index == length_cutoff && index < limit);
+                    let length = if has_length { Some(end) } else { prefix.and_then(|n| change.torn_length(unit, n)) };
+                    let new_blocks = change.length.next_multiple_of(PAGE_SIZE)..length.unwrap_or(0);
                     for sector in at / SECTOR_SIZE..end.div_ceil(SECTOR_SIZE) {
                         let (start, stop) = (at.max(sector * SECTOR_SIZE), end.min((sector + 1) * SECTOR_SIZE));
-                        let ordered = if durable_up_to.is_ordered && stop > synced_length { length_cutoff } else { 0 };
-                        let min_cutoff = rewritten.get(&sector).map_or(ordered, |rewritten| ordered.max(*rewritten));
-                        match durable[index] || (index as u64) < cutoff(sector).max(min_cutoff) {
-                            true => self.content.write(start, &bytes[(start - at) as usize..(stop - at) as usize]),
-                            false => is_complete = false,
+                        let is_kept = index < cutoff(sector).max(rewritten.get(&sector).copied().unwrap_or(0));
+                        if is_kept || is_durable(change) || is_ordered && new_blocks.contains(&start) {
+                            self.content.write(start, &bytes[(start - at) as usize..(stop - at) as usize]);
+                            continue;
+                        }
+                        is_complete = false;
+                        if let (Some(seed), Some(_)) = (garbage, length) {
+                            self.write_garbage(start.max(change.length), stop, seed);
                         }
                     }
-                    if has_length {
-                        self.length = self.length.max(end);
-                    }
+                    self.length = self.length.max(length.unwrap_or(0));
                 }
             }
             lost += u64::from(!is_complete);
         }
         self.content.clear(self.length, u64::MAX);
         lost
+    }
+
+    /// Fills `from..to` with random bytes, which stand for the earlier contents of a block.
+    fn write_garbage(&mut self, from: u64, to: u64, seed: u64) {
+        if from < to {
+            self.content.write(from, &(from..to).map(|at| keyed_random(seed, at) as u8).collect::<Vec<_>>());
+        }
     }
 
     /// Rolls back to the synced state and returns the undone changes in their original order.
@@ -279,6 +302,7 @@ impl SimFile {
 mod tests {
     use super::*;
     use proptest::prelude::*;
+    use std::collections::BTreeSet;
 
     #[derive(Debug, Clone)]
     enum Step {
@@ -290,8 +314,8 @@ mod tests {
     }
 
     fn steps() -> impl Strategy<Value = Vec<Step>> {
-        // Offsets near sector boundaries.
-        let at = || prop_oneof![0..40u64, 500..530u64, 1010..1040u64];
+        // Offsets near sector and page boundaries.
+        let at = || prop_oneof![0..40u64, 500..530u64, 1010..1040u64, 4080..4110u64];
         let write = (at(), prop::collection::vec(any::<u8>(), 0..600)).prop_map(|(at, bytes)| Step::Write(at, bytes));
         let step = prop_oneof![
             6 => write,
@@ -309,12 +333,51 @@ mod tests {
         bytes
     }
 
+    /// Returns every state in which torn power losses leave `appended` unsynced bytes after `synced` bytes. A state
+    /// lists the surviving length of the append and, for each run of bytes, whether it is data, zeros or garbage.
+    fn torn_appends(crash_model: CrashModel, synced: usize, appended: usize) -> BTreeSet<(usize, String)> {
+        let tear = |seed| {
+            let mut file = SimFile::default();
+            file.write(0, &vec![1; synced], 1);
+            file.sync();
+            file.write(synced as u64, &vec![2; appended], 2);
+            file.lose_power(&crash_model.durable_horizon(1, 3), Some(seed));
+            let mut bytes = bytes(&file);
+            let tail = bytes.split_off(synced);
+            assert_eq!(bytes, vec![1; synced], "seed {seed} damaged synced data");
+            let mut runs: Vec<_> = tail.iter().map(|byte| ["zeros", "garbage", "data"].get(*byte as usize)).collect();
+            runs.dedup();
+            let runs: Option<Vec<&str>> = runs.into_iter().map(|run| run.copied()).collect();
+            (tail.len(), runs.map_or("garbage".into(), |runs| runs.join(" ")))
+        };
+        (0..400).map(tear).collect()
+    }
+
+    #[test]
+    fn ext4_append_ends_at_a_block_boundary_and_has_zeros_only_in_the_old_block() {
+        let states = |states: &[(usize, &str)]| states.iter().map(|(length, runs)| (*length, (*runs).into())).collect();
+        let tear = |synced, appended| torn_appends(CrashModel::Ext4, synced, appended);
+        assert_eq!(tear(40, 40), states(&[(0, ""), (40, "data"), (40, "zeros")]));
+        let across_sectors = [(0, ""), (40, "data"), (40, "zeros"), (40, "data zeros"), (40, "zeros data")];
+        assert_eq!(tear(500, 40), states(&across_sectors));
+        let across_blocks = [(0, ""), (6, "data"), (6, "zeros"), (40, "data"), (40, "zeros data")];
+        assert_eq!(tear(4090, 40), states(&across_blocks));
+        assert_eq!(tear(0, 10_000), states(&[(0, ""), (4096, "data"), (8192, "data"), (10_000, "data")]));
+    }
+
+    #[test]
+    fn posix_append_ends_anywhere_and_may_hold_garbage() {
+        let states = torn_appends(CrashModel::Posix, 40, 8);
+        assert!((1..=8).all(|length| states.contains(&(length, "data".into()))), "{states:?}");
+        assert!(["zeros", "garbage"].iter().all(|runs| states.contains(&(8, (*runs).into()))), "{states:?}");
+    }
+
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(5_000))]
 
         /// This test uses operation numbers as times, as the simulated disk does.
         #[test]
-        fn power_loss_keeps_durable_data_and_tears_only_at_sector_boundaries(steps in steps()) {
+        fn power_loss_keeps_durable_data_and_tears_only_at_sector_boundaries(steps in steps(), is_ordered: bool) {
             let (mut file, mut seen, mut synced) = (SimFile::default(), Vec::<u8>::new(), 0);
             // Every version of the file since the last durable one.
             let mut versions = vec![seen.clone()];
@@ -346,13 +409,19 @@ mod tests {
                         (synced, versions) = (now, Vec::new());
                     }
                     Step::PowerLoss(torn) => {
-                        let durable_up_to = DurableHorizon::synced_at(synced);
+                        let durable_up_to = DurableHorizon { is_ordered, ..DurableHorizon::synced_at(synced) };
                         let durable_up_to = torn.map_or(durable_up_to, |seed| durable_up_to.with_torn_journal(seed, now));
                         let lost = file.lose_power(&durable_up_to, torn);
                         seen = bytes(&file);
                         prop_assert!(torn.is_some() || seen == versions[0] && lost == versions.len() as u64 - 1);
-                        prop_assert!(versions.iter().any(|version| version.len() == seen.len()));
-                        for (number, sector) in seen.chunks(SECTOR_SIZE as usize).enumerate() {
+                        let lengths = || versions.iter().map(Vec::len);
+                        let (shortest, longest) = (lengths().min().unwrap(), lengths().max().unwrap());
+                        prop_assert!((shortest..=longest).contains(&seen.len()));
+                        let ends_at_block = seen.len().is_multiple_of(PAGE_SIZE as usize);
+                        prop_assert!(!is_ordered || ends_at_block || lengths().any(|length| length == seen.len()));
+                        // Without ordering, appended bytes may be garbage.
+                        let defined = if is_ordered { &seen } else { &seen[..shortest] };
+                        for (number, sector) in defined.chunks(SECTOR_SIZE as usize).enumerate() {
                             let mut once = versions.iter().map(|version| {
                                 let start = version.len().min(number * SECTOR_SIZE as usize);
                                 let mut then = version[start..].to_vec();

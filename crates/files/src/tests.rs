@@ -334,11 +334,13 @@ proptest! {
         let mut surviving = Vec::new();
         files.read(id, 0, u64::MAX, &mut surviving).unwrap();
         let zeros = [0; 512];
-        for (number, sector) in surviving.chunks(512).enumerate() {
+        // POSIX does not define the contents of a torn append.
+        let defined = if is_ext4 { surviving.len() } else { versions[0].len() };
+        for (number, sector) in surviving[..defined].chunks(512).enumerate() {
             let has_sector = |version: &Vec<u8>| version.chunks(512).nth(number).unwrap_or(&zeros) == sector;
             prop_assert!(versions.iter().any(has_sector), "sector {number}");
         }
-        prop_assert!(versions.iter().any(|version| version.len() == surviving.len()));
+        prop_assert!((versions[0].len()..=versions[versions.len() - 1].len()).contains(&surviving.len()));
     }
 }
 

@@ -3,7 +3,7 @@
 //! The crash model comes from [`schism_disk`], which the simulated file system (`crates/files`) also uses. A **process
 //! crash** keeps all writes, because the operating system still flushes them. A **power loss** discards writes that
 //! were not durable. If torn writes are enabled, some sectors of those writes still reach the disk, including sectors
-//! of a write that was in progress.
+//! of a write that was in progress. A torn write past the end of the device is an append under [`CrashModel::Posix`].
 //!
 //! In both cases the process's handle becomes invalid. Otherwise a database that flushes on drop would turn a power
 //! loss into a clean shutdown.
