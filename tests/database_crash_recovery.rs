@@ -60,7 +60,7 @@ fn recovered_counts(faults: &str, size: usize, seed: u64) -> Vec<(u64, u64)> {
     let node = move |host: Host| -> ProcessFuture {
         let observations = shared.clone();
         Box::pin(async move {
-            // A power loss first appears as an I/O error. The process crashes after the current simulation step.
+            // The operation during which the power fails returns an error.
             let _ = run_counter(&host, size, &observations).await;
             std::future::pending().await
         })

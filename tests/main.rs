@@ -21,6 +21,7 @@ mod harness;
 mod link_faults;
 mod livelock;
 mod nondeterminism_detection;
+mod process_failures;
 mod regression_replay;
 mod safety_and_liveness_properties;
 mod scenario_errors;

@@ -17,6 +17,10 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+/// The remedy for nondeterminism that is caused by threads.
+const OWN_THREAD_HINT: &str =
+    "do that work on the node's own thread, for example with `std::fs` instead of `tokio::fs` or `spawn_blocking`";
+
 /// The directory of regression files, relative to the package root.
 const REGRESSIONS_DIR: &str = "sims/regressions";
 /// The minimum default shrink budget, in simulated milliseconds.
@@ -87,7 +91,10 @@ impl TestDriver {
         if !file_threads.is_empty() {
             let names: Vec<String> = file_threads.into_iter().collect();
             let message = "other threads accessed host.data_dir() and had to wait for the simulation thread";
-            failure_report::print_note(self.settings(), &format!("{message}: `{}`", names.join("`, `")));
+            failure_report::print_note(
+                self.settings(),
+                &format!("{message}: `{}`; if seeds do not replay, {OWN_THREAD_HINT}", names.join("`, `")),
+            );
         }
         coverage.print_summary(self.settings());
         Ok(())
@@ -109,9 +116,7 @@ impl TestDriver {
             names if names.is_empty() => names,
             names => format!(" (`{names}` accessed host.data_dir())"),
         };
-        let threads = format!(
-            "the nodes start threads{names}, which the seed does not control; do that work on the node's own thread"
-        );
+        let threads = format!("the nodes start threads{names}, which the seed does not control; {OWN_THREAD_HINT}");
         let remedy = match self.settings().isolation {
             Isolation::Thread => "start every task with Host::spawn, or use isolation = \"process\"",
             Isolation::Process if first.threads > 0 => &threads,

@@ -3,6 +3,7 @@
 
 // * `plan`: the faults and operations generated for a seed.
 // * `verdict_checks`: runs all checks and determines the verdict.
+// * `process_failures`: checks of panics and of nodes that cannot start.
 // * `inconclusive`: determines whether a run is inconclusive.
 // * `fault_spans`: the interval during which each fault was active.
 // * `connected_majorities`: the majorities that stayed connected despite faults.
@@ -30,6 +31,7 @@ pub mod operation_spans;
 mod outcome;
 #[doc(hidden)]
 pub mod plan;
+mod process_failures;
 #[doc(hidden)]
 pub mod request_spans;
 #[doc(hidden)]

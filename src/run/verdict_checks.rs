@@ -4,7 +4,7 @@ use super::inconclusive::{self, CheckInput, InconclusiveReason};
 use super::outcome::{CompletedRun, LivenessResult, RunOutcome, Verdict};
 use super::plan::RunPlan;
 use super::target_and_checker::{ModelCheckResult, RunOptions, RunTarget};
-use super::{connected_majorities, coverage_counts, metrics, write_outages};
+use super::{connected_majorities, coverage_counts, metrics, process_failures, write_outages};
 use crate::check::{self, Certificate, CheckName, Violation, linearizability};
 use crate::fault::kinds::FaultKind;
 use crate::history::{History, OperationStatus};
@@ -12,7 +12,7 @@ use crate::host::process_table::NodePanic;
 use crate::scenario::{CoveragePoint, Scenario};
 use crate::sim::SimOutput;
 use crate::trace::{EventKind, HostId, Trace, digest};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// Runs all checks on the output of a simulation and returns the checked run.
 pub fn check_run(
@@ -59,7 +59,7 @@ impl CheckInput<'_> {
         let all_nodes = self.plan.spec.topology.all_nodes();
         let (node_panics, test_panics): (Vec<NodePanic>, Vec<NodePanic>) =
             self.output.panics.iter().cloned().partition(|panic| all_nodes.contains(panic.host));
-        violations.extend(panic_violation(&node_panics));
+        violations.extend(process_failures::check_panics(self.output, &node_panics));
         // Report the test's own assertion failures first.
         violations.splice(0..0, test_panics.iter().map(|panic| assertion_violation(panic, history)));
         violations.extend(self.check_catch_up());
@@ -134,8 +134,10 @@ impl CheckInput<'_> {
             required,
         };
         let report = check::liveness_after_faults::check(self.history, &self.output.trace, &params);
-        violations.extend(report.violation);
-        let liveness = match (report.live, required) {
+        let failed_start = process_failures::check_starts(self.output, report.live).filter(|_| required);
+        let is_live = report.live && failed_start.is_none();
+        violations.extend(failed_start.into_iter().chain(report.violation));
+        let liveness = match (is_live, required) {
             (true, _) => LivenessResult::Ok,
             (false, true) => LivenessResult::Failed,
             (false, false) => LivenessResult::NotRequired,
@@ -251,22 +253,6 @@ fn assertion_violation(panic: &NodePanic, history: &History) -> Violation {
     let explanation = format!("{}: {}", check::format_seconds(panic.t_ns), panic.message);
     let certificate = Certificate { explanation, operations, at_ns: Some(panic.t_ns), ..Certificate::default() };
     Violation { check: CheckName::Assertion, certificate }
-}
-
-/// Converts the first node panic into a violation that also lists the locations of other panics.
-fn panic_violation(panics: &[NodePanic]) -> Option<Violation> {
-    let NodePanic { host, t_ns, message } = panics.first()?;
-    let location = |panic: &NodePanic| panic.message.split(": ").next().unwrap_or_default().to_owned();
-    let other_locations: BTreeSet<String> =
-        panics.iter().map(location).filter(|location| !message.starts_with(location.as_str())).collect();
-    let other_locations: String = other_locations.iter().map(|location| format!(", also at {location}")).collect();
-    let more = match panics.len() {
-        1 => String::new(),
-        total => format!(" ({total} panics in total{other_locations})"),
-    };
-    let explanation = format!("{host} panicked at {}: {message}{more}", check::format_seconds(*t_ns));
-    let certificate = Certificate { explanation, nodes: vec![*host], at_ns: Some(*t_ns), ..Certificate::default() };
-    Some(Violation { check: CheckName::Panic, certificate })
 }
 
 /// Computes the digest of a run's events, history, verdict, certificates and counters.

@@ -43,6 +43,8 @@ pub struct SimFileSystem {
     pub(super) synced_changes: u64,
     failures: u64,
     pub(super) is_off: bool,
+    /// See [`SimFileSystem::on_power_loss`].
+    pub(super) power_loss_listener: Box<dyn Fn() + Send>,
 }
 
 /// A file, directory, link or special file, independent of its names.
@@ -133,6 +135,7 @@ impl SimFileSystem {
             synced_changes: 0,
             failures: 0,
             is_off: false,
+            power_loss_listener: Box::new(|| {}),
         };
         let meta = FileAttributes { mode: S_IFDIR | 0o755, ..FileAttributes::default() };
         files.add_inode(InodeKind::Directory(SimDirectory::new(ROOT_INODE)), meta);

@@ -119,7 +119,13 @@ impl SimFileSystem {
         self.is_off = !is_on;
     }
 
+    /// Sets a function that is called when the power fails during an operation, before that operation returns.
+    pub fn on_power_loss(&mut self, listener: impl Fn() + Send + 'static) {
+        self.power_loss_listener = Box::new(listener);
+    }
+
     pub(super) fn power_off(&mut self) -> Errno {
+        (self.power_loss_listener)();
         self.is_off = true;
         Errno::EIO
     }

@@ -81,6 +81,7 @@ pub(crate) fn run_on_real_processes(
             .collect(),
         disk_failures: output.disk_failures,
         panics: output.panics,
+        exits: Vec::new(),
         ended_ns: output.ended_ns,
         bytes_between_nodes: output.bytes_between_nodes,
     };

@@ -54,7 +54,10 @@ pub async fn supervise<N: SupervisedNode, E: Display>(host: Host, start: impl As
                 *current.borrow_mut() = None;
                 node.shutdown().await;
             }
-            Err(error) => tracing::error!("{host:?} failed to start: {error}"),
+            Err(error) => {
+                tracing::error!("{host:?} failed to start: {error}");
+                host.record_exit(error);
+            }
         }
         host.record(EventKind::Crash);
         // Leftover tasks still hold a disk handle and must no longer write through it.

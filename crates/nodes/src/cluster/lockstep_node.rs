@@ -69,6 +69,7 @@ pub(crate) async fn run(
         match stop_reason {
             StopReason::Disk(error) => {
                 tracing::info!(target: "schism::nodes", "{host:?}: disk failed: {error}");
+                host.record_exit(error);
                 host.record(EventKind::Crash);
                 host.detach_disk();
                 host.sleep(RESTART_DELAY).await;

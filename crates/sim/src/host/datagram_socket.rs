@@ -81,6 +81,9 @@ impl DatagramSocket {
 
     /// Sends a datagram to the given host and port.
     pub fn send(&self, bytes: &[u8], (to, port): (HostId, u16)) {
+        if self.host.is_halted() {
+            return;
+        }
         let (sim_state, from) = (self.host.sim_state(), self.host.id());
         let sent = sim_state.record_send(OutgoingMessage {
             from,

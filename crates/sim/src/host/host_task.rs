@@ -5,9 +5,8 @@
 //! OS process had spawned earlier.
 
 use super::task_reordering::RandomYield;
-use super::{Host, lock, output_attribution, panic_capture};
+use super::{HOST, Host, lock, output_attribution, panic_capture};
 use schism_trace::MessageId;
-use std::cell::RefCell;
 use std::future::Future;
 use std::mem;
 use std::pin::Pin;
@@ -20,13 +19,8 @@ use tokio::task::JoinHandle;
 /// The main future of a simulated process, which runs until the process crashes.
 pub type ProcessFuture = Pin<Box<dyn Future<Output = ()>>>;
 
-/// The delay before a supervisor restarts a process that exited because of a storage failure or a panic.
+/// The delay before a supervisor restarts a process that exited or panicked.
 pub const RESTART_DELAY: Duration = Duration::from_secs(1);
-
-thread_local! {
-    /// The host whose task is being polled or dropped.
-    static HOST: RefCell<Option<Host>> = const { RefCell::new(None) };
-}
 
 tokio::task_local! {
     static CAUSE: MessageId;
@@ -144,7 +138,8 @@ impl<T> Future for HostTask<T> {
             unreachable!("polled while dropped")
         };
         let (sim_state, id) = (host.sim_state(), host.id());
-        if sim_state.pause_gate(id).register_if_paused(context)
+        if host.is_halted()
+            || sim_state.pause_gate(id).register_if_paused(context)
             || yielder.should_yield(|| sim_state.sample_task_order(id), context)
         {
             return Poll::Pending;

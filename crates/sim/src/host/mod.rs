@@ -18,7 +18,7 @@
 //!   program mount the directory.
 //! * `local_clock`: a node's local time.
 //! * [`host_task`] and `task_reordering`: pausable tasks and their seeded scheduling order.
-//! * [`process_table`]: the paused and panicked processes.
+//! * [`process_table`]: the paused, halted and panicked processes.
 //! * [`manual_faults`]: faults injected by test code.
 //! * [`panic_capture`] and `livelock_detection`: detection of panics and of processes that never let time advance.
 //! * [`interpose`]: overrides for the operating system's clocks and entropy.
@@ -61,6 +61,7 @@ pub mod stream;
 mod stream_table;
 mod task_reordering;
 
+use process_table::NodeExit;
 use rpc_transport::RpcTransport;
 use schism_trace::kv::{Key, RequestId};
 use schism_trace::rng::{self, RngStream};
@@ -68,10 +69,17 @@ use schism_trace::{EventKind, HostId, KeyScope, Role};
 use sim_disk::Disk;
 use sim_state::SimState;
 use std::any::Any;
+use std::cell::RefCell;
+use std::fmt::Display;
 use std::future::Future;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::task::JoinHandle;
+
+thread_local! {
+    /// The host whose task is being polled or dropped.
+    static HOST: RefCell<Option<Host>> = const { RefCell::new(None) };
+}
 
 /// Locks a mutex, ignoring poisoning.
 ///
@@ -227,9 +235,44 @@ impl Host {
         host_task::spawn(self.clone(), future)
     }
 
-    /// Records an event on this host at the current time.
+    /// Ends this node's process at once, as `std::process::exit` would end a real one, without failing the test. The
+    /// node restarts after [`RESTART_DELAY`](host_task::RESTART_DELAY), as if by a supervisor.
+    ///
+    /// Use this method for errors that a process cannot recover from:
+    /// `file.sync_all().unwrap_or_else(|error| host.exit(error))`. If the node still exits at every start after all
+    /// faults have ended, the test fails with `reason`.
+    ///
+    /// # Panics
+    /// Panics if this host is not a node.
+    pub fn exit(&self, reason: impl Display) -> ! {
+        assert!(self.sim_state().is_node(self.id()), "only a node can exit, but {} is a client host", self.name());
+        self.record_exit(reason);
+        // A detached disk does not report the activity of the current step.
+        self.end_step();
+        self.detach_disk();
+        self.sim_state().processes().request_restart(self.id());
+        std::panic::resume_unwind(Box::new(()))
+    }
+
+    /// Records why this node's process ends. Intended for systems that restart themselves; others call [`Host::exit`].
+    pub fn record_exit(&self, reason: impl Display) {
+        let exit = NodeExit { host: self.id(), t_ns: self.now_ns(), reason: reason.to_string() };
+        self.sim_state().processes().record_exit(exit);
+    }
+
+    /// Returns whether this host's process has ended, although some of its code is still running.
+    ///
+    /// The disk operation during which the power fails returns an error, and destructors run after a crash. Such code
+    /// has no effect through the host. Check this method before it changes state that the test shares between nodes.
+    pub fn is_halted(&self) -> bool {
+        self.inner.sim_state.processes().is_halted(self.inner.id)
+    }
+
+    /// Records an event on this host at the current time, unless its process has ended.
     pub fn record(&self, kind: EventKind) {
-        self.inner.sim_state.recorder().record(self.inner.id, kind);
+        if !self.is_halted() {
+            self.inner.sim_state.recorder().record(self.inner.id, kind);
+        }
     }
 
     /// Records that this node changed its role.

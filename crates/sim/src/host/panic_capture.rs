@@ -1,8 +1,9 @@
 //! Capture of node panics.
 //!
 //! A panic ends the node's process, as an abort would, but not the run, so that the checkers see the state that the
-//! process left behind.
+//! process left behind. A panic in a process that has already ended, for example through a power loss, is ignored.
 
+use super::{HOST, Host};
 use std::cell::{Cell, RefCell};
 use std::panic::{AssertUnwindSafe, PanicHookInfo, catch_unwind};
 use std::sync::Once;
@@ -28,6 +29,7 @@ pub fn catch_panic<T>(f: impl FnOnce() -> T) -> Result<T, CaughtPanic> {
     ONCE.call_once(|| {
         let previous_hook = std::panic::take_hook();
         std::panic::set_hook(Box::new(move |info| match IS_CATCHING.get() {
+            _ if is_current_host_halted() => {}
             true => store_panic(describe(info)),
             false => previous_hook(info),
         }));
@@ -46,6 +48,12 @@ pub(crate) fn catch_panic_including_nested<T>(f: impl FnOnce() -> T) -> Result<T
         message if message.is_empty() => Ok(result),
         message => Err(CaughtPanic(message)),
     }
+}
+
+/// Returns whether the running code belongs to a process that has ended.
+fn is_current_host_halted() -> bool {
+    // A panic may occur while the thread's locals are being destroyed.
+    HOST.try_with(|host| host.borrow().as_ref().is_some_and(Host::is_halted)).unwrap_or(false)
 }
 
 /// Stores a panic message. If the runtime panics again while shutting down, the original message is kept.

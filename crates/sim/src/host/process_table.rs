@@ -1,4 +1,4 @@
-//! Process state shared with the simulator: pauses, panics and pending power losses.
+//! Process state shared with the simulator: pauses, halts, panics and pending power losses.
 
 use super::host_task::PauseGate;
 use super::lock;
@@ -22,21 +22,35 @@ pub struct NodePanic {
     pub message: String,
 }
 
+/// A record of a process that ended by its own decision, for example because its storage could not be opened.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NodeExit {
+    /// The node.
+    pub host: HostId,
+    /// The time of the exit, in nanoseconds since the start of the run.
+    pub t_ns: u64,
+    /// The reason that the process gave.
+    pub reason: String,
+}
+
 /// The states of all processes, indexed by host, before and after a fault change.
 pub type ProcessStateChange = [Vec<ProcessState>; 2];
 
 /// The state of all processes in a run.
 pub struct ProcessTable {
     gates: Vec<PauseGate>,
+    /// For each host, see [`ProcessTable::is_halted`].
+    halted: Vec<AtomicBool>,
     runtimes: Mutex<BTreeMap<HostId, Handle>>,
     /// The random stream of each host that orders its ready tasks.
     task_order_rngs: Vec<Mutex<RngStream>>,
     panics: Mutex<Vec<NodePanic>>,
+    exits: Mutex<Vec<NodeExit>>,
     /// Power losses whose disk operation has been reached.
     due_power_losses: Mutex<Vec<u32>>,
     /// Process state changes made by test code.
     changes: Mutex<Vec<ProcessStateChange>>,
-    /// Whether `panics`, `due_power_losses` or `changes` has grown since the flag was last taken.
+    /// Whether the simulator must crash or start a process.
     has_updates: AtomicBool,
 }
 
@@ -45,9 +59,11 @@ impl ProcessTable {
     pub fn new(hosts: usize, seed: u64) -> ProcessTable {
         ProcessTable {
             gates: (0..hosts).map(|_| PauseGate::default()).collect(),
+            halted: (0..hosts).map(|_| AtomicBool::new(false)).collect(),
             runtimes: Mutex::default(),
             task_order_rngs: (0..hosts).map(|id| Mutex::new(rng::stream(seed, &format!("tasks {id}")))).collect(),
             panics: Mutex::default(),
+            exits: Mutex::default(),
             due_power_losses: Mutex::default(),
             changes: Mutex::default(),
             has_updates: AtomicBool::new(false),
@@ -59,12 +75,43 @@ impl ProcessTable {
         &self.gates[host.index()]
     }
 
+    /// Returns whether the process of `host` has ended, through a crash, a power loss or an exit.
+    ///
+    /// Its code may still be running, because a system call must return and destructors must run. That code has no
+    /// effect: it cannot send, write or record anything, and its panics are ignored.
+    pub fn is_halted(&self, host: HostId) -> bool {
+        self.halted[host.index()].load(Ordering::Relaxed)
+    }
+
+    /// Marks the process of `host` as ended, or as running when the next one starts.
+    pub(crate) fn set_halted(&self, host: HostId, is_halted: bool) {
+        self.halted[host.index()].store(is_halted, Ordering::Relaxed);
+    }
+
+    /// Halts a process that no fault has crashed. The simulator crashes it after the current step, and restarts it.
+    pub(super) fn request_restart(&self, host: HostId) {
+        self.set_halted(host, true);
+        self.has_updates.store(true, Ordering::Relaxed);
+    }
+
+    /// Records why a process ended, unless it had already lost power.
+    pub(super) fn record_exit(&self, exit: NodeExit) {
+        if !self.is_halted(exit.host) {
+            lock(&self.exits).push(exit);
+        }
+    }
+
+    /// Takes the recorded exits, in order.
+    pub(crate) fn take_exits(&self) -> Vec<NodeExit> {
+        std::mem::take(&mut lock(&self.exits))
+    }
+
     /// Sets the runtime on which a host's process runs.
     pub(crate) fn set_runtime(&self, host: HostId, runtime: Handle) {
         lock(&self.runtimes).insert(host, runtime);
     }
 
-    /// Returns whether a panic, a manual change or a deferred power loss has occurred since the last call.
+    /// Returns whether a panic, an exit, a manual change or a deferred power loss has occurred since the last call.
     pub(crate) fn take_has_updates(&self) -> bool {
         self.has_updates.swap(false, Ordering::Relaxed)
     }

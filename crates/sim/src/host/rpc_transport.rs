@@ -131,6 +131,9 @@ impl RpcTransport {
         if let Some(RealIo { transport: real_transport, .. }) = self.sim_state.real_io() {
             return real_transport.call(RpcCall { from: self.id, to, kind, payload, deadline }).await;
         }
+        if self.sim_state.processes().is_halted(self.id) {
+            return std::future::pending().await;
+        }
         let peer = self.peer(to);
         let call = self.next_call.fetch_add(1, Ordering::Relaxed);
         let (reply, response) = oneshot::channel();
@@ -210,6 +213,9 @@ impl RpcTransport {
     }
 
     fn reply(&self, request: &MessageMeta, connection: ConnectionId, attempt_number: Option<u64>, reply: Reply) {
+        if self.sim_state.processes().is_halted(self.id) {
+            return;
+        }
         let (from, to, class) = (self.id, request.from, request.class.reply());
         let outgoing =
             OutgoingMessage { from, to, class, cause: Some(request.message), payload: &reply.payload, attempt_number };

@@ -82,6 +82,7 @@ impl Disk {
 
     /// Simulates a power loss.
     fn power_off(&self, torn: bool) {
+        self.sim_state.processes().set_halted(self.host, true);
         let mut guard = lock(&self.state);
         let state = &mut *guard;
         state.detach();
@@ -165,7 +166,7 @@ impl std::fmt::Debug for SimulatedDiskHandle {
 impl SimulatedDiskHandle {
     /// Returns the active disk faults, or an error if the handle is invalid or the disk is failing.
     fn check_usable(&self) -> io::Result<DiskState> {
-        if lock(&self.disk.state).process != self.process {
+        if lock(&self.disk.state).process != self.process || self.disk.sim_state.processes().is_halted(self.disk.host) {
             return Err(io::Error::other("simulated process crash"));
         }
         let faults = self.disk.faults();

@@ -218,6 +218,10 @@ impl SimState {
     /// Records that a node's process panicked, or that an external process failed in a similar way. The simulator
     /// crashes the process after the current step.
     pub fn report_panic(&self, host: HostId, message: String) {
+        // The message of a panic in a halted process is not captured.
+        if message.is_empty() && self.processes.is_halted(host) {
+            return;
+        }
         self.recorder.record(host, EventKind::Panic);
         self.processes.report_panic(NodePanic { host, t_ns: self.recorder.now_ns(), message });
     }

@@ -181,6 +181,9 @@ impl AsyncRead for Stream {
 
 impl AsyncWrite for Stream {
     fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        if self.sim_state.processes().is_halted(self.local) {
+            return Poll::Pending;
+        }
         let capacity = {
             let mut pipe = lock(&self.outgoing);
             if self.is_write_closed(&pipe) {

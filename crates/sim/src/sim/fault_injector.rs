@@ -31,7 +31,7 @@ pub(crate) struct FaultInjector {
     hosts: Vec<Host>,
     /// The panics so far.
     panics: Vec<NodePanic>,
-    /// The restart time of each process that has panicked.
+    /// The restart time of each process that has panicked or exited.
     restart_times: BTreeMap<HostId, Duration>,
 }
 
@@ -79,6 +79,12 @@ impl FaultInjector {
             self.update_faults(processes, |_, panicked| panicked.extend([(panic.host, now + RESTART_DELAY)]));
             self.sim_state.pause_gate(panic.host).resume();
             self.panics.push(panic);
+        }
+        for id in (0..self.hosts.len() as u16).map(HostId) {
+            let has_exited = self.sim_state.processes().is_halted(id) && !self.sim_state.is_down(id);
+            if has_exited && !self.restart_times.contains_key(&id) {
+                self.update_faults(processes, |_, restarts| restarts.extend([(id, now + RESTART_DELAY)]));
+            }
         }
         if self.restart_times.values().any(|restart| *restart <= now) {
             self.update_faults(processes, |_, panicked| panicked.retain(|_, restart| *restart > now));
@@ -169,7 +175,7 @@ impl FaultInjector {
         )
     }
 
-    /// Marks the processes that have panicked as down.
+    /// Marks the processes that have panicked or exited as down.
     fn with_panicked(&self, mut states: Vec<ProcessState>) -> Vec<ProcessState> {
         for host in self.restart_times.keys() {
             states[host.index()] = states[host.index()].max(ProcessState::Crashed);
@@ -207,11 +213,15 @@ impl FaultInjector {
             }
             match (old.is_down(), new.is_down()) {
                 (false, true) => {
-                    host.record(EventKind::Crash);
+                    self.sim_state.processes().set_halted(host.id(), true);
+                    self.sim_state.recorder().record(host.id(), EventKind::Crash);
                     processes.crash(host.id());
                     self.sim_state.on_crash(host.id());
                 }
-                (true, false) => processes.start(host.id()),
+                (true, false) => {
+                    self.sim_state.processes().set_halted(host.id(), false);
+                    processes.start(host.id());
+                }
                 _ => {}
             }
             if *new == Paused {

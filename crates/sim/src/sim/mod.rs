@@ -27,7 +27,7 @@ pub use workload::SimWorkload;
 use crate::fault::message_chaos::MessageFault;
 use crate::fault::schedule::{FaultSchedule, IneffectiveFault};
 use crate::host::event_recorder::EventRecorder;
-use crate::host::process_table::NodePanic;
+use crate::host::process_table::{NodeExit, NodePanic};
 use crate::host::sim_state::{SimState, SimStateConfig};
 use crate::host::{Host, interpose};
 use run_controller::RunController;
@@ -74,6 +74,8 @@ pub struct SimOutput {
     pub disk_failures: Vec<(u64, HostId)>,
     /// The panics of nodes.
     pub panics: Vec<NodePanic>,
+    /// The processes that ended by their own decision.
+    pub exits: Vec<NodeExit>,
     /// The time at which the simulation ended, in nanoseconds.
     pub ended_ns: u64,
     /// The number of bytes sent between nodes. The digest excludes this count, but includes the hash of each message.
@@ -231,6 +233,7 @@ fn finish<W: SimWorkload>(
         ineffective: sim_state.ineffective_faults(),
         disk_failures: sim_state.take_disk_failures(),
         panics: injector.into_panics(),
+        exits: sim_state.processes().take_exits(),
         ended_ns: ended_at.as_nanos() as u64,
         bytes_between_nodes: sim_state.bytes_between_nodes(),
     };

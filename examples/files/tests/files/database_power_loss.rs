@@ -94,8 +94,7 @@ impl<D: Database> Service for DatabaseLog<D> {
     }
 
     async fn run_node(self: Arc<Self>, host: Host) {
-        // The power may also fail while the database is being opened.
-        let Ok(mut database) = D::open(host.data_dir()) else { return std::future::pending().await };
+        let mut database = D::open(host.data_dir()).expect("the database should recover");
         let handler = move |op| {
             Ok(match op {
                 LogOp::Append(record) => LogResponse::Appended(Some(database.append(record)?)),

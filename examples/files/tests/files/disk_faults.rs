@@ -8,7 +8,7 @@ use std::time::Duration;
 /// The key of a log that is stored on `n1`.
 const KEY: u64 = 0;
 
-#[schism::test(nodes = 1, service = Logs { syncs: true })]
+#[schism::test(nodes = 1, service = Logs { syncs: true, recovers: true })]
 async fn disk_faults_cause_errors_and_delays(cluster: Cluster<Logs>) -> Result<(), ClientError> {
     let n1 = || "n1".into();
     cluster.call("n1", (KEY, LogOp::Append(1))).await?;

@@ -1,6 +1,7 @@
 //! A service that appends to log files with `std::fs`. Each node stores the logs of some of the keys.
 
 use crate::line_protocol::{send_request, serve};
+use schism::fault::kinds::PowerLoss;
 use schism::prelude::*;
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -10,14 +11,19 @@ use std::sync::Arc;
 pub struct Logs {
     /// Whether a record is synced before it is acknowledged.
     pub syncs: bool,
+    /// Whether a node verifies the checksums when it starts, and truncates each log at its first torn record.
+    pub recovers: bool,
 }
 
-/// Appends an eight-byte record to the log of `key` and returns its index.
+/// The size of a record in bytes: a number, followed by its complement as a checksum.
+const RECORD_SIZE: usize = 16;
+
+/// Appends a record to the log of `key` and returns its index.
 pub fn append(dir: &Path, key: u64, record: u64, syncs: bool) -> io::Result<u64> {
     let path = dir.join(format!("{key}.log"));
     let is_new = !path.exists();
     let mut log = File::options().append(true).create(true).open(path)?;
-    log.write_all(&record.to_le_bytes())?;
+    log.write_all(&[record.to_le_bytes(), (!record).to_le_bytes()].concat())?;
     if syncs {
         log.sync_data()?;
     }
@@ -25,13 +31,26 @@ pub fn append(dir: &Path, key: u64, record: u64, syncs: bool) -> io::Result<u64>
         // A new file is durable only once its directory has been synced.
         File::open(dir)?.sync_all()?;
     }
-    Ok(log.metadata()?.len() / 8 - 1)
+    Ok(log.metadata()?.len() / RECORD_SIZE as u64 - 1)
 }
 
 pub fn read(dir: &Path, key: u64) -> io::Result<Vec<u64>> {
     let path = dir.join(format!("{key}.log"));
     let bytes = if path.exists() { fs::read(path)? } else { Vec::new() };
-    Ok(bytes.chunks_exact(8).map(|record| u64::from_le_bytes(record.try_into().unwrap())).collect())
+    Ok(bytes.chunks_exact(RECORD_SIZE).map(|record| u64::from_le_bytes(record[..8].try_into().unwrap())).collect())
+}
+
+/// Truncates each log at its first torn record.
+fn recover(dir: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(dir)? {
+        let path = entry?.path();
+        let is_intact = |record: &&[u8]| (0..8).all(|at| record[at] == !record[8 + at]);
+        let intact = fs::read(&path)?.chunks_exact(RECORD_SIZE).take_while(is_intact).count();
+        let log = File::options().write(true).open(path)?;
+        log.set_len((intact * RECORD_SIZE) as u64)?;
+        log.sync_all()?;
+    }
+    Ok(())
 }
 
 impl Service for Logs {
@@ -42,6 +61,9 @@ impl Service for Logs {
     }
 
     async fn run_node(self: Arc<Self>, host: Host) {
+        if self.recovers {
+            recover(host.data_dir()).unwrap_or_else(|error| host.exit(error));
+        }
         let handler = move |(key, op)| {
             Ok(match op {
                 LogOp::Append(record) => LogResponse::Appended(Some(append(host.data_dir(), key, record, self.syncs)?)),
@@ -64,11 +86,34 @@ impl Service for Logs {
 
 #[schism::test(seeds = 100)]
 fn synced_before_it_is_acknowledged() -> Logs {
-    Logs { syncs: true }
+    Logs { syncs: true, recovers: true }
 }
 
 #[schism::test(seeds = 10)]
 #[ignore = "expected to fail"]
 fn acknowledged_before_it_is_synced() -> Logs {
-    Logs { syncs: false }
+    Logs { syncs: false, recovers: true }
+}
+
+/// Cuts the power ten times between the write of a record and its sync.
+async fn tear_appends(cluster: Cluster<Logs>) -> Result<(), ClientError> {
+    for round in 1..=10 {
+        cluster.call_any((0, LogOp::Append(2 * round))).await?;
+        cluster.inject(PowerLoss { target: "n1".into(), torn: true, at_operation: Some(2), from_seek: false });
+        assert!(cluster.call("n1", (0, LogOp::Append(2 * round + 1))).await.is_err());
+        cluster.restart("n1");
+        cluster.call_any((0, LogOp::Read { from: 0 })).await?;
+    }
+    Ok(())
+}
+
+#[schism::test(nodes = 1, service = Logs { syncs: true, recovers: true })]
+async fn torn_record_is_truncated(cluster: Cluster<Logs>) -> Result<(), ClientError> {
+    tear_appends(cluster).await
+}
+
+#[schism::test(nodes = 1, service = Logs { syncs: true, recovers: false })]
+#[ignore = "expected to fail"]
+async fn torn_record_is_served(cluster: Cluster<Logs>) -> Result<(), ClientError> {
+    tear_appends(cluster).await
 }

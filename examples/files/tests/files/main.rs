@@ -7,11 +7,12 @@ mod disk_faults;
 mod failing;
 mod line_protocol;
 mod logs;
+mod restarts;
 mod votes;
 
 #[test]
-fn unsynced_acknowledged_data_is_lost() {
-    for test in ["logs::acknowledged_before_it_is_synced", "votes::votes_twice"] {
+fn unsynced_and_torn_data_is_detected() {
+    for test in ["logs::acknowledged_before_it_is_synced", "logs::torn_record_is_served", "votes::votes_twice"] {
         let report = failing::failure(test);
         assert!(report.contains("linearizability"), "{report}");
     }

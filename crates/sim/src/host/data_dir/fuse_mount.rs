@@ -112,7 +112,12 @@ impl DataDir {
             })
             .map_err(|error| mount_error_message(&error))?;
         self.update_file_system(&disk, Duration::from_nanos(self.sim_state.recorder().now_ns()));
-        *lock(&self.mount) = Some(Mount { disk, is_detached: false, last_counts: [0; 3] });
+        let (sim_state, host) = (self.sim_state.clone(), self.host);
+        disk.file_system().on_power_loss(move || sim_state.processes().set_halted(host, true));
+        // Code of a process that has ended may be the first to use the directory.
+        let is_detached = self.sim_state.processes().is_halted(host);
+        disk.file_system().set_power(!is_detached);
+        *lock(&self.mount) = Some(Mount { disk, is_detached, last_counts: [0; 3] });
         // The current step may also start threads, so the next check must run.
         HOSTS_HAVE_RUN.set(true);
         Ok(path)
@@ -220,7 +225,8 @@ impl Host {
     /// The directory outlives the host's processes. A crash keeps all writes, and a power loss discards unsynced ones,
     /// as on ext4 with default options. All disk faults apply. A slow disk delays the node at its next `await`.
     ///
-    /// Access the directory only from the node's own thread, because the seed does not control other threads.
+    /// Access the directory only from the node's own thread, because the seed does not control other threads. In
+    /// particular, use `std::fs` instead of `tokio::fs`, which runs each operation on another thread.
     ///
     /// # Panics
     /// Panics if the file system cannot be mounted on this machine. The test then fails with the reason.

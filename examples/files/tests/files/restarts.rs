@@ -1,0 +1,107 @@
+//! What a node can do and observe around a power loss or a disk error.
+
+use schism::fault::kinds::{DiskErrors, PowerLoss};
+use schism::net::UdpSocket;
+use schism::prelude::*;
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::io::Write;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+const MS: Duration = Duration::from_millis(1);
+
+#[derive(Clone, Copy)]
+enum Behaviour {
+    /// Truncates, writes and closes a file at each start, and notes the length that the previous process left.
+    Rewrites,
+    /// Syncs in a loop. After an error, sends a datagram to `n2` and panics.
+    PanicsOnError,
+    /// Writes and reads a file with `tokio::fs`, and notes its length.
+    UsesTokioFs,
+}
+
+/// A service in which `n1` has the given behaviour, and `n2` notes the length of each datagram that it receives.
+struct Node {
+    behaviour: Behaviour,
+    lengths: Mutex<Vec<usize>>,
+}
+
+fn node(behaviour: Behaviour) -> Node {
+    Node { behaviour, lengths: Mutex::default() }
+}
+
+impl Service for Node {
+    type Model = KeyValue;
+
+    fn model(&self) -> KeyValue {
+        KeyValue
+    }
+
+    async fn run_node(self: Arc<Self>, host: Host) {
+        let (path, socket) = (host.data_dir().join("file"), UdpSocket::bind("0.0.0.0:80").await.unwrap());
+        let note = |length| self.lengths.lock().unwrap().push(length);
+        match self.behaviour {
+            _ if host.name() == "n2" => loop {
+                note(socket.recv_from(&mut [0; 8]).await.unwrap().0);
+            },
+            Behaviour::Rewrites => {
+                note(fs::read(&path).map_or(0, |bytes| bytes.len()));
+                let mut file = File::create(&path).unwrap();
+                file.sync_all().unwrap();
+                file.write_all(&[1; 10_000]).unwrap();
+            }
+            Behaviour::PanicsOnError => loop {
+                tokio::time::sleep(10 * MS).await;
+                if let Err(error) = File::create(&path).and_then(|file| file.sync_all()) {
+                    socket.send_to(b"x", "n2:80").await.unwrap();
+                    panic!("fsync failed: {error}");
+                }
+            },
+            Behaviour::UsesTokioFs => {
+                tokio::fs::write(&path, "four").await.unwrap();
+                note(tokio::fs::read(&path).await.unwrap().len());
+            }
+        }
+    }
+
+    async fn call(&self, _: &Host, _: CallRequest<'_, Op>) -> CallResult<Response> {
+        CallResult::refused()
+    }
+}
+
+fn lengths(cluster: &Cluster<Node>) -> Vec<usize> {
+    cluster.service().lengths.lock().unwrap().clone()
+}
+
+/// The harness runs the first seed twice. The runs differ if the time at which the kernel reports a close matters.
+#[schism::test(nodes = 1, seeds = 1, service = node(Behaviour::Rewrites))]
+async fn rewritten_file_is_torn_deterministically(cluster: Cluster<Node>) {
+    for _ in 0..100 {
+        cluster.sleep(10 * MS).await;
+        cluster.inject(PowerLoss { target: "n1".into(), torn: true, at_operation: None, from_seek: false });
+        cluster.restart("n1");
+    }
+    assert!(BTreeSet::from_iter(lengths(&cluster)).is_subset(&[0, 4096, 8192, 10_000].into()));
+}
+
+#[schism::test(nodes = 2, seeds = 1, service = node(Behaviour::PanicsOnError))]
+async fn node_without_power_neither_sends_nor_panics(cluster: Cluster<Node>) {
+    cluster.inject(PowerLoss { target: "n1".into(), torn: false, at_operation: Some(3), from_seek: false });
+    cluster.sleep(500 * MS).await;
+    assert!(lengths(&cluster).is_empty());
+}
+
+#[schism::test(nodes = 2, seeds = 1, service = node(Behaviour::PanicsOnError))]
+async fn panic_on_a_disk_error_restarts_the_node(cluster: Cluster<Node>) {
+    cluster.sleep(50 * MS).await;
+    cluster.inject(DiskErrors { target: "n1".into(), at_operation: None });
+    cluster.sleep(1500 * MS).await;
+    assert_eq!(lengths(&cluster), [1, 1]);
+}
+
+#[schism::test(nodes = 1, seeds = 1, service = node(Behaviour::UsesTokioFs))]
+async fn tokio_fs_takes_no_simulated_time(cluster: Cluster<Node>) {
+    cluster.sleep(10 * MS).await;
+    assert_eq!(lengths(&cluster), [4]);
+}

@@ -1,0 +1,85 @@
+//! Checks of processes that ended without a fault crashing them: panics, and nodes that cannot start.
+
+use super::fault_spans::fault_spans;
+use crate::check::{Certificate, CheckName, Violation, format_seconds};
+use crate::host::process_table::NodePanic;
+use crate::sim::SimOutput;
+use crate::trace::{EventKind, HostId};
+use std::collections::BTreeSet;
+
+/// The time after an injected disk error within which a panic is the process's reaction to that error.
+///
+/// Stopping is the only safe reaction to a failed sync, because the kernel may have discarded the data (Rebello et al.,
+/// "Can Applications Recover from fsync Failures?", USENIX ATC 2020). PostgreSQL does the same.
+const FAIL_STOP_WINDOW_NS: u64 = 100_000_000;
+/// The time after its start within which a process that ends has failed to start.
+const STARTUP_WINDOW_NS: u64 = 1_000_000_000;
+
+/// Returns the times at which the processes of `node` started, latest first.
+fn start_times(output: &SimOutput, node: HostId) -> impl Iterator<Item = u64> {
+    let events = output.trace.events.iter().rev();
+    events.filter(move |event| event.host == node && event.kind == EventKind::Start).map(|event| event.t_ns)
+}
+
+/// Returns whether the disk of the panicking node returned an injected error between `from_ns` and the panic.
+fn follows_disk_error(output: &SimOutput, panic: &NodePanic, from_ns: u64) -> bool {
+    // The errors of a data directory are recorded after the step in which they occur, which precedes any restart.
+    let restart_ns = start_times(output, panic.host).take_while(|start_ns| *start_ns > panic.t_ns).last();
+    let until_ns = restart_ns.unwrap_or(u64::MAX);
+    output.disk_failures.iter().any(|(t_ns, host)| *host == panic.host && (from_ns..until_ns).contains(t_ns))
+}
+
+/// Converts the first of the nodes' `panics` into a violation that also lists the locations of the others. Panics that
+/// stop a process on an injected disk error are not violations.
+pub(super) fn check_panics(output: &SimOutput, panics: &[NodePanic]) -> Option<Violation> {
+    let is_fail_stop =
+        |panic: &NodePanic| follows_disk_error(output, panic, panic.t_ns.saturating_sub(FAIL_STOP_WINDOW_NS));
+    let panics: Vec<&NodePanic> = panics.iter().filter(|panic| !is_fail_stop(panic)).collect();
+    let first @ NodePanic { host, t_ns, message } = *panics.first()?;
+    let location = |panic: &&NodePanic| panic.message.split(": ").next().unwrap_or_default().to_owned();
+    let other_locations: BTreeSet<String> =
+        panics.iter().map(location).filter(|location| !message.starts_with(location.as_str())).collect();
+    let other_locations: String = other_locations.iter().map(|location| format!(", also at {location}")).collect();
+    let more = match panics.len() {
+        1 => String::new(),
+        total => format!(" ({total} panics in total{other_locations})"),
+    };
+    let mut starts = start_times(output, *host).filter(|start_ns| start_ns <= t_ns);
+    let (start_ns, is_restart) = (starts.next().unwrap_or(0), starts.next().is_some());
+    let subject = if is_restart && start_ns == *t_ns { format!("{host} cannot start: it") } else { host.to_string() };
+    let remedy = match follows_disk_error(output, first, start_ns) {
+        true => "; this process had received an injected disk error: to stop because of it, call `host.exit(error)`",
+        false => "",
+    };
+    let explanation = format!("{subject} panicked at {}: {message}{more}{remedy}", format_seconds(*t_ns));
+    let certificate = Certificate { explanation, nodes: vec![*host], at_ns: Some(*t_ns), ..Certificate::default() };
+    Some(Violation { check: CheckName::Panic, certificate })
+}
+
+/// Returns a liveness violation for the first node that, at the end of the run, repeatedly exits while it starts.
+///
+/// A fault may justify an exit. If the system `is_live` otherwise, the last attempt must have been free of faults.
+pub(super) fn check_starts(output: &SimOutput, is_live: bool) -> Option<Violation> {
+    let nodes: BTreeSet<HostId> = output.exits.iter().map(|exit| exit.host).collect();
+    nodes.into_iter().find_map(|node| {
+        let failed_start = |start_ns: u64| {
+            let startup = start_ns..start_ns + STARTUP_WINDOW_NS;
+            Some((start_ns, output.exits.iter().find(|exit| exit.host == node && startup.contains(&exit.t_ns))?))
+        };
+        let mut starts = start_times(output, node).peekable();
+        let running_since_ns = starts.next_if(|start_ns| failed_start(*start_ns).is_none());
+        let failures: Vec<_> = starts.map_while(failed_start).collect();
+        let [(start_ns, exit), _, ..] = failures[..] else { return None };
+        let has_recovered = running_since_ns.is_some_and(|since_ns| output.ended_ns - since_ns > exit.t_ns - start_ns);
+        let spans = fault_spans(&output.trace);
+        let has_fault = spans.values().any(|span| span.from_ns <= exit.t_ns && start_ns < span.until_ns);
+        if has_recovered || has_fault && is_live {
+            return None;
+        }
+        let (count, time) = (failures.len(), format_seconds(exit.t_ns));
+        let explanation = format!("{node} cannot start: {} ({count} attempts, the last at {time})", exit.reason);
+        let at_ns = Some(exit.t_ns);
+        let certificate = Certificate { explanation, nodes: vec![node], at_ns, ..Certificate::default() };
+        Some(Violation { check: CheckName::Liveness, certificate })
+    })
+}
