@@ -334,11 +334,13 @@ proptest! {
         let mut surviving = Vec::new();
         files.read(id, 0, u64::MAX, &mut surviving).unwrap();
         let zeros = [0; 512];
-        for (number, sector) in surviving.chunks(512).enumerate() {
+        // POSIX does not define the contents of a torn append.
+        let defined = if is_ext4 { surviving.len() } else { versions[0].len() };
+        for (number, sector) in surviving[..defined].chunks(512).enumerate() {
             let has_sector = |version: &Vec<u8>| version.chunks(512).nth(number).unwrap_or(&zeros) == sector;
             prop_assert!(versions.iter().any(has_sector), "sector {number}");
         }
-        prop_assert!(versions.iter().any(|version| version.len() == surviving.len()));
+        prop_assert!((versions[0].len()..=versions[versions.len() - 1].len()).contains(&surviving.len()));
     }
 }
 
@@ -364,6 +366,21 @@ fn torn_power_loss_keeps_any_subset_of_sectors() {
         *outcomes.entry((bytes[0], bytes[1023])).or_insert(0) += 1;
     }
     assert!(outcomes.len() == 4 && outcomes.values().all(|count| *count > 20), "{outcomes:?}");
+}
+
+#[test]
+fn deleted_file_has_no_effect_whether_or_not_the_kernel_has_forgotten_it() {
+    let observe = |is_forgotten: bool| {
+        let mut files = SimFileSystem::new(CrashModel::Ext4, 1 << 20);
+        let id = files.create(ROOT_INODE, b"f", FILE, None).unwrap();
+        files.retain_inode(id);
+        files.write(id, 0, &[1; 1 << 20]).unwrap();
+        files.remove(ROOT_INODE, b"f", false).unwrap();
+        files.sync(ROOT_INODE, false).unwrap();
+        files.forget_inode(id, is_forgotten.into());
+        (files.total_and_free_pages(), files.is_dirty(), files.lose_power(0))
+    };
+    assert_eq!([true, false].map(observe), [((256, 256), false, LostChanges::default()); 2]);
 }
 
 #[test]

@@ -3,7 +3,7 @@
 //! The crash model comes from [`schism_disk`], which the simulated file system (`crates/files`) also uses. A **process
 //! crash** keeps all writes, because the operating system still flushes them. A **power loss** discards writes that
 //! were not durable. If torn writes are enabled, some sectors of those writes still reach the disk, including sectors
-//! of a write that was in progress.
+//! of a write that was in progress. A torn write past the end of the device is an append under [`CrashModel::Posix`].
 //!
 //! In both cases the process's handle becomes invalid. Otherwise a database that flushes on drop would turn a power
 //! loss into a clean shutdown.
@@ -82,6 +82,7 @@ impl Disk {
 
     /// Simulates a power loss.
     fn power_off(&self, torn: bool) {
+        self.sim_state.processes().set_halted(self.host, true);
         let mut guard = lock(&self.state);
         let state = &mut *guard;
         state.detach();
@@ -165,7 +166,7 @@ impl std::fmt::Debug for SimulatedDiskHandle {
 impl SimulatedDiskHandle {
     /// Returns the active disk faults, or an error if the handle is invalid or the disk is failing.
     fn check_usable(&self) -> io::Result<DiskState> {
-        if lock(&self.disk.state).process != self.process {
+        if lock(&self.disk.state).process != self.process || self.disk.sim_state.processes().is_halted(self.disk.host) {
             return Err(io::Error::other("simulated process crash"));
         }
         let faults = self.disk.faults();
