@@ -27,6 +27,7 @@ mod safety_and_liveness_properties;
 mod scenario_errors;
 mod scenario_files;
 mod simulator_agreement;
+mod socket_conformance;
 mod streams_and_datagrams;
 mod ticket_sale;
 mod tidy;

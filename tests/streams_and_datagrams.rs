@@ -170,6 +170,7 @@ fn crash_closes_streams_and_restart_accepts_connections() {
             let mut stream = host.connect("n1", 80).await.unwrap();
             let ended = stream.read(&mut [0; 8]).await.unwrap();
             record(&host, &log, format!("read {ended}"));
+            stream.write_all(b"causes a reset").await.unwrap();
             host.sleep(Duration::from_millis(100)).await;
             let broken = stream.write_all(b"anyone there?").await.unwrap_err();
             record(&host, &log, format!("{:?}", broken.kind()));
@@ -183,6 +184,25 @@ fn crash_closes_streams_and_restart_accepts_connections() {
     let log = observe(crash, listener, client);
     assert!(joined_texts(&log).starts_with("read 0 BrokenPipe ConnectionRefused again"), "{log:?}");
     assert!((1_005..1_030).contains(&time_of(&log, "read 0")), "{log:?}");
+}
+
+#[test]
+fn writer_learns_after_partition_that_its_peer_has_crashed() {
+    fn client(host: Host, log: Log) -> ProcessFuture {
+        Box::pin(async move {
+            let mut stream = host.connect("n1", 80).await.unwrap();
+            while stream.write_all(b"x").await.is_ok() {
+                host.sleep(Duration::from_millis(100)).await;
+            }
+            record(&host, &log, "broken");
+        })
+    }
+    let faults = r#"faults = [
+        { fault = "partition", at_ms = 500, for_ms = 2000, groups = [["n1"], ["n2"]] },
+        { fault = "crash", at_ms = 1000, for_ms = 100, target = "n1" },
+    ]"#;
+    let log = observe(faults, listener, client);
+    assert!((2_500..4_500).contains(&time_of(&log, "broken")), "{log:?}");
 }
 
 #[test]

@@ -6,12 +6,14 @@
 
 pub use super::datagram_table::Datagram;
 use super::datagram_table::Mailbox;
+use super::ip_address::listens_on_interface;
 use super::link_model::DeliveryPolicy;
 use super::sim_network::{MessageBody, MessageMeta};
 use super::sim_state::OutgoingMessage;
 use super::{Host, lock};
 use schism_trace::{DropReason, HostId, MessageKind};
 use std::io;
+use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
 /// The message kind of datagrams in traces and fault filters.
@@ -29,11 +31,11 @@ impl MessageBody for AddressedDatagram {
     fn on_delivery(self: Arc<Self>, receiver: &Host, meta: &MessageMeta) {
         let sim_state = receiver.sim_state();
         match lock(&sim_state.datagrams().0).bound.get(&(receiver.id(), self.port)) {
-            Some(mailbox) => {
+            Some(mailbox) if listens_on_interface(mailbox.ip, self.datagram.is_loopback) => {
                 lock(&mailbox.arrived).push_back((*meta, self.datagram.clone()));
                 mailbox.changed.notify_one();
             }
-            None => sim_state.recorder().record(meta.from, meta.drop_event(DropReason::Connection)),
+            _ => sim_state.recorder().record(meta.from, meta.drop_event(DropReason::Connection)),
         }
     }
 }
@@ -51,6 +53,11 @@ impl Host {
     /// # Errors
     /// Returns `AddrInUse` if the port is already bound or no port is free.
     pub fn bind_datagram_socket(&self, port: Option<u16>) -> io::Result<DatagramSocket> {
+        self.bind_datagram_socket_at(Ipv4Addr::UNSPECIFIED.into(), port)
+    }
+
+    /// Like [`Host::bind_datagram_socket`], but receives only datagrams to `ip`, unless that is the unspecified address.
+    pub(crate) fn bind_datagram_socket_at(&self, ip: IpAddr, port: Option<u16>) -> io::Result<DatagramSocket> {
         let mut table = lock(&self.sim_state().datagrams().0);
         let in_use = || io::Error::from(io::ErrorKind::AddrInUse);
         let port = match port {
@@ -67,7 +74,7 @@ impl Host {
         if table.bound.contains_key(&(self.id(), port)) {
             return Err(in_use());
         }
-        let mailbox = Arc::<Mailbox>::default();
+        let mailbox = Arc::new(Mailbox { ip, arrived: Default::default(), changed: Default::default() });
         table.bound.insert((self.id(), port), mailbox.clone());
         Ok(DatagramSocket { host: self.clone(), port, mailbox })
     }
@@ -80,7 +87,12 @@ impl DatagramSocket {
     }
 
     /// Sends a datagram to the given host and port.
-    pub fn send(&self, bytes: &[u8], (to, port): (HostId, u16)) {
+    pub fn send(&self, bytes: &[u8], to: (HostId, u16)) {
+        self.send_to(bytes, to, false);
+    }
+
+    /// Like [`DatagramSocket::send`], but can use the loopback interface.
+    pub(crate) fn send_to(&self, bytes: &[u8], (to, port): (HostId, u16), is_loopback: bool) {
         if self.host.is_halted() {
             return;
         }
@@ -93,7 +105,7 @@ impl DatagramSocket {
             payload: bytes,
             attempt_number: None,
         });
-        let datagram = Datagram { from: (from, self.port), bytes: bytes.to_vec() };
+        let datagram = Datagram { from: (from, self.port), is_loopback, bytes: bytes.to_vec() };
         sim_state.transmit(sent, DeliveryPolicy::Datagram, Arc::new(AddressedDatagram { port, datagram }));
     }
 

@@ -3,6 +3,7 @@
 use super::sim_network::MessageMeta;
 use schism_trace::HostId;
 use std::collections::{BTreeMap, VecDeque};
+use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 use tokio::sync::Notify;
 
@@ -19,8 +20,9 @@ pub(super) struct Ports {
 }
 
 /// The receive queue of a port.
-#[derive(Default)]
 pub(super) struct Mailbox {
+    /// The address that the socket is bound to.
+    pub ip: IpAddr,
     /// The datagrams in order of arrival.
     pub arrived: Mutex<VecDeque<(MessageMeta, Datagram)>>,
     pub changed: Notify,
@@ -31,6 +33,8 @@ pub(super) struct Mailbox {
 pub struct Datagram {
     /// The sender's host and port.
     pub from: (HostId, u16),
+    /// Whether the datagram was sent to a loopback address.
+    pub is_loopback: bool,
     /// The payload.
     pub bytes: Vec<u8>,
 }

@@ -1,7 +1,7 @@
 //! The IPv4 address of each host, for protocols whose messages carry one.
 
 use schism_trace::HostId;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 
 /// Returns the IPv4 address of `host`.
 pub fn host_address(host: HostId) -> Ipv4Addr {
@@ -12,6 +12,16 @@ pub fn host_address(host: HostId) -> Ipv4Addr {
 pub fn host_at_address(address: Ipv4Addr) -> HostId {
     let [_, _, high, low] = address.octets();
     HostId(u16::from(high) << 8 | u16::from(low))
+}
+
+/// Returns the address of `host` on the loopback interface or on the network.
+pub(crate) fn interface_address(host: HostId, is_loopback: bool) -> IpAddr {
+    if is_loopback { Ipv4Addr::LOCALHOST } else { host_address(host) }.into()
+}
+
+/// Returns whether a socket that is bound to `bound` receives traffic from the loopback interface, or from the network.
+pub(super) fn listens_on_interface(bound: IpAddr, is_loopback: bool) -> bool {
+    bound.is_unspecified() || bound.is_loopback() == is_loopback
 }
 
 #[cfg(test)]

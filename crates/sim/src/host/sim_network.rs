@@ -193,14 +193,12 @@ impl Network {
         &self,
         from: HostId,
         to: HostId,
-        connection_id: ConnectionId,
+        policy: DeliveryPolicy,
         body: Arc<dyn MessageBody>,
     ) {
         let meta = MessageMeta { from, to, message: MessageId { host: from, number: 0 }, class: MessageKind::Other };
         let packet = Packet { meta, is_recorded: false, body };
-        self.with_link(from, to, |link, now_ns| {
-            link.send(now_ns, packet, DeliveryPolicy::Frame(connection_id), &DeliveryDecision::default(), 0)
-        });
+        self.with_link(from, to, |link, now_ns| link.send(now_ns, packet, policy, &DeliveryDecision::default(), 0));
     }
 
     /// Applies a new fault state to a link.

@@ -6,10 +6,14 @@
 //! streams, as a kernel would. Connecting to a crashed host or a closed port is refused after a round trip, and
 //! connecting across a partition hangs.
 //!
+//! As on Linux, closing a stream that has unread data resets the connection. After any other close, the peer's first
+//! write still succeeds, and later ones fail once the reset has come back.
+//!
 //! Congestion control, bandwidth, TIME_WAIT, keep-alive and the loss of acknowledgements are not modelled. Duplicate
 //! segments are discarded, so a fault that only duplicates messages has no effect on a stream and is reported as
 //! ineffective.
 
+use super::ip_address::listens_on_interface;
 use super::link_model::{ConnectionId, DeliveryPolicy};
 use super::sim_network::{MessageBody, MessageMeta};
 use super::sim_state::{OutgoingMessage, SimState};
@@ -17,8 +21,10 @@ use super::stream_table::{Backlog, PendingConnection, Pipe, Port, ReceivedSegmen
 use super::task_reordering::RandomYield;
 use super::{Host, lock};
 use schism_trace::{HostId, MessageKind};
+use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io;
+use std::net::{IpAddr, Ipv4Addr};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker};
@@ -32,7 +38,7 @@ const MAX_CONNECT_ATTEMPTS: u32 = 7;
 /// The number of unread bytes per direction at which writes block.
 const WINDOW_BYTES: usize = 65_536;
 const MAX_SEGMENT_BYTES: usize = 16_384;
-/// The number of pending connections at which further ones are refused.
+/// The number of established, unaccepted connections at which a listener ignores further attempts.
 const MAX_BACKLOG: usize = 128;
 
 /// A segment in flight.
@@ -55,6 +61,20 @@ impl MessageBody for Segment {
     }
 }
 
+/// A reset in flight, which tells the writer of a pipe that the reader is gone.
+struct Reset(Arc<Mutex<Pipe>>);
+
+impl MessageBody for Reset {
+    fn on_delivery(self: Arc<Self>, _: &Host, _: &MessageMeta) {
+        let writer = {
+            let mut pipe = lock(&self.0);
+            pipe.is_reset = true;
+            pipe.writer.take()
+        };
+        writer.into_iter().for_each(Waker::wake);
+    }
+}
+
 /// A simulated connection between two hosts that behaves like a `TcpStream`. Dropping the stream closes both
 /// directions.
 pub struct Stream {
@@ -64,6 +84,7 @@ pub struct Stream {
     connection_id: ConnectionId,
     incoming: Arc<Mutex<Pipe>>,
     outgoing: Arc<Mutex<Pipe>>,
+    is_loopback: bool,
     is_shut_down: bool,
     /// Randomizes the scheduling order of readers that were not started with [`Host::spawn`].
     yielder: RandomYield,
@@ -78,7 +99,7 @@ impl std::fmt::Debug for Stream {
 impl Stream {
     /// Creates the accepting end of a connection.
     fn accepted(sim_state: &Arc<SimState>, local: HostId, pending: PendingConnection) -> Stream {
-        let PendingConnection { caller: peer, connection_id, incoming, outgoing, .. } = pending;
+        let PendingConnection { caller: peer, connection_id, incoming, outgoing, is_loopback, .. } = pending;
         Stream {
             sim_state: sim_state.clone(),
             local,
@@ -86,6 +107,7 @@ impl Stream {
             connection_id,
             incoming,
             outgoing,
+            is_loopback,
             is_shut_down: false,
             yielder: RandomYield::default(),
         }
@@ -109,6 +131,11 @@ impl Stream {
     /// Returns the name of the remote host.
     pub fn peer_name(&self) -> &str {
         self.sim_state.host_name(self.peer)
+    }
+
+    /// Returns whether the connection was made to a loopback address.
+    pub(crate) fn is_loopback(&self) -> bool {
+        self.is_loopback
     }
 
     /// Sends a segment. An empty segment marks the end of the stream.
@@ -139,9 +166,10 @@ impl Stream {
         }
     }
 
-    /// Returns whether writes fail because the stream was shut down or reset.
-    fn is_write_closed(&self, pipe: &Pipe) -> bool {
-        self.is_shut_down || pipe.reset_ns.is_some_and(|reset_ns| reset_ns <= self.sim_state.recorder().now_ns())
+    /// Sends a reset from the reader of `pipe` to its writer.
+    fn send_reset(&self, (reader, writer): (HostId, HostId), pipe: &Arc<Mutex<Pipe>>) {
+        let policy = DeliveryPolicy::Segment(self.connection_id);
+        self.sim_state.network().send_close_frame(reader, writer, policy, Arc::new(Reset(pipe.clone())));
     }
 }
 
@@ -161,6 +189,9 @@ impl AsyncRead for Stream {
                 }
                 segment.is_delivered = true;
                 this.sim_state.recorder().record(this.local, segment.meta.deliver_event());
+            }
+            if segment.bytes.is_empty() && std::mem::take(&mut pipe.ends_with_reset) {
+                return Poll::Ready(Err(io::ErrorKind::ConnectionReset.into()));
             }
             let piece = &segment.bytes[segment.read..];
             let length = piece.len().min(buffer.remaining());
@@ -184,20 +215,23 @@ impl AsyncWrite for Stream {
         if self.sim_state.processes().is_halted(self.local) {
             return Poll::Pending;
         }
-        let capacity = {
+        let (capacity, is_closed) = {
             let mut pipe = lock(&self.outgoing);
-            if self.is_write_closed(&pipe) {
+            if self.is_shut_down || pipe.is_reset {
                 return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
             }
             if pipe.unread >= WINDOW_BYTES {
                 pipe.writer = Some(context.waker().clone());
                 return Poll::Pending;
             }
-            WINDOW_BYTES - pipe.unread
+            (WINDOW_BYTES - pipe.unread, pipe.is_closed)
         };
         let length = bytes.len().min(MAX_SEGMENT_BYTES).min(capacity);
         if length > 0 {
             self.send(&bytes[..length]);
+            if is_closed {
+                self.send_reset((self.peer, self.local), &self.outgoing);
+            }
         }
         Poll::Ready(Ok(length))
     }
@@ -214,15 +248,19 @@ impl AsyncWrite for Stream {
 
 impl Drop for Stream {
     fn drop(&mut self) {
+        let (has_unread, has_unread_arrivals) = {
+            let mut pipe = lock(&self.incoming);
+            pipe.is_closed = true;
+            (pipe.unread > 0, pipe.arrived.values().any(|segment| !segment.bytes.is_empty()))
+        };
+        // Data that is still in flight also causes a reset, but the peer reads the end of the stream first.
+        if has_unread_arrivals && !self.is_shut_down {
+            lock(&self.outgoing).ends_with_reset = true;
+        }
+        if has_unread {
+            self.send_reset((self.local, self.peer), &self.incoming);
+        }
         self.shutdown_write();
-        // A partition drops the reset, so the peer keeps writing without noticing.
-        let resets = !self.sim_state.is_partitioned(self.local, self.peer);
-        let latency_ns = self.sim_state.one_way_latency(self.local, self.peer).as_nanos() as u64;
-        let mut pipe = lock(&self.incoming);
-        pipe.reset_ns = resets.then(|| self.sim_state.recorder().now_ns() + latency_ns);
-        let writer = pipe.writer.take();
-        drop(pipe);
-        writer.into_iter().for_each(Waker::wake);
     }
 }
 
@@ -234,23 +272,34 @@ pub struct StreamListener {
 }
 
 impl StreamListener {
-    /// Waits for the next connection.
+    /// Waits for the next connection. This method is cancel safe, and several tasks may call it concurrently.
     pub async fn accept(&self) -> Stream {
-        let pending = poll_fn(|context| {
-            let mut backlog = lock(&self.backlog);
-            match backlog.waiting.pop_front() {
-                Some(waiting) => Poll::Ready(waiting),
-                None => {
-                    backlog.acceptor = Some(context.waker().clone());
-                    Poll::Pending
-                }
+        loop {
+            let ready_ns = poll_fn(|context| self.poll_first_pending(context)).await;
+            // The connection stays in the backlog during its handshake, so that cancelling the wait does not lose it.
+            let wait_ns = ready_ns.saturating_sub(self.sim_state.recorder().now_ns());
+            if wait_ns > 0 {
+                tokio::time::sleep(Duration::from_nanos(wait_ns)).await;
             }
-        })
-        .await;
-        let wait_ns = pending.ready_ns.saturating_sub(self.sim_state.recorder().now_ns());
-        let stream = Stream::accepted(&self.sim_state, self.address.0, pending);
-        tokio::time::sleep(Duration::from_nanos(wait_ns)).await;
-        stream
+            let waiting = &mut lock(&self.backlog).waiting;
+            if waiting.front().is_some_and(|pending| pending.ready_ns <= ready_ns)
+                && let Some(pending) = waiting.pop_front()
+            {
+                return Stream::accepted(&self.sim_state, self.address.0, pending);
+            }
+        }
+    }
+
+    /// Polls for the time at which the handshake of the first pending connection completes.
+    fn poll_first_pending(&self, context: &Context<'_>) -> Poll<u64> {
+        let mut backlog = lock(&self.backlog);
+        if let Some(pending) = backlog.waiting.front() {
+            return Poll::Ready(pending.ready_ns);
+        }
+        if !backlog.acceptors.iter().any(|acceptor| acceptor.will_wake(context.waker())) {
+            backlog.acceptors.push(context.waker().clone());
+        }
+        Poll::Pending
     }
 }
 
@@ -260,6 +309,7 @@ impl Drop for StreamListener {
         // Release the lock first, because closing a pending connection may access the listeners.
         let waiting = std::mem::take(&mut lock(&self.backlog).waiting);
         for pending in waiting {
+            lock(&pending.outgoing).ends_with_reset = true;
             drop(Stream::accepted(&self.sim_state, self.address.0, pending));
         }
     }
@@ -271,14 +321,11 @@ impl Host {
     /// # Errors
     /// Returns `AddrInUse` if the port is already in use.
     pub fn listen(&self, port: u16) -> io::Result<StreamListener> {
-        self.listen_at(port, false)
+        self.listen_at(Ipv4Addr::UNSPECIFIED.into(), port)
     }
 
-    /// Like [`Host::listen`], but accepts only connections from this host if `is_local` is set.
-    ///
-    /// # Errors
-    /// Returns `AddrInUse` if the port is already in use.
-    pub fn listen_at(&self, port: u16, is_local: bool) -> io::Result<StreamListener> {
+    /// Like [`Host::listen`], but accepts only connections to `ip`, unless that is the unspecified address.
+    pub(crate) fn listen_at(&self, ip: IpAddr, port: u16) -> io::Result<StreamListener> {
         let address = (self.id(), port);
         let mut listeners = lock(&self.sim_state().streams().listeners);
         if listeners.contains_key(&address) {
@@ -287,7 +334,7 @@ impl Host {
                 format!("{} is already listening on port {port}", self.name()),
             ));
         }
-        let backlog = Arc::new(Mutex::new(Backlog { is_local, ..Backlog::default() }));
+        let backlog = Arc::new(Mutex::new(Backlog { waiting: VecDeque::new(), ip, acceptors: Vec::new() }));
         listeners.insert(address, backlog.clone());
         Ok(StreamListener { sim_state: self.sim_state().clone(), address, backlog })
     }
@@ -300,9 +347,13 @@ impl Host {
     /// Returns `NotFound` if the host is unknown, `ConnectionRefused` if nothing listens on the port, and `TimedOut`
     /// after about two minutes without a response.
     pub async fn connect(&self, to: &str, port: u16) -> io::Result<Stream> {
-        let sim_state = self.sim_state();
         let no_host = || io::Error::new(io::ErrorKind::NotFound, format!("unknown host `{to}`"));
-        let (from, to) = (self.id(), sim_state.host_by_name(to).ok_or_else(no_host)?);
+        self.connect_to((self.sim_state().host_by_name(to).ok_or_else(no_host)?, port), false).await
+    }
+
+    /// Like [`Host::connect`], but takes a host ID, and can use the loopback interface.
+    pub(crate) async fn connect_to(&self, (to, port): Port, is_loopback: bool) -> io::Result<Stream> {
+        let (sim_state, from) = (self.sim_state(), self.id());
         let mut wait = INITIAL_CONNECT_TIMEOUT;
         for _ in 0..MAX_CONNECT_ATTEMPTS {
             if sim_state.is_link_open(from, to) {
@@ -311,8 +362,8 @@ impl Host {
                     + jitter_ns
                     + decision.delay_ns;
                 tokio::time::sleep(sim_state.one_way_latency(from, to) + Duration::from_nanos(extra_ns)).await;
-                if !decision.lost && sim_state.is_link_open(to, from) {
-                    return self.complete_handshake(to, port).await;
+                if !decision.lost && sim_state.is_link_open(to, from) && !self.is_backlog_full((to, port)) {
+                    return self.complete_handshake((to, port), is_loopback).await;
                 }
             }
             tokio::time::sleep(wait).await;
@@ -321,28 +372,46 @@ impl Host {
         Err(io::ErrorKind::TimedOut.into())
     }
 
+    /// Returns the backlog of the listener on `port`, if there is one.
+    fn backlog(&self, port: Port) -> Option<Arc<Mutex<Backlog>>> {
+        lock(&self.sim_state().streams().listeners).get(&port).cloned()
+    }
+
+    fn is_backlog_full(&self, port: Port) -> bool {
+        let (Some(backlog), now_ns) = (self.backlog(port), self.now_ns()) else { return false };
+        lock(&backlog).waiting.iter().filter(|pending| pending.ready_ns <= now_ns).count() >= MAX_BACKLOG
+    }
+
     /// Completes a connection attempt that has reached `to`.
-    async fn complete_handshake(&self, to: HostId, port: u16) -> io::Result<Stream> {
-        let (sim_state, from) = (self.sim_state(), self.id());
-        let backlog = lock(&sim_state.streams().listeners).get(&(to, port)).cloned();
+    async fn complete_handshake(&self, (to, port): Port, is_loopback: bool) -> io::Result<Stream> {
+        let (sim_state, from) = (self.sim_state().clone(), self.id());
+        let backlog = self.backlog((to, port)).filter(|backlog| listens_on_interface(lock(backlog).ip, is_loopback));
         tokio::time::sleep(sim_state.one_way_latency(to, from)).await;
-        let refused = || io::Error::from(io::ErrorKind::ConnectionRefused);
-        let backlog = backlog.filter(|backlog| from == to || !lock(backlog).is_local).ok_or_else(refused)?;
+        // If the listener has closed in the meantime, nothing would ever accept or close the connection.
+        let is_open = |backlog: &_| self.backlog((to, port)).is_some_and(|current| Arc::ptr_eq(&current, backlog));
+        let backlog = backlog.filter(is_open).ok_or(io::ErrorKind::ConnectionRefused)?;
         let connection_id = sim_state.connections().next_id();
         let (outbound, inbound) = (Arc::<Mutex<Pipe>>::default(), Arc::<Mutex<Pipe>>::default());
         let ready_ns = sim_state.recorder().now_ns() + sim_state.one_way_latency(from, to).as_nanos() as u64;
-        let acceptor = {
-            let mut backlog = lock(&backlog);
-            if backlog.waiting.len() >= MAX_BACKLOG {
-                return Err(refused());
-            }
+        let acceptors = {
             let (incoming, outgoing) = (outbound.clone(), inbound.clone());
-            backlog.waiting.push_back(PendingConnection { ready_ns, caller: from, connection_id, incoming, outgoing });
-            backlog.acceptor.take()
+            let pending = PendingConnection { ready_ns, caller: from, is_loopback, connection_id, incoming, outgoing };
+            let mut backlog = lock(&backlog);
+            backlog.waiting.push_back(pending);
+            std::mem::take(&mut backlog.acceptors)
         };
-        acceptor.into_iter().for_each(Waker::wake);
-        let sim_state = sim_state.clone();
-        let (incoming, outgoing, yielder) = (inbound, outbound, RandomYield::default());
-        Ok(Stream { sim_state, local: from, peer: to, connection_id, incoming, outgoing, is_shut_down: false, yielder })
+        acceptors.into_iter().for_each(Waker::wake);
+        let (local, peer, incoming, outgoing, yielder) = (from, to, inbound, outbound, RandomYield::default());
+        Ok(Stream {
+            sim_state,
+            local,
+            peer,
+            connection_id,
+            incoming,
+            outgoing,
+            is_loopback,
+            is_shut_down: false,
+            yielder,
+        })
     }
 }

@@ -4,6 +4,7 @@ use super::link_model::ConnectionId;
 use super::sim_network::MessageMeta;
 use schism_trace::HostId;
 use std::collections::{BTreeMap, VecDeque};
+use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 use std::task::Waker;
 
@@ -17,12 +18,12 @@ pub(super) struct StreamTable {
 }
 
 /// The connections that are waiting to be accepted on a port.
-#[derive(Default)]
 pub(super) struct Backlog {
     pub waiting: VecDeque<PendingConnection>,
-    /// Whether the port accepts connections only from its own host.
-    pub is_local: bool,
-    pub acceptor: Option<Waker>,
+    /// The address that the listener is bound to.
+    pub ip: IpAddr,
+    /// The tasks that are waiting for a connection.
+    pub acceptors: Vec<Waker>,
 }
 
 /// A connection that is waiting to be accepted.
@@ -30,6 +31,7 @@ pub(super) struct PendingConnection {
     /// The time at which the handshake completes.
     pub ready_ns: u64,
     pub caller: HostId,
+    pub is_loopback: bool,
     pub connection_id: ConnectionId,
     /// The pipes from and to the caller.
     pub incoming: Arc<Mutex<Pipe>>,
@@ -48,8 +50,12 @@ pub(super) struct Pipe {
     pub unread: usize,
     pub reader: Option<Waker>,
     pub writer: Option<Waker>,
-    /// The time at which the writer learns that the reader is gone.
-    pub reset_ns: Option<u64>,
+    /// Whether the reader has closed the connection.
+    pub is_closed: bool,
+    /// Whether the writer has learned that the reader is gone.
+    pub is_reset: bool,
+    /// Whether the reader gets an error before the end of the stream.
+    pub ends_with_reset: bool,
 }
 
 /// A received segment. An empty segment marks the end of the stream.

@@ -11,14 +11,25 @@
 //! scenario, so `n1:80` is a valid address. A node binds to `0.0.0.0`. See [`crate::host::stream`] and
 //! [`crate::host::datagram_socket`] for the effects of network faults.
 //!
-//! Kernel socket options are not supported, and neither are readiness methods such as `readable` and `try_read`.
+//! # Differences from `tokio::net`
+//!
+//! One conformance suite runs on both these sockets and tokio's on Linux. The following differences are deliberate:
+//!
+//! * There are no socket options, readiness methods (`readable`, `try_read`), `poll_` methods, `peek` or `reunite`.
+//! * A host has one IPv4 address and one loopback address, of which `::1` is an alias. Two listeners cannot share a port,
+//!   even on different addresses.
+//! * Each direction of a stream buffers 64 KiB, which is less than on Linux. A deadlock between two writers therefore
+//!   appears with smaller messages.
+//! * A write to a reset connection always fails with `BrokenPipe`. Linux may first report `ConnectionReset`.
+//! * A power loss closes the node's connections, as a crash does. Use a partition to simulate a silent peer.
+//! * A UDP socket never overflows, and a connected one is not told that the peer's port is closed.
 //!
 //! With the `axum` feature, a [`TcpListener`] can be passed to `axum::serve`.
 
 #[cfg(feature = "axum")]
 mod axum_listener;
 mod name_resolution;
-mod tcp;
+pub mod tcp;
 mod udp;
 
 pub use name_resolution::{ToSocketAddrs, lookup_host};

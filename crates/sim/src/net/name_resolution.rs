@@ -91,9 +91,24 @@ pub async fn lookup_host(host: impl ToSocketAddrs) -> io::Result<impl Iterator<I
     host.to_socket_addr().map(std::iter::once)
 }
 
-/// Resolves an IP address to a host, as seen from the host `from`. 127.0.0.1 and 0.0.0.0 refer to `from` itself.
+/// Resolves the address to which a socket of `host` is to be bound.
+pub(super) fn resolve_local(host: &Host, addr: impl ToSocketAddrs) -> io::Result<SocketAddr> {
+    let addr = addr.to_socket_addr()?;
+    if resolve_ip(host, addr.ip()).ok() != Some(host.id()) {
+        let message = format!("{addr} is not an address of {}", host.name());
+        return Err(io::Error::new(io::ErrorKind::AddrNotAvailable, message));
+    }
+    Ok(addr)
+}
+
+/// Returns whether traffic to `ip` uses the loopback interface, as it does for 127.0.0.1 and 0.0.0.0.
+pub(super) fn uses_loopback(ip: IpAddr) -> bool {
+    ip.is_loopback() || ip.is_unspecified()
+}
+
+/// Resolves an IP address to a host, as seen from the host `from`.
 pub(super) fn resolve_ip(from: &Host, ip: IpAddr) -> io::Result<HostId> {
-    if ip.is_loopback() || ip.is_unspecified() {
+    if uses_loopback(ip) {
         return Ok(from.id());
     }
     let known = match ip {

@@ -1,10 +1,9 @@
 //! Simulated TCP listeners and streams.
 
-use super::name_resolution::{ToSocketAddrs, resolve_ip};
-use crate::host::ip_address::host_address;
+use super::name_resolution::{ToSocketAddrs, resolve_ip, resolve_local, uses_loopback};
+use crate::host::ip_address::interface_address;
 use crate::host::stream::{Stream, StreamListener};
 use crate::host::{host_task, lock};
-use schism_trace::HostId;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -21,6 +20,12 @@ pub struct TcpListener {
     local_addr: SocketAddr,
 }
 
+impl std::fmt::Debug for TcpListener {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "TcpListener({})", self.local_addr)
+    }
+}
+
 impl TcpListener {
     /// Binds a listener to a port of the current host. Port 0 selects a free port. A listener on 127.0.0.1 is reachable
     /// only from this host.
@@ -28,15 +33,12 @@ impl TcpListener {
     /// # Errors
     /// Returns `AddrInUse` if the port is taken, and `AddrNotAvailable` if the address belongs to another host.
     pub async fn bind(addr: impl ToSocketAddrs) -> io::Result<TcpListener> {
-        let (host, mut addr) = (host_task::current_host(), addr.to_socket_addr()?);
-        if resolve_ip(&host, addr.ip())? != host.id() {
-            let message = format!("{addr} is not an address of {}", host.name());
-            return Err(io::Error::new(io::ErrorKind::AddrNotAvailable, message));
-        }
+        let host = host_task::current_host();
+        let mut addr = resolve_local(&host, addr)?;
         let ports = if addr.port() == 0 { FIRST_EPHEMERAL_PORT..=u16::MAX } else { addr.port()..=addr.port() };
         let mut listener = Err(io::ErrorKind::AddrInUse.into());
         for port in ports {
-            listener = host.listen_at(port, addr.ip().is_loopback());
+            listener = host.listen_at(addr.ip(), port);
             if listener.is_ok() {
                 addr.set_port(port);
                 break;
@@ -45,14 +47,14 @@ impl TcpListener {
         Ok(TcpListener { listener: listener?, local_addr: addr })
     }
 
-    /// Accepts the next connection and returns it with the peer's address.
+    /// Accepts the next connection and returns it with the peer's address. This method is cancel safe.
     ///
     /// # Errors
     /// Never fails. The `Result` matches tokio's signature.
     pub async fn accept(&self) -> io::Result<(TcpStream, SocketAddr)> {
         let stream = self.listener.accept().await;
-        let (local, peer) = (stream.local(), stream.peer());
-        let stream = TcpStream::new(stream, (host_address(local), self.local_addr.port()).into(), peer, None);
+        let peer_port = ephemeral_port(&stream);
+        let stream = TcpStream::new(stream, self.local_addr.port(), peer_port);
         let peer = stream.ends.peer;
         Ok((stream, peer))
     }
@@ -78,18 +80,16 @@ struct Connection {
     peer: SocketAddr,
 }
 
+/// Returns the port of the connecting side, which is derived from the connection ID. No port is reused until the run has
+/// exhausted the ephemeral range.
+fn ephemeral_port(stream: &Stream) -> u16 {
+    FIRST_EPHEMERAL_PORT + (stream.connection_id().0 % u64::from(u16::MAX - FIRST_EPHEMERAL_PORT)) as u16
+}
+
 impl TcpStream {
-    /// Creates a stream. `port` is the remote port on the connecting side, and `None` on the accepting side.
-    ///
-    /// The connecting side gets an ephemeral port that is derived from the connection ID. No port is reused until the
-    /// run has exhausted the ephemeral range.
-    fn new(stream: Stream, local_addr: SocketAddr, peer: HostId, port: Option<u16>) -> TcpStream {
-        let ephemeral_port =
-            FIRST_EPHEMERAL_PORT + (stream.connection_id().0 % u64::from(u16::MAX - FIRST_EPHEMERAL_PORT)) as u16;
-        let (local, peer) = match port {
-            Some(port) => ((local_addr.ip(), ephemeral_port).into(), (host_address(peer), port).into()),
-            None => (local_addr, (host_address(peer), ephemeral_port).into()),
-        };
+    fn new(stream: Stream, local_port: u16, peer_port: u16) -> TcpStream {
+        let local = (interface_address(stream.local(), stream.is_loopback()), local_port).into();
+        let peer = (interface_address(stream.peer(), stream.is_loopback()), peer_port).into();
         TcpStream { ends: Arc::new(Connection { stream: Mutex::new(stream), local, peer }) }
     }
 
@@ -100,25 +100,9 @@ impl TcpStream {
     /// Returns the errors of [`connect`](crate::host::Host::connect) and [`ToSocketAddrs`].
     pub async fn connect(to: impl ToSocketAddrs) -> io::Result<TcpStream> {
         let (host, to) = (host_task::current_host(), to.to_socket_addr()?);
-        let peer = resolve_ip(&host, to.ip())?;
-        let stream = host.connect(host.sim_state().host_name(peer), to.port()).await?;
-        Ok(TcpStream::new(stream, (host_address(host.id()), 0).into(), peer, Some(to.port())))
-    }
-
-    /// Returns the local address of the connection.
-    ///
-    /// # Errors
-    /// Never fails. The `Result` matches tokio's signature.
-    pub fn local_addr(&self) -> io::Result<SocketAddr> {
-        Ok(self.ends.local)
-    }
-
-    /// Returns the remote address of the connection.
-    ///
-    /// # Errors
-    /// Never fails. The `Result` matches tokio's signature.
-    pub fn peer_addr(&self) -> io::Result<SocketAddr> {
-        Ok(self.ends.peer)
+        let stream = host.connect_to((resolve_ip(&host, to.ip())?, to.port()), uses_loopback(to.ip())).await?;
+        let local_port = ephemeral_port(&stream);
+        Ok(TcpStream::new(stream, local_port, to.port()))
     }
 
     /// Does nothing, because every write is sent immediately.
@@ -191,6 +175,22 @@ macro_rules! forward {
         impl $half {
             fn ends(&self) -> &Connection {
                 &self.$field
+            }
+
+            /// Returns the local address of the connection.
+            ///
+            /// # Errors
+            /// Never fails. The `Result` matches tokio's signature.
+            pub fn local_addr(&self) -> io::Result<SocketAddr> {
+                Ok(self.ends().local)
+            }
+
+            /// Returns the remote address of the connection.
+            ///
+            /// # Errors
+            /// Never fails. The `Result` matches tokio's signature.
+            pub fn peer_addr(&self) -> io::Result<SocketAddr> {
+                Ok(self.ends().peer)
             }
         }
 

@@ -1,29 +1,41 @@
 //! Simulated UDP sockets.
 
-use super::name_resolution::{ToSocketAddrs, resolve_ip};
+use super::name_resolution::{ToSocketAddrs, resolve_ip, resolve_local, uses_loopback};
 use crate::host::datagram_socket::DatagramSocket;
-use crate::host::ip_address::host_address;
+use crate::host::ip_address::interface_address;
 use crate::host::{Host, host_task, lock};
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Mutex;
+
+/// The largest payload of a UDP datagram over IPv4.
+const MAX_PAYLOAD_BYTES: usize = 65_507;
 
 /// A simulated `tokio::net::UdpSocket`.
 pub struct UdpSocket {
     host: Host,
     socket: DatagramSocket,
+    /// The address that the socket is bound to.
+    ip: IpAddr,
     peer: Mutex<Option<SocketAddr>>,
+}
+
+impl std::fmt::Debug for UdpSocket {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "UdpSocket({}:{})", self.ip, self.socket.port())
+    }
 }
 
 impl UdpSocket {
     /// Binds a socket to a port of the current host. Port 0 selects a free port.
     ///
     /// # Errors
-    /// Returns `AddrInUse` if the port is taken.
+    /// Returns `AddrInUse` if the port is taken, and `AddrNotAvailable` if the address belongs to another host.
     pub async fn bind(addr: impl ToSocketAddrs) -> io::Result<UdpSocket> {
-        let (host, addr) = (host_task::current_host(), addr.to_socket_addr()?);
-        let socket = host.bind_datagram_socket(Some(addr.port()).filter(|port| *port != 0))?;
-        Ok(UdpSocket { host, socket, peer: Mutex::default() })
+        let host = host_task::current_host();
+        let addr = resolve_local(&host, addr)?;
+        let socket = host.bind_datagram_socket_at(addr.ip(), Some(addr.port()).filter(|port| *port != 0))?;
+        Ok(UdpSocket { host, socket, ip: addr.ip(), peer: Mutex::default() })
     }
 
     /// Returns the address that the socket is bound to.
@@ -31,7 +43,18 @@ impl UdpSocket {
     /// # Errors
     /// Never fails. The `Result` matches tokio's signature.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
-        Ok((host_address(self.host.id()), self.socket.port()).into())
+        // Connecting selects the interface of a socket that is bound to all of them.
+        let peer = lock(&self.peer).filter(|_| self.ip.is_unspecified());
+        let ip = peer.map_or(self.ip, |peer| interface_address(self.host.id(), peer.ip().is_loopback()));
+        Ok((ip, self.socket.port()).into())
+    }
+
+    /// Returns the address that the socket is connected to.
+    ///
+    /// # Errors
+    /// Returns `NotConnected` if [`UdpSocket::connect`] has not been called.
+    pub fn peer_addr(&self) -> io::Result<SocketAddr> {
+        lock(&self.peer).ok_or_else(|| io::ErrorKind::NotConnected.into())
     }
 
     /// Sets the peer address for [`UdpSocket::send`], and limits [`UdpSocket::recv`] to datagrams from that address.
@@ -39,17 +62,27 @@ impl UdpSocket {
     /// # Errors
     /// Returns an error if the address cannot be resolved.
     pub async fn connect(&self, to: impl ToSocketAddrs) -> io::Result<()> {
-        *lock(&self.peer) = Some(to.to_socket_addr()?);
+        let to = to.to_socket_addr()?;
+        let ip = interface_address(resolve_ip(&self.host, to.ip())?, uses_loopback(to.ip()));
+        *lock(&self.peer) = Some((ip, to.port()).into());
         Ok(())
     }
 
     /// Sends a datagram to `to`. Success does not imply delivery.
     ///
     /// # Errors
-    /// Returns `HostUnreachable` if no host has this address.
+    /// Returns `HostUnreachable` if no host has this address. Returns `InvalidInput` if `bytes` is longer than 65,507
+    /// bytes, or if the socket is bound to the loopback address and `to` is another host.
     pub async fn send_to(&self, bytes: &[u8], to: impl ToSocketAddrs) -> io::Result<usize> {
         let to = to.to_socket_addr()?;
-        self.socket.send(bytes, (resolve_ip(&self.host, to.ip())?, to.port()));
+        let host = resolve_ip(&self.host, to.ip())?;
+        if bytes.len() > MAX_PAYLOAD_BYTES {
+            return Err(io::Error::new(io::ErrorKind::InvalidInput, "message too long"));
+        }
+        if self.ip.is_loopback() && host != self.host.id() {
+            return Err(io::Error::new(io::ErrorKind::InvalidInput, format!("cannot reach {to} from {}", self.ip)));
+        }
+        self.socket.send_to(bytes, (host, to.port()), uses_loopback(to.ip()));
         Ok(bytes.len())
     }
 
@@ -58,18 +91,18 @@ impl UdpSocket {
     /// # Errors
     /// Returns `NotConnected` if [`UdpSocket::connect`] has not been called.
     pub async fn send(&self, bytes: &[u8]) -> io::Result<usize> {
-        let to = *lock(&self.peer);
-        self.send_to(bytes, to.ok_or(io::ErrorKind::NotConnected)?).await
+        self.send_to(bytes, self.peer_addr()?).await
     }
 
-    /// Receives a datagram and returns its length and sender. Bytes that do not fit in `buffer` are discarded.
+    /// Receives a datagram and returns its length and sender. Bytes that do not fit in `buffer` are discarded. This
+    /// method is cancel safe.
     ///
     /// # Errors
     /// Never fails. The `Result` matches tokio's signature.
     pub async fn recv_from(&self, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
         loop {
             let datagram = self.socket.receive().await;
-            let from: SocketAddr = (host_address(datagram.from.0), datagram.from.1).into();
+            let from: SocketAddr = (interface_address(datagram.from.0, datagram.is_loopback), datagram.from.1).into();
             if lock(&self.peer).is_none_or(|peer| peer == from) {
                 let length = datagram.bytes.len().min(buffer.len());
                 buffer[..length].copy_from_slice(&datagram.bytes[..length]);

@@ -170,7 +170,7 @@ async fn drive(shared: Rc<SharedEndpoint>) {
 
 impl SharedEndpoint {
     /// Passes an incoming datagram to the endpoint.
-    fn handle_datagram(&self, Datagram { from, bytes }: &Datagram) {
+    fn handle_datagram(&self, Datagram { from, bytes, .. }: &Datagram) {
         let (mut state, mut buffer) = (self.state.borrow_mut(), Vec::new());
         let from = to_socket_addr(from.0, from.1);
         match state.proto.handle(now(), from, None, None, BytesMut::from(&bytes[..]), &mut buffer) {

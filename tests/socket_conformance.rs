@@ -1,0 +1,56 @@
+//! One suite of socket tests, which runs on `schism::net` and on `tokio::net` with the real loopback interface. The real
+//! sockets show that the expectations are right.
+
+#![expect(clippy::duplicate_mod, reason = "the suite is compiled once for each implementation")]
+
+#[cfg(target_os = "linux")]
+#[path = "socket_conformance"]
+mod real {
+    mod suite;
+
+    use std::time::Duration;
+    use tokio::net;
+
+    fn run(case: impl AsyncFn() + Copy + 'static) {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        let bounded = async { tokio::time::timeout(Duration::from_secs(300), case()).await };
+        runtime.block_on(bounded).expect("the case should finish");
+    }
+}
+
+#[path = "socket_conformance"]
+mod simulated {
+    mod suite;
+
+    use schism::host::Host;
+    use schism::host::host_task::ProcessFuture;
+    use schism::net;
+    use schism::run::build_plan;
+    use schism::scenario::Scenario;
+    use schism::sim::simulate;
+    use std::cell::Cell;
+    use std::rc::Rc;
+
+    /// Runs `case` on one node. The second run adds latency to the node's link to itself, so that the two ends of a
+    /// connection behave as if they were on different hosts.
+    fn run(case: impl AsyncFn() + Copy + 'static) {
+        let text =
+            "version = 1\nname = \"one\"\ntitle = \"One node\"\nsites = [{ name = \"a\", nodes = 1, clients = 1 }]";
+        let mut spec = build_plan(&Scenario::parse("one", text).unwrap().prefer_fast(), 0).spec;
+        for latency_ms in [0, 5] {
+            spec.latency_ns.fill(latency_ms * 1_000_000);
+            let has_finished = Rc::new(Cell::new(false));
+            let flag = has_finished.clone();
+            let node = move |_: Host| -> ProcessFuture {
+                let flag = flag.clone();
+                Box::pin(async move {
+                    case().await;
+                    flag.set(true);
+                })
+            };
+            let (output, ()) = simulate(&spec, &Rc::new(node)).unwrap();
+            assert_eq!(output.panics.first(), None, "with a latency of {latency_ms} ms");
+            assert!(has_finished.get(), "the case should finish with a latency of {latency_ms} ms");
+        }
+    }
+}
