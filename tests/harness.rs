@@ -3,9 +3,12 @@
 //! The tests that must fail are marked `#[ignore]` and are run from here as subprocesses.
 
 mod builtin_model;
+mod eventual_consistency;
+mod instrumentation;
 mod replicated_store;
 mod scripted_api;
 mod third_party_services;
+mod unsupported_code;
 
 use schism::harness::{CallRequest, CallResult, KeyValue, Service};
 use schism::host::Host;
@@ -240,7 +243,9 @@ fn failure_output(name: &str, variables: &[(&str, &str)]) -> Vec<String> {
 /// sets.
 fn env_assignment(lines: &[String], label: &str) -> (String, String) {
     let line = lines.iter().find_map(|line| line.strip_prefix(label)).unwrap_or_else(|| panic!("{lines:#?}"));
-    assert!(line.contains("cargo test -p schism --test schism -- --include-ignored --exact harness::"), "{line}");
+    // The package's dev-dependency on itself enables these features. Testing the whole workspace may enable more.
+    let (_, flags) = line.split_once("cargo test -p schism --test schism --features ").expect(line);
+    assert!(flags.contains("openraft,proptest") && flags.contains(" -- --include-ignored --exact harness::"), "{line}");
     let (name, value) = line.trim().split(' ').next().unwrap().split_once('=').unwrap();
     (name.to_owned(), value.to_owned())
 }
@@ -286,7 +291,11 @@ fn panic_is_reported_and_shrunk() {
 #[test]
 fn process_exit_is_reported_with_status_and_stderr_tail() {
     let lines = failure_output("exiting", &[("SCHISM_SHRINK", "0")]);
-    assert!(lines[0].ends_with("panic") && lines[1].ends_with(": 3): no configuration"), "{lines:#?}");
+    assert!(lines[0].ends_with("panic") && lines[1].contains("called `std::process::exit` (exit "), "{lines:#?}");
+    assert!(
+        lines[1].contains(": 3)") && lines[2].ends_with("`host.exit`; its last output: no configuration"),
+        "{lines:#?}"
+    );
 }
 
 #[test]

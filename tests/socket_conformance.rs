@@ -1,7 +1,7 @@
 //! One suite of socket tests, which runs on `schism::net` and on `tokio::net` with the real loopback interface. The real
 //! sockets show that the expectations are right.
 
-#![expect(clippy::duplicate_mod, reason = "the suite is compiled once for each implementation")]
+#![allow(clippy::duplicate_mod, reason = "the suite is compiled once for each implementation")]
 
 #[cfg(target_os = "linux")]
 #[path = "socket_conformance"]

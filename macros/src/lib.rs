@@ -123,6 +123,7 @@ fn expand(arguments: &Arguments, function: &ItemFn) -> syn::Result<Tokens> {
     } else {
         expand_generated(arguments, function)?
     };
+    let features = enabled_features();
     Ok(quote! {
         #(#attributes)*
         #[::core::prelude::v1::test]
@@ -133,10 +134,18 @@ fn expand(arguments: &Arguments, function: &ItemFn) -> syn::Result<Tokens> {
                 package: ::core::env!("CARGO_PKG_NAME"),
                 manifest_dir: ::core::env!("CARGO_MANIFEST_DIR"),
                 file: ::core::file!(),
+                features: &[#(#features),*],
             };
             #check
         }
     })
+}
+
+/// Returns the enabled features of the package that is being compiled. Cargo lists them only in the compiler's arguments,
+/// as `--cfg feature="name"`, and a procedural macro runs in the compiler's process.
+fn enabled_features() -> Vec<String> {
+    let arguments = std::env::args_os().filter_map(|argument| argument.into_string().ok());
+    arguments.filter_map(|argument| Some(argument.strip_prefix("feature=\"")?.strip_suffix('"')?.to_owned())).collect()
 }
 
 /// Expands a scripted (async) test.

@@ -5,7 +5,8 @@
 //! only if the system deduplicates requests.
 //!
 //! Once the script and the faults have ended, each client checks liveness with a get and a put. The get comes first,
-//! because the put could hide a lost write. Finally, every key is read through every node.
+//! because the put could hide a lost write. Finally, every key is read through every node. If the system is only
+//! eventually consistent, these reads come first.
 
 use super::shared_state::SharedClientState;
 use crate::history::{Acknowledger, Operation, OperationStatus};
@@ -106,7 +107,33 @@ impl Client {
             };
             self.perform(scripted.id, scripted.at_us * 1000, op).await;
         }
-        self.sleep_until(self.shared.quiet_from_ns).await;
+        if let Some(converged_from_ns) = self.shared.converged_from_ns {
+            self.sleep_until(converged_from_ns).await;
+            self.read_every_key().await;
+            self.shared.mark_ready();
+            self.wait_until_all_ready().await;
+            self.probe_liveness().await;
+        } else {
+            self.sleep_until(self.shared.quiet_from_ns).await;
+            self.probe_liveness().await;
+            self.shared.mark_ready();
+            if !self.final_read_nodes.is_empty() {
+                self.wait_until_all_ready().await;
+                self.host.sleep(self.shared.cluster.convergence_delay()).await;
+                self.read_every_key().await;
+            }
+        }
+        self.shared.mark_finished();
+    }
+
+    async fn wait_until_all_ready(&self) {
+        while !self.shared.all_ready() {
+            self.host.sleep(PROBE_RETRY_DELAY).await;
+        }
+    }
+
+    /// Repeats a get and then a put until each is acknowledged.
+    async fn probe_liveness(&mut self) {
         // In a sale, use an extra key so that no seat is overwritten.
         let key = Key(if self.shared.sale.is_some() { self.shared.keys } else { self.id % self.shared.keys.max(1) });
         while !self.probe(Op::Get { key }).await {}
@@ -117,20 +144,29 @@ impl Client {
                 break;
             }
         }
-        self.shared.mark_probed();
-        while !self.final_read_nodes.is_empty() && !self.shared.all_probed() {
-            self.host.sleep(PROBE_RETRY_DELAY).await;
-        }
-        if !self.final_read_nodes.is_empty() {
-            self.host.sleep(self.shared.cluster.convergence_delay()).await;
-        }
+    }
+
+    /// Reads every key through each of the client's final read nodes.
+    async fn read_every_key(&mut self) {
         for node in std::mem::take(&mut self.final_read_nodes) {
+            let index = self.nodes.iter().position(|known| *known == node).unwrap_or(0);
             for key in (0..self.shared.keys).map(Key) {
-                self.preferred = self.nodes.iter().position(|known| *known == node).unwrap_or(0);
-                while !self.probe(Op::Get { key }).await {}
+                self.preferred = index;
+                if self.shared.converged_from_ns.is_none() {
+                    while !self.probe(Op::Get { key }).await {}
+                    continue;
+                }
+                // A response from another node does not show that this one has converged.
+                loop {
+                    self.shared.cluster.record_final_read(self.next_id, node);
+                    if self.probe(Op::Get { key }).await && self.preferred == index {
+                        break;
+                    }
+                    self.preferred = index;
+                    self.host.sleep(PROBE_RETRY_DELAY).await;
+                }
             }
         }
-        self.shared.mark_finished();
     }
 
     /// Waits until the next operation is due and returns it.

@@ -63,7 +63,7 @@ impl ClusterSimulation {
         let changes_members =
             spec.schedule.faults.iter().any(|fault| matches!(fault.kind, FaultKind::Membership { .. }));
         let administrator = spec.topology.client_hosts().next().map(|(_, host)| host).filter(|_| changes_members);
-        let shared = Rc::new(SharedClientState::new(load, cluster, spec.quiet_period_start_ns(), customers));
+        let shared = Rc::new(SharedClientState::new(load, cluster, spec, customers));
         ClusterSimulation {
             topology: spec.topology.clone(),
             tick: Duration::from_millis(spec.tick_ms),
@@ -156,6 +156,12 @@ impl SimWorkload for ClusterSimulation {
     }
 
     fn begin_instant(&self, now: Duration, sim_state: &SimState) -> Option<Duration> {
+        let now_ns = now.as_nanos() as u64;
+        self.shared.cluster.check_invariants(now_ns);
+        // The run ends now, even if the clients have not finished.
+        if now_ns >= self.shared.quiet_from_ns + self.drain_timeout().as_nanos() as u64 {
+            self.shared.cluster.check_final_state(now_ns);
+        }
         let paced = self.shared.cluster.sync_to_real_time().then_some(now + self.tick);
         let sale = self.shared.sale.as_ref();
         let next = sale.and_then(|sale| sale.dispatch_due(now, self.shared.quiet_from_ns, sim_state));
@@ -170,11 +176,16 @@ impl SimWorkload for ClusterSimulation {
         let states = self.node_states();
         let mut states = states.values();
         let first = states.next();
-        states.all(|state| Some(state) == first)
+        states.all(|state| Some(state) == first) && self.shared.cluster.check_final_state(now_ns)
     }
 
     fn drain_timeout(&self) -> Duration {
-        Duration::from_millis(self.load.recovery_ms) + self.shared.cluster.convergence_delay()
+        let recovery = Duration::from_millis(self.load.recovery_ms);
+        let Some(converged_from_ns) = self.shared.converged_from_ns else {
+            return recovery + self.shared.cluster.convergence_delay();
+        };
+        let final_reads = self.shared.attempt_timeout * self.load.keys * self.topology.node_count as u32;
+        Duration::from_nanos(converged_from_ns - self.shared.quiet_from_ns) + final_reads + recovery
     }
 
     fn finish(&self, recorder: &EventRecorder) -> History {

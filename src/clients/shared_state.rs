@@ -3,6 +3,7 @@
 use super::ticket_sale::{InteractiveCustomers, SaleDispatcher};
 use super::workload_config::ClientLoadConfig;
 use crate::history::{History, Operation};
+use crate::sim::SimulationSpec;
 use crate::systems::Cluster;
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -19,6 +20,8 @@ pub(crate) struct SharedClientState {
     pub keys: u32,
     /// The time at which the script and all finite faults have ended.
     pub quiet_from_ns: u64,
+    /// The time by which the replicas must have converged, if the system is eventually consistent and all faults end.
+    pub converged_from_ns: Option<u64>,
     /// The timeout for a single attempt.
     pub attempt_timeout: Duration,
     /// The timeout for an operation, including retries.
@@ -27,7 +30,7 @@ pub(crate) struct SharedClientState {
     pub sale: Option<SaleDispatcher>,
     /// The history so far. An operation is recorded with an unknown outcome when it is invoked.
     history: RefCell<History>,
-    probed: Cell<u32>,
+    ready: Cell<u32>,
     finished: Cell<u32>,
 }
 
@@ -35,20 +38,25 @@ impl SharedClientState {
     pub(crate) fn new(
         load: &ClientLoadConfig,
         cluster: Arc<dyn Cluster>,
-        quiet_from_ns: u64,
+        spec: &SimulationSpec,
         customers: Option<Rc<dyn InteractiveCustomers>>,
     ) -> SharedClientState {
+        let quiet_from_ns = spec.quiet_period_start_ns();
+        // A request that a partition has delayed can still arrive during the recovery time.
+        let wait = Duration::from_millis(load.recovery_ms) + cluster.convergence_delay();
+        let must_converge = cluster.is_eventually_consistent() && spec.schedule.all_faults_end();
         SharedClientState {
             cluster,
             first_free_id: load.first_free_id(),
             clients: load.client_count(),
             keys: load.keys,
             quiet_from_ns,
+            converged_from_ns: must_converge.then_some(quiet_from_ns + wait.as_nanos() as u64),
             attempt_timeout: Duration::from_millis(load.attempt_timeout_ms),
             operation_timeout: Duration::from_millis(load.operation_timeout_ms),
             sale: load.is_ticket_sale.then(|| SaleDispatcher::new(&load.script, customers)),
             history: RefCell::default(),
-            probed: Cell::new(0),
+            ready: Cell::new(0),
             finished: Cell::new(0),
         }
     }
@@ -68,14 +76,14 @@ impl SharedClientState {
         }
     }
 
-    /// Records that a client's liveness probes succeeded.
-    pub(crate) fn mark_probed(&self) {
-        self.probed.set(self.probed.get() + 1);
+    /// Records that a client has completed the first of its two final tasks, the liveness probes and the final reads.
+    pub(crate) fn mark_ready(&self) {
+        self.ready.set(self.ready.get() + 1);
     }
 
-    /// Returns `true` if the liveness probes of all clients have succeeded.
-    pub(crate) fn all_probed(&self) -> bool {
-        self.probed.get() == self.clients
+    /// Returns `true` if all clients may start their second final task.
+    pub(crate) fn all_ready(&self) -> bool {
+        self.ready.get() == self.clients
     }
 
     pub(crate) fn mark_finished(&self) {

@@ -3,6 +3,7 @@
 //! A service can pass without ever having been exposed to a dangerous state. The summary is written directly to stderr,
 //! because libtest hides the `eprint!` output of passing tests.
 
+use super::site_coverage::SiteCoverage;
 use super::test_settings::TestSettings;
 use crate::scenario::CoveragePoint;
 use schism_viewer::terminal_style::wrap_text;
@@ -25,12 +26,16 @@ const REPORTED_POINTS: [(CoveragePoint, &str, &str); 7] = [
 ];
 const DEFAULT_SCENARIO_HINT: &str = "scenario `service`";
 const DEFAULT_SCENARIO: &str = "service";
+const THREADS_NOTE: &str = "The service starts threads, as `spawn_blocking` does. They see the real clock, and the seed does not control them.";
 
 /// The hit counts of coverage points across the seeds of a test.
 #[derive(Default)]
 pub(super) struct CoverageSummary {
     seeds: u64,
     covered: BTreeMap<CoveragePoint, u64>,
+    pub sites: SiteCoverage,
+    /// Whether a node started a thread.
+    pub has_threads: bool,
 }
 
 impl CoverageSummary {
@@ -40,12 +45,20 @@ impl CoverageSummary {
         coverage.iter().for_each(|(point, count)| *self.covered.entry(*point).or_default() += count);
     }
 
-    /// Prints the summary, unless the test is scripted or ran only one seed.
+    /// Prints the summary, unless the test ran only one seed. A scripted test covers what its author chose, so its summary
+    /// lists only the sites that it reached.
     pub(crate) fn print_summary(&self, test: &TestSettings) {
-        if self.seeds > 1 && !test.is_scripted {
-            let lines = self.format_lines(&test.libtest_name(), test.scenario).join("\n");
+        let mut notes = self.sites.format_summary(!test.is_scripted);
+        notes.extend(self.has_threads.then(|| THREADS_NOTE.to_owned()));
+        let mut lines = match test.is_scripted {
+            true if notes.is_empty() => return,
+            true => vec![format!("{}: {} seeds passed.", test.libtest_name(), self.seeds)],
+            false => self.format_lines(&test.libtest_name(), test.scenario),
+        };
+        lines.extend(notes.iter().map(|note| format!("  {}", wrap_text(note, LINE_WIDTH - 2, 4))));
+        if self.seeds > 1 {
             // Ignore write errors: the summary is informational.
-            let _ = writeln!(std::io::stderr(), "{lines}");
+            let _ = writeln!(std::io::stderr(), "{}", lines.join("\n"));
         }
     }
 

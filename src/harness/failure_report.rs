@@ -111,6 +111,7 @@ fn format_failing_run(test: &TestSettings, failing: &FailingRun) -> Vec<String> 
     lines.extend(failing.result.table.iter().cloned());
     let attempts = failing.result.attempts.iter().take(MAX_RETRIES);
     lines.extend(attempts.flat_map(|attempts| wrap_lines(attempts, MAX_EVIDENCE_LINES, 2)));
+    lines.extend(failing.result.sites.format_fired().iter().flat_map(|fired| wrap_lines(fired, 1, 2)));
     if let Some(shrunk) = shrink_result {
         let shown =
             (MAX_LINES - 4 - usize::from(failing.result.html_report.is_some())).saturating_sub(lines.len()).max(1);

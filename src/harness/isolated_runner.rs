@@ -9,6 +9,7 @@ use super::attempt_log::{self, AttemptLog};
 use super::duplicate_writes::find_duplicate_write;
 use super::progress_line::ProgressLine;
 use super::service_adapter::TestInstance;
+use super::site_coverage::SiteCoverage;
 use super::test_settings::{HTML_VAR, Isolation, REPLAY_VAR, TestSettings};
 use super::{node_logs, repro_command};
 use crate::check::{CheckName, SearchBudget};
@@ -56,6 +57,8 @@ pub(super) struct RunResult {
     pub reasons: Vec<InconclusiveReason>,
     /// The hit count of each coverage point.
     pub coverage: BTreeMap<CoveragePoint, u64>,
+    /// The hit counts of the service's own assertions and fault points.
+    pub sites: SiteCoverage,
     /// Table rows that describe the operations involved in the first failure, along with other operations on the same
     /// key.
     pub table: Vec<String>,
@@ -90,6 +93,7 @@ impl RunResult {
         let partial = RunResult {
             reasons: if first_certificate.is_some() { Vec::new() } else { run.reasons.clone() },
             coverage: run.outcome.coverage.clone(),
+            sites: SiteCoverage::take(),
             table: attempt_log::format_table(&run.history, attempts, implicated, until_ns),
             attempts: attempt_log::format_retries(&run.history, attempts, implicated, duplicate),
             trace: capture.trace.then(|| recording_file::encode_trace(&run.trace, "")),
@@ -201,9 +205,16 @@ impl IsolatedRunner {
         if capture.echo {
             output_attribution::enable_output_tags();
         }
+        interpose::reject_lookups(|name| name.strip_prefix('n').is_some_and(|number| number.parse::<u16>().is_ok()));
         let explicit =
             explicit.map(|text| Scenario::parse("the recorded run", &text).map_err(|error| error.to_plain_text()));
         let result = explicit.transpose().and_then(|explicit| self.run_on_thread(seed, explicit, capture, data_dirs));
+        let result = interpose::rejected_lookup().map_or(result, |name| {
+            Err(format!(
+                "the service asked the operating system to resolve `{name}`, which exists only in the simulation; import \
+                 sockets and `lookup_host` from `schism::net` instead of `tokio::net` or `std::net`"
+            ))
+        });
         output_attribution::disable_output_tags();
         let json = serde_json::to_vec(&result).expect("a run result should serialize to JSON");
         std::fs::write(path.with_extension(REPLY_EXTENSION), json).expect("the request directory should be writable");
@@ -320,9 +331,19 @@ impl IsolatedRunner {
             Ok(json) => {
                 serde_json::from_slice(&json).map_err(|error| format!("invalid reply from child process: {error}"))?
             }
-            Err(_) => Ok(RunResult::aborted(PANIC_CHECK, format!("the simulation process crashed ({status}): {tail}"))),
+            Err(_) => Ok(RunResult::aborted(PANIC_CHECK, describe_early_exit(&status, &tail))),
         }
     }
+}
+
+/// Explains why a child process ended without a result, given its exit status and the end of its stderr.
+fn describe_early_exit(status: &str, stderr: &str) -> String {
+    let (cause, remedy) = match status.starts_with("exit") {
+        true => ("called `std::process::exit`", "; to stop one node, call `host.exit`"),
+        false => ("aborted or crashed", ""),
+    };
+    let output = if stderr.is_empty() { String::new() } else { format!("; its last output: {stderr}") };
+    format!("the service {cause} ({status}), which ends the process that all nodes share{remedy}{output}")
 }
 
 /// Waits for a run to complete. Returns `None` if its nodes hang.

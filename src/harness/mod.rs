@@ -16,6 +16,8 @@
 //! [`prelude`] exports the types that a test needs, and [`models`] provides models for common kinds of service.
 
 mod attempt_log;
+mod consistency;
+mod convergence_checker;
 mod coverage_summary;
 mod duplicate_writes;
 mod failure_report;
@@ -31,6 +33,7 @@ mod scripted_run;
 mod scripted_test_state;
 mod service_adapter;
 mod service_traits;
+mod site_coverage;
 mod system_adapter;
 mod test_builder;
 mod test_driver;
@@ -39,6 +42,7 @@ mod test_settings;
 
 #[doc(inline)]
 pub use crate::run::inconclusive::seed_tally::InconclusivePolicy;
+pub use consistency::{Consistency, ConvergentModel, Update};
 pub use models::KeyValue;
 pub use scripted_cluster::{Cluster, FaultHandle, HostNames, TestReturn};
 pub use service_adapter::TestTarget;

@@ -8,9 +8,12 @@ pub use crate::harness::models::{
     Bank, BankOp, BankResponse, Counter, CounterOp, Lock, LockOp, LockResponse, Log, LogOp, LogResponse, PerKey, Queue,
     QueueOp, QueueResponse, Register, Set, SetOp, SetResponse,
 };
-pub use crate::harness::{CallRequest, CallResult, ClientError, Cluster, KeyValue, Service, WorkloadModel};
+pub use crate::harness::{
+    CallRequest, CallResult, ClientError, Cluster, Consistency, KeyValue, Service, WorkloadModel,
+};
 pub use crate::host::Host;
 pub use crate::host::stream::{Stream, StreamListener};
 pub use crate::kv::{self, Op, RequestId, Response};
 pub use crate::run::System;
 pub use crate::trace::{KeyScope, Role};
+pub use crate::{buggify, sometimes};

@@ -6,10 +6,14 @@ use std::path::Path;
 /// Returns a shell command that runs only this test, with the environment variable `variable` set to `value`.
 pub(super) fn repro_command(test: &TestSettings, variable: &str, value: &str) -> String {
     let (package, name) = (test.location.package, test.libtest_name());
-    let target = format!("{}{}", target_flag(test), features_flag(test));
+    let is_nextest = std::env::var_os("NEXTEST").is_some();
+    let manifest = std::fs::read_to_string(Path::new(test.location.manifest_dir).join("Cargo.toml"));
+    let features = feature_flags(&manifest.unwrap_or_default(), test.location.features);
+    let profile = profile_flag(&std::env::current_exe().unwrap_or_default(), is_nextest);
+    let target = format!("{}{features}{profile}", target_flag(test));
     // An ignored test must be requested explicitly.
     let is_ignored = std::env::args().any(|arg| arg == "--ignored" || arg == "--include-ignored");
-    let run = match (std::env::var_os("NEXTEST").is_some(), is_ignored) {
+    let run = match (is_nextest, is_ignored) {
         (true, false) => format!("cargo nextest run -p {package} {target} -E 'test(={name})'"),
         (true, true) => format!("cargo nextest run -p {package} {target} --run-ignored all -E 'test(={name})'"),
         (false, false) => format!("cargo test -p {package} {target} -- --exact {name}"),
@@ -38,21 +42,57 @@ fn target_flag(test: &TestSettings) -> String {
     }
 }
 
-/// Returns the `--features` flag that enables the non-default features that the test requires, or an empty string if
-/// there are none. The flag has a leading space, as in ` --features simulation`.
-fn features_flag(test: &TestSettings) -> String {
-    let manifest =
-        std::fs::read_to_string(Path::new(test.location.manifest_dir).join("Cargo.toml")).unwrap_or_default();
+/// Returns the cargo flags that enable exactly the `enabled` features of the package with this manifest. Each flag has a
+/// leading space.
+fn feature_flags(manifest: &str, enabled: &[&str]) -> String {
     let manifest: toml::Table = manifest.parse().unwrap_or_default();
-    let tests = manifest.get("test").and_then(toml::Value::as_array).into_iter().flatten();
-    let target_name = test.location.module.split("::").next().unwrap_or_default();
-    let is_this_target = |entry: &&toml::Value| {
-        entry.get("name").and_then(toml::Value::as_str).is_some_and(|name| name.replace('-', "_") == target_name)
-    };
-    let required = tests.filter(is_this_target).filter_map(|entry| entry.get("required-features")?.as_array());
-    let defaults = manifest.get("features").and_then(|features| features.get("default")?.as_array());
-    let is_default = |feature: &&toml::Value| defaults.is_some_and(|defaults| defaults.contains(feature));
-    let required = required.flatten().filter(|feature| !is_default(feature));
-    let features: Vec<&str> = required.filter_map(toml::Value::as_str).collect();
-    if features.is_empty() { String::new() } else { format!(" --features {}", features.join(",")) }
+    let implied_by = |feature: &str| manifest.get("features")?.get(feature)?.as_array();
+    let (mut explicit, mut implied) = (enabled.to_vec(), vec!["default"]);
+    while let Some(feature) = implied.pop() {
+        if let Some(index) = explicit.iter().position(|known| *known == feature) {
+            explicit.remove(index);
+            implied.extend(implied_by(feature).into_iter().flatten().filter_map(toml::Value::as_str));
+        }
+    }
+    let lacks_default = implied_by("default").is_some() && !enabled.contains(&"default");
+    let no_default = if lacks_default { " --no-default-features" } else { "" };
+    if explicit.is_empty() { no_default.to_owned() } else { format!("{no_default} --features {}", explicit.join(",")) }
+}
+
+/// Returns the flag that selects the profile of a test executable, which cargo writes to `PROFILE/deps`. The flag has a
+/// leading space.
+fn profile_flag(executable: &Path, is_nextest: bool) -> String {
+    let deps = executable.parent().filter(|dir| dir.ends_with("deps"));
+    match deps.and_then(|deps| deps.parent()?.file_name()?.to_str()) {
+        None | Some("debug") => String::new(),
+        Some("release") => " --release".to_owned(),
+        Some(profile) if is_nextest => format!(" --cargo-profile {profile}"),
+        Some(profile) => format!(" --profile {profile}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn features_are_listed_unless_they_are_default() {
+        let manifest = "[features]\ndefault = [\"a\"]\na = [\"b\"]\nb = []\nc = []";
+        assert_eq!(feature_flags(manifest, &["a", "b", "default"]), "");
+        assert_eq!(feature_flags(manifest, &["a", "b", "c", "default"]), " --features c");
+        assert_eq!(feature_flags(manifest, &["b", "c"]), " --no-default-features --features b,c");
+        assert_eq!(feature_flags(manifest, &[]), " --no-default-features");
+        assert_eq!(feature_flags("", &["c"]), " --features c");
+    }
+
+    #[test]
+    fn profile_is_derived_from_the_path_of_the_executable() {
+        let flag = |dir: &str, is_nextest| profile_flag(&Path::new(dir).join("chaos-0a1b"), is_nextest);
+        assert_eq!([flag("target/debug/deps", false), flag("bin", false)], ["", ""]);
+        assert_eq!(flag("target/x86_64-unknown-linux-gnu/release/deps", true), " --release");
+        assert_eq!(
+            [false, true].map(|is_nextest| flag("target/ci/deps", is_nextest)),
+            [" --profile ci", " --cargo-profile ci"]
+        );
+    }
 }

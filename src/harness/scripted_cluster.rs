@@ -301,6 +301,11 @@ impl<S: Service> Cluster<S> {
         self.end_matching(|kind| matches!(kind, FaultKind::Pause(Pause { target }) if target.0 == node));
     }
 
+    /// Sets whether the service's [`buggify!`](crate::buggify) fault points may fire. Initially they may not.
+    pub fn set_fault_points(&self, may_fire: bool) {
+        self.client.sim_state().fault_points().allow_until(if may_fire { u64::MAX } else { 0 });
+    }
+
     /// Injects any [fault](crate::fault::kinds) that a scenario can contain:
     /// `cluster.inject(SlowDisk { target: "n1".into(), extra_ms: 200 })`.
     ///

@@ -118,7 +118,13 @@ impl<S: Service, F: Future<Output: TestReturn> + 'static> SimWorkload for Script
     }
 
     fn is_done(&self, now_ns: u64) -> bool {
-        self.state.has_ended(now_ns)
+        let (adapter, has_ended) = (&*self.state.adapter, self.state.has_ended(now_ns));
+        systems::Cluster::check_invariants(adapter, now_ns);
+        // If the test function has failed, the service has not reached its final state.
+        if has_ended && self.state.failure().is_none() {
+            systems::Cluster::check_final_state(adapter, now_ns);
+        }
+        has_ended
     }
 
     /// Effectively unlimited, because the script state has its own idle timeout.

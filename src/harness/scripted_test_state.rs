@@ -13,13 +13,11 @@ use crate::systems::{AttemptResult, Cluster, OperationAttempt, ProcessFuture};
 use crate::trace::{EventKind, HostId};
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
-use std::future::{Future, pending, poll_fn};
+use std::future::{Future, pending};
 use std::ops::Range;
 use std::panic::Location;
-use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::task::Poll;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
@@ -159,15 +157,10 @@ impl<S: Service> ScriptState<S> {
         let (sender, receiver) = oneshot::channel();
         let (state, task_host) = (self.clone(), host.clone());
         let guarded = async move {
-            let mut task = pin!(task);
-            let caught = poll_fn(|context| match panic_capture::catch_panic(|| task.as_mut().poll(context)) {
-                Ok(poll) => poll.map(Ok),
-                Err(panic_capture::CaughtPanic(message)) => Poll::Ready(Err(message)),
-            });
-            match caught.await {
+            match panic_capture::catch_future_panic(task).await {
                 // The receiver may have been dropped.
                 Ok(value) => drop(sender.send(value)),
-                Err(message) => {
+                Err(panic_capture::CaughtPanic(message)) => {
                     state.finish(Err(NodePanic { host: task_host.id(), t_ns: task_host.now_ns(), message }))
                 }
             }

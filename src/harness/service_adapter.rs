@@ -1,19 +1,24 @@
 //! An adapter that runs a user's [`Service`] as a system under test and records its operations.
 
 use super::attempt_log::{self, AttemptLog};
+use super::convergence_checker::{ConvergenceChecker, FinalReads};
 use super::linearizability_checker::{CallLog, CallRecord, LinearizabilityChecker};
 use super::service_traits::{CallRequest, CallResult, Service, WorkloadModel};
 use crate::check::linearizability::sequential_model::Model;
+use crate::host::panic_capture::{CaughtPanic, catch_future_panic, catch_panic};
+use crate::host::process_table::NodePanic;
 use crate::host::{Host, lock};
 use crate::kv::{self, Key};
 use crate::rng;
-use crate::run::{CompletedRun, RunError, RunOptions, RunTarget};
+use crate::run::{CompletedRun, ModelChecker, RunError, RunOptions, RunTarget};
 use crate::scenario::Scenario;
 use crate::systems::client_protocol::ClientReply;
 use crate::systems::{self, AttemptFuture, Cluster, OperationAttempt, ProcessFuture, SystemCapabilities};
+use crate::trace::HostId;
 use std::any::Any;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
 
 /// A type that can be tested: a [`Service`], or a named [`System`](crate::run::System) such as an external program.
 #[diagnostic::on_unimplemented(message = "`{Self}` cannot be tested: implement `Service` for it, or return a `System`")]
@@ -55,6 +60,13 @@ pub(super) struct ServiceCluster<S: Service> {
     calls: CallLog<S::Model>,
     attempts: AttemptLog,
     last_responses: LastResponses<S::Model>,
+    /// The time allowed for convergence, if the service is eventually consistent.
+    convergence_time: Option<Duration>,
+    final_reads: FinalReads,
+    /// The first panic in `call` or `check_invariants`.
+    first_failure: OnceLock<NodePanic>,
+    /// The panic in the last call of `check_final_state`.
+    final_failure: Mutex<Option<NodePanic>>,
 }
 
 impl<S: Service> ServiceCluster<S> {
@@ -84,6 +96,18 @@ impl<S: Service> ServiceCluster<S> {
     /// Returns the response to an operation, if there was one.
     pub(crate) fn response(&self, operation: u32) -> Option<<S::Model as Model>::Ret> {
         lock(&self.calls).get(&operation)?.ret.clone()
+    }
+
+    /// Makes one attempt with the service's client. A panic is caught here, because tokio would otherwise discard it.
+    async fn call(
+        &self,
+        client: &Host,
+        call: CallRequest<'_, <S::Model as Model>::Op>,
+    ) -> CallResult<<S::Model as Model>::Ret> {
+        catch_future_panic(self.service.call(client, call)).await.unwrap_or_else(|panic| {
+            self.first_failure.get_or_init(|| method_failure("call", client.now_ns(), panic));
+            CallResult::Unknown
+        })
     }
 
     /// Records and converts the result of an attempt. The trace gets a hash of its `description`. Serializing the
@@ -126,7 +150,7 @@ impl<S: Service> Cluster for ServiceCluster<S> {
                 || if S::Model::IS_KEY_VALUE { attempt.command.op.to_string() } else { format!("{op:?}") };
             attempt_log::record_start(&self.attempts, &attempt, self.model.key(&op), description);
             let call = CallRequest { node, op: &op, request_id: attempt.command.request_id, timeout: attempt.timeout };
-            let response = tokio::time::timeout(attempt.timeout, self.service.call(attempt.client, call)).await;
+            let response = tokio::time::timeout(attempt.timeout, self.call(attempt.client, call)).await;
             let description = match &response {
                 Ok(CallResult::Ok(ret)) if S::Model::IS_KEY_VALUE => self.model.to_kv_response(ret).to_string(),
                 Ok(CallResult::Ok(ret)) => format!("{ret:?}"),
@@ -154,6 +178,42 @@ impl<S: Service> Cluster for ServiceCluster<S> {
     fn can_retry(&self, operation: u32) -> bool {
         lock(&self.calls).get(&operation).is_some_and(|record| self.service.is_idempotent(&record.op))
     }
+
+    fn convergence_delay(&self) -> Duration {
+        self.convergence_time.unwrap_or_default()
+    }
+
+    fn is_eventually_consistent(&self) -> bool {
+        self.convergence_time.is_some()
+    }
+
+    fn record_final_read(&self, operation: u32, node: HostId) {
+        lock(&self.final_reads).insert(operation, node);
+    }
+
+    fn check_invariants(&self, now_ns: u64) {
+        if self.first_failure.get().is_none()
+            && let Err(panic) = catch_panic(|| self.service.check_invariants())
+        {
+            self.first_failure.get_or_init(|| method_failure("check_invariants", now_ns, panic));
+        }
+    }
+
+    fn check_final_state(&self, now_ns: u64) -> bool {
+        let panic = catch_panic(|| self.service.check_final_state()).err();
+        let holds = panic.is_none();
+        *lock(&self.final_failure) = panic.map(|panic| method_failure("check_final_state", now_ns, panic));
+        holds
+    }
+
+    fn failed_assertion(&self) -> Option<NodePanic> {
+        self.first_failure.get().cloned().or_else(|| lock(&self.final_failure).clone())
+    }
+}
+
+/// Describes a panic in a method of the service that does not run on a node.
+fn method_failure(method: &str, t_ns: u64, panic: CaughtPanic) -> NodePanic {
+    NodePanic { host: HostId::WORLD, t_ns, message: format!("`{method}` panicked at {panic}") }
 }
 
 /// Wraps `service` in a target that can be run.
@@ -168,13 +228,25 @@ pub(super) fn adapt_service<S: Service>(
     attempts: AttemptLog,
 ) -> (Arc<ServiceCluster<S>>, RunTarget) {
     let (model, calls) = (Arc::new(service.model()), CallLog::<S::Model>::default());
-    let checker = LinearizabilityChecker { model: model.clone(), calls: calls.clone() };
-    let (service, last_responses) = (Arc::new(service), Mutex::default());
-    let cluster = Arc::new(ServiceCluster { service, model, calls, attempts, last_responses });
-    let target = RunTarget {
-        name: name.to_owned(),
-        cluster: cluster.clone(),
-        checker: if S::Model::IS_KEY_VALUE { None } else { Some(Arc::new(checker)) },
+    let (eventual, final_reads) = (service.consistency().eventual, FinalReads::default());
+    let checker: Option<Arc<dyn ModelChecker>> = {
+        let (model, calls, final_reads) = (model.clone(), calls.clone(), final_reads.clone());
+        match eventual {
+            Some((_, explain_read)) => Some(Arc::new(ConvergenceChecker { model, explain_read, calls, final_reads })),
+            None if S::Model::IS_KEY_VALUE => None,
+            None => Some(Arc::new(LinearizabilityChecker { model, calls })),
+        }
     };
-    (cluster, target)
+    let cluster = Arc::new(ServiceCluster {
+        service: Arc::new(service),
+        model,
+        calls,
+        attempts,
+        last_responses: Mutex::default(),
+        convergence_time: eventual.map(|(within, _)| within),
+        final_reads,
+        first_failure: OnceLock::new(),
+        final_failure: Mutex::default(),
+    });
+    (cluster.clone(), RunTarget { name: name.to_owned(), cluster, checker })
 }

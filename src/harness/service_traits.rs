@@ -1,5 +1,6 @@
 //! The traits that describe a user's service to the harness: its nodes, its client, and its model.
 
+use super::consistency::Consistency;
 use crate::check::linearizability::sequential_model::Model;
 use crate::host::Host;
 use crate::kv::{self, RequestId, Response};
@@ -48,6 +49,24 @@ pub trait Service: 'static {
     fn is_idempotent(&self, _op: &<Self::Model as Model>::Op) -> bool {
         false
     }
+
+    /// Returns the consistency against which the history is checked. The default is linearizability.
+    fn consistency(&self) -> Consistency<Self::Model> {
+        Consistency::linearizable()
+    }
+
+    /// Asserts invariants that span nodes, such as "at most one node owns each shard". Called after every tick of the
+    /// simulator, while no node runs. A panic fails the run.
+    ///
+    /// The nodes must publish the state to check in the fields of the service.
+    fn check_invariants(&self) {}
+
+    /// Asserts what must hold at the end of a run, such as "all replicas are equal". A panic fails the run.
+    ///
+    /// Called when the clients have finished, while the nodes still run. If it panics, the nodes may not have caught up,
+    /// so it is called again until the scenario's recovery time is over. In a scripted test, it is called once, when the
+    /// test function returns.
+    fn check_final_state(&self) {}
 }
 
 /// A sequential model, together with a mapping from scripted key-value operations to the model's operations.

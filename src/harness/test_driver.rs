@@ -78,6 +78,8 @@ impl TestDriver {
                 }
                 tally.add(*seed, &result.reasons);
                 coverage.add(&result.coverage);
+                coverage.sites.add(result.sites);
+                coverage.has_threads |= result.threads > 0;
                 file_threads.extend(result.file_threads);
             }
         }
@@ -197,7 +199,7 @@ impl TestDriver {
                 let text = shrunk.scenario.to_toml();
                 // Rerun the minimized scenario to obtain its operations, which the shrinker does not keep.
                 if let Ok(rerun) = self.runner.run(RunInput::Explicit(&shrunk.scenario), CaptureOptions::default()) {
-                    (result.table, result.attempts) = (rerun.table, rerun.attempts);
+                    (result.table, result.attempts, result.sites) = (rerun.table, rerun.attempts, rerun.sites);
                 }
                 (Some(MinimizedRun { file: file.clone(), shrunk, is_cached, budget_s: budget / 1000 }), (file, text))
             }

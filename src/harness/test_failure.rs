@@ -18,7 +18,7 @@ pub(super) enum TestFailure {
 /// The details of a failing run.
 pub(super) struct FailingRun {
     pub origin: RunOrigin,
-    /// The result of the run. `table` and `attempts` come from the minimized run, if there is one.
+    /// The result of the run. `table`, `attempts` and `sites` come from the minimized run, if there is one.
     pub result: RunResult,
     /// The minimized run, if shrinking succeeded.
     pub minimized: Option<MinimizedRun>,

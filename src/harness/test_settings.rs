@@ -27,6 +27,8 @@ pub struct TestLocation {
     pub manifest_dir: &'static str,
     /// The source file (`file!()`).
     pub file: &'static str,
+    /// The enabled features of the package.
+    pub features: &'static [&'static str],
 }
 
 /// The mechanism that isolates the runs of a test from each other.

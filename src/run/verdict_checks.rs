@@ -66,6 +66,11 @@ impl CheckInput<'_> {
         violations.extend(process_failures::check_panics(self.output, &node_panics));
         // Report the test's own assertion failures first.
         violations.splice(0..0, test_panics.iter().map(|panic| assertion_violation(panic, history)));
+        if let Some(panic) = self.target.cluster.failed_assertion() {
+            // A node's panic can poison a lock or leave a partial update, and so cause the assertion to fail.
+            let is_consequence = node_panics.iter().any(|node_panic| node_panic.t_ns <= panic.t_ns);
+            violations.insert(if is_consequence { violations.len() } else { 0 }, assertion_violation(&panic, history));
+        }
         violations.extend(self.check_catch_up());
         violations.extend(self.check_connected_majority());
         let (liveness, recovered_ms) = self.check_liveness(&mut violations);
@@ -251,9 +256,11 @@ fn client_visible_violations(
     violations
 }
 
-/// Converts a failure of the test function into a violation that refers to the last two operations.
+/// Converts a failed assertion into a violation that refers to the last two operations before it.
 fn assertion_violation(panic: &NodePanic, history: &History) -> Violation {
-    let operations = history.operations.iter().rev().take(2).map(|operation| operation.id).collect();
+    // A scripted test can invoke an operation 1 ns after the current time.
+    let earlier = history.operations.iter().rev().filter(|operation| operation.start_ns <= panic.t_ns + 1);
+    let operations = earlier.take(2).map(|operation| operation.id).collect();
     let explanation = format!("{}: {}", check::format_seconds(panic.t_ns), panic.message);
     let certificate = Certificate { explanation, operations, at_ns: Some(panic.t_ns), ..Certificate::default() };
     Violation { check: CheckName::Assertion, certificate }

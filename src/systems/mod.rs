@@ -30,6 +30,7 @@ pub mod storage_observer;
 pub mod wire_codec;
 
 use crate::host::Host;
+use crate::host::process_table::NodePanic;
 use crate::host::rpc_transport::RpcError;
 use crate::kv::{Command, Key, Value};
 use crate::trace::{AttemptId, HostId, HostSet, MessageKind, postcard_encoding};
@@ -113,6 +114,29 @@ pub trait Cluster {
     /// before they acknowledge.
     fn convergence_delay(&self) -> Duration {
         Duration::ZERO
+    }
+
+    /// Returns `true` if the system promises only that its replicas converge. Clients then read every replica before they
+    /// make the writes of the liveness check, which would hide a difference.
+    fn is_eventually_consistent(&self) -> bool {
+        false
+    }
+
+    /// Records that the operation with this ID is about to read the converged state of `node`.
+    fn record_final_read(&self, _operation: u32, _node: HostId) {}
+
+    /// Checks the system's own invariants. Called between the steps of the simulator.
+    fn check_invariants(&self, _now_ns: u64) {}
+
+    /// Checks the system's own assertions on its final state. Returns `false` if the run should continue, because they do
+    /// not hold yet.
+    fn check_final_state(&self, _now_ns: u64) -> bool {
+        true
+    }
+
+    /// Returns the first of the system's own assertions that failed. Called after the run.
+    fn failed_assertion(&self) -> Option<NodePanic> {
+        None
     }
 
     /// Makes one attempt to change the set of voters. Returns `None` if the membership is fixed.

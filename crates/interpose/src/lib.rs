@@ -15,6 +15,7 @@ mod libc_overrides;
 
 use std::cell::Cell;
 use std::marker::PhantomData;
+use std::sync::OnceLock;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tokio::runtime::Handle;
 
@@ -50,6 +51,10 @@ thread_local! {
     /// Whether this thread is reading tokio's clock, which may call back into libc.
     static IS_READING_CLOCK: Cell<bool> = const { Cell::new(false) };
 }
+
+/// The predicate that [`reject_lookups`] has set.
+static IS_REJECTED_NAME: OnceLock<fn(&str) -> bool> = OnceLock::new();
+static FIRST_REJECTED_NAME: OnceLock<String> = OnceLock::new();
 
 /// A guard that keeps libc interposition active on this thread until it is dropped.
 #[derive(Debug)]
@@ -116,6 +121,17 @@ pub fn is_simulated() -> bool {
 /// Returns the number of threads that simulated code on this thread has spawned. Those threads use real time.
 pub fn spawned_thread_count() -> u32 {
     SIMULATED.get().map_or(0, |state| state.spawned_threads)
+}
+
+/// Makes the operating system's resolver fail for the host names that match `is_rejected`. This applies to all threads,
+/// because tokio resolves names on its blocking pool. Only the first call has an effect.
+pub fn reject_lookups(is_rejected: fn(&str) -> bool) {
+    let _ = IS_REJECTED_NAME.set(is_rejected);
+}
+
+/// Returns the first host name whose lookup failed because of [`reject_lookups`].
+pub fn rejected_lookup() -> Option<&'static str> {
+    FIRST_REJECTED_NAME.get().map(String::as_str)
 }
 
 /// Disables address space layout randomization (ASLR) for child processes, because some hashers are seeded from

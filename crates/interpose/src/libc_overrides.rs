@@ -3,8 +3,11 @@
 //! These functions may be called at any time, including before `main` and from inside an allocator, so they must not
 //! allocate or lock.
 
-use super::{Clock, SIMULATED, read_clock, with_state};
-use libc::{c_int, c_long, c_uint, c_void, clockid_t, pthread_attr_t, pthread_t, size_t, ssize_t, timespec, timeval};
+use super::{Clock, FIRST_REJECTED_NAME, IS_REJECTED_NAME, SIMULATED, read_clock, with_state};
+use libc::{
+    addrinfo, c_char, c_int, c_long, c_uint, c_void, clockid_t, pthread_attr_t, pthread_t, size_t, ssize_t, timespec,
+    timeval,
+};
 use std::ffi::CStr;
 use std::mem::transmute;
 use std::ptr::null_mut;
@@ -44,6 +47,7 @@ static TIME: LibcFunction = LibcFunction::new(c"time");
 static GETRANDOM: LibcFunction = LibcFunction::new(c"getrandom");
 static GETENTROPY: LibcFunction = LibcFunction::new(c"getentropy");
 static SYSCALL: LibcFunction = LibcFunction::new(c"syscall");
+static GETADDRINFO: LibcFunction = LibcFunction::new(c"getaddrinfo");
 static PTHREAD_CREATE: LibcFunction = LibcFunction::new(c"pthread_create");
 
 /// Fills a buffer with simulated random bytes. Returns `false` if this thread is not in a simulation.
@@ -161,6 +165,27 @@ unsafe extern "C" fn pthread_create(
     unsafe { transmute::<*mut c_void, Function>(PTHREAD_CREATE.address())(thread, attributes, start, argument) }
 }
 
+/// See [`super::reject_lookups`]. Unlike the other overrides, this one may allocate, as libc's function does.
+#[unsafe(no_mangle)]
+unsafe extern "C" fn getaddrinfo(
+    node: *const c_char,
+    service: *const c_char,
+    hints: *const addrinfo,
+    result: *mut *mut addrinfo,
+) -> c_int {
+    if let Some(is_rejected) = IS_REJECTED_NAME.get().filter(|_| !node.is_null()) {
+        // SAFETY: as above.
+        let name = unsafe { CStr::from_ptr(node) }.to_string_lossy();
+        if is_rejected(&name) {
+            let _ = FIRST_REJECTED_NAME.set(name.into_owned());
+            return libc::EAI_NONAME;
+        }
+    }
+    type Function = unsafe extern "C" fn(*const c_char, *const c_char, *const addrinfo, *mut *mut addrinfo) -> c_int;
+    // SAFETY: as above.
+    unsafe { transmute::<*mut c_void, Function>(GETADDRINFO.address())(node, service, hints, result) }
+}
+
 /// Forces the linker to include the overrides. The linker takes only referenced objects from a library, and may already
 /// have resolved these symbols to libc.
 pub fn force_link() {
@@ -172,6 +197,7 @@ pub fn force_link() {
         gettimeofday as _,
         time as _,
         pthread_create as _,
+        getaddrinfo as _,
     ];
     std::hint::black_box(functions);
 }

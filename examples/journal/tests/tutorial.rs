@@ -88,6 +88,7 @@ fn tutorial_excerpts_match_the_source() {
         "meter/tests/chaos.rs",
         "lock/tests/chaos.rs",
         "files/tests/files/votes.rs",
+        "../tests/harness/instrumentation.rs",
         "../crates/nodes/tests/nodes/test_attribute.rs",
     ]
     .map(|name| std::fs::read_to_string(examples.join(name)).unwrap());

@@ -60,6 +60,10 @@ pub(super) fn find_reasons(
         needs_two_leaders: scenario.nemesis.is_some() && !target.cluster.needs_runtime_per_host(),
     };
     reasons.extend(too_few_acks::check(history, &params));
+    if target.cluster.is_eventually_consistent() && !plan.spec.schedule.all_faults_end() {
+        let message = "convergence was not checked, because a fault never ends; give each fault a `for_ms`";
+        reasons.push(InconclusiveReason::new(UnmetRequirement::Acknowledgements, message.into()));
+    }
 
     let reported = output
         .ineffective

@@ -31,7 +31,12 @@ tokio::task_local! {
 /// # Panics
 /// Panics if the running task was not started by [`spawn`] or [`Host::spawn`].
 pub fn current_host() -> Host {
-    HOST.with_borrow(Clone::clone).expect("no current host: spawn the task through Host::spawn")
+    try_current_host().expect("no current host: spawn the task through Host::spawn")
+}
+
+/// Returns the host of the running task, or `None` outside a simulation.
+pub(super) fn try_current_host() -> Option<Host> {
+    HOST.try_with(|host| host.borrow().clone()).ok()?
 }
 
 /// Calls `f` with `host` as the current host.

@@ -5,8 +5,8 @@
 
 #[cfg(feature = "interpose")]
 pub use schism_interpose::{
-    InterposeGuard, disable_aslr_for_children, is_simulated, set_simulated_time, simulated_start_time,
-    spawned_thread_count, start_interposition, without_interposition,
+    InterposeGuard, disable_aslr_for_children, is_simulated, reject_lookups, rejected_lookup, set_simulated_time,
+    simulated_start_time, spawned_thread_count, start_interposition, without_interposition,
 };
 
 #[cfg(not(feature = "interpose"))]
@@ -37,10 +37,18 @@ mod absent {
 
     /// Does nothing, because interposition is disabled in this build.
     pub fn disable_aslr_for_children() {}
+
+    /// Does nothing, because interposition is disabled in this build.
+    pub fn reject_lookups(_is_rejected: fn(&str) -> bool) {}
+
+    /// Returns `None`, because interposition is disabled in this build.
+    pub fn rejected_lookup() -> Option<&'static str> {
+        None
+    }
 }
 
 #[cfg(not(feature = "interpose"))]
 pub use absent::{
-    InterposeGuard, disable_aslr_for_children, is_simulated, set_simulated_time, spawned_thread_count,
-    start_interposition,
+    InterposeGuard, disable_aslr_for_children, is_simulated, reject_lookups, rejected_lookup, set_simulated_time,
+    spawned_thread_count, start_interposition,
 };

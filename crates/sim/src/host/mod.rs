@@ -20,6 +20,7 @@
 //! * [`host_task`] and `task_reordering`: pausable tasks and their seeded scheduling order.
 //! * [`process_table`]: the paused, halted and panicked processes.
 //! * [`manual_faults`]: faults injected by test code.
+//! * [`instrumentation`] and [`fault_points`]: `sometimes!` and `buggify!` in the code of a service.
 //! * [`panic_capture`] and `livelock_detection`: detection of panics and of processes that never let time advance.
 //! * [`interpose`]: overrides for the operating system's clocks and entropy.
 //! * [`real_io`]: the network and disk interfaces for hosts that are real processes.
@@ -34,6 +35,7 @@ mod datagram_table;
 mod delivery_decisions;
 pub mod event_recorder;
 pub(crate) mod external_network;
+pub mod fault_points;
 #[cfg(feature = "tonic")]
 pub mod grpc;
 pub mod host_task;
@@ -41,6 +43,7 @@ pub mod host_task;
 pub mod http;
 #[cfg(feature = "hyper")]
 mod http_connector;
+pub mod instrumentation;
 pub mod interpose;
 pub mod ip_address;
 pub mod link_model;

@@ -5,8 +5,30 @@
 
 use super::{HOST, Host};
 use std::cell::{Cell, RefCell};
+use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, PanicHookInfo, catch_unwind};
+use std::pin::pin;
 use std::sync::Once;
+use std::task::Poll;
+
+/// Explanations for the panics of code that cannot run in a simulation, each with a part of the original message. The
+/// original messages suggest remedies that do not apply.
+const EXPLANATIONS: [(&[&str], &str); 3] = [
+    (
+        &["but IO is disabled"],
+        "a simulation has no real sockets, signals or child processes; use `schism::net` instead of `tokio::net`, and \
+         keep `tokio::signal` and `tokio::process` out of the code under test",
+    ),
+    (
+        &["global default trace dispatcher", "SetLoggerError", "after logger initialized"],
+        "all nodes and their restarts share one process, which can have only one global logger; install it in `main`, \
+         or use `try_init`",
+    ),
+    (
+        &["start a runtime from within a runtime", "blocking only when running on the multi-threaded runtime"],
+        "a node runs on the simulator's single-threaded runtime; use `.await` instead of `block_on` or `block_in_place`",
+    ),
+];
 
 thread_local! {
     /// Whether this thread is inside [`catch_panic`].
@@ -43,6 +65,19 @@ pub fn catch_panic<T>(f: impl FnOnce() -> T) -> Result<T, CaughtPanic> {
     result.map_err(|_| CaughtPanic(FIRST_PANIC.take()))
 }
 
+/// Like [`catch_panic`], but for a future.
+///
+/// # Errors
+/// Returns an error if `future` panics.
+pub async fn catch_future_panic<F: Future>(future: F) -> Result<F::Output, CaughtPanic> {
+    let mut future = pin!(future);
+    poll_fn(|context| match catch_panic(|| future.as_mut().poll(context)) {
+        Ok(poll) => poll.map(Ok),
+        Err(panic) => Poll::Ready(Err(panic)),
+    })
+    .await
+}
+
 /// Like [`catch_panic`], but also reports panics that were caught inside `f`, such as those of tokio tasks.
 pub(crate) fn catch_panic_including_nested<T>(f: impl FnOnce() -> T) -> Result<T, CaughtPanic> {
     FIRST_PANIC.take();
@@ -70,7 +105,9 @@ fn store_panic(panic: String) {
 
 /// Formats a panic's location and message as one machine-independent line.
 fn describe(info: &PanicHookInfo<'_>) -> String {
-    let text = info.payload_as_str().unwrap_or("no message").replace('\n', " ");
+    let text = info.payload_as_str().unwrap_or("no message");
+    let explanation = EXPLANATIONS.iter().find(|(parts, _)| parts.iter().any(|part| text.contains(part)));
+    let text = explanation.map_or(text, |(_, explanation)| explanation).replace('\n', " ");
     info.location()
         .map_or(text.clone(), |location| format!("{}:{}: {text}", portable_path(location.file()), location.line()))
 }

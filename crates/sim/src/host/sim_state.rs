@@ -10,6 +10,7 @@ use super::connection_table::ConnectionTable;
 use super::datagram_table::DatagramTable;
 use super::delivery_decisions::DeliveryDecider;
 use super::event_recorder::EventRecorder;
+use super::fault_points::FaultPoints;
 use super::host_task::PauseGate;
 use super::link_model::{ConnectionId, DeliveryPolicy};
 use super::local_clock::Clocks;
@@ -53,6 +54,7 @@ pub struct SimState {
     datagrams: DatagramTable,
     processes: ProcessTable,
     clocks: Clocks,
+    fault_points: FaultPoints,
     active_faults: Mutex<ActiveFaults>,
     decider: Mutex<DeliveryDecider>,
     /// The faults that could not take effect.
@@ -109,6 +111,7 @@ impl SimState {
             streams: StreamTable::default(),
             datagrams: DatagramTable::default(),
             clocks: Clocks::default(),
+            fault_points: FaultPoints::default(),
             active_faults: Mutex::new(config.active_faults),
             decider: Mutex::new(DeliveryDecider::new(config.seed, config.message_faults)),
             ineffective: Mutex::default(),
@@ -198,6 +201,11 @@ impl SimState {
 
     pub(super) fn clocks(&self) -> &Clocks {
         &self.clocks
+    }
+
+    /// Returns the state of the service's fault points.
+    pub fn fault_points(&self) -> &FaultPoints {
+        &self.fault_points
     }
 
     /// Returns the state of all processes.

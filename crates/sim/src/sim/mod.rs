@@ -165,6 +165,7 @@ pub fn simulate_while<W: SimWorkload + 'static>(
     let simulator = (!workload.needs_runtime_per_host()).then_some(spec.simulator);
     let sim_state =
         SimState::new(recorder, names, config).with_external_network(simulator == Some(SimulatorKind::Turmoil));
+    sim_state.fault_points().allow_until(spec.quiet_period_start_ns());
     let sim_state = Arc::new(sim_state);
     let hosts: Vec<Host> =
         (0..spec.topology.host_count() as u16).map(|id| Host::new(HostId(id), sim_state.clone())).collect();

@@ -1,0 +1,35 @@
+//! The state of the fault points of a run. See [`buggify!`](crate::buggify).
+
+use super::lock;
+use schism_trace::{HostId, rng};
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+/// The probability that a run enables a fault point. FoundationDB uses 25%, but runs far more seeds than a test does.
+const ENABLED_PPM: u32 = 500_000;
+
+/// The fault points of a run.
+#[derive(Default)]
+pub struct FaultPoints {
+    until_ns: AtomicU64,
+    /// The number of times that each host has reached each enabled fault point.
+    calls: Mutex<BTreeMap<(HostId, &'static str), u64>>,
+}
+
+impl FaultPoints {
+    /// Lets fault points fire until `until_ns`, in nanoseconds since the start of the run.
+    pub fn allow_until(&self, until_ns: u64) {
+        self.until_ns.store(until_ns, Ordering::Relaxed);
+    }
+
+    /// Decides whether the fault point `name` fires when `host` reaches it at `now_ns`.
+    pub(super) fn decide(&self, seed: u64, (host, name): (HostId, &'static str), now_ns: u64, ppm: u32) -> bool {
+        let seed = rng::hash_bytes(seed, name.as_bytes());
+        if now_ns >= self.until_ns.load(Ordering::Relaxed) || !rng::bernoulli(seed, ENABLED_PPM) {
+            return false;
+        }
+        let number = *lock(&self.calls).entry((host, name)).and_modify(|number| *number += 1).or_default();
+        rng::bernoulli(rng::hash(seed, &[u64::from(host.0), number]), ppm)
+    }
+}

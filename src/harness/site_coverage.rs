@@ -1,0 +1,64 @@
+//! The coverage of a service's own `sometimes!` assertions and `buggify!` fault points.
+
+use crate::host::instrumentation::{Site, SiteKind};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The sites that one or more runs reached, by name, each with the number of times that it was true.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct SiteCoverage(BTreeMap<SiteKind, BTreeMap<String, u64>>);
+
+impl SiteCoverage {
+    /// Takes the coverage of the run on this thread.
+    pub(super) fn take() -> SiteCoverage {
+        let mut coverage = SiteCoverage::default();
+        for (Site { kind, name }, hits) in Site::take_hits() {
+            coverage.0.entry(kind).or_default().insert(name.to_owned(), hits);
+        }
+        coverage
+    }
+
+    /// Adds the coverage of another run.
+    pub(super) fn add(&mut self, other: SiteCoverage) {
+        for (kind, sites) in other.0 {
+            let total = self.0.entry(kind).or_default();
+            sites.into_iter().for_each(|(name, hits)| *total.entry(name).or_default() += hits);
+        }
+    }
+
+    /// Returns a line that lists the fault points that fired, if any did.
+    pub(super) fn format_fired(&self) -> Option<String> {
+        format_list("buggify! fired", self.hit_sites(SiteKind::Buggify))
+    }
+
+    /// Returns one line for each non-empty group of sites: those that were true, those that were never true, and, if
+    /// `lists_unreached` is set, all others in the program.
+    pub(super) fn format_summary(&self, lists_unreached: bool) -> Vec<String> {
+        let kinds = [(SiteKind::Sometimes, "sometimes!", "true"), (SiteKind::Buggify, "buggify!", "fired")];
+        let groups = kinds.into_iter().flat_map(|(kind, label, verb)| {
+            let missed = self.sites(kind).filter(|(_, hits)| *hits == 0).map(|(name, _)| name.to_owned());
+            let is_unreached = |site: &&Site| site.kind == kind && self.sites(kind).all(|(name, _)| name != site.name);
+            let unreached: BTreeSet<String> =
+                Site::all().filter(is_unreached).map(|site| site.name.to_owned()).collect();
+            [
+                format_list(&format!("{label} {verb}"), self.hit_sites(kind)),
+                format_list(&format!("{label} never {verb}"), missed),
+                format_list(&format!("{label} never reached"), unreached).filter(|_| lists_unreached),
+            ]
+        });
+        groups.flatten().collect()
+    }
+
+    fn sites(&self, kind: SiteKind) -> impl Iterator<Item = (&str, u64)> {
+        self.0.get(&kind).into_iter().flatten().map(|(name, hits)| (name.as_str(), *hits))
+    }
+
+    fn hit_sites(&self, kind: SiteKind) -> impl Iterator<Item = String> {
+        self.sites(kind).filter(|(_, hits)| *hits > 0).map(|(name, hits)| format!("{name} ({hits})"))
+    }
+}
+
+fn format_list(label: &str, items: impl IntoIterator<Item = String>) -> Option<String> {
+    let items = Vec::from_iter(items);
+    (!items.is_empty()).then(|| format!("{label}: {}", items.join("; ")))
+}
