@@ -6,7 +6,8 @@
 //! The [`macro@test`] attribute turns a function that returns a [`Service`](harness::Service) into a seeded
 //! fault-injection test. The [`prelude`] exports the types that such a test needs. [`net`] provides sockets, [`host`]
 //! provides a node's clock and disk, and [`fault`] defines the faults that a scripted test can inject. [`sometimes!`]
-//! and [`buggify!`] instrument the service's own code. See `docs/guides/test-a-service.md` in the repository for a tutorial.
+//! and [`buggify!`] instrument the service's own code. See `docs/guides/test-a-service.md` in the repository for a
+//! tutorial.
 //!
 //! # Run a built-in system
 //!

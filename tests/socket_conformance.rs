@@ -1,5 +1,5 @@
-//! One suite of socket tests, which runs on `schism::net` and on `tokio::net` with the real loopback interface. The real
-//! sockets show that the expectations are right.
+//! One suite of socket tests, which runs on `schism::net` and on `tokio::net` with the real loopback interface. The
+//! real sockets show that the expectations are right.
 
 #![allow(clippy::duplicate_mod, reason = "the suite is compiled once for each implementation")]
 

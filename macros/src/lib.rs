@@ -141,8 +141,8 @@ fn expand(arguments: &Arguments, function: &ItemFn) -> syn::Result<Tokens> {
     })
 }
 
-/// Returns the enabled features of the package that is being compiled. Cargo lists them only in the compiler's arguments,
-/// as `--cfg feature="name"`, and a procedural macro runs in the compiler's process.
+/// Returns the enabled features of the package that is being compiled. Cargo lists them only in the compiler's
+/// arguments, as `--cfg feature="name"`, and a procedural macro runs in the compiler's process.
 fn enabled_features() -> Vec<String> {
     let arguments = std::env::args_os().filter_map(|argument| argument.into_string().ok());
     arguments.filter_map(|argument| Some(argument.strip_prefix("feature=\"")?.strip_suffix('"')?.to_owned())).collect()

@@ -28,9 +28,9 @@ impl<M: Model> Consistency<M> {
 
     /// Reads may be stale, but the replicas converge to a state that includes every acknowledged update.
     ///
-    /// After the last fault, the network gets the scenario's recovery time (10 s by default) to deliver the requests that
-    /// the faults have delayed. The replicas must then converge `within` the given time, after which clients read every
-    /// key from every node. A scripted test has no such final reads.
+    /// After the last fault, the network gets the scenario's recovery time (10 s by default) to deliver the requests
+    /// that the faults have delayed. The replicas must then converge `within` the given time, after which clients read
+    /// every key from every node. A scripted test has no such final reads.
     pub fn eventual(within: Duration) -> Consistency<M>
     where
         M: ConvergentModel,

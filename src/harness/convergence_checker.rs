@@ -1,5 +1,5 @@
-//! The check of an eventually consistent service: no read shows an update that was never made, and the final reads of all
-//! nodes agree and include every acknowledged update.
+//! The check of an eventually consistent service: no read shows an update that was never made, and the final reads of
+//! all nodes agree and include every acknowledged update.
 
 use super::consistency::{ExplainRead, Update};
 use super::linearizability_checker::{CallLog, CallRecord};

@@ -26,7 +26,8 @@ const REPORTED_POINTS: [(CoveragePoint, &str, &str); 7] = [
 ];
 const DEFAULT_SCENARIO_HINT: &str = "scenario `service`";
 const DEFAULT_SCENARIO: &str = "service";
-const THREADS_NOTE: &str = "The service starts threads, as `spawn_blocking` does. They see the real clock, and the seed does not control them.";
+const THREADS_NOTE: &str = "The service starts threads, as `spawn_blocking` does. They see the real clock, and \
+    the seed does not control them.";
 
 /// The hit counts of coverage points across the seeds of a test.
 #[derive(Default)]
@@ -45,8 +46,8 @@ impl CoverageSummary {
         coverage.iter().for_each(|(point, count)| *self.covered.entry(*point).or_default() += count);
     }
 
-    /// Prints the summary, unless the test ran only one seed. A scripted test covers what its author chose, so its summary
-    /// lists only the sites that it reached.
+    /// Prints the summary, unless the test ran only one seed. A scripted test covers what its author chose, so its
+    /// summary lists only the sites that it reached.
     pub(crate) fn print_summary(&self, test: &TestSettings) {
         let mut notes = self.sites.format_summary(!test.is_scripted);
         notes.extend(self.has_threads.then(|| THREADS_NOTE.to_owned()));

@@ -211,8 +211,8 @@ impl IsolatedRunner {
         let result = explicit.transpose().and_then(|explicit| self.run_on_thread(seed, explicit, capture, data_dirs));
         let result = interpose::rejected_lookup().map_or(result, |name| {
             Err(format!(
-                "the service asked the operating system to resolve `{name}`, which exists only in the simulation; import \
-                 sockets and `lookup_host` from `schism::net` instead of `tokio::net` or `std::net`"
+                "the service asked the operating system to resolve `{name}`, which exists only in the simulation; \
+                 import sockets and `lookup_host` from `schism::net` instead of `tokio::net` or `std::net`"
             ))
         });
         output_attribution::disable_output_tags();

@@ -42,8 +42,8 @@ fn target_flag(test: &TestSettings) -> String {
     }
 }
 
-/// Returns the cargo flags that enable exactly the `enabled` features of the package with this manifest. Each flag has a
-/// leading space.
+/// Returns the cargo flags that enable exactly the `enabled` features of the package with this manifest. Each flag has
+/// a leading space.
 fn feature_flags(manifest: &str, enabled: &[&str]) -> String {
     let manifest: toml::Table = manifest.parse().unwrap_or_default();
     let implied_by = |feature: &str| manifest.get("features")?.get(feature)?.as_array();

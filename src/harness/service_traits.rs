@@ -63,9 +63,9 @@ pub trait Service: 'static {
 
     /// Asserts what must hold at the end of a run, such as "all replicas are equal". A panic fails the run.
     ///
-    /// Called when the clients have finished, while the nodes still run. If it panics, the nodes may not have caught up,
-    /// so it is called again until the scenario's recovery time is over. In a scripted test, it is called once, when the
-    /// test function returns.
+    /// Called when the clients have finished, while the nodes still run. If it panics, the nodes may not have caught
+    /// up, so it is called again until the scenario's recovery time is over. In a scripted test, it is called once,
+    /// when the test function returns.
     fn check_final_state(&self) {}
 }
 

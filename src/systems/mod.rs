@@ -116,8 +116,8 @@ pub trait Cluster {
         Duration::ZERO
     }
 
-    /// Returns `true` if the system promises only that its replicas converge. Clients then read every replica before they
-    /// make the writes of the liveness check, which would hide a difference.
+    /// Returns `true` if the system promises only that its replicas converge. Clients then read every replica before
+    /// they make the writes of the liveness check, which would hide a difference.
     fn is_eventually_consistent(&self) -> bool {
         false
     }
@@ -128,8 +128,8 @@ pub trait Cluster {
     /// Checks the system's own invariants. Called between the steps of the simulator.
     fn check_invariants(&self, _now_ns: u64) {}
 
-    /// Checks the system's own assertions on its final state. Returns `false` if the run should continue, because they do
-    /// not hold yet.
+    /// Checks the system's own assertions on its final state. Returns `false` if the run should continue, because they
+    /// do not hold yet.
     fn check_final_state(&self, _now_ns: u64) -> bool {
         true
     }

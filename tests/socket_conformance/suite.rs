@@ -1,5 +1,5 @@
-//! The cases. A timeout is used only to cancel an operation or to observe one that can never complete, so a slow machine
-//! does not change any result.
+//! The cases. A timeout is used only to cancel an operation or to observe one that can never complete, so a slow
+//! machine does not change any result.
 
 use super::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use super::net::{TcpListener, TcpStream, UdpSocket};

@@ -56,7 +56,8 @@ impl Host {
         self.bind_datagram_socket_at(Ipv4Addr::UNSPECIFIED.into(), port)
     }
 
-    /// Like [`Host::bind_datagram_socket`], but receives only datagrams to `ip`, unless that is the unspecified address.
+    /// Like [`Host::bind_datagram_socket`], but receives only datagrams to `ip`, unless that is the unspecified
+    /// address.
     pub(crate) fn bind_datagram_socket_at(&self, ip: IpAddr, port: Option<u16>) -> io::Result<DatagramSocket> {
         let mut table = lock(&self.sim_state().datagrams().0);
         let in_use = || io::Error::from(io::ErrorKind::AddrInUse);

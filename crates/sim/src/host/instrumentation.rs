@@ -1,8 +1,8 @@
 //! Instrumentation in the code of a service: coverage assertions ([`sometimes!`](crate::sometimes)) and fault points
 //! ([`buggify!`](crate::buggify)).
 //!
-//! Each use of a macro is a [`Site`], which registers itself when the program loads. A report can therefore also list the
-//! sites that no run reached.
+//! Each use of a macro is a [`Site`], which registers itself when the program loads. A report can therefore also list
+//! the sites that no run reached.
 
 use super::host_task;
 #[doc(hidden)]
@@ -29,12 +29,12 @@ macro_rules! sometimes {
     };
 }
 
-/// Returns `true` if the code should take an unusual but legal path, such as returning an error, sleeping or using a tiny
-/// batch. This is the `BUGGIFY` of FoundationDB (Zhou et al., SIGMOD 2021, section 4).
+/// Returns `true` if the code should take an unusual but legal path, such as returning an error, sleeping or using a
+/// tiny batch. This is the `BUGGIFY` of FoundationDB (Zhou et al., SIGMOD 2021, section 4).
 ///
 /// Each run enables about half of the fault points. An enabled one returns `true` with the given probability, which
-/// defaults to 0.25. The result depends only on the seed, the name, the host and the number of earlier calls, so a fault
-/// point does not affect any other random decision.
+/// defaults to 0.25. The result depends only on the seed, the name, the host and the number of earlier calls, so a
+/// fault point does not affect any other random decision.
 ///
 /// The result is `false` outside a simulation, on other threads, and in the recovery period at the end of a run. In a
 /// scripted test, it is `false` until the test calls `Cluster::set_fault_points`.
@@ -78,8 +78,8 @@ pub enum SiteKind {
     Buggify,
 }
 
-/// A coverage assertion or a fault point. A name identifies it, not a source location, so that a saved run still replays
-/// after the code is edited.
+/// A coverage assertion or a fault point. A name identifies it, not a source location, so that a saved run still
+/// replays after the code is edited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Site {
     /// The macro.

@@ -26,7 +26,8 @@ const EXPLANATIONS: [(&[&str], &str); 3] = [
     ),
     (
         &["start a runtime from within a runtime", "blocking only when running on the multi-threaded runtime"],
-        "a node runs on the simulator's single-threaded runtime; use `.await` instead of `block_on` or `block_in_place`",
+        "a node runs on the simulator's single-threaded runtime; use `.await` instead of `block_on` or \
+         `block_in_place`",
     ),
 ];
 

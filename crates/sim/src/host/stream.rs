@@ -38,7 +38,7 @@ const MAX_CONNECT_ATTEMPTS: u32 = 7;
 /// The number of unread bytes per direction at which writes block.
 const WINDOW_BYTES: usize = 65_536;
 const MAX_SEGMENT_BYTES: usize = 16_384;
-/// The number of established, unaccepted connections at which a listener ignores further attempts.
+/// The number of pending connections at which a listener refuses or ignores further attempts.
 const MAX_BACKLOG: usize = 128;
 
 /// A segment in flight.
@@ -316,16 +316,16 @@ impl Drop for StreamListener {
 }
 
 impl Host {
-    /// Listens for stream connections on `port`.
+    /// Listens for stream connections on `port`. While 128 connections wait to be accepted, further ones are refused.
     ///
     /// # Errors
     /// Returns `AddrInUse` if the port is already in use.
     pub fn listen(&self, port: u16) -> io::Result<StreamListener> {
-        self.listen_at(Ipv4Addr::UNSPECIFIED.into(), port)
+        self.listen_at(Ipv4Addr::UNSPECIFIED.into(), port, true)
     }
 
     /// Like [`Host::listen`], but accepts only connections to `ip`, unless that is the unspecified address.
-    pub(crate) fn listen_at(&self, ip: IpAddr, port: u16) -> io::Result<StreamListener> {
+    pub(crate) fn listen_at(&self, ip: IpAddr, port: u16, refuses_when_full: bool) -> io::Result<StreamListener> {
         let address = (self.id(), port);
         let mut listeners = lock(&self.sim_state().streams().listeners);
         if listeners.contains_key(&address) {
@@ -334,7 +334,8 @@ impl Host {
                 format!("{} is already listening on port {port}", self.name()),
             ));
         }
-        let backlog = Arc::new(Mutex::new(Backlog { waiting: VecDeque::new(), ip, acceptors: Vec::new() }));
+        let backlog =
+            Arc::new(Mutex::new(Backlog { waiting: VecDeque::new(), ip, refuses_when_full, acceptors: Vec::new() }));
         listeners.insert(address, backlog.clone());
         Ok(StreamListener { sim_state: self.sim_state().clone(), address, backlog })
     }
@@ -362,7 +363,7 @@ impl Host {
                     + jitter_ns
                     + decision.delay_ns;
                 tokio::time::sleep(sim_state.one_way_latency(from, to) + Duration::from_nanos(extra_ns)).await;
-                if !decision.lost && sim_state.is_link_open(to, from) && !self.is_backlog_full((to, port)) {
+                if !decision.lost && sim_state.is_link_open(to, from) && !self.is_attempt_ignored((to, port)) {
                     return self.complete_handshake((to, port), is_loopback).await;
                 }
             }
@@ -377,9 +378,11 @@ impl Host {
         lock(&self.sim_state().streams().listeners).get(&port).cloned()
     }
 
-    fn is_backlog_full(&self, port: Port) -> bool {
+    /// Returns whether the listener on `port` ignores connection attempts, because its backlog is full.
+    fn is_attempt_ignored(&self, port: Port) -> bool {
         let (Some(backlog), now_ns) = (self.backlog(port), self.now_ns()) else { return false };
-        lock(&backlog).waiting.iter().filter(|pending| pending.ready_ns <= now_ns).count() >= MAX_BACKLOG
+        let Backlog { waiting, refuses_when_full, .. } = &*lock(&backlog);
+        !refuses_when_full && waiting.iter().filter(|pending| pending.ready_ns <= now_ns).count() >= MAX_BACKLOG
     }
 
     /// Completes a connection attempt that has reached `to`.
@@ -397,6 +400,9 @@ impl Host {
             let (incoming, outgoing) = (outbound.clone(), inbound.clone());
             let pending = PendingConnection { ready_ns, caller: from, is_loopback, connection_id, incoming, outgoing };
             let mut backlog = lock(&backlog);
+            if backlog.refuses_when_full && backlog.waiting.len() >= MAX_BACKLOG {
+                return Err(io::ErrorKind::ConnectionRefused.into());
+            }
             backlog.waiting.push_back(pending);
             std::mem::take(&mut backlog.acceptors)
         };

@@ -22,6 +22,8 @@ pub(super) struct Backlog {
     pub waiting: VecDeque<PendingConnection>,
     /// The address that the listener is bound to.
     pub ip: IpAddr,
+    /// Whether a full backlog refuses a connection. Otherwise it ignores the attempt, as Linux does by default.
+    pub refuses_when_full: bool,
     /// The tasks that are waiting for a connection.
     pub acceptors: Vec<Waker>,
 }

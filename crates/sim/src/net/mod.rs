@@ -16,8 +16,8 @@
 //! One conformance suite runs on both these sockets and tokio's on Linux. The following differences are deliberate:
 //!
 //! * There are no socket options, readiness methods (`readable`, `try_read`), `poll_` methods, `peek` or `reunite`.
-//! * A host has one IPv4 address and one loopback address, of which `::1` is an alias. Two listeners cannot share a port,
-//!   even on different addresses.
+//! * A host has one IPv4 address and one loopback address, of which `::1` is an alias. Two listeners cannot share a
+//!   port, even on different addresses.
 //! * Each direction of a stream buffers 64 KiB, which is less than on Linux. A deadlock between two writers therefore
 //!   appears with smaller messages.
 //! * A write to a reset connection always fails with `BrokenPipe`. Linux may first report `ConnectionReset`.

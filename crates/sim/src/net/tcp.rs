@@ -38,7 +38,7 @@ impl TcpListener {
         let ports = if addr.port() == 0 { FIRST_EPHEMERAL_PORT..=u16::MAX } else { addr.port()..=addr.port() };
         let mut listener = Err(io::ErrorKind::AddrInUse.into());
         for port in ports {
-            listener = host.listen_at(addr.ip(), port);
+            listener = host.listen_at(addr.ip(), port, false);
             if listener.is_ok() {
                 addr.set_port(port);
                 break;
@@ -80,8 +80,8 @@ struct Connection {
     peer: SocketAddr,
 }
 
-/// Returns the port of the connecting side, which is derived from the connection ID. No port is reused until the run has
-/// exhausted the ephemeral range.
+/// Returns the port of the connecting side, which is derived from the connection ID. No port is reused until the run
+/// has exhausted the ephemeral range.
 fn ephemeral_port(stream: &Stream) -> u16 {
     FIRST_EPHEMERAL_PORT + (stream.connection_id().0 % u64::from(u16::MAX - FIRST_EPHEMERAL_PORT)) as u16
 }
