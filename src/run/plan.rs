@@ -52,6 +52,8 @@ pub fn build_plan(scenario: &Scenario, seed: u64) -> RunPlan {
         until_ms: nemesis.until_ms,
         max_wait_ms: PATTERN_WAIT_ELECTION_TIMEOUTS * timing.election_max_ms,
         attempt_timeout_ms: timing.attempt_timeout_ms,
+        // Half must be acknowledged. The last recovery and the generated faults may cost the other quarter.
+        max_failures: load.script.len() as u64 / 4,
     });
     let spec = SimulationSpec {
         seed,

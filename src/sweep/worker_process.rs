@@ -107,11 +107,12 @@ impl WorkerProcess {
     /// Waits for the worker to exit and returns its stdout. The worker is killed [`EXIT_GRACE_PERIOD`] after `is_done`
     /// first returns `true`.
     pub(crate) fn wait(&mut self, is_done: impl Fn() -> bool) -> String {
-        let mut done_at = None;
+        let (started_at, mut done_at) = (Instant::now(), None);
         while matches!(self.process.try_wait(), Ok(None))
             && done_at.is_none_or(|at: Instant| at.elapsed() < EXIT_GRACE_PERIOD)
         {
-            std::thread::sleep(Duration::from_millis(1));
+            // Polling every millisecond would cost a tenth of a long run's CPU time.
+            std::thread::sleep((started_at.elapsed() / 32).clamp(Duration::from_millis(1), Duration::from_millis(50)));
             done_at = done_at.or_else(|| is_done().then(Instant::now));
         }
         let _ = self.process.kill();

@@ -23,6 +23,8 @@ pub enum FaultPattern {
     LaggingFollower,
     /// The leader receives nothing from its followers until clients have retried.
     StalledCommit,
+    /// The leader's responses to some clients are lost, and it may restart before they retry.
+    LostResponses,
     /// Messages are delayed and duplicated, and then the leader crashes.
     ReorderedMessages,
     /// A node crashes while it handles a request.
@@ -46,6 +48,9 @@ pub struct PatternSchedule {
     pub max_wait_ms: u64,
     /// The clients' timeout for one attempt, in milliseconds.
     pub attempt_timeout_ms: u64,
+    /// The number of unacknowledged operations beyond which the patterns stop, so that the run stays conclusive even if
+    /// the service recovers slowly.
+    pub max_failures: u64,
 }
 
 impl PatternSchedule {

@@ -21,9 +21,6 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-/// A pattern starts only if this many operations have been acknowledged for each one that has not. This keeps the run
-/// conclusive even if the service recovers slowly.
-const MIN_ACKS_PER_FAILURE: u64 = 2;
 /// The range of the time between the recovery from one pattern and the start of the next, in milliseconds. Clients use
 /// it to read what the pattern may have damaged.
 const GAP_MS: [u64; 2] = [150, 350];
@@ -31,7 +28,7 @@ const GAP_MS: [u64; 2] = [150, 350];
 /// The executor of the patterns of one run.
 pub(super) struct PatternRunner {
     context: Rc<PatternContext>,
-    /// The patterns, or `None` once their time is over.
+    /// The patterns, or `None` once they are over.
     future: Option<Pin<Box<dyn Future<Output = ()>>>>,
 }
 
@@ -57,11 +54,10 @@ impl PatternRunner {
     /// Advances the current pattern, and returns the starts and ends of faults that it causes.
     pub(super) fn poll(&mut self, now: Duration) -> Vec<FaultTransition> {
         let Some(future) = &mut self.future else { return Vec::new() };
-        let until_ms = self.context.schedule.until_ms;
+        let PatternSchedule { until_ms, max_failures, .. } = self.context.schedule;
         self.context.now_ms.set(until_ms.min(now.as_millis() as u64));
-        if self.context.now_ms.get() == until_ms
-            || future.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_ready()
-        {
+        let is_over = self.context.now_ms.get() == until_ms || self.context.activity().failures > max_failures;
+        if is_over || future.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_ready() {
             // Dropping the future ends its faults.
             self.future = None;
         }
@@ -80,8 +76,6 @@ async fn run_patterns(context: Rc<PatternContext>) {
         for pattern in &patterns {
             context.write_ack(None).await;
             context.sleep(sampler.uniform_in(GAP_MS)).await;
-            let is_served = |activity: Activity| activity.acks >= MIN_ACKS_PER_FAILURE * activity.failures;
-            context.wait(context.schedule.max_wait_ms, || is_served(context.activity()).then_some(())).await;
             let any_node = HostId(sampler.uniform_between(1, context.topology.node_count as u64) as u16);
             let leader = context.sim_state.recorder().leader().unwrap_or(any_node);
             pattern_steps::run(*pattern, &context, leader, &mut sampler).await;
@@ -93,7 +87,7 @@ async fn run_patterns(context: Rc<PatternContext>) {
 #[derive(Clone, Copy, Default)]
 struct Activity {
     events: usize,
-    acks: u64,
+    /// The number of operations that ended without an acknowledgement.
     failures: u64,
     has_roles: bool,
     has_peer_messages: bool,
@@ -142,9 +136,9 @@ impl PatternContext {
         self.transitions.borrow_mut().push(FaultTransition { t_ns: at_ms * 1_000_000, kind, fault });
     }
 
-    /// Returns the target that names `node`.
-    pub(super) fn target(&self, node: HostId) -> Target {
-        self.topology.host_name(node).into()
+    /// Returns the target that names `host`.
+    pub(super) fn target(&self, host: HostId) -> Target {
+        self.topology.host_name(host).into()
     }
 
     /// Returns all nodes except `node`.
@@ -163,7 +157,6 @@ impl PatternContext {
             activity.events += events.len();
             for event in events {
                 match event.kind {
-                    EventKind::Ok { .. } => activity.acks += 1,
                     EventKind::Fail { .. } | EventKind::Info { .. } => activity.failures += 1,
                     EventKind::Role { .. } => activity.has_roles = true,
                     EventKind::Send { to, .. } => {
@@ -234,18 +227,18 @@ impl PatternContext {
         self.event(self.schedule.attempt_timeout_ms, select).await;
     }
 
-    /// Waits until `node` has read a client's request.
-    pub(super) async fn request(&self, node: HostId) {
+    /// Waits until `node` has read a client's request, and returns the client's host.
+    pub(super) async fn request(&self, node: HostId) -> Option<HostId> {
         let mut sent = Vec::new();
         let select = |event: &Event| match event.kind {
             EventKind::Send { message, .. } if !self.sim_state.is_node(event.host) => {
                 sent.extend(self.data_receiver(event).filter(|to| *to == node).map(|_| message));
                 None
             }
-            EventKind::Deliver { message, .. } => sent.contains(&message).then_some(()),
+            EventKind::Deliver { from, message, .. } => sent.contains(&message).then_some(from),
             _ => None,
         };
-        self.event(self.schedule.attempt_timeout_ms, select).await;
+        self.event(self.schedule.attempt_timeout_ms, select).await
     }
 
     /// Waits until a client learns that a node other than `except` has acknowledged its write, and returns that node.

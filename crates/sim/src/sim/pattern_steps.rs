@@ -32,6 +32,7 @@ pub(super) async fn run(
         FaultPattern::LeaderChurn => steps.leader_churn().await,
         FaultPattern::LaggingFollower => steps.lagging_follower().await,
         FaultPattern::StalledCommit => steps.stalled_commit().await,
+        FaultPattern::LostResponses => steps.lost_responses().await,
         FaultPattern::ReorderedMessages => steps.reordered_messages().await,
         FaultPattern::CrashDuringRequest => steps.crash_during_request().await,
         FaultPattern::PowerLossAfterAck => steps.power_loss_after_ack().await,
@@ -73,14 +74,19 @@ impl Steps<'_, '_> {
             candidate
         };
         // Unlike a partition, a hold lets a vote that is in flight arrive.
-        let _hold = self.hold(winner);
+        let hold = self.hold(winner);
         let mut voters = self.context.peers(winner);
         voters.retain(|node| *node != self.leader);
         let restarts: Vec<_> = voters.into_iter().map(|voter| self.power_off(voter, None)).collect();
         drop(crash);
         self.sleep(RESTART_MS).await;
         drop(restarts);
-        self.observe_successor(winner).await
+        let successor = self.observe_successor(winner).await?;
+        // If the winner still counts as leader, let clients see its state.
+        let _isolation = self.isolate(successor);
+        drop(hold);
+        self.sleep(OBSERVATION_MS).await;
+        Some(())
     }
 
     /// Exposes a candidate that accepts responses from an earlier term.
@@ -97,12 +103,17 @@ impl Steps<'_, '_> {
     async fn leader_churn(&mut self) -> Option<()> {
         let mut leader = self.leader;
         let mut _isolation = self.isolate(leader);
-        for _ in 0..self.sampler.uniform_between(2, 3) {
+        if self.sampler.one_in(2) {
+            // Delay the election, so that the old leader collects more entries than its successor will.
+            let _hold = self.hold(self.context.peers(leader)[0]);
+            self.context.sleep(self.context.schedule.attempt_timeout_ms).await;
+        }
+        for _ in 0..self.sampler.uniform_between(1, 3) {
             let old = leader;
             leader = self.context.new_leader(old).await?;
-            match self.sampler.uniform_between(1, 3) {
+            match self.sampler.uniform_between(1, 4) {
                 1 => {}
-                2 if self.context.has_roles() => drop(self.context.write_ack(Some(old)).await),
+                2 | 3 if self.context.has_roles() => drop(self.context.write_ack(Some(old)).await),
                 _ => self.sleep(ROUND_TRIPS_MS).await,
             }
             _isolation = self.isolate(leader);
@@ -128,6 +139,18 @@ impl Steps<'_, '_> {
             self.context.inject(OneWay { from: self.peer_targets(self.leader), to: vec![self.target(self.leader)] });
         let timeout_ms = self.context.schedule.attempt_timeout_ms;
         self.sleep([timeout_ms * 3 / 2, timeout_ms * 5 / 2]).await;
+        Some(())
+    }
+
+    /// Exposes deduplication that is missing, or that does not survive a restart or a change of leader. The other
+    /// clients observe the first attempt in the meantime.
+    async fn lost_responses(&mut self) -> Option<()> {
+        let client = self.context.request(self.leader).await?;
+        let _loss = self.context.inject(OneWay { from: vec![self.target(self.leader)], to: vec![self.target(client)] });
+        let timeout_ms = self.context.schedule.attempt_timeout_ms;
+        self.sleep([timeout_ms, 2 * timeout_ms]).await;
+        let _crash = self.sampler.one_in(2).then(|| self.crash(self.leader));
+        self.sleep(RESTART_MS).await;
         Some(())
     }
 
@@ -207,19 +230,19 @@ impl<'a> Steps<'a, '_> {
         Some((candidate, voter))
     }
 
-    /// Waits until a node other than `old` has served writes for a while.
-    async fn observe_successor(&mut self, old: HostId) -> Option<()> {
-        self.context.write_ack(Some(old)).await?;
+    /// Waits until a node other than `old` has served writes for a while, and returns that node.
+    async fn observe_successor(&mut self, old: HostId) -> Option<HostId> {
+        let successor = self.context.write_ack(Some(old)).await?;
         self.sleep(OBSERVATION_MS).await;
-        Some(())
+        Some(successor)
     }
 
     async fn sleep(&mut self, range_ms: [u64; 2]) {
         self.context.sleep(self.sampler.uniform_in(range_ms)).await;
     }
 
-    fn target(&self, node: HostId) -> Target {
-        self.context.target(node)
+    fn target(&self, host: HostId) -> Target {
+        self.context.target(host)
     }
 
     fn peer_targets(&self, node: HostId) -> Vec<Target> {
