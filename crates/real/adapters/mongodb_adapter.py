@@ -70,25 +70,29 @@ class Client:
         with self.command():
             return (self.keys.find_one({"_id": key}) or {}).get("v")
 
-    def put(self, key, value):
+    def write(self, query, value, upsert):
+        """Returns whether a document matched or was inserted.
+
+        The counter makes every write change the document. A write that changes nothing is not replicated, so a deposed
+        primary would acknowledge it from stale data."""
         with self.command():
-            self.keys.replace_one({"_id": key}, {"v": value}, upsert=True)
+            result = self.keys.update_one(query, {"$set": {"v": value}, "$inc": {"writes": 1}}, upsert=upsert)
+        return bool(result.matched_count) or result.upserted_id is not None
+
+    def put(self, key, value):
+        self.write({"_id": key}, value, upsert=True)
 
     def delete(self, key):
-        with self.command():
-            self.keys.delete_one({"_id": key})
+        self.put(key, None)
 
     def cas(self, key, expected, value):
-        with self.command():
-            if expected is not None:
-                change = [{"$set": {"v": {"$cond": [{"$eq": ["$v", expected]}, value, "$v"]}}}]
-                return (self.keys.find_one_and_update({"_id": key}, change) or {}).get("v")
-            while True:
-                with contextlib.suppress(errors.DuplicateKeyError):
-                    self.keys.insert_one({"_id": key, "v": value})
-                    return None
-                if (found := self.get(key)) is not None:
-                    return found
+        while True:
+            with contextlib.suppress(errors.DuplicateKeyError):
+                if self.write({"_id": key, "v": expected}, value, upsert=expected is None):
+                    return expected
+            # A mismatch is a read, so it must use the read concern.
+            if (found := self.get(key)) != expected:
+                return found
 
     def close(self):
         pass

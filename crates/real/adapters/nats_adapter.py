@@ -15,7 +15,9 @@ from nats.js.errors import APIError
 from schism_adapter import TIMEOUT_S, Refused, http_json, serve
 
 STREAM = "KV_schism"
-NO_MESSAGE, NO_STREAM, WRONG_LAST_SEQUENCE = 10037, 10059, 10071
+NO_MESSAGE, NO_STREAM = 10037, 10059
+# The only errors which mean that a message was not stored. Recent servers use the second for a concurrent write.
+WRONG_LAST_SEQUENCE = {10071, 10164}
 
 loop = asyncio.new_event_loop()
 threading.Thread(target=loop.run_forever, daemon=True).start()
@@ -67,7 +69,7 @@ class Client:
                 self.publish(key, str(value), {"Nats-Expected-Last-Subject-Sequence": str(sequence)})
                 return found
             except APIError as error:
-                if error.err_code != WRONG_LAST_SEQUENCE:
+                if error.err_code not in WRONG_LAST_SEQUENCE:
                     raise
 
     def close(self):

@@ -26,7 +26,7 @@ TIMEOUT_S = 10
 
 
 class Refused(Exception):
-    """The operation did not and will not take effect."""
+    """The operation did not and will not take effect. Raise this only for specific errors that guarantee it."""
 
 
 def http_json(node, port, path, method="GET", body=None, headers=None):

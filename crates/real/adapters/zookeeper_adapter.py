@@ -93,6 +93,8 @@ class Session(Client):
         return True
 
     def release(self):
+        # This cannot delete another contender's lock: ZooKeeper rejects requests from an expired session, and this
+        # client never opens a second one.
         with contextlib.suppress(NoNodeError):
             self.zk.delete(LOCK)
 

@@ -17,6 +17,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::net::TcpStream;
 use tokio::time::Instant;
 
 type Connection = SendRequest<Full<Bytes>>;
@@ -37,11 +38,7 @@ impl EtcdClient {
     }
 
     async fn connect(&self, from: HostId, to: HostId) -> io::Result<Connection> {
-        let stream = self.networks.connect(from, to, self.port).await?;
-        let (connection, driver) = handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
-        // The driver task ends when the connection closes. Its errors can be ignored, because requests report them too.
-        tokio::task::spawn_local(driver);
-        Ok(connection)
+        start_http(self.networks.connect(from, to, self.port).await?).await
     }
 
     async fn execute(&self, invocation: &StoreInvocation) -> Result<StoreResponse, StoreError> {
@@ -52,6 +49,7 @@ impl EtcdClient {
         };
         invocation.is_sent.set(true);
         let (path, body) = build_request(&invocation.op, self.local_reads);
+        // No error is definite. For example, etcd 3.5.16 stores some puts that fail with "database space exceeded".
         let response = post(&mut connection, path, &body).await.map_err(|_| StoreError::Indeterminate)?;
         self.idle_connections.borrow_mut().insert((invocation.client_index, invocation.node), connection);
         let (outcome, term) = parse_outcome(&invocation.op, &response).ok_or(StoreError::Indeterminate)?;
@@ -81,15 +79,17 @@ impl StoreClient for EtcdClient {
         ttl: Duration,
     ) -> LocalBoxFuture<'_, io::Result<(Box<dyn LockSession>, Instant)>> {
         Box::pin(async move {
-            let mut connection = self.connect(from, to).await?;
-            let requested_at = Instant::now();
-            let granted = post(&mut connection, "/v3/lease/grant", &json!({ "TTL": ttl.as_secs() })).await?;
-            let ttl = parse_u64(&granted["TTL"]).filter(|seconds| *seconds > 0).ok_or(io::ErrorKind::InvalidData)?;
-            let ttl = Duration::from_secs(ttl);
-            let session: Box<dyn LockSession> = Box::new(EtcdSession { connection, id: granted["ID"].clone(), ttl });
-            Ok((session, requested_at + ttl))
+            let (session, expires_at) = EtcdSession::open(self.connect(from, to).await?, ttl).await?;
+            Ok((Box::new(session) as Box<dyn LockSession>, expires_at))
         })
     }
+}
+
+async fn start_http(stream: TcpStream) -> io::Result<Connection> {
+    let (connection, driver) = handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
+    // The driver task ends when the connection closes. Its errors can be ignored, because requests report them too.
+    tokio::task::spawn_local(driver);
+    Ok(connection)
 }
 
 /// Posts a JSON request and parses the response. Any non-success status is an error.
@@ -139,7 +139,7 @@ fn build_request(op: &Op, local_reads: bool) -> (&'static str, Json) {
 
 /// Parses the result of an operation and the Raft term from a response.
 fn parse_outcome(op: &Op, response: &Json) -> Option<(Response, u64)> {
-    let term = parse_u64(&response["header"]["raft_term"])?;
+    let term = parse_u64(&response.get("header")?["raft_term"])?;
     let outcome = match op {
         Op::Get { .. } => Response::Value(parse_range_value(response)?),
         Op::Put { .. } | Op::Delete { .. } => Response::Done,
@@ -179,6 +179,15 @@ struct EtcdSession {
 }
 
 impl EtcdSession {
+    /// Requests a lease. Returns the session and its expiry time, measured from before the request.
+    async fn open(mut connection: Connection, ttl: Duration) -> io::Result<(EtcdSession, Instant)> {
+        let requested_at = Instant::now();
+        let granted = post(&mut connection, "/v3/lease/grant", &json!({ "TTL": ttl.as_secs() })).await?;
+        let ttl = parse_u64(&granted["TTL"]).filter(|seconds| *seconds > 0).ok_or(io::ErrorKind::InvalidData)?;
+        let ttl = Duration::from_secs(ttl);
+        Ok((EtcdSession { connection, id: granted["ID"].clone(), ttl }, requested_at + ttl))
+    }
+
     /// Renews the lease and returns its expiry time, measured from before the request.
     async fn renew(&mut self) -> io::Result<Instant> {
         let requested_at = Instant::now();
@@ -205,8 +214,11 @@ impl LockSession for EtcdSession {
                     let txn = json!({ "compare": [is_free], "success": [acquire] });
                     post(&mut self.connection, "/v3/kv/txn", &txn).await?["succeeded"] == true
                 }
+                // A release can arrive after the lease has expired and another contender has acquired the lock.
                 LockRequest::Release => {
-                    post(&mut self.connection, "/v3/kv/deleterange", &json!({ "key": key })).await?;
+                    let is_held = json!({ "key": key, "target": "LEASE", "result": "EQUAL", "lease": self.id });
+                    let txn = json!({ "compare": [is_held], "success": [{ "request_delete_range": { "key": key } }] });
+                    post(&mut self.connection, "/v3/kv/txn", &txn).await?;
                     true
                 }
             };
@@ -234,8 +246,52 @@ mod tests {
         assert_eq!(parse(cas, r#"{"header":{"raft_term":"4"},"succeeded":true}"#), Some((Response::Swapped, 4)));
         let mismatch = r#"{"header":{"raft_term":"4"},"responses":[{"response_range":{"kvs":[{"value":"NDI="}]}}]}"#;
         assert_eq!(parse(cas, mismatch), Some((Response::Mismatch { found: Some(42) }, 4)));
+        assert_eq!(parse(get, r#"{"error":"etcdserver: no leader","code":14}"#), None);
         // A value that the workload cannot have written is rejected.
         assert_eq!(parse(get, r#"{"header":{"raft_term":"4"},"kvs":[{"value":"aGk="}]}"#), None);
+    }
+
+    /// Waits for the server at `address` and opens a session that outlasts the test.
+    async fn open_session(address: &str) -> EtcdSession {
+        let open = async || {
+            EtcdSession::open(start_http(TcpStream::connect(address).await?).await?, Duration::from_secs(600)).await
+        };
+        for _ in 0..600 {
+            match open().await {
+                Ok((session, _)) => return session,
+                Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
+            }
+        }
+        panic!("etcd did not start");
+    }
+
+    #[tokio::test]
+    #[ignore = "needs etcd"]
+    async fn late_release_does_not_delete_the_lock_of_another_session() {
+        let address = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+        let (dir, url) = (tempfile::tempdir().unwrap(), format!("http://{address}"));
+        let mut server = std::process::Command::new("setpriv")
+            .args(["--pdeathsig", "KILL", "etcd", "--listen-peer-urls", "http://127.0.0.1:0"])
+            .args(["--listen-client-urls", &url, "--advertise-client-urls", &url])
+            .current_dir(&dir)
+            .stderr(std::process::Stdio::null())
+            .spawn()
+            .unwrap();
+        let test = async {
+            let send = async |session: &mut EtcdSession, request| session.request(request).await.unwrap().is_granted;
+            let (expired, holder) = (&mut open_session(&address).await, &mut open_session(&address).await);
+            let waiter = &mut open_session(&address).await;
+            assert!(send(expired, LockRequest::Acquire).await);
+            post(&mut expired.connection, "/v3/lease/revoke", &json!({ "ID": expired.id })).await.unwrap();
+            assert!(send(holder, LockRequest::Acquire).await);
+            send(expired, LockRequest::Release).await;
+            assert!(!send(waiter, LockRequest::Acquire).await, "the lock was granted twice");
+            send(holder, LockRequest::Release).await;
+            assert!(send(waiter, LockRequest::Acquire).await);
+        };
+        tokio::task::LocalSet::new().run_until(test).await;
+        server.kill().unwrap();
+        server.wait().unwrap();
     }
 
     #[test]

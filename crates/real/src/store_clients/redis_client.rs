@@ -172,6 +172,23 @@ mod tests {
     use schism::kv::Key;
 
     #[test]
+    fn only_listed_errors_are_definite() {
+        let is_definite = |reply: &str| {
+            let value = redis::parse_redis_value(format!("-{reply}\r\n").as_bytes()).expect("a valid reply");
+            is_refusal(&value.extract_error().expect_err("an error reply"))
+        };
+        assert_eq!(
+            ["READONLY replica", "NOREPLICAS too few", "LOADING wait", "MASTERDOWN no link"].map(is_definite),
+            [true; 4]
+        );
+        assert_eq!(
+            ["ERR script failed", "MISCONF cannot persist", "OOM no memory", "NEW error"].map(is_definite),
+            [false; 4]
+        );
+        assert!(!is_refusal(&io::Error::from(io::ErrorKind::ConnectionReset).into()));
+    }
+
+    #[test]
     fn operations_map_to_redis_commands() {
         let args = |op: Op| -> Vec<String> {
             let simple = |arg: redis::Arg<&[u8]>| match arg {
