@@ -195,6 +195,8 @@ fn outcome(system: &str, plan: &RunPlan, trace: &Trace, history: &History) -> Ru
         coverage: BTreeMap::new(),
         scenario: String::new(),
         system: system.into(),
+        system_version: None,
+        overloaded: false,
         seed: plan.spec.seed,
         verdict,
         violations,

@@ -265,6 +265,10 @@ pub fn unmet_expectations(scenario: &Scenario, outcome: &RunOutcome) -> Vec<Stri
         }
         ExpectedSafety::MayBreak => {}
     }
+    // Overload can explain anything except a safety violation.
+    if outcome.overloaded {
+        return if safety_violations.is_empty() { Vec::new() } else { unmet };
+    }
     let mut violation = outcome.violations.iter().filter(|violation| violation.check == CheckName::ConnectedMajority);
     match (expected.strands_majority, violation.next()) {
         (false, Some(violation))

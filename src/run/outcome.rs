@@ -35,6 +35,16 @@ pub struct CompletedRun {
 }
 
 impl CompletedRun {
+    /// Adds a reason after the checks have run. The verdict becomes inconclusive unless there is a violation.
+    #[doc(hidden)]
+    pub fn add_inconclusive_reason(&mut self, reason: InconclusiveReason) {
+        self.outcome.inconclusive.push(reason.message.clone());
+        self.reasons.push(reason);
+        if self.outcome.violations.is_empty() {
+            self.outcome.verdict = Verdict::Inconclusive;
+        }
+    }
+
     /// Returns a scenario in explicit form that replays this run.
     pub fn to_recording(&self) -> Scenario {
         let outcome = &self.outcome;
@@ -182,6 +192,9 @@ pub struct RunOutcome {
     pub scenario: String,
     /// The system's name.
     pub system: String,
+    /// The version that the system's program reports. Set only for real processes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub system_version: Option<String>,
     /// The seed.
     pub seed: u64,
     /// The simulator, or `None` for real processes and for a user's service.
@@ -192,6 +205,10 @@ pub struct RunOutcome {
     pub violations: Vec<Violation>,
     /// The reasons why the run is inconclusive, if any.
     pub inconclusive: Vec<String>,
+    /// Whether a result that depends on timing was discarded because the machine was overloaded. Set only for real
+    /// processes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub overloaded: bool,
     /// The checks that do not apply to this kind of system.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub inapplicable: Vec<CheckName>,

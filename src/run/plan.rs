@@ -8,7 +8,7 @@ use crate::systems::{Deployment, SiteNodes};
 use std::time::Duration;
 
 /// The recovery deadline after the last fault, as a multiple of the maximum election timeout.
-pub(crate) const RECOVERY_ELECTION_TIMEOUTS: u64 = 10;
+pub const RECOVERY_ELECTION_TIMEOUTS: u64 = 10;
 
 /// The full input of a run, with all faults and operations generated.
 #[derive(Debug, Clone)]

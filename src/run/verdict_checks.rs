@@ -166,9 +166,11 @@ impl CheckInput<'_> {
         let mut outcome = RunOutcome {
             scenario: self.scenario.name.clone(),
             system: self.target.name.clone(),
+            system_version: None,
             seed: spec.seed,
             sim: self.output.simulator,
             verdict,
+            overloaded: false,
             inapplicable: check::raft::inapplicable_checks(&self.output.trace).to_vec(),
             inconclusive: reasons.iter().map(|reason| reason.message.clone()).collect(),
             liveness,

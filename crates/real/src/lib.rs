@@ -8,6 +8,8 @@
 //! * `run_launcher`: starts the supervisor in its own namespaces and collects the result.
 //! * `supervisor`: the process that owns a run.
 //! * `run_driver`: applies the fault schedule in wall-clock time.
+//! * `scheduling_delay`: measures how long the processes wait for a CPU.
+//! * `overload`: makes a run inconclusive if that delay can explain its failure.
 //! * `run_clock`: the clock of a run.
 //! * `network_namespaces`: the network namespace of a host.
 //! * `packet_router`: forwards packets according to the simulator's links and faults.
@@ -33,11 +35,13 @@ mod disk_faults;
 mod error;
 mod network_namespaces;
 mod node_processes;
+mod overload;
 mod packet_router;
 mod queue_checker;
 mod run_clock;
 mod run_driver;
 mod run_launcher;
+mod scheduling_delay;
 mod simulation_fidelity;
 mod store_clients;
 mod supervisor;

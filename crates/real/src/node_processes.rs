@@ -12,7 +12,7 @@ use schism_files::crash_model::CrashModel;
 use schism_files::faults::DiskFaults;
 use schism_files::mount::{DiskClient, MountedDisk};
 use schism_files::sync_and_power_loss::LostChanges;
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, Stdio};
@@ -21,6 +21,9 @@ use std::time::Duration;
 
 /// The number of output lines shown when a process exits unexpectedly.
 const TAIL_LINES: usize = 8;
+/// Lower-case text that marks the line with the cause of an exit, for programs that print a stack trace, their usage or
+/// shutdown messages after it: Go, MongoDB, PostgreSQL and others.
+const ERROR_MARKERS: [&str; 5] = ["panic: ", "flag provided but not defined", r#""s":"e""#, r#""s":"f""#, "fatal"];
 /// The capacity of a node's disk. Only written data occupies memory.
 const DISK_BYTES: u64 = 2 << 30;
 /// The delay before restarting a node that exited on its own. Nodes are restarted, as a process supervisor would do,
@@ -72,6 +75,8 @@ pub(crate) struct NodeProcesses {
     syncs_at_start: Option<u64>,
     /// The number of disk failures seen so far.
     failures: u64,
+    /// A description of the last time that a process exited on its own, since the last restart by a fault.
+    last_exit: Option<String>,
 }
 
 impl NodeProcesses {
@@ -96,13 +101,25 @@ impl NodeProcesses {
             fs::write(data_dir.join(name), text)?;
         }
         let (running, waiting, syncs_at_start, failures) = (Vec::new(), Vec::new(), None, 0);
-        let node = NodeProcesses { host, data_dir, specs, listener, running, waiting, disk, syncs_at_start, failures };
+        let node = NodeProcesses {
+            host,
+            data_dir,
+            specs,
+            listener,
+            running,
+            waiting,
+            disk,
+            syncs_at_start,
+            failures,
+            last_exit: None,
+        };
         node.sync_disk();
         Ok(node)
     }
 
     /// Schedules all processes to start. [`Self::poll`] starts each one when it is due.
     pub(crate) fn start(&mut self) {
+        self.last_exit = None;
         self.start_at(monotonic_ns());
     }
 
@@ -134,11 +151,7 @@ impl NodeProcesses {
                 _ => format!("cannot start `{program}` on {}: {error}", self.host),
             };
             self.disk.as_mut().map_or(Ok(()), MountedDisk::power_on).map_err(describe_error)?;
-            let output = OpenOptions::new()
-                .create(true)
-                .append(true)
-                .open(log_path(&self.data_dir, index))
-                .map_err(describe_error)?;
+            let output = File::create(log_path(&self.data_dir, index)).map_err(describe_error)?;
             let spawn = || spawn(spec, &self.data_dir, output);
             let mut child =
                 networks.run_in_namespace(self.host, spawn).and_then(|spawned| spawned).map_err(describe_error)?;
@@ -150,15 +163,16 @@ impl NodeProcesses {
         for (index, child) in &mut self.running {
             if let Ok(Some(status)) = child.try_wait() {
                 let program = &self.specs[*index].command[0];
-                let tail = last_lines(&log_path(&self.data_dir, *index));
+                let log = log_path(&self.data_dir, *index);
+                let (error, tail) = (error_line(&read_lossy(&log)).to_owned(), last_lines(&log));
                 let is_builtin = self.specs[*index].input.is_some();
-                let reason =
-                    format!("`{program}` on {} exited unexpectedly ({status}); last output:\n{tail}", self.host);
+                let reason = format!("`{program}` on {} exited ({status}): {error}\nlast output:\n{tail}", self.host);
                 let panic =
                     (is_builtin && status.code() == Some(PANIC_EXIT_CODE)).then(|| builtin_node::panic_message(&tail));
                 if has_started && panic.is_none() && self.disk.is_some() {
                     self.kill();
                     self.start_at(now_ns + RESTART_DELAY_NS);
+                    self.last_exit = Some(reason.clone());
                     return Ok(NodePollResult { exit: Some(reason), ..NodePollResult::default() });
                 }
                 return Err(NodeFailure { message: reason, panic });
@@ -169,6 +183,15 @@ impl NodeProcesses {
         let has_synced = self.syncs_at_start.take_if(|initial| syncs > *initial).is_some();
         let has_disk_failed = std::mem::replace(&mut self.failures, failures) < failures;
         Ok(NodePollResult { exit: None, has_synced, has_disk_failed })
+    }
+
+    /// Describes, in one line, why the node does not respond: its last exit, or else its last error or output.
+    pub(crate) fn describe_failure(&self) -> String {
+        if let Some(exit) = self.last_exit.as_ref().and_then(|exit| exit.lines().next()) {
+            return exit.to_owned();
+        }
+        let output = read_lossy(&log_path(&self.data_dir, 0));
+        format!("`{}` on {} is running but not ready: {}", self.specs[0].command[0], self.host, error_line(&output))
     }
 
     /// Kills all processes with `SIGKILL`. Data that they have written is preserved.
@@ -252,8 +275,33 @@ fn spawn(spec: &ProcessSpec, dir: &Path, output: File) -> io::Result<Child> {
 
 /// Returns the last lines of a file, or an empty string if it cannot be read.
 pub(crate) fn last_lines(file: &Path) -> String {
-    let text = fs::read(file).unwrap_or_default();
-    let text = String::from_utf8_lossy(&text);
+    let text = read_lossy(file);
     let lines: Vec<&str> = text.lines().collect();
     lines[lines.len().saturating_sub(TAIL_LINES)..].join("\n")
+}
+
+fn read_lossy(file: &Path) -> String {
+    String::from_utf8_lossy(&fs::read(file).unwrap_or_default()).into_owned()
+}
+
+/// Returns the line of a process's output that most likely explains its failure. Ignores indented lines, which belong
+/// to stack traces and usage text.
+fn error_line(output: &str) -> &str {
+    let lines = || output.lines().filter(|line| line.starts_with(|first: char| !first.is_whitespace()));
+    let marked = ERROR_MARKERS.iter().find_map(|marker| lines().rfind(|line| line.to_lowercase().contains(marker)));
+    marked.or_else(|| lines().next_back()).unwrap_or("no output")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn error_is_found_before_a_stack_trace_or_shutdown_messages() {
+        let go = "starting\npanic: log is corrupt\n\ngoroutine 1 [running]:\nlog.Fatal()\n\t/main.go:7\n";
+        assert_eq!(error_line(go), "panic: log is corrupt");
+        assert_eq!(error_line("FATAL: no space\nLOG: shut down\n"), "FATAL: no space");
+        assert_eq!(error_line("starting\nIOException: no space\n\tat Log.open\n"), "IOException: no space");
+        assert_eq!(error_line(""), "no output");
+    }
 }

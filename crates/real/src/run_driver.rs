@@ -122,6 +122,10 @@ impl RunDriver<'_> {
                 return Ok(());
             }
             if tokio::time::Instant::now() >= deadline {
+                let is_ready = |node: &HostId| statuses.get(node).is_some_and(|status| status.is_ready);
+                if let Some(node) = self.spec.topology.node_ids().find(|node| !is_ready(node)) {
+                    last_error += &format!("\n{}", self.nodes.borrow()[node.index() - 1].describe_failure());
+                }
                 return Err(RealRunError::NotReady {
                     ready,
                     nodes: self.spec.topology.node_count,
@@ -150,7 +154,9 @@ impl RunDriver<'_> {
             }
             self.apply_triggered_power_losses();
             self.poll_nodes(true)?;
-            if now_ns >= limit_ns || now_ns >= quiet_ns && clients.is_done(now_ns) {
+            // A majority can serve the clients before a node that cannot restart has even exited, so wait for it.
+            if now_ns >= limit_ns || now_ns >= quiet_ns && self.restarting_nodes().is_empty() && clients.is_done(now_ns)
+            {
                 return Ok(());
             }
             // A client task finishes this early only if it panicked. The panic message has already been printed.
@@ -185,6 +191,10 @@ impl RunDriver<'_> {
                     let t_ns = self.fabric.recorder().now_ns();
                     return Err(RealRunError::Panicked(NodePanic { host, t_ns, message }));
                 }
+                Err(NodeFailure { message: reason, panic: None }) if self.is_starting(host) => {
+                    let verb = if has_started { "restart" } else { "start" };
+                    return Err(RealRunError::Node(format!("{host} could not {verb}: {reason}")));
+                }
                 Err(NodeFailure { message: reason, panic: None }) => return Err(RealRunError::Node(reason)),
                 Ok(NodePollResult { exit: Some(reason), .. }) => {
                     self.disk_stats.borrow_mut().exits.push(reason);
@@ -199,6 +209,26 @@ impl RunDriver<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Returns `true` for a third-party node that has not responded since it last started.
+    fn is_starting(&self, node: HostId) -> bool {
+        self.store.is_some() && !self.statuses.borrow().contains_key(&node)
+    }
+
+    /// Returns the nodes that have yet to respond after a restart. A permanent fault may prevent that, so there are
+    /// none in a run with such a fault.
+    fn restarting_nodes(&self) -> Vec<HostId> {
+        let nodes = self.spec.topology.node_ids();
+        nodes.filter(|node| self.is_starting(*node) && self.spec.schedule.all_faults_end()).collect()
+    }
+
+    /// Returns a message for each node that has not started again. Call this when the run has ended.
+    pub(crate) fn describe_restart_failures(&self) -> Vec<String> {
+        let nodes = self.nodes.borrow();
+        let describe =
+            |node: HostId| format!("{node} could not restart: {}", nodes[node.index() - 1].describe_failure());
+        self.restarting_nodes().into_iter().map(describe).collect()
     }
 
     fn apply_transition(&self, transition: &FaultTransition) {

@@ -2,8 +2,10 @@
 
 use super::disk_faults::{CrashModelArg, DiskFaultStats};
 use super::error::RealRunError;
+use super::overload;
 use super::packet_router::DeliveryLag;
 use super::queue_checker::QueueChecker;
+use super::scheduling_delay::SchedulingDelay;
 use super::supervisor::{self, RunRequest, SupervisorOutput, SystemUnderTest};
 use super::third_party_store_spec::{ClientProtocol, DataModel};
 use super::unsupported_faults;
@@ -13,7 +15,9 @@ use schism::fault::message_chaos::MessageFault;
 use schism::history::History;
 use schism::host::linux_namespaces::{format_namespace_error, sandboxed_command};
 use schism::run::verdict_checks::check_run;
-use schism::run::{self, CompletedRun, ModelCheckResult, ModelChecker, RunOptions, build_plan};
+use schism::run::{
+    self, CompletedRun, InconclusiveReason, ModelCheckResult, ModelChecker, RunOptions, UnmetRequirement,
+};
 use schism::scenario::Scenario;
 use schism::sim::SimOutput;
 use schism::systems::{AttemptFuture, Cluster, OperationAttempt, ProcessFuture, SystemCapabilities};
@@ -28,6 +32,8 @@ pub(crate) struct RealRun {
     pub run: CompletedRun,
     /// The lag with which the router delivered packets.
     pub delivery_lag: DeliveryLag,
+    /// The time for which the processes waited for a CPU.
+    pub scheduling_delay: SchedulingDelay,
     /// Disk statistics, if the scenario has disk faults.
     pub disks: Option<DiskFaultStats>,
     /// The reason for each nemesis fault that was skipped.
@@ -58,7 +64,7 @@ pub(crate) fn run_on_real_processes(
     }
     let request = RunRequest { scenario: scenario.to_toml(), seed, system: target.clone(), crash_model };
     let output = run_supervisor(&request).map_err(|error| with_remedy(error, target))?;
-    let plan = build_plan(&scenario, seed);
+    let plan = target.build_plan(&scenario, seed);
     let topology = &plan.spec.topology;
     let (names, nodes) = (topology.host_names.clone(), topology.node_count);
     let mut trace = Trace { names, nodes, events: output.events, ..Trace::default() };
@@ -84,19 +90,30 @@ pub(crate) fn run_on_real_processes(
         ended_ns: output.ended_ns,
         bytes_between_nodes: output.bytes_between_nodes,
     };
-    let capabilities = match target {
-        SystemUnderTest::Builtin(system) => run::create_target(&scenario, *system, seed).cluster.capabilities(),
-        SystemUnderTest::ThirdParty(_) => SystemCapabilities::ALL,
-    };
-    let checker = match target {
-        SystemUnderTest::ThirdParty(spec) => checker_for(&spec.protocol, &sim_output.trace),
+    let run_target = finished_target(&scenario, target, seed, &sim_output.trace);
+    let mut run = check_run(&scenario, &run_target, plan, sim_output, output.history, options);
+    run.outcome.system_version = Some(output.version);
+    for message in output.restart_failures {
+        run.add_inconclusive_reason(InconclusiveReason::new(UnmetRequirement::NodeRestarted, message));
+    }
+    let session = match target {
+        SystemUnderTest::ThirdParty(spec) => spec.protocol.lock_session(),
         SystemUnderTest::Builtin(_) => None,
     };
-    let run_target =
-        run::RunTarget { name: target.name().to_owned(), cluster: Arc::new(FinishedCluster(capabilities)), checker };
-    let skipped = skipped.into_iter().map(|reason| reason.reason).collect();
-    let run = check_run(&scenario, &run_target, plan, sim_output, output.history, options);
-    Ok(RealRun { run, delivery_lag: output.delivery_lag, disks: output.disks, skipped_faults: skipped })
+    let lease_ms = session.map_or(scenario.takeover_timeout_ms(), |session| session.as_millis() as u64);
+    let SupervisorOutput { delivery_lag, scheduling_delay, disks, .. } = output;
+    overload::excuse_delayed_results(&mut run, &scheduling_delay, lease_ms);
+    let skipped_faults = skipped.into_iter().map(|reason| reason.reason).collect();
+    Ok(RealRun { run, delivery_lag, scheduling_delay, disks, skipped_faults })
+}
+
+/// Returns the name, capabilities and checker of a system whose run has finished.
+fn finished_target(scenario: &Scenario, system: &SystemUnderTest, seed: u64, trace: &Trace) -> run::RunTarget {
+    let (capabilities, checker) = match system {
+        SystemUnderTest::Builtin(system) => (run::create_target(scenario, *system, seed).cluster.capabilities(), None),
+        SystemUnderTest::ThirdParty(spec) => (SystemCapabilities::ALL, checker_for(&spec.protocol, trace)),
+    };
+    run::RunTarget { name: system.name().to_owned(), cluster: Arc::new(FinishedCluster(capabilities)), checker }
 }
 
 /// Returns the checker for a queue or a lock, or `None` for a key-value store.
@@ -157,7 +174,9 @@ fn with_remedy(error: RealRunError, system: &SystemUnderTest) -> RealRunError {
              user's own processes. Run: sudo chmod 666 /dev/fuse"
             ))
         }
-        (RealRunError::Node(reason), SystemUnderTest::ThirdParty(spec)) if reason.starts_with("program `") => {
+        (RealRunError::Node(reason), SystemUnderTest::ThirdParty(spec))
+            if reason.contains("could not start: program `") =>
+        {
             RealRunError::Node(format!("{reason}; to install it for {}: {}", spec.name, spec.install))
         }
         (error, _) => error,

@@ -11,6 +11,7 @@ use super::node_processes::{EventListener, NodeProcesses};
 use super::packet_router::{DeliveryLag, PacketRouter};
 use super::run_clock::RunClock;
 use super::run_driver::RunDriver;
+use super::scheduling_delay::{DelaySampler, SchedulingDelay};
 use super::store_clients::{self, StoreClient, ThirdPartyCluster};
 use super::tcp_rpc::TcpRpc;
 use super::third_party_store_spec::{self, ClusterLayout, ProcessSpec, SystemSpec, SystemSpecError};
@@ -25,6 +26,7 @@ use schism::host::event_recorder::EventRecorder;
 use schism::host::process_table::NodePanic;
 use schism::host::real_io::RealIo;
 use schism::host::sim_state::{SimState, SimStateConfig};
+use schism::run::plan::RECOVERY_ELECTION_TIMEOUTS;
 use schism::run::{RunPlan, System, build_deployment, build_plan};
 use schism::scenario::Scenario;
 use schism::sim::SimWorkload;
@@ -92,11 +94,22 @@ impl SystemUnderTest {
     }
 
     /// Returns the version of the system.
-    pub(crate) fn version(&self) -> String {
+    fn version(&self) -> String {
         match self {
-            SystemUnderTest::ThirdParty(spec) => spec.query_version(),
+            SystemUnderTest::ThirdParty(spec) => spec.query_version(Path::new(DATA_ROOT)),
             SystemUnderTest::Builtin(_) => env!("CARGO_PKG_VERSION").to_owned(),
         }
+    }
+
+    /// Generates the plan of a run. All systems get the same faults and operations, but one with a longer election
+    /// timeout than the scenario's gets more time to recover.
+    pub(crate) fn build_plan(&self, scenario: &Scenario, seed: u64) -> RunPlan {
+        let mut plan = build_plan(scenario, seed);
+        if let SystemUnderTest::ThirdParty(spec) = self {
+            let recovery_ms = RECOVERY_ELECTION_TIMEOUTS * u64::from(spec.election_ms);
+            plan.load.recovery_ms = plan.load.recovery_ms.max(recovery_ms);
+        }
+        plan
     }
 
     /// Returns a copy of `scenario` with this system's expected results.
@@ -129,6 +142,12 @@ pub(crate) struct SupervisorOutput {
     pub bytes_between_nodes: u64,
     /// The lag with which the router delivered packets.
     pub delivery_lag: DeliveryLag,
+    /// The time for which the processes waited for a CPU.
+    pub scheduling_delay: SchedulingDelay,
+    /// A message for each node that did not start again after the faults.
+    pub restart_failures: Vec<String>,
+    /// The version of the system.
+    pub version: String,
     /// Disk statistics, if the scenario has disk faults.
     pub disks: Option<DiskFaultStats>,
 }
@@ -154,7 +173,7 @@ pub(crate) fn run_supervisor_process() -> io::Result<()> {
 fn supervise(request: &RunRequest) -> Result<SupervisorOutput, RealRunError> {
     let scenario = Scenario::parse("the scenario of the run", &request.scenario)
         .map_err(|error| RealRunError::Harness(error.to_string()))?;
-    let plan = build_plan(&scenario, request.seed);
+    let plan = request.system.build_plan(&scenario, request.seed);
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
@@ -176,13 +195,15 @@ async fn run(request: &RunRequest, scenario: &Scenario, plan: &RunPlan) -> Resul
         sim_state.report_ineffective_fault(reason);
     }
     let driver = Rc::new(driver);
+    let sampler = DelaySampler::start(driver.clock.clone());
     let panics = driver.clone().run(&clients).await?;
     let disks = has_disk_faults(plan).then(|| driver.disk_stats.take());
     let output = SupervisorOutput { panics, disks, ..collect_output(&sim_state, &router, &clients) };
+    let (scheduling_delay, restart_failures) = (sampler.finish(), driver.describe_restart_failures());
     if let Some(store) = &driver.store {
         store.finish().await?;
     }
-    Ok(output)
+    Ok(SupervisorOutput { scheduling_delay, restart_failures, version: request.system.version(), ..output })
 }
 
 /// Creates the networks, the router and the nodes without starting any node process. Returns the driver and the
@@ -322,10 +343,9 @@ fn collect_output(sim_state: &SimState, router: &PacketRouter, clients: &Cluster
         message_faults: serde_json::to_string(&message_faults).expect("message faults serialize to JSON"),
         ineffective: sim_state.ineffective_faults(),
         disk_failures: sim_state.take_disk_failures(),
-        panics: Vec::new(),
         ended_ns,
         bytes_between_nodes: sim_state.bytes_between_nodes(),
         delivery_lag,
-        disks: None,
+        ..SupervisorOutput::default()
     }
 }

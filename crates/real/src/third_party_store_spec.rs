@@ -33,10 +33,10 @@ pub(crate) struct SystemSpec {
     /// Whether the system is a single server, which requires a scenario with one node.
     #[serde(default)]
     pub single_node: bool,
-    /// The system's own maximum election timeout, in milliseconds. Client timeouts are scaled to match it. Defaults to
-    /// the scenario's election timeout.
+    /// The system's own maximum election timeout, in milliseconds. If it is longer than the scenario's, the system
+    /// gets correspondingly more time to recover after the faults.
     #[serde(default)]
-    pub election_ms: Option<u64>,
+    pub election_ms: u32,
     /// The node that starts as the leader, for systems that are configured with one.
     #[serde(default)]
     pub initial_leader: InitialLeader,
@@ -249,23 +249,22 @@ impl SystemSpec {
         Ok(())
     }
 
-    /// Runs the version command and returns its first line, up to the first word that contains a digit.
-    pub(crate) fn query_version(&self) -> String {
+    /// Runs the version command in `dir` and returns its first line, up to the first word that contains a digit.
+    pub(crate) fn query_version(&self, dir: &Path) -> String {
         let default = [self.process[0].command[0].clone(), "--version".to_owned()];
         let command = if self.version_command.is_empty() { &default[..] } else { &self.version_command };
-        let stdout =
-            Command::new(&command[0]).args(&command[1..]).output().map(|output| output.stdout).unwrap_or_default();
+        // A server that ignores `--version` would run forever.
+        let output = Command::new("timeout").args(["--signal=KILL", "10"]).args(command).current_dir(dir).output();
+        let stdout = output.map(|output| output.stdout).unwrap_or_default();
         let stdout = String::from_utf8_lossy(&stdout);
         let words: Vec<&str> = stdout.lines().next().unwrap_or("unknown").split(' ').collect();
         let last = words.iter().position(|word| word.contains(|c: char| c.is_ascii_digit()));
         words[..last.map_or(words.len(), |last| last + 1)].join(" ")
     }
 
-    /// Returns a copy of `scenario` with this system's election timeout and expected results.
+    /// Returns a copy of `scenario` with this system's expected results.
     pub(crate) fn with_expectations(&self, scenario: &Scenario) -> Scenario {
         let mut scenario = scenario.clone();
-        let timing = &mut scenario.timing;
-        timing.election_max_ms = self.election_ms.unwrap_or(timing.election_max_ms).max(timing.election_min_ms);
         if let Some(expectation) = self.expect.get(&scenario.name) {
             scenario.expect.insert(self.name.clone(), expectation.clone());
         }
@@ -448,18 +447,16 @@ files = { "store.conf" = "quorum {{ {quorum} }" }
     }
 
     #[test]
-    fn system_election_timeout_overrides_the_scenario() {
-        let scenario = scenario::find_built_in("split-brain").expect("the scenario is embedded");
-        let adapted = |text: &str| {
-            SystemSpec::parse("mine.toml", text).expect("the system file is valid").with_expectations(&scenario)
+    fn election_timeout_of_a_store_extends_only_its_recovery_deadline() {
+        let scenario = scenario::find_built_in("swarm").expect("the scenario is embedded");
+        let plan = |name: &str| {
+            let system = crate::SystemUnderTest::resolve(name).expect("the system is embedded");
+            system.build_plan(&system.with_expectations(&scenario), 1)
         };
-        assert_eq!(adapted(SYSTEM_FILE), scenario);
-        assert_eq!(
-            adapted(&SYSTEM_FILE.replace("initial_leader", "election_ms = 9000\ninitial_leader"))
-                .timing
-                .election_max_ms,
-            9000
-        );
+        assert_eq!(plan("etcd").load.recovery_ms, plan("raft").load.recovery_ms);
+        for (name, recovery_ms) in [("nats", 90_000), ("mongodb-defaults", 115_000), ("zookeeper", 100_000)] {
+            assert_eq!((plan(name).load.recovery_ms, plan(name).faults()), (recovery_ms, plan("raft").faults()));
+        }
     }
 
     #[test]

@@ -51,6 +51,10 @@ pub enum UnmetRequirement {
     FaultExercised,
     /// A node responded differently to the same events, so it is not deterministic.
     Determinism,
+    /// The machine was too overloaded for a result that depends on timing to be attributed to real processes.
+    MachineLoad,
+    /// A real process did not start again after the faults.
+    NodeRestarted,
 }
 
 impl UnmetRequirement {

@@ -25,6 +25,7 @@ impl Report for RunOutcome {
             .for_each(|certificate| text.list_item(Highlight::Bad, certificate));
         self.inconclusive.iter().for_each(|reason| text.list_item(Highlight::Warn, reason));
         let mut metric = |name: &str, value: String| text.row(17, &format!("  {name}"), value);
+        self.system_version.iter().for_each(|version| metric("version", version.clone()));
         metric("safety", describe_safety(self));
         metric("liveness", describe_liveness(self));
         if self.violates(CheckName::ConnectedMajority) {

@@ -1,6 +1,6 @@
 //! `real fidelity`: compares runs in the simulator with the same runs on real processes.
 
-use super::{resolve_system, run_with_progress};
+use super::{resolve_system, run_with_progress, table_status, warn_if_unreliable};
 use crate::simulation_fidelity::{FidelitySummary, RecoveryStats, RunPair};
 use crate::{CrashModelArg, SystemUnderTest, unsupported_faults};
 use clap::Args;
@@ -56,7 +56,7 @@ impl FidelityArgs {
         if !terminal.json {
             terminal.print(TABLE_HEADER)?;
         }
-        let (mut pairs, mut same_verdicts) = (0, 0);
+        let (mut has_mismatch, mut is_unreliable) = (false, false);
         for scenario in self.scenarios(terminal)? {
             for system in &self.systems {
                 let target = resolve_system(system)?;
@@ -77,8 +77,13 @@ impl FidelityArgs {
                     Ok(RunPair { simulated, real })
                 };
                 let run_pairs: Vec<RunPair> = self.seeds.iter().map(run_pair).collect::<Result<_, _>>()?;
+                for RunPair { simulated, real } in &run_pairs {
+                    match warn_if_unreliable(real, terminal)? {
+                        true => is_unreliable = true,
+                        false => has_mismatch |= simulated.outcome.verdict != real.outcome.verdict,
+                    }
+                }
                 let Some(row) = FidelitySummary::from_pairs(&run_pairs) else { continue };
-                (pairs, same_verdicts) = (pairs + row.pairs, same_verdicts + row.same_verdict);
                 if terminal.json {
                     terminal.line(&json_lines::to_json_line("fidelity", &row))?;
                 } else {
@@ -86,7 +91,7 @@ impl FidelityArgs {
                 }
             }
         }
-        Ok(if same_verdicts == pairs { CommandStatus::Expected } else { CommandStatus::Violation })
+        Ok(table_status(has_mismatch, is_unreliable))
     }
 }
 

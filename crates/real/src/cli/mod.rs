@@ -7,7 +7,7 @@ mod real_command;
 
 use crate::{CrashModelArg, RealRun, SystemUnderTest, builtin_node, supervisor};
 use clap::Subcommand;
-use schism::run::RunOptions;
+use schism::run::{CompletedRun, RunOptions, UnmetRequirement};
 use schism::scenario::Scenario;
 use schism_cli::{CliError, CliExtension, CommandStatus, Terminal};
 
@@ -56,4 +56,25 @@ fn run_with_progress(
     let result = crate::run_on_real_processes(scenario, system, seed, crash_model, options);
     bar.finish_and_clear();
     result.map_err(|error| CliError::Harness(error.to_string()))
+}
+
+/// Prints the reasons why a run's figures in a table are unreliable, and returns `true` if there are any.
+fn warn_if_unreliable(run: &CompletedRun, terminal: &mut Terminal) -> Result<bool, CliError> {
+    let mut is_unreliable = false;
+    for reason in &run.reasons {
+        if matches!(reason.requirement, UnmetRequirement::MachineLoad | UnmetRequirement::NodeRestarted) {
+            terminal.print_note(&format!("{}, seed {}: {}", run.outcome.system, run.outcome.seed, reason.message))?;
+            is_unreliable = true;
+        }
+    }
+    Ok(is_unreliable)
+}
+
+/// Returns the exit status of a command that prints a table.
+fn table_status(has_failed: bool, is_unreliable: bool) -> CommandStatus {
+    match (has_failed, is_unreliable) {
+        (true, _) => CommandStatus::Violation,
+        (false, true) => CommandStatus::Inconclusive,
+        (false, false) => CommandStatus::Expected,
+    }
 }

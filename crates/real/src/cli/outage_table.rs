@@ -1,6 +1,6 @@
 //! `real compare --seeds`: tabulates the outage that each fault causes in each system, over many runs.
 
-use super::run_with_progress;
+use super::{run_with_progress, table_status, warn_if_unreliable};
 use crate::{CrashModelArg, SystemUnderTest};
 use schism::check::leader_tenures::{LeaderOverlap, overlaps};
 use schism::report::json_lines;
@@ -49,13 +49,14 @@ pub(crate) fn print_outage_table(
     if !terminal.json {
         terminal.print(TABLE_HEADER)?;
     }
-    let mut is_expected = true;
+    let (mut is_expected, mut is_unreliable) = (true, false);
     for system in systems {
         let scenario = system.with_expectations(scenario);
         let run =
             |seed| run_with_progress(options, &scenario, system, seed, crash_model, terminal).map(|real| real.run);
         let runs: Vec<CompletedRun> = seeds.iter().map(run).collect::<Result<_, _>>()?;
         for run in &runs {
+            is_unreliable |= warn_if_unreliable(run, terminal)?;
             for message in unmet_expectations(&scenario, &run.outcome) {
                 is_expected = false;
                 terminal.print_note(&format!("unexpected result for seed {}: {message}", run.outcome.seed))?;
@@ -68,11 +69,11 @@ pub(crate) fn print_outage_table(
             }
         }
     }
-    Ok(if is_expected { CommandStatus::Expected } else { CommandStatus::Violation })
+    Ok(table_status(!is_expected, is_unreliable))
 }
 
 fn outage_rows<'a>(system: &'a SystemUnderTest, scenario: &Scenario, runs: &[CompletedRun]) -> Vec<OutageRow<'a>> {
-    let version = system.version();
+    let version = runs.first().and_then(|run| run.outcome.system_version.clone()).unwrap_or_default();
     let row = |(index, fault): (usize, &schism::fault::schedule::Fault)| {
         let affected = runs.iter().filter_map(|run| Some((run, run.outcome.outages.get(index)?)));
         let affected: Vec<(&CompletedRun, &WriteOutage)> = affected.collect();

@@ -1,6 +1,6 @@
 //! `real power`: tabulates which acknowledged writes survive a power loss.
 
-use super::{resolve_system, run_with_progress};
+use super::{resolve_system, run_with_progress, table_status, warn_if_unreliable};
 use crate::{CrashModelArg, RealRun, SystemUnderTest};
 use clap::Args;
 use schism::check::CheckName;
@@ -41,7 +41,7 @@ pub struct PowerArgs {
 }
 
 /// The results for one system and one target of the power loss.
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 struct PowerLossRow<'a> {
     system: &'a str,
     version: String,
@@ -54,6 +54,9 @@ struct PowerLossRow<'a> {
     lost: u64,
     /// The evidence for each lost write: which node acknowledged it and when, and which read missed it.
     certificates: Vec<String>,
+    /// Whether a node could not restart or the machine was overloaded, so that lost writes may have gone unnoticed.
+    #[serde(skip)]
+    is_unreliable: bool,
 }
 
 impl PowerArgs {
@@ -62,7 +65,7 @@ impl PowerArgs {
         if !terminal.json {
             terminal.print(TABLE_HEADER)?;
         }
-        let mut lost = 0;
+        let (mut lost, mut is_unreliable) = (0, false);
         for name in &self.systems {
             let system = resolve_system(name)?;
             let is_single_node = matches!(&system, SystemUnderTest::ThirdParty(spec) if spec.single_node);
@@ -75,13 +78,14 @@ impl PowerArgs {
                 let scenario = Scenario::parse("the scenario of `real power`", &text).map_err(CliError::input)?;
                 let row = self.measure_power_loss(&scenario, &system, fails_at, terminal)?;
                 lost += row.lost;
+                is_unreliable |= row.is_unreliable;
                 match terminal.json {
                     true => terminal.line(&json_lines::to_json_line("power", &row))?,
                     false => terminal.line(&markdown_row(&row))?,
                 }
             }
         }
-        Ok(if lost == 0 { CommandStatus::Expected } else { CommandStatus::Violation })
+        Ok(table_status(lost > 0, is_unreliable))
     }
 
     fn measure_power_loss<'a>(
@@ -89,23 +93,15 @@ impl PowerArgs {
         scenario: &Scenario,
         system: &'a SystemUnderTest,
         fails_at: &'a str,
-        terminal: &Terminal,
+        terminal: &mut Terminal,
     ) -> Result<PowerLossRow<'a>, CliError> {
-        let (name, version) = (system.name(), system.version());
-        let (crash_model, certificates) = (self.crash_model, Vec::new());
-        let mut row = PowerLossRow {
-            system: name,
-            version,
-            fails_at,
-            crash_model,
-            runs: 0,
-            acknowledged: 0,
-            lost: 0,
-            certificates,
-        };
+        let mut row =
+            PowerLossRow { system: system.name(), fails_at, crash_model: self.crash_model, ..PowerLossRow::default() };
         for seed in self.seeds.iter() {
             let RealRun { run, .. } =
                 run_with_progress(&RunOptions::default(), scenario, system, seed, self.crash_model, terminal)?;
+            row.is_unreliable |= warn_if_unreliable(&run, terminal)?;
+            row.version = run.outcome.system_version.unwrap_or_default();
             row.runs += 1;
             row.acknowledged += count_verified_writes(&run.history);
             row.lost += run.outcome.lost_acked_writes;

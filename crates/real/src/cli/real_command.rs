@@ -16,6 +16,9 @@ use schism_cli::{CliError, CommandStatus, ScenarioArgs, SeedArg, Terminal, compa
 use schism_viewer::Program;
 use std::path::PathBuf;
 
+/// A node that cannot start exits once a second, so only the first exits are printed.
+const MAX_EXITS_SHOWN: usize = 3;
+
 /// The arguments of `real`: a single run or a subcommand.
 pub enum RealArgs {
     /// A single run.
@@ -125,7 +128,7 @@ impl RealArgs {
     }
 }
 
-/// Prints the router's delivery lag and the notes on faults.
+/// Prints the router's delivery lag, the scheduling delay and the notes on faults.
 fn print_run_notes(real: &RealRun, terminal: &mut Terminal) -> Result<(), CliError> {
     let DeliveryLag { packets, median_ns, p99_ns } = real.delivery_lag;
     let ms = |ns: u64| ns as f64 / 1e6;
@@ -134,6 +137,9 @@ fn print_run_notes(real: &RealRun, terminal: &mut Terminal) -> Result<(), CliErr
         ms(median_ns),
         ms(p99_ns)
     ))?;
+    let (delay_ns, length_ns) = real.scheduling_delay.during(&(0..u64::MAX));
+    let percent = delay_ns * 100 / length_ns.max(1);
+    terminal.print_note(&format!("load: processes waited for a CPU for {percent} % of the run"))?;
     print_fault_notes(real, terminal)
 }
 
@@ -148,11 +154,12 @@ fn print_fault_notes(real: &RealRun, terminal: &mut Terminal) -> Result<(), CliE
          entries; unsynced data is lost {}",
         crash_model.description()
     ))?;
-    exits.iter().try_for_each(|message| {
-        let (summary, last) =
-            (message.lines().next().unwrap_or_default(), message.lines().next_back().unwrap_or_default());
-        terminal.print_note(&format!("restarted: {summary} {last}"))
-    })
+    let summaries = exits.iter().filter_map(|message| message.lines().next());
+    summaries.take(MAX_EXITS_SHOWN).try_for_each(|summary| terminal.print_note(&format!("restarted: {summary}")))?;
+    match exits.len().saturating_sub(MAX_EXITS_SHOWN) {
+        0 => Ok(()),
+        more => terminal.print_note(&format!("restarted: {more} more times")),
+    }
 }
 
 impl RealRunArgs {
@@ -205,6 +212,8 @@ impl RealCompareArgs {
             scenario = system.with_expectations(&scenario);
             let real =
                 run_with_progress(&self.scenario.run_options(), &scenario, system, seed, self.crash_model, terminal)?;
+            let version = real.run.outcome.system_version.as_deref().unwrap_or_default();
+            terminal.print_note(&format!("{}: {version}", system.name()))?;
             print_fault_notes(&real, terminal)?;
             runs.push(real.run);
         }

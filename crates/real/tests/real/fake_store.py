@@ -2,6 +2,7 @@
 
 import itertools
 import os
+import pathlib
 import signal
 import socketserver
 import sys
@@ -18,6 +19,9 @@ operations = itertools.count(1)
 
 def run_server(bug):
     data, lock = {}, threading.Lock()
+    here = pathlib.Path(__file__).parent
+    if bug == "cannot-start" or bug == "cannot-restart" and (here / "serving").exists():
+        sys.exit("the log is corrupt")
 
     def execute(f, key, expected, value):
         """Returns the value that the key held."""
@@ -26,6 +30,7 @@ def run_server(bug):
             is_write = f in ("put", "delete") or f == "cas" and found == expected
             if is_write and not (bug == "loses-writes" and number % 3 == 0):
                 data[key] = value
+        (here / "serving").touch()
         if bug == "responds-late" and number % 15 == 0:
             time.sleep(0.6)
         return found
