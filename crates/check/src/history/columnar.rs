@@ -476,9 +476,6 @@ impl From<&History> for ColumnarHistory {
                 start_ns: operation.start_ns,
                 end_ns: operation.end_ns,
                 completion: match operation.status {
-                    // Treat an unmatched cas as failed. Its result shows only that the key did not hold one particular
-                    // value, and the checker would need an exhaustive search to use that fact.
-                    OperationStatus::Ok { outcome: Response::Unmatched, .. } => CompletionType::Fail,
                     OperationStatus::Ok { .. } => CompletionType::Ok,
                     OperationStatus::Fail => CompletionType::Fail,
                     OperationStatus::Info => CompletionType::Info,
@@ -499,12 +496,15 @@ impl FromIterator<OperationRow> for ColumnarHistory {
 
 fn to_call(op: Op, outcome: Option<Response>) -> RegisterCall {
     match (op, outcome) {
-        (Op::Get { .. }, Some(Response::Value(value))) => RegisterCall::Get(value),
+        (Op::Get { .. } | Op::Cas { .. }, Some(Response::Value(value))) => RegisterCall::Get(value),
         (Op::Get { .. }, _) => RegisterCall::Get(None),
         (Op::Put { value, .. }, _) => RegisterCall::Put(value),
         (Op::Delete { .. }, _) => RegisterCall::Delete,
         (Op::Cas { expected, new, .. }, Some(Response::Mismatch { found })) => {
             RegisterCall::CasMismatch { expected, new, found: Some(found) }
+        }
+        (Op::Cas { expected, new, .. }, Some(Response::Unmatched)) => {
+            RegisterCall::CasMismatch { expected, new, found: None }
         }
         (Op::Cas { expected, new, .. }, _) => RegisterCall::Cas { expected, new },
     }

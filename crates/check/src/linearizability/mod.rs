@@ -39,9 +39,9 @@ mod zone_algorithm;
 pub use violation_witness::{ChainLifetime, RequiredDelete, Witness, WitnessReason};
 
 use crate::cold_sort::ColdSort;
-use crate::history::{ColumnarHistory, History};
+use crate::history::{ColumnarHistory, History, Operation};
 use partition_by_key::{OperationsByKey, PackedOp};
-use schism_trace::kv::Key;
+use schism_trace::kv::{Key, Response};
 use serde::{Deserialize, Serialize};
 use zone_algorithm::{Conflict, ZoneResult};
 
@@ -168,6 +168,16 @@ impl LinearizabilityReport {
 
 /// Checks a history on the calling thread and records linearizations.
 pub fn check(history: &History, budget: SearchBudget) -> LinearizabilityReport {
+    // A cas that fails without reporting the value it found needs the search. A violation among the other operations
+    // is found faster without it, and has a simpler witness.
+    let is_unmatched = |operation: &Operation| operation.outcome() == Some(Response::Unmatched);
+    if history.operations.iter().any(is_unmatched) {
+        let operations = history.operations.iter().copied().filter(|operation| !is_unmatched(operation)).collect();
+        let report = check(&History { operations }, budget);
+        if report.is_linearizable() == Some(false) {
+            return report;
+        }
+    }
     check_columns(&ColumnarHistory::from(history), CheckOptions { budget, ..CheckOptions::default() })
 }
 

@@ -119,7 +119,7 @@ impl Set {
                 let is_added = first_adds.get(element).is_some_and(|add| timeline.start(*add) < timeline.end(at));
                 let anomaly = match (distinct.insert(*element), is_added) {
                     (false, _) => " twice in one response",
-                    (true, false) => ", which had not been added",
+                    (true, false) => ", which no client had sent",
                     (true, true) => return None,
                 };
                 Some(ViolationEvidence::new(
@@ -133,7 +133,7 @@ impl Set {
             let (element, add) = adds().find(|(element, at)| timeline.is_ok(*at) && !elements.contains(element))?;
             let (writer, reader) = (timeline.describe_response(add), timeline.describe_response(*read));
             let message = format!(
-                "the add of {element} was acknowledged to {writer}, but the element is missing from the final \
+                "element {element} was acknowledged to {writer}, but is missing from the final \
                  read at {replica}, which was returned to {reader}"
             );
             Some(ViolationEvidence::new(message, &[add, *read]))
