@@ -124,6 +124,9 @@ impl Client {
         if !self.final_read_nodes.is_empty() {
             self.host.sleep(self.shared.cluster.convergence_delay()).await;
         }
+        if !self.shared.cluster.convergence_delay().is_zero() {
+            self.read_each_replica(key).await;
+        }
         for node in std::mem::take(&mut self.final_read_nodes) {
             for key in (0..self.shared.keys).map(Key) {
                 self.preferred = self.nodes.iter().position(|known| *known == node).unwrap_or(0);
@@ -131,6 +134,17 @@ impl Client {
             }
         }
         self.shared.mark_finished();
+    }
+
+    /// Reads `key` at each node in `final_read_nodes` until that node responds. Eventually consistent replicas can
+    /// differ, so a retry at another node is no substitute.
+    async fn read_each_replica(&mut self, key: Key) {
+        let nodes = std::mem::take(&mut self.nodes);
+        for node in self.final_read_nodes.clone() {
+            (self.nodes, self.preferred) = (vec![node], 0);
+            while !self.probe(Op::Get { key }).await {}
+        }
+        self.nodes = nodes;
     }
 
     /// Waits until the next operation is due and returns it.
@@ -166,6 +180,7 @@ impl Client {
 
     /// Runs an operation to completion and records it in the history.
     async fn perform(&mut self, id: u32, planned_ns: u64, op: Op) -> OperationStatus {
+        let op = self.shared.cluster.adapt_operation(op);
         let (request_id, start_ns) = (self.request_id, self.host.now_ns());
         let (end_ns, status, attempts) = (u64::MAX, OperationStatus::Info, 0);
         let invoked = Operation { id, client: self.id, request_id, op, planned_ns, start_ns, end_ns, status, attempts };

@@ -3,7 +3,7 @@
 use super::attempt_log::{self, AttemptLog};
 use super::service_adapter::{TestInstance, TestTarget};
 use crate::host::Host;
-use crate::kv::{Key, Value};
+use crate::kv::{Key, Op, Value};
 use crate::run::{RunError, System, create_target};
 use crate::scenario::Scenario;
 use crate::systems::client_protocol::ClientReply;
@@ -52,7 +52,9 @@ impl Cluster for LoggingCluster {
     fn attempt<'a>(&'a self, attempt: OperationAttempt<'a>) -> AttemptFuture<'a> {
         Box::pin(async move {
             let op = attempt.command.op;
-            attempt_log::record_start(&self.attempts, &attempt, u64::from(op.key().0), || op.to_string());
+            let request = self.inner.describe_request(attempt.operation, op).filter(|_| !self.is_key_value);
+            let describe = || request.unwrap_or_else(|| op.to_string());
+            attempt_log::record_start(&self.attempts, &attempt, u64::from(op.key().0), describe);
             let result = self.inner.attempt(attempt).await;
             let description = match result.reply {
                 ClientReply::Ok { outcome, .. } if self.is_key_value => outcome.to_string(),
@@ -67,12 +69,24 @@ impl Cluster for LoggingCluster {
         })
     }
 
+    fn adapt_operation(&self, op: Op) -> Op {
+        self.inner.adapt_operation(op)
+    }
+
+    fn describe_request(&self, operation: u32, op: Op) -> Option<String> {
+        self.inner.describe_request(operation, op)
+    }
+
     fn can_retry(&self, operation: u32) -> bool {
         self.inner.can_retry(operation)
     }
 
     fn runs_on_turmoil(&self) -> bool {
         self.inner.runs_on_turmoil()
+    }
+
+    fn is_external_program(&self) -> bool {
+        self.inner.is_external_program()
     }
 
     fn sync_to_real_time(&self) -> bool {
@@ -85,6 +99,10 @@ impl Cluster for LoggingCluster {
 
     fn find_nondeterminism(&self) -> Option<String> {
         self.inner.find_nondeterminism()
+    }
+
+    fn find_untested(&self) -> Vec<String> {
+        self.inner.find_untested()
     }
 
     fn convergence_delay(&self) -> Duration {

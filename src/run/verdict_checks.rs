@@ -47,10 +47,11 @@ impl CheckInput<'_> {
             Some(checker) => checker.check(history, options.budget),
             None => {
                 let report = linearizability::check(history, options.budget);
-                ModelCheckResult {
-                    linearizable: report.is_linearizable(),
-                    violations: client_visible_violations(history, trace, &report),
+                let mut violations = client_visible_violations(history, trace, &report);
+                if self.target.cluster.is_external_program() {
+                    violations.iter_mut().for_each(use_node_protocol_names);
                 }
+                ModelCheckResult { linearizable: report.is_linearizable(), violations }
             }
         };
         violations.extend(check::raft::check(trace));
@@ -243,6 +244,12 @@ fn client_visible_violations(
     }));
     violations.extend(check::lost_write::check(history));
     violations
+}
+
+/// Renames the puts and gets in an explanation to the requests that an external program receives.
+fn use_node_protocol_names(violation: &mut Violation) {
+    let explanation = &mut violation.certificate.explanation;
+    *explanation = explanation.replace("put k", "write k").replace("get k", "read k");
 }
 
 /// Converts a failure of the test function into a violation that refers to the last two operations.

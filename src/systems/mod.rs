@@ -31,7 +31,7 @@ pub mod wire_codec;
 
 use crate::host::Host;
 use crate::host::rpc_transport::RpcError;
-use crate::kv::{Command, Key, Value};
+use crate::kv::{Command, Key, Op, Value};
 use crate::trace::{AttemptId, HostId, HostSet, MessageKind, postcard_encoding};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -55,6 +55,16 @@ pub trait Cluster {
     /// Makes one attempt at a client operation. By default, sends a [`ClientRequest`] over the host's transport.
     fn attempt<'a>(&'a self, attempt: OperationAttempt<'a>) -> AttemptFuture<'a> {
         Box::pin(attempt.call())
+    }
+
+    /// Returns the operation that a client performs and records in place of `op`, which the system may not support.
+    fn adapt_operation(&self, op: Op) -> Op {
+        op
+    }
+
+    /// Returns the request that nodes receive for a scripted operation, if reports should show it instead of `op`.
+    fn describe_request(&self, _operation: u32, _op: Op) -> Option<String> {
+        None
     }
 
     /// Returns `true` if a client may retry the operation with this ID after [`ClientReply::Unknown`].
@@ -93,6 +103,12 @@ pub trait Cluster {
         true
     }
 
+    /// Returns `true` if the nodes are external programs. All their messages pass through the simulator, so an idle
+    /// link is one that they do not need. Reports use the terms of the node protocol.
+    fn is_external_program(&self) -> bool {
+        false
+    }
+
     /// Blocks until real time has caught up with simulated time, if the processes use the system clock. Returns `true`
     /// if this method must be called on every tick.
     fn sync_to_real_time(&self) -> bool {
@@ -107,6 +123,11 @@ pub trait Cluster {
     /// Replays a node's input and returns a description of any nondeterminism that this reveals. Called after the run.
     fn find_nondeterminism(&self) -> Option<String> {
         None
+    }
+
+    /// Describes each part of the system's workload that the run left untested. Any entry makes the run inconclusive.
+    fn find_untested(&self) -> Vec<String> {
+        Vec::new()
     }
 
     /// Returns the time to wait for replicas to converge before the final reads. It is zero for systems that replicate

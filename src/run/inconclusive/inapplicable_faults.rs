@@ -19,7 +19,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Help text for a fault that targets a role that no node reports.
 const ROLE_HELP: &str = "call Host::record_role(Role::Leader, KeyScope::All, term) when a node becomes leader, and with Role::Follower when \
- it steps down (external programs send a `role` line, see docs/reference/node-protocol.md), or target a node by name";
+ it steps down, or target a node by name";
+/// The equivalent of [`ROLE_HELP`] for an external program.
+const EXTERNAL_ROLE_HELP: &str = "write a `role` line (see docs/reference/node-protocol.md), or target a node by name";
 /// The message for a duplication-only fault in a system that uses only byte streams.
 const DUPLICATION_ON_STREAMS: &str = "duplication has no effect on byte streams, which discard duplicates; also set `loss_ppm`, `reorder_ppm` or \
  `jitter_ms`";
@@ -39,13 +41,16 @@ fn can_affect(capabilities: SystemCapabilities, fault: &FaultKind) -> bool {
     supports_family(capabilities, fault.descriptor().family) && (capabilities.leader || !names_role)
 }
 
-/// Returns a reason for each fault that could not have had an effect, sorted by message.
-pub fn check(spec: &SimulationSpec, trace: &Trace) -> Vec<InconclusiveReason> {
+/// Returns a reason for each fault that could not have had an effect, sorted by message. `is_external` is
+/// [`Cluster::is_external_program`](crate::systems::Cluster::is_external_program).
+pub fn check(spec: &SimulationSpec, trace: &Trace, is_external: bool) -> Vec<InconclusiveReason> {
     let topology = &spec.topology;
     let is_node = |host: HostId| (1..=topology.node_count).contains(&host.index());
     // The types of link that carried messages. `true` stands for node-to-node links and `false` for client-to-node
     // links.
     let mut used_link_classes = BTreeSet::new();
+    let (role_help, disk_help) =
+        if is_external { (EXTERNAL_ROLE_HELP, "`save`") } else { (ROLE_HELP, "Host::data_dir, Host::disk") };
     let (mut has_leader, mut has_disk, mut has_streams_only) = (false, false, true);
     let faults = &spec.schedule.faults;
     for event in &trace.events {
@@ -76,20 +81,19 @@ pub fn check(spec: &SimulationSpec, trace: &Trace) -> Vec<InconclusiveReason> {
         let name = fault.kind.name();
         let ineffective = |message| IneffectiveFault { reason: message, kind: name.to_owned() };
         if let Some(role) = fault.kind.role().filter(|_| !has_leader) {
-            let message = format!("{name} cannot target {role}: no node reported itself as leader; {ROLE_HELP}");
+            let message = format!("{name} cannot target {role}: no node reported itself as leader; {role_help}");
             reasons.insert(ineffective(message), UnmetRequirement::RoleReported);
             continue;
         }
         if fault.kind.is_disk_fault() && !has_disk {
-            let message =
-                format!("{name} has no effect: no node stores data on its host's disk (Host::data_dir, Host::disk)");
+            let message = format!("{name} has no effect: no node stores data on its host's disk ({disk_help})");
             reasons.insert(ineffective(message), UnmetRequirement::FaultEffective);
         }
         let affected: BTreeSet<bool> = affected_links(&fault.kind, topology, None)
             .into_iter()
             .map(|(from, to)| is_node(from) && is_node(to))
             .collect();
-        if !affected.is_empty() && affected.is_disjoint(&used_link_classes) {
+        if !is_external && !affected.is_empty() && affected.is_disjoint(&used_link_classes) {
             let between = if affected.contains(&true) { "between nodes" } else { "between clients and nodes" };
             let message = format!(
                 "{name} has no effect: nothing was sent {between} through the host (Host::connect, Host::transport)"

@@ -59,18 +59,21 @@ pub(super) fn find_reasons(
         needs_two_leaders: scenario.nemesis.is_some() && !target.cluster.needs_runtime_per_host(),
     };
     reasons.extend(too_few_acks::check(history, &params));
+    let untested = target.cluster.find_untested().into_iter().filter(|_| !is_replay);
+    reasons.extend(untested.map(|message| InconclusiveReason::new(UnmetRequirement::Acknowledgements, message)));
 
     let reported = output
         .ineffective
         .iter()
         .map(|fault| InconclusiveReason::from_fault(UnmetRequirement::FaultEffective, fault.clone()));
-    let faults = reported.chain(inapplicable_faults::check(&plan.spec, &output.trace));
+    let is_external = target.cluster.is_external_program();
+    let faults = reported.chain(inapplicable_faults::check(&plan.spec, &output.trace, is_external));
     let capabilities = target.cluster.capabilities();
     reasons.extend(
         faults.filter(|reason| !inapplicable_faults::is_excused(reason, scenario, plan.faults(), capabilities)),
     );
     if !is_replay {
-        let not_fired = no_effect_faults::find(&plan.spec, output);
+        let not_fired = no_effect_faults::find(&plan.spec, output, is_external);
         reasons.extend(unexercised_faults::check(scenario, plan, history, target.checker.is_none(), &not_fired));
     }
 

@@ -8,11 +8,12 @@ use crate::fault::combined_effects::{ClockSkew, DiskState};
 use crate::fault::effect::{FaultEffect, TargetResolver};
 use crate::run::fault_spans::{FaultSpan, fault_spans};
 use crate::sim::{SimOutput, SimulationSpec};
-use crate::trace::{EventKind, HostId, MessageKind};
+use crate::trace::{Event, EventKind, HostId, MessageKind};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Returns the faults that started but had no effect, as a map from schedule index to reason.
-pub(super) fn find(spec: &SimulationSpec, output: &SimOutput) -> BTreeMap<usize, &'static str> {
+/// Returns the faults that started but had no effect, as a map from schedule index to reason. `is_external`
+/// is [`Cluster::is_external_program`](crate::systems::Cluster::is_external_program).
+pub(super) fn find(spec: &SimulationSpec, output: &SimOutput, is_external: bool) -> BTreeMap<usize, &'static str> {
     let started = fault_spans(&output.trace);
     let powered_off = output.trace.events.iter().filter(|event| matches!(event.kind, EventKind::PowerOff { .. }));
     let powered_off: Vec<(u64, HostId)> = powered_off.map(|event| (event.t_ns, event.host)).collect();
@@ -34,10 +35,12 @@ pub(super) fn find(spec: &SimulationSpec, output: &SimOutput) -> BTreeMap<usize,
             // Jitter is not recorded in the message faults.
             FaultEffect::Messages { chaos, .. } if chaos.jitter_ms == 0 => {
                 let links = effect.links();
-                output
-                    .message_faults
-                    .iter()
-                    .any(|message_fault| links.contains(&(message_fault.key.from, message_fault.key.to)))
+                let uses_link = |event: &Event| match event.kind {
+                    EventKind::Send { to, .. } => links.contains(&(event.host, to)),
+                    _ => false,
+                };
+                output.message_faults.iter().any(|fault| links.contains(&(fault.key.from, fault.key.to)))
+                    || is_external && !output.trace.events.iter().any(uses_link)
             }
             _ => true,
         }

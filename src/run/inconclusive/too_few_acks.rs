@@ -65,10 +65,13 @@ pub(super) fn check(history: &History, params: &AckRequirements) -> Vec<Inconclu
     }
     if let Some((key, _)) = served_after.iter().find(|(_, served)| !**served) {
         let count = served_after.values().filter(|served| !**served).count();
-        let message = format!(
-            "recovery was not tested: no operation on {key} was acknowledged after the last fault (keys affected: \
-         {count})"
-        );
+        // A workload without keys records all its operations on one key.
+        let (on_key, affected) = match served_after.len() {
+            1 => Default::default(),
+            _ => (format!(" on {key}"), format!(" (keys affected: {count})")),
+        };
+        let message =
+            format!("recovery was not tested: no operation{on_key} was acknowledged after the last fault{affected}");
         reasons.push(InconclusiveReason::new(UnmetRequirement::Acknowledgements, message));
     }
     reasons

@@ -4,6 +4,7 @@ use super::report_trait::{Report, TextBuilder};
 use crate::recording_files::format_replay_command;
 use schism::fault::format;
 use schism::kv::Op;
+use schism::run::{System, create_target};
 use schism::scenario::{ExplicitRun, Scenario, ScriptedOp};
 use schism::shrink::{FaultNecessity, ShrinkResult};
 use schism_viewer::terminal_style::{Highlight, pluralize};
@@ -99,10 +100,10 @@ impl Report for ShrinkReport<'_> {
             "message faults",
             message_faults.map(|fault| format::format_message_fault(fault, &topology)).collect(),
         );
-        write_list(text, "operations", explicit.script.iter().map(|op| describe_operation(op, scenario)).collect());
+        write_list(text, "operations", describe_script(scenario));
         if explicit.script.is_empty() {
-            let closing = "none from the script; each client's closing get and put and the final reads are enough to show the \
-             violation";
+            let closing = "none from the script; each client's closing requests and the final reads are enough to \
+                           show the violation";
             text.prefixed_paragraph(None, "operations: ", closing, 2);
         }
         if let Some(explanation) = &shrunk.explanation {
@@ -129,12 +130,20 @@ fn write_list(text: &mut TextBuilder, name: &str, items: Vec<String>) {
     }
 }
 
-fn describe_operation(op: &ScriptedOp, scenario: &Scenario) -> String {
+/// Describes each scripted operation in the terms of the system's workload.
+fn describe_script(scenario: &Scenario) -> Vec<String> {
+    let ExplicitRun { system, seed, script, .. } = explicit_run(scenario);
+    let target = System::from_trusted_name(system).ok().map(|system| create_target(scenario, system, *seed));
+    let request = |op: &ScriptedOp| target.as_ref()?.cluster.describe_request(op.id, op.op);
+    script.iter().map(|op| describe_operation(op, request(op), scenario)).collect()
+}
+
+fn describe_operation(op: &ScriptedOp, request: Option<String>, scenario: &Scenario) -> String {
     let site = scenario.client_sites().get(op.client as usize).map_or("?", |site| &scenario.sites[*site].name);
     let (s, ms) = (op.at_us / 1_000_000, op.at_us / 1000 % 1000);
-    let description = match op.op {
+    let description = request.unwrap_or_else(|| match op.op {
         Op::Cas { key, new, .. } if !op.fixed_expectation => format!("cas {key} from the last value seen to {new}"),
         op => op.to_string(),
-    };
+    });
     format!("#{} of client {} ({site}): {description}, at {s}.{ms:03} s", op.id, op.client)
 }

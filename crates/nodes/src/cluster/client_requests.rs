@@ -4,8 +4,9 @@
 use super::ClusterState;
 use super::lockstep_process::abbreviate;
 use super::message_router::{NodeResponse, OutgoingEnvelope, PendingRequest};
+use super::node_program::ClockMode;
 use super::output_parser::{BodyHeader, Envelope};
-use super::workload_trait::{ClientInvocation, NodeWorkload, RequestExchange, response_field};
+use super::workload_trait::{ClientInvocation, NodeWorkload, RequestExchange};
 use schism::host::lock;
 use schism::kv::Response;
 use schism::systems::client_protocol::ClientReply;
@@ -64,7 +65,7 @@ impl RequestTracker {
     pub(crate) async fn attempt(&self, cluster: &ClusterState, attempt: OperationAttempt<'_>) -> AttemptResult {
         let OperationAttempt { client, node, command, client_id, operation, number, timeout } = attempt;
         let invocation = ClientInvocation { client: client_id, operation, op: command.op };
-        let (msg_id, mut body) = self.register_attempt(invocation);
+        let (msg_id, mut body) = self.register_attempt(invocation, node, client.now_ns());
         let sim_state = client.sim_state();
         if sim_state.is_down(node)
             && sim_state.is_link_open(client.id(), node)
@@ -89,11 +90,14 @@ impl RequestTracker {
             },
         );
         body["msg_id"] = msg_id.into();
-        body["op"] = operation.into();
-        let kind = body["type"].as_str().unwrap_or_default().to_owned();
-        let header = BodyHeader { kind, msg_id: Some(msg_id), in_reply_to: None };
+        // Maelstrom has no such field, and a strict parser would reject it.
+        if cluster.program.clock_mode == ClockMode::Lockstep {
+            body["op"] = operation.into();
+        }
+        let header = BodyHeader::from_body(&body);
+        let request_type = header.kind.clone();
         let body = RawValue::from_string(body.to_string()).expect("a serialized `Value` is valid JSON");
-        let envelope = Envelope { src: name, dest: sim_state.host_name(node).to_owned(), body, header };
+        let envelope = Envelope { src: name, dest: cluster.router.node_name(node).to_owned(), body, header };
         let class = MessageKind::Request;
         let outgoing = OutgoingEnvelope {
             envelope,
@@ -113,17 +117,15 @@ impl RequestTracker {
                 AttemptResult { reply: ClientReply::Ok { outcome, acknowledged_by: responder, term }, hash }
             }
             Ok(AttemptOutcome::Retry(hint)) => {
-                let hint = hint.and_then(|name| sim_state.host_by_name(&name)).filter(|host| sim_state.is_node(*host));
-                ClientReply::Refused { hint }.into()
+                ClientReply::Refused { hint: hint.and_then(|name| cluster.router.node_by_name(&name)) }.into()
             }
             Ok(AttemptOutcome::Failed) => ClientReply::Failed.into(),
             Ok(AttemptOutcome::Indeterminate) => ClientReply::Unknown.into(),
             Err(reason) => {
                 let message = format!(
-                    "`{}` responded to {}'s `{}` with a message that {reason}: `{}`",
+                    "`{}` responded to {}'s `{request_type}` with a message that {reason}: `{}`",
                     cluster.program.argv.join(" "),
                     envelope.dest,
-                    command.op,
                     abbreviate(envelope.body.get())
                 );
                 sim_state.report_panic(responder, message);
@@ -134,14 +136,21 @@ impl RequestTracker {
 
     /// Registers an attempt and returns a fresh message ID and the request body. All attempts at an operation use the
     /// same body.
-    fn register_attempt(&self, invocation: ClientInvocation) -> (u64, Value) {
+    fn register_attempt(&self, invocation: ClientInvocation, addressee: HostId, now_ns: u64) -> (u64, Value) {
         let mut state = lock(&self.state);
         let msg_id = state.last_msg_ids.entry(invocation.client).or_default();
         *msg_id += 1;
         let msg_id = *msg_id;
         let exchange = state.exchanges.entry(invocation.operation);
-        let exchange =
-            exchange.or_insert_with(|| RequestExchange { request: self.workload.request(invocation), response: None });
+        let exchange = exchange.or_insert_with(|| RequestExchange {
+            request: self.workload.request(invocation),
+            is_update: invocation.op.is_write(),
+            start_ns: now_ns,
+            outcome: None,
+            addressee,
+            response: None,
+        });
+        exchange.addressee = addressee;
         (msg_id, exchange.request.clone())
     }
 
@@ -157,8 +166,10 @@ impl RequestTracker {
         let mut state = lock(&self.state);
         let exchange = state.exchanges.get_mut(&invocation.operation).ok_or("does not match any request")?;
         if kind == "error" {
-            let code: u64 = response_field(&body, "code")?;
-            return match self.workload.parse_error(invocation, code, &body)? {
+            // Maelstrom's Go library omits code 0, a timeout.
+            let code = body["code"].as_u64().unwrap_or(0);
+            exchange.outcome = self.workload.parse_error(invocation, code, &body)?;
+            return match exchange.outcome {
                 Some(response) => Ok(AttemptOutcome::Completed(response)),
                 None if RETRYABLE_ERROR_CODES.contains(&code) => {
                     Ok(AttemptOutcome::Retry(body["leader"].as_str().map(str::to_owned)))
@@ -167,11 +178,12 @@ impl RequestTracker {
                 None => Ok(AttemptOutcome::Indeterminate),
             };
         }
-        let request_type = exchange.request["type"].as_str().unwrap_or_default();
+        let request_type = exchange.request_type();
         if kind.strip_suffix("_ok") != Some(request_type) {
             return Err(format!("is neither `{request_type}_ok` nor `error`"));
         }
         let response = self.workload.parse_response(invocation, &exchange.request, &body)?;
+        exchange.outcome = Some(response);
         exchange.response = Some((responder, text.into()));
         Ok(AttemptOutcome::Completed(response))
     }
@@ -200,7 +212,7 @@ mod tests {
     fn error_codes_are_classified_as_in_maelstrom() {
         let requests = RequestTracker::new(Arc::new(LinKvWorkload));
         let invocation = ClientInvocation { client: 1, operation: 5, op: Op::Put { key: Key(3), value: 1 } };
-        assert_eq!(requests.register_attempt(invocation).0, 1);
+        assert_eq!(requests.register_attempt(invocation, HostId(1), 0).0, 1);
         let parse_reply = |body: &str| {
             let header: BodyHeader = serde_json::from_str(body).unwrap();
             let body = RawValue::from_string(body.to_owned()).unwrap();
@@ -211,12 +223,12 @@ mod tests {
             )
         };
         let error = |code: u64| parse_reply(&format!(r#"{{"type":"error","code":{code}}}"#)).unwrap();
-        assert!([10, 12, 20, 21].iter().all(|code| error(*code) == AttemptOutcome::Failed));
+        assert!([10, 12, 20, 21, 22].iter().all(|code| error(*code) == AttemptOutcome::Failed));
         assert!([1, 11, 14, 30].iter().all(|code| error(*code) == AttemptOutcome::Retry(None)));
         assert!([0, 13, 1000].iter().all(|code| error(*code) == AttemptOutcome::Indeterminate));
         let hint = parse_reply(r#"{"type":"error","code":11,"leader":"n2"}"#).unwrap();
         assert_eq!(hint, AttemptOutcome::Retry(Some("n2".to_owned())));
-        assert!(parse_reply(r#"{"type":"error","text":"no"}"#).unwrap_err().contains("no `code`"));
+        assert_eq!(parse_reply(r#"{"type":"error","text":"no"}"#), Ok(AttemptOutcome::Indeterminate));
         assert!(parse_reply(r#"{"type":"read_ok","value":1}"#).unwrap_err().contains("neither `write_ok` nor `error`"));
         assert_eq!(parse_reply(r#"{"type":"write_ok"}"#), Ok(AttemptOutcome::Completed(Response::Done)));
         assert_eq!(requests.exchanges()[&5].response, Some((HostId(1), r#"{"type":"write_ok"}"#.into())));

@@ -110,7 +110,7 @@ impl OutputFingerprint {
 /// Formats an output or a program error for comparison. Returns `None` for an environment error.
 fn format_output(output: &Result<NodeOutput, NodeError>) -> Option<String> {
     match output {
-        Ok(output) => Some(format!("{output:?}")),
+        Ok(output) => Some(output.text.clone()),
         Err(NodeError::Program(reason)) => Some(reason.clone()),
         Err(NodeError::Environment(_)) => None,
     }

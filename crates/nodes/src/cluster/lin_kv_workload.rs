@@ -42,8 +42,9 @@ impl NodeWorkload for LinKvWorkload {
         response: &Value,
     ) -> Result<Option<Response>, String> {
         match (invocation.op, code) {
-            (Op::Get { .. }, KEY_DOES_NOT_EXIST) => Ok(Some(Response::Value(None))),
-            (Op::Cas { expected: Some(_), .. }, KEY_DOES_NOT_EXIST) => Ok(Some(Response::Mismatch { found: None })),
+            // Maelstrom's stores do not support a cas that expects an absent key. They only report the absence.
+            (Op::Get { .. } | Op::Cas { expected: None, .. }, KEY_DOES_NOT_EXIST) => Ok(Some(Response::Value(None))),
+            (Op::Cas { .. }, KEY_DOES_NOT_EXIST) => Ok(Some(Response::Mismatch { found: None })),
             // The `found` field is an extension to Maelstrom's error message. If a node includes this field, the
             // history can be checked more strictly.
             (Op::Cas { expected, .. }, PRECONDITION_FAILED) if response.get("found").is_some() => {
@@ -55,11 +56,9 @@ impl NodeWorkload for LinKvWorkload {
                     Ok(Some(Response::Mismatch { found }))
                 }
             }
-            // Maelstrom nodes do not support a cas that expects an absent key.
-            (Op::Cas { .. }, KEY_DOES_NOT_EXIST | KEY_ALREADY_EXISTS | PRECONDITION_FAILED) => {
+            (Op::Cas { .. }, PRECONDITION_FAILED) | (Op::Cas { expected: None, .. }, KEY_ALREADY_EXISTS) => {
                 Ok(Some(Response::Unmatched))
             }
-            (_, PRECONDITION_FAILED) => Err("reports a failed precondition for a request that has none".into()),
             _ => Ok(None),
         }
     }
@@ -100,7 +99,7 @@ mod tests {
         let error = |op, code, response: Value| LinKvWorkload.parse_error(invoke(op), code, &response);
         let cas = |code, response| error(CAS, code, response);
         assert_eq!(cas(20, json!({})), Ok(Some(Response::Mismatch { found: None })));
-        assert_eq!(cas(21, json!({})), Ok(Some(Response::Unmatched)));
+        assert_eq!(cas(21, json!({})), Ok(None));
         assert_eq!(cas(22, json!({})), Ok(Some(Response::Unmatched)));
         assert_eq!(cas(22, json!({ "found": 9 })), Ok(Some(Response::Mismatch { found: Some(9) })));
         assert!(cas(22, json!({ "found": 1 })).is_err(), "`found` equals the expected value");
@@ -108,10 +107,10 @@ mod tests {
         let cas_on_absent_key = Op::Cas { key: KEY, expected: None, new: 2 };
         assert_eq!(
             error(cas_on_absent_key, 20, json!({})),
-            Ok(Some(Response::Unmatched)),
+            Ok(Some(Response::Value(None))),
             "the node may not support a cas on an absent key"
         );
         assert_eq!(error(Op::Get { key: KEY }, 20, json!({})), Ok(Some(Response::Value(None))));
-        assert!(error(Op::Put { key: KEY, value: 1 }, 22, json!({})).is_err(), "a put has no precondition");
+        assert_eq!(error(cas_on_absent_key, 21, json!({})), Ok(Some(Response::Unmatched)));
     }
 }

@@ -2,7 +2,7 @@
 
 use super::lockstep_process::LockstepChild;
 use super::message_router::Mailbox;
-use super::outbox::{Outbox, json_members, json_string, node_ids_json};
+use super::outbox::{Outbox, json_members, json_string};
 use super::output_parser::{Envelope, NodeAction, NodeOutput};
 use super::{ClusterState, EnvironmentError, NodeError};
 use schism::host::Host;
@@ -175,7 +175,7 @@ impl RunningNode<'_> {
         let timing = &self.cluster.deployment;
         let fields = format!(
             r#""src":"schism","dest":{name},"body":{{"type":"init","msg_id":0,"node_id":{name},"node_ids":{}}},"disk":{{{}}},"timing":{{"heartbeat_ms":{},"election_min_ms":{},"election_max_ms":{}}}"#,
-            node_ids_json(self.host),
+            serde_json::json!(self.cluster.router.node_names()),
             disk.join(","),
             timing.heartbeat.as_millis(),
             timing.election_timeout.0.as_millis(),
@@ -207,13 +207,12 @@ impl RunningNode<'_> {
 
     /// Sends an event to the process and performs the resulting actions in order.
     async fn handle(&mut self, event: &str, meta: Option<&MessageMeta>) -> Result<(), StopReason> {
-        let NodeOutput { actions } = self.cluster.send_event(self.host, &mut self.child, event)?;
+        let NodeOutput { actions, .. } = self.cluster.send_event(self.host, &mut self.child, event)?;
         for action in actions {
             match action {
                 NodeAction::Send(message) => {
-                    let outbox =
-                        Outbox { cluster: self.cluster, host: self.host, mailbox: self.mailbox, term: self.term };
-                    outbox.send(message, meta)?;
+                    let RunningNode { cluster, host, mailbox, term, .. } = *self;
+                    Outbox { cluster, host, mailbox, term, bypasses_network: false }.send(message, meta)?;
                 }
                 NodeAction::Timer { name, after_ms } => self.set_timer(name, after_ms),
                 NodeAction::Save { key, value } => self.save(key, value.map(|value| value.get().to_owned()))?,

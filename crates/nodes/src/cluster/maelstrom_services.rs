@@ -32,13 +32,12 @@ pub(crate) struct BuiltinServices {
 }
 
 impl BuiltinServices {
-    /// Handles a request and returns the response, or `None` if the request has no `msg_id` to respond to.
-    pub(crate) fn handle(&mut self, seed: u64, request: &Envelope) -> Option<Envelope> {
-        let in_reply_to = request.header.msg_id?;
+    /// Handles a request and returns the response. As in Maelstrom, the request needs no `msg_id`.
+    pub(crate) fn handle(&mut self, seed: u64, request: &Envelope) -> Envelope {
         self.request_count += 1;
         let samples = [0, 1, 2].map(|index| rng::hash(seed, &[0x7365_7276, self.request_count, index]));
-        let store_request =
-            StoreRequest::parse(&request.header.kind, &serde_json::from_str(request.body.get()).unwrap_or_default());
+        let request_body: Value = serde_json::from_str(request.body.get()).unwrap_or_default();
+        let store_request = StoreRequest::parse(&request.header.kind, &request_body);
         let mut body = match (request.dest.as_str(), store_request) {
             ("lin-tso", _) if request.header.kind == "ts" => {
                 self.next_timestamp += 1;
@@ -61,11 +60,10 @@ impl BuiltinServices {
                 error_body(10, format!("{service} does not support requests of type {}", request.header.kind))
             }
         };
-        body["in_reply_to"] = in_reply_to.into();
-        let kind = body["type"].as_str().unwrap_or_default().to_owned();
-        let header = BodyHeader { kind, msg_id: None, in_reply_to: Some(in_reply_to) };
+        body["in_reply_to"] = request_body["msg_id"].clone();
+        let header = BodyHeader::from_body(&body);
         let body = RawValue::from_string(body.to_string()).expect("a serialized `Value` is valid JSON");
-        Some(Envelope { src: request.dest.clone(), dest: request.src.clone(), body, header })
+        Envelope { src: request.dest.clone(), dest: request.src.clone(), body, header }
     }
 }
 
@@ -195,11 +193,12 @@ mod tests {
     use super::*;
 
     /// Sends a request from node `src` and returns the response body without `in_reply_to`.
-    fn call(services: &mut BuiltinServices, src: &str, service: &str, body: Value) -> Value {
-        let header = BodyHeader { kind: body["type"].as_str().unwrap().to_owned(), msg_id: Some(4), in_reply_to: None };
+    fn call(services: &mut BuiltinServices, src: &str, service: &str, mut body: Value) -> Value {
+        body["msg_id"] = 4.into();
+        let header = BodyHeader::from_body(&body);
         let body = RawValue::from_string(body.to_string()).unwrap();
         let request = Envelope { src: src.to_owned(), dest: service.to_owned(), body, header };
-        let response = services.handle(7, &request).unwrap();
+        let response = services.handle(7, &request);
         assert_eq!(
             (response.src.as_str(), response.dest.as_str(), response.header.in_reply_to),
             (service, src, Some(4))

@@ -1,6 +1,7 @@
 //! Message delivery: the mailbox of each node and the pending requests of the clients.
 
-use super::maelstrom_services::BuiltinServices;
+use super::maelstrom_services::{BuiltinServices, is_service};
+use super::node_program::ClockMode;
 use super::output_parser::Envelope;
 use schism::host::Host;
 use schism::host::link_model::DeliveryPolicy;
@@ -51,7 +52,15 @@ impl Mailbox {
         lock(&self.queue).pop_front()
     }
 
-    /// Appends a message that the node sent to itself.
+    /// Removes the oldest message that did not arrive over the network, or that is a response.
+    pub(crate) fn pop_local_or_response(&self) -> Option<(Option<MessageMeta>, Arc<Envelope>)> {
+        let mut queue = lock(&self.queue);
+        let is_response = |envelope: &Envelope| envelope.header.in_reply_to.is_some() || is_service(&envelope.src);
+        let index = queue.iter().position(|(meta, envelope)| meta.is_none() || is_response(envelope))?;
+        queue.remove(index)
+    }
+
+    /// Appends a message that does not pass through the network, such as one that the node sent to itself.
     pub(crate) fn push_local(&self, envelope: Envelope) {
         lock(&self.queue).push_back((None, Arc::new(envelope)));
         self.changed.notify_one();
@@ -66,6 +75,8 @@ impl Mailbox {
 /// Delivers messages to node mailboxes, waiting clients and built-in services.
 #[derive(Default)]
 pub(crate) struct MessageRouter {
+    /// The nodes with their names in messages, in the order of `node_ids`.
+    nodes: Vec<(HostId, String)>,
     mailboxes: Mutex<BTreeMap<HostId, Arc<Mailbox>>>,
     /// Client requests by client name and message ID.
     requests: Mutex<BTreeMap<(String, u64), PendingRequest>>,
@@ -81,6 +92,41 @@ struct InFlightMessage {
 }
 
 impl MessageRouter {
+    /// Creates a router for `nodes`, which must be in ascending order.
+    ///
+    /// Maelstrom numbers nodes from `n0`, and scenarios from `n1`. In real time, the last node is therefore named `n0`.
+    /// Shifting all names instead would make each name in a report refer to a different node than in the program's log.
+    pub(crate) fn new(nodes: impl Iterator<Item = HostId>, clock_mode: ClockMode) -> MessageRouter {
+        let mut nodes: Vec<(HostId, String)> = nodes.map(|node| (node, node.to_string())).collect();
+        if clock_mode == ClockMode::RealTime
+            && let Some((last, _)) = nodes.pop()
+        {
+            nodes.insert(0, (last, "n0".to_owned()));
+        }
+        MessageRouter { nodes, ..MessageRouter::default() }
+    }
+
+    /// Returns the names of all nodes, in the order of `node_ids`.
+    pub(crate) fn node_names(&self) -> Vec<&str> {
+        self.nodes.iter().map(|(_, name)| name.as_str()).collect()
+    }
+
+    /// Returns the name that `node` has in messages.
+    pub(crate) fn node_name(&self, node: HostId) -> &str {
+        self.nodes.iter().find(|(known, _)| *known == node).map_or("?", |(_, name)| name)
+    }
+
+    /// Returns the node that has `name` in messages.
+    pub(crate) fn node_by_name(&self, name: &str) -> Option<HostId> {
+        self.nodes.iter().find(|(_, known)| known == name).map(|(node, _)| *node)
+    }
+
+    /// Returns the name of `node` in reports, followed by its name in messages if that differs.
+    pub(crate) fn describe_node(&self, node: HostId) -> String {
+        let name = self.node_name(node);
+        if name == node.to_string() { name.to_owned() } else { format!("{node} (the program's {name})") }
+    }
+
     /// Creates an empty mailbox for a starting process. Messages left by the previous process are dropped.
     pub(crate) fn open_mailbox(&self, node: &Host) -> Arc<Mailbox> {
         let mailbox = Arc::<Mailbox>::default();
@@ -126,6 +172,17 @@ impl MessageRouter {
         sim_state.transmit(sent, policy, Arc::new(message));
     }
 
+    /// Delivers a message to a node, or a service's response to it, without passing through the network.
+    pub(crate) fn deliver_now(&self, seed: u64, mut envelope: Envelope) {
+        if is_service(&envelope.dest) {
+            envelope = lock(&self.services).handle(seed, &envelope);
+        }
+        let mailboxes = lock(&self.mailboxes);
+        if let Some(mailbox) = self.node_by_name(&envelope.dest).and_then(|node| mailboxes.get(&node)) {
+            mailbox.push_local(envelope);
+        }
+    }
+
     /// Delivers a response to the client that is waiting for it. Returns `false` if no client is waiting.
     fn deliver_response(&self, responder: HostId, envelope: &Arc<Envelope>, term: u64) -> bool {
         let Some(msg_id) = envelope.header.in_reply_to else { return false };
@@ -137,9 +194,8 @@ impl MessageRouter {
     /// Passes a request to a built-in service and sends its response.
     fn call_service(self: &Arc<Self>, sim_state: &SimState, meta: &MessageMeta, request: &Envelope) {
         sim_state.recorder().record(HostId::WORLD, meta.deliver_event());
-        let Some(envelope) = lock(&self.services).handle(sim_state.seed(), request) else { return };
-        let node = sim_state.host_by_name(&envelope.dest).filter(|node| sim_state.is_node(*node));
-        let Some(to) = node.or_else(|| self.client_host(&envelope.dest)) else { return };
+        let envelope = lock(&self.services).handle(sim_state.seed(), request);
+        let Some(to) = self.node_by_name(&envelope.dest).or_else(|| self.client_host(&envelope.dest)) else { return };
         let (class, cause) = (meta.class.reply(), Some(meta.message));
         self.send(
             sim_state,

@@ -2,13 +2,14 @@
 //!
 //! * [`node_program`]: the program that the nodes run, and the service that it implements.
 //! * `lockstep_node`, `lockstep_process`: the event loop and the process of a node that runs in simulated time.
-//! * `real_time_node`, `real_time_pacer`: nodes written for Maelstrom, which run in real time.
+//! * `real_time_node`, `real_time_setup`, `real_time_pacer`: nodes written for Maelstrom, which run in real time.
 //! * `output_parser`, `stderr_capture`: the standard output and standard error of a node process.
 //! * `process_group`, `orphan_guard`, `interruptible_pipe`: ensure that no process outlives a run, and that an escaped
 //!   process cannot block the simulator.
 //! * `message_router`, `outbox`: delivery of incoming messages and routing of outgoing messages.
 //! * `workload_trait`, `lin_kv_workload`, `client_requests`: generation of client requests and interpretation of the
 //!   responses.
+//! * `request_coverage`: the requests that a run left untested.
 //! * `maelstrom_services`: Maelstrom's built-in services.
 //! * `determinism_check`: checks that a node responds identically to the same events.
 
@@ -28,6 +29,8 @@ pub(crate) mod output_parser;
 pub(crate) mod process_group;
 mod real_time_node;
 mod real_time_pacer;
+mod real_time_setup;
+mod request_coverage;
 mod stderr_capture;
 pub(crate) mod workload_trait;
 
@@ -39,13 +42,15 @@ use node_program::{ClockMode, NodeProgram};
 use output_parser::NodeOutput;
 use real_time_node::RealTimeChild;
 use real_time_pacer::Pacer;
+use real_time_setup::SetupBarrier;
 use schism::host::{Host, lock};
-use schism::systems::{AttemptFuture, Cluster, Deployment, OperationAttempt, ProcessFuture};
+use schism::kv::Op;
+use schism::systems::{AttemptFuture, Cluster, Deployment, OperationAttempt, ProcessFuture, SystemCapabilities};
 use schism::trace::HostId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use workload_trait::{NodeWorkload, RequestExchange};
+use workload_trait::{ClientInvocation, NodeWorkload, RequestExchange};
 
 /// An error that leaves a run without a verdict. It is caused by the environment, not by the seed.
 pub(crate) struct EnvironmentError(pub String);
@@ -82,6 +87,8 @@ pub(crate) struct ClusterState {
     transcript: Mutex<Option<NodeTranscript>>,
     /// Throttles simulated time for real-time nodes.
     pub pacer: Pacer,
+    /// The progress of real-time nodes through `init` and `topology`.
+    pub setup_barrier: SetupBarrier,
 }
 
 impl NodesCluster {
@@ -94,12 +101,13 @@ impl NodesCluster {
         let shared = ClusterState {
             program,
             deployment: deployment.clone(),
-            router: Arc::default(),
+            router: Arc::new(MessageRouter::new(deployment.nodes(), program.clock_mode)),
             requests: RequestTracker::new(workload),
             leaders: Mutex::default(),
             abort_reason: Mutex::default(),
             transcript: Mutex::default(),
             pacer: Pacer::default(),
+            setup_barrier: SetupBarrier::default(),
         };
         NodesCluster { shared: Arc::new(shared) }
     }
@@ -107,6 +115,12 @@ impl NodesCluster {
     /// Returns the requests and responses so far, by operation ID in the history.
     pub(crate) fn exchanges(&self) -> BTreeMap<u32, RequestExchange> {
         self.shared.requests.exchanges()
+    }
+
+    /// Returns the name of the node that answered each final read, by operation ID.
+    pub(crate) fn final_reads(&self) -> BTreeMap<u32, String> {
+        let reads = request_coverage::find_final_reads(&self.exchanges(), self.convergence_delay());
+        reads.into_iter().map(|(node, read)| (read, self.shared.router.describe_node(node))).collect()
     }
 
     /// Returns the nodes that have reported being leader, by term.
@@ -156,6 +170,14 @@ impl Cluster for NodesCluster {
         false
     }
 
+    fn is_external_program(&self) -> bool {
+        true
+    }
+
+    fn capabilities(&self) -> SystemCapabilities {
+        SystemCapabilities { disks: self.shared.program.clock_mode == ClockMode::Lockstep, ..SystemCapabilities::ALL }
+    }
+
     fn node_process(&self, host: Host) -> ProcessFuture {
         // Spawn eagerly so that the processes of all nodes start in parallel.
         let (cluster, program) = (self.shared.clone(), self.shared.program);
@@ -165,7 +187,7 @@ impl Cluster for NodesCluster {
                 Box::pin(lockstep_node::run(cluster, host, process))
             }
             ClockMode::RealTime => {
-                let process = RealTimeChild::spawn(&program.argv, host.name());
+                let process = RealTimeChild::spawn(&program.argv, cluster.router.node_name(host.id()));
                 Box::pin(real_time_node::run(cluster, host, process))
             }
         }
@@ -173,6 +195,17 @@ impl Cluster for NodesCluster {
 
     fn attempt<'a>(&'a self, attempt: OperationAttempt<'a>) -> AttemptFuture<'a> {
         Box::pin(self.shared.requests.attempt(&self.shared, attempt))
+    }
+
+    fn adapt_operation(&self, op: Op) -> Op {
+        self.shared.program.adapt_operation(op)
+    }
+
+    fn describe_request(&self, operation: u32, op: Op) -> Option<String> {
+        let op = self.adapt_operation(op);
+        let request = self.shared.requests.workload().request(ClientInvocation { client: 0, operation, op });
+        // The `from` of a cas is chosen during the run.
+        (request["type"] != "cas").then(|| request.to_string())
     }
 
     fn can_retry(&self, operation: u32) -> bool {
@@ -196,6 +229,21 @@ impl Cluster for NodesCluster {
             self.shared.abort(format!("{}, during the determinism check: {reason}", transcript.node()));
             None
         })
+    }
+
+    fn find_untested(&self) -> Vec<String> {
+        let ClusterState { deployment, router, requests, .. } = &*self.shared;
+        let exchanges = requests.exchanges();
+        let mut untested = request_coverage::find_unsuccessful_requests(&exchanges);
+        if requests.workload().is_eventually_consistent() {
+            let reads = request_coverage::find_final_reads(&exchanges, self.convergence_delay());
+            // A client reads the nodes in order, and does not get past one that does not respond.
+            let unread = deployment.nodes().find(|node| !reads.contains_key(node));
+            untested.extend(unread.map(|node| {
+                format!("convergence was not checked: {} answered no final `read`", router.describe_node(node))
+            }));
+        }
+        untested
     }
 
     /// Returns the time allowed for gossiping replicas to converge after the last fault. Maelstrom allows ten seconds.

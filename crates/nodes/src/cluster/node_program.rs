@@ -1,6 +1,7 @@
 //! The external program that implements the nodes, and the workload that it serves.
 
 use super::{EnvironmentError, lockstep_process};
+use schism::kv::{Key, Op};
 use schism::run::SystemError;
 use serde::{Deserialize, Serialize};
 
@@ -82,10 +83,34 @@ pub(crate) struct NodeProgram {
 /// The `init` events of a single-node cluster: first for a lockstep node, then for a Maelstrom node.
 const INIT_EVENTS: [&str; 2] = [
     r#"{"event":"init","now_ms":0.000,"random":1,"src":"schism","dest":"n1","body":{"type":"init","msg_id":0,"node_id":"n1","node_ids":["n1"]},"disk":{},"timing":{"heartbeat_ms":150,"election_min_ms":750,"election_max_ms":1500}}"#,
-    r#"{"id":0,"src":"schism","dest":"n1","body":{"msg_id":1,"type":"init","node_id":"n1","node_ids":["n1"]}}"#,
+    r#"{"id":0,"src":"c0","dest":"n0","body":{"msg_id":1,"type":"init","node_id":"n0","node_ids":["n0"]}}"#,
 ];
 
+/// The lowest value that replaces one too large for a Maelstrom node. It exceeds all scripted values.
+const FIRST_REDUCED_VALUE: u64 = 1 << 30;
+
 impl NodeProgram {
+    /// Returns the operation that clients perform in place of `op`, so that the history records what the nodes receive.
+    pub(crate) fn adapt_operation(&self, mut op: Op) -> Op {
+        let is_maelstrom = self.clock_mode == ClockMode::RealTime;
+        // Maelstrom's values are small, so a node may store them in signed 32-bit integers.
+        if let Op::Put { value: value @ FIRST_REDUCED_VALUE.., .. } = &mut op
+            && is_maelstrom
+        {
+            *value = FIRST_REDUCED_VALUE + *value % FIRST_REDUCED_VALUE;
+        }
+        match (self.service, op) {
+            // Maelstrom has no delete, and no cas that expects an absent key. Generated scripts never write 0.
+            (NodeService::LinKv, Op::Delete { key }) if is_maelstrom => Op::Get { key },
+            (NodeService::LinKv, Op::Cas { key, expected: None, new }) if is_maelstrom => {
+                Op::Cas { key, expected: Some(0), new }
+            }
+            (NodeService::LinKv | NodeService::TxnListAppend, _) => op,
+            // The other services have no keys, and at most one kind of update.
+            _ => op.written_value().map_or(Op::Get { key: Key(0) }, |value| Op::Put { key: Key(0), value }),
+        }
+    }
+
     /// Checks that the program can be started on this machine and does not exit immediately.
     pub(crate) fn check_startup(&self) -> Result<(), SystemError> {
         let event = INIT_EVENTS[usize::from(self.clock_mode == ClockMode::RealTime)];

@@ -19,6 +19,8 @@ pub(crate) struct Outbox<'a> {
     pub mailbox: &'a Mailbox,
     /// The term that the node last reported.
     pub term: u64,
+    /// Whether messages to nodes and services arrive at once, without faults and without trace events.
+    pub bypasses_network: bool,
 }
 
 impl Outbox<'_> {
@@ -28,11 +30,11 @@ impl Outbox<'_> {
     /// # Errors
     /// Returns an error if the sender or the receiver is unknown.
     pub(crate) fn send(&self, message: RawMessage, meta: Option<&MessageMeta>) -> Result<(), String> {
-        let (own_name, router, sim_state) = (self.host.name(), &self.cluster.router, self.host.sim_state());
+        let (router, sim_state) = (&self.cluster.router, self.host.sim_state());
+        let own_name = router.node_name(self.host.id());
         let RawMessage { from, to, body, header } = message;
-        let node = |name: &str| sim_state.host_by_name(name).filter(|node| sim_state.is_node(*node));
         let src = from.unwrap_or_else(|| own_name.to_owned());
-        if node(&src).is_none() && router.client_host(&src).is_none() && !is_service(&src) {
+        if router.node_by_name(&src).is_none() && router.client_host(&src).is_none() && !is_service(&src) {
             let body = abbreviate(body.get());
             return Err(format!(
                 "sent a message with `src` set to `{}`, which is neither a node nor a client: `{body}`",
@@ -47,7 +49,11 @@ impl Outbox<'_> {
         }
         let cause = meta.map(|meta| meta.message);
         let service = is_service(to).then_some(HostId::WORLD);
-        if let Some(to) = node(to).or(service) {
+        if let Some(to) = router.node_by_name(to).or(service) {
+            if self.bypasses_network {
+                router.deliver_now(sim_state.seed(), envelope);
+                return Ok(());
+            }
             let class = infer_message_kind(&envelope.header);
             router.send(
                 sim_state,
@@ -117,12 +123,6 @@ fn infer_message_kind(header: &BodyHeader) -> MessageKind {
 /// Formats a message as the members of a JSON object, without the braces.
 pub(crate) fn json_members(Envelope { src, dest, body, .. }: &Envelope) -> String {
     format!(r#""src":{},"dest":{},"body":{}"#, json_string(src), json_string(dest), body.get())
-}
-
-/// Returns the names of all nodes as a JSON array.
-pub(crate) fn node_ids_json(host: &Host) -> String {
-    let names: Vec<String> = host.nodes().iter().map(|node| json_string(node)).collect();
-    format!("[{}]", names.join(","))
 }
 
 /// Encodes `text` as a JSON string.

@@ -1,6 +1,7 @@
 //! Parses the JSON lines that a node writes in response to an event, and defines the message types.
 
 use serde::Deserialize;
+use serde_json::Value;
 use serde_json::value::RawValue;
 
 /// The maximum timer duration, in milliseconds (about a month).
@@ -11,6 +12,8 @@ const MAX_TIMER_MS: f64 = 3e9;
 pub(crate) struct NodeOutput {
     /// The requested actions, in order.
     pub actions: Vec<NodeAction>,
+    /// The lines that requested the actions, each followed by a space.
+    pub text: String,
 }
 
 /// An action that a node requests from the simulator.
@@ -73,6 +76,7 @@ pub(crate) struct Envelope {
 
 /// The reserved fields of a message body (see Maelstrom's `doc/protocol.md`).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(expecting = "an object")]
 pub(crate) struct BodyHeader {
     /// The message type.
     #[serde(rename = "type")]
@@ -83,9 +87,18 @@ pub(crate) struct BodyHeader {
     pub in_reply_to: Option<u64>,
 }
 
+impl BodyHeader {
+    /// Extracts the fields that are present and have the usual type. Maelstrom does not require them, except in
+    /// responses to clients.
+    pub(crate) fn from_body(body: &Value) -> BodyHeader {
+        let kind = body["type"].as_str().unwrap_or_default().to_owned();
+        BodyHeader { kind, msg_id: body["msg_id"].as_u64(), in_reply_to: body["in_reply_to"].as_u64() }
+    }
+}
+
 /// One line of node output, with the fields of all actions.
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, expecting = "an object")]
 struct OutputLine {
     src: Option<String>,
     dest: Option<String>,
@@ -113,7 +126,7 @@ pub(crate) fn parse_line(output: &mut NodeOutput, text: &str) -> Result<bool, St
         return Ok(true);
     }
     let line: OutputLine = serde_json::from_str(text).map_err(|error| match error.classify() {
-        serde_json::error::Category::Data => format!("does not match the protocol ({})", without_location(&error)),
+        serde_json::error::Category::Data => format!("does not match the protocol ({})", describe_json_error(&error)),
         _ => "is not JSON (write diagnostics to standard error or use a `log` action)".to_owned(),
     })?;
     let present = [
@@ -135,7 +148,7 @@ pub(crate) fn parse_line(output: &mut NodeOutput, text: &str) -> Result<bool, St
         OutputLine { src: from, dest: Some(to), body, .. } => {
             let body = body.ok_or("has no `body`")?;
             let header: BodyHeader = serde_json::from_str(body.get()).map_err(|error| {
-                format!("has a `body` without a `type` or with invalid IDs ({})", without_location(&error))
+                format!("has a `body` without a `type` or with invalid IDs ({})", describe_json_error(&error))
             })?;
             NodeAction::Send(RawMessage { from, to, body, header })
         }
@@ -153,13 +166,23 @@ pub(crate) fn parse_line(output: &mut NodeOutput, text: &str) -> Result<bool, St
         _ => NodeAction::Sync,
     };
     output.actions.push(action);
+    output.text.extend([text, " "]);
     Ok(false)
 }
 
-/// Formats `error` without its location, which is always line 1.
-fn without_location(error: &serde_json::Error) -> String {
+/// Formats `error` with JSON's names for types, and without its location, which is always line 1.
+pub(crate) fn describe_json_error(error: &serde_json::Error) -> String {
     let text = error.to_string();
-    text.rsplit_once(" at line ").map_or(text.clone(), |(problem, _)| problem.to_owned())
+    let problem = text.rsplit_once(" at line ").map_or(&*text, |(problem, _)| problem);
+    let Some((found, expected)) = problem.rsplit_once(", expected ") else { return problem.to_owned() };
+    let expected = match expected {
+        "u64" => "a non-negative integer",
+        "i64" => "an integer",
+        "f64" => "a number",
+        "a sequence" => "a list",
+        other => other,
+    };
+    format!("{found}, expected {expected}")
 }
 
 #[cfg(test)]

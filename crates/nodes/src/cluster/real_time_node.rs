@@ -7,14 +7,16 @@
 use super::lockstep_process::response_timeout;
 use super::lockstep_process::{MAX_LINE_BYTES, MAX_LINES_PER_EVENT, abbreviate};
 use super::message_router::Mailbox;
-use super::node_program::NodeService;
-use super::outbox::{Outbox, json_members, json_string, node_ids_json};
-use super::output_parser::{self, NodeAction, NodeOutput, RawMessage};
+use super::outbox::{Outbox, json_members};
+use super::output_parser::{BodyHeader, RawMessage};
 use super::process_group::ProcessGroup;
+use super::real_time_setup::{NodeSetup, SETUP_CLIENT};
 use super::stderr_capture::StderrCapture;
 use super::{ClusterState, EnvironmentError};
 use schism::host::Host;
 use schism::host::lock;
+use serde::Deserialize;
+use serde_json::value::RawValue;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::sync::mpsc::{Receiver, Sender, SyncSender, TryRecvError, channel, sync_channel};
 use std::sync::{Arc, Mutex};
@@ -36,7 +38,6 @@ pub(crate) struct RealTimeChild {
     stdout_rx: Receiver<Result<String, String>>,
     stderr: StderrCapture,
     timeout: Duration,
-    started_at: Instant,
 }
 
 impl RealTimeChild {
@@ -52,14 +53,7 @@ impl RealTimeChild {
         let (stdout_tx, stdout_rx) = sync_channel(MAX_LINES_PER_EVENT);
         thread::spawn(move || read_lines(stdout, &stdout_tx));
         let stderr = StderrCapture::new(stderr);
-        Ok(RealTimeChild {
-            group: Arc::new(Mutex::new(group)),
-            stdin_tx,
-            stdout_rx,
-            stderr,
-            timeout,
-            started_at: Instant::now(),
-        })
+        Ok(RealTimeChild { group: Arc::new(Mutex::new(group)), stdin_tx, stdout_rx, stderr, timeout })
     }
 
     fn send_line(&self, line: String) {
@@ -134,7 +128,9 @@ pub(crate) async fn run(cluster: Arc<ClusterState>, host: Host, spawned: Result<
         Ok(reason) => {
             host.sim_state().report_panic(host.id(), format!("`{}` {reason}", cluster.program.argv.join(" ")))
         }
-        Err(EnvironmentError(reason)) => cluster.abort(format!("{}: {reason}", host.name())),
+        Err(EnvironmentError(reason)) => {
+            cluster.abort(format!("{}: {reason}", cluster.router.describe_node(host.id())))
+        }
     }
     std::future::pending::<()>().await;
 }
@@ -147,80 +143,73 @@ async fn run_process(
     process: &RealTimeChild,
     mailbox: &Mailbox,
 ) -> Result<String, EnvironmentError> {
-    let outbox = Outbox { cluster, host, mailbox, term: 0 };
-    let (mut is_ready, mut next_id) = (false, 0);
+    let mut setup = NodeSetup::new(cluster, host);
+    let mut next_id = 0;
     let mut send = |envelope: &str| {
         process.send_line(format!("{{\"id\":{next_id},{envelope}}}\n"));
         next_id += 1;
     };
-    send(&setup_message(
-        host,
-        1,
-        &format!(r#""type":"init","node_id":{},"node_ids":{}"#, json_string(host.name()), node_ids_json(host)),
-    ));
+    let mut requested_at = Instant::now();
     loop {
-        for _ in 0..MAX_LINES_PER_EVENT {
-            let line = match process.try_recv_line(host) {
-                Ok(Some(line)) => line,
-                Ok(None) => break,
-                Err(reason) => return Ok(reason),
-            };
-            let message = match parse_message(&line) {
-                Ok(message) => message,
-                Err(reason) => return Ok(format!("wrote a line that {reason}: `{}`", abbreviate(&line))),
-            };
-            if message.header.kind == "init_ok" && !is_ready {
-                is_ready = true;
-                if cluster.program.service == NodeService::Broadcast {
-                    send(&setup_message(host, 2, &format!(r#""type":"topology","topology":{}"#, topology(host))));
-                }
-            }
-            if let Err(reason) = outbox.send(message, None) {
-                return Ok(reason);
-            }
+        if let Some(body) = setup.next_request() {
+            send(&format!(r#""src":"{SETUP_CLIENT}","dest":"{}","body":{body}"#, cluster.router.node_name(host.id())));
+            requested_at = Instant::now();
         }
-        if !is_ready && process.started_at.elapsed() > process.timeout {
-            return Err(EnvironmentError(format!(
-                "did not send `init_ok` within {} s; check that it implements the Maelstrom protocol, or raise \
-                 SCHISM_NODES_TIMEOUT (seconds) on a slow machine",
-                process.timeout.as_secs()
-            )));
-        }
-        // As in Maelstrom, deliver no messages before the node is initialized.
-        while let Some((meta, envelope)) = is_ready.then(|| mailbox.pop()).flatten() {
+        // During its setup, a node may call services and other nodes, but it receives no client requests.
+        let is_starting = setup.is_cluster_starting();
+        let pop = if setup.is_complete() && !is_starting { Mailbox::pop } else { Mailbox::pop_local_or_response };
+        while let Some((meta, envelope)) = pop(mailbox) {
             if let Some(meta) = meta {
                 host.record(meta.deliver_event());
             }
             send(&json_members(&envelope));
         }
-        tokio::time::sleep(POLL_INTERVAL).await;
+        if is_starting {
+            // Staying runnable keeps simulated time from advancing.
+            thread::sleep(POLL_INTERVAL);
+            tokio::task::yield_now().await;
+        } else {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        let outbox = Outbox { cluster, host, mailbox, term: 0, bypasses_network: is_starting };
+        if let Err(reason) = route_output(process, &outbox, &mut setup) {
+            return Ok(reason);
+        }
+        if let Some(request) = setup.pending_request().filter(|_| requested_at.elapsed() > process.timeout) {
+            return Err(EnvironmentError(format!(
+                "did not respond to `{request}` within {} s; check that it sends `{request}_ok` with `in_reply_to`, or \
+                 raise SCHISM_NODES_TIMEOUT (seconds) on a slow machine",
+                process.timeout.as_secs()
+            )));
+        }
     }
+}
+
+/// Sends the messages that the process has written. Returns an error if it has exited or violated the protocol.
+fn route_output(process: &RealTimeChild, outbox: &Outbox, setup: &mut NodeSetup) -> Result<(), String> {
+    for _ in 0..MAX_LINES_PER_EVENT {
+        let Some(line) = process.try_recv_line(outbox.host)? else { break };
+        let message =
+            parse_message(&line).map_err(|reason| format!("wrote a line that {reason}: `{}`", abbreviate(&line)))?;
+        if message.to == SETUP_CLIENT { setup.handle_response(&message) } else { outbox.send(message, None) }?;
+    }
+    Ok(())
 }
 
 /// Parses a line as a message. On failure, returns a description that is meant to follow the words "a line that".
 fn parse_message(line: &str) -> Result<RawMessage, String> {
-    let mut output = NodeOutput::default();
-    let is_done = output_parser::parse_line(&mut output, line)?;
-    match output.actions.pop() {
-        Some(NodeAction::Send(message)) if !is_done => Ok(message),
-        _ => Err("is not a message (start lockstep nodes with `nodes:` instead of `maelstrom:`)".to_owned()),
+    #[derive(Deserialize)]
+    struct MessageLine {
+        src: Option<String>,
+        dest: String,
+        body: Box<RawValue>,
     }
-}
-
-/// Formats a setup message from the simulator to the node.
-fn setup_message(host: &Host, msg_id: u64, body: &str) -> String {
-    format!(r#""src":"schism","dest":{},"body":{{"msg_id":{msg_id},{body}}}"#, json_string(host.name()))
-}
-
-/// Returns a fully connected topology as JSON.
-fn topology(host: &Host) -> String {
-    let neighbours_entry = |node: &str| {
-        let others: Vec<String> =
-            host.nodes().iter().filter(|other| **other != node).map(|other| json_string(other)).collect();
-        format!("{}:[{}]", json_string(node), others.join(","))
-    };
-    let entries: Vec<String> = host.nodes().iter().map(|node| neighbours_entry(node)).collect();
-    format!("{{{}}}", entries.join(","))
+    let MessageLine { src, dest, body } = serde_json::from_str(line).map_err(|error| match error.is_data() {
+        true => "is not a message with `dest` and `body` (start lockstep nodes with `nodes:` instead of `maelstrom:`)",
+        false => "is not JSON (write diagnostics to standard error)",
+    })?;
+    let header = BodyHeader::from_body(&serde_json::from_str(body.get()).unwrap_or_default());
+    Ok(RawMessage { from: src, to: dest, body, header })
 }
 
 #[cfg(test)]
@@ -232,6 +221,7 @@ mod tests {
         let RawMessage { to, header, .. } =
             parse_message(r#"{"id":3,"src":"n1","dest":"c1","body":{"type":"echo_ok","in_reply_to":1}}"#).unwrap();
         assert_eq!((to.as_str(), header.in_reply_to), ("c1", Some(1)));
+        assert!(parse_message(r#"{"src":"n1","dest":"n0","body":{"msg_id":"a-1"}}"#).is_ok(), "any body is allowed");
         assert!(parse_message(r#"{"done":true}"#).unwrap_err().contains("`nodes:`"));
         assert!(parse_message(r#"{"sync":true}"#).unwrap_err().contains("`nodes:`"));
         assert!(parse_message("listening").unwrap_err().contains("is not JSON"));

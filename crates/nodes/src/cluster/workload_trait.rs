@@ -3,6 +3,7 @@
 //!
 //! The key-value workload is in `lin_kv_workload`. The others are in `crate::workloads`, together with their checkers.
 
+use super::output_parser::describe_json_error;
 use schism::kv::{Op, Response};
 use schism::trace::HostId;
 use serde::Deserialize;
@@ -63,8 +64,23 @@ pub(crate) trait NodeWorkload: Send + Sync {
 pub(crate) struct RequestExchange {
     /// The request body.
     pub request: Value,
+    /// Whether the request is an update, as opposed to a read.
+    pub is_update: bool,
+    /// The time of the first attempt, in nanoseconds.
+    pub start_ns: u64,
+    /// The result recorded in the history, if the operation completed.
+    pub outcome: Option<Response>,
+    /// The node to which the last attempt was sent. It may have forwarded the request.
+    pub addressee: HostId,
     /// The responding node and the response body.
     pub response: Option<(HostId, Box<str>)>,
+}
+
+impl RequestExchange {
+    /// Returns the type of the request.
+    pub(crate) fn request_type(&self) -> &str {
+        self.request["type"].as_str().unwrap_or_default()
+    }
 }
 
 /// Deserializes a field of a response.
@@ -73,5 +89,5 @@ pub(crate) struct RequestExchange {
 /// Returns an error if the field is missing or has the wrong type. The message completes the phrase "a message that".
 pub(crate) fn response_field<'a, T: Deserialize<'a>>(response: &'a Value, name: &str) -> Result<T, String> {
     let value = response.get(name).ok_or_else(|| format!("has no `{name}`"))?;
-    T::deserialize(value).map_err(|error| format!("has an invalid `{name}` ({error})"))
+    T::deserialize(value).map_err(|error| format!("has an invalid `{name}` ({})", describe_json_error(&error)))
 }

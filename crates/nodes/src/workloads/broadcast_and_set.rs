@@ -32,14 +32,15 @@ impl NodeWorkload for SetWorkload {
         }
     }
 
-    /// Adding an element is idempotent.
-    fn is_idempotent(&self, _: &Value) -> bool {
-        true
+    /// Maelstrom sends each element once, so a node may keep its elements in a list.
+    fn is_idempotent(&self, request: &Value) -> bool {
+        request["type"] == "read"
     }
 
     fn parse_response(&self, _: ClientInvocation, request: &Value, response: &Value) -> Result<Response, String> {
         match request["type"] == "read" {
-            true => response_field::<Vec<u64>>(response, self.elements_field).map(|_| Response::Value(None)),
+            // Maelstrom accepts `null` for an empty list, which is how Go encodes one.
+            true => response_field::<Option<Vec<u64>>>(response, self.elements_field).map(|_| Response::Value(None)),
             false => Ok(Response::Done),
         }
     }
@@ -50,13 +51,16 @@ impl NodeWorkload for SetWorkload {
 }
 
 impl CheckedWorkload for SetWorkload {
-    fn check(&self, calls: &[RecordedCall], _: &CheckContext) -> Vec<Violation> {
+    fn check(&self, calls: &[RecordedCall], context: &CheckContext) -> Vec<Violation> {
         // As in Maelstrom, an element may be read even if its add failed.
         let parse_call = |call: &RecordedCall| match call.request_field(self.element_field).as_u64() {
             Some(element) => Some((SetOp::Add(element), call.is_acknowledged().then_some(SetResponse::Added))),
-            None => Some((SetOp::Read, Some(SetResponse::Elements(call.response(self.elements_field)?)))),
+            None => {
+                let elements: Option<Vec<u64>> = call.response(self.elements_field)?;
+                Some((SetOp::Read, Some(SetResponse::Elements(elements.unwrap_or_default()))))
+            }
         };
-        check_eventual_consistency(calls, parse_call, |history, final_reads| {
+        check_eventual_consistency(calls, context, parse_call, |history, final_reads| {
             models::Set.check_eventual(history, final_reads)
         })
     }

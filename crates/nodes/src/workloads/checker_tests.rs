@@ -5,9 +5,11 @@ use schism::kv::{Key, Op, RequestId, Response};
 use serde_json::json;
 
 /// Checks a history of calls from client 0 to n1 and returns the violation messages. Calls start a second apart and
-/// take half a second. A call without a response has an unknown outcome.
+/// take half a second. A call without a response has an unknown outcome. The last call is the final read.
 fn violations(service: NodeService, calls: &[(Value, Option<Value>)]) -> Vec<String> {
-    let context = CheckContext { leaders: BTreeMap::new(), consistency: ConsistencyLevel::StrictSerializable };
+    let final_reads = BTreeMap::from([(calls.len() as u32 - 1, "n1".to_owned())]);
+    let context =
+        CheckContext { leaders: BTreeMap::new(), final_reads, consistency: ConsistencyLevel::StrictSerializable };
     violations_with(service, calls, &context)
 }
 
@@ -34,7 +36,9 @@ fn violations_with(service: NodeService, calls: &[(Value, Option<Value>)], conte
             attempts: 1,
         });
         let response = response.as_ref().map(|response| (HostId(1), response.to_string().into()));
-        exchanges.insert(id, RequestExchange { request: request.clone(), response });
+        let (request, addressee) = (request.clone(), HostId(1));
+        exchanges
+            .insert(id, RequestExchange { request, is_update: false, start_ns, outcome: None, addressee, response });
     }
     let workload = find_checked_workload(service).expect("the service has its own checker");
     workload
@@ -84,8 +88,10 @@ fn final_set_reads_contain_exactly_the_added_elements() {
         assert_violation(service, &[sent(1), (request(2), None), read(&[1])], "");
         assert_violation(service, &[sent(1), (request(2), None), read(&[1, 2])], "");
         assert_violation(service, &[sent(1), sent(2), read(&[2])], "is missing from the final read");
-        assert_violation(service, &[read(&[2]), sent(2), read(&[2])], "had not been added");
+        assert_violation(service, &[read(&[2]), sent(2), read(&[2])], "no client had sent");
         assert_violation(service, &[sent(1), read(&[1, 1])], "twice");
+        let read_null = (json!({ "type": "read" }), Some(json!({ elements: null })));
+        assert_violation(service, &[sent(1), read_null], "is missing from the final read");
     }
 }
 
@@ -109,6 +115,7 @@ fn counter_reads_must_match_the_added_deltas() {
 fn each_term_has_at_most_one_leader() {
     let context = |by_term: &[(u64, &[u16])]| CheckContext {
         leaders: by_term.iter().map(|(term, nodes)| (*term, nodes.iter().copied().map(HostId).collect())).collect(),
+        final_reads: BTreeMap::new(),
         consistency: ConsistencyLevel::StrictSerializable,
     };
     let calls = [(json!({ "type": "leader" }), Some(json!({ "term": 2 }))), (json!({ "type": "leader" }), None)];

@@ -39,14 +39,14 @@ impl NodeWorkload for CounterWorkload {
 }
 
 impl CheckedWorkload for CounterWorkload {
-    fn check(&self, calls: &[RecordedCall], _: &CheckContext) -> Vec<Violation> {
+    fn check(&self, calls: &[RecordedCall], context: &CheckContext) -> Vec<Violation> {
         let parse_call = |call: &RecordedCall| match call.request_field("delta").as_i64() {
             Some(delta) => {
                 call.may_have_taken_effect().then(|| (PnCounterOp::Add(delta), call.is_acknowledged().then_some(None)))
             }
             None => Some((PnCounterOp::Read, Some(Some(call.response("value")?)))),
         };
-        check_eventual_consistency(calls, parse_call, |history, final_reads| {
+        check_eventual_consistency(calls, context, parse_call, |history, final_reads| {
             PnCounter.check_eventual(history, final_reads)
         })
     }

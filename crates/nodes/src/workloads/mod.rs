@@ -51,6 +51,8 @@ pub(crate) trait CheckedWorkload: NodeWorkload {
 pub(crate) struct CheckContext {
     /// The nodes that have reported being leader, by term.
     pub leaders: BTreeMap<u64, BTreeSet<HostId>>,
+    /// The name of the node that answered each final read, by operation ID.
+    pub final_reads: BTreeMap<u32, String>,
     /// The consistency model that transactions must satisfy.
     pub consistency: ConsistencyLevel,
 }
@@ -67,7 +69,8 @@ pub(crate) struct WorkloadChecker {
 
 impl ModelChecker for WorkloadChecker {
     fn check(&self, history: &History, _budget: SearchBudget) -> ModelCheckResult {
-        let context = CheckContext { leaders: self.cluster.leaders(), consistency: self.consistency };
+        let (leaders, final_reads) = (self.cluster.leaders(), self.cluster.final_reads());
+        let context = CheckContext { leaders, final_reads, consistency: self.consistency };
         let violations = self.workload.check(&recorded_calls(history, &self.cluster.exchanges()), &context);
         ModelCheckResult { linearizable: Some(violations.is_empty()), violations }
     }
@@ -86,11 +89,6 @@ fn recorded_calls<'a>(history: &'a History, exchanges: &'a BTreeMap<u32, Request
 }
 
 impl RecordedCall<'_> {
-    /// Returns the type of the request.
-    fn request_type(&self) -> &str {
-        self.exchange.request["type"].as_str().unwrap_or_default()
-    }
-
     /// Returns a field of the request.
     fn request_field(&self, field: &str) -> &Value {
         &self.exchange.request[field]
@@ -137,21 +135,17 @@ type EventualCheck<Op, Ret> = fn(&[Invocation<Op, Ret>], &[(usize, String)]) -> 
 /// omit the call.
 fn check_eventual_consistency<Op, Ret>(
     calls: &[RecordedCall],
+    context: &CheckContext,
     parse_call: impl Fn(&RecordedCall) -> Option<(Op, Option<Ret>)>,
     check: EventualCheck<Op, Ret>,
 ) -> Vec<Violation> {
-    // The last read that a node served counts as its final read, but only if it started after all updates had started.
-    let updates = calls.iter().filter(|call| call.request_type() != "read");
-    let last_update_start_ns = updates.map(|call| call.operation.start_ns).max().unwrap_or(0);
-    let (mut operations, mut history, mut final_reads) = (Vec::new(), Vec::new(), BTreeMap::new());
+    let (mut operations, mut history, mut final_reads) = (Vec::new(), Vec::new(), Vec::new());
     for call in calls {
         let Some((op, ret)) = parse_call(call) else { continue };
-        if let Some(node) = call.node().filter(|_| ret.is_some() && call.operation.start_ns > last_update_start_ns) {
-            final_reads.insert(node, (history.len(), node.to_string()));
-        }
+        final_reads.extend(context.final_reads.get(&call.operation.id).map(|node| (history.len(), node.clone())));
         operations.push(call.operation);
         history.push(Invocation::from_operation(call.operation, op, ret));
     }
-    let evidence = check(&history, &final_reads.into_values().collect::<Vec<_>>());
+    let evidence = check(&history, &final_reads);
     evidence.into_iter().map(|item| item.into_violation(CheckName::Service, &operations)).collect()
 }

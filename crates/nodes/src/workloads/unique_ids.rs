@@ -3,6 +3,7 @@
 use super::{CheckContext, CheckedWorkload, RecordedCall, Violation, service_violation};
 use crate::cluster::workload_trait::{ClientInvocation, NodeWorkload, response_field};
 use schism::kv::Response;
+use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -31,7 +32,7 @@ impl CheckedWorkload for UniqueIdsWorkload {
     fn check(&self, calls: &[RecordedCall], _: &CheckContext) -> Vec<Violation> {
         let mut seen: BTreeMap<String, &RecordedCall> = BTreeMap::new();
         let duplicate = calls.iter().find_map(|call| {
-            let id = call.response::<Value>("id")?.to_string();
+            let id = canonical_text(&call.response::<Box<RawValue>>("id")?);
             let earlier = seen.insert(id.clone(), call)?;
             Some(service_violation(
                 format!(
@@ -43,5 +44,30 @@ impl CheckedWorkload for UniqueIdsWorkload {
             ))
         });
         duplicate.into_iter().collect()
+    }
+}
+
+/// Formats a JSON value without whitespace and with sorted keys. Numbers are kept as written, because parsing would
+/// round integers of more than 64 bits.
+fn canonical_text(value: &RawValue) -> String {
+    let text = value.get();
+    if let Ok(items) = serde_json::from_str::<Vec<&RawValue>>(text) {
+        format!("[{}]", items.into_iter().map(canonical_text).collect::<Vec<_>>().join(","))
+    } else if let Ok(fields) = serde_json::from_str::<BTreeMap<String, &RawValue>>(text) {
+        let fields = fields.iter().map(|(name, value)| format!("{name:?}:{}", canonical_text(value)));
+        format!("{{{}}}", fields.collect::<Vec<_>>().join(","))
+    } else {
+        text.to_owned()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn canonical_text_ignores_layout_and_keeps_large_integers() {
+        let id = RawValue::from_string(r#"{"t": [1, 36893488147419103233], "n": "a b"}"#.to_owned()).unwrap();
+        assert_eq!(canonical_text(&id), r#"{"n":"a b","t":[1,36893488147419103233]}"#);
     }
 }

@@ -8,6 +8,7 @@ mod process_lifecycle;
 #[cfg(target_os = "linux")]
 mod sandbox;
 mod test_attribute;
+mod untested_requests;
 
 use schism::check::{Certificate, CheckName};
 use schism::run::System;
@@ -254,7 +255,7 @@ fn program_errors_are_reported_with_the_offending_line() {
         ),
         (
             "node.on('read')(lambda message: node.reply(message, type='read_ok', value='a'))\nnode.run()",
-            "has an invalid `value`",
+            r#"has an invalid `value` (invalid type: string "a", expected a non-negative integer)"#,
         ),
         ("node.on('read')(lambda message: [node.log('x') for _ in range(20000)])\nnode.run()", "more than 10000 lines"),
         ("node.on('read')(lambda message: node.log('x' * 5000000))\nnode.run()", "more than 4 MiB"),
@@ -296,6 +297,7 @@ fn nondeterministic_node_is_reported_with_the_first_difference() {
             .find(|reason| reason.requirement == UnmetRequirement::Determinism)
             .expect("nondeterminism was not reported");
         assert!(reason.message.contains("n1 is nondeterministic: it responded to event 2"), "{}", reason.message);
+        assert!(reason.message.contains(r#""at":"#), "the output is quoted as written: {}", reason.message);
         assert_eq!(run.outcome.verdict, Verdict::Inconclusive);
     }
 }
