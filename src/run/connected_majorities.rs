@@ -19,13 +19,17 @@ use crate::trace::{HostId, HostSet, MessageKind, Trace};
 use std::collections::BTreeMap;
 
 /// The maximum number of node sets examined per search. A seven-node cluster needs only a few. A cluster with dozens of
-/// nodes and random partitions may exceed the limit, in which case the search finds no majority.
+/// nodes and random partitions may exceed the limit, in which case the run is inconclusive.
 const MAX_SETS_EXAMINED: u32 = 1_000;
 
 /// A delay is negligible if it is less than the shortest timeout divided by this value.
 pub(crate) const NEGLIGIBLE_DELAY_DIVISOR: u64 = 20;
 /// The largest negligible clock drift, message loss or duplication rate, in parts per million.
 const NEGLIGIBLE_PPM: u32 = 1_000;
+
+/// The error of a search that reached [`MAX_SETS_EXAMINED`].
+#[derive(Debug)]
+pub(crate) struct SearchLimitReached;
 
 /// The healthy nodes and links during an interval in which the active faults do not change.
 #[derive(Debug, Clone)]
@@ -49,20 +53,20 @@ pub(crate) fn find_connected_majorities(
     trace: &Trace,
     min_ns: u64,
     slack_ns: u64,
-) -> Vec<ConnectedMajority> {
+) -> Result<Vec<ConnectedMajority>, SearchLimitReached> {
     let (timeline, load_ns) = (spec.timeline(), spec.duration_ms * 1_000_000);
     let last_ns = timeline.last_end_ns().filter(|_| spec.schedule.all_faults_end()).unwrap_or(load_ns);
     if timeline.first_start_ns().is_none_or(|first_ns| first_ns + min_ns >= last_ns) {
-        return Vec::new();
+        return Ok(Vec::new());
     }
     let intervals = connectivity_intervals(spec, trace, slack_ns);
     let mut majorities = Vec::new();
     let mut first = 0;
     while let Some(start) = intervals.get(first) {
-        let (mut common, mut connected, mut end) = (start.clone(), start.find_majority(), first + 1);
+        let (mut common, mut connected, mut end) = (start.clone(), start.find_majority()?, first + 1);
         while let Some(next) = intervals.get(end).filter(|_| connected.is_some()) {
             common = common.intersect(next);
-            let Some(majority) = common.find_majority() else { break };
+            let Some(majority) = common.find_majority()? else { break };
             (connected, end) = (Some(majority), end + 1);
         }
         let until_ns = intervals.get(end).map_or(last_ns, |next| next.from_ns.min(last_ns));
@@ -72,13 +76,13 @@ pub(crate) fn find_connected_majorities(
         // The next majority may already have been connected before this one ended, so search backwards for its start.
         first = end;
         let Some(mut common) = intervals.get(end).cloned() else { break };
-        while common.find_majority().is_some() {
+        while common.find_majority()?.is_some() {
             common = common.intersect(&intervals[first - 1]);
             first -= 1;
         }
         first = if first < end { first + 1 } else { end };
     }
-    majorities
+    Ok(majorities)
 }
 
 /// Returns the connectivity of each interval between fault changes, starting at the first fault.
@@ -254,7 +258,7 @@ impl Connectivity {
 
     /// Returns a fully connected majority that at least one client host can reach, together with all client hosts that
     /// can reach it.
-    fn find_majority(&self) -> Option<(HostSet, HostSet)> {
+    fn find_majority(&self) -> Result<Option<(HostSet, HostSet)>, SearchLimitReached> {
         let healthy =
             (0u16..).map(HostId).zip(&self.links).filter(|(_, links)| !links.is_empty()).map(|(node, _)| node);
         let healthy: HostSet = healthy.collect();
@@ -262,9 +266,11 @@ impl Connectivity {
         let mut reaches: Vec<HostSet> = self.clients.iter().map(|(_, nodes)| nodes.intersection(healthy)).collect();
         // Try the clients that reach the most nodes first.
         reaches.sort_by_key(|nodes| std::cmp::Reverse(nodes.len()));
-        let nodes = reaches.into_iter().find_map(|nodes| self.find_majority_in(nodes, &mut sets))?;
+        let Some(nodes) = reaches.into_iter().find_map(|nodes| self.find_majority_in(nodes, &mut sets)) else {
+            return if sets == 0 { Err(SearchLimitReached) } else { Ok(None) };
+        };
         let clients = self.clients.iter().filter(|(_, reached)| nodes.difference(*reached).is_empty());
-        Some((nodes, clients.map(|(client, _)| *client).collect()))
+        Ok(Some((nodes, clients.map(|(client, _)| *client).collect())))
     }
 
     /// Searches `nodes` for a fully connected majority.
@@ -314,7 +320,7 @@ faults = [{faults}]"#
         let leader_event = leader.map(|node| Event { t_ns: 0, host: HostId(node), seq: 0, kind: leader_event });
         let end = Event { t_ns: 30_000_000_000, host: HostId::WORLD, seq: 0, kind: EventKind::FaultEnd { fault: 0 } };
         let trace = Trace { events: leader_event.into_iter().chain([end]).collect(), ..Trace::default() };
-        let all = find_connected_majorities(&spec, &trace, min_ms * 1_000_000, 25_000_000);
+        let all = find_connected_majorities(&spec, &trace, min_ms * 1_000_000, 25_000_000).unwrap();
         let ms = |ns: u64| ns / 1_000_000;
         all.iter()
             .map(|majority| {
@@ -410,6 +416,29 @@ faults = [{faults}]"#
         let ring =
             r#"{ at_ms = 2000, for_ms = 9000, fault = "majorities_ring", order = ["n1", "n2", "n3", "n4", "n5"] }"#;
         assert_eq!(majorities(ring, 5000), []);
+    }
+
+    /// Each group of three nodes is cut apart, so there is no majority, but the search cannot prove that in time.
+    #[test]
+    fn search_reports_reaching_its_limit() {
+        let is_limited = |nodes: usize| {
+            let cut = |first: usize| {
+                let groups = [0, 1, 2].map(|offset| [format!("n{}", first + offset)]);
+                format!(r#"{{ at_ms = 100, for_ms = 1500, fault = "partition", groups = {groups:?} }}"#)
+            };
+            let faults = (1..nodes).step_by(3).map(cut).collect::<Vec<_>>().join(", ");
+            let text = format!(
+                r#"
+version = 1
+name = "cuts"
+title = "Cuts"
+sites = [{{ name = "east", nodes = {nodes}, clients = 1 }}]
+faults = [{faults}]"#
+            );
+            let spec = build_plan(&Scenario::parse("cuts", &text).unwrap(), 1).spec;
+            find_connected_majorities(&spec, &Trace::default(), 1_000_000_000, 0).is_err()
+        };
+        assert_eq!((is_limited(9), is_limited(45)), (false, true));
     }
 
     /// Heartbeats do not use the disk, so no follower starts an election.

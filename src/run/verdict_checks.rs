@@ -1,6 +1,7 @@
 //! Runs all checks on the output of a simulation and determines the verdict.
 
-use super::inconclusive::{self, CheckInput, InconclusiveReason};
+use super::connected_majorities::SearchLimitReached;
+use super::inconclusive::{self, CheckInput, InconclusiveReason, UnmetRequirement};
 use super::outcome::{CompletedRun, LivenessResult, RunOutcome, Verdict};
 use super::plan::RunPlan;
 use super::target_and_checker::{ModelCheckResult, RunOptions, RunTarget};
@@ -26,7 +27,12 @@ pub fn check_run(
     let input = CheckInput { scenario, target, plan: &plan, output: &output, history: &history };
     let results = input.run_checks(options);
     let coverage = coverage_counts::count_coverage_points(&plan.spec, &output.trace, &history);
-    let reasons = inconclusive::find_reasons(&input, results.linearizable.is_some(), &coverage);
+    let mut reasons = inconclusive::find_reasons(&input, results.linearizable.is_some(), &coverage);
+    if !results.is_majority_checked {
+        let message = "not checked: the search for a connected majority reached its limit; use fewer nodes or fewer \
+                       simultaneous link faults";
+        reasons.push(InconclusiveReason::new(UnmetRequirement::CheckerBudget, message.to_owned()));
+    }
     let outcome = input.build_outcome(results, &reasons, coverage);
     let SimOutput { simulator, trace, message_faults, bytes_between_nodes, .. } = output;
     let scenario = Scenario { sim: simulator, ..scenario.clone() };
@@ -35,6 +41,7 @@ pub fn check_run(
 
 struct CheckResults {
     linearizable: Option<bool>,
+    is_majority_checked: bool,
     violations: Vec<Violation>,
     liveness: LivenessResult,
     recovered_ms: Option<u64>,
@@ -64,9 +71,9 @@ impl CheckInput<'_> {
         // Report the test's own assertion failures first.
         violations.splice(0..0, test_panics.iter().map(|panic| assertion_violation(panic, history)));
         violations.extend(self.check_catch_up());
-        violations.extend(self.check_connected_majority());
+        let is_majority_checked = self.check_connected_majority().map(|found| violations.extend(found)).is_ok();
         let (liveness, recovered_ms) = self.check_liveness(&mut violations);
-        CheckResults { linearizable, violations, liveness, recovered_ms }
+        CheckResults { linearizable, is_majority_checked, violations, liveness, recovered_ms }
     }
 
     /// Returns the start time of the first clock fault, or `u64::MAX` if there is none.
@@ -95,9 +102,9 @@ impl CheckInput<'_> {
     /// * one randomized election timeout;
     /// * three more election timeouts, for split votes and candidates with outdated logs;
     /// * time for each client to time out once at every node.
-    fn check_connected_majority(&self) -> Option<Violation> {
+    fn check_connected_majority(&self) -> Result<Option<Violation>, SearchLimitReached> {
         if !self.target.cluster.is_available_with_majority() {
-            return None;
+            return Ok(None);
         }
         let (timing, topology) = (&self.scenario.timing, &self.plan.spec.topology);
         let lease_ms = timing.election_max_ms.max(self.scenario.takeover_timeout_ms());
@@ -105,7 +112,7 @@ impl CheckInput<'_> {
         let slack_ns = timing.election_min_ms.min(timing.attempt_timeout_ms) * 1_000_000
             / connected_majorities::NEGLIGIBLE_DELAY_DIVISOR;
         let majorities =
-            connected_majorities::find_connected_majorities(&self.plan.spec, &self.output.trace, limit_ns, slack_ns);
+            connected_majorities::find_connected_majorities(&self.plan.spec, &self.output.trace, limit_ns, slack_ns)?;
         let sites = self.scenario.client_sites().into_iter();
         let client_hosts: Vec<HostId> = sites.filter_map(|site| topology.sites[site].client_host).collect();
         let params = check::majority_availability::ConnectedMajorityParams {
@@ -113,7 +120,9 @@ impl CheckInput<'_> {
             client_hosts: &client_hosts,
             limit_ns,
         };
-        let mut violation = check::majority_availability::check(self.history, &self.output.trace, &params)?;
+        let Some(mut violation) = check::majority_availability::check(self.history, &self.output.trace, &params) else {
+            return Ok(None);
+        };
         let Certificate { explanation, since_ns, at_ns, .. } = &mut violation.certificate;
         let slow_leader = since_ns.zip(*at_ns).and_then(|(from_ns, until_ns)| {
             connected_majorities::describe_faulty_leader(&self.plan.spec, &self.output.trace, from_ns, until_ns)
@@ -121,7 +130,7 @@ impl CheckInput<'_> {
         if let Some(reason) = slow_leader {
             explanation.push_str(&format!("; {reason}"));
         }
-        Some(violation)
+        Ok(Some(violation))
     }
 
     fn check_liveness(&self, violations: &mut Vec<Violation>) -> (LivenessResult, Option<u64>) {
@@ -152,7 +161,7 @@ impl CheckInput<'_> {
         coverage: BTreeMap<CoveragePoint, u64>,
     ) -> RunOutcome {
         let (RunPlan { spec, load }, trace, history) = (self.plan, &self.output.trace, self.history);
-        let CheckResults { linearizable, violations, liveness, recovered_ms } = results;
+        let CheckResults { linearizable, violations, liveness, recovered_ms, .. } = results;
         let verdict = match (violations.is_empty(), reasons.is_empty()) {
             (false, _) => Verdict::Violation,
             (true, false) => Verdict::Inconclusive,

@@ -9,7 +9,7 @@ use std::cell::Cell;
 use std::collections::BTreeSet;
 
 /// The maximum total number of events to scan (about ten seconds of work). Beyond this limit, every query
-/// conservatively returns `true`.
+/// conservatively returns `true`. The run still fails, because only non-linearizable keys lead to queries.
 const MAX_SCANNED_EVENTS: u64 = 200_000_000;
 
 /// Answers happened-before queries about a trace.

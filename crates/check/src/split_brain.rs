@@ -30,7 +30,8 @@ pub struct NonLinearizableKey {
     pub operations: Vec<u32>,
 }
 
-/// The maximum number of operation pairs to examine per key. Far more than a typical run contains.
+/// The maximum number of operation pairs to examine per key. Far more than a typical run contains. Reaching
+/// the limit cannot make a run pass, because the key has already failed the linearizability check.
 const MAX_PAIRS: usize = 2_000_000;
 
 /// The acknowledgement of a write.
