@@ -71,6 +71,15 @@ impl Edn {
         }
     }
 
+    /// Formats the value for an error message, truncated to 60 characters.
+    pub(crate) fn abbreviate(&self) -> String {
+        let text = self.to_edn_string();
+        match text.char_indices().nth(60) {
+            Some((end, _)) => format!("{}…", &text[..end]),
+            None => text,
+        }
+    }
+
     /// Converts the value to the form in which it is interned. The conversion keeps distinct values distinct.
     pub(crate) fn to_interned(&self) -> InternedValue {
         match self {

@@ -6,6 +6,7 @@
 use super::FormatError;
 use super::edn_parser::{Edn, EdnReader};
 use super::event_order_recovery::{self, EventPosition, OrderValidator};
+use super::outcome_fields::reports_success;
 use super::raw_history::{EventType, HistoryBuilder, RawEvent, RawHistory, locate_error};
 use std::borrow::Cow;
 
@@ -80,7 +81,7 @@ fn parse_event<'a>(
         return Err(invalid("expected an event map such as {:type :invoke, :f :read, :value nil, :process 0}"));
     }
     let (mut process, mut kind, mut f, mut key, mut value, mut time) = (Edn::Nil, None, None, None, None, Edn::Nil);
-    let (mut index, mut timestamp) = (None, None);
+    let (mut index, mut timestamp, mut failure) = (None, None, None);
     while let Some(field) = reader.read_key()? {
         match &*field {
             "process" => process = reader.read_value()?,
@@ -92,7 +93,12 @@ fn parse_event<'a>(
             "index" => index = Some(reader.read_value()?),
             // The unit is unknown, but these times can still order events.
             "ts" | "timestamp" => timestamp = Some(reader.read_value()?),
-            _ => drop(reader.read_value()?),
+            _ => {
+                let value = reader.read_value()?;
+                if reports_success(&field, &value) == Some(false) {
+                    failure = Some((field, value));
+                }
+            }
         }
     }
     // JSON has no keywords.
@@ -127,5 +133,5 @@ fn parse_event<'a>(
         _ => None,
     };
     let time = timestamp.filter(|_| time == Edn::Nil).unwrap_or(time);
-    Ok((EventPosition { index, time }, RawEvent { line, process, kind, f, key, value, time_ns }))
+    Ok((EventPosition { index, time }, RawEvent { line, process, kind, f, key, value, time_ns, failure }))
 }

@@ -3,25 +3,28 @@
 //! An event is `process :type :f value error`, separated by tabs, or by spaces if the text was pasted. In a log, the
 //! logger name `jepsen.util` precedes the event, followed by a dash (until 2016), a colon (in the log file) or nothing.
 //!
-//! Other log lines are skipped. However, if a line looks like an event and cannot be parsed, the parser returns an
-//! error. It also returns an error if the input ends with a completion that has no final line break, because the value
-//! may be truncated: `1` may have been `12`.
+//! Other log lines are skipped, as is the rest of an error that spans several lines. However, if a line looks like an
+//! event and cannot be parsed, the parser returns an error. It also returns an error if the input ends with a
+//! completion that has no final line break, because the value may be truncated: `1` may have been `12`.
 
 use super::FormatError;
 use super::edn_parser::{Edn, EdnReader};
-use super::log_line_filter::{LogFilter, log_message};
+use super::log_line_filter::{LogFilter, is_acknowledged_operation, log_message};
 use super::raw_history::{EventType, HistoryBuilder, RawEvent, RawHistory};
 
 /// The name of the logger that Jepsen uses for events.
 const LOGGER: &[u8] = b"jepsen.util";
+/// The name of the logger that reports the phases of a test.
+const CORE_LOGGER: &[u8] = b"jepsen.core";
 
 /// Parses the events of a log or a `history.txt`.
 pub(super) fn read(text: &[u8]) -> Result<RawHistory, FormatError> {
     let mut builder = HistoryBuilder::default();
-    // Every line of a `history.txt` is an event.
+    // A `history.txt` contains only events and their errors.
     let is_log = find(text, b"jepsen.").is_some();
     let mut filter = LogFilter::default();
-    let mut start = 0;
+    // Free text is an error or a message of another logger. It may quote requests and operations.
+    let (mut start, mut is_free_text, mut has_events) = (0, false, false);
     for (at, line) in text.split(|byte| *byte == b'\n').enumerate() {
         let rest = &text[start..];
         start += line.len() + 1;
@@ -37,8 +40,20 @@ pub(super) fn read(text: &[u8]) -> Result<RawHistory, FormatError> {
                      a line break",
                 );
             }
-            parse_event(at + 1, event_line, &mut builder)?;
-        } else if !is_log {
+            (is_free_text, has_events) = (parse_event(at + 1, event_line, &mut builder)?, true);
+            continue;
+        }
+        let (prefix, message) = line.split_at(line.len() - log_message(line).len());
+        if is_log && names_logger(prefix) {
+            is_free_text = find(prefix, LOGGER).is_none();
+        }
+        if has_events && find(prefix, CORE_LOGGER).is_some() && message.starts_with(b"Running test") {
+            return invalid("a second test starts here; check the log of each test separately");
+        }
+        if is_free_text && !is_acknowledged_operation(line) {
+            continue;
+        }
+        if !is_log {
             return invalid("expected an event: a process, :invoke, :ok, :fail or :info, the operation and its value");
         } else if let Some(reason) =
             filter.check_line(at, rest, |line| split_event(line).is_some(), &|f| builder.is_known_op(f))
@@ -50,8 +65,24 @@ pub(super) fn read(text: &[u8]) -> Result<RawHistory, FormatError> {
 }
 
 /// Returns `true` if `line` is in the format of a log or a `history.txt`.
-pub(super) fn is_event(line: &[u8]) -> bool {
-    find(line, LOGGER).is_some() || split_event(line).is_some()
+pub(super) fn is_log_line(line: &[u8]) -> bool {
+    find(line, LOGGER).is_some() || find_logger(line, CORE_LOGGER).is_some() || split_event(line).is_some()
+}
+
+/// Returns `true` if the text before a log message includes the name of a logger, such as `jepsen.db` or `etcd:`.
+fn names_logger(prefix: &[u8]) -> bool {
+    let is_logger = |word: &[u8]| {
+        word.first().is_some_and(u8::is_ascii_alphabetic) && (word.contains(&b'.') || word.ends_with(b":"))
+    };
+    prefix.split(u8::is_ascii_whitespace).any(is_logger)
+}
+
+/// Returns the text after the name `logger`. The same name in a stack trace or in the error of an event does not count.
+fn find_logger<'a>(line: &'a [u8], logger: &[u8]) -> Option<&'a [u8]> {
+    let (before, rest) = line.split_at(find(line, logger)?);
+    let rest = &rest[logger.len()..];
+    let is_word = rest.first().is_none_or(|byte| *byte == b':' || byte.is_ascii_whitespace());
+    (is_word && type_offsets(before).next().is_none()).then_some(rest)
 }
 
 fn find(text: &[u8], needle: &[u8]) -> Option<usize> {
@@ -76,10 +107,13 @@ fn may_be_truncated(rest: &[u8]) -> bool {
 
 /// Returns the text after the logger name, keeping the colon of `:nemesis`.
 fn after_logger(line: &[u8]) -> Option<&[u8]> {
-    let rest = &line[find(line, LOGGER)? + LOGGER.len()..];
+    let rest = find_logger(line, LOGGER)?;
     let dashed =
         rest.trim_ascii_start().strip_prefix(b"-").filter(|rest| rest.first().is_none_or(u8::is_ascii_whitespace));
-    Some(dashed.or(rest.strip_prefix(b":")).unwrap_or(rest).trim_ascii())
+    let message = dashed.or(rest.strip_prefix(b":")).unwrap_or(rest).trim_ascii();
+    // Some forks of Jepsen print the time before the process: `[ 1350999542 ] 2`.
+    let digits = message.strip_prefix(b"[ ").map(|time| time.iter().take_while(|byte| byte.is_ascii_digit()).count());
+    Some(digits.and_then(|digits| message[2 + digits..].strip_prefix(b" ] ")).unwrap_or(message))
 }
 
 /// Splits a line that looks like an event, meaning a process followed by a type.
@@ -108,7 +142,7 @@ fn split_event(line: &[u8]) -> Option<EventLine<'_>> {
         let end = message.iter().position(u8::is_ascii_whitespace).filter(|end| is_jepsen_process(&message[..*end]))?;
         let next = message[end..].trim_ascii_start().split(u8::is_ascii_whitespace).next().unwrap_or_default();
         let is_type = std::str::from_utf8(next).ok().and_then(EventType::parse).is_some();
-        (is_type || logged.is_some() && message[end] == b'\t').then_some(end)
+        (is_type || message[end] == b'\t' && (logged.is_some() || next.starts_with(b":"))).then_some(end)
     };
     let end = type_offset.or_else(malformed)?;
     let before = message[..end].trim_ascii_end();
@@ -126,7 +160,8 @@ fn type_offsets(text: &[u8]) -> impl Iterator<Item = usize> {
     })
 }
 
-fn parse_event(line: usize, event_line: EventLine<'_>, builder: &mut HistoryBuilder) -> Result<(), FormatError> {
+/// Adds an event to `builder`. Returns `true` if the line ends with text that may continue on the next line.
+fn parse_event(line: usize, event_line: EventLine<'_>, builder: &mut HistoryBuilder) -> Result<bool, FormatError> {
     let at_line = |error: FormatError| FormatError { line, ..error };
     let invalid = |reason: &str| FormatError::new(line, reason);
     let name = |text: &[u8]| Edn::Text(String::from_utf8_lossy(text.trim_ascii()).into_owned());
@@ -140,10 +175,13 @@ fn parse_event(line: usize, event_line: EventLine<'_>, builder: &mut HistoryBuil
     let kind = kind.ok_or_else(|| invalid("expected :invoke, :ok, :fail or :info after the process"))?;
     let f = if reader.has_more().map_err(at_line)? { reader.read_name().map_err(at_line)? } else { None };
     let f = f.ok_or_else(|| invalid("expected the operation's name after the type"))?;
-    let value = match reader.next() {
+    let (value, error) = match reader.next() {
         // Nemesis values do not have to be parseable.
-        Err(_) if process.keyword() == Some("nemesis") => None,
-        value => value.map_err(at_line)?,
+        Err(_) if process.keyword() == Some("nemesis") => (None, event_line.rest),
+        value => (value.map_err(at_line)?, reader.rest().trim_ascii()),
     };
-    builder.push(RawEvent { line, process, kind, f, key: None, value, time_ns: None })
+    let has_error = !matches!(error, b"" | b"nil");
+    let failure = has_error.then(|| ("error".into(), name(error)));
+    builder.push(RawEvent { line, process, kind, f, key: None, value, time_ns: None, failure })?;
+    Ok(has_error)
 }

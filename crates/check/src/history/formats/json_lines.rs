@@ -13,15 +13,17 @@
 //! Keys and values are integers, strings, booleans, or `{"edn": ":a"}` for EDN-only values. Strings and numbers are
 //! always distinct, so `"5"` does not equal `5`. `start` and `end` are in nanoseconds. `end` is null if the outcome is
 //! indeterminate (`"status":"info"`), and `"status":"fail"` means that the operation did not take effect. Fields may
-//! appear in any order, and unknown fields are ignored.
+//! appear in any order. Unknown fields are ignored, unless they contradict an acknowledgement, as an `error` does.
 
 use super::edn_parser::{Edn, EdnReader};
+use super::outcome_fields::find_contradiction;
 use super::{FormatError, Interner, check_time, sort_by_invocation};
 use crate::history::ColumnarHistory;
 use crate::history::columnar::{CompletionType, InternTable, InternedValue, NEVER_NS, OperationRow, RegisterCall};
 use serde::Deserialize;
 use serde::de::{self, Deserializer, MapAccess, Visitor};
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::fmt::{self, Write};
 
 /// The schema of a JSON history.
@@ -118,12 +120,13 @@ struct JsonOperation<'a> {
     seen: FieldValue<'a>,
     ok: FieldValue<'a>,
     found: FieldValue<'a>,
+    #[serde(flatten)]
+    other: BTreeMap<String, serde_json::Value>,
 }
 
 impl<'a> JsonOperation<'a> {
     fn parse(line: &'a [u8]) -> Result<JsonOperation<'a>, String> {
         let line = std::str::from_utf8(line).map_err(|error| error.to_string())?;
-        // Without this check, serde would accept an array of the fields in declaration order.
         if line.trim_ascii_start().starts_with('[') {
             return Err(
                 "expected one operation per line, found an array; convert the file with `jq -c '.[]'`".to_owned()
@@ -158,12 +161,32 @@ impl<'a> JsonOperation<'a> {
             (CompletionType::Fail, None) => start_ns,
         };
         let call = self.call(completion, interner)?;
+        if completion == CompletionType::Ok {
+            self.find_reported_failure(call).map_or(Ok(()), Err)?;
+        }
         let key = self.key.index("key", |interned| interner.key(interned))?.ok_or_else(|| missing("key"))?;
         let client = if self.client == FieldValue::Missing { &self.process } else { &self.client };
         let client = client.index("client", |interned| interner.client(interned))?.unwrap_or(0);
         let id = self.id.number("id")?.unwrap_or(next_id);
         let id = u32::try_from(id).map_err(|_| format!("`id` {id} is too large"))?;
         Ok(OperationRow { id, client, key, call, start_ns, end_ns, completion })
+    }
+
+    /// Returns an error message if a field contradicts the acknowledgement of `call`.
+    fn find_reported_failure(&self, call: RegisterCall) -> Option<String> {
+        let is_absent = matches!(call, RegisterCall::Get(None) | RegisterCall::DeleteWithResult { found: false });
+        match (call, &self.ok, &self.found) {
+            (RegisterCall::Get(out), _, FieldValue::Bool(found)) if *found != out.is_some() => {
+                return Some("`found` contradicts `out`, which must be null exactly if the key was absent".to_owned());
+            }
+            (RegisterCall::CasMismatch { .. } | RegisterCall::DeleteWithResult { found: false }, ..) => {}
+            (_, FieldValue::Bool(false), _) => return find_contradiction("ok", &Edn::Bool(false), false),
+            _ => {}
+        }
+        self.other.iter().find_map(|(name, value)| {
+            let value = EdnReader::json(value.to_string().as_bytes()).read_value().ok()?;
+            find_contradiction(name, &value, is_absent)
+        })
     }
 
     fn call(&self, completion: CompletionType, interner: &mut Interner) -> Result<RegisterCall, String> {

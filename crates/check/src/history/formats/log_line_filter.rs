@@ -10,8 +10,8 @@
 use super::edn_parser::{Edn, EdnReader};
 use super::raw_history::EventType;
 
-/// Limits the total number of bytes scanned in values that turn out to be unterminated. Beyond this limit, the filter
-/// parses only one line at a time.
+/// Limits the total number of bytes scanned in values that turn out to be unterminated. A log that exceeds this limit
+/// is rejected.
 const MAX_WASTED_BYTES: usize = 64 << 20;
 /// Words that only label the word that follows.
 const LABELS: [&str; 9] = ["process", "client", "type", "status", "f", "op", "index", "time", "value"];
@@ -49,12 +49,14 @@ impl LogFilter {
         let mut remaining = &rest[line.len() - body.len()..];
         let mut lines = 1;
         while matches!(remaining.first(), Some(b'{' | b'[' | b'(' | b'#')) {
-            let text = if self.wasted_bytes > MAX_WASTED_BYTES { first_line(remaining) } else { remaining };
-            let mut reader = reader_for(text);
+            if self.wasted_bytes > MAX_WASTED_BYTES {
+                return Some("too many brackets in this log are never closed; remove the lines that are not events");
+            }
+            let mut reader = reader_for(remaining);
             let value = reader.next();
-            let length = text.len() - reader.rest().len();
+            let length = remaining.len() - reader.rest().len();
             // An unclosed bracket must not swallow the events that follow it.
-            let spans_event = text[..length].split(|byte| *byte == b'\n').skip(1).any(is_event);
+            let spans_event = remaining[..length].split(|byte| *byte == b'\n').skip(1).any(is_event);
             match value {
                 Ok(Some(value)) if is_operation(&value) => return Some(MIXED_FORMAT_ERROR),
                 Ok(Some(value)) if contains_event_string(&value, &describes_event) => {
@@ -68,7 +70,7 @@ impl LogFilter {
                 }
                 _ => {
                     self.wasted_bytes += length;
-                    if has_operation_fields(&field_names(text)) {
+                    if has_operation_fields(&field_names(remaining)) {
                         return Some(MIXED_FORMAT_ERROR);
                     }
                     break;
@@ -92,6 +94,14 @@ impl LogFilter {
         let is_map = trailing.iter().find(|byte| !b" [(".contains(byte)).is_some_and(|first| b"{#".contains(first));
         (!is_map && has_event_words(trailing, is_name)).then_some(MIXED_FORMAT_ERROR)
     }
+}
+
+/// Returns `true` if `line` starts with a map that holds an acknowledged operation. Such a line is not skipped
+/// even in free text, because it is probably from an appended history. Errors quote invocations, not completions.
+pub(super) fn is_acknowledged_operation(line: &[u8]) -> bool {
+    let is = |map: &Edn, field: &str, name: &str| map.get(field).and_then(Edn::name) == Some(name);
+    let has_outcome = |map: &Edn| map.get("Output").is_some() || is(map, "type", "ok") || is(map, "status", "ok");
+    line.starts_with(b"{") && reader_for(line).read_value().is_ok_and(|map| is_operation(&map) && has_outcome(&map))
 }
 
 /// Returns `true` if `line` contains an event whose tabs are escaped as `\t`, as in a JSON string.
@@ -246,7 +256,7 @@ fn strip_timestamps(message: &[u8]) -> &[u8] {
 /// operation (with any separators), or contains fields such as `op=read status=ok`.
 fn has_event_words(message: &[u8], is_name: &dyn Fn(&str) -> bool) -> bool {
     let message = strip_timestamps(message);
-    let text = String::from_utf8_lossy(&message[..message.len().min(200)]).to_ascii_lowercase();
+    let text = String::from_utf8_lossy(message).to_ascii_lowercase();
     let fields: Vec<String> =
         text.split_whitespace().filter_map(|word| Some(word.split_once('=')?.0.to_owned())).collect();
     if has_outcome(&fields) && has_request(&fields) {

@@ -5,6 +5,7 @@
 //! [`RawHistory`], which the `register_conversion` module converts to [`ColumnarHistory`]. Writers return text that other checkers
 //! can read. Compression and file I/O are left to the caller.
 
+mod completion_check;
 mod edn_parser;
 mod event_order_recovery;
 mod event_parser;
@@ -13,6 +14,7 @@ mod jepsen_log;
 mod jepsen_writer;
 mod json_lines;
 mod log_line_filter;
+mod outcome_fields;
 mod porcupine_json;
 mod raw_history;
 mod register_conversion;
@@ -62,32 +64,31 @@ impl FormatError {
 
 /// Detects the format of a history. Returns `None` if the format is not recognized.
 pub fn detect_format(text: &[u8]) -> Option<HistoryFormat> {
-    let mut start = 0;
-    let mut fallback = None;
-    for line in text.split_inclusive(|byte| *byte == b'\n') {
-        let rest = text[start..].trim_ascii_start();
-        start += line.len();
-        let line = line.trim_ascii();
-        if line.is_empty() || line.starts_with(b";") {
-            continue;
-        }
-        if jepsen_log::is_event(line) {
-            return Some(HistoryFormat::Log);
-        }
-        // Skip the brackets that may enclose a history.
-        let first = rest.iter().position(|byte| !byte.is_ascii_whitespace() && !b"[(".contains(byte));
-        match first.map(|at| &rest[at..]) {
-            Some([b'{', map @ ..]) if map.trim_ascii_start().starts_with(b"\"") => return Some(HistoryFormat::Json),
-            // A log may start with a map of test options.
-            Some([b'{' | b'#', ..]) if !event_parser::starts_with_event(rest) => fallback = Some(HistoryFormat::Edn),
-            Some([b'{' | b'#', ..]) | None => return Some(HistoryFormat::Edn),
-            Some([b']' | b')' | b';', ..]) if rest.starts_with(b"[") || rest.starts_with(b"(") => {
-                return Some(HistoryFormat::Edn);
-            }
-            _ => {}
-        }
+    let mut text = strip_byte_order_mark(text).trim_ascii_start();
+    while text.starts_with(b";") {
+        text = text[text.iter().take_while(|byte| **byte != b'\n').count()..].trim_ascii_start();
     }
-    fallback
+    // Only the start of the input can identify EDN or JSON, because logs quote both. Skip the brackets that may enclose
+    // a history.
+    let first = text.iter().position(|byte| !byte.is_ascii_whitespace() && !b"[(".contains(byte));
+    let (format, is_certain) = match first.map(|at| &text[at..]) {
+        Some([b'{', map @ ..]) if map.trim_ascii_start().starts_with(b"\"") => {
+            (Some(HistoryFormat::Json), json_lines::JsonSchema::detect(text).is_some())
+        }
+        // A log may start with a map of test options.
+        Some([b'{' | b'#', ..]) => (Some(HistoryFormat::Edn), event_parser::starts_with_event(text)),
+        Some([b']' | b')' | b';', ..]) | None if matches!(text.first(), Some(b'[' | b'(')) => {
+            (Some(HistoryFormat::Edn), true)
+        }
+        _ => (None, false),
+    };
+    let is_log = !is_certain && text.split(|byte| *byte == b'\n').any(jepsen_log::is_log_line);
+    if is_log { Some(HistoryFormat::Log) } else { format }
+}
+
+/// Skips the byte order mark that some editors add.
+fn strip_byte_order_mark(text: &[u8]) -> &[u8] {
+    text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text)
 }
 
 /// The parsed contents of a history file.
@@ -106,8 +107,7 @@ pub enum HistoryFileContents {
 /// Returns an error if the input is empty, its format is not recognized, or a line is malformed.
 pub fn parse_history(text: &[u8], format: Option<HistoryFormat>) -> Result<HistoryFileContents, FormatError> {
     let unknown = "unrecognized format: expected JSON, Jepsen EDN, a Jepsen log or porcupine's key-value format";
-    // Skip the byte order mark that some editors add.
-    let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text);
+    let text = strip_byte_order_mark(text);
     match format.or_else(|| detect_format(text)) {
         Some(HistoryFormat::Json) => match json_lines::JsonSchema::detect(text) {
             Some(json_lines::JsonSchema::Operations) => json_lines::read(text).map(HistoryFileContents::Register),

@@ -2,13 +2,15 @@
 //!
 //! `Input` is `{"op","key","value","expected"}`, where `op` is 0 (get), 1 (put), 2 (cas), 3 (delete) or 4 (append).
 //! `Output` is `{"value","ok","unknown"}`. It omits `value` if a cas did not report the value found, and includes
-//! `found` if a delete reported whether the key existed.
+//! `found` if a delete reported whether the key existed. Applications define their own outputs, so any other field
+//! could change the meaning of a response. It is rejected unless it clearly reports success.
 //!
 //! Keys and values are strings, or null if absent. A string that could be mistaken for another value, such as "5", is
 //! quoted twice. An indeterminate operation returns at `math.MaxInt64`, as porcupine recommends. Failed operations are
 //! omitted.
 
 use super::edn_parser::{Edn, EdnReader};
+use super::outcome_fields::{find_contradiction, reports_success};
 use super::{FormatError, Interner, check_time, sort_by_invocation};
 use crate::history::ColumnarHistory;
 use crate::history::columnar::{CompletionType, InternedValue, NEVER_NS, OperationRow, RegisterCall};
@@ -126,6 +128,9 @@ fn parse_row(id: u32, operation: &Edn, interner: &mut Interner) -> Result<Operat
         Edn::Integer(4) => RegisterCall::Append(written?),
         _ => return Err("`op` must be 0 (get), 1 (put), 2 (cas), 3 (delete) or 4 (append)".to_owned()),
     };
+    if completion == CompletionType::Ok {
+        check_output(&output, call)?;
+    }
     let client = match require(operation, "ClientId")? {
         Edn::Integer(client @ 0..0x1_0000_0000) => client as u32,
         client => interner.client(client.to_interned()),
@@ -136,6 +141,39 @@ fn parse_row(id: u32, operation: &Edn, interner: &mut Interner) -> Result<Operat
         return Err(format!("`Return` {end_ns} is before `Call` {start_ns}"));
     }
     Ok(OperationRow { id, client, key, call, start_ns, end_ns, completion })
+}
+
+/// Returns an error if the output of an acknowledged operation holds anything that `call` does not account for.
+fn check_output(output: &Edn, call: RegisterCall) -> Result<(), String> {
+    let fields = match output {
+        Edn::Map(fields) => &fields[..],
+        Edn::Nil => &[],
+        _ => return Err("`Output` must be an object".to_owned()),
+    };
+    let is_absent = matches!(call, RegisterCall::Get(None) | RegisterCall::DeleteWithResult { found: false });
+    for (name, value) in fields {
+        let name = name.name().unwrap_or_default();
+        match (name, value, call) {
+            ("value", ..)
+            | (
+                "ok",
+                Edn::Bool(false),
+                RegisterCall::CasMismatch { .. } | RegisterCall::DeleteWithResult { found: false },
+            )
+            | ("found", Edn::Bool(_), RegisterCall::DeleteWithResult { .. }) => {}
+            ("found", Edn::Bool(found), RegisterCall::Get(out)) if *found == out.is_some() => {}
+            ("ok", ..) if !matches!(value, Edn::Bool(_)) => return Err("`ok` must be true or false".to_owned()),
+            _ if reports_success(name, value).is_some() => {
+                find_contradiction(name, value, is_absent).map_or(Ok(()), Err)?;
+            }
+            _ => {
+                return Err(format!(
+                    "`{name}` in `Output` cannot be checked; remove it if it does not affect the outcome"
+                ));
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Parses a key or value that [`write()`] has formatted.

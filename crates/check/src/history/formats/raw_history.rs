@@ -3,7 +3,9 @@
 //! All event-based formats share this layer, which pairs invocations with completions. Other modules interpret the
 //! operations; for example, `register_conversion` converts them to register operations.
 
+use super::completion_check::find_mismatch;
 use super::edn_parser::Edn;
+use super::outcome_fields::find_contradiction;
 use super::{FormatError, Interner, check_time};
 use crate::history::columnar::{CompletionType, InternedValue, NEVER_NS, NemesisEvent};
 use std::borrow::Cow;
@@ -94,16 +96,6 @@ impl RawOperation {
         };
         Some(FormatError::new(self.line, reason))
     }
-
-    /// Returns `true` if an update completed with `:ok` and the value false, which may mean that it did not take
-    /// effect.
-    fn has_false_result(&self) -> bool {
-        if self.result != Edn::Bool(false) || self.completion != CompletionType::Ok || self.argument == self.result {
-            return false;
-        }
-        // A client may have chosen false as the value.
-        matches!(&*self.f, "acquire" | "release") || UPDATE_OPS.contains(&&*self.f) && self.argument != Edn::Nil
-    }
 }
 
 /// The `:type` of an event.
@@ -139,6 +131,8 @@ pub(super) struct RawEvent<'a> {
     /// The value, or `None` if the field is missing, which is distinct from nil.
     pub value: Option<Edn>,
     pub time_ns: Option<u64>,
+    /// The name and value of a field that reports a failure, such as `:error :timeout`.
+    pub failure: Option<(Cow<'a, str>, Edn)>,
 }
 
 impl RawEvent<'_> {
@@ -147,21 +141,27 @@ impl RawEvent<'_> {
     }
 
     /// Treats a completion whose value is `:timed-out`, possibly after a key, as indeterminate regardless of its type.
-    fn normalize_timeout(self) -> Self {
+    /// Returns an error if a client's `:ok` also reports a failure.
+    fn normalize_outcome(self) -> Result<Self, FormatError> {
         let payload = match &self.value {
             Some(Edn::Vector(pair)) if pair.len() == 2 => Some(&pair[1]),
             value => value.as_ref(),
         };
-        let is_timed_out =
-            self.kind != EventType::Invoke && payload.is_some_and(|payload| payload.keyword() == Some("timed-out"));
-        if is_timed_out { RawEvent { kind: EventType::Info, value: Some(Edn::Nil), ..self } } else { self }
+        if self.kind != EventType::Invoke && payload.and_then(Edn::keyword) == Some("timed-out") {
+            return Ok(RawEvent { kind: EventType::Info, value: Some(Edn::Nil), ..self });
+        }
+        let failure = self.failure.as_ref().filter(|_| self.kind == EventType::Ok && !self.is_nemesis());
+        match failure.and_then(|(name, value)| find_contradiction(name, value, payload == Some(&Edn::Nil))) {
+            Some(reason) => Err(FormatError::new(self.line, reason)),
+            None => Ok(self),
+        }
     }
 }
 
 /// Operations whose completion must have a value.
 const QUERY_OPS: [&str; 6] = ["read", "get", "r", "dequeue", "drain", "txn"];
 /// Operations whose invocation or completion must have a value.
-const UPDATE_OPS: [&str; 10] =
+pub(super) const UPDATE_OPS: [&str; 10] =
     ["write", "put", "w", "cas", "compare-and-set", "append", "add", "enqueue", "transfer", "txn"];
 
 /// Pairs invocations with completions.
@@ -191,7 +191,7 @@ impl HistoryBuilder {
     /// Adds the next event.
     pub(crate) fn push(&mut self, event: RawEvent<'_>) -> Result<(), FormatError> {
         let (is_nemesis, unit) = (event.is_nemesis(), self.history.location_unit());
-        let RawEvent { line, process, kind, f, key, value, time_ns } = event.normalize_timeout();
+        let RawEvent { line, process, kind, f, key, value, time_ns, .. } = event.normalize_outcome()?;
         let invalid = |reason: String| Err(FormatError::new(line, reason));
         let after = self.last_ns.map_or(0, |last| last + 1);
         let now_ns = check_time(line, time_ns.map_or(after, |time| time.max(after)))?;
@@ -299,14 +299,8 @@ impl HistoryBuilder {
             self.history.returns_totals = self.history.operations.iter().any(is_sum);
             self.history.operations.iter_mut().for_each(canonicalize);
         }
-        if let Some(RawOperation { line, f, .. }) =
-            self.history.operations.iter().find(|update| update.has_false_result())
-        {
-            let reason = format!(
-                "this {f} completed with :ok and the value false; use :fail if the operation did not take \
-                 effect, and otherwise remove the value"
-            );
-            return Err(FormatError::new(*line, reason));
+        for operation in &self.history.operations {
+            find_mismatch(operation).map_or(Ok(()), |reason| Err(FormatError::new(operation.line, reason)))?;
         }
         Ok(self.history)
     }
@@ -415,7 +409,13 @@ fn separate_keys(operations: &mut [RawOperation], unit: &str) -> Result<(), Form
             Edn::Vector(pair) if pair.len() == 2 && Some(&pair[0]) == operation.key.as_ref() => {
                 operation.result = pair.swap_remove(1);
             }
-            Edn::Vector(pair) if pair.len() == 2 && is_key(&pair[0]) && operation.completion == CompletionType::Ok => {
+            // Other completions may hold an error, such as `[:timeout "n1"]`.
+            Edn::Vector(pair)
+                if pair.len() == 2
+                    && is_key(&pair[0])
+                    && (operation.completion == CompletionType::Ok
+                        || matches!(pair[0], Edn::Integer(_)) && pair[1] == operation.argument) =>
+            {
                 let (line, key) = (operation.line, pair[0].to_edn_string());
                 return Err(FormatError::new(
                     line,

@@ -1,8 +1,8 @@
 //! Interprets a [`RawHistory`] as operations on one or more registers.
 //!
 //! Other data types also have reads and writes, often under the same names. A history is therefore treated as a
-//! register history only if it contains writes, none of its values is a collection, and no write returns anything other
-//! than its argument. Callers can skip this heuristic with `assume_register`.
+//! register history only if it contains writes, none of its values is a collection, and no append returns an index.
+//! Callers can skip this heuristic with `assume_register`.
 
 use super::edn_parser::Edn;
 use super::raw_history::{RawHistory, RawOperation, locate_error};
@@ -117,7 +117,7 @@ fn invalid_cas_message(value: &Edn) -> String {
     };
     format!(
         "expected the value of a cas to be [old new], or [key [old new]] with a key ({example}), found {}",
-        abbreviate(value)
+        value.abbreviate()
     )
 }
 
@@ -191,19 +191,19 @@ fn find_ambiguity(history: &RawHistory) -> Option<FormatError> {
             };
             return reason(format!(
                 "{} could be the value of a register or of another model ({}); choose one with --model{pair}",
-                abbreviate(collection),
+                collection.abbreviate(),
                 if matches!(collection, Edn::Map(_)) { "bank" } else { "versioned-register, set" },
             ));
         }
         let echoes = [&Edn::Nil, argument, &Edn::Bool(true)].contains(&response) || *argument == Edn::Nil;
         match kind {
             RegisterOpKind::Read if *response != Edn::Nil => first_read = first_read.or(Some(operation)),
-            RegisterOpKind::Write | RegisterOpKind::Cas | RegisterOpKind::Append if !echoes => {
+            RegisterOpKind::Append if !echoes && response.name().is_none() => {
                 return reason(format!(
-                    "a {f} of {} returned {}, but a register would not return that value; choose a model with \
+                    "an append of {} returned {}, but a register would not return that value; choose a model with \
                      --model",
-                    abbreviate(argument),
-                    abbreviate(response)
+                    argument.abbreviate(),
+                    response.abbreviate()
                 ));
             }
             _ => {}
@@ -214,16 +214,7 @@ fn find_ambiguity(history: &RawHistory) -> Option<FormatError> {
     let reason = format!(
         "{} is read but nothing is ever written, so this could be a register, a counter or another model; choose \
          one with --model",
-        abbreviate(&read.result)
+        read.result.abbreviate()
     );
     Some(FormatError::new(read.line, reason))
-}
-
-/// Formats a value, truncated to 40 characters.
-fn abbreviate(value: &Edn) -> String {
-    let text = value.to_edn_string();
-    match text.char_indices().nth(40) {
-        Some((end, _)) => format!("{}…", &text[..end]),
-        None => text,
-    }
 }

@@ -6,6 +6,8 @@ use crate::linearizability::history_generator::{GeneratorConfig, OperationMix, g
 use crate::linearizability::{CheckOptions, check_columns};
 use proptest::prelude::*;
 
+mod contradictory_completions;
+mod free_text_in_logs;
 mod input_format_variants;
 mod out_of_order_events;
 

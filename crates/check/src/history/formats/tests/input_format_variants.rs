@@ -61,7 +61,7 @@ fn nemesis_events_are_parsed_from_logs() {
 fn possibly_truncated_result_is_rejected() {
     let log = lines("", "\t");
     assert_rejected(log.trim_end(), 4, "may be truncated");
-    for complete in ["nil", "[7]", "\"7\"", "7\t:late"] {
+    for complete in ["nil", "[7]", "\"7\"", "7\tnil"] {
         let log = log.replace("read\t7", &format!("read\t{complete}"));
         let history = parse_history(log.trim_end().as_bytes(), None);
         assert!(history.is_ok(), "{complete}: {history:?}");
@@ -92,7 +92,7 @@ fn possible_event_is_never_skipped() {
         read.replace(", ", ",\n "),
         read.replace('}', ""),
         format!("{entry}util {read}"),
-        format!("{entry}core {read}"),
+        format!("{entry}core Done\n{read}"),
         format!("  {json},"),
         json.replace("process", "Process").replace("type", "Type"),
         format!(" {json_line}"),
@@ -293,7 +293,7 @@ fn ambiguous_history_is_not_checked_as_a_register() {
         (write.clone() + &events(":read", "nil", "#{1 2}"), 3, "set"),
         (events(":read", "nil", "5"), 1, "counter"),
         (events(":write", "[7 [nil 3]]", "[7 [1 3]]"), 1, "versioned-register"),
-        (events(":write", "3", "17"), 1, "returned 17"),
+        (events(":append", "\"a\"", "17"), 1, "returned 17"),
         (events(":put", "3", "3"), 1, "queue"),
         (events(":append", "3", "3"), 1, "a string"),
     ] {
@@ -305,7 +305,6 @@ fn ambiguous_history_is_not_checked_as_a_register() {
     }
     // An explicit choice of the register model is trusted.
     assert_eq!(verdict(&register(&events(":read", "nil", "5"))), Some(false));
-    assert_eq!(verdict(&register(&(write + &events(":write", "3", "17")))), Some(true));
     // For an unknown operation, the error suggests renaming it instead of choosing a model.
     assert_rejected(&events(":push", "3", "3"), 1, "rename it");
     assert_rejected(&events(":cas", "[\"k\" nil \"a\"]", "[\"k\" nil \"a\"]"), 1, "[key [old new]]");

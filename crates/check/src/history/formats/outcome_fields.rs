@@ -1,0 +1,54 @@
+//! Recognizes fields such as `"ok": false` and `:error :timeout`, with which clients report an outcome.
+//!
+//! Each format has its own way to record the outcome of an operation. If another field contradicts an acknowledgement,
+//! the operation may have failed or may be indeterminate. Only the author of the history can tell which, so the parsers
+//! reject it.
+
+use super::edn_parser::Edn;
+
+/// Returns whether a field reports success, or `None` if the field does not appear to report an outcome.
+pub(super) fn reports_success(name: &str, value: &Edn) -> Option<bool> {
+    let is_unset = matches!(value, Edn::Nil | Edn::Bool(false) | Edn::Integer(0)) || value.name() == Some("");
+    let is_ok = value.name().is_some_and(|word| matches!(&*normalize(word), "ok" | "success" | "none"));
+    match &*normalize(name) {
+        "ok" | "success" | "succeeded" | "applied" | "committed" | "swapped" => {
+            Some(is_ok || matches!(value, Edn::Nil | Edn::Bool(true) | Edn::Integer(1)))
+        }
+        "err" | "errno" | "exception" | "failed" | "aborted" | "timedout" | "unknown" | "indeterminate" => {
+            Some(is_unset || is_ok)
+        }
+        name if name.starts_with("error") => Some(is_unset || is_ok || *value == Edn::Vector(Vec::new())),
+        // A number is the length of a timeout.
+        "timeout" => Some(*value != Edn::Bool(true)),
+        "status" | "outcome" | "result" if is_ok => Some(true),
+        "status" | "outcome" | "result" => {
+            let word = normalize(value.name()?);
+            let failures = ["fail", "err", "abort", "info", "unknown", "timeout", "timedout"];
+            failures.iter().any(|failure| word.starts_with(failure)).then_some(false)
+        }
+        _ => None,
+    }
+}
+
+/// Returns the error message for a field that contradicts an acknowledgement, or `None` if the field does not.
+///
+/// `is_absent` is set if the operation returned nil, which is consistent with an error such as `:not-found`.
+pub(super) fn find_contradiction(name: &str, value: &Edn, is_absent: bool) -> Option<String> {
+    if reports_success(name, value) != Some(false) {
+        return None;
+    }
+    let text = value.to_edn_string();
+    let is_missing_key = ["notfound", "nokey", "notexist"].iter().any(|error| normalize(&text).contains(error));
+    (!(is_absent && is_missing_key)).then(|| {
+        format!(
+            "this operation is recorded as acknowledged, but its `{name}` is {}; record it as failed if it \
+             certainly had no effect, as indeterminate if it may have had one, and otherwise remove `{name}`",
+            value.abbreviate()
+        )
+    })
+}
+
+/// Removes differences in spelling, so that `timed-out?`, `timed_out` and `TimedOut` are equal.
+fn normalize(word: &str) -> String {
+    word.chars().filter(char::is_ascii_alphanumeric).map(|letter| letter.to_ascii_lowercase()).collect()
+}
