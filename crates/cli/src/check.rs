@@ -1,6 +1,7 @@
-//! `schism check`: checks histories from any system for linearizability.
+//! `schism check`: checks histories from any system for linearizability or another consistency model.
 
 mod check_report;
+mod consistency_arg;
 mod non_register_report;
 mod register_report;
 
@@ -12,10 +13,11 @@ use super::terminal::Terminal;
 use check_report::{CheckReport, CheckVerdict, max_keys_shown};
 use clap::Args;
 use clap::builder::{PossibleValue, PossibleValuesParser};
+use consistency_arg::ConsistencyArg;
 use register_report::RegisterCheck;
 use schism::check::linearizability::explain::TimelineDetail;
 use schism::check::linearizability::{CheckOptions, SearchBudget};
-use schism::check::models::{MODELS, NamedModel, infer_model};
+use schism::check::models::{ConsistencyModel, MODELS, NamedModel, infer_model};
 use schism::history::ColumnarHistory;
 use schism::history::formats::{FormatError, HistoryFileContents, InitialValue, RawHistory};
 use schism::report::atomic_file::write_atomic;
@@ -34,6 +36,10 @@ pub(crate) struct CheckArgs {
     /// Model to check against [default: inferred from the operations, if unambiguous].
     #[arg(long, value_name = "MODEL", value_parser = model_name_parser())]
     model: Option<String>,
+    /// Consistency model to check. The isolation levels apply to transactions, and `eventual` to sets and counters
+    /// [default: snapshot-isolation for a bank, otherwise the strongest].
+    #[arg(long, value_enum, value_name = "LEVEL", ignore_case = true)]
+    consistency: Option<ConsistencyArg>,
     #[command(flatten)]
     input: HistoryInputArgs,
     /// Maximum number of search steps per key. If the limit is reached, the verdict is unknown. Keys whose written
@@ -171,6 +177,9 @@ impl CheckArgs {
         columns: ColumnarHistory,
         terminal: &Terminal,
     ) -> Result<RegisterCheck, CliError> {
+        if let Some(consistency) = self.consistency {
+            consistency.select(ConsistencyModel::LINEARIZABLE, file, "a register")?;
+        }
         let mut registers = RegisterCheck::check(columns, &self.initial, self.check_options(), self.timeline_detail())
             .map_err(|error| CliError::input(format!("{file}: --initial: {error}")))?;
         if !terminal.json {
@@ -198,9 +207,14 @@ impl CheckArgs {
                 model.description
             )));
         }
+        let consistency = match self.consistency {
+            Some(consistency) => consistency.select(model.consistency_models, file, model.description)?,
+            None => model.consistency_models[0],
+        };
         non_register_report::check(
             model,
-            self.model.is_none(),
+            consistency,
+            self.model.is_none() && self.consistency.is_none(),
             history,
             self.check_options().budget,
             self.timeline_detail(),

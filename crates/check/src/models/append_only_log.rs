@@ -9,6 +9,7 @@
 //! indeterminate append took effect if its record was observed. Otherwise, the append may account for an index that no
 //! operation observed.
 
+use super::ConsistencyModel;
 use super::check_by_model_name::{KeyEvents, NamedModel};
 use super::operation_intervals::{OperationTimeline, ValueInterner};
 use crate::cold_sort::ColdSort;
@@ -118,10 +119,10 @@ impl Model for Log {
 pub(super) const MODEL: NamedModel = NamedModel {
     name: "log",
     description: "a log",
-    consistency: "linearizable",
+    consistency_models: ConsistencyModel::LINEARIZABLE,
     operations: &["append", "read"],
     is_unambiguous: |operations: &[RawOperation]| {
-        // Registers also support appends, but their reads do not return lists.
+        // Registers also support appends, but only of strings, and their reads do not return lists.
         let mut reads =
             operations.iter().filter(|operation| &*operation.f == "read" && operation.completion == CompletionType::Ok);
         let is_index = |operation: &RawOperation| {
@@ -130,7 +131,8 @@ pub(super) const MODEL: NamedModel = NamedModel {
         let mut appends = operations.iter().filter(|operation| &*operation.f == "append").peekable();
         appends.peek().is_some()
             && !appends.any(is_index)
-            && reads.clone().next().is_some()
+            && (reads.clone().next().is_some()
+                || operations.iter().all(|operation| !matches!(operation.update_value(), Edn::Text(_))))
             && reads.all(|read| matches!(read.result, Edn::Vector(_)))
     },
     check_events,

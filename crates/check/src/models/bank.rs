@@ -2,12 +2,17 @@
 //!
 //! Under snapshot isolation, every read sees the same total and no negative balance (Jepsen's `bank` workload). A
 //! history does not record the correct total, so the checker uses the total that was read most often. This total must
-//! be at least as large as the largest transfer.
+//! be at least as large as the largest transfer. If the totals are correct, the `transfer_order` module checks that the
+//! transfers explain the individual balances.
 
+mod transfer_order;
+
+use super::ConsistencyModel;
 use super::check_by_model_name::{KeyEvents, NamedModel};
 use super::operation_intervals::OperationTimeline;
 use crate::history::columnar::CompletionType;
 use crate::history::formats::{Edn, FormatError, RawOperation};
+use crate::history::list_append::ConsistencyLevel;
 use crate::linearizability::SearchBudget;
 use crate::linearizability::sequential_model::{Invocation, Model, ModelVerdict, ViolationEvidence};
 use serde::{Deserialize, Serialize};
@@ -103,8 +108,13 @@ impl Model for Bank {
 
 pub(super) const MODEL: NamedModel = NamedModel {
     name: "bank",
-    description: "a bank (checked by totals)",
-    consistency: "snapshot-isolated",
+    description: "a bank",
+    consistency_models: &[
+        ConsistencyModel::Isolation(ConsistencyLevel::SnapshotIsolation),
+        ConsistencyModel::Isolation(ConsistencyLevel::Serializable),
+        ConsistencyModel::STRICT_SERIALIZABLE,
+        ConsistencyModel::Linearizable,
+    ],
     operations: &["transfer", "read"],
     is_unambiguous: |operations: &[RawOperation]| {
         let mut reads =
@@ -129,26 +139,13 @@ struct Read {
     has_accounts: bool,
 }
 
-fn check_events(events: &KeyEvents, _: SearchBudget) -> Result<ModelVerdict, FormatError> {
+fn check_events(events: &KeyEvents, budget: SearchBudget) -> Result<ModelVerdict, FormatError> {
     let (mut reads, mut anomalies) = (Vec::new(), Vec::new());
     for (at, operation) in events.operations.iter().enumerate() {
         if &*operation.f != "read" || operation.completion != CompletionType::Ok {
             continue;
         }
-        let accounts: Vec<(String, &Edn)> = match &operation.result {
-            Edn::Map(accounts) => {
-                accounts.iter().map(|(account, balance)| (account.to_edn_string(), balance)).collect()
-            }
-            Edn::Vector(balances) => {
-                balances.iter().enumerate().map(|(account, balance)| (account.to_string(), balance)).collect()
-            }
-            other => {
-                return events.reject(
-                    at,
-                    format!("expected a bank read to return a map of balances, found {}", other.to_edn_string()),
-                );
-            }
-        };
+        let accounts = parse_accounts(events, at)?;
         let mut total = 0;
         for (account, balance) in &accounts {
             match balance {
@@ -187,7 +184,22 @@ fn check_events(events: &KeyEvents, _: SearchBudget) -> Result<ModelVerdict, For
     let evidence =
         total_changed(events, &reads).or_else(|| total_below_transfer(events, &reads)).into_iter().chain(anomalies);
     let evidence: Vec<ViolationEvidence> = evidence.collect();
-    Ok(if evidence.is_empty() { ModelVerdict::Valid } else { ModelVerdict::Invalid(evidence) })
+    if evidence.is_empty() { transfer_order::check(events, budget) } else { Ok(ModelVerdict::Invalid(evidence)) }
+}
+
+/// Returns the name and the balance of each account in the result of a read.
+fn parse_accounts<'a>(events: &KeyEvents<'a>, at: usize) -> Result<Vec<(String, &'a Edn)>, FormatError> {
+    match &events.operations[at].result {
+        Edn::Map(accounts) => Ok(accounts.iter().map(|(account, balance)| (account_name(account), balance)).collect()),
+        Edn::Vector(balances) => Ok((0..).map(|account: usize| account.to_string()).zip(balances).collect()),
+        other => events
+            .reject(at, format!("expected a bank read to return a map of balances, found {}", other.to_edn_string())),
+    }
+}
+
+/// Returns the name of an account. `"3"` and `3` are the same account, because the keys of a JSON object are strings.
+fn account_name(account: &Edn) -> String {
+    account.name().map_or_else(|| account.to_edn_string(), str::to_owned)
 }
 
 /// Finds a read whose total is less than the amount of a single transfer. The accounts must always have held at least

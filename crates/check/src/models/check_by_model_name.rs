@@ -1,11 +1,12 @@
 //! Checks events from a file against a model selected by name.
 
+use super::ConsistencyModel;
 use super::operation_intervals::OperationTimeline;
 use crate::history::columnar::CompletionType;
 use crate::history::formats::{Edn, FormatError, RawHistory, RawOperation};
 use crate::linearizability::SearchBudget;
-use crate::linearizability::sequential_model::ModelVerdict;
-use std::collections::BTreeMap;
+use crate::linearizability::sequential_model::{ModelVerdict, ViolationEvidence};
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
 
 /// A model for events from a file, selected by `schism check --model`.
@@ -14,8 +15,8 @@ pub struct NamedModel {
     pub name: &'static str,
     /// A description of the data type, such as `a first-in, first-out queue`.
     pub description: &'static str,
-    /// The consistency model that is checked, such as `linearizable`.
-    pub consistency: &'static str,
+    /// The consistency models that can be checked. The first is the default.
+    pub consistency_models: &'static [ConsistencyModel],
     /// The names of the supported operations.
     pub operations: &'static [&'static str],
     /// Returns `true` if the operations can only belong to this model or to a variant of it. The caller must already
@@ -34,11 +35,23 @@ pub struct KeyModelVerdict {
 }
 
 impl NamedModel {
-    /// Checks each key of a history against this model.
+    /// Checks each key of a history against this model. If the history has reads but none was acknowledged, no key is
+    /// valid.
     ///
     /// # Errors
     /// Returns an error if an operation is not supported by the model or has a malformed value.
-    pub fn check(&self, history: &RawHistory, budget: SearchBudget) -> Result<Vec<KeyModelVerdict>, FormatError> {
+    ///
+    /// # Panics
+    /// Panics if `consistency` is not in [`NamedModel::consistency_models`].
+    pub fn check(
+        &self,
+        history: &RawHistory,
+        consistency: ConsistencyModel,
+        budget: SearchBudget,
+    ) -> Result<Vec<KeyModelVerdict>, FormatError> {
+        assert!(self.consistency_models.contains(&consistency), "cannot check {} for {consistency}", self.name);
+        let mut reads = history.operations.iter().filter(|operation| &*operation.f == "read").peekable();
+        let are_reads_unanswered = reads.peek().is_some() && reads.all(|read| read.completion != CompletionType::Ok);
         let mut keys: BTreeMap<Option<String>, usize> = BTreeMap::new();
         let mut objects: Vec<(Option<String>, Vec<usize>)> = Vec::new();
         for (at, operation) in history.operations.iter().enumerate() {
@@ -64,7 +77,7 @@ impl NamedModel {
             let (valueless, indices): (Vec<usize>, Vec<usize>) =
                 indices.into_iter().partition(|at| has_unknown_value(&history.operations[*at]));
             let operations = indices.iter().map(|at| &history.operations[*at]).collect();
-            let result = (self.check_events)(&KeyEvents::new(operations, history), budget);
+            let result = (self.check_events)(&KeyEvents::new(operations, history, consistency), budget);
             let mut verdict = result.map_err(|error| history.locate_error(error))?;
             if let ModelVerdict::Invalid(evidence) = &mut verdict {
                 evidence.iter_mut().flat_map(|item| &mut item.operations).for_each(|at| *at = indices[*at]);
@@ -77,6 +90,9 @@ impl NamedModel {
                     history.location_unit(),
                     evidence[0].message
                 ));
+            }
+            if verdict == ModelVerdict::Valid && are_reads_unanswered {
+                verdict = ModelVerdict::Inconclusive("no read was acknowledged".to_owned());
             }
             Ok(KeyModelVerdict { key, verdict })
         };
@@ -99,22 +115,56 @@ pub(super) fn has_plain_acknowledgements(operations: &[RawOperation], f: &str) -
     operations.iter().filter(|operation| &*operation.f == f && operation.completion == CompletionType::Ok).all(is_plain)
 }
 
+/// Returns `true` if no two adds to a key have the same value, as is usual for a set and unusual for a counter.
+pub(super) fn has_distinct_adds(operations: &[RawOperation]) -> bool {
+    let mut seen = BTreeSet::new();
+    operations.iter().filter(|operation| &*operation.f == "add").all(|add| seen.insert((&add.key, add.update_value())))
+}
+
 /// The operations on one key, in order of invocation. Dereferences to their [`OperationTimeline`].
 pub(super) struct KeyEvents<'a> {
     pub operations: Vec<&'a RawOperation>,
     /// The history that contains the operations.
     pub history: &'a RawHistory,
+    /// The consistency model to check.
+    pub consistency: ConsistencyModel,
     timeline: OperationTimeline<'a>,
 }
 
 impl<'a> KeyEvents<'a> {
-    pub(crate) fn new(operations: Vec<&'a RawOperation>, history: &'a RawHistory) -> KeyEvents<'a> {
-        KeyEvents { timeline: OperationTimeline::from_events(&operations, history), operations, history }
+    pub(crate) fn new(
+        operations: Vec<&'a RawOperation>,
+        history: &'a RawHistory,
+        consistency: ConsistencyModel,
+    ) -> KeyEvents<'a> {
+        KeyEvents { timeline: OperationTimeline::from_events(&operations, history), operations, history, consistency }
     }
 
     /// Returns an error for an operation that does not have the form that the model expects.
     pub(crate) fn reject<T>(&self, at: usize, reason: impl Into<String>) -> Result<T, FormatError> {
         Err(FormatError { line: self.operations[at].line, reason: reason.into() })
+    }
+
+    /// Returns the verdict for [`ConsistencyModel::Eventual`]. `find_violation` receives the acknowledged final reads.
+    pub(crate) fn check_final_reads(
+        &self,
+        find_violation: impl FnOnce(&[usize]) -> Option<ViolationEvidence>,
+    ) -> ModelVerdict {
+        let updates = (0..self.operations.len()).filter(|at| &*self.operations[*at].f != "read");
+        let quiet_from = updates.map(|at| if self.is_ok(at) { self.end(at) } else { self.start(at) }).max();
+        let last_by_process: BTreeMap<u32, usize> = self.spans.iter().map(|span| span.client).zip(0..).collect();
+        let final_reads = last_by_process.into_values().filter(|at| Some(self.start(*at)) > quiet_from);
+        let (acknowledged, unanswered): (Vec<usize>, Vec<usize>) = final_reads.partition(|at| self.is_ok(*at));
+        match (find_violation(&acknowledged), unanswered.first()) {
+            (Some(evidence), _) => ModelVerdict::Invalid(vec![evidence]),
+            (None, Some(at)) => {
+                ModelVerdict::Inconclusive(format!("the final read by {} was not acknowledged", self.describe(*at)))
+            }
+            (None, None) if acknowledged.is_empty() => {
+                ModelVerdict::Inconclusive("no read was invoked after the last update".to_owned())
+            }
+            (None, None) => ModelVerdict::Valid,
+        }
     }
 
     /// Returns `true` if an operation named `f` was acknowledged.

@@ -15,9 +15,10 @@
 //! the add also counts as a read. A contradiction among these reads is a violation. If there is no contradiction, the
 //! search decides.
 
-use super::check_by_model_name::{KeyEvents, NamedModel};
+use super::ConsistencyModel;
+use super::check_by_model_name::{KeyEvents, NamedModel, has_distinct_adds, has_plain_acknowledgements};
 use super::fallback_search::{self, IndexedCall};
-use super::operation_intervals::OperationTimeline;
+use super::operation_intervals::{OperationSpan, OperationTimeline};
 use crate::cold_sort::ColdSort;
 use crate::history::columnar::CompletionType;
 use crate::history::formats::{Edn, FormatError, RawOperation};
@@ -179,7 +180,7 @@ impl PnCounter {
 pub(super) const MODEL: NamedModel = NamedModel {
     name: "counter",
     description: "a counter",
-    consistency: "linearizable",
+    consistency_models: ConsistencyModel::LINEARIZABLE_OR_EVENTUAL,
     operations: &["add", "read"],
     is_unambiguous: |operations: &[RawOperation]| {
         let mut reads =
@@ -191,7 +192,8 @@ pub(super) const MODEL: NamedModel = NamedModel {
         let mut adds = operations.iter().filter(|operation| &*operation.f == "add").peekable();
         adds.peek().is_some()
             && adds.any(is_number)
-            && reads.clone().next().is_some()
+            && (reads.clone().next().is_some()
+                || has_plain_acknowledgements(operations, "add") && !has_distinct_adds(operations))
             && reads.all(|read| matches!(read.result, Edn::Integer(_)))
     },
     check_events,
@@ -214,6 +216,9 @@ fn check_events(events: &KeyEvents, budget: SearchBudget) -> Result<ModelVerdict
     let counter = CounterHistory::from_events(events)?;
     if counter.reads.is_empty() {
         return Ok(ModelVerdict::Inconclusive("the counter was never read".to_owned()));
+    }
+    if events.consistency == ConsistencyModel::Eventual {
+        return Ok(counter.check_eventual(events, budget));
     }
     let mut verdict = counter.decide(budget);
     if let ModelVerdict::Invalid(evidence) = &mut verdict
@@ -357,6 +362,31 @@ impl<'a> CounterHistory<'a> {
         (counter.decide(budget) == ModelVerdict::Valid).then_some(first)
     }
 
+    /// Checks the events with [`PnCounter::check_eventual`], unless its set of sums could exceed the memory budget.
+    fn check_eventual(&self, events: &KeyEvents, budget: SearchBudget) -> ModelVerdict {
+        const BYTES_PER_SUM: u64 = 32;
+        let unknown = self.adds.iter().filter(|(at, _)| !events.is_ok(*at));
+        let range: u64 = unknown.clone().map(|(_, delta)| delta.unsigned_abs()).sum();
+        if range.min(2u64.saturating_pow(unknown.count() as u32)) > budget.memory_bytes as u64 / BYTES_PER_SUM {
+            return ModelVerdict::Inconclusive(fallback_search::BUDGET_EXHAUSTED.to_owned());
+        }
+        let amount = |amounts: &[IndexedAmount], at: usize| {
+            amounts.binary_search_by_key(&at, |(at, _)| *at).ok().map(|position| amounts[position].1)
+        };
+        let to_invocation = |(at, span): (usize, &OperationSpan)| Invocation {
+            client: span.client,
+            op: amount(&self.adds, at).map_or(PnCounterOp::Read, PnCounterOp::Add),
+            ret: span.is_ok.then(|| amount(&self.reads, at)),
+            start_ns: span.start_ns,
+            end_ns: span.end_ns,
+        };
+        let history: Vec<_> = events.spans.iter().enumerate().map(to_invocation).collect();
+        events.check_final_reads(|final_reads| {
+            let final_reads: Vec<_> = final_reads.iter().map(|at| (*at, events.location(*at))).collect();
+            PnCounter.check_eventual(&history, &final_reads).into_iter().next()
+        })
+    }
+
     fn decide(&self, budget: SearchBudget) -> ModelVerdict {
         if let Some(evidence) = self.out_of_bounds() {
             return ModelVerdict::Invalid(vec![ViolationEvidence { explained_by: self.weaker_model(), ..evidence }]);
@@ -418,8 +448,9 @@ impl<'a> CounterHistory<'a> {
     fn weaker_model(&self) -> Option<String> {
         let is_within = |((_, sum), min, max): (IndexedAmount, i64, i64)| min <= sum && sum <= max;
         let last = self.bounds(false).max_by_key(|((at, _), ..)| self.timeline.end(*at))?;
-        (is_within(last) && self.bounds(true).all(is_within))
-            .then(|| "an eventually consistent counter: the last read is correct (Maelstrom's pn-counter)".to_owned())
+        (is_within(last) && self.bounds(true).all(is_within)).then(|| {
+            "an eventually consistent counter: the last read is correct (see --consistency eventual)".to_owned()
+        })
     }
 
     /// Describes a read, for example `client 3 (line 12) read`.

@@ -40,7 +40,7 @@ pub(super) fn is_linearizable<M: Model>(
 
 /// Returns whether the history as known at `instant_ns` is linearizable, or `None` if the budget ran out. Later
 /// invocations and responses are ignored.
-fn is_linearizable_until<M>(
+pub(super) fn is_linearizable_until<M>(
     model: &M,
     timeline: &OperationTimeline,
     calls: &[IndexedCall<M::Op, M::Ret>],

@@ -9,7 +9,8 @@
 //! By comparison, Jepsen's `set` checker examines only the last read, and `set-full` allows elements to appear late
 //! unless configured to require linearizability. Histories with repeated elements are left to the search.
 
-use super::check_by_model_name::{KeyEvents, NamedModel, has_plain_acknowledgements};
+use super::ConsistencyModel;
+use super::check_by_model_name::{KeyEvents, NamedModel, has_distinct_adds, has_plain_acknowledgements};
 use super::fallback_search::{self, IndexedCall};
 use super::operation_intervals::{OperationTimeline, ValueInterner};
 use crate::cold_sort::ColdSort;
@@ -145,7 +146,7 @@ impl Set {
 pub(super) const MODEL: NamedModel = NamedModel {
     name: "set",
     description: "a grow-only set",
-    consistency: "linearizable",
+    consistency_models: ConsistencyModel::LINEARIZABLE_OR_EVENTUAL,
     operations: &["add", "read"],
     is_unambiguous: |operations: &[RawOperation]| {
         let mut reads =
@@ -153,7 +154,7 @@ pub(super) const MODEL: NamedModel = NamedModel {
         let is_list = |read: &RawOperation| matches!(read.result, Edn::Vector(_) | Edn::Set(_));
         operations.iter().any(|operation| &*operation.f == "add")
             && has_plain_acknowledgements(operations, "add")
-            && reads.clone().next().is_some()
+            && (reads.clone().next().is_some() || has_distinct_adds(operations))
             && reads.all(is_list)
     },
     check_events,
@@ -175,7 +176,11 @@ struct SetHistory<'a> {
 }
 
 fn check_events(events: &KeyEvents, budget: SearchBudget) -> Result<ModelVerdict, FormatError> {
-    Ok(SetHistory::from_events(events)?.decide(budget))
+    let set = SetHistory::from_events(events)?;
+    Ok(match events.consistency {
+        ConsistencyModel::Eventual => events.check_final_reads(|final_reads| set.find_divergence(final_reads)),
+        _ => set.decide(budget),
+    })
 }
 
 impl<'a> SetHistory<'a> {
@@ -195,6 +200,10 @@ impl<'a> SetHistory<'a> {
             match (&*operation.f, operation.completion, &operation.result) {
                 ("add", CompletionType::Fail, _) => {
                     set.failed.insert(set.values.intern_edn(operation.update_value()), at);
+                }
+                ("add", CompletionType::Ok, result @ Edn::Integer(_)) if result != operation.update_value() => {
+                    let (element, result) = (operation.argument.abbreviate(), result.abbreviate());
+                    return events.reject(at, format!("expected an add of {element} to return it, found {result}"));
                 }
                 ("add", _, _) => set.adds.push((at, set.values.intern_edn(operation.update_value()))),
                 (_, CompletionType::Ok, Edn::Vector(result) | Edn::Set(result)) => {
@@ -235,6 +244,31 @@ impl<'a> SetHistory<'a> {
             None if repeated => self.search(budget),
             None => ModelVerdict::Valid,
         }
+    }
+
+    /// Finds a violation of eventual consistency. The rules are those of [`Set::check_eventual`].
+    fn find_divergence(&self, final_reads: &[usize]) -> Option<ViolationEvidence> {
+        let timeline = self.timeline;
+        // Iterate in reverse so that the first add of each element wins.
+        let added: BTreeMap<u32, usize> = self.adds.iter().rev().map(|(at, element)| (*element, *at)).collect();
+        let find_in = |read: &Read| {
+            let mut adds = read.seen.iter().map(|element| (*element, added[element]));
+            if let Some((element, add)) = adds.find(|(_, add)| timeline.end(read.at) < timeline.start(*add)) {
+                let (reader, name, writer) =
+                    (timeline.describe(read.at), self.element_name(element), timeline.describe(add));
+                let message = format!("{reader} had read {name} before {writer} started to add it");
+                return Some(ViolationEvidence::new(message, &[read.at, add]));
+            }
+            let is_lost =
+                |(at, element): &&(usize, u32)| timeline.is_ok(*at) && read.seen.binary_search(element).is_err();
+            let &(add, element) = final_reads.contains(&read.at).then(|| self.adds.iter().find(is_lost))??;
+            let (reader, name, writer) =
+                (timeline.describe(read.at), self.element_name(element), timeline.describe(add));
+            let message =
+                format!("{name} was lost: {writer} had added it, but it is missing from the final read by {reader}");
+            Some(ViolationEvidence::new(message, &[add, read.at]))
+        };
+        self.find_duplicate().or_else(|| self.find_unexpected(&added)).or_else(|| self.reads.iter().find_map(find_in))
     }
 
     /// Finds a read that contains an element twice.
@@ -397,7 +431,10 @@ impl<'a> SetHistory<'a> {
         let acknowledged = self.adds.iter().filter(|(at, _)| self.timeline.is_ok(*at));
         let is_complete = acknowledged.clone().all(|(_, element)| last.seen.binary_search(element).is_ok());
         let holds = is_complete && last.seen.iter().all(|element| added.contains_key(element));
-        holds.then(|| "an eventually consistent set: nothing is missing from the last read (Jepsen's set)".to_owned())
+        holds.then(|| {
+            "an eventually consistent set: nothing is missing from the last read (see --consistency eventual)"
+                .to_owned()
+        })
     }
 
     fn search(&self, budget: SearchBudget) -> ModelVerdict {

@@ -1,5 +1,6 @@
 //! Elle's `list-append` workload: transactions that append to lists and read them. Checked by [`crate::transactions`].
 
+use super::ConsistencyModel;
 use super::check_by_model_name::{KeyEvents, NamedModel};
 use crate::Violation;
 use crate::history::columnar::{CompletionType, InternTable};
@@ -15,7 +16,14 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) const MODEL: NamedModel = NamedModel {
     name: "list-append",
     description: "transactions on lists",
-    consistency: "strict-serializable",
+    consistency_models: &[
+        ConsistencyModel::STRICT_SERIALIZABLE,
+        ConsistencyModel::Linearizable,
+        ConsistencyModel::Isolation(ConsistencyLevel::Serializable),
+        ConsistencyModel::Isolation(ConsistencyLevel::SnapshotIsolation),
+        ConsistencyModel::Isolation(ConsistencyLevel::ReadCommitted),
+        ConsistencyModel::Isolation(ConsistencyLevel::ReadUncommitted),
+    ],
     operations: &["txn"],
     is_unambiguous: |operations: &[RawOperation]| operations.iter().any(|operation| operation.has_micro_op("append")),
     check_events,
@@ -28,8 +36,9 @@ fn check_events(events: &KeyEvents, _: SearchBudget) -> Result<ModelVerdict, For
     let mut reader = TransactionParser::default();
     let transactions = (0..events.operations.len()).map(|at| reader.transaction(events, at));
     let transactions = transactions.collect::<Result<Vec<_>, _>>()?;
-    if !events.has_acknowledged("txn") {
-        return Ok(ModelVerdict::Inconclusive("no transaction was acknowledged".to_owned()));
+    let mut committed = transactions.iter().filter(|transaction| transaction.outcome == TransactionOutcome::Committed);
+    if committed.all(|transaction| transaction.micro_ops.iter().all(MicroOp::is_append)) {
+        return Ok(ModelVerdict::Inconclusive("no transaction that reads was acknowledged".to_owned()));
     }
     if let Some(duplicate) = reader.duplicate {
         return Ok(ModelVerdict::Inconclusive(format!(
@@ -44,8 +53,11 @@ fn check_events(events: &KeyEvents, _: SearchBudget) -> Result<ModelVerdict, For
         add_ordering_read(events, &transactions, &mut evidence);
         evidence
     };
-    let evidence: Vec<_> =
-        check(&transactions, ConsistencyLevel::StrictSerializable).into_iter().map(evidence).collect();
+    let level = match events.consistency {
+        ConsistencyModel::Isolation(level) => level,
+        _ => ConsistencyLevel::StrictSerializable,
+    };
+    let evidence: Vec<_> = check(&transactions, level).into_iter().map(evidence).collect();
     Ok(if evidence.is_empty() { ModelVerdict::Valid } else { ModelVerdict::Invalid(evidence) })
 }
 

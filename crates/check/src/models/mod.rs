@@ -12,6 +12,7 @@ mod append_only_log;
 mod bank;
 mod check_by_model_name;
 pub(crate) mod check_typed_history;
+mod consistency_model;
 mod counter;
 mod fallback_search;
 mod fenced_lock;
@@ -29,6 +30,7 @@ mod versioned_register;
 pub use append_only_log::{Log, LogOp, LogResponse};
 pub use bank::{Bank, BankOp, BankResponse};
 pub use check_by_model_name::{KeyModelVerdict, NamedModel};
+pub use consistency_model::ConsistencyModel;
 pub use counter::{Counter, CounterOp, PnCounter, PnCounterOp};
 pub use fenced_lock::{Lock, LockOp, LockResponse, LockState};
 pub use grow_only_set::{Set, SetOp, SetResponse};
@@ -52,7 +54,8 @@ pub static MODELS: &[NamedModel] = &[
 
 /// Infers the model from the operations of a history. Returns `None` unless exactly one model matches.
 ///
-/// The history may still belong to a variant of the returned model, such as a semaphore instead of a mutex.
+/// The history may still belong to a variant of the returned model, such as a semaphore instead of a mutex. If no
+/// read was acknowledged, the model is a guess, but the verdict is inconclusive under any model.
 pub fn infer_model(history: &RawHistory) -> Option<&'static NamedModel> {
     let operations = &history.operations;
     let is_match = |model: &&NamedModel| {

@@ -6,6 +6,7 @@
 //! (Hazelcast's `FencedLock`; Kleppmann, "How to do distributed locking", 2016). In that case, the search must find a
 //! linearization in which the tokens increase.
 
+use super::ConsistencyModel;
 use super::check_by_model_name::{KeyEvents, NamedModel};
 use super::fallback_search::{self, IndexedCall as SearchCall};
 use crate::cold_sort::ColdSort;
@@ -18,7 +19,7 @@ use crate::linearizability::{CheckOptions, LinearizabilityVerdict, SearchBudget,
 pub(super) const MODEL: NamedModel = NamedModel {
     name: "mutex",
     description: "a lock that any client may release",
-    consistency: "linearizable",
+    consistency_models: ConsistencyModel::LINEARIZABLE,
     operations: &["acquire", "release"],
     is_unambiguous: |operations: &[RawOperation]| !operations.is_empty(),
     check_events,

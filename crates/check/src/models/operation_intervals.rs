@@ -104,7 +104,8 @@ impl ValueInterner {
         self.intern(value.to_string())
     }
 
-    fn intern(&mut self, name: String) -> u32 {
+    /// Returns the ID of the value with the given name.
+    pub(crate) fn intern(&mut self, name: String) -> u32 {
         *self.numbers.entry(name).or_insert_with_key(|name| {
             self.names.push(name.clone());
             self.names.len() as u32 - 1

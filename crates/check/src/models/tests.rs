@@ -1,6 +1,7 @@
 //! Differential tests of the specialized checkers against the search, on thousands of small valid and corrupted
 //! histories.
 
+mod consistency_models;
 mod handwritten_histories;
 mod typed_models;
 
@@ -83,7 +84,7 @@ fn assert_checkers_agree(new_implementation: fn(u64) -> Box<dyn Implementation>,
     for seed in seeds.iter() {
         let history = random_history(&mut *new_implementation(seed), seed);
         let operations = history.operations.iter().collect();
-        let events = KeyEvents::new(operations, &history);
+        let events = KeyEvents::new(operations, &history, ConsistencyModel::Linearizable);
         let run = |checker: CheckFn| match checker(&events, SearchBudget::default()).unwrap() {
             ModelVerdict::Valid => Some(true),
             ModelVerdict::Invalid(_) => Some(false),
@@ -155,13 +156,19 @@ fn long_queue_history_needs_no_search() {
         });
     }
     let budget = SearchBudget { steps: 0, memory_bytes: 0 };
-    assert_eq!(queue::MODEL.check(&history, budget).unwrap()[0].verdict, ModelVerdict::Valid);
+    assert_eq!(
+        queue::MODEL.check(&history, ConsistencyModel::Linearizable, budget).unwrap()[0].verdict,
+        ModelVerdict::Valid
+    );
     // Make the first dequeue return the same value as the last.
     let last =
         history.operations.iter().rposition(|operation| &*operation.f == "dequeue" && operation.result != Edn::Nil);
     let duplicate = history.operations[last.unwrap()].result.clone();
     history.operations.iter_mut().find(|operation| &*operation.f == "dequeue").unwrap().result = duplicate;
-    assert!(matches!(&queue::MODEL.check(&history, budget).unwrap()[0].verdict, ModelVerdict::Invalid(_)));
+    assert!(matches!(
+        &queue::MODEL.check(&history, ConsistencyModel::Linearizable, budget).unwrap()[0].verdict,
+        ModelVerdict::Invalid(_)
+    ));
 }
 
 #[test]

@@ -9,6 +9,7 @@
 //! about a version or the version order contradicts real time. If some version can only have come from an indeterminate
 //! update, the history is left to the search. The search tries indeterminate updates only for such versions.
 
+use super::ConsistencyModel;
 use super::check_by_model_name::{KeyEvents, NamedModel};
 use super::fallback_search::{self, IndexedCall};
 use super::operation_intervals::ValueInterner;
@@ -22,7 +23,7 @@ use std::collections::BTreeMap;
 pub(super) const MODEL: NamedModel = NamedModel {
     name: "versioned-register",
     description: "a versioned register",
-    consistency: "linearizable",
+    consistency_models: ConsistencyModel::LINEARIZABLE,
     operations: &["read", "write", "cas"],
     is_unambiguous: |operations: &[RawOperation]| {
         // An update's version is nil in its invocation and known in its response.
@@ -62,8 +63,9 @@ struct VersionedHistory<'a> {
 
 fn check_events(events: &KeyEvents, budget: SearchBudget) -> Result<ModelVerdict, FormatError> {
     let register = VersionedHistory::from_events(events)?;
-    if !events.operations.iter().any(|operation| operation.completion == CompletionType::Ok) {
-        return Ok(ModelVerdict::Inconclusive("no operation was acknowledged".to_owned()));
+    let is_observation = |update: &VersionedOp| events.is_ok(update.at) && (update.version.is_some() || update.is_cas);
+    if register.reads.is_empty() && !register.updates.iter().any(is_observation) {
+        return Ok(ModelVerdict::Inconclusive("no response reveals the contents of the register".to_owned()));
     }
     // The update that created each version, as far as responses report it.
     let mut creators: BTreeMap<u64, VersionedOp> = BTreeMap::new();

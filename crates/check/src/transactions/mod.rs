@@ -18,6 +18,7 @@ mod version_order;
 use super::{Certificate, CheckName, Violation};
 use crate::history::list_append::{ConsistencyLevel, MicroOp};
 use dependency_graph::worst_cycle;
+use std::collections::BTreeSet;
 use version_order::Observations;
 
 /// A transaction as observed by its client.
@@ -125,7 +126,8 @@ pub fn check(transactions: &[Transaction], consistency: ConsistencyLevel) -> Vec
 }
 
 fn find_anomalies(transactions: &[Transaction], consistency: ConsistencyLevel) -> Vec<DetectedAnomaly> {
-    let observed = Observations::new(transactions);
+    let committed = (consistency == ConsistencyLevel::ReadUncommitted).then(|| without_dirty_reads(transactions));
+    let observed = Observations::new(committed.as_deref().unwrap_or(transactions));
     let mut findings = observed.version_order_anomalies();
     // The remaining checks need a consistent version order for each key.
     if findings.is_empty() {
@@ -137,6 +139,23 @@ fn find_anomalies(transactions: &[Transaction], consistency: ConsistencyLevel) -
         findings.extend(lost.into_iter().chain(cycle).min_by_key(|finding| (finding.is_real_time, finding.anomaly)));
     }
     findings
+}
+
+/// Removes the values of transactions that may have aborted from all reads. Such a value may disappear again, so it is
+/// not part of the version order.
+fn without_dirty_reads(transactions: &[Transaction]) -> Vec<Transaction> {
+    let uncommitted = transactions.iter().filter(|transaction| transaction.outcome != TransactionOutcome::Committed);
+    let dirty: BTreeSet<_> = uncommitted
+        .flat_map(|transaction| &transaction.micro_ops)
+        .filter_map(|micro_op| if let MicroOp::Append { key, value } = micro_op { Some((*key, *value)) } else { None })
+        .collect();
+    let mut transactions = transactions.to_vec();
+    for micro_op in transactions.iter_mut().flat_map(|transaction| &mut transaction.micro_ops) {
+        if let MicroOp::Read { key, list } = micro_op {
+            list.retain(|value| !dirty.contains(&(*key, *value)));
+        }
+    }
+    transactions
 }
 
 fn violation(transactions: &[Transaction], consistency: ConsistencyLevel, finding: DetectedAnomaly) -> Violation {

@@ -165,6 +165,16 @@ fn real_time_order_applies_only_to_strict_serializability() {
 }
 
 #[test]
+fn read_uncommitted_allows_dirty_reads_to_be_rolled_back() {
+    for outcome in [TransactionOutcome::Aborted, TransactionOutcome::Unknown] {
+        let history =
+            concurrent(&[(outcome, &[append(X, 1)]), (OK, &[read(X, &[1])]), (OK, &[append(X, 2), read(X, &[2])])]);
+        assert_eq!(anomalies(&history, ConsistencyLevel::ReadUncommitted), []);
+        assert_eq!(anomalies(&history, ConsistencyLevel::ReadCommitted), [(Anomaly::IncompatibleOrder, false)]);
+    }
+}
+
+#[test]
 fn first_shortest_cycle_is_reported() {
     // Cycles of length three, two and two.
     let ring = [(0, 1), (1, 2), (2, 0), (3, 4), (4, 3), (5, 6), (6, 5)];

@@ -2,7 +2,7 @@
 
 use super::check_report::{CheckReport, CheckVerdict, Figure, ModelFields, ModelViolation, max_keys_shown};
 use schism::check::linearizability::explain::{TimelineDetail, format_time_ns};
-use schism::check::models::NamedModel;
+use schism::check::models::{ConsistencyModel, NamedModel};
 use schism::check::{ModelVerdict, SearchBudget, ViolationEvidence};
 use schism::history::columnar::{CompletionType, NEVER_NS};
 use schism::history::formats::{Edn, FormatError, RawHistory, RawOperation};
@@ -11,18 +11,19 @@ use std::time::Instant;
 /// The maximum number of characters of a value to print.
 const MAX_VALUE_WIDTH: usize = 36;
 
-/// Checks `history` against `model`. `is_inferred` indicates that the model was inferred from the history. In that
+/// Checks `history` against `model` and `consistency`. `is_inferred` indicates that the user named neither. In that
 /// case, a violation that another model would accept is returned as an error, because the inferred model may be the
 /// wrong one.
 pub(crate) fn check(
     model: &NamedModel,
+    consistency: ConsistencyModel,
     is_inferred: bool,
     history: &RawHistory,
     budget: SearchBudget,
     detail: TimelineDetail,
 ) -> Result<CheckReport, FormatError> {
     let started = Instant::now();
-    let findings = model.check(history, budget)?;
+    let findings = model.check(history, consistency, budget)?;
     let mut report = CheckReport {
         check_s: started.elapsed().as_secs_f64(),
         operations: history.operations.len(),
@@ -49,7 +50,7 @@ pub(crate) fn check(
             }
         }
     }
-    let NamedModel { name, consistency, description, .. } = *model;
+    let (NamedModel { name, description, .. }, consistency) = (model, consistency.adjective());
     let line = |index: &usize| history.operations[*index].line;
     if let Some((_, first @ ViolationEvidence { explained_by: Some(other), .. })) = violations_found.first()
         && is_inferred

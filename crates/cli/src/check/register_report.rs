@@ -37,6 +37,7 @@ impl RegisterCheck {
     ) -> Result<RegisterCheck, InitialValueError> {
         let (operations, answered) =
             (columns.len(), columns.rows().filter(|row| row.completion == CompletionType::Ok).count());
+        let is_observed = is_observed(&columns);
         InitialValue::apply(initial, &mut columns)?;
         let started = Instant::now();
         let result = check_columns(&columns, options);
@@ -47,6 +48,7 @@ impl RegisterCheck {
         let (verdict, headline) = match result.is_linearizable() {
             Some(true) if operations == 0 => unknown("the history contains no client operations"),
             Some(true) if answered == 0 => unknown("no operation succeeded, so there is nothing to check"),
+            Some(true) if !is_observed => unknown("no read was acknowledged, so a lost write would go unnoticed"),
             Some(true) => (CheckVerdict::Holds("linearizable"), "linearizable".to_owned()),
             Some(false) => (
                 CheckVerdict::Violation,
@@ -82,7 +84,7 @@ impl RegisterCheck {
             ));
             report.initial = Some(value);
         }
-        let order = explain::merged_linearization(&columns, &result).filter(|_| answered > 0);
+        let order = explain::merged_linearization(&columns, &result).filter(|_| is_observed);
         Ok(RegisterCheck { columns, result, order, detail, report })
     }
 
@@ -118,7 +120,9 @@ impl RegisterCheck {
             }
         };
         (self.report.verified, self.report.verification) = (verified, Some(verification));
-        self.report.notes.extend((self.report.answered > 0).then_some(note));
+        self.report
+            .notes
+            .extend((self.report.verdict != CheckVerdict::Unknown || verified != Some(true)).then_some(note));
     }
 
     /// Renders the first violation, or else the linearization, as SVG.
@@ -128,6 +132,19 @@ impl RegisterCheck {
             (None, order) => Some(explain::linearization_svg(&self.columns, order.as_ref()?, self.detail)),
         }
     }
+}
+
+/// Returns `true` if a read was acknowledged. In a history without reads, any response that depends on the state of a
+/// register counts instead.
+fn is_observed(columns: &ColumnarHistory) -> bool {
+    let has_reads = columns.rows().any(|row| matches!(row.call, RegisterCall::Get(_)));
+    columns.rows().filter(|row| row.completion == CompletionType::Ok).any(|row| match row.call {
+        RegisterCall::Get(_) | RegisterCall::CasMismatch { found: Some(_), .. } => true,
+        RegisterCall::Cas { .. } | RegisterCall::CasMismatch { .. } | RegisterCall::DeleteWithResult { .. } => {
+            !has_reads
+        }
+        RegisterCall::Put(_) | RegisterCall::Delete | RegisterCall::Append(_) => false,
+    })
 }
 
 /// Searches for an initial value, shared by all keys, that would make a non-linearizable history linearizable.

@@ -173,16 +173,21 @@ fn initial_option_sets_initial_values() {
 
 /// A history that would pass vacuously is inconclusive in every format.
 #[test]
-fn history_without_successful_operation_is_inconclusive() {
+fn history_without_acknowledged_read_is_inconclusive() {
     let dir = TestDir::new();
     let nemesis = "{:type :info, :f :start, :value nil, :process :nemesis}\n";
     let line = VALID.lines().next().unwrap();
+    let swapped = "0\t:invoke\t:cas\t[nil 1]\n0\t:ok\t:cas\t[nil 1]\n";
+    dir.write("swapped.txt", swapped);
+    assert_eq!(dir.run("check swapped.txt").code, 0, "a cas observes the register");
     for (name, text, reason) in [
         ("empty.edn", "[]".to_owned(), "no client operations"),
         ("nemesis.edn", nemesis.repeat(2), "no client operations"),
         ("info.edn", format!("{nemesis}{{:type :invoke, :f :read, :process 0}}"), "no operation succeeded"),
         ("info.txt", "0\t:invoke\t:write\t1\n0\t:info\t:write\t1\t:timeout\n".to_owned(), "no operation succeeded"),
         ("info.json", r#"[{"type":"invoke","f":"write","value":1,"process":0}]"#.to_owned(), "no operation succeeded"),
+        ("writes.jsonl", line.to_owned(), "no read was acknowledged"),
+        ("unread.txt", format!("{swapped}0\t:invoke\t:read\tnil\n0\t:fail\t:read\tnil\n"), "no read was acknowledged"),
         ("failed.jsonl", line.replace("\"ok\"", "\"fail\""), "no operation succeeded"),
     ] {
         dir.write(name, &text);

@@ -129,3 +129,52 @@ fn unsupported_workload_suggests_another_checker() {
         }
     }
 }
+
+/// Formats transactions that run one after another. Each is given by its result.
+fn transactions(results: &[&str]) -> String {
+    let event = |kind, value| format!("{{:type :{kind}, :process 0, :f :txn, :value [{value}]}}\n");
+    results.iter().map(|value| event("invoke", value) + &event("ok", value)).collect()
+}
+
+#[test]
+fn each_isolation_level_allows_only_its_own_anomalies() {
+    let dir = TestDir::new();
+    let levels = ["PL-1", "read-committed", "snapshot-isolation", "serializable", "strict-serializable"];
+    // The history at index `n` satisfies exactly the first `n` levels.
+    let histories: [&[&str]; 6] = [
+        &["[:append 1 1] [:append 2 1]", "[:append 1 2] [:append 2 2]", "[:r 1 [1 2]] [:r 2 [2 1]]"],
+        &["[:append 1 1] [:append 1 2]", "[:r 1 [1]]"],
+        &["[:r 1 []] [:append 1 1]", "[:r 1 []] [:append 1 2]"],
+        &["[:r 1 []] [:append 2 1]", "[:r 2 []] [:append 1 1]"],
+        &["[:append 1 1]", "[:r 1 []]"],
+        &["[:append 1 1]", "[:r 1 [1]]"],
+    ];
+    for (satisfied, history) in histories.into_iter().enumerate() {
+        dir.write("lists.edn", &transactions(history));
+        for (at, level) in levels.into_iter().enumerate() {
+            let output = dir.run(&format!("check lists.edn --consistency {level}"));
+            assert_eq!(output.code, i32::from(at >= satisfied), "{level}: {}{}", output.out, output.err);
+        }
+    }
+    assert_eq!(dir.run("check lists.edn --consistency pl-2 --format json").last()["verdict"], "read-committed");
+}
+
+#[test]
+fn unknown_or_undecidable_consistency_is_a_usage_error() {
+    let dir = TestDir::new();
+    dir.write("lists.edn", &transactions(&["[:append 1 1] [:r 1 [1]]"]));
+    dir.write("queue.edn", LOST);
+    dir.write("register.txt", "0 :invoke :read nil\n0 :ok :read nil\n");
+    for (file, level, code) in [
+        ("lists.edn", "causal", 64),
+        ("lists.edn", "eventual", 64),
+        ("queue.edn", "serializable", 64),
+        ("queue.edn", "linearizable", 1),
+        ("register.txt", "read-committed", 64),
+        ("register.txt", "strict-serializable", 0),
+    ] {
+        let output = dir.run(&format!("check {file} --consistency {level}"));
+        assert_eq!(output.code, code, "{file} {level}: {}{}", output.out, output.err);
+        assert!(code != 64 || output.err.contains("strict-serializable"), "{}", output.err);
+    }
+}

@@ -2,6 +2,7 @@
 
 mod fifo_checker;
 
+use super::ConsistencyModel;
 use super::check_by_model_name::{KeyEvents, NamedModel, has_plain_acknowledgements};
 use super::operation_intervals::OperationTimeline;
 use crate::history::columnar::CompletionType;
@@ -84,7 +85,7 @@ impl Model for Queue {
 pub(super) const MODEL: NamedModel = NamedModel {
     name: "queue",
     description: "a first-in, first-out queue",
-    consistency: "linearizable",
+    consistency_models: ConsistencyModel::LINEARIZABLE,
     operations: &["enqueue", "dequeue", "drain"],
     is_unambiguous: |operations: &[RawOperation]| has_plain_acknowledgements(operations, "enqueue"),
     check_events,

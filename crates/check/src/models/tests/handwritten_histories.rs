@@ -1,5 +1,6 @@
 //! Hand-written histories in EDN and JSON, with their expected verdicts and explanations.
 
+use super::super::ConsistencyModel::Linearizable;
 use super::super::{MODELS, infer_model};
 use crate::ModelVerdict;
 use crate::history::formats::{HistoryFileContents, RawHistory, parse_history};
@@ -246,6 +247,14 @@ const CASES: &[Case] = &[
         "client 1 (line 3) acquired the lock while it was held by client 0 (line 1), which released it only \
          later (line 5)",
     ),
+    // Without an acknowledged read, no model passes.
+    ("invoke 0 add 1; ok 0 add 1; invoke 1 read nil; fail 1 read nil", None, None, "the set was never read"),
+    ("invoke 0 add 1; ok 0 add 1; invoke 0 add 1; ok 0 add 1", None, None, "the counter was never read"),
+    ("invoke 0 add 1; ok 0 add 0; invoke 1 read nil; info 1 read nil", Some("counter"), None, "no read was"),
+    ("invoke 0 append 7; ok 0 append [7 0]; invoke 1 read nil; info 1 read nil", None, None, "no read was"),
+    ("invoke 0 write [nil 3]; ok 0 write [1 3]; invoke 1 read [nil nil]", None, None, "no read was"),
+    ("invoke 0 write [nil 3]; ok 0 write [nil 3]", Some("versioned-register"), None, "no response reveals"),
+    ("invoke 0 txn [[:append :x 1]]; ok 0 txn [[:append :x 1]]; invoke 1 txn [[:r :x nil]]", None, None, "that reads"),
     // Transactions.
     (
         "invoke 0 txn [[:append :x 1] [:r :y nil]]; ok 0 txn [[:append :x 1] [:r :y []]]; invoke 1 txn [[:r :x nil]]; \
@@ -271,7 +280,7 @@ const CASES: &[Case] = &[
 ];
 
 /// Formats the events as Jepsen EDN or as JSON.
-fn events(text: &str, json: bool) -> String {
+pub(super) fn events(text: &str, json: bool) -> String {
     let event = |text: &str| {
         let mut fields = text.trim().splitn(4, ' ');
         let mut next_field = || fields.next().expect("an event should have four fields");
@@ -289,7 +298,7 @@ fn events(text: &str, json: bool) -> String {
     text.split(';').map(event).collect()
 }
 
-fn read(text: &str) -> RawHistory {
+pub(super) fn read(text: &str) -> RawHistory {
     match parse_history(text.as_bytes(), None).unwrap() {
         HistoryFileContents::Events(history) => history,
         HistoryFileContents::Register(_) => panic!("expected events: {text}"),
@@ -310,7 +319,8 @@ fn each_model_gives_expected_verdict_and_explanation() {
                 None => infer_model(&history),
             };
             let model = model.unwrap_or_else(|| panic!("cannot infer a model: {text}"));
-            let verdict = model.check(&history, SearchBudget::default()).unwrap().remove(0).verdict;
+            let verdict =
+                model.check(&history, model.consistency_models[0], SearchBudget::default()).unwrap().remove(0).verdict;
             let (actual, output) = match &verdict {
                 ModelVerdict::Valid => (Some(true), model.name),
                 ModelVerdict::Invalid(evidence) => (Some(false), evidence[0].message.as_str()),
@@ -329,13 +339,21 @@ fn each_model_gives_expected_verdict_and_explanation() {
 #[test]
 fn unsupported_operation_is_rejected() {
     let queue = MODELS.iter().find(|model| model.name == "queue").unwrap();
-    let error =
-        queue.check(&read(&events("invoke 0 push 1; ok 0 push 1", false)), SearchBudget::default()).unwrap_err();
+    let error = queue
+        .check(&read(&events("invoke 0 push 1; ok 0 push 1", false)), Linearizable, SearchBudget::default())
+        .unwrap_err();
     assert_eq!(
         error.to_string(),
         "line 1: :push is not an operation of a first-in, first-out queue, which supports: enqueue, dequeue, \
          drain; if it is an alias of one of these, rename it"
     );
+}
+
+#[test]
+fn set_rejects_add_that_returns_another_element() {
+    let set = MODELS.iter().find(|model| model.name == "set").unwrap();
+    let history = read(&events("invoke 0 add 1; ok 0 add 2; invoke 0 read nil; ok 0 read [1]", false));
+    assert!(set.check(&history, Linearizable, SearchBudget::default()).unwrap_err().reason.contains("found 2"));
 }
 
 #[test]
@@ -351,5 +369,5 @@ fn unsupported_workloads_suggest_another_checker() {
     // The history has no writes, so the value that was read is the only sign that the keys are registers.
     let reads = read(&events("invoke 0 txn [[:r :x nil]]; ok 0 txn [[:r :x 1]]", false));
     let lists = MODELS.iter().find(|model| model.name == "list-append").unwrap();
-    assert!(lists.check(&reads, SearchBudget::default()).unwrap_err().reason.contains("Elle"));
+    assert!(lists.check(&reads, Linearizable, SearchBudget::default()).unwrap_err().reason.contains("Elle"));
 }
