@@ -3,10 +3,13 @@
 //! * [`injected_bugs`]: injected bugs, each exposed as a separate system.
 //! * `engines` (feature `engines`): the store on raft-rs and OmniPaxos.
 //! * `raft_0_10` (feature `openraft-0-10`): the store on an alpha release of openraft 0.10.
+//! * `effective_timeouts`: the timeouts that all engines share.
 //! * `bug_injection_hooks`: the engine-independent node behaviour that injected bugs override.
 //! * `injected_bug_ports`: a subset of the injected bugs on the additional engines.
 
 pub(crate) mod bug_injection_hooks;
+#[cfg(any(feature = "engines", feature = "openraft-0-10"))]
+mod effective_timeouts;
 #[cfg(feature = "engines")]
 mod engines;
 mod injected_bug_ports;
@@ -43,7 +46,7 @@ systems! {
         "raft-rs-fixed-timeout", engines::raft_rs::RaftRsCluster::with_fixed_election_timeout, as "raft-rs-fixed-timeout";
     /// The replicated store on an alpha release of openraft 0.10.
     RAFT_0_10 if "openraft-0-10" = "raft-0.10", raft_0_10::Raft010Cluster::new, as "raft";
-    /// The store on openraft 0.10 with its default behaviour: a restarted leader resumes leading in the same term.
+    /// The store on openraft 0.10 with its default options, so a restarted leader resumes leading in the same term.
     RAFT_0_10_RESTORED if "openraft-0-10" =
         "raft-0.10-restored", raft_0_10::Raft010Cluster::with_leader_restore, as "raft-0.10-restored";
     /// The replicated store on OmniPaxos.

@@ -4,6 +4,7 @@
 //!
 //! * Appends do not wait for the disk.
 //! * Heartbeats use a separate client.
+//! * Pre-vote is available, and a leader that has lost its quorum can suspend its heartbeats. Both are enabled.
 //! * Snapshots are sent in one piece.
 //! * A leader that is removed from the cluster transfers its leadership.
 //! * Errors report whether a rejected command was appended.
@@ -34,9 +35,11 @@ pub(crate) mod type_config;
 #[cfg(test)]
 mod tests;
 
+use crate::systems::effective_timeouts;
 use crate::systems::injected_bugs::Bug;
 use behaviour_overrides::Raft010Hooks;
 use node::{Raft010NodeConfig, StateMachineSlot};
+use openraft_0_10::network::RPCOption;
 use openraft_0_10::{Config, EmptyNode, SnapshotPolicy};
 use schism::host::{Host, lock};
 use schism::kv::{Key, Value};
@@ -86,7 +89,7 @@ impl Raft010Cluster {
         let millis = |span: Duration| span.as_millis() as u64;
         let config = Config {
             cluster_name: "schism".to_owned(),
-            heartbeat_interval: millis(deployment.heartbeat),
+            heartbeat_interval: millis(effective_timeouts::heartbeat_interval(deployment)),
             election_timeout_min: millis(deployment.election_timeout.0),
             election_timeout_max: millis(deployment.election_timeout.1),
             snapshot_policy: SnapshotPolicy::LogsSinceLast(deployment.snapshot_entries.unwrap_or(LOGS_PER_SNAPSHOT)),
@@ -95,6 +98,10 @@ impl Raft010Cluster {
             purge_batch_size: 1,
             install_snapshot_timeout: millis(deployment.election_timeout.0),
             enable_leader_restore: Some(hooks.restores_leader),
+            // Both are off by default, and stay off in the variant that shows a default's effect. They correspond to
+            // PreVote and CheckQuorum in raft-rs. The interval is the shortest that openraft accepts.
+            enable_pre_vote: Some(!hooks.restores_leader),
+            quorum_loss_probe_interval: (!hooks.restores_leader).then_some(2 * millis(deployment.election_timeout.1)),
             ..Config::default()
         };
         let config = Arc::new(config.validate().expect("the scenario's timeouts should have been validated"));
@@ -116,6 +123,10 @@ impl Cluster for Raft010Cluster {
 
     fn replicates_log(&self) -> bool {
         true
+    }
+
+    fn append_timeout(&self) -> Option<Duration> {
+        Some(RPCOption::new(Duration::from_millis(self.node_config.config.heartbeat_interval)).soft_ttl())
     }
 
     fn node_state(&self, node: HostId) -> Option<BTreeMap<Key, Value>> {

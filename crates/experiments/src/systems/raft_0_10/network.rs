@@ -13,8 +13,8 @@ use schism::host::Host;
 use schism::host::rpc_transport::{RpcError, RpcRequest};
 use schism::systems::wire_codec::{decode, encode};
 use schism::trace::{HostId, MessageKind};
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use std::future::Future;
 use std::time::Duration;
 
@@ -22,6 +22,13 @@ use std::time::Duration;
 const UNREACHABLE_BACKOFF: Duration = Duration::from_millis(200);
 
 type RpcResult<T> = Result<T, RPCError<TypeConfig>>;
+
+/// The payload of a [`MessageKind::Vote`] request.
+#[derive(Serialize, Deserialize)]
+enum VoteCall {
+    PreVote(VoteRequest<TypeConfig>),
+    Vote(VoteRequest<TypeConfig>),
+}
 
 /// The factory for per-peer RPC clients.
 pub(crate) struct HostNetworkFactory {
@@ -89,7 +96,16 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
     }
 
     async fn vote(&mut self, rpc: VoteRequest<TypeConfig>, option: RPCOption) -> RpcResult<VoteResponse<TypeConfig>> {
-        self.call(MessageKind::Vote, rpc, option).await
+        self.call(MessageKind::Vote, VoteCall::Vote(rpc), option).await
+    }
+
+    /// The default implementation grants every pre-vote without asking the peer, which disables the feature.
+    async fn pre_vote(
+        &mut self,
+        rpc: VoteRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> RpcResult<VoteResponse<TypeConfig>> {
+        self.call(MessageKind::Vote, VoteCall::PreVote(rpc), option).await
     }
 
     async fn full_snapshot(
@@ -128,7 +144,10 @@ pub(crate) async fn handle_rpc(raft: &Raft, incoming: &RpcRequest) -> Option<Vec
         MessageKind::AppendEntries | MessageKind::Heartbeat => {
             Some(encode(&raft.append_entries(decode(payload)?).await.ok()?))
         }
-        MessageKind::Vote => Some(encode(&raft.vote(decode(payload)?).await.ok()?)),
+        MessageKind::Vote => match decode(payload)? {
+            VoteCall::PreVote(request) => Some(encode(&raft.pre_vote(request).await.ok()?)),
+            VoteCall::Vote(request) => Some(encode(&raft.vote(request).await.ok()?)),
+        },
         MessageKind::InstallSnapshot => {
             let (vote, meta, snapshot): (Vote, SnapshotMeta, Vec<u8>) = decode(payload)?;
             Some(encode(&raft.install_full_snapshot(vote, Snapshot { meta, snapshot }).await.ok()?))

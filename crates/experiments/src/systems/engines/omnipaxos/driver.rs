@@ -72,9 +72,18 @@ impl OmniPaxosDriver {
                 ..ServerConfig::default()
             },
         };
+        let mut paxos = config.build(log.clone())?;
+        // Start at a random point of the first round. Otherwise, the rounds of all nodes in all seeds would coincide,
+        // and the time of a fault would determine how quickly it is detected.
+        (0..host.random_below(node_config.election_ticks)).for_each(|_| paxos.tick());
+        // As on openraft, the first node wins the first election, so that a scenario has the same leader on both. Every
+        // node starts with ballot number 1, and each call raises the number by one.
+        if promised == Ballot::default() && node_config.nodes.first() == Some(&host.id()) {
+            (0..2).for_each(|_| paxos.try_become_leader());
+        }
         Ok(OmniPaxosDriver {
             host: host.clone(),
-            paxos: config.build(log.clone())?,
+            paxos,
             log,
             machine,
             channels: OrderedChannels::default(),

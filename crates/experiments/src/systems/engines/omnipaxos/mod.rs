@@ -16,6 +16,7 @@ mod driver;
 mod ordered_channel;
 mod storage;
 
+use crate::systems::effective_timeouts;
 use crate::systems::engines::cluster_nodes::ClusterNodes;
 use driver::OmniPaxosDriver;
 use schism::host::Host;
@@ -34,7 +35,7 @@ const TICKS_PER_HEARTBEAT: u32 = 10;
 pub(crate) struct OmniPaxosNodeConfig {
     nodes: Vec<HostId>,
     tick: Duration,
-    /// The length of an election round, in ticks. A leader that is silent for one round is replaced in the next.
+    /// The length of an election round, in ticks. Each node sends one heartbeat request per round.
     election_ticks: u64,
     /// The delay before a prepare or promise is resent, in ticks.
     resend_ticks: u64,
@@ -52,13 +53,16 @@ impl OmniPaxosCluster {
     pub(crate) fn new(deployment: &Deployment) -> OmniPaxosCluster {
         let tick = deployment.heartbeat / TICKS_PER_HEARTBEAT;
         let ticks = |span: Duration| span.as_nanos().div_ceil(tick.as_nanos()) as u64;
+        let (election_min, election_max) = deployment.election_timeout;
+        let mean_follower_timeout = effective_timeouts::leader_lease(deployment) + (election_min + election_max) / 2;
         let config = OmniPaxosNodeConfig {
             nodes: deployment.nodes().collect(),
             tick,
-            // Replacing a leader takes two rounds, which together match Raft's election timeout.
-            election_ticks: ticks(deployment.election_timeout.0) / 2,
+            // A node takes over up to three rounds after the leader fails: the current one, one without the leader's
+            // reply, and one in which the other nodes report the same (`src/ballot_leader_election.rs:260` in 0.2.4).
+            election_ticks: ticks(mean_follower_timeout / 3),
             resend_ticks: 2 * u64::from(TICKS_PER_HEARTBEAT),
-            call_timeout: deployment.election_timeout.0,
+            call_timeout: election_min,
         };
         OmniPaxosCluster { config: Rc::new(config), nodes: ClusterNodes::new(deployment) }
     }

@@ -22,6 +22,7 @@ mod replica;
 mod storage;
 mod trace_recorder;
 
+use crate::systems::effective_timeouts;
 use crate::systems::engines::cluster_nodes::ClusterNodes;
 use crate::systems::injected_bugs::Bug;
 use behaviour_overrides::RaftRsHooks;
@@ -44,8 +45,9 @@ const TICKS_PER_HEARTBEAT: u32 = 10;
 pub(crate) struct RaftRsNodeConfig {
     initial_members: Members,
     tick: Duration,
-    /// The heartbeat interval, in ticks.
-    heartbeat_ticks: usize,
+    /// The leader lease, in ticks. raft-rs also uses it as the period of CheckQuorum.
+    lease_ticks: usize,
+    /// The minimum and maximum election timeout, in ticks, excluding the lease.
     election_ticks: (usize, usize),
     call_timeout: Duration,
     /// The number of applied entries between snapshots.
@@ -84,15 +86,16 @@ impl RaftRsCluster {
     }
 
     fn with_hooks(deployment: &Deployment, hooks: RaftRsHooks) -> RaftRsCluster {
-        let tick = deployment.heartbeat / TICKS_PER_HEARTBEAT;
+        let tick = effective_timeouts::heartbeat_interval(deployment) / TICKS_PER_HEARTBEAT;
         let ticks = |span: Duration| span.as_nanos().div_ceil(tick.as_nanos()) as usize;
+        let min_ticks = ticks(deployment.election_timeout.0);
         let initial_members =
             Members { voters: deployment.nodes().map(|node| u64::from(node.0)).collect(), ..Members::default() };
         let config = RaftRsNodeConfig {
             initial_members,
             tick,
-            heartbeat_ticks: TICKS_PER_HEARTBEAT as usize,
-            election_ticks: (ticks(deployment.election_timeout.0), ticks(deployment.election_timeout.1)),
+            lease_ticks: ticks(effective_timeouts::leader_lease(deployment)),
+            election_ticks: (min_ticks, ticks(deployment.election_timeout.1).max(min_ticks + 1)),
             call_timeout: deployment.election_timeout.0,
             snapshot_entries: deployment.snapshot_entries.unwrap_or(LOGS_PER_SNAPSHOT),
             retained_entries: deployment.retained_entries.unwrap_or(LOGS_KEPT_AFTER_SNAPSHOT),

@@ -1,13 +1,13 @@
 //! A raft-rs instance with its storage and `Ready` loop. State is persisted, sent and applied in the order required by
 //! the `raft` 0.7 documentation ("Processing the Ready State").
 
-use super::RaftRsNodeConfig;
 use super::behaviour_overrides::RaftRsHooks;
 use super::message_codec::{self, LeadersByTerm};
 use super::storage::{
     Change, Effects, EntryKind, Members, RaftRsStorage, SnapshotMetadata, StoredEntry, StoredSnapshot, Vote,
 };
 use super::trace_recorder::{TraceRecorder, host_id};
+use super::{RaftRsNodeConfig, TICKS_PER_HEARTBEAT};
 use crate::systems::engines::peer_mailbox::{Mailbox, OutgoingMessage, ResponseBatch};
 use protobuf::Message as _;
 use raft::eraftpb::{ConfChangeV2, Entry, EntryType, Message, Snapshot};
@@ -41,7 +41,7 @@ pub(crate) struct Replica {
     recorder: TraceRecorder,
     /// The election timeout in ticks, preceded by the term, role and leader at the time it was chosen.
     election_timeout: (ElectionState, usize),
-    /// The minimum and maximum election timeout, in ticks.
+    /// The minimum and maximum election timeout, in ticks, including the leader lease.
     election_ticks: (usize, usize),
     snapshot_entries: u64,
     retained_entries: u64,
@@ -63,13 +63,15 @@ impl Replica {
         queue: WriteQueue<Change>,
     ) -> raft::Result<Replica> {
         let applied = lock(&state.machine).applied;
+        let (lease_ticks, (min_ticks, max_ticks)) = (node_config.lease_ticks, node_config.election_ticks);
+        let election_ticks = (lease_ticks + min_ticks, lease_ticks + max_ticks);
         let config = Config {
             id: u64::from(host.id().0),
             applied: applied.map_or(0, |at| at.index),
-            election_tick: node_config.election_ticks.0,
-            min_election_tick: node_config.election_ticks.0,
-            max_election_tick: node_config.election_ticks.1,
-            heartbeat_tick: node_config.heartbeat_ticks,
+            election_tick: lease_ticks,
+            min_election_tick: election_ticks.0,
+            max_election_tick: election_ticks.1,
+            heartbeat_tick: TICKS_PER_HEARTBEAT as usize,
             max_size_per_msg: 1 << 20,
             check_quorum: true,
             pre_vote: true,
@@ -86,7 +88,7 @@ impl Replica {
         let recorder = TraceRecorder::new(host.clone(), vote.term, vote.candidate);
         recorder.record_startup(&node_config.initial_members, last, applied);
         let election_timeout = ((u64::MAX, StateRole::Follower, 0), 0);
-        let (host, election_ticks, hooks) = (host.clone(), node_config.election_ticks, node_config.hooks);
+        let (host, hooks) = (host.clone(), node_config.hooks);
         let mut replica = Replica {
             host,
             raw,
@@ -101,6 +103,10 @@ impl Replica {
             retained_entries: node_config.retained_entries,
             completed: Vec::new(),
         };
+        // As on openraft, the first node starts the first election, so that a scenario has the same leader on both.
+        if vote.term == 0 && node_config.initial_members.voters.first() == Some(&config.id) {
+            replica.raw.campaign()?;
+        }
         replica.after_step();
         Ok(replica)
     }
@@ -179,6 +185,10 @@ impl Replica {
             }
         }
         raft.set_randomized_election_timeout(self.election_timeout.1);
+        // As on openraft, a node that knows no leader has no lease to wait for.
+        if raft.leader_id == raft::INVALID_ID {
+            raft.election_elapsed = raft.election_elapsed.max(raft.election_timeout());
+        }
         if raft.state == StateRole::Leader {
             self.leaders.insert(raft.term, self.host.id());
         }

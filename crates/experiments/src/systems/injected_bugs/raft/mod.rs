@@ -45,6 +45,7 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 /// A Raft cluster in which every node has an injected bug.
 pub(crate) struct BuggyRaftCluster {
@@ -72,6 +73,10 @@ impl Cluster for BuggyRaftCluster {
 
     fn replicates_log(&self) -> bool {
         true
+    }
+
+    fn append_timeout(&self) -> Option<Duration> {
+        self.cluster.append_timeout()
     }
 
     fn node_state(&self, node: HostId) -> Option<BTreeMap<Key, Value>> {
