@@ -6,6 +6,7 @@
 pub(crate) mod report_format;
 pub(crate) mod seeds_to_detection;
 
+use crate::statistics::median_and_max;
 use crate::systems::injected_bugs::Bug;
 use schism::shrink::ScenarioSize;
 use seeds_to_detection::DetectionStats;
@@ -42,7 +43,7 @@ pub(crate) struct DetectionReport {
     pub entries: Vec<BugResult>,
     /// Results for the system without an injected bug, under the same nemesis.
     pub control: ControlResults,
-    /// The maximum number of seeds per bug.
+    /// The maximum number of seeds per trial.
     pub budget: u64,
 }
 
@@ -52,17 +53,13 @@ impl DetectionReport {
         self.entries.iter().filter(|entry| entry.detection.is_detected()).count()
     }
 
-    /// Returns the number of bugs that were detected within `seeds` seeds, using the median over each bug's successful
-    /// trials.
-    pub(crate) fn detected_within(&self, seeds: u64) -> usize {
-        self.entries.iter().filter(|entry| entry.detection.median_seeds().is_some_and(|median| median <= seeds)).count()
+    /// Returns the number of bugs that at least half of their trials detected.
+    pub(crate) fn detected_in_half_count(&self) -> usize {
+        self.entries.iter().filter(|entry| entry.detection.median_seeds().is_some()).count()
     }
 
     /// Returns the lower median of the number of faults in the shrunk runs, or `None` if no run was shrunk.
     pub(crate) fn median_faults(&self) -> Option<usize> {
-        let mut faults: Vec<usize> =
-            self.entries.iter().filter_map(|entry| entry.shrunk.map(|(_, after)| after.faults)).collect();
-        faults.sort_unstable();
-        faults.get(faults.len().checked_sub(1)? / 2).copied()
+        median_and_max(self.entries.iter().filter_map(|entry| entry.shrunk).map(|(_, after)| Some(after.faults))).0
     }
 }

@@ -35,10 +35,12 @@ pub(crate) fn format_row(entry: &BugResult) -> String {
 
 fn format_seeds_to_detection(entry: &BugResult) -> String {
     let stats = &entry.detection;
-    match stats.median_seeds() {
-        Some(median) => format!("{median} ({})", pluralize(stats.detection_count(), "start")),
-        None => format!("not in {}", stats.total_seeds()),
-    }
+    let median = match stats.median_seeds() {
+        Some(median) => median.to_string(),
+        None if stats.is_detected() => "rare".to_owned(),
+        None => return format!("not in {}", stats.total_seeds),
+    };
+    format!("{median} ({} of {})", stats.detection_count(), stats.trials.len())
 }
 
 fn format_faults(entry: &BugResult) -> String {
@@ -55,10 +57,10 @@ fn format_faults(entry: &BugResult) -> String {
 pub(crate) fn format_summary(report: &DetectionReport) -> String {
     let DetectionReport { entries, control, budget } = report;
     let mut text = format!(
-        "{} of {} found within {budget} seeds, {} within 50 seeds (median over the trials that found the bug)",
+        "{} of {} found in trials of up to {budget} seeds, {} in at least half of the trials",
         report.detected_count(),
         pluralize(entries.len() as u64, "bug"),
-        report.detected_within(50)
+        report.detected_in_half_count()
     );
     if let Some(median) = report.median_faults() {
         write!(text, "; shrunk to a median of {}", pluralize(median as u64, "fault"))
@@ -83,7 +85,7 @@ pub(crate) fn format_summary(report: &DetectionReport) -> String {
 fn explain_miss(entry: &BugResult) -> Option<String> {
     let stats = &entry.detection;
     (!stats.is_detected()).then(|| {
-        let mut reason = format!("not found in {}", pluralize(stats.total_seeds(), "seed"));
+        let mut reason = format!("not found in {}", pluralize(stats.total_seeds, "seed"));
         for (number, description) in [
             (stats.panics, "a process panicked and no check failed"),
             (stats.hangs, "the run hung"),
@@ -116,7 +118,8 @@ pub(crate) fn format_markdown(report: &DetectionReport, command: &str) -> String
         {command}  # long-running\n\
         ```\n\n\
         ## Results\n\n\
-        * *Seeds* is the median number of seeds needed to detect the bug, followed by the number of trials that detected it.\n\
+        * *Seeds* is the median number of seeds needed to detect the bug, followed by the number of trials that detected it.\n  \
+        A trial that found nothing counts as longer than any other. If most trials found nothing, the entry is *rare*.\n\
         * *Check* is the highest-priority check that failed in the first detection.\n\
         * *Faults* is the number of faults and single-message faults left in the first failure after shrinking.\n\n\
         | bug | system | layer | behaviour | seeds | check | faults | real-world example |\n\
@@ -179,23 +182,27 @@ mod tests {
     fn undetected_bugs_are_explained() {
         let checks = [(CheckName::CommitQuorum, 2)].into();
         let detected = DetectionStats {
-            seeds_to_detection: vec![3, 8],
+            trials: vec![Some(3), None, Some(8)],
             first_seed: Some(2),
             primary_check: Some(CheckName::CommitQuorum),
             checks,
             ..DetectionStats::default()
         };
-        let undetected = DetectionStats { unsuccessful_seeds: 9, panics: 2, ..DetectionStats::default() };
+        let rare = DetectionStats { trials: vec![None], total_seeds: 9, ..DetectionStats::default() };
+        let undetected = DetectionStats { panics: 2, ..rare.clone() };
         let entry = |bug: Bug, stats| BugResult { bug, detection: stats, shrunk: None };
         let explanation = Bug::RaftUnfenced.info().rarity_reason.expect("the bug should have an explanation");
-        let rare = DetectionStats { unsuccessful_seeds: 9, ..DetectionStats::default() };
         let entries =
             vec![entry(Bug::LeaseRead, detected), entry(Bug::BlankStart, undetected), entry(Bug::RaftUnfenced, rare)];
         let report =
             DetectionReport { entries, control: ControlResults { seeds: 5, ..ControlResults::default() }, budget: 9 };
-        assert_eq!(format_row(&report.entries[0]), "lease-read                  3 (2 starts)    commit_quorum");
+        assert_eq!(format_row(&report.entries[0]), "lease-read                  8 (2 of 3)      commit_quorum");
+        let once = DetectionStats { trials: vec![Some(1), None, None], ..DetectionStats::default() };
+        assert_eq!(format_seeds_to_detection(&entry(Bug::LeaseRead, once)), "rare (1 of 3)");
         assert_eq!(format_row(&report.entries[1]), "blank-start                 not in 9");
-        assert!(format_summary(&report).starts_with("1 of 3 bugs found within 9 seeds, 1 within 50"));
+        assert!(
+            format_summary(&report).starts_with("1 of 3 bugs found in trials of up to 9 seeds, 1 in at least half")
+        );
         assert!(format_summary(&report).replace("\n  ", " ").ends_with(TUNING_CAVEAT), "{}", format_summary(&report));
         let page = format_markdown(&report, "schism bugs");
         assert!(page.contains("* `blank-start`: not found in 9 seeds; in 2 of them a process panicked"), "{page}");

@@ -3,6 +3,7 @@
 //! A seed detects a bug if a history or protocol check fails, the failure is reproducible, and the system without the
 //! bug passes the same seed. A panic or hang alone does not count, because detecting one requires no checker.
 
+use crate::statistics::median_and_max;
 use crate::systems::injected_bugs::Bug;
 use schism::check::CheckName;
 use schism::rng::seed_range::SeedRange;
@@ -19,7 +20,7 @@ const START_SEED_STRIDE: u64 = 1_000_000;
 pub(crate) struct DetectionConfig {
     /// The number of trials. Each trial starts at a different seed and runs until it detects the bug.
     pub trials: u64,
-    /// The maximum number of seeds across all trials.
+    /// The maximum number of seeds in each trial.
     pub max_seeds: u64,
     /// The worker pool configuration.
     pub pool: SweepConfig,
@@ -28,10 +29,10 @@ pub(crate) struct DetectionConfig {
 /// Detection statistics for one bug.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct DetectionStats {
-    /// The number of seeds to detection in each successful trial.
-    pub seeds_to_detection: Vec<u64>,
-    /// The number of seeds run in a final trial that did not detect the bug.
-    pub unsuccessful_seeds: u64,
+    /// The number of seeds to detection in each trial, or `None` if the trial did not detect the bug.
+    pub trials: Vec<Option<u64>>,
+    /// The number of seeds run in all trials.
+    pub total_seeds: u64,
     /// The first seed that detected the bug.
     pub first_seed: Option<u64>,
     /// The number of detections in which each check failed.
@@ -49,24 +50,18 @@ pub(crate) struct DetectionStats {
 impl DetectionStats {
     /// Returns `true` if any trial detected the bug.
     pub(crate) fn is_detected(&self) -> bool {
-        !self.seeds_to_detection.is_empty()
+        self.detection_count() > 0
     }
 
     /// Returns the number of trials that detected the bug.
     pub(crate) fn detection_count(&self) -> u64 {
-        self.seeds_to_detection.len() as u64
+        self.trials.iter().flatten().count() as u64
     }
 
-    /// Returns the total number of seeds run.
-    pub(crate) fn total_seeds(&self) -> u64 {
-        self.seeds_to_detection.iter().sum::<u64>() + self.unsuccessful_seeds
-    }
-
-    /// Returns the lower median of the number of seeds needed to detect the bug, or `None` if the bug was not detected.
+    /// Returns the lower median of the number of seeds to detection over all trials, or `None` if fewer than half of
+    /// them detected the bug.
     pub(crate) fn median_seeds(&self) -> Option<u64> {
-        let mut seeds = self.seeds_to_detection.clone();
-        seeds.sort_unstable();
-        seeds.get(seeds.len().checked_sub(1)? / 2).copied()
+        median_and_max(self.trials.iter().copied()).0
     }
 }
 
@@ -124,8 +119,8 @@ pub(crate) fn measure_detection(
     for start in (0..config.trials).map(|start| start * START_SEED_STRIDE) {
         let mut trial_seeds = 0;
         let mut is_detected = false;
-        while !is_detected && stats.total_seeds() + trial_seeds < config.max_seeds {
-            let end = (trial_seeds + chunk_size).min(config.max_seeds - stats.total_seeds());
+        while !is_detected && trial_seeds < config.max_seeds {
+            let end = (trial_seeds + chunk_size).min(config.max_seeds);
             let seeds = SeedRange::new(start + trial_seeds, start + end).expect("the seed range should not be empty");
             let (scenario, options) = (scenario.clone(), *options);
             sweep(
@@ -154,11 +149,8 @@ pub(crate) fn measure_detection(
                 },
             );
         }
-        if !is_detected {
-            stats.unsuccessful_seeds = trial_seeds;
-            break;
-        }
-        stats.seeds_to_detection.push(trial_seeds);
+        stats.total_seeds += trial_seeds;
+        stats.trials.push(is_detected.then_some(trial_seeds));
     }
     stats
 }
@@ -169,33 +161,25 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn statistics_are_derived_from_trials() {
-        let stats =
-            DetectionStats { seeds_to_detection: vec![5, 1, 9, 2], unsuccessful_seeds: 3, ..DetectionStats::default() };
-        assert_eq!((stats.detection_count(), stats.total_seeds(), stats.median_seeds()), (4, 20, Some(2)));
-        assert_eq!(DetectionStats { unsuccessful_seeds: 3, ..DetectionStats::default() }.median_seeds(), None);
-    }
-
-    #[test]
     fn obvious_bug_is_detected_and_search_stops_at_budget() {
         let mut scenario = schism::scenario::load(crate::bug_detection::DETECTION_SCENARIO)
             .expect("the scenario should be embedded")
             .prefer_fast();
         scenario.workload.operations = 300;
         let pool = SweepConfig { jobs: 1, seed_timeout: Duration::from_secs(600) };
-        let config = DetectionConfig { trials: 2, max_seeds: 6, pool };
+        let config = DetectionConfig { trials: 2, max_seeds: 3, pool };
         let stats = measure_detection(&scenario, Bug::CasOutsideLog, &config, &RunOptions::default(), || ());
-        assert!(stats.is_detected() && stats.first_seed.is_some() && stats.total_seeds() <= 6, "{stats:?}");
+        assert!(stats.is_detected() && stats.first_seed.is_some() && stats.total_seeds <= 6, "{stats:?}");
         assert!(stats.checks.contains_key(&CheckName::Linearizability), "{stats:?}");
         // Without a nemesis, no disk fault can expose this bug.
         scenario.nemesis = None;
         let undetected = measure_detection(
             &scenario,
             Bug::TruncationLost,
-            &DetectionConfig { max_seeds: 3, ..config },
+            &DetectionConfig { max_seeds: 2, ..config },
             &RunOptions::default(),
             || (),
         );
-        assert_eq!(undetected, DetectionStats { unsuccessful_seeds: 3, ..DetectionStats::default() });
+        assert_eq!(undetected, DetectionStats { trials: vec![None; 2], total_seeds: 4, ..DetectionStats::default() });
     }
 }

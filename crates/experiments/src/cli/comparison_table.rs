@@ -1,13 +1,14 @@
 //! `schism table`: compares systems across scenarios.
 
 use crate::comparison_table::metrics::RunMetrics;
-use crate::comparison_table::{ComparisonTable, TableSpec};
+use crate::comparison_table::{ComparisonTable, TableSpec, adapt_scenario};
 use clap::Args;
 use schism::report::atomic_file::write_atomic;
 use schism::report::json_lines;
 use schism::rng::seed_range::{SEEDS_ENV_VAR, SeedRange};
 use schism::run::{RunOptions, run};
 use schism::sweep::{SeedResult, SweepConfig, sweep};
+use schism_cli::warn::warn_about_latency;
 use schism_cli::{CliError, CommandStatus, JobsArg, Terminal};
 use schism_viewer::Program;
 use std::path::PathBuf;
@@ -38,6 +39,9 @@ impl TableArgs {
             .map_err(|error| CliError::input(format!("{}: {error}", self.file.display())))?;
         let seeds = self.seeds.unwrap_or(SeedRange::with_count(spec.seeds.max(1)));
         let systems: Vec<_> = spec.systems.iter().map(|row| row.name).collect();
+        for scenario in &scenarios {
+            systems.iter().for_each(|system| warn_about_latency(scenario, *system));
+        }
         let names: Vec<String> = scenarios.iter().map(|scenario| scenario.name.clone()).collect();
         let mut table = ComparisonTable::new(spec, &scenarios, seeds.count());
         // Runs are numbered by system, scenario and seed; the seed changes fastest.
@@ -52,7 +56,8 @@ impl TableArgs {
         let rows = systems.clone();
         let job = move |number| {
             let (row, column, seed) = coordinates(number);
-            run(&scenarios[column], rows[row], seed, &RunOptions::default()).map(|run| RunMetrics::from_run(&run))
+            let scenario = adapt_scenario(&scenarios[column], rows[row]);
+            run(&scenario, rows[row], seed, &RunOptions::default()).map(|run| RunMetrics::from_run(&run))
         };
         let run_numbers = SeedRange::with_count(seeds_per_cell * table.cells().len() as u64);
         let (bar, mut first_error) = (terminal.progress_bar(run_numbers.count(), "table"), None);

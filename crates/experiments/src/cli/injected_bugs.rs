@@ -40,8 +40,8 @@ pub struct BugsArgs {
     /// Number of starting seeds to try for each bug.
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..))]
     starts: u64,
-    /// Maximum number of seeds per bug, across all starting seeds.
-    #[arg(long, default_value_t = 2000, value_parser = clap::value_parser!(u64).range(1..))]
+    /// Maximum number of seeds to run from each starting seed.
+    #[arg(long, default_value_t = 400, value_parser = clap::value_parser!(u64).range(1..))]
     budget: u64,
     /// Number of seeds to run without an injected bug, to check for false alarms.
     #[arg(long, default_value_t = 300)]
@@ -81,7 +81,7 @@ impl BugsArgs {
         }
         let mut entries = Vec::new();
         for bug in bugs {
-            let bar = terminal.progress_bar(self.budget, bug.name());
+            let bar = terminal.progress_bar(self.budget.saturating_mul(self.starts), bug.name());
             let stats = measure_detection(&scenario, bug, &config, &RunOptions::default(), || bar.inc(1));
             bar.finish_and_clear();
             let first = stats.first_seed.zip(stats.primary_check);
@@ -157,8 +157,9 @@ impl Serialize for BugResult {
         let (info, stats, after) = (self.bug.info(), &self.detection, self.shrunk.map(|(_, after)| after));
         let line = json!({
             "name": info.name, "system": info.base.system().name(), "layer": info.layer.name(),
-            "found": stats.is_detected(), "seeds_to_detection": stats.median_seeds(), "starts": stats.detection_count(),
-            "seeds": stats.total_seeds(), "first_seed": stats.first_seed,
+            "found": stats.is_detected(), "seeds_to_detection": stats.median_seeds(), "starts": stats.trials.len(),
+            "detections": stats.detection_count(),
+            "seeds": stats.total_seeds, "first_seed": stats.first_seed,
             "check": stats.primary_check, "checks": Vec::from_iter(stats.checks.keys()),
             "faults_needed": after.map(|size| size.faults), "message_faults_needed": after.map(|size| size.message_faults),
             "panics": stats.panics, "hangs": stats.hangs, "baseline_failures": stats.baseline_failures,
@@ -179,7 +180,7 @@ impl Serialize for DetectionReport {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let ControlResults { seeds, false_alarms, inconclusive } = self.control;
         let line = json!({
-            "bugs": self.entries.len(), "found": self.detected_count(), "found_within_50": self.detected_within(50),
+            "bugs": self.entries.len(), "found": self.detected_count(), "found_in_half": self.detected_in_half_count(),
             "budget": self.budget, "median_faults": self.median_faults(),
             "clean_seeds": seeds, "false_alarms": false_alarms, "inconclusive": inconclusive,
         });

@@ -37,6 +37,14 @@ impl ComparisonTable {
         Grid { columns: scenarios, rows }
     }
 
+    /// Returns a paragraph that explains the sample sizes in cells, or nothing if all runs were measured.
+    fn sample_note(&self, width: usize) -> String {
+        let note = "\"N of M\" is the number of seeds that were measured. In the others, the situation that the \
+                    scenario describes did not arise.";
+        let is_needed = self.cells.iter().any(|cell| cell.measured < cell.seeds);
+        if is_needed { format!("\n{}\n", wrap_text(note, width, 0)) } else { String::new() }
+    }
+
     /// Formats the table for the terminal.
     pub(crate) fn to_text(&self, style: TerminalStyle) -> String {
         let grid = self.grid();
@@ -60,11 +68,16 @@ impl ComparisonTable {
             (0..height).for_each(|line| text += &header_line(line));
             for (name, cells) in &grid.rows {
                 let name = wrap_name(name, LABEL_WIDTH - 1);
-                let cells: String = cells.iter().map(|cell| terminal_cell(cell, *metric, width, style)).collect();
-                let _ = writeln!(text, "{}", format!("{:LABEL_WIDTH$}{cells}", name[0]).trim_end());
-                name[1..].iter().for_each(|rest| text += &format!("{rest}\n"));
+                let height = cells.iter().map(|cell| cell.format_metric(*metric).len()).fold(name.len(), usize::max);
+                for line in 0..height {
+                    let label = name.get(line).map_or("", String::as_str);
+                    let cells: String =
+                        cells.iter().map(|cell| terminal_cell(cell, *metric, line, width, style)).collect();
+                    let _ = writeln!(text, "{}", format!("{label:LABEL_WIDTH$}{cells}").trim_end());
+                }
             }
         }
+        text += &self.sample_note(LINE_WIDTH);
         style.replace_unsupported_chars(&text)
     }
 
@@ -77,6 +90,7 @@ impl ComparisonTable {
             spec.text.trim(),
             pluralize(self.seeds, "seed")
         );
+        page += &self.sample_note(MARKDOWN_WIDTH);
         for metric in &spec.metrics {
             let (name, description) = metric.name_and_description();
             let names: Vec<String> = grid.columns.iter().map(|name| format!(" `{name}` |")).collect();
@@ -101,13 +115,17 @@ fn capitalize(text: &str) -> String {
 }
 
 fn markdown_cell(cell: &TableCell, metric: Metric) -> String {
-    let value = cell.format_metric(metric);
+    let value = cell.format_metric(metric).join(", ");
     if metric == Metric::Anomalies && !cell.anomalies.is_empty() { format!("**{value}**") } else { value }
 }
 
-fn terminal_cell(cell: &TableCell, metric: Metric, width: usize, style: TerminalStyle) -> String {
-    let value = cell.format_metric(metric);
+/// Formats the item on line `line` of a cell.
+fn terminal_cell(cell: &TableCell, metric: Metric, line: usize, width: usize, style: TerminalStyle) -> String {
+    let value = cell.format_metric(metric).into_iter().nth(line).unwrap_or_default();
     let padding = " ".repeat(width.saturating_sub(value.chars().count()).max(1));
     let highlight = if cell.anomalies.is_empty() { Highlight::Good } else { Highlight::Bad };
-    format!("{}{padding}", if metric == Metric::Anomalies { style.paint(highlight, &value) } else { value })
+    format!(
+        "{}{padding}",
+        if metric == Metric::Anomalies && !value.is_empty() { style.paint(highlight, &value) } else { value }
+    )
 }

@@ -1,8 +1,9 @@
 //! Per-run metrics and their aggregation into table cells.
 
+use crate::statistics::median_and_max;
 use schism::check::CheckName;
 use schism::kv::{Op, RequestId, Response};
-use schism::run::{CompletedRun, System, Verdict};
+use schism::run::{CompletedRun, System, UnmetRequirement, Verdict};
 use schism::scenario::{ExpectedSafety, Scenario};
 use schism::trace::{EventKind, HostId, Trace};
 use serde::{Deserialize, Serialize};
@@ -12,11 +13,11 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Metric {
-    /// The most severe anomaly, and the number of seeds with any anomaly.
+    /// The number of seeds with each anomaly. A seed counts only for its most severe one.
     Anomalies,
     /// The fraction of operations served in time.
     Availability,
-    /// The longest time without an acknowledgement.
+    /// The longest time for which clients waited and none was served.
     LongestOutage,
     /// The time from the last fault until every site is served again.
     RecoveryTime,
@@ -36,7 +37,7 @@ impl Metric {
         match self {
             Metric::Anomalies => (
                 "anomalies",
-                "the most severe anomaly and the number of failing seeds. split-brain: two nodes acknowledged \
+                "the number of failing seeds, by their most severe anomaly. split-brain: two nodes acknowledged \
                  conflicting operations; lost-write: an acknowledged write was lost; stale-read: a read returned \
                  outdated data; other-safety: another safety check failed; liveness: a liveness check failed",
             ),
@@ -47,7 +48,8 @@ impl Metric {
             ),
             Metric::LongestOutage => (
                 "longest outage",
-                "the longest time without an acknowledgement, in ms (median / maximum over all seeds)",
+                "the longest time for which clients waited and none was served, in ms (median / maximum over all \
+                 seeds); an outage that does not end counts until the end of the run",
             ),
             Metric::RecoveryTime => (
                 "recovery time",
@@ -138,14 +140,16 @@ fn is_applied_by_majority(trace: &Trace, wanted: RequestId) -> bool {
 pub(crate) struct RunMetrics {
     anomaly: Option<Anomaly>,
     is_inconclusive: bool,
+    /// Whether the situation that the scenario describes arose. Other runs count only for their anomalies.
+    is_measured: bool,
     served_in_time: u64,
     offered: u64,
     longest_outage_ms: u64,
     recovery_ms: Option<u64>,
     lost_writes: u64,
-    messages: f64,
-    bytes: f64,
-    syncs: f64,
+    messages: Option<f64>,
+    bytes: Option<f64>,
+    syncs: Option<f64>,
 }
 
 impl RunMetrics {
@@ -158,15 +162,19 @@ impl RunMetrics {
         let count = |predicate: &dyn Fn(HostId, &EventKind) -> bool| {
             run.trace.events.iter().filter(|event| predicate(event.host, &event.kind)).count() as u64
         };
-        let per_operation = |number: u64| number as f64 / outcome.acked.max(1) as f64;
+        let per_operation = |number: u64| (outcome.acked > 0).then(|| number as f64 / outcome.acked as f64);
+        let anomaly = Anomaly::from_run(run);
+        // In the history alone, a stale read can look like a lost write.
+        let has_lost_writes = matches!(anomaly, Some(Anomaly::SplitBrain | Anomaly::LostWrite));
         RunMetrics {
-            anomaly: Anomaly::from_run(run),
+            anomaly,
+            is_measured: has_described_situation(run),
             is_inconclusive: outcome.verdict == Verdict::Inconclusive,
             served_in_time: served.served_in_time,
             offered: served.offered,
-            longest_outage_ms: longest_outage_ms(&run.trace),
+            longest_outage_ms: longest_outage_ms(run),
             recovery_ms: outcome.recovered_ms,
-            lost_writes: outcome.lost_acked_writes + outcome.conflicting_acks,
+            lost_writes: if has_lost_writes { outcome.lost_acked_writes + outcome.conflicting_acks } else { 0 },
             messages: per_operation(count(
                 &|host, kind| matches!(kind, EventKind::Send { to, .. } if is_node(host) && is_node(*to)),
             )),
@@ -176,16 +184,46 @@ impl RunMetrics {
     }
 }
 
-/// Returns the longest gap between consecutive acknowledgements.
-fn longest_outage_ms(trace: &Trace) -> u64 {
-    let acknowledged = trace.events.iter().filter(|event| matches!(event.kind, EventKind::Acknowledge { .. }));
-    let mut at_ns: Vec<u64> = acknowledged.map(|event| event.t_ns).collect();
-    at_ns.sort_unstable();
-    at_ns.windows(2).map(|pair| (pair[1] - pair[0]) / 1_000_000).max().unwrap_or(0)
+/// Returns `true` if the scenario's faults found their targets and its requirements were met.
+///
+/// Other reasons for an inconclusive run, such as too few acknowledgements, do not matter here. They result from the
+/// system's unavailability, so omitting such runs would favour the system.
+fn has_described_situation(run: &CompletedRun) -> bool {
+    use UnmetRequirement::{Coverage, FaultEffective, RequiredLeader};
+    let missed_role = run.trace.events.iter().any(|event| match event.kind {
+        EventKind::FaultStart { fault, resolved: None } => {
+            let fault = &run.plan.faults()[fault as usize];
+            fault.kind.role().is_some() && run.scenario.faults.contains(fault)
+        }
+        _ => false,
+    });
+    let mut requirements = run.reasons.iter().map(|reason| reason.requirement);
+    !missed_role && !requirements.any(|unmet| matches!(unmet, Coverage(_) | FaultEffective | RequiredLeader))
 }
 
-/// The aggregated results of one system under one scenario.
-#[derive(Debug, Clone, Serialize)]
+/// Returns the longest time from the start of an operation, or from an acknowledgement while others were pending, until
+/// the next acknowledgement. If there is none, the time counts until the last operation ends.
+fn longest_outage_ms(run: &CompletedRun) -> u64 {
+    let last_ns = run.trace.events.last().map_or(0, |event| event.t_ns);
+    let operations = run.history.operations.iter();
+    // Each edge has a time, the change in the number of pending operations, and whether it is an acknowledgement.
+    let edges =
+        operations.flat_map(|op| [(op.start_ns, 1, false), (op.end_ns.min(last_ns), -1, op.outcome().is_some())]);
+    let mut edges: Vec<(u64, i64, bool)> = edges.collect();
+    edges.sort_by_key(|(t_ns, ..)| *t_ns);
+    let (mut pending, mut waiting_since_ns, mut longest_ns) = (0, None, 0);
+    for (t_ns, change, is_acknowledgement) in edges {
+        pending += change;
+        longest_ns = longest_ns.max(t_ns - *waiting_since_ns.get_or_insert(t_ns));
+        if is_acknowledgement {
+            waiting_since_ns = (pending > 0).then_some(t_ns);
+        }
+    }
+    longest_ns / 1_000_000
+}
+
+/// The aggregated results of one system under one scenario. A metric is `None` if the runs give it no finite value.
+#[derive(Debug, Clone, Default, Serialize)]
 pub(crate) struct TableCell {
     /// The name of the system.
     pub system: &'static str,
@@ -193,6 +231,8 @@ pub(crate) struct TableCell {
     pub scenario: String,
     /// The number of runs.
     pub seeds: u64,
+    /// The number of runs in which the scenario's situation arose. Only anomalies and lost writes include the others.
+    pub measured: u64,
     /// The number of inconclusive runs.
     pub inconclusive: u64,
     /// The number of runs with each anomaly.
@@ -200,21 +240,22 @@ pub(crate) struct TableCell {
     /// Whether the scenario expects the system to be safe.
     pub expected_safe: bool,
     /// [`Metric::Availability`], in per cent.
-    pub availability_percent: f64,
+    pub availability_percent: Option<f64>,
     /// See [`Metric::LostWrites`].
     pub lost_writes: u64,
     /// The median and maximum of [`Metric::LongestOutage`].
-    pub longest_outage_ms: (u64, u64),
+    pub longest_outage_ms: (Option<u64>, Option<u64>),
     /// The median and maximum of [`Metric::RecoveryTime`].
-    pub recovery_ms: (u64, u64),
+    pub recovery_ms: (Option<u64>, Option<u64>),
     /// The number of runs in which some site was never served again.
     pub unrecovered: u64,
     /// See [`Metric::Messages`].
-    pub messages_per_op: f64,
+    pub messages_per_op: Option<f64>,
     /// See [`Metric::Bytes`].
-    pub bytes_per_op: f64,
+    pub bytes_per_op: Option<f64>,
     /// See [`Metric::Syncs`].
-    pub syncs_per_op: f64,
+    pub syncs_per_op: Option<f64>,
+    /// The measured runs.
     #[serde(skip)]
     runs: Vec<RunMetrics>,
 }
@@ -226,36 +267,29 @@ impl TableCell {
         TableCell {
             system: system.name(),
             scenario: label.to_owned(),
-            seeds: 0,
-            inconclusive: 0,
-            anomalies: BTreeMap::new(),
             expected_safe: expected.is_some_and(|expected| expected.safety == ExpectedSafety::Holds),
-            availability_percent: 0.0,
-            lost_writes: 0,
-            longest_outage_ms: (0, 0),
-            recovery_ms: (0, 0),
-            unrecovered: 0,
-            messages_per_op: 0.0,
-            bytes_per_op: 0.0,
-            syncs_per_op: 0.0,
-            runs: Vec::new(),
+            ..TableCell::default()
         }
     }
 
     /// Adds a run.
     pub(crate) fn add(&mut self, metrics: RunMetrics) {
-        self.runs.push(metrics);
         self.seeds += 1;
-        self.inconclusive += u64::from(metrics.is_inconclusive);
+        self.inconclusive += u64::from(metrics.anomaly.is_none() && (metrics.is_inconclusive || !metrics.is_measured));
         metrics.anomaly.into_iter().for_each(|anomaly| *self.anomalies.entry(anomaly).or_default() += 1);
         self.lost_writes += metrics.lost_writes;
+        if !metrics.is_measured {
+            return;
+        }
+        self.runs.push(metrics);
+        self.measured += 1;
+        self.unrecovered += u64::from(metrics.recovery_ms.is_none());
         let sum = |metric: fn(&RunMetrics) -> u64| self.runs.iter().map(metric).sum::<u64>() as f64;
-        self.availability_percent = 100.0 * sum(|run| run.served_in_time) / sum(|run| run.offered).max(1.0);
-        let recovery_times: Vec<u64> = self.runs.iter().filter_map(|run| run.recovery_ms).collect();
-        self.unrecovered = self.seeds - recovery_times.len() as u64;
-        self.recovery_ms = median_and_max(recovery_times);
-        self.longest_outage_ms = median_and_max(self.runs.iter().map(|run| run.longest_outage_ms).collect());
-        let median = |metric: fn(&RunMetrics) -> f64| median_and_max(self.runs.iter().map(metric).collect()).0;
+        let offered = sum(|run| run.offered);
+        self.availability_percent = (offered > 0.0).then(|| 100.0 * sum(|run| run.served_in_time) / offered);
+        self.recovery_ms = median_and_max(self.runs.iter().map(|run| run.recovery_ms));
+        self.longest_outage_ms = median_and_max(self.runs.iter().map(|run| Some(run.longest_outage_ms)));
+        let median = |metric: fn(&RunMetrics) -> Option<f64>| median_and_max(self.runs.iter().map(metric)).0;
         self.messages_per_op = median(|run| run.messages);
         self.bytes_per_op = median(|run| run.bytes);
         self.syncs_per_op = median(|run| run.syncs);
@@ -266,30 +300,94 @@ impl TableCell {
         !self.expected_safe || self.anomalies.keys().all(|anomaly| *anomaly == Anomaly::Liveness)
     }
 
-    /// Formats the value of `metric`.
-    pub(crate) fn format_metric(&self, metric: Metric) -> String {
-        let pair = |(median, longest): (u64, u64)| format!("{median} / {longest}");
-        match metric {
-            Metric::Anomalies => match self.anomalies.iter().next() {
-                Some((worst, _)) => format!("{} {}", <&str>::from(*worst), self.anomalies.values().sum::<u64>()),
-                None if self.inconclusive == self.seeds => "inconclusive".into(),
-                None => "safe".into(),
-            },
-            Metric::Availability => format!("{:.0} %", self.availability_percent),
+    /// Formats the value of `metric` as one or more items.
+    pub(crate) fn format_metric(&self, metric: Metric) -> Vec<String> {
+        let pair = |(median, longest): (Option<u64>, Option<u64>)| Some(format!("{} / {}", median?, longest?));
+        let value = match metric {
+            Metric::Anomalies => return self.format_anomalies(),
+            Metric::LostWrites => return vec![self.lost_writes.to_string()],
+            Metric::Availability => self.availability_percent.map(|percent| format!("{percent:.0} %")),
             Metric::LongestOutage => pair(self.longest_outage_ms),
-            Metric::RecoveryTime if self.unrecovered > 0 => format!("never: {}", self.unrecovered),
+            Metric::RecoveryTime if self.unrecovered > 0 => Some(format!("never: {}", self.unrecovered)),
             Metric::RecoveryTime => pair(self.recovery_ms),
-            Metric::LostWrites => self.lost_writes.to_string(),
-            Metric::Messages => format!("{:.1}", self.messages_per_op),
-            Metric::Bytes => format!("{:.0}", self.bytes_per_op),
-            Metric::Syncs => format!("{:.2}", self.syncs_per_op),
+            Metric::Messages => self.messages_per_op.map(|messages| format!("{messages:.1}")),
+            Metric::Bytes => self.bytes_per_op.map(|bytes| format!("{bytes:.0}")),
+            Metric::Syncs => self.syncs_per_op.map(|syncs| format!("{syncs:.2}")),
+        };
+        let sample = (self.measured < self.seeds).then(|| format!("{} of {}", self.measured, self.seeds));
+        [value.unwrap_or("n/a".into())].into_iter().chain(sample).collect()
+    }
+
+    fn format_anomalies(&self) -> Vec<String> {
+        let anomalies = self.anomalies.iter().map(|(anomaly, seeds)| (<&str>::from(*anomaly), *seeds));
+        let safe = if self.anomalies.is_empty() { self.seeds - self.inconclusive } else { 0 };
+        if safe == self.seeds {
+            return vec!["safe".into()];
         }
+        let counts = anomalies.chain([("safe", safe), ("inconclusive", self.inconclusive)]);
+        counts.filter(|(_, seeds)| *seeds > 0).map(|(label, seeds)| format!("{label} {seeds}")).collect()
     }
 }
 
-/// Returns the lower median and the maximum, or defaults if there are no values.
-fn median_and_max<T: Copy + PartialOrd + Default>(mut values: Vec<T>) -> (T, T) {
-    values.sort_by(|a, b| a.partial_cmp(b).expect("a metric should never be NaN"));
-    let median = values.get(values.len().saturating_sub(1) / 2).copied().unwrap_or_default();
-    (median, values.last().copied().unwrap_or_default())
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use schism::run::{RunOptions, run};
+
+    fn metrics_of(fields: &str) -> (Scenario, RunMetrics) {
+        let text = format!(
+            r#"version = 1
+            name = "table"
+            title = "Three sites"
+            sim = "fast"
+            sites = [{{ name = "a", nodes = 1, clients = 2 }}, {{ name = "b", nodes = 1 }}, {{ name = "c", nodes = 1 }}]
+            timing = {{ duration_ms = 6000 }}
+            workload = {{ operations = 100, start_ms = 1000, keys = 2 }}
+            {fields}"#
+        );
+        let scenario = Scenario::parse("table", &text).unwrap();
+        let metrics = RunMetrics::from_run(&run(&scenario, System::RAFT, 0, &RunOptions::default()).unwrap());
+        (scenario, metrics)
+    }
+
+    fn cell_of(fields: &str) -> TableCell {
+        let (scenario, metrics) = metrics_of(fields);
+        let mut cell = TableCell::new(System::RAFT, &scenario, "table");
+        cell.add(metrics);
+        cell
+    }
+
+    #[test]
+    fn outage_that_never_ends_lasts_until_the_end_of_the_run() {
+        let total = cell_of("latency = { wan_ms = 80 }");
+        assert!(total.longest_outage_ms.0 >= Some(5000), "{total:?}");
+        assert_eq!((total.recovery_ms, total.messages_per_op), ((None, None), None));
+        let trailing =
+            cell_of(r#"faults = [{ fault = "partition", groups = [["n1"], ["n2"], ["n3"]], at_ms = 3000 }]"#);
+        assert!(trailing.longest_outage_ms.0 >= Some(3000), "{trailing:?}");
+        assert!(cell_of("").longest_outage_ms.0.is_some_and(|ms| ms < 500));
+    }
+
+    #[test]
+    fn run_without_the_described_situation_is_not_measured() {
+        let crash =
+            |target, at_ms| format!(r#"{{ fault = "crash", target = "{target}", at_ms = {at_ms}, for_ms = 900 }}"#);
+        let other_leader = format!("required_leader = \"n2\"\nfaults = [{}]", crash("n2", 2000));
+        let no_leader = format!("faults = [{}, {}]", crash("@leader", 1), crash("n2", 2000));
+        for fields in [other_leader, no_leader] {
+            let cell = cell_of(&fields);
+            assert_eq!(cell.format_metric(Metric::LongestOutage), ["n/a", "0 of 1"], "{fields}");
+            assert_eq!(cell.format_metric(Metric::Anomalies), ["inconclusive 1"], "{fields}");
+        }
+    }
+
+    #[test]
+    fn each_anomaly_is_counted_separately() {
+        let (scenario, safe) = metrics_of("");
+        let mut cell = TableCell::new(System::RAFT, &scenario, "table");
+        for anomaly in [None, Some(Anomaly::StaleRead), Some(Anomaly::SplitBrain), Some(Anomaly::StaleRead)] {
+            cell.add(RunMetrics { anomaly, ..safe });
+        }
+        assert_eq!(cell.format_metric(Metric::Anomalies), ["split-brain 1", "stale-read 2"]);
+    }
 }

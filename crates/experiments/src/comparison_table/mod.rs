@@ -7,7 +7,8 @@ mod formatting;
 pub(crate) mod metrics;
 
 use metrics::{Metric, RunMetrics, TableCell};
-use schism::run::System;
+use schism::fault::topology::TargetRole;
+use schism::run::{System, create_target};
 use schism::scenario::{self, Scenario, ScenarioError};
 use serde::Deserialize;
 use std::path::Path;
@@ -112,6 +113,16 @@ impl TableSpec {
         let scenarios = spec.scenarios.iter().map(|column| column.load_scenario(dir)).collect::<Result<_, _>>()?;
         Ok((spec, scenarios))
     }
+}
+
+/// Returns `scenario` as `system` runs it. In a leaderless system, the faults on the leader affect the first node.
+pub(crate) fn adapt_scenario(scenario: &Scenario, system: System) -> Scenario {
+    let mut adapted = scenario.clone();
+    if !create_target(scenario, system, 0).cluster.capabilities().leader {
+        let single_target = adapted.faults.iter_mut().filter(|fault| fault.kind.target().is_some());
+        single_target.for_each(|fault| fault.kind = fault.kind.with_role(TargetRole::Leader, "n1"));
+    }
+    adapted
 }
 
 /// A comparison table that accumulates run results.

@@ -106,11 +106,12 @@ impl FaultFilter {
 /// from the fault's start time.
 fn retarget_to_node(fault: &mut Fault, topology: &Topology) {
     let nodes = topology.node_count as u64;
-    let name = |next| topology.host_name(HostId(1 + ((fault.at_ms + next) % nodes) as u16));
-    // Prefer a node that the fault does not already name: partitioning a node from itself has no effect.
-    let is_named = |name: &&str| fault.kind.role_targets().iter().any(|target| target.0 == **name);
-    let node = (0..nodes).map(name).find(|name| !is_named(name)).unwrap_or_else(|| name(0));
+    let at_ms = fault.at_ms;
+    let name = |next| topology.host_name(HostId(1 + ((at_ms + next) % nodes) as u16));
     for role in [TargetRole::Leader, TargetRole::Follower] {
+        // Prefer a node that the fault does not already name: partitioning a node from itself has no effect.
+        let is_named = |name: &&str| fault.kind.role_targets().iter().any(|target| target.0 == **name);
+        let node = (0..nodes).map(name).find(|name| !is_named(name)).unwrap_or_else(|| name(0));
         fault.kind = fault.kind.with_role(role, node);
     }
 }
