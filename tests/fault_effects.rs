@@ -6,7 +6,7 @@ use schism::run::System;
 use schism::run::{CompletedRun, RunOptions, Verdict, run};
 use schism::scenario::{Scenario, load};
 use schism::trace::{DropReason, EventKind, MessageId};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 const HOLD_AND_PARTITION: &str = r#"
 version = 1
@@ -145,4 +145,45 @@ fn missed_coverage_point_makes_run_inconclusive() {
             .any(|reason| reason.starts_with("required coverage point leader_paused was not hit")),
         "{outcome:?}"
     );
+}
+
+/// The first fault moves the leadership away from n1, so that the roles are not those at startup.
+#[test]
+fn link_faults_can_connect_the_leader_and_a_follower() {
+    let one_way = |from, to| format!(r#"fault = "one_way", from = ["{from}"], to = ["{to}"]"#);
+    for faults in [
+        vec![one_way("@leader", "@follower"), one_way("@follower", "@leader")],
+        vec![r#"fault = "messages", from = ["@leader"], to = ["@follower"], loss_ppm = 1000000"#.to_owned()],
+        vec![r#"fault = "partition", groups = [["@follower"], ["@leader"]]"#.to_owned()],
+        vec![r#"fault = "flapping", groups = [["@leader"], ["@follower"]], down_ms = 1000, up_ms = 1"#.to_owned()],
+        vec![r#"fault = "hold", a = ["@leader"], b = ["@follower"]"#.to_owned()],
+        vec![r#"fault = "latency", a = ["@follower"], b = ["@leader"], extra_ms = 1000"#.to_owned()],
+    ] {
+        let faults: String =
+            faults.iter().map(|fault| format!("{{ at_ms = 5000, for_ms = 1000, {fault} }},")).collect();
+        let text = format!(
+            r#"version = 1
+            name = "roles"
+            title = "The link between the leader and a follower fails"
+            sim = "fast"
+            sites = [{{ name = "here", nodes = 3, clients = 3 }}]
+            timing = {{ duration_ms = 7000 }}
+            workload = {{ operations = 150, start_ms = 500, keys = 2 }}
+            faults = [{{ at_ms = 1000, for_ms = 3000, fault = "crash", target = "n1" }}, {faults}]"#
+        );
+        let run_scenario = |scenario: &Scenario| run(scenario, System::RAFT, 1, &RunOptions::default()).unwrap();
+        let run = run_scenario(&Scenario::parse("roles", &text).unwrap());
+        assert_eq!(run.outcome.verdict, Verdict::Pass, "{faults}: {:?}", run.outcome.inconclusive);
+        let targets = schism::run::compare::resolved_role_targets(&run);
+        let leader = &targets[0].host;
+        assert_ne!(leader, "n1");
+        assert!(targets.chunks(2).all(|pair| pair[0].host == *leader && pair[1].host == "n1"), "{targets:?}");
+        let during = run.trace.events.iter().filter(|event| (5_050_000_000..6_000_000_000).contains(&event.t_ns));
+        let receivers: BTreeSet<&str> = during
+            .filter(|event| matches!(event.kind, EventKind::Deliver { from, .. } if run.trace.name(from) == leader))
+            .map(|event| run.trace.name(event.host))
+            .collect();
+        assert!(receivers.len() == 2 && !receivers.contains("n1"), "{faults}: {receivers:?}");
+        assert_eq!(run_scenario(&run.to_recording()).outcome.digest, run.outcome.digest);
+    }
 }

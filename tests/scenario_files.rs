@@ -350,6 +350,7 @@ prop_compose! {
         Scenario {
             program: Some(NodeProgram { nodes: "python3 'my raft.py'".into(), service: "echo".into() }),
             coverage: vec![CoveragePoint::SnapshotInstalled],
+            required_leader: witness.then(|| "a".into()),
             swarm: None,
             sim: live.map(|live| if live { SimulatorKind::Turmoil } else { SimulatorKind::Fast }),
             snapshot_entries: None,

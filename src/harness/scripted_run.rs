@@ -46,6 +46,7 @@ pub(super) fn without_workload_and_faults(scenario: Scenario) -> Scenario {
         nemesis: None,
         swarm: None,
         coverage: Vec::new(),
+        required_leader: None,
         program: None,
         expect: Default::default(),
         explicit: None,

@@ -27,6 +27,7 @@ pub(crate) fn scenario() -> Scenario {
     let bound = |site: &str, at_least, at_most| AvailabilityBound { site: site.into(), at_least, at_most };
     Scenario {
         coverage: Vec::new(),
+        required_leader: None,
         swarm: None,
         snapshot_entries: None,
         retained_entries: None,

@@ -7,13 +7,13 @@
 //! * *safety*: the results differ **and** the operation is evidence in a safety violation. A different result alone is
 //!   not an error, because concurrent writes may be ordered either way and the systems have different latencies.
 
+use super::fault_spans::fault_spans;
 use super::{CompletedRun, LivenessResult, RunError, RunOptions, RunOutcome, Verdict, run_while};
 use crate::check::CheckName;
 use crate::history::{Operation, OperationStatus};
 use crate::kv::{self, Op};
 use crate::run::System;
 use crate::scenario::{AvailabilityBound, ExpectedSafety, Scenario, SweepTolerance, SystemExpectation, materialize};
-use crate::trace::EventKind;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -81,8 +81,8 @@ pub enum CompletionStatus {
 pub struct ResolvedRoleTarget {
     /// The fault's index in the schedule.
     pub fault: u32,
-    /// The target as written in the schedule, if the fault has a single target.
-    pub target: Option<String>,
+    /// The role, as written in the schedule.
+    pub target: String,
     /// The name of the host.
     pub host: String,
 }
@@ -165,19 +165,17 @@ pub fn compare_runs(scenario: &Scenario, runs: Vec<CompletedRun>) -> SystemCompa
 
 /// Returns the host to which each role target resolved, in the order in which the faults started.
 pub fn resolved_role_targets(run: &CompletedRun) -> Vec<ResolvedRoleTarget> {
-    let faults = run.plan.faults();
-    run.trace
-        .events
-        .iter()
-        .filter_map(|event| match event.kind {
-            EventKind::FaultStart { fault, resolved: Some(host) } => Some(ResolvedRoleTarget {
-                fault,
-                target: faults.get(fault as usize).and_then(|fault| fault.kind.target()).map(|t| t.0.clone()),
-                host: run.trace.name(host).to_string(),
-            }),
-            _ => None,
-        })
-        .collect()
+    let mut targets = Vec::new();
+    for (fault, span) in fault_spans(&run.trace) {
+        for role in run.plan.faults()[fault].kind.roles() {
+            targets.extend(span.role_holders.get(role).map(|host| ResolvedRoleTarget {
+                fault: fault as u32,
+                target: role.name().to_owned(),
+                host: run.trace.name(host).to_owned(),
+            }));
+        }
+    }
+    targets
 }
 
 /// Returns the first operation that has different results and matches `predicate`.

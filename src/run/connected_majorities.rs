@@ -103,7 +103,7 @@ fn connectivity_intervals(spec: &SimulationSpec, trace: &Trace, slack_ns: u64) -
     while let Some(next_ns) = edges.peek().map(|edge| edge.t_ns).into_iter().chain(writes.next_end_ns(now_ns)).min() {
         now_ns = next_ns;
         while let Some(edge) = edges.next_if(|edge| edge.t_ns == now_ns) {
-            active.apply(edge, spans.get(&(edge.fault as usize)).and_then(|span| span.resolved));
+            active.apply(edge, spans.get(&(edge.fault as usize)).map(|span| span.role_holders).unwrap_or_default());
         }
         if !voters.contains(&active.voters()) {
             voters.push(active.voters());
@@ -133,7 +133,10 @@ pub(crate) fn describe_faulty_leader(
         tenures(trace).into_iter().find(|tenure| tenure.from_ns <= from_ns && tenure.until_ns >= until_ns)?.node;
     let (topology, spans) = (&spec.topology, fault_spans(trace));
     let affects_leader_disk = |(index, fault): &(usize, &Fault)| {
-        let resolver = TargetResolver { topology, role_holder: spans.get(index).and_then(|span| span.resolved) };
+        let resolver = TargetResolver {
+            topology,
+            role_holders: spans.get(index).map(|span| span.role_holders).unwrap_or_default(),
+        };
         fault.kind.is_disk_fault()
             && fault.at_ms * 1_000_000 <= from_ns
             && fault.end_ms().is_none_or(|ends_ms| ends_ms * 1_000_000 >= until_ns)

@@ -2,6 +2,7 @@
 //!
 //! If a system does not report roles, the last node to acknowledge a write is treated as the leader.
 
+use super::fault_spans::{FaultSpan, fault_spans};
 use super::history_coverage_points::ClientCoverage;
 use crate::fault::active_faults::ActiveFaults;
 use crate::fault::schedule::FaultKind;
@@ -20,6 +21,7 @@ pub(crate) fn count_coverage_points(
     let mut tracker = CoverageTracker {
         world: spec,
         active: spec.initial_fault_state().expect("the schedule was validated before the run"),
+        spans: fault_spans(trace),
         nodes: vec![NodeState::default(); trace.nodes + 1],
         candidates: BTreeMap::new(),
         counts: CoveragePoint::ALL.iter().map(|point| (*point, 0)).collect(),
@@ -52,6 +54,7 @@ struct NodeState {
 struct CoverageTracker<'a> {
     world: &'a SimulationSpec,
     active: ActiveFaults,
+    spans: BTreeMap<usize, FaultSpan>,
     nodes: Vec<NodeState>,
     candidates: BTreeMap<u64, BTreeSet<HostId>>,
     counts: BTreeMap<CoveragePoint, u64>,
@@ -93,8 +96,8 @@ impl CoverageTracker<'_> {
 
     fn observe(&mut self, event: &Event) {
         match event.kind {
-            EventKind::FaultStart { fault, resolved } => {
-                self.active.start(fault, resolved);
+            EventKind::FaultStart { fault, .. } => {
+                self.active.start(fault, self.spans[&(fault as usize)].role_holders);
                 self.on_fault_started(fault);
             }
             EventKind::FaultEnd { fault } => self.active.end(fault),

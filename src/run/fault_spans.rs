@@ -1,25 +1,31 @@
 //! The start and end times of a run's faults, extracted from its trace.
 
-use crate::trace::{EventKind, HostId, Trace};
+use crate::fault::topology::RoleHolders;
+use crate::trace::{EventKind, Trace};
 use std::collections::BTreeMap;
 
 /// The time during which a fault was active, in simulated nanoseconds.
 #[derive(Clone, Copy)]
-pub(super) struct FaultSpan {
+pub(crate) struct FaultSpan {
     pub from_ns: u64,
     /// `u64::MAX` if the fault never ended.
     pub until_ns: u64,
-    /// The node to which the fault's role target resolved.
-    pub resolved: Option<HostId>,
+    pub role_holders: RoleHolders,
 }
 
 /// Returns the spans of the faults that started, keyed by schedule index.
-pub(super) fn fault_spans(trace: &Trace) -> BTreeMap<usize, FaultSpan> {
+pub(crate) fn fault_spans(trace: &Trace) -> BTreeMap<usize, FaultSpan> {
     let mut spans = BTreeMap::new();
     for event in &trace.events {
         match event.kind {
             EventKind::FaultStart { fault, resolved } => {
-                spans.insert(fault as usize, FaultSpan { from_ns: event.t_ns, until_ns: u64::MAX, resolved });
+                spans.insert(
+                    fault as usize,
+                    FaultSpan { from_ns: event.t_ns, until_ns: u64::MAX, role_holders: resolved.into() },
+                );
+            }
+            EventKind::FollowerResolved { fault, follower } => {
+                _ = spans.entry(fault as usize).and_modify(|span| span.role_holders.follower = Some(follower))
             }
             EventKind::FaultEnd { fault } => {
                 _ = spans.entry(fault as usize).and_modify(|span| span.until_ns = event.t_ns)

@@ -20,7 +20,7 @@ mod connected_majorities;
 mod coverage_counts;
 #[doc(hidden)]
 pub mod determinism_check;
-mod fault_spans;
+pub(crate) mod fault_spans;
 mod history_coverage_points;
 #[doc(hidden)]
 pub mod inconclusive;

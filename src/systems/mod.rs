@@ -92,6 +92,12 @@ pub trait Cluster {
         self.replicates_log()
     }
 
+    /// Returns the time after which a leader abandons a request that replicates entries, if the heartbeat interval
+    /// determines it. Nothing is replicated over a link whose round trip takes longer.
+    fn append_timeout(&self) -> Option<Duration> {
+        None
+    }
+
     /// Returns `true` if each host needs its own tokio runtime, because third-party code may spawn tasks directly.
     fn needs_runtime_per_host(&self) -> bool {
         false

@@ -220,11 +220,12 @@ fn simulator_parser() -> impl TypedValueParser<Value = SimulatorKind> {
 
 impl SimArg {
     /// Sets the scenario's simulator to the requested one, and returns the scenario. If no simulator was requested,
-    /// chooses one that can run all of `systems`.
+    /// chooses one that can run all of `systems`. Warns if the scenario's latencies are too high for one of them.
     ///
     /// # Errors
     /// Returns an error if turmoil is requested for a system that cannot run on it.
     pub(crate) fn apply(self, scenario: Scenario, systems: &[System]) -> Result<Scenario, CliError> {
+        systems.iter().for_each(|system| warn::warn_about_latency(&scenario, *system));
         // Whether a cluster can use turmoil does not depend on the seed.
         let needs_fast = |system: &&System| !create_target(&scenario, **system, 0).cluster.runs_on_turmoil();
         let simulator = match (self.sim, systems.iter().find(needs_fast)) {

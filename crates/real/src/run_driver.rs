@@ -10,7 +10,7 @@ use super::packet_router::PacketRouter;
 use super::run_clock::RunClock;
 use super::store_clients::{NodeStatus, StoreClient};
 use schism::clients::ClusterSimulation;
-use schism::fault::active_faults::{ActiveFaults, FaultTransition, ProcessState, TargetRole, TransitionKind};
+use schism::fault::active_faults::{ActiveFaults, FaultTransition, ProcessState};
 use schism::host::Host;
 use schism::host::process_table::NodePanic;
 use schism::host::sim_state::SimState;
@@ -232,21 +232,8 @@ impl RunDriver<'_> {
     }
 
     fn apply_transition(&self, transition: &FaultTransition) {
-        let (sim_state, recorder) = (&self.fabric, self.fabric.recorder());
-        let resolved = match transition.kind {
-            TransitionKind::Start => sim_state
-                .with_active_faults(|active| active.target_role(transition.fault))
-                .and_then(|role| self.resolve_role(role)),
-            _ => None,
-        };
-        match transition.kind {
-            TransitionKind::Start => {
-                recorder.record(HostId::WORLD, EventKind::FaultStart { fault: transition.fault, resolved })
-            }
-            TransitionKind::End => recorder.record(HostId::WORLD, EventKind::FaultEnd { fault: transition.fault }),
-            TransitionKind::FlapUp | TransitionKind::FlapDown => {}
-        }
-        self.update_faults(|active| active.apply(transition, resolved));
+        let role_holders = self.fabric.record_transition(transition);
+        self.update_faults(|active| active.apply(transition, role_holders));
     }
 
     /// Modifies the set of active faults and applies the consequences to the router, disks and processes.
@@ -286,19 +273,6 @@ impl RunDriver<'_> {
                     self.change_process_state(index, ProcessState::PoweredOff, state);
                 }
             }
-        }
-    }
-
-    /// Returns the host that currently has `role`. The follower is the first running node other than the leader.
-    fn resolve_role(&self, role: TargetRole) -> Option<HostId> {
-        let leader = self.fabric.recorder().leader();
-        match role {
-            TargetRole::Leader => leader,
-            TargetRole::Follower => {
-                self.spec.topology.node_ids().find(|node| Some(*node) != leader && !self.fabric.is_down(*node))
-            }
-            // Only triggered faults have this target, and real runs do not support them.
-            TargetRole::There => None,
         }
     }
 

@@ -32,7 +32,7 @@ pub use swarm_testing::SwarmConfig;
 
 use schism_check::history::list_append::ConsistencyLevel;
 use schism_sim::fault::message_chaos::MessageFault;
-use schism_sim::fault::schedule::{Fault, MessageChaos};
+use schism_sim::fault::schedule::{Fault, MessageChaos, Target};
 use schism_sim::fault::topology::{SiteSpec, Topology};
 use schism_sim::sim::SimulatorKind;
 use schism_trace::HostId;
@@ -99,6 +99,10 @@ pub struct Scenario {
     /// The coverage points that a run must hit. A run that misses one is inconclusive.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub coverage: Vec<CoveragePoint>,
+    /// The node, or the site of the node, that must be the leader when the first fault starts. A run with another
+    /// leader is inconclusive. Ignored for leaderless systems.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub required_leader: Option<Target>,
     /// The external program to run if no system is specified.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub program: Option<NodeProgram>,

@@ -8,7 +8,7 @@ use schism_sim::fault::schedule_validation::{
     ScheduleError, validate_message_chaos, validate_schedule as validate_faults,
 };
 use schism_sim::fault::timeline::max_flap_transitions;
-use schism_sim::fault::topology::Topology;
+use schism_sim::fault::topology::{ParsedTarget, Topology};
 use std::collections::BTreeSet;
 use std::fmt;
 
@@ -109,6 +109,7 @@ pub(super) fn validate(scenario: &Scenario, systems: Option<&[&str]>) -> Validat
     let duration_ms = scenario.timing.duration_ms;
     validate_schedule(&scenario.faults, &topology, duration_ms)
         .or_else(|error| invalid(path!["faults", error.fault, error.field], error.problem, error.help))?;
+    validate_required_leader(scenario, &topology)?;
     if let Some(Err((field, problem, help))) = scenario.swarm.as_ref().map(SwarmConfig::validate) {
         return invalid(path!["swarm", field], problem, help);
     }
@@ -240,6 +241,21 @@ pub(super) fn validate_sites(scenario: &Scenario) -> ValidationResult {
         return invalid(path!["sites"], "no site has clients", "set `clients = 1` on at least one site");
     }
     Ok(())
+}
+
+fn validate_required_leader(scenario: &Scenario, topology: &Topology) -> ValidationResult {
+    let Some(target) = &scenario.required_leader else { return Ok(()) };
+    match topology.parse_target(target) {
+        _ if scenario.swarm.is_some() => {
+            invalid(path!["required_leader"], "swarm testing chooses its own nodes", "remove `required_leader`")
+        }
+        Ok(ParsedTarget::Hosts(hosts)) if !hosts.intersection(topology.all_nodes()).is_empty() => Ok(()),
+        _ => invalid(
+            path!["required_leader"],
+            format!("`{}` is not a node or site", target.0),
+            format!("allowed: n1 to n{}, or the name of a site", topology.node_count),
+        ),
+    }
 }
 
 fn validate_timing(scenario: &Scenario) -> ValidationResult {

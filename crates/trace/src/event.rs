@@ -266,7 +266,7 @@ pub enum EventKind {
     FaultStart {
         /// The fault's index in the schedule.
         fault: u32,
-        /// The host to which the fault's role target resolved, if any.
+        /// The host to which the fault's role target resolved, if any. If the fault targets two roles, the leader.
         resolved: Option<HostId>,
     },
     /// A fault ended. Recorded on [`HostId::WORLD`].
@@ -506,5 +506,12 @@ pub enum EventKind {
         /// Whether the node returned the version to a client. If so, a majority of nodes must have this version or a
         /// newer one.
         returned: bool,
+    },
+    /// The fault that has just started targets a follower as well as the leader. Recorded on [`HostId::WORLD`].
+    FollowerResolved {
+        /// The fault's index in the schedule.
+        fault: u32,
+        /// The node to which `@follower` resolved.
+        follower: HostId,
     },
 }

@@ -41,6 +41,7 @@ pub fn event_template(kind: &EventKind) -> &'static str {
         }
         EventKind::FaultStart { resolved: None, .. } => "starts {fault:fault}",
         EventKind::FaultStart { resolved: Some(_), .. } => "starts {fault:fault} on {resolved:host}",
+        EventKind::FollowerResolved { .. } => "selects {follower:host} as the follower for {fault:fault}",
         EventKind::FaultEnd { .. } => "ends {fault:fault}",
         EventKind::Vote { committed: false, .. } => "votes for {candidate:host} in term {term}",
         EventKind::Vote { committed: true, .. } => "learns that a quorum elected {candidate:host} in term {term}",

@@ -7,13 +7,14 @@ use crate::check::leader_tenures::overlaps;
 use crate::fault::active_faults::affected_links;
 use crate::fault::schedule::{Fault, FaultKind};
 use crate::fault::timeline::TransitionKind;
-use crate::fault::topology::Topology;
+use crate::fault::topology::{RoleHolders, Topology};
 use crate::history::columnar::MAX_TIME_NS;
 use crate::history::{Operation, OperationStatus};
 use crate::kv::{Op, Response};
 use crate::report::request_span_encoding::RequestSpanTable;
 use crate::report::violation_text;
 use crate::run::compare::unmet_expectations;
+use crate::run::fault_spans::fault_spans;
 use crate::run::operation_spans::operation_timelines;
 use crate::run::{CompletedRun, OperationDifference, RunPlan, SystemComparison};
 use crate::scenario::Scenario;
@@ -107,28 +108,26 @@ fn faults_to_json(plan: &RunPlan) -> Vec<Value> {
             "until_ns": fault.end_ms().map(|ms| ms.saturating_mul(1_000_000)),
             "is_partition": fault.kind.is_partition(),
             "flaps": flaps.collect::<Vec<_>>(),
-            "target": fault.kind.target().map(|target| &target.0),
-            "links": blocked_links(&fault.kind, &plan.spec.topology, None),
+            "target": fault.kind.target().map(|target| target.0.as_str()).or(fault.kind.role().map(|role| role.name())),
+            "links": blocked_links(&fault.kind, &plan.spec.topology, RoleHolders::default()),
         })
     };
     plan.faults().iter().enumerate().map(fault).collect()
 }
 
 /// Returns the directed links that a partition blocks, or an empty list for other kinds of fault.
-fn blocked_links(kind: &FaultKind, topology: &Topology, resolved: Option<HostId>) -> Vec<(HostId, HostId)> {
-    if kind.is_partition() { affected_links(kind, topology, resolved) } else { Vec::new() }
+fn blocked_links(kind: &FaultKind, topology: &Topology, role_holders: RoleHolders) -> Vec<(HostId, HostId)> {
+    if kind.is_partition() { affected_links(kind, topology, role_holders) } else { Vec::new() }
 }
 
 fn run_to_json(run: &CompletedRun) -> Value {
     let mut hashes = HashInterner::default();
     let (faults, topology) = (run.plan.faults(), &run.plan.spec.topology);
     // If a fault targets a role, its links are known only after it has started.
-    let resolved = run.trace.events.iter().filter_map(|event| match event.kind {
-        EventKind::FaultStart { fault, resolved: Some(host) } => {
-            let kind = &faults.get(fault as usize)?.kind;
-            Some(json!({ "fault": fault, "host": host, "links": blocked_links(kind, topology, Some(host)) }))
-        }
-        _ => None,
+    let resolved = fault_spans(&run.trace).into_iter().filter_map(|(fault, span)| {
+        let kind = &faults.get(fault)?.kind;
+        let host = span.role_holders.get(kind.role()?)?;
+        Some(json!({ "fault": fault, "host": host, "links": blocked_links(kind, topology, span.role_holders) }))
     });
     json!({
         "outcome": run.outcome,

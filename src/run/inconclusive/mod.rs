@@ -6,11 +6,13 @@
 //! * [`inapplicable_faults`]: faults that cannot affect this system.
 //! * `no_effect_faults`: faults that started but had no effect.
 //! * `unexercised_faults`: faults that no client operation could expose.
+//! * `required_leader`: faults that assume another leader.
 //! * `seed_tally`: aggregates reasons across the seeds of a test.
 
 pub mod inapplicable_faults;
 mod no_effect_faults;
 mod reason;
+mod required_leader;
 pub(crate) mod seed_tally;
 mod too_few_acks;
 mod unexercised_faults;
@@ -75,6 +77,7 @@ pub(super) fn find_reasons(
     if !is_replay {
         let not_fired = no_effect_faults::find(&plan.spec, output, is_external);
         reasons.extend(unexercised_faults::check(scenario, plan, history, target.checker.is_none(), &not_fired));
+        reasons.extend(required_leader::check(input));
     }
 
     for point in scenario.coverage.iter().filter(|point| coverage[*point] == 0) {

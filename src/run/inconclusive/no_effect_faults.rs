@@ -6,6 +6,7 @@
 use crate::fault::active_faults::ActiveFaults;
 use crate::fault::combined_effects::{ClockSkew, DiskState};
 use crate::fault::effect::{FaultEffect, TargetResolver};
+use crate::fault::topology::RoleHolders;
 use crate::run::fault_spans::{FaultSpan, fault_spans};
 use crate::sim::{SimOutput, SimulationSpec};
 use crate::trace::{Event, EventKind, HostId, MessageKind};
@@ -21,7 +22,7 @@ pub(super) fn find(spec: &SimulationSpec, output: &SimOutput, is_external: bool)
         let during = |all: &[(u64, HostId)], is_target: &dyn Fn(HostId) -> bool| {
             all.iter().any(|(at_ns, host)| (span.from_ns..=span.until_ns).contains(at_ns) && is_target(*host))
         };
-        let resolver = TargetResolver { topology: &spec.topology, role_holder: span.resolved };
+        let resolver = TargetResolver { topology: &spec.topology, role_holders: span.role_holders };
         let effect = spec.schedule.faults[*fault].kind.effect(&resolver);
         let nodes = effect.nodes();
         match effect {
@@ -49,7 +50,7 @@ pub(super) fn find(spec: &SimulationSpec, output: &SimOutput, is_external: bool)
         started.iter().filter(|started| !has_fired(*started)).map(|(fault, _)| (*fault, "never took effect"));
     let redundant = redundant_faults(spec, &started);
     let has_role = |fault: usize| spec.schedule.faults[fault].kind.role().is_some();
-    let reason = |fault: usize| match has_role(fault) && started[&fault].resolved.is_none() {
+    let reason = |fault: usize| match has_role(fault) && started[&fault].role_holders == RoleHolders::default() {
         true => (fault, "had no effect because no node held the role"),
         false => (fault, "had no effect"),
     };
@@ -67,7 +68,7 @@ fn redundant_faults(spec: &SimulationSpec, started: &BTreeMap<usize, FaultSpan>)
     let Ok(mut active) = spec.initial_fault_state() else { return BTreeSet::new() };
     let mut redundant: BTreeSet<usize> = started.keys().copied().collect();
     for edge in &spec.timeline().transitions {
-        active.apply(edge, started.get(&(edge.fault as usize)).and_then(|span| span.resolved));
+        active.apply(edge, started.get(&(edge.fault as usize)).map(|span| span.role_holders).unwrap_or_default());
         // Skip the comparison if every active fault is already known to have an effect.
         if !active.active_indices().any(|fault| redundant.contains(&(fault as usize))) {
             continue;

@@ -55,6 +55,8 @@ pub enum UnmetRequirement {
     MachineLoad,
     /// A real process did not start again after the faults.
     NodeRestarted,
+    /// The first fault started under another leader than the scenario requires.
+    RequiredLeader,
 }
 
 impl UnmetRequirement {
@@ -62,7 +64,10 @@ impl UnmetRequirement {
     pub(super) fn depends_on_seed(self) -> bool {
         matches!(
             self,
-            UnmetRequirement::SecondLeader | UnmetRequirement::Coverage(_) | UnmetRequirement::FaultExercised
+            UnmetRequirement::SecondLeader
+                | UnmetRequirement::Coverage(_)
+                | UnmetRequirement::FaultExercised
+                | UnmetRequirement::RequiredLeader
         )
     }
 }

@@ -53,6 +53,7 @@ use crate::kv::{Key, Value};
 use crate::trace::HostId;
 use client_requests::ReadMode;
 use node::{PersistentState, RaftClusterConfig, StorageMedium};
+use openraft::network::RPCOption;
 use openraft::{Config, EmptyNode, SnapshotPolicy};
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -116,6 +117,10 @@ impl Cluster for RaftCluster {
 
     fn replicates_log(&self) -> bool {
         true
+    }
+
+    fn append_timeout(&self) -> Option<Duration> {
+        Some(RPCOption::new(Duration::from_millis(self.config.config.heartbeat_interval)).soft_ttl())
     }
 
     fn capabilities(&self) -> SystemCapabilities {

@@ -135,7 +135,7 @@ struct PlannedFault {
 
 impl PlannedFault {
     fn new(fault: Fault, topology: &Topology) -> PlannedFault {
-        let effect = fault.kind.effect(&TargetResolver { topology, role_holder: None });
+        let effect = fault.kind.effect(&TargetResolver { topology, role_holders: Default::default() });
         let name = |host: HostId| topology.host_name(host).to_owned();
         let is_node = |host: HostId| topology.all_nodes().contains(host);
         let links = effect.links().into_iter().filter(|(from, to)| is_node(*from) && is_node(*to));

@@ -153,6 +153,7 @@ impl PlaygroundRunConfig {
         }
         scenario.expect.clear();
         scenario.coverage.clear();
+        scenario.required_leader = None;
         scenario.description.clear();
         let changed = [
             (self.sites.is_some(), "another cluster"),

@@ -353,8 +353,7 @@ fn describe_faults(runs: &[CompletedRun]) -> Vec<String> {
         );
         for (system, resolved) in &targets {
             for resolution in resolved.iter().filter(|resolved| resolved.fault as usize == index) {
-                let target = resolution.target.as_deref().unwrap_or("target");
-                line.push_str(&format!(", {target} was {} in {system}", resolution.host));
+                line.push_str(&format!(", {} was {} in {system}", resolution.target, resolution.host));
             }
         }
         wrap_text(&line, LINE_WIDTH, 2)

@@ -104,3 +104,26 @@ fn logs_go_to_stderr_only_when_enabled() {
     assert!(!output.stderr.is_empty());
     assert_eq!(String::from_utf8(output.stdout).unwrap(), quiet.out, "logs must not change a run");
 }
+
+#[test]
+fn latency_that_prevents_replication_is_reported_before_the_run() {
+    let dir = TestDir::new();
+    let run = |wan_ms: u64, heartbeat_ms: u64, system: &str| {
+        let scenario = format!(
+            r#"version = 1
+            name = "far"
+            title = "Two distant sites"
+            sites = [{{ name = "a", nodes = 1, clients = 2 }}, {{ name = "b", nodes = 1 }}]
+            latency = {{ wan_ms = {wan_ms} }}
+            timing = {{ duration_ms = 5000, heartbeat_ms = {heartbeat_ms} }}
+            workload = {{ operations = 10, keys = 2 }}"#
+        );
+        dir.write("far.toml", &scenario);
+        let output = dir.run(&format!("run far.toml --system {system} --sim fast --no-record"));
+        (output.code, output.err.contains("`heartbeat_ms`"))
+    };
+    assert_eq!(run(80, 200, "raft"), (1, true));
+    assert_eq!(run(80, 320, "raft"), (0, false), "the suggested interval should work");
+    assert_eq!(run(70, 200, "raft"), (0, false));
+    assert_eq!(run(80, 200, "lease"), (0, false));
+}

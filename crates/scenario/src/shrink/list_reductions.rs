@@ -16,6 +16,7 @@ pub(super) fn without_unused_fields(base: &Scenario, title: &str) -> Scenario {
     bare.description = String::new();
     bare.faults = Vec::new();
     bare.nemesis = None;
+    bare.required_leader = None;
     if explicit_run(base).message_faults.is_some() {
         // Jitter is derived by hashing and is not listed in the message faults.
         bare.messages = MessageChaos { jitter_ms: base.messages.jitter_ms, ..MessageChaos::default() };

@@ -11,7 +11,7 @@ pub use super::combined_effects::{ClockSkew, DiskState, LinkState, LinkStatus, P
 use super::combined_effects::{MAX_DRIFT_PPM, MIN_DRIFT_PPM};
 pub use super::schedule_validation::{ScheduleError, validate_schedule};
 pub use super::timeline::{FaultTimeline, FaultTransition, TransitionKind};
-pub use super::topology::{ParsedTarget, SiteHosts, SiteSpec, TargetRole, Topology, UnknownTargetError};
+pub use super::topology::{ParsedTarget, RoleHolders, SiteHosts, SiteSpec, TargetRole, Topology, UnknownTargetError};
 
 use super::effect::{FaultEffect, LinkSet, TargetResolver};
 use super::executed_schedule;
@@ -75,11 +75,6 @@ impl ActiveFaults {
         })
     }
 
-    /// Returns the role that must be resolved when `fault` starts, if any.
-    pub fn target_role(&self, fault: u32) -> Option<TargetRole> {
-        self.schedule.faults[fault as usize].kind.role()
-    }
-
     /// Registers an unscheduled fault without starting it, and returns its index. Call [`ActiveFaults::start`] to start
     /// the fault.
     ///
@@ -112,13 +107,10 @@ impl ActiveFaults {
         &self.schedule
     }
 
-    /// Starts a fault.
-    ///
-    /// If the fault targets a role, `role_holder` is the host that currently has that role. If `role_holder` is `None`,
-    /// the role matches no host.
-    pub fn start(&mut self, fault: u32, role_holder: Option<HostId>) {
+    /// Starts a fault. `role_holders` are the nodes that currently have the roles that the fault targets.
+    pub fn start(&mut self, fault: u32, role_holders: impl Into<RoleHolders>) {
         let kind = &self.schedule.faults[fault as usize].kind;
-        let effect = kind.effect(&TargetResolver { topology: &self.topology, role_holder });
+        let effect = kind.effect(&TargetResolver { topology: &self.topology, role_holders: role_holders.into() });
         self.effects[fault as usize] = Some(ActiveEffect { effect, dormant: false });
         self.recompute();
     }
@@ -137,10 +129,10 @@ impl ActiveFaults {
         }
     }
 
-    /// Applies a timeline transition. `role_holder` is used only when a fault starts.
-    pub fn apply(&mut self, transition: &FaultTransition, role_holder: Option<HostId>) {
+    /// Applies a timeline transition. `role_holders` is used only when a fault starts.
+    pub fn apply(&mut self, transition: &FaultTransition, role_holders: impl Into<RoleHolders>) {
         match transition.kind {
-            TransitionKind::Start => self.start(transition.fault, role_holder),
+            TransitionKind::Start => self.start(transition.fault, role_holders),
             TransitionKind::End => self.end(transition.fault),
             TransitionKind::FlapUp => self.flap(transition.fault, false),
             TransitionKind::FlapDown => self.flap(transition.fault, true),
@@ -290,10 +282,14 @@ fn for_each_link_index(links: &LinkSet, hosts: usize, mut action: impl FnMut(usi
     links.iter().for_each(|(from, to)| action(from.index() * hosts + to.index()));
 }
 
-/// Returns the directed links that a fault affects. If the fault targets a role, `role_holder` is the host that has
-/// that role. The result is empty for faults that affect nodes rather than links.
-pub fn affected_links(kind: &FaultKind, topology: &Topology, role_holder: Option<HostId>) -> Vec<(HostId, HostId)> {
-    kind.effect(&TargetResolver { topology, role_holder }).links()
+/// Returns the directed links that a fault affects. `role_holders` are the nodes that have the roles that it
+/// targets. The result is empty for faults that affect nodes rather than links.
+pub fn affected_links(
+    kind: &FaultKind,
+    topology: &Topology,
+    role_holders: impl Into<RoleHolders>,
+) -> Vec<(HostId, HostId)> {
+    kind.effect(&TargetResolver { topology, role_holders: role_holders.into() }).links()
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use super::combined_effects::{ClockSkew, DiskState, ProcessState};
 use super::message_chaos::MessageChaos;
-use super::topology::{ParsedTarget, Target, Topology};
+use super::topology::{ParsedTarget, RoleHolders, Target, Topology};
 use schism_trace::{HostId, HostSet, MessageKind};
 
 /// The effect of a fault on specific hosts or links. [`super::active_faults`] combines effects of the same variant.
@@ -109,9 +109,8 @@ impl LinkSet {
 pub struct TargetResolver<'a> {
     /// The hosts of the run.
     pub topology: &'a Topology,
-    /// The host that holds the targeted role, such as the leader. `None` if the fault does not target a role or no host
-    /// holds it.
-    pub role_holder: Option<HostId>,
+    /// The nodes that hold the targeted roles.
+    pub role_holders: RoleHolders,
 }
 
 impl TargetResolver<'_> {
@@ -120,7 +119,7 @@ impl TargetResolver<'_> {
         targets.iter().fold(HostSet::EMPTY, |set, target| {
             set.union(match self.topology.parse_target(target) {
                 Ok(ParsedTarget::Hosts(hosts)) => hosts,
-                Ok(ParsedTarget::Role(_)) => self.role_holder.into_iter().collect(),
+                Ok(ParsedTarget::Role(role)) => self.role_holders.get(role).into_iter().collect(),
                 Err(_) => HostSet::EMPTY,
             })
         })
@@ -155,9 +154,15 @@ impl TargetResolver<'_> {
         links
     }
 
-    /// Returns the links between hosts of different groups, in both directions.
+    /// Returns the links between hosts of different groups, in both directions. A node that a role selects belongs only
+    /// to the group with that role, even if another group names the node or its site.
     pub(crate) fn links_between_groups(&self, groups: &[Vec<Target>]) -> LinkSet {
-        let groups: Vec<HostSet> = groups.iter().map(|group| self.resolve_all(group)).collect();
+        let holders = |targets: &[Target]| -> HostSet {
+            targets.iter().filter_map(|target| self.role_holders.get(target.role()?)).collect()
+        };
+        let all_holders = holders(&groups.concat());
+        let members = |group: &Vec<Target>| self.resolve_all(group).difference(all_holders).union(holders(group));
+        let groups: Vec<HostSet> = groups.iter().map(members).collect();
         let mut links = self.empty_links();
         for (index, group) in groups.iter().enumerate() {
             groups[..index].iter().for_each(|other| links.add_both_ways(*group, *other));

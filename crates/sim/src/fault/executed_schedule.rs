@@ -88,9 +88,14 @@ impl FaultKind {
         self.targets_role(TargetRole::There)
     }
 
-    /// Returns the role that the fault targets, if any. A valid fault targets at most one.
+    /// Returns the roles that the fault targets, the leader first.
+    pub fn roles(&self) -> impl Iterator<Item = TargetRole> + '_ {
+        TargetRole::ALL.iter().copied().filter(|role| self.targets_role(*role))
+    }
+
+    /// Returns the first of the roles that the fault targets, if any.
     pub fn role(&self) -> Option<TargetRole> {
-        TargetRole::ALL.iter().copied().find(|role| self.targets_role(*role))
+        self.roles().next()
     }
 
     /// Returns whether `role` is one of the fault's targets.

@@ -21,11 +21,11 @@ pub struct FieldDescriptor {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub enum FieldType {
-    /// Disjoint lists of hosts.
+    /// Disjoint lists of hosts or roles.
     Groups,
     /// A list of nodes, sites or site clients.
     Hosts,
-    /// A list of hosts, or a role.
+    /// A list of hosts or roles.
     HostsOrRole,
     /// One host or site.
     Host,
@@ -90,6 +90,9 @@ impl FieldDescriptor {
 
     /// Returns whether the field accepts a role.
     pub(crate) fn accepts_role(&self) -> bool {
-        matches!(self.field_type, FieldType::HostsOrRole | FieldType::HostOrRole | FieldType::NodeOrRole)
+        matches!(
+            self.field_type,
+            FieldType::Groups | FieldType::HostsOrRole | FieldType::HostOrRole | FieldType::NodeOrRole
+        )
     }
 }

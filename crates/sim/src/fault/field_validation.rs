@@ -1,7 +1,7 @@
 //! Validation of the targets and numeric ranges in a fault's fields.
 
 use super::message_chaos::MessageChaos;
-use super::topology::{ParsedTarget, Target, Topology};
+use super::topology::{ParsedTarget, Target, TargetRole, Topology};
 use schism_trace::HostSet;
 use std::ops::RangeInclusive;
 
@@ -102,13 +102,13 @@ impl TargetValidator<'_> {
         self.resolve(field, targets, RolePolicy::Rejected)
     }
 
-    /// Resolves a possibly empty list of targets that contains no roles.
+    /// Resolves a possibly empty list of targets. Roles are accepted but omitted from the result.
     pub(crate) fn resolve_optional_hosts(
         &self,
         field: &'static str,
         targets: &[Target],
     ) -> Result<HostSet, FieldValidationError> {
-        self.resolve(field, targets, RolePolicy::Rejected)
+        self.resolve(field, targets, RolePolicy::Allowed)
     }
 
     /// Resolves a non-empty list of targets. Roles are accepted but omitted from the result.
@@ -137,11 +137,6 @@ impl TargetValidator<'_> {
         }
     }
 
-    /// Returns whether `target` is a role.
-    pub(crate) fn is_role(&self, target: &Target) -> bool {
-        matches!(self.topology.parse_target(target), Ok(ParsedTarget::Role(_)))
-    }
-
     /// Validates the groups of a partition.
     ///
     /// # Errors
@@ -156,9 +151,20 @@ impl TargetValidator<'_> {
         }
         let mut seen = HostSet::EMPTY;
         for group in groups {
-            let set = self.resolve_hosts("groups", group)?;
+            let set = self.resolve_hosts_or_role("groups", group)?;
             self.validate_disjoint("groups", seen, set)?;
             seen = seen.union(set);
+        }
+        let mut roles = Vec::new();
+        for role in groups.iter().flatten().filter_map(Target::role) {
+            // `@there` is replaced by a node name, which could make the groups overlap.
+            if role == TargetRole::There {
+                return field_error("groups", "`@there` is not allowed in a group", "use `isolate` or `one_way`");
+            }
+            if roles.contains(&role) {
+                return field_error("groups", format!("`{role}` is listed twice"), "allowed: disjoint groups");
+            }
+            roles.push(role);
         }
         Ok(())
     }

@@ -18,6 +18,13 @@ use std::fmt;
 #[serde(transparent)]
 pub struct Target(pub String);
 
+impl Target {
+    /// Returns the role that this target names, if any.
+    pub fn role(&self) -> Option<TargetRole> {
+        TargetRole::ALL.iter().copied().find(|role| role.name() == self.0)
+    }
+}
+
 impl From<&str> for Target {
     fn from(name: &str) -> Target {
         Target(name.to_owned())
@@ -70,7 +77,7 @@ pub struct Topology {
 pub enum TargetRole {
     /// `@leader`: the node that most recently became leader of the whole key space.
     Leader,
-    /// `@follower`: a node that is up and is not the leader.
+    /// `@follower`: the lowest-numbered node that is up and is not the leader.
     Follower,
     /// `@there`: the node on which the fault's trigger event occurred.
     There,
@@ -89,6 +96,34 @@ impl TargetRole {
 impl fmt::Display for TargetRole {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name())
+    }
+}
+
+/// The nodes that held a fault's roles when the fault started. A role without a holder matches no host.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct RoleHolders {
+    /// The node that `@leader` denotes.
+    pub leader: Option<HostId>,
+    /// The node that `@follower` denotes.
+    pub follower: Option<HostId>,
+}
+
+impl RoleHolders {
+    /// Returns the node that `role` denotes.
+    pub fn get(self, role: TargetRole) -> Option<HostId> {
+        match role {
+            TargetRole::Leader => self.leader,
+            TargetRole::Follower => self.follower,
+            // `@there` is replaced by a node name before a triggered fault starts.
+            TargetRole::There => None,
+        }
+    }
+}
+
+impl From<Option<HostId>> for RoleHolders {
+    /// Converts the holder of a fault's only role, whichever role that is.
+    fn from(holder: Option<HostId>) -> RoleHolders {
+        RoleHolders { leader: holder, follower: holder }
     }
 }
 
@@ -211,7 +246,7 @@ impl Topology {
     /// Returns an error that lists the valid names if `target` is unknown.
     pub fn parse_target(&self, target: &Target) -> Result<ParsedTarget, UnknownTargetError> {
         let name = target.0.as_str();
-        if let Some(role) = TargetRole::ALL.iter().copied().find(|role| role.name() == name) {
+        if let Some(role) = target.role() {
             return Ok(ParsedTarget::Role(role));
         }
         let hosts = self.sites.iter().find_map(|site| {

@@ -9,7 +9,8 @@ use super::sim_state::SimState;
 use crate::fault::combined_effects::ProcessState;
 use crate::fault::schedule::{Fault, FaultKind};
 use crate::fault::schedule_validation::ScheduleError;
-use crate::fault::topology::TargetRole;
+use crate::fault::timeline::{FaultTransition, TransitionKind};
+use crate::fault::topology::{RoleHolders, TargetRole};
 use schism_trace::{EventKind, HostId};
 
 impl SimState {
@@ -19,14 +20,36 @@ impl SimState {
     /// Returns an error if the fault is invalid for this topology.
     pub fn inject_fault(&self, kind: FaultKind) -> Result<u32, ScheduleError> {
         let fault = Fault { at_ms: self.now_ms(), for_ms: None, when: None, kind };
-        let (fault, role) = self.with_active_faults(|active| {
-            let fault = active.register(fault)?;
-            Ok((fault, active.target_role(fault)))
-        })?;
-        let role_holder = role.and_then(|role| self.role_holder(role));
-        self.recorder().record(HostId::WORLD, EventKind::FaultStart { fault, resolved: role_holder });
-        self.update_faults(|sim_state| sim_state.with_active_faults(|active| active.start(fault, role_holder)));
+        let fault = self.with_active_faults(|active| active.register(fault))?;
+        let role_holders = self.record_fault_start(fault);
+        self.update_faults(|sim_state| sim_state.with_active_faults(|active| active.start(fault, role_holders)));
         Ok(fault)
+    }
+
+    /// Records the start of a fault, and returns the nodes that hold its roles. If one role has no holder, none of the
+    /// fault's roles matches a host.
+    fn record_fault_start(&self, fault: u32) -> RoleHolders {
+        let roles: Vec<TargetRole> =
+            self.with_active_faults(|active| active.schedule().faults[fault as usize].kind.roles().collect());
+        let holders: Option<Vec<HostId>> = roles.into_iter().map(|role| self.role_holder(role)).collect();
+        let mut holders = holders.into_iter().flatten();
+        let (resolved, follower) = (holders.next(), holders.next());
+        self.recorder().record(HostId::WORLD, EventKind::FaultStart { fault, resolved });
+        let Some(follower) = follower else { return resolved.into() };
+        self.recorder().record(HostId::WORLD, EventKind::FollowerResolved { fault, follower });
+        RoleHolders { leader: resolved, follower: Some(follower) }
+    }
+
+    /// Records a transition of the schedule, and returns the role holders with which to apply it.
+    pub fn record_transition(&self, transition: &FaultTransition) -> RoleHolders {
+        match transition.kind {
+            TransitionKind::Start => return self.record_fault_start(transition.fault),
+            TransitionKind::End => {
+                self.recorder().record(HostId::WORLD, EventKind::FaultEnd { fault: transition.fault })
+            }
+            TransitionKind::FlapUp | TransitionKind::FlapDown => {}
+        }
+        RoleHolders::default()
     }
 
     /// Ends a fault. Does nothing if the fault is not active.

@@ -6,7 +6,7 @@
 use super::ProcessControl;
 use super::simulation_spec::SimulationSpec;
 use super::trigger_watcher::TriggerWatcher;
-use crate::fault::active_faults::{ActiveFaults, FaultTimeline, FaultTransition, ProcessState, TransitionKind};
+use crate::fault::active_faults::{ActiveFaults, FaultTimeline, FaultTransition, ProcessState};
 use crate::fault::executed_schedule;
 use crate::fault::schedule::FaultSchedule;
 use crate::host::Host;
@@ -118,7 +118,10 @@ impl FaultInjector {
         let (executed, new_index) =
             self.sim_state.with_active_faults(|active| executed_schedule::resolve_triggers(active.schedule()));
         for event in &mut trace.events {
-            if let EventKind::FaultStart { fault, .. } | EventKind::FaultEnd { fault } = &mut event.kind {
+            if let EventKind::FaultStart { fault, .. }
+            | EventKind::FollowerResolved { fault, .. }
+            | EventKind::FaultEnd { fault } = &mut event.kind
+            {
                 *fault = new_index[*fault as usize].expect("a started fault should be in the schedule");
             }
         }
@@ -131,22 +134,8 @@ impl FaultInjector {
     }
 
     fn apply(&mut self, processes: &mut impl ProcessControl, transition: &FaultTransition) {
-        let world_host = &self.hosts[HostId::WORLD.index()];
-        let role_holder = match transition.kind {
-            TransitionKind::Start => self
-                .sim_state
-                .with_active_faults(|active| active.target_role(transition.fault))
-                .and_then(|role| self.sim_state.role_holder(role)),
-            _ => None,
-        };
-        match transition.kind {
-            TransitionKind::Start => {
-                world_host.record(EventKind::FaultStart { fault: transition.fault, resolved: role_holder })
-            }
-            TransitionKind::End => world_host.record(EventKind::FaultEnd { fault: transition.fault }),
-            TransitionKind::FlapUp | TransitionKind::FlapDown => {}
-        }
-        self.update_faults(processes, |active, _| active.apply(transition, role_holder));
+        let role_holders = self.sim_state.record_transition(transition);
+        self.update_faults(processes, |active, _| active.apply(transition, role_holders));
     }
 
     /// Changes the set of active faults and applies the consequences.

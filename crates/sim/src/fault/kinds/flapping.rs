@@ -59,6 +59,10 @@ impl FaultDefinition for Flapping {
         }
     }
 
+    fn role_targets(&self) -> Vec<&Target> {
+        self.groups.iter().flatten().collect()
+    }
+
     fn restrict_to(&self, remaining: &RemainingHosts) -> Option<Self> {
         Some(Flapping { groups: remaining.map_groups(&self.groups)?, ..*self })
     }

@@ -26,8 +26,8 @@ impl FaultDefinition for Hold {
         title: "hold",
         summary: "messages are held until the fault ends",
         fields: &[
-            FieldDescriptor::new("a", FieldType::Hosts, "the hosts at one end of the link"),
-            FieldDescriptor::new("b", FieldType::Hosts, "the hosts at the other end of the link"),
+            FieldDescriptor::new("a", FieldType::HostsOrRole, "the hosts at one end of the link"),
+            FieldDescriptor::new("b", FieldType::HostsOrRole, "the hosts at the other end of the link"),
         ],
         nemesis_policy: NemesisPolicy::ByDefault,
         min_nodes: 2,
@@ -38,8 +38,8 @@ impl FaultDefinition for Hold {
         &[MenuAction::Link("hold messages", |a, b| Hold { a: vec![a], b: vec![b] })];
 
     fn validate(&self, validator: &TargetValidator) -> Result<(), FieldValidationError> {
-        validator.resolve_hosts("a", &self.a)?;
-        validator.resolve_hosts("b", &self.b).map(|_| ())
+        validator.resolve_hosts_or_role("a", &self.a)?;
+        validator.resolve_hosts_or_role("b", &self.b).map(|_| ())
     }
 
     fn effect(&self, resolver: &TargetResolver) -> FaultEffect {
@@ -49,6 +49,10 @@ impl FaultDefinition for Hold {
     fn sample(sampler: &mut FaultParameterSampler) -> Self {
         let (a, b) = sampler.random_link_endpoints();
         Hold { a, b }
+    }
+
+    fn role_targets(&self) -> Vec<&Target> {
+        self.a.iter().chain(&self.b).collect()
     }
 
     fn restrict_to(&self, remaining: &RemainingHosts) -> Option<Self> {

@@ -35,8 +35,8 @@ impl FaultDefinition for Latency {
         title: "latency",
         summary: "messages are delayed in both directions",
         fields: &[
-            FieldDescriptor::new("a", FieldType::Hosts, "the hosts at one end of the link"),
-            FieldDescriptor::new("b", FieldType::Hosts, "the hosts at the other end of the link"),
+            FieldDescriptor::new("a", FieldType::HostsOrRole, "the hosts at one end of the link"),
+            FieldDescriptor::new("b", FieldType::HostsOrRole, "the hosts at the other end of the link"),
             FieldDescriptor::positive("extra_ms", "extra one-way delay of each message, in milliseconds"),
         ],
         nemesis_policy: NemesisPolicy::ByDefault,
@@ -48,8 +48,8 @@ impl FaultDefinition for Latency {
         &[MenuAction::Link("add 100 ms latency", |a, b| Latency { a: vec![a], b: vec![b], extra_ms: 100 })];
 
     fn validate(&self, validator: &TargetValidator) -> Result<(), FieldValidationError> {
-        validator.resolve_hosts("a", &self.a)?;
-        validator.resolve_hosts("b", &self.b)?;
+        validator.resolve_hosts_or_role("a", &self.a)?;
+        validator.resolve_hosts_or_role("b", &self.b)?;
         validate_positive("extra_ms", self.extra_ms)
     }
 
@@ -61,6 +61,10 @@ impl FaultDefinition for Latency {
     fn sample(sampler: &mut FaultParameterSampler) -> Self {
         let (a, b) = sampler.random_link_endpoints();
         Latency { a, b, extra_ms: sampler.uniform_in(sampler.ranges.latency_ms) }
+    }
+
+    fn role_targets(&self) -> Vec<&Target> {
+        self.a.iter().chain(&self.b).collect()
     }
 
     fn restrict_to(&self, remaining: &RemainingHosts) -> Option<Self> {

@@ -45,8 +45,8 @@ impl FaultDefinition for Messages {
         title: "message chaos",
         summary: "individual messages are lost, reordered or duplicated",
         fields: &[
-            FieldDescriptor::new("from", FieldType::Hosts, "the senders (default: all hosts)").optional(),
-            FieldDescriptor::new("to", FieldType::Hosts, "the receivers (default: all hosts)").optional(),
+            FieldDescriptor::new("from", FieldType::HostsOrRole, "the senders (default: all hosts)").optional(),
+            FieldDescriptor::new("to", FieldType::HostsOrRole, "the receivers (default: all hosts)").optional(),
             FieldDescriptor::new("kinds", FieldType::MessageKinds, "the message kinds (default: all)").optional(),
             FieldDescriptor::ppm("loss_ppm", "probability that a message is lost").optional(),
             FieldDescriptor::ppm("reorder_ppm", "probability that a message is reordered").optional(),
@@ -115,6 +115,10 @@ impl FaultDefinition for Messages {
             jitter_ms: sampler.uniform_in(ranges.jitter_ms),
         };
         Messages { from: Vec::new(), to: Vec::new(), kinds, chaos }
+    }
+
+    fn role_targets(&self) -> Vec<&Target> {
+        self.from.iter().chain(&self.to).collect()
     }
 
     fn restrict_to(&self, remaining: &RemainingHosts) -> Option<Self> {

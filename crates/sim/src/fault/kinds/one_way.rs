@@ -39,13 +39,6 @@ impl FaultDefinition for OneWay {
         &[MenuAction::Link("partition one way", |a, b| OneWay { from: vec![a], to: vec![b] })];
 
     fn validate(&self, validator: &TargetValidator) -> Result<(), FieldValidationError> {
-        if self.role_targets().into_iter().filter(|target| validator.is_role(target)).count() > 1 {
-            return field_error(
-                "to",
-                "a fault can target at most one role",
-                "allowed: one role at one end, hosts at the other",
-            );
-        }
         validator.resolve_hosts_or_role("from", &self.from)?;
         validator.resolve_hosts_or_role("to", &self.to).map(|_| ())
     }
@@ -77,12 +70,10 @@ impl FaultDefinition for OneWay {
 mod tests {
     use super::*;
     use crate::fault::kinds::tests::{partitioned_links, started, targets, validation_error};
-    use crate::fault::topology::TargetRole;
 
     #[test]
     fn reverse_direction_is_unaffected() {
         let partition = || OneWay { from: targets(&["@leader"]), to: targets(&["west.nodes"]) };
-        assert_eq!(started(partition(), None).target_role(0), Some(TargetRole::Leader));
         assert_eq!(partitioned_links(&started(partition(), Some(2))), [(2, 4), (2, 5)]);
         // If the leader is also listed as a receiver, it is not partitioned from itself. If no node is leader, the
         // fault has no effect.
@@ -93,7 +84,6 @@ mod tests {
     #[test]
     fn invalid_fields_are_reported() {
         let partition = |from: &[&str], to: &[&str]| OneWay { from: targets(from), to: targets(to) };
-        assert!(validation_error(partition(&["@leader"], &["@follower"])).contains("one role"));
         assert!(validation_error(partition(&[], &["west"])).contains("the list is empty"));
     }
 }

@@ -44,6 +44,10 @@ impl FaultDefinition for Partition {
         Partition { groups: sampler.random_groups() }
     }
 
+    fn role_targets(&self) -> Vec<&Target> {
+        self.groups.iter().flatten().collect()
+    }
+
     fn restrict_to(&self, remaining: &RemainingHosts) -> Option<Self> {
         Some(Partition { groups: remaining.map_groups(&self.groups)? })
     }
@@ -71,18 +75,23 @@ mod tests {
     }
 
     #[test]
+    fn role_takes_its_holder_out_of_the_other_groups() {
+        let active = started(partition(&[&["@leader", "n4"], &["east.nodes"]]), Some(2));
+        assert_eq!(partitioned_links(&active), both_directions(&[(1, 2), (1, 4), (2, 3), (3, 4)]));
+    }
+
+    #[test]
     fn errors_list_allowed_values() {
         assert_eq!(
             validation_error(partition(&[&["east"], &["wset"]])),
             "fault 0 (`partition` at 5000 ms), `groups`: unknown node or site `wset`; allowed: n1, n2, n3, n4, \
-             n5, east, east.nodes, east.clients, west, west.nodes, west.clients"
+             n5, east, east.nodes, east.clients, west, west.nodes, west.clients, @leader, @follower, @there"
         );
         assert_eq!(
             validation_error(partition(&[&["east"], &["west", "n2"]])),
             "fault 0 (`partition` at 5000 ms), `groups`: `n2` is in two groups; allowed: disjoint groups"
         );
         assert!(validation_error(partition(&[&["east"]])).contains("list two or more groups"));
-        let role = validation_error(partition(&[&["@leader"], &["west"]]));
-        assert!(role.contains("not allowed here") && role.contains("roles only in one_way, isolate, crash"), "{role}");
+        assert!(validation_error(partition(&[&["@leader"], &["@leader", "n2"]])).contains("listed twice"));
     }
 }

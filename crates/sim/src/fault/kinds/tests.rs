@@ -227,7 +227,7 @@ fn roles_are_accepted_where_declared() {
             match validate_kind(&kind, &two_sites()) {
                 Ok(()) => {
                     assert!(field.accepts_role(), "{kind}");
-                    assert_eq!(started(kind, Some(1)).target_role(0), Some(TargetRole::Leader));
+                    assert_eq!(kind.role(), Some(TargetRole::Leader));
                 }
                 Err(error) => {
                     assert!(!field.accepts_role(), "{error}");

@@ -1,0 +1,72 @@
+//! Requires that the first fault started under the leader that the scenario assumes. Under another leader, faults that
+//! name nodes affect other roles, so the run does not test the situation that the scenario describes.
+
+use super::{CheckInput, InconclusiveReason, UnmetRequirement};
+use crate::check::{format_seconds, leader_tenures};
+use crate::fault::effect::TargetResolver;
+use crate::run::fault_spans::fault_spans;
+use crate::trace::HostSet;
+
+/// Returns a reason if the scenario requires a leader and the run had another one, or none.
+pub(super) fn check(input: &CheckInput<'_>) -> Option<InconclusiveReason> {
+    let required = input.scenario.required_leader.as_ref().filter(|_| input.target.cluster.capabilities().leader)?;
+    let at_ns = fault_spans(&input.output.trace).values().map(|span| span.from_ns).min()?;
+    let resolver = TargetResolver { topology: &input.plan.spec.topology, role_holders: Default::default() };
+    let leaders = leaders_at(input, at_ns);
+    leaders.intersection(resolver.resolve(required)).is_empty().then(|| {
+        let actual = leaders.iter().next().map_or("no node".to_owned(), |leader| leader.to_string());
+        let message = format!(
+            "the scenario requires the leader to be {}, but {actual} was the leader when the first fault started at {}",
+            required.0,
+            format_seconds(at_ns)
+        );
+        InconclusiveReason::new(UnmetRequirement::RequiredLeader, message)
+    })
+}
+
+/// Returns the leaders at `at_ns`. If the system reports no roles, that is the last node to acknowledge a write.
+fn leaders_at(input: &CheckInput<'_>, at_ns: u64) -> HostSet {
+    let tenures = leader_tenures::tenures(&input.output.trace);
+    if tenures.is_empty() {
+        let writes = input.history.operations.iter().filter(|operation| operation.is_acknowledged_write());
+        let last = writes.filter(|write| write.end_ns <= at_ns).max_by_key(|write| write.end_ns);
+        return last.and_then(|write| write.acknowledger()).map(|by| by.node).into_iter().collect();
+    }
+    let current = tenures.iter().filter(|tenure| (tenure.from_ns..=tenure.until_ns).contains(&at_ns));
+    current.map(|tenure| tenure.node).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::run::{RunOptions, System, Verdict, run};
+    use crate::scenario::Scenario;
+
+    fn verdict_and_reasons(required: &str, at_ms: u64, system: System) -> (Verdict, String) {
+        let text = format!(
+            r#"version = 1
+            name = "crash"
+            title = "n1 crashes"
+            sim = "fast"
+            sites = [{{ name = "a", nodes = 1, clients = 2 }}, {{ name = "b", nodes = 2 }}]
+            timing = {{ duration_ms = 5000 }}
+            workload = {{ operations = 100, start_ms = 500, cas = 0 }}
+            required_leader = "{required}"
+            faults = [{{ fault = "crash", target = "n1", at_ms = {at_ms}, for_ms = 1000 }}]"#
+        );
+        let scenario = Scenario::parse("crash", &text).unwrap();
+        let outcome = run(&scenario, system, 0, &RunOptions::default()).unwrap().outcome;
+        (outcome.verdict, outcome.inconclusive.join("; "))
+    }
+
+    #[test]
+    fn run_is_inconclusive_unless_the_required_node_leads() {
+        for (required, system) in [("n1", System::RAFT), ("a", System::RAFT), ("b", System::QUORUM)] {
+            assert_eq!(verdict_and_reasons(required, 2000, system), (Verdict::Pass, String::new()), "{required}");
+        }
+        for (required, at_ms, expected) in [("b", 2000, "to be b, but n1 was"), ("n1", 1, "to be n1, but no node was")]
+        {
+            let (verdict, reasons) = verdict_and_reasons(required, at_ms, System::RAFT);
+            assert!(verdict == Verdict::Inconclusive && reasons.contains(expected), "{reasons}");
+        }
+    }
+}
