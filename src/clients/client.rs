@@ -17,6 +17,7 @@ use crate::systems::client_protocol::ClientReply;
 use crate::systems::{AttemptResult, OperationAttempt};
 use crate::trace::{EventKind, HostId};
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -109,7 +110,7 @@ impl Client {
         }
         if let Some(converged_from_ns) = self.shared.converged_from_ns {
             self.sleep_until(converged_from_ns).await;
-            self.read_every_key().await;
+            self.read_each_replica(0..self.shared.keys).await;
             self.shared.mark_ready();
             self.wait_until_all_ready().await;
             self.probe_liveness().await;
@@ -119,7 +120,11 @@ impl Client {
             self.shared.mark_ready();
             if !self.final_read_nodes.is_empty() {
                 self.wait_until_all_ready().await;
-                self.host.sleep(self.shared.cluster.convergence_delay()).await;
+                let (delay, Key(key)) = (self.shared.cluster.convergence_delay(), self.probe_key());
+                self.host.sleep(delay).await;
+                if !delay.is_zero() {
+                    self.read_each_replica(key..key + 1).await;
+                }
                 self.read_every_key().await;
             }
         }
@@ -132,10 +137,14 @@ impl Client {
         }
     }
 
+    /// Returns the key of the client's liveness probes. In a sale, it is an extra key so that no seat is overwritten.
+    fn probe_key(&self) -> Key {
+        Key(if self.shared.sale.is_some() { self.shared.keys } else { self.id % self.shared.keys.max(1) })
+    }
+
     /// Repeats a get and then a put until each is acknowledged.
     async fn probe_liveness(&mut self) {
-        // In a sale, use an extra key so that no seat is overwritten.
-        let key = Key(if self.shared.sale.is_some() { self.shared.keys } else { self.id % self.shared.keys.max(1) });
+        let key = self.probe_key();
         while !self.probe(Op::Get { key }).await {}
         let mut value = FIRST_PROBE_VALUE + u64::from(self.id) * u64::from(IDS_PER_CLIENT);
         loop {
@@ -149,24 +158,31 @@ impl Client {
     /// Reads every key through each of the client's final read nodes.
     async fn read_every_key(&mut self) {
         for node in std::mem::take(&mut self.final_read_nodes) {
-            let index = self.nodes.iter().position(|known| *known == node).unwrap_or(0);
             for key in (0..self.shared.keys).map(Key) {
-                self.preferred = index;
-                if self.shared.converged_from_ns.is_none() {
-                    while !self.probe(Op::Get { key }).await {}
-                    continue;
-                }
-                // A response from another node does not show that this one has converged.
+                self.preferred = self.nodes.iter().position(|known| *known == node).unwrap_or(0);
+                while !self.probe(Op::Get { key }).await {}
+            }
+        }
+    }
+
+    /// Reads `keys` at each node in `final_read_nodes` until that node responds. Eventually consistent replicas can
+    /// differ, so a retry at another node is no substitute.
+    async fn read_each_replica(&mut self, keys: Range<u32>) {
+        let nodes = std::mem::take(&mut self.nodes);
+        for node in self.final_read_nodes.clone() {
+            (self.nodes, self.preferred) = (vec![node], 0);
+            for key in keys.clone().map(Key) {
                 loop {
-                    self.shared.cluster.record_final_read(self.next_id, node);
-                    if self.probe(Op::Get { key }).await && self.preferred == index {
+                    if self.shared.converged_from_ns.is_some() {
+                        self.shared.cluster.record_final_read(self.next_id, node);
+                    }
+                    if self.probe(Op::Get { key }).await {
                         break;
                     }
-                    self.preferred = index;
-                    self.host.sleep(PROBE_RETRY_DELAY).await;
                 }
             }
         }
+        self.nodes = nodes;
     }
 
     /// Waits until the next operation is due and returns it.
@@ -202,6 +218,7 @@ impl Client {
 
     /// Runs an operation to completion and records it in the history.
     async fn perform(&mut self, id: u32, planned_ns: u64, op: Op) -> OperationStatus {
+        let op = self.shared.cluster.adapt_operation(op);
         let (request_id, start_ns) = (self.request_id, self.host.now_ns());
         let (end_ns, status, attempts) = (u64::MAX, OperationStatus::Info, 0);
         let invoked = Operation { id, client: self.id, request_id, op, planned_ns, start_ns, end_ns, status, attempts };

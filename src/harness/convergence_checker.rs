@@ -87,7 +87,7 @@ impl<M: WorkloadModel> ConvergenceChecker<M> {
 fn find_unread_node(history: &History, final_reads: &BTreeMap<u32, HostId>) -> Option<Violation> {
     let last_reads: BTreeMap<HostId, &Operation> =
         history.operations.iter().filter_map(|read| Some((*final_reads.get(&read.id)?, read))).collect();
-    let (node, read) = last_reads.iter().find(|(node, read)| read.acknowledger().is_none_or(|by| by.node != **node))?;
+    let (node, read) = last_reads.iter().find(|(_, read)| read.outcome().is_none())?;
     Some(violation(CheckName::Convergence, format!("{node} did not respond to its final read"), &[read]))
 }
 

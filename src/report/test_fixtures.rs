@@ -27,6 +27,7 @@ pub(crate) fn scenario() -> Scenario {
     let bound = |site: &str, at_least, at_most| AvailabilityBound { site: site.into(), at_least, at_most };
     Scenario {
         coverage: Vec::new(),
+        required_leader: None,
         swarm: None,
         snapshot_entries: None,
         retained_entries: None,
@@ -195,6 +196,8 @@ fn outcome(system: &str, plan: &RunPlan, trace: &Trace, history: &History) -> Ru
         coverage: BTreeMap::new(),
         scenario: String::new(),
         system: system.into(),
+        system_version: None,
+        overloaded: false,
         seed: plan.spec.seed,
         verdict,
         violations,

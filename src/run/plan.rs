@@ -9,7 +9,7 @@ use crate::systems::{Deployment, SiteNodes};
 use std::time::Duration;
 
 /// The recovery deadline after the last fault, as a multiple of the maximum election timeout.
-pub(crate) const RECOVERY_ELECTION_TIMEOUTS: u64 = 10;
+pub const RECOVERY_ELECTION_TIMEOUTS: u64 = 10;
 
 /// The time for which a fault pattern waits for an election, as a multiple of the maximum election timeout.
 const PATTERN_WAIT_ELECTION_TIMEOUTS: u64 = 4;

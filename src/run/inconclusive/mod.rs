@@ -6,11 +6,13 @@
 //! * [`inapplicable_faults`]: faults that cannot affect this system.
 //! * `no_effect_faults`: faults that started but had no effect.
 //! * `unexercised_faults`: faults that no client operation could expose.
+//! * `required_leader`: faults that assume another leader.
 //! * `seed_tally`: aggregates reasons across the seeds of a test.
 
 pub mod inapplicable_faults;
 mod no_effect_faults;
 mod reason;
+mod required_leader;
 pub(crate) mod seed_tally;
 mod too_few_acks;
 mod unexercised_faults;
@@ -64,16 +66,19 @@ pub(super) fn find_reasons(
         let message = "convergence was not checked, because a fault never ends; give each fault a `for_ms`";
         reasons.push(InconclusiveReason::new(UnmetRequirement::Acknowledgements, message.into()));
     }
+    let untested = target.cluster.find_untested().into_iter().filter(|_| !is_replay);
+    reasons.extend(untested.map(|message| InconclusiveReason::new(UnmetRequirement::Acknowledgements, message)));
 
     let reported = output
         .ineffective
         .iter()
         .map(|fault| InconclusiveReason::from_fault(UnmetRequirement::FaultEffective, fault.clone()));
+    let is_external = target.cluster.is_external_program();
     // Without roles, the last writer is the leader. A generated fault may just have started while there was none.
     let infers_leader = scenario.nemesis.as_ref().is_some_and(|nemesis| !nemesis.patterns.is_empty())
         && history.operations.iter().any(Operation::is_acknowledged_write)
         && !output.trace.events.iter().any(|event| matches!(event.kind, EventKind::Role { .. }));
-    let mut inapplicable = inapplicable_faults::check(&plan.spec, &output.trace);
+    let mut inapplicable = inapplicable_faults::check(&plan.spec, &output.trace, is_external);
     inapplicable.retain(|reason| !(infers_leader && reason.requirement == UnmetRequirement::RoleReported));
     let faults = reported.chain(inapplicable);
     let capabilities = target.cluster.capabilities();
@@ -81,8 +86,9 @@ pub(super) fn find_reasons(
         faults.filter(|reason| !inapplicable_faults::is_excused(reason, scenario, plan.faults(), capabilities)),
     );
     if !is_replay {
-        let not_fired = no_effect_faults::find(&plan.spec, output);
+        let not_fired = no_effect_faults::find(&plan.spec, output, is_external);
         reasons.extend(unexercised_faults::check(scenario, plan, history, target.checker.is_none(), &not_fired));
+        reasons.extend(required_leader::check(input));
     }
 
     for point in scenario.coverage.iter().filter(|point| coverage[*point] == 0) {

@@ -6,13 +6,15 @@
 use crate::fault::active_faults::ActiveFaults;
 use crate::fault::combined_effects::{ClockSkew, DiskState};
 use crate::fault::effect::{FaultEffect, TargetResolver};
+use crate::fault::topology::RoleHolders;
 use crate::run::fault_spans::{FaultSpan, fault_spans};
 use crate::sim::{SimOutput, SimulationSpec};
-use crate::trace::{EventKind, HostId, MessageKind};
+use crate::trace::{Event, EventKind, HostId, MessageKind};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Returns the faults that started but had no effect, as a map from schedule index to reason.
-pub(super) fn find(spec: &SimulationSpec, output: &SimOutput) -> BTreeMap<usize, &'static str> {
+/// Returns the faults that started but had no effect, as a map from schedule index to reason. `is_external`
+/// is [`Cluster::is_external_program`](crate::systems::Cluster::is_external_program).
+pub(super) fn find(spec: &SimulationSpec, output: &SimOutput, is_external: bool) -> BTreeMap<usize, &'static str> {
     let started = fault_spans(&output.trace);
     let powered_off = output.trace.events.iter().filter(|event| matches!(event.kind, EventKind::PowerOff { .. }));
     let powered_off: Vec<(u64, HostId)> = powered_off.map(|event| (event.t_ns, event.host)).collect();
@@ -20,7 +22,7 @@ pub(super) fn find(spec: &SimulationSpec, output: &SimOutput) -> BTreeMap<usize,
         let during = |all: &[(u64, HostId)], is_target: &dyn Fn(HostId) -> bool| {
             all.iter().any(|(at_ns, host)| (span.from_ns..=span.until_ns).contains(at_ns) && is_target(*host))
         };
-        let resolver = TargetResolver { topology: &spec.topology, role_holder: span.resolved };
+        let resolver = TargetResolver { topology: &spec.topology, role_holders: span.role_holders };
         let effect = spec.schedule.faults[*fault].kind.effect(&resolver);
         let nodes = effect.nodes();
         match effect {
@@ -34,10 +36,12 @@ pub(super) fn find(spec: &SimulationSpec, output: &SimOutput) -> BTreeMap<usize,
             // Jitter is not recorded in the message faults.
             FaultEffect::Messages { chaos, .. } if chaos.jitter_ms == 0 => {
                 let links = effect.links();
-                output
-                    .message_faults
-                    .iter()
-                    .any(|message_fault| links.contains(&(message_fault.key.from, message_fault.key.to)))
+                let uses_link = |event: &Event| match event.kind {
+                    EventKind::Send { to, .. } => links.contains(&(event.host, to)),
+                    _ => false,
+                };
+                output.message_faults.iter().any(|fault| links.contains(&(fault.key.from, fault.key.to)))
+                    || is_external && !output.trace.events.iter().any(uses_link)
             }
             _ => true,
         }
@@ -46,7 +50,7 @@ pub(super) fn find(spec: &SimulationSpec, output: &SimOutput) -> BTreeMap<usize,
         started.iter().filter(|started| !has_fired(*started)).map(|(fault, _)| (*fault, "never took effect"));
     let redundant = redundant_faults(spec, &started);
     let has_role = |fault: usize| spec.schedule.faults[fault].kind.role().is_some();
-    let reason = |fault: usize| match has_role(fault) && started[&fault].resolved.is_none() {
+    let reason = |fault: usize| match has_role(fault) && started[&fault].role_holders == RoleHolders::default() {
         true => (fault, "had no effect because no node held the role"),
         false => (fault, "had no effect"),
     };
@@ -64,7 +68,7 @@ fn redundant_faults(spec: &SimulationSpec, started: &BTreeMap<usize, FaultSpan>)
     let Ok(mut active) = spec.initial_fault_state() else { return BTreeSet::new() };
     let mut redundant: BTreeSet<usize> = started.keys().copied().collect();
     for edge in &spec.timeline().transitions {
-        active.apply(edge, started.get(&(edge.fault as usize)).and_then(|span| span.resolved));
+        active.apply(edge, started.get(&(edge.fault as usize)).map(|span| span.role_holders).unwrap_or_default());
         // Skip the comparison if every active fault is already known to have an effect.
         if !active.active_indices().any(|fault| redundant.contains(&(fault as usize))) {
             continue;

@@ -51,6 +51,12 @@ pub enum UnmetRequirement {
     FaultExercised,
     /// A node responded differently to the same events, so it is not deterministic.
     Determinism,
+    /// The machine was too overloaded for a result that depends on timing to be attributed to real processes.
+    MachineLoad,
+    /// A real process did not start again after the faults.
+    NodeRestarted,
+    /// The first fault started under another leader than the scenario requires.
+    RequiredLeader,
 }
 
 impl UnmetRequirement {
@@ -58,7 +64,10 @@ impl UnmetRequirement {
     pub(super) fn depends_on_seed(self) -> bool {
         matches!(
             self,
-            UnmetRequirement::SecondLeader | UnmetRequirement::Coverage(_) | UnmetRequirement::FaultExercised
+            UnmetRequirement::SecondLeader
+                | UnmetRequirement::Coverage(_)
+                | UnmetRequirement::FaultExercised
+                | UnmetRequirement::RequiredLeader
         )
     }
 }
