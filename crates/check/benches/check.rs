@@ -132,6 +132,24 @@ mod repeated_values {
     }
 }
 
+/// Appends to one string, with occasional puts. The time for a stale read includes minimizing the violation.
+mod appends {
+    use super::*;
+
+    const APPENDS: GeneratorConfig =
+        GeneratorConfig { operations: 10_000, keys: 1, unknown_ppm: 50_000, mix: OperationMix::Appends, ..BASE };
+
+    #[divan::bench(args = [false, true], sample_count = 10)]
+    fn unique_10k_50_1_5(bencher: Bencher, stale: bool) {
+        bench_check(bencher, GeneratorConfig { stale, ..APPENDS }, false, !stale);
+    }
+
+    #[divan::bench(sample_count = 10)]
+    fn repeated_10k_10_1_0_valid(bencher: Bencher) {
+        bench_check(bencher, GeneratorConfig { clients: 10, unknown_ppm: 0, values: Some(20), ..APPENDS }, false, true);
+    }
+}
+
 /// Checks a history the size of a typical simulated run, recording linearizations.
 #[divan::bench]
 fn typical_run_5000_operations(bencher: Bencher) {

@@ -9,6 +9,7 @@
 
 use super::{History, OperationStatus};
 use schism_trace::kv::{Op, Response};
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -153,6 +154,14 @@ impl EffectFlags {
         let absent = if self.observes_absent() { Self::WRITES_ABSENT } else { 0 };
         EffectFlags(Self::WRITES | absent | self.0 & Self::OPTIONAL)
     }
+    /// Returns the flags of a put that is optional if this operation is.
+    pub(crate) fn as_put(self) -> EffectFlags {
+        EffectFlags(Self::WRITES | self.0 & Self::OPTIONAL)
+    }
+    /// Returns the flags of a cas that took effect.
+    pub(crate) fn acknowledged_cas(expects_absence: bool) -> EffectFlags {
+        EffectFlags(Self::OBSERVES | Self::WRITES | if expects_absence { Self::OBSERVES_ABSENT } else { 0 })
+    }
     /// Returns `true` if the operation definitely did not take effect.
     pub(crate) fn is_failed(self) -> bool {
         self.has(Self::FAILED)
@@ -232,12 +241,7 @@ impl InternTable {
     /// The first ID of an interned value. Smaller numbers represent themselves.
     pub const FIRST_ID: u64 = 1 << 63;
 
-    /// Interns a string and returns its ID. This takes linear time, so parsers use their own lookup table instead.
-    pub(crate) fn intern_text(&mut self, text: &str) -> u64 {
-        self.intern_value(InternedValue::Text(text.to_owned()))
-    }
-
-    /// Interns a value and returns its ID. Takes linear time.
+    /// Interns a value and returns its ID. This takes linear time, so parsers use their own lookup table instead.
     pub(crate) fn intern_value(&mut self, label: InternedValue) -> u64 {
         if let Some((number, _)) = self.values.iter().find(|(_, known)| **known == label) {
             return *number;
@@ -248,8 +252,8 @@ impl InternTable {
     }
 
     /// Returns the unquoted text of a value.
-    pub(crate) fn raw_text(&self, value: u64) -> String {
-        self.values.get(&value).map_or_else(|| value.to_string(), |label| label.as_str().to_owned())
+    pub(crate) fn raw_text(&self, value: u64) -> Cow<'_, str> {
+        self.values.get(&value).map_or_else(|| value.to_string().into(), |label| label.as_str().into())
     }
 
     /// Parses `text` if it is the canonical decimal form of a number below [`InternTable::FIRST_ID`].

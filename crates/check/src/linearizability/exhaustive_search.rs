@@ -44,8 +44,8 @@ pub(super) trait SearchMachine {
     fn may_leave(&self, _state: u32, _operation: u32) -> bool {
         true
     }
-    /// Returns `true` if an optional operation is worth trying now, given the operations that could come next.
-    fn is_useful(&mut self, _operation: u32, _enabled: &[u32]) -> bool {
+    /// Returns `true` if an optional operation is worth trying in `state`, given the operations that could come next.
+    fn is_useful(&mut self, _state: u32, _operation: u32, _enabled: &[u32]) -> bool {
         true
     }
     /// Returns `true` if `operation` is illegal in `state` and in every state reachable from it.
@@ -287,7 +287,7 @@ impl<'a> Search<'a> {
             }
             let possible = (is_costly || machine.step(state, *operation).is_some())
                 && machine.may_leave(state, *operation)
-                && (!interval.optional || machine.is_useful(*operation, &enabled));
+                && (!interval.optional || machine.is_useful(state, *operation, &enabled));
             if possible {
                 self.best[class] = (self.steps, self.candidates.len() as u32);
                 self.candidates.push(*operation);

@@ -5,7 +5,7 @@
 //! value that was overwritten before the read was invoked.
 
 use crate::history::ColumnarHistory;
-use crate::history::columnar::{CompletionType, NEVER_NS, OperationRow, RegisterCall};
+use crate::history::columnar::{CompletionType, InternTable, InternedValue, NEVER_NS, OperationRow, RegisterCall};
 use rand::RngExt;
 use schism_trace::rng::{self, RngStream};
 use std::cmp::Reverse;
@@ -41,12 +41,15 @@ pub enum OperationMix {
     Deletes,
     /// Like [`OperationMix::Deletes`], but a cas on an absent key expects absence.
     Creates,
+    /// 50% gets, 45% appends and 5% puts, all on strings.
+    Appends,
 }
 
 /// Generates a history. The same arguments produce the same history on every platform.
 pub fn generate_history(config: GeneratorConfig, seed: u64) -> ColumnarHistory {
     let mut generator = rng::stream(seed, "linearizability/generate");
-    let mut store = Store { values: vec![None; config.keys], in_flight: BinaryHeap::new() };
+    let mut store =
+        Store { values: vec![None; config.keys], in_flight: BinaryHeap::new(), interned: InternTable::default() };
     let mut rows: Vec<OperationRow> = Vec::with_capacity(config.operations);
     let mut free: Vec<u32> = (0..config.clients as u32).collect();
     let mut busy = BinaryHeap::new();
@@ -76,6 +79,10 @@ pub fn generate_history(config: GeneratorConfig, seed: u64) -> ColumnarHistory {
             end_ns: if unknown { NEVER_NS } else { now_ns + length },
             completion: if unknown { CompletionType::Info } else { CompletionType::Ok },
         };
+        if let (OperationMix::Appends, RegisterCall::Put(value) | RegisterCall::Append(value)) = (config.mix, row.call)
+        {
+            store.interned.values.insert(value, InternedValue::Text(format!("<{value}>")));
+        }
         // Half of the indeterminate operations never take effect.
         if !unknown || generator.random_bool(0.5) {
             store.in_flight.push(Reverse((now_ns + generator.random_range(0..=length), row.id)));
@@ -87,13 +94,16 @@ pub fn generate_history(config: GeneratorConfig, seed: u64) -> ColumnarHistory {
     if config.stale {
         inject_stale_read(&mut rows);
     }
-    rows.into_iter().collect()
+    let mut columns: ColumnarHistory = rows.into_iter().collect();
+    columns.interned = store.interned;
+    columns
 }
 
 /// A simulated store: the value of each key, and the in-flight operations as `(effect time, row)`.
 struct Store {
     values: Vec<Option<u64>>,
     in_flight: BinaryHeap<Reverse<(u64, u32)>>,
+    interned: InternTable,
 }
 
 impl Store {
@@ -105,7 +115,7 @@ impl Store {
             self.in_flight.pop();
             let row = &mut rows[at as usize];
             let current = &mut self.values[row.key as usize];
-            let (call, value) = apply_call(row.call, *current);
+            let (call, value) = apply_call(row.call, *current, &mut self.interned);
             *current = value;
             // The result of an indeterminate operation never reaches the client.
             if row.completion == CompletionType::Ok {
@@ -152,6 +162,7 @@ fn random_call(
         OperationMix::ReadWrite => (50, 100, 100),
         OperationMix::Cas => (45, 75, 100),
         OperationMix::Deletes | OperationMix::Creates => (45, 75, 85),
+        OperationMix::Appends => (50, 55, 55),
     };
     match roll {
         roll if roll < gets => RegisterCall::Get(None),
@@ -160,18 +171,23 @@ fn random_call(
             (OperationMix::Deletes, None) => RegisterCall::Put(value()),
             (_, expected) => RegisterCall::Cas { expected, new: value() },
         },
+        _ if config.mix == OperationMix::Appends => RegisterCall::Append(value()),
         _ => RegisterCall::Delete,
     }
 }
 
 /// Applies `call` and returns it with its result, together with the key's new value.
-fn apply_call(call: RegisterCall, current: Option<u64>) -> (RegisterCall, Option<u64>) {
+fn apply_call(call: RegisterCall, current: Option<u64>, interned: &mut InternTable) -> (RegisterCall, Option<u64>) {
     match call {
         RegisterCall::Get(_) => (RegisterCall::Get(current), current),
         RegisterCall::Put(value) => (call, Some(value)),
         RegisterCall::Cas { expected, new } if expected == current => (call, Some(new)),
         RegisterCall::Cas { expected, new } => {
             (RegisterCall::CasMismatch { expected, new, found: Some(current) }, current)
+        }
+        RegisterCall::Append(piece) => {
+            let text = current.into_iter().chain([piece]).map(|value| interned.raw_text(value)).collect();
+            (call, Some(interned.intern_value(InternedValue::Text(text))))
         }
         _ => (call, None),
     }

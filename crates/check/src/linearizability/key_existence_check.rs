@@ -31,6 +31,7 @@ use super::build_linearization::ClusterReads;
 use super::minimize_violation;
 use super::partition_by_key::{EventTime, NEVER, PackedOp};
 use super::zone_algorithm::{self, Conflict, ZoneLayout, ZoneResult};
+use crate::history::columnar::InternTable;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
@@ -68,15 +69,20 @@ impl PresenceItem {
 
 /// Checks a key whose zones are compatible, and returns a linearization or a conflict.
 pub(super) fn decide(operations: &[PackedOp], layout: &ZoneLayout) -> Result<Vec<u32>, Conflict> {
-    if let Some(placed) = place(&collect_items(operations, layout)?) {
-        return Ok(expand_items(operations, layout, &placed));
+    if let Some(order) = linearize(operations, layout)? {
+        return Ok(order);
     }
     // Allow the explanation to cost several times as much as the verdict.
     let mut remaining = 40 * operations.len().max(10_000);
-    Err(minimize_violation::minimize(operations, |subset| {
+    Err(minimize_violation::minimize(&InternTable::default(), operations, |subset| {
         remaining = remaining.checked_sub(subset.len())?;
         is_non_linearizable(subset)
     }))
+}
+
+/// Like [`decide`], but returns `None` instead of a conflict that would have to be minimized.
+pub(super) fn linearize(operations: &[PackedOp], layout: &ZoneLayout) -> Result<Option<Vec<u32>>, Conflict> {
+    Ok(place(&collect_items(operations, layout)?).map(|placed| expand_items(operations, layout, &placed)))
 }
 
 /// Returns whether `subset` has no linearization, or `None` if the zone algorithm does not apply.

@@ -1,6 +1,6 @@
 //! Minimizes a set of operations that has no linearization.
 //!
-//! Four reductions are used. Each is sound, because a linearization of the full set would yield one of the reduced set:
+//! Five reductions are used. Each is sound, because a linearization of the full set would yield one of the reduced set:
 //! * Discard everything after a given time. Operations still in flight at that time become indeterminate.
 //! * Discard the operations that completed before a given read was invoked. They are irrelevant, because the read
 //!   reveals the key's value at its linearization point. Operations concurrent with the read may have preceded it.
@@ -8,12 +8,14 @@
 //! * Remove a value. This removes every operation that observed the value, and then the writes of any values that are
 //!   no longer observed. All writes of values that are still observed are kept, so no remaining operation loses the
 //!   write that it observed.
+//! * On a key with appends, remove a write whose string is not part of any value that is still observed.
 //!
 //! Removing a write whose value is still observed would create a false violation.
 
 use super::partition_by_key::{EventTime, PackedOp};
 use super::zone_algorithm::{self, Conflict, ZoneResult};
 use crate::cold_sort::ColdSort;
+use crate::history::columnar::InternTable;
 use std::collections::BTreeSet;
 
 /// A value, or `None` for absence.
@@ -21,16 +23,6 @@ type Value = Option<u64>;
 
 /// Operations paired with their indices within the key.
 type IndexedOps = Vec<(u32, PackedOp)>;
-
-fn observed_value(operation: &PackedOp) -> Option<Value> {
-    let effect = operation.effect;
-    effect.observes().then(|| (!effect.observes_absent()).then_some(operation.observed))
-}
-
-fn written_value(operation: &PackedOp) -> Option<Value> {
-    let effect = operation.effect;
-    effect.writes().then(|| (!effect.writes_absent()).then_some(operation.written))
-}
 
 /// A function that returns `Some(true)` if the given operations are not linearizable, `Some(false)` if they are, and
 /// `None` if the check is inconclusive.
@@ -45,12 +37,13 @@ fn is_known_violation(retained: &[(u32, PackedOp)], is_violation: &mut impl Viol
 
 /// Minimizes the non-linearizable operations `all`, using `is_violation` to check subsets. The conflict refers to
 /// indices into `all`.
-pub(super) fn minimize(all: &[PackedOp], mut is_violation: impl ViolationOracle) -> Conflict {
+pub(super) fn minimize(interned: &InternTable, all: &[PackedOp], mut is_violation: impl ViolationOracle) -> Conflict {
     let indexed: IndexedOps = all.iter().enumerate().map(|(at, operation)| (at as u32, *operation)).collect();
     let Prefix { mut retained, mut until, mut is_minimal } = shortest_prefix(&indexed, &mut is_violation);
-    // Values can be removed only if each operation depends on the writes of a single value. An append depends on every
-    // write, as does a response that only reveals which value the key did not hold.
-    let by_value = all.iter().all(|operation| !operation.effect.is_negated() && !operation.effect.is_special());
+    // Values can be removed only if each operation depends on the writes of a single value. A read after appends depends
+    // on several, and a response that only reveals which value the key did not hold depends on all of them.
+    let has_negations = all.iter().any(|operation| operation.effect.is_negated());
+    let by_value = !has_negations && !all.iter().any(PackedOp::is_append);
     if by_value {
         drop_values(&mut retained, &mut is_violation);
         if let Some(conflict) = zone_conflict(all, &retained) {
@@ -69,6 +62,8 @@ pub(super) fn minimize(all: &[PackedOp], mut is_violation: impl ViolationOracle)
     drop_reads(&mut retained, since, &mut is_violation);
     if by_value {
         drop_values(&mut retained, &mut is_violation);
+    } else if !has_negations {
+        drop_unobserved_strings(interned, &mut retained, since, &mut is_violation);
     }
     let breaking_operation = breaking_response(&retained, until, is_minimal, &mut is_violation);
     let mut operations: Vec<u32> = retained.into_iter().map(|(at, _)| at).collect();
@@ -156,7 +151,7 @@ fn suffix_from(retained: &[(u32, PackedOp)], (read, since): (u32, PackedOp)) -> 
 
 /// Removes values in chunks of decreasing size (Zeller and Hildebrandt's ddmin, testing complements only).
 fn drop_values(retained: &mut IndexedOps, is_violation: &mut impl ViolationOracle) {
-    let mut values: Vec<Value> = retained.iter().filter_map(|(_, operation)| observed_value(operation)).collect();
+    let mut values: Vec<Value> = retained.iter().filter_map(|(_, operation)| operation.observed_value()).collect();
     values.sort_unstable();
     values.dedup();
     in_chunks(values, |dropped| {
@@ -169,11 +164,30 @@ fn drop_values(retained: &mut IndexedOps, is_violation: &mut impl ViolationOracl
     });
     // A write that no operation observed can still be part of the violation, by overwriting a value that is observed
     // later. Usually only some of these writes are needed, so try removing them.
-    let seen: BTreeSet<Value> = retained.iter().filter_map(|(_, operation)| observed_value(operation)).collect();
+    let seen: BTreeSet<Value> = retained.iter().filter_map(|(_, operation)| operation.observed_value()).collect();
     let unseen = |operation: &PackedOp| {
-        observed_value(operation).is_none() && written_value(operation).is_some_and(|value| !seen.contains(&value))
+        operation.observed_value().is_none() && operation.written_value().is_some_and(|value| !seen.contains(&value))
     };
     let writes: Vec<u32> = retained.iter().filter(|(_, operation)| unseen(operation)).map(|(at, _)| *at).collect();
+    drop_each(retained, writes, is_violation);
+}
+
+/// Removes puts and appends whose strings are not part of any observed value, in chunks of decreasing size.
+fn drop_unobserved_strings(
+    interned: &InternTable,
+    retained: &mut IndexedOps,
+    since: Option<u32>,
+    is_violation: &mut impl ViolationOracle,
+) {
+    let observed = retained.iter().filter_map(|(_, operation)| operation.observed_value().flatten());
+    let observed: Vec<_> = observed.map(|value| interned.raw_text(value)).collect();
+    let is_unobserved = |(at, write): &&(u32, PackedOp)| {
+        let text = interned.raw_text(write.written);
+        let is_part_of =
+            |value: &str| if write.is_append() { value.contains(&*text) } else { value.starts_with(&*text) };
+        write.writes_value() && Some(*at) != since && !observed.iter().any(|value| is_part_of(value))
+    };
+    let writes: Vec<u32> = retained.iter().filter(is_unobserved).map(|(at, _)| *at).collect();
     drop_each(retained, writes, is_violation);
 }
 
@@ -220,8 +234,8 @@ fn without_values(retained: &[(u32, PackedOp)], values: &[Value]) -> IndexedOps 
     // Removing a cas removes its write, and therefore every operation that observed that write.
     loop {
         let follows = |operation: &PackedOp| {
-            let is_removed = observed_value(operation).is_some_and(|value| dropped.contains(&value));
-            written_value(operation).filter(|value| is_removed && !dropped.contains(value))
+            let is_removed = operation.observed_value().is_some_and(|value| dropped.contains(&value));
+            operation.written_value().filter(|value| is_removed && !dropped.contains(value))
         };
         let more: Vec<Value> = retained.iter().filter_map(|(_, operation)| follows(operation)).collect();
         if more.is_empty() {
@@ -229,12 +243,12 @@ fn without_values(retained: &[(u32, PackedOp)], values: &[Value]) -> IndexedOps 
         }
         dropped.extend(more);
     }
-    let unseen = |operation: &PackedOp| observed_value(operation).is_some_and(|value| dropped.contains(&value));
+    let unseen = |operation: &PackedOp| operation.observed_value().is_some_and(|value| dropped.contains(&value));
     let mut rest: IndexedOps = retained.iter().filter(|(_, operation)| !unseen(operation)).copied().collect();
     loop {
-        let seen: BTreeSet<Value> = rest.iter().filter_map(|(_, operation)| observed_value(operation)).collect();
+        let seen: BTreeSet<Value> = rest.iter().filter_map(|(_, operation)| operation.observed_value()).collect();
         let before = rest.len();
-        rest.retain(|(_, operation)| written_value(operation).is_none_or(|value| seen.contains(&value)));
+        rest.retain(|(_, operation)| operation.written_value().is_none_or(|value| seen.contains(&value)));
         if rest.len() == before {
             return rest;
         }
@@ -248,9 +262,9 @@ fn without_values(retained: &[(u32, PackedOp)], values: &[Value]) -> IndexedOps 
 fn zone_conflict(all: &[PackedOp], retained: &[(u32, PackedOp)]) -> Option<Conflict> {
     let subset: Vec<PackedOp> = retained.iter().map(|(_, operation)| *operation).collect();
     let ZoneResult::Conflict(conflict) = zone_algorithm::decide::<0>(&subset) else { return None };
-    let observed: BTreeSet<Value> = subset.iter().filter_map(observed_value).collect();
+    let observed: BTreeSet<Value> = subset.iter().filter_map(PackedOp::observed_value).collect();
     let writes = |operations: &[PackedOp], value: Value| {
-        operations.iter().filter(|operation| written_value(operation) == Some(value)).count()
+        operations.iter().filter(|operation| operation.written_value() == Some(value)).count()
     };
     let is_complete = observed.into_iter().all(|value| writes(all, value) == writes(&subset, value));
     is_complete.then(|| conflict.map_operations(&|at| retained[at as usize].0))

@@ -9,6 +9,7 @@
 //!   deletes and indeterminate operations.
 //! * `key_existence_check` also takes O(n log n) time. It extends the zone algorithm to keys that have both a delete and a
 //!   cas that expects the key to be absent.
+//! * `append_resolution` rewrites appends as the operations above, as far as the reads reveal their order.
 //! * `exhaustive_search` runs within a budget and handles everything else.
 //!
 //! A passing key comes with a linearization, and a violation with a [`Witness`]. [`verify`] checks both and shares no
@@ -18,6 +19,7 @@
 //! This module depends only on histories. It is independent of systems, traces and file formats, and manages its own
 //! threads.
 
+mod append_resolution;
 mod blind_delete_placement;
 mod build_linearization;
 mod build_witness;
@@ -28,9 +30,9 @@ mod key_existence_check;
 mod minimize_violation;
 mod model_state_interner;
 mod partition_by_key;
+mod prefix_graph;
 mod register_search;
 pub mod sequential_model;
-mod string_state_interner;
 mod value_to_write_index;
 pub mod verify;
 mod violation_witness;
@@ -111,7 +113,7 @@ pub struct KeyReport {
     pub operations: usize,
     /// The algorithm that decided the key.
     pub algorithm: CheckAlgorithm,
-    /// The number of search steps, or 0 if another algorithm was used.
+    /// The number of search steps, or 0 if no search was needed.
     pub steps: u64,
     /// The verdict for this key.
     pub verdict: KeyVerdict,
@@ -125,6 +127,9 @@ pub enum CheckAlgorithm {
     /// The zone algorithm, extended to handle a cas that expects the key to be absent after a delete. Takes O(n log n)
     /// time.
     Presence,
+    /// The zone algorithm on appends that were rewritten as puts and cas operations, or the search if the reads leave
+    /// the order of the appends ambiguous.
+    Appends,
     /// Exhaustive search within a budget.
     Search,
 }
@@ -218,8 +223,11 @@ fn check_key(columns: &ColumnarHistory, key: u32, operations: &[PackedOp], optio
             CheckAlgorithm::Presence,
             KeySearchResult { verdict: key_existence_check::decide(operations, &layout).map(Some), steps: 0 },
         ),
+        ZoneOutcome::NotApplicable if operations.iter().any(PackedOp::is_append) => {
+            (CheckAlgorithm::Appends, append_resolution::decide(&columns.interned, operations, options.budget))
+        }
         ZoneOutcome::NotApplicable => {
-            (CheckAlgorithm::Search, register_search::decide(columns, operations, options.budget))
+            (CheckAlgorithm::Search, register_search::decide(&columns.interned, operations, options.budget))
         }
     };
     let id = |at: u32| columns.ids[operations[at as usize].row as usize];
@@ -288,8 +296,9 @@ fn parallel_map<T: Send>(count: usize, jobs: usize, work: impl Fn(usize) -> T + 
                 local_results.push((index, work(index)));
             }
         };
-        let threads: Vec<_> = (0..jobs.min(count)).map(|_| scope.spawn(worker)).collect();
-        threads.into_iter().flat_map(|thread| thread.join().expect("checker thread panicked")).collect()
+        let threads: Vec<_> = (1..jobs.min(count)).map(|_| scope.spawn(worker)).collect();
+        let others = threads.into_iter().flat_map(|thread| thread.join().expect("checker thread panicked"));
+        worker().into_iter().chain(others).collect()
     });
     results.cold_sort_by_key(|(index, _)| *index);
     results.into_iter().map(|(_, result)| result).collect()

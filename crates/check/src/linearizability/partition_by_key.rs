@@ -48,6 +48,21 @@ impl PackedOp {
         PackedOp { effect: self.effect.as_write_of_observed(), written: self.observed, ..self }
     }
 
+    /// Returns the value that the operation observed or excluded, where `Some(None)` is absence.
+    pub(crate) fn observed_value(&self) -> Option<Option<u64>> {
+        self.effect.observes().then(|| (!self.effect.observes_absent()).then_some(self.observed))
+    }
+
+    /// Returns the value that the operation wrote or appended, where `Some(None)` is absence.
+    pub(crate) fn written_value(&self) -> Option<Option<u64>> {
+        self.effect.writes().then(|| (!self.effect.writes_absent()).then_some(self.written))
+    }
+
+    /// Returns `true` if the operation is an append.
+    pub(crate) fn is_append(&self) -> bool {
+        self.effect.is_special() && self.effect.writes()
+    }
+
     /// Returns `true` if the operation writes a value rather than absence.
     pub(crate) fn writes_value(&self) -> bool {
         self.effect.writes() && !self.effect.writes_absent()

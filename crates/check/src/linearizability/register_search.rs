@@ -1,14 +1,18 @@
 //! Adapts a register to the exhaustive linearization search.
 //!
 //! Handles the cases that the zone algorithm cannot: repeated values, failed cas operations that do not report the
-//! value found, deletes that report whether the key existed, and appends.
+//! value found, deletes that report whether the key existed, and ambiguous appends.
 
 use super::exhaustive_search::{Interval, SearchMachine, SearchOutcome, search};
 use super::minimize_violation;
 use super::partition_by_key::PackedOp;
-use super::string_state_interner::StringStates;
+use super::prefix_graph::{ABSENT, Edge};
 use super::{KeySearchResult, SearchBudget};
-use crate::history::ColumnarHistory;
+use crate::history::columnar::InternTable;
+use std::collections::BTreeMap;
+
+/// On a key with appends, the value that represents every string that is not a prefix of an observed value.
+pub(super) const UNOBSERVABLE: u64 = u64::MAX;
 
 /// An operation's precondition on the state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -23,12 +27,12 @@ enum Precondition {
 enum Update {
     Keep,
     Set(u32),
-    /// Appends the string with the given interned ID.
+    /// Appends the given piece.
     Append(u64),
 }
 
 /// A register over interned values. State 0 represents absence.
-struct Register<'a> {
+struct Register {
     operations: Vec<(Precondition, Update)>,
     classes: Vec<u32>,
     required: Vec<bool>,
@@ -36,67 +40,70 @@ struct Register<'a> {
     /// write each state.
     readers: Vec<u32>,
     writers: Vec<u32>,
-    texts: Option<StringStates<'a>>,
+    /// The result of appending a piece to a state, unless it is unobservable.
+    appended: BTreeMap<(u32, u64), u32>,
+    /// The state of [`UNOBSERVABLE`].
+    unobservable: u32,
+    /// Whether an operation reveals only which value the key did not hold.
+    has_negations: bool,
 }
 
-impl<'a> Register<'a> {
-    fn new(columns: &'a ColumnarHistory, operations: &[PackedOp]) -> Register<'a> {
-        let appends = operations.iter().any(|operation| operation.effect.is_special());
-        let mut texts = appends.then(|| StringStates::new(columns));
-        let mut values: Vec<u64> =
-            operations.iter().flat_map(|operation| [operation.observed, operation.written]).collect();
+impl Register {
+    fn new(operations: &[PackedOp], edges: &[Edge]) -> Register {
+        let nodes = edges.iter().flat_map(|edge| [edge.from as u64, edge.to as u64]);
+        let values = operations.iter().flat_map(|operation| [operation.observed, operation.written]);
+        let mut values: Vec<u64> = values.chain(nodes).chain([UNOBSERVABLE]).collect();
         values.sort_unstable();
         values.dedup();
-        let mut number = |value: Option<u64>| match (value, &mut texts) {
-            (value, Some(texts)) => texts.intern(value),
-            (None, None) => 0,
-            (Some(value), None) => {
-                values.binary_search(&value).expect("every value should be in the sorted list") as u32 + 1
-            }
+        let number = |value: Option<u64>| {
+            let position = |value| values.binary_search(&value).expect("every value should be in the sorted list");
+            value.map_or(0, |value| position(value) as u32 + 1)
         };
-        number(None);
-        let mut pairs = Vec::with_capacity(operations.len());
-        for operation in operations {
-            let effect = operation.effect;
-            let precondition = if !effect.observes() {
-                Precondition::Any
-            } else {
-                let seen = number((!effect.observes_absent()).then_some(operation.observed));
-                if effect.is_negated() { Precondition::Not(seen) } else { Precondition::Is(seen) }
+        let to_pair = |operation: &PackedOp| {
+            let precondition = match operation.observed_value() {
+                None => Precondition::Any,
+                Some(value) if operation.effect.is_negated() => Precondition::Not(number(value)),
+                Some(value) => Precondition::Is(number(value)),
             };
-            let change = if effect.is_special() {
-                Update::Append(operation.written)
-            } else if effect.writes() {
-                Update::Set(number((!effect.writes_absent()).then_some(operation.written)))
-            } else {
-                Update::Keep
+            let change = match operation.written_value() {
+                None => Update::Keep,
+                Some(_) if operation.is_append() => Update::Append(operation.written),
+                Some(value) => Update::Set(number(value)),
             };
-            pairs.push((precondition, change));
-        }
+            (precondition, change)
+        };
+        let pairs: Vec<(Precondition, Update)> = operations.iter().map(to_pair).collect();
         let mut distinct = pairs.clone();
         distinct.sort_unstable();
         distinct.dedup();
         let class = |pair| distinct.binary_search(pair).expect("every pair should be in the sorted list") as u32;
         let classes = pairs.iter().map(class).collect();
-        let required: Vec<bool> = operations.iter().map(|operation| !operation.effect.is_optional()).collect();
-        let (mut readers, mut writers) = (vec![0; values.len() + 1], vec![0; values.len() + 1]);
-        if !appends {
-            for ((precondition, change), required) in pairs.iter().zip(&required) {
-                if let (Precondition::Is(seen), true) = (precondition, required) {
-                    readers[*seen as usize] += 1;
-                }
-                if let Update::Set(written) = change {
-                    writers[*written as usize] += 1;
-                }
-            }
+        let state = |node: usize| number((node != ABSENT).then_some(node as u64));
+        let mut register = Register {
+            operations: pairs,
+            classes,
+            required: operations.iter().map(|operation| !operation.effect.is_optional()).collect(),
+            readers: vec![0; values.len() + 1],
+            writers: vec![0; values.len() + 1],
+            appended: edges.iter().map(|edge| ((state(edge.from), edge.piece as u64), state(edge.to))).collect(),
+            unobservable: number(Some(UNOBSERVABLE)),
+            has_negations: operations.iter().any(|operation| operation.effect.is_negated()),
+        };
+        // An append is not tied to one result, so it counts as a writer throughout the search.
+        edges.iter().for_each(|edge| register.writers[state(edge.to) as usize] = 1);
+        (0..operations.len() as u32).for_each(|operation| register.update_counts(operation, true));
+        register
+    }
+
+    fn apply(&self, state: u32, change: Update) -> u32 {
+        match change {
+            Update::Keep => state,
+            Update::Set(written) => written,
+            Update::Append(piece) => self.appended.get(&(state, piece)).copied().unwrap_or(self.unobservable),
         }
-        Register { operations: pairs, classes, required, readers, writers, texts }
     }
 
     fn update_counts(&mut self, operation: u32, increment: bool) {
-        if self.texts.is_some() {
-            return;
-        }
         let step = |count: &mut u32| *count = if increment { *count + 1 } else { *count - 1 };
         let (precondition, change) = self.operations[operation as usize];
         if let (Precondition::Is(seen), true) = (precondition, self.required[operation as usize]) {
@@ -108,7 +115,7 @@ impl<'a> Register<'a> {
     }
 }
 
-impl SearchMachine for Register<'_> {
+impl SearchMachine for Register {
     fn initial(&self) -> u32 {
         0
     }
@@ -120,11 +127,7 @@ impl SearchMachine for Register<'_> {
             Precondition::Is(seen) => state == seen,
             Precondition::Not(seen) => state != seen,
         };
-        fits.then(|| match (change, &mut self.texts) {
-            (Update::Set(written), _) => written,
-            (Update::Append(text), Some(texts)) => texts.append(state, text),
-            _ => state,
-        })
+        fits.then(|| self.apply(state, change))
     }
 
     fn is_read(&self, operation: u32) -> bool {
@@ -136,27 +139,22 @@ impl SearchMachine for Register<'_> {
     }
 
     fn may_leave(&self, state: u32, operation: u32) -> bool {
-        if self.texts.is_some() {
-            return true;
-        }
         let (precondition, change) = self.operations[operation as usize];
         let own = u32::from(precondition == Precondition::Is(state) && self.required[operation as usize]);
         change == Update::Set(state) || self.readers[state as usize] == own || self.writers[state as usize] > 0
     }
 
-    fn is_useful(&mut self, operation: u32, enabled: &[u32]) -> bool {
-        // If the key has appends, a write can be useful without being observed, because a later append may extend its
-        // value.
-        let (None, Update::Set(written)) = (&self.texts, self.operations[operation as usize].1) else { return true };
-        enabled.iter().any(|other| match self.operations[*other as usize].0 {
-            Precondition::Is(seen) => seen == written && *other != operation,
-            Precondition::Not(seen) => seen != written && *other != operation,
-            Precondition::Any => false,
-        })
-    }
-
-    fn bytes(&self) -> usize {
-        self.texts.as_ref().map_or(0, StringStates::bytes)
+    fn is_useful(&mut self, state: u32, operation: u32, enabled: &[u32]) -> bool {
+        let result = self.apply(state, self.operations[operation as usize].1);
+        let uses_result = |other: &u32| match self.operations[*other as usize] {
+            (Precondition::Is(seen), _) => seen == result,
+            (Precondition::Not(seen), _) => seen != result,
+            (Precondition::Any, Update::Append(piece)) => {
+                self.has_negations || self.appended.contains_key(&(result, piece))
+            }
+            (Precondition::Any, _) => false,
+        };
+        enabled.iter().filter(|other| **other != operation).any(uses_result)
     }
 
     fn on_linearize(&mut self, operation: u32) {
@@ -168,12 +166,26 @@ impl SearchMachine for Register<'_> {
     }
 }
 
-/// Runs the search on one key. The resulting linearization or conflict refers to indices into `operations`.
-pub(super) fn decide(columns: &ColumnarHistory, operations: &[PackedOp], budget: SearchBudget) -> KeySearchResult {
+/// A function that checks some operations within a budget. Returns the outcome and the number of search steps.
+type Check<'a> = &'a dyn Fn(&[PackedOp], SearchBudget) -> (SearchOutcome, u64);
+
+/// Runs the search on a key without appends. The resulting linearization or conflict refers to indices into
+/// `operations`.
+pub(super) fn decide(interned: &InternTable, operations: &[PackedOp], budget: SearchBudget) -> KeySearchResult {
+    decide_with(interned, operations, budget, &|subset, budget| run_search(subset, &[], budget))
+}
+
+/// Like [`decide`], but uses `check` for the verdict and to minimize a violation.
+pub(super) fn decide_with(
+    interned: &InternTable,
+    operations: &[PackedOp],
+    budget: SearchBudget,
+    check: Check,
+) -> KeySearchResult {
     let retained = relevant_indices(operations);
     let chosen: Vec<PackedOp> = retained.iter().map(|at| operations[*at as usize]).collect();
     let to_original = |order: Vec<u32>| -> Vec<u32> { order.into_iter().map(|at| retained[at as usize]).collect() };
-    let (outcome, mut steps) = run_search(columns, &chosen, budget);
+    let (outcome, mut steps) = check(&chosen, budget);
     let verdict = match outcome {
         SearchOutcome::BudgetExhausted => Ok(None),
         SearchOutcome::Linearizable(order) => Ok(Some(to_original(order))),
@@ -181,8 +193,8 @@ pub(super) fn decide(columns: &ColumnarHistory, operations: &[PackedOp], budget:
             // Limit the explanation to several times the cost of the verdict.
             let mut remaining = SearchBudget { steps: 10 * steps.max(20_000), ..budget };
             let granted = remaining.steps;
-            let conflict = minimize_violation::minimize(&chosen, |subset| {
-                let (outcome, cost) = run_search(columns, subset, remaining);
+            let conflict = minimize_violation::minimize(interned, &chosen, |subset| {
+                let (outcome, cost) = check(subset, remaining);
                 remaining.steps = remaining.steps.saturating_sub(cost);
                 match outcome {
                     SearchOutcome::NotLinearizable => Some(true),
@@ -197,25 +209,22 @@ pub(super) fn decide(columns: &ColumnarHistory, operations: &[PackedOp], budget:
     KeySearchResult { verdict, steps }
 }
 
-fn run_search(columns: &ColumnarHistory, operations: &[PackedOp], budget: SearchBudget) -> (SearchOutcome, u64) {
+/// Searches for a linearization. If there are appends, the values must be the nodes of `edges`, and an append's value
+/// must be its piece.
+pub(super) fn run_search(operations: &[PackedOp], edges: &[Edge], budget: SearchBudget) -> (SearchOutcome, u64) {
     let interval = |operation: &PackedOp| Interval::new(operation.start, operation.end, operation.effect.is_optional());
     let intervals: Vec<Interval> = operations.iter().map(interval).collect();
-    search(&mut Register::new(columns, operations), &intervals, budget)
+    search(&mut Register::new(operations, edges), &intervals, budget)
 }
 
 /// Returns the indices of all operations except indeterminate writes that nothing could have observed.
 fn relevant_indices(operations: &[PackedOp]) -> Vec<u32> {
     let keep_all = operations.iter().any(|operation| operation.effect.is_negated() || operation.effect.is_special());
-    let value = |absent: bool, value: u64| (!absent).then_some(value);
-    let mut seen: Vec<Option<u64>> = operations
-        .iter()
-        .filter(|operation| operation.effect.observes())
-        .map(|operation| value(operation.effect.observes_absent(), operation.observed))
-        .collect();
+    let mut seen: Vec<Option<u64>> = operations.iter().filter_map(PackedOp::observed_value).collect();
     seen.sort_unstable();
     seen.dedup();
     let useful = |operation: &PackedOp| {
-        let written = value(operation.effect.writes_absent(), operation.written);
+        let written = operation.written_value().flatten();
         keep_all || !operation.effect.is_optional() || seen.binary_search(&written).is_ok()
     };
     (0..operations.len() as u32).filter(|at| useful(&operations[*at as usize])).collect()

@@ -6,6 +6,7 @@ use crate::history::columnar::{CompletionType, NEVER_NS, OperationRow, RegisterC
 use rand::RngExt;
 use schism_trace::rng;
 
+mod appends;
 mod corrupted_certificates;
 mod output_snapshot;
 mod random_histories;

@@ -3,9 +3,7 @@
 use super::check_report::{CheckReport, CheckVerdict, Figure, max_keys_shown};
 use schism::check::linearizability::explain::{self, LinearizationPoint, TimelineDetail};
 use schism::check::linearizability::verify::{self, VerifyError};
-use schism::check::linearizability::{
-    self, CheckAlgorithm, CheckOptions, KeyVerdict, SearchBudget, WitnessReason, check_columns,
-};
+use schism::check::linearizability::{self, CheckOptions, KeyVerdict, SearchBudget, WitnessReason, check_columns};
 use schism::history::ColumnarHistory;
 use schism::history::columnar::{CompletionType, InternedValue, OperationRow, RegisterCall};
 use schism::history::formats::{InitialValue, InitialValueError};
@@ -68,7 +66,7 @@ impl RegisterCheck {
             keys: result.keys.len(),
             keys_violated,
             keys_unknown,
-            keys_searched: Some(result.keys.iter().filter(|key| key.algorithm == CheckAlgorithm::Search).count()),
+            keys_searched: Some(result.keys.iter().filter(|key| key.steps > 0).count()),
             steps: Some(result.keys.iter().map(|key| key.steps).sum()),
             ..CheckReport::default()
         };
@@ -154,6 +152,11 @@ fn infer_initial_value(
     options: CheckOptions,
 ) -> Option<InitialValue> {
     let witness = report.witnesses().next()?;
+    // A proof that starts at a read holds for every initial value.
+    if report.witnesses().any(|witness| matches!(witness.reason, WitnessReason::NoLinearization { since: Some(_), .. }))
+    {
+        return None;
+    }
     let observed = |row: &OperationRow| match row.call {
         _ if row.completion != CompletionType::Ok => None,
         RegisterCall::Get(observed)

@@ -393,8 +393,11 @@ impl<'a> EdnReader<'a> {
 
     fn token(&mut self) -> &'a [u8] {
         let start = self.offset;
-        let ends =
-            |byte: &u8| byte.is_ascii_whitespace() || b",;\"[](){}".contains(byte) || self.is_json && *byte == b':';
+        let ends = |byte: &u8| match byte {
+            b',' | b';' | b'"' | b'[' | b']' | b'(' | b')' | b'{' | b'}' => true,
+            b':' => self.is_json,
+            _ => byte.is_ascii_whitespace(),
+        };
         while self.text.get(self.offset).is_some_and(|byte| !ends(byte)) {
             self.offset += 1;
         }

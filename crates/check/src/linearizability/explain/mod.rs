@@ -33,7 +33,7 @@ pub fn format_time_ns(ns: u64) -> String {
 /// Formats an operation, for example `put k7=21` or `get k7 -> 17`.
 fn format_operation(columns: &ColumnarHistory, row: &OperationRow) -> String {
     let key = columns.format_key(row.key);
-    let value = |value: Option<u64>| value.map_or("absent".to_owned(), |value| columns.format_value(value));
+    let value = |value: Option<u64>| value.map_or("absent".to_owned(), |value| abbreviate(columns.format_value(value)));
     match row.call {
         RegisterCall::Put(initial) if row.client == INITIAL_CLIENT => format!("{key} holds {}", value(Some(initial))),
         RegisterCall::Get(_) if row.completion != CompletionType::Ok => format!("get {key}"),
@@ -49,6 +49,17 @@ fn format_operation(columns: &ColumnarHistory, row: &OperationRow) -> String {
         }
         RegisterCall::Append(text) => format!("append {key} {}", value(Some(text))),
     }
+}
+
+/// Omits the middle of a long value, because every line of a timeline is as wide as the widest operation.
+fn abbreviate(value: String) -> String {
+    const HEAD_CHARS: usize = 10;
+    const TAIL_CHARS: usize = 27;
+    let characters: Vec<char> = value.chars().collect();
+    if characters.len() <= HEAD_CHARS + "...".len() + TAIL_CHARS {
+        return value;
+    }
+    characters[..HEAD_CHARS].iter().chain(&['.'; 3]).chain(&characters[characters.len() - TAIL_CHARS..]).collect()
 }
 
 struct Explainer<'a> {
@@ -218,12 +229,7 @@ impl Explainer<'_> {
         written.sort_unstable();
         written.dedup();
         let is_ambiguous = |row: &OperationRow| {
-            matches!(
-                row.call,
-                RegisterCall::CasMismatch { found: None, .. }
-                    | RegisterCall::DeleteWithResult { .. }
-                    | RegisterCall::Append(_)
-            )
+            matches!(row.call, RegisterCall::CasMismatch { found: None, .. } | RegisterCall::DeleteWithResult { .. })
         };
         match rows.iter().any(is_ambiguous) {
             _ if written.len() < writes => " (every order was tried because some values were written more than once)",
@@ -444,6 +450,12 @@ mod tests {
     fn time_is_formatted_with_necessary_precision() {
         let formatted = [999_999, 1_000_000, 4_210_000_999, 4_210_001_000, NEVER_NS].map(format_time_ns);
         assert_eq!(formatted, ["999999 ns", "0.001 s", "4.210 s", "4.210001 s", "never"]);
+    }
+
+    #[test]
+    fn long_value_keeps_its_start_and_end() {
+        assert_eq!(abbreviate("é".repeat(40)), "é".repeat(40));
+        assert_eq!(abbreviate(format!("<{}>", "é".repeat(39))), format!("<{}...{}>", "é".repeat(9), "é".repeat(26)));
     }
 
     #[test]

@@ -88,7 +88,7 @@ fn results_match_snapshot() {
         table += &summary.line(name);
     }
     let mut summary = ResultSummary::default();
-    (0..1000).for_each(|seed| summary.add(&with_appends(&small_history(seed)), memory(2600)));
+    (0..1000).for_each(|seed| summary.add(&with_appends(&small_history(seed)), memory(400)));
     table += &summary.line("texts, little memory");
     for mix in [OperationMix::ReadWrite, OperationMix::Cas, OperationMix::Deletes, OperationMix::Creates] {
         for values in [None, Some(4)] {

@@ -1,9 +1,13 @@
 //! Brute-force search over all orders. Serves as the oracle for fuzz tests and verifies the witnesses of the main
 //! search.
+//!
+//! Appends give each order a different result. To verify a witness with more than a few of them, the search treats all
+//! strings that are not a prefix of an observed value as one *unobservable* state, which only an overwrite can leave.
 
-use super::{ReferenceRegister, VerifyError, may_write, observed_state, precedes, written_state};
+use super::{Content, ReferenceRegister, VerifyError, is_append, may_write, observed_state, precedes, written_state};
 use crate::history::ColumnarHistory;
 use crate::history::columnar::{CompletionType, InternTable, NEVER_NS, OperationRow, RegisterCall};
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 /// The work limit for verification, in search states examined times operations.
@@ -17,33 +21,58 @@ const MAX_OPERATIONS: usize = 5_000;
 /// Returns `None` if the work exceeds `limit`. Work is the number of search states examined multiplied by the number of
 /// operations.
 pub(crate) fn is_linearizable(rows: &[OperationRow], intern_table: &InternTable, limit: u64) -> Option<bool> {
-    let mut search = BruteForce { rows, remaining_work: limit, dead_ends: BTreeSet::new() };
-    // The intern table is cloned at every step, and only appends need it.
-    let appends = rows.iter().any(|row| matches!(row.call, RegisterCall::Append(_)));
-    let intern_table = if appends { intern_table.clone() } else { InternTable::default() };
+    let observed =
+        rows.iter().filter_map(|row| observed_state(row).flatten()).map(|value| intern_table.raw_text(value));
+    let observed = (rows.iter().any(is_append) && !rows.iter().any(only_excludes)).then(|| observed.collect());
+    let mut search = BruteForce { rows, observed, remaining_work: limit, dead_ends: BTreeSet::new() };
     search.search(&mut vec![false; rows.len()], &ReferenceRegister::new(intern_table))
 }
 
-struct BruteForce<'a> {
-    rows: &'a [OperationRow],
-    remaining_work: u64,
-    /// The `(linearized operations, state)` pairs that are known to be dead ends.
-    dead_ends: BTreeSet<(Vec<bool>, Option<u64>)>,
+/// Returns `true` if an operation reveals only which value the key did not hold.
+fn only_excludes(row: &OperationRow) -> bool {
+    matches!(row.call, RegisterCall::CasMismatch { found: None, .. } | RegisterCall::DeleteWithResult { found: true })
 }
 
-impl BruteForce<'_> {
-    fn search(&mut self, done: &mut Vec<bool>, register: &ReferenceRegister) -> Option<bool> {
+/// The value of the key, or `None` if the value is unobservable.
+type SearchState<'a> = Option<Option<Content<'a>>>;
+
+struct BruteForce<'a> {
+    rows: &'a [OperationRow],
+    /// The observed values, or `None` if no state is to be treated as unobservable.
+    observed: Option<Vec<Cow<'a, str>>>,
+    remaining_work: u64,
+    /// The `(linearized operations, state)` pairs that are known to be dead ends.
+    dead_ends: BTreeSet<(Vec<bool>, SearchState<'a>)>,
+}
+
+impl<'a> BruteForce<'a> {
+    fn is_observable(&self, register: &ReferenceRegister) -> bool {
+        let is_prefix = |values: &Vec<Cow<str>>| values.iter().any(|value| value.starts_with(&*register.text()));
+        register.state.is_none() || self.observed.as_ref().is_none_or(is_prefix)
+    }
+
+    fn search(&mut self, done: &mut Vec<bool>, register: &ReferenceRegister<'a>) -> Option<bool> {
         let missing = |at: &usize| !done[*at] && self.rows[*at].completion == CompletionType::Ok;
         // An operation cannot go next if it was invoked after a remaining operation completed.
         let first_end_ns = (0..self.rows.len()).filter(missing).map(|at| self.rows[at].end_ns).min();
         let Some(first_end_ns) = first_end_ns else { return Some(true) };
         self.remaining_work = self.remaining_work.checked_sub(self.rows.len() as u64)?;
-        if self.dead_ends.contains(&(done.clone(), register.state)) {
+        let state = self.is_observable(register).then(|| register.state.clone());
+        let remaining = || self.rows.iter().zip(&*done).filter(|(_, is_done)| !**is_done).map(|(row, _)| row);
+        let is_stuck = state.is_none()
+            && remaining().all(|row| written_state(row).is_none())
+            && remaining().any(|row| row.completion == CompletionType::Ok && observed_state(row).is_some());
+        let visit = (done.clone(), state);
+        if is_stuck || self.dead_ends.contains(&visit) {
             return Some(false);
         }
         for at in 0..self.rows.len() {
-            let mut after = register.clone();
-            if done[at] || self.rows[at].start_ns > first_end_ns || !after.apply(self.rows[at].call) {
+            if done[at] || self.rows[at].start_ns > first_end_ns {
+                continue;
+            }
+            let (mut after, is_optional) = (register.clone(), self.rows[at].completion != CompletionType::Ok);
+            // An indeterminate operation with an unobservable result can be left out of any linearization.
+            if !after.apply(self.rows[at].call) || is_optional && !self.is_observable(&after) {
                 continue;
             }
             done[at] = true;
@@ -53,8 +82,18 @@ impl BruteForce<'_> {
                 return Some(true);
             }
         }
-        self.dead_ends.insert((done.clone(), register.state));
+        self.dead_ends.insert(visit);
         Some(false)
+    }
+}
+
+/// Returns `true` if `write` may have contributed to `value`, on a key with appends.
+fn may_be_part_of(interned: &InternTable, write: &OperationRow, value: u64) -> bool {
+    let value = interned.raw_text(value);
+    match write.call {
+        RegisterCall::Append(piece) => value.contains(&*interned.raw_text(piece)),
+        // Appends can build any value after a delete.
+        _ => written_state(write).flatten().is_none_or(|start| value.starts_with(&*interned.raw_text(start))),
     }
 }
 
@@ -88,16 +127,11 @@ pub(super) fn verify_no_linearization(
     let rows: Vec<OperationRow> = rows.iter().filter(|row| !is_before_start(row)).copied().collect();
     // An operation that observed a value depends on every write of that value. An operation that only reveals which
     // value the key did not hold depends on all writes.
-    let is_ambiguous = |row: &OperationRow| {
-        let excludes_only = matches!(
-            row.call,
-            RegisterCall::CasMismatch { found: None, .. } | RegisterCall::DeleteWithResult { found: true }
-        );
-        excludes_only || matches!(row.call, RegisterCall::Append(_))
-    };
-    let all_matter = all.iter().any(is_ambiguous);
-    let sees = |witness_row: &OperationRow, row: &OperationRow| {
-        since.is_none_or(|since| since.id != witness_row.id) && observed_state(witness_row) == written_state(row)
+    let (all_matter, has_appends) = (all.iter().any(only_excludes), all.iter().any(is_append));
+    let sees = |witness_row: &OperationRow, row: &OperationRow| match observed_state(witness_row) {
+        _ if since.is_some_and(|since| since.id == witness_row.id) => false,
+        Some(Some(value)) if has_appends => may_be_part_of(&columns.interned, row, value),
+        observed => observed.is_some() && observed == written_state(row),
     };
     let matters =
         |row: &OperationRow| may_write(row) && (all_matter || rows.iter().any(|witness_row| sees(witness_row, row)));

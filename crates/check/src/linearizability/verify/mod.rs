@@ -13,7 +13,8 @@ mod too_few_deletes;
 
 use super::{KeyVerdict, LinearizabilityReport, Witness, WitnessReason};
 use crate::history::ColumnarHistory;
-use crate::history::columnar::{CompletionType, InternTable, NEVER_NS, OperationRow, RegisterCall};
+use crate::history::columnar::{CompletionType, InternTable, InternedValue, NEVER_NS, OperationRow, RegisterCall};
+use std::borrow::Cow;
 
 /// The reason that a verdict could not be verified. Only [`VerifyError::Invalid`] is evidence against the verdict.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -67,7 +68,7 @@ pub fn verify_report(columns: &ColumnarHistory, report: &LinearizabilityReport) 
 /// # Errors
 /// Returns a description of the first operation that is invalid or missing.
 pub(crate) fn verify_linearization(columns: &ColumnarHistory, key: u32, order: &[u32]) -> Result<(), String> {
-    let mut register = ReferenceRegister::new(columns.interned.clone());
+    let mut register = ReferenceRegister::new(&columns.interned);
     let mut listed = vec![false; columns.len()];
     let mut latest_start_ns = 0;
     for id in order {
@@ -125,43 +126,60 @@ pub fn verify_witness(columns: &ColumnarHistory, witness: &Witness) -> Result<()
     }
 }
 
-/// The sequential specification of one key, used as a reference by the verifier.
-#[derive(Debug, Clone)]
-pub struct ReferenceRegister {
-    /// The current value, or `None` if the key is absent.
-    pub state: Option<u64>,
-    labels: InternTable,
+/// The value of a key.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Content<'a> {
+    /// A string. Appends may produce strings that have no ID.
+    Text(Cow<'a, str>),
+    /// The ID of any other value.
+    Other(u64),
 }
 
-impl ReferenceRegister {
-    /// Creates an absent register. `labels` holds the strings that appends operate on.
-    pub fn new(labels: InternTable) -> Self {
-        ReferenceRegister { state: None, labels }
+/// The sequential specification of one key, used as a reference by the verifier.
+#[derive(Debug, Clone)]
+pub(super) struct ReferenceRegister<'a> {
+    /// The current value, or `None` if the key is absent.
+    state: Option<Content<'a>>,
+    interned: &'a InternTable,
+}
+
+impl<'a> ReferenceRegister<'a> {
+    /// Creates an absent register. `interned` holds the strings that appends operate on.
+    pub(super) fn new(interned: &'a InternTable) -> Self {
+        ReferenceRegister { state: None, interned }
     }
 
     /// Applies `call` if its response is legal in the current state, and returns whether it was.
-    pub fn apply(&mut self, call: RegisterCall) -> bool {
-        let (is_legal, next) = match call {
-            RegisterCall::Get(out) => (out == self.state, self.state),
-            RegisterCall::Put(value) => (true, Some(value)),
-            RegisterCall::Delete => (true, None),
-            RegisterCall::DeleteWithResult { found } => (found == self.state.is_some(), None),
-            RegisterCall::Cas { expected, new } => (self.state == expected, Some(new)),
-            RegisterCall::CasMismatch { expected, found, .. } => {
-                (self.state != expected && found.is_none_or(|found| self.state == found), self.state)
+    pub(super) fn apply(&mut self, call: RegisterCall) -> bool {
+        let holds = |value: Option<u64>| self.state == value.map(|value| self.content(value));
+        self.state = match call {
+            RegisterCall::Get(out) => return holds(out),
+            RegisterCall::CasMismatch { expected, found, .. } => return !holds(expected) && found.is_none_or(holds),
+            RegisterCall::DeleteWithResult { found } if found == holds(None) => return false,
+            RegisterCall::Cas { expected, .. } if !holds(expected) => return false,
+            RegisterCall::Delete | RegisterCall::DeleteWithResult { .. } => None,
+            RegisterCall::Put(value) | RegisterCall::Cas { new: value, .. } => Some(self.content(value)),
+            RegisterCall::Append(piece) => {
+                Some(Content::Text([self.text(), self.interned.raw_text(piece)].concat().into()))
             }
-            RegisterCall::Append(text) => (true, Some(self.append(text))),
         };
-        if is_legal {
-            self.state = next;
-        }
-        is_legal
+        true
     }
 
-    fn append(&mut self, text: u64) -> u64 {
-        let longer =
-            self.state.map(|held| self.labels.raw_text(held)).unwrap_or_default() + &self.labels.raw_text(text);
-        self.labels.intern_text(&longer)
+    fn content(&self, value: u64) -> Content<'a> {
+        match self.interned.values.get(&value) {
+            Some(InternedValue::Text(text)) => Content::Text(text.into()),
+            _ => Content::Other(value),
+        }
+    }
+
+    /// Returns the string that an append would extend.
+    fn text(&self) -> Cow<'_, str> {
+        match &self.state {
+            None => "".into(),
+            Some(Content::Text(text)) => Cow::Borrowed(text),
+            Some(Content::Other(value)) => self.interned.raw_text(*value),
+        }
     }
 }
 
@@ -194,7 +212,11 @@ fn written_state(row: &OperationRow) -> Option<Option<u64>> {
 
 /// Returns `true` if the operation can change the key's value.
 fn may_write(row: &OperationRow) -> bool {
-    written_state(row).is_some() || matches!(row.call, RegisterCall::Append(_))
+    written_state(row).is_some() || is_append(row)
+}
+
+fn is_append(row: &OperationRow) -> bool {
+    matches!(row.call, RegisterCall::Append(_))
 }
 
 /// Returns `true` if `first` completed before `second` was invoked.

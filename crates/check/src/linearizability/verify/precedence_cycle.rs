@@ -8,7 +8,7 @@
 //!
 //! Each rule holds in every linearization, so a cycle proves that none exists.
 
-use super::{observed_state, precedes, written_state};
+use super::{is_append, observed_state, precedes, written_state};
 use crate::history::columnar::{CompletionType, OperationRow, RegisterCall};
 
 /// A node of the precedence graph, identified by an operation's index. The index after the last operation represents
@@ -80,10 +80,6 @@ pub(super) fn took_effect(rows: &[OperationRow], all: &[OperationRow]) -> Vec<bo
             None => return happened,
         }
     }
-}
-
-fn is_append(row: &OperationRow) -> bool {
-    matches!(row.call, RegisterCall::Append(_))
 }
 
 /// A value with a unique writer, and the operations that observed it.

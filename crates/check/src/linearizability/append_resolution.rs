@@ -1,0 +1,209 @@
+//! Checks a key with appends by rewriting them as register operations.
+//!
+//! A read of a string reveals which appends produced it, and in which order. Elle uses the same fact for lists
+//! (Kingsbury and Alvaro, "Elle: Inferring Isolation Anomalies from Experimental Observations", PVLDB 14(3), 2020).
+//! Two passes over the [`PrefixGraph`] classify each append:
+//!
+//! * If it is the only operation that can produce a value that the key must hold, it becomes a cas from the preceding
+//!   value to that one.
+//! * If no operation can observe its result, it becomes a put of [`UNOBSERVABLE`].
+//! * Otherwise it is ambiguous, for example because an equal string is appended concurrently, and remains an append.
+//!
+//! The rewritten operations are linearizable if and only if the original ones are, and in the same order. The zone
+//! algorithm checks them if every read can be split into written strings in only one way. The search checks the rest.
+
+use super::exhaustive_search::SearchOutcome;
+use super::partition_by_key::{EventTime, NEVER, PackedOp};
+use super::prefix_graph::{ABSENT, Edge, PrefixGraph};
+use super::register_search::{self, UNOBSERVABLE};
+use super::{KeySearchResult, SearchBudget, ZoneOutcome, check_with_zones, key_existence_check};
+use crate::history::columnar::{EffectFlags, InternTable};
+
+/// Checks one key. The resulting linearization or conflict refers to indices into `operations`.
+pub(super) fn decide(interned: &InternTable, operations: &[PackedOp], budget: SearchBudget) -> KeySearchResult {
+    let Some(graph) = PrefixGraph::new(interned, operations, budget.memory_bytes) else {
+        return KeySearchResult { verdict: Ok(None), steps: 0 };
+    };
+    register_search::decide_with(interned, operations, budget, &|subset, budget| check(&graph, subset, budget))
+}
+
+fn check(graph: &PrefixGraph, operations: &[PackedOp], budget: SearchBudget) -> (SearchOutcome, u64) {
+    let mut resolver = Resolver::new(graph, operations);
+    resolver.propagate_forwards();
+    if !graph.edges.chunk_by(|left, right| left.to == right.to).rev().all(|edges| resolver.propagate_backwards(edges)) {
+        return (SearchOutcome::NotLinearizable, 0);
+    }
+    let rewritten: Vec<PackedOp> = (0..operations.len()).map(|at| resolver.rewrite(at)).collect();
+    // The zone algorithm needs distinct values, whereas the search benefits from equal ones.
+    let make_unique = |(at, operation): (usize, &PackedOp)| match operation.written {
+        UNOBSERVABLE => PackedOp { written: (graph.node_count + at) as u64, ..*operation },
+        _ => *operation,
+    };
+    let unique: Vec<PackedOp> = rewritten.iter().enumerate().map(make_unique).collect();
+    let order = match check_with_zones::<0>(&unique, true) {
+        ZoneOutcome::Decided(verdict) => verdict.ok(),
+        ZoneOutcome::NeedsPresence(layout) => key_existence_check::linearize(&unique, &layout).ok().flatten(),
+        ZoneOutcome::NotApplicable => {
+            return register_search::run_search(&rewritten, &resolver.ambiguous_edges(), budget);
+        }
+    };
+    (order.map_or(SearchOutcome::NotLinearizable, SearchOutcome::Linearizable), 0)
+}
+
+/// The number of appends of one piece above which they are all considered ambiguous. Telling them apart takes time
+/// quadratic in their number.
+const MAX_EQUAL_APPENDS: usize = 64;
+
+/// What is known about the times at which the key holds the value of a node.
+#[derive(Debug, Clone, Copy)]
+struct NodeTimes {
+    /// The first invocation of an operation other than an append that writes the value.
+    first_write: EventTime,
+    /// The key cannot hold the value before this time.
+    earliest: EventTime,
+    /// After this time, no operation can observe the value or an extension of it.
+    latest: EventTime,
+    /// The key must have held the value by this time. [`NEVER`] if it is not known to hold the value at all.
+    deadline: EventTime,
+}
+
+/// The times of an append.
+#[derive(Debug, Clone, Copy)]
+struct Append {
+    /// The index of the operation, or `None` if this stands for more than [`MAX_EQUAL_APPENDS`] operations.
+    at: Option<usize>,
+    start: EventTime,
+    end: EventTime,
+}
+
+/// The classification of an append.
+#[derive(Debug, Clone, Copy)]
+enum Resolution {
+    Unobservable,
+    Ambiguous,
+    /// The append follows this edge in every linearization.
+    Forced(Edge),
+}
+
+/// The state of the two passes over the graph, for one set of operations.
+struct Resolver<'a> {
+    graph: &'a PrefixGraph,
+    operations: &'a [PackedOp],
+    /// The appends of each piece.
+    appends: Vec<Vec<Append>>,
+    nodes: Vec<NodeTimes>,
+    /// The classification of each operation. Meaningful only for appends.
+    resolutions: Vec<Resolution>,
+    /// Each edge with each append that may follow it and be observed.
+    uses: Vec<(Edge, Append)>,
+}
+
+impl<'a> Resolver<'a> {
+    fn new(graph: &'a PrefixGraph, operations: &'a [PackedOp]) -> Resolver<'a> {
+        let mut nodes =
+            vec![NodeTimes { first_write: NEVER, earliest: NEVER, latest: 0, deadline: NEVER }; graph.node_count];
+        (nodes[ABSENT].first_write, nodes[ABSENT].earliest) = (0, 0);
+        let mut appends = vec![Vec::new(); graph.piece_count];
+        for (at, operation) in operations.iter().enumerate() {
+            if operation.is_append() {
+                appends[graph.piece(operation)].push(Append {
+                    at: Some(at),
+                    start: operation.start,
+                    end: operation.end,
+                });
+            } else if let Some(written) = operation.written_value().and_then(|value| graph.node(value)) {
+                let node = &mut nodes[written];
+                node.first_write = node.first_write.min(operation.start);
+                node.earliest = node.first_write;
+            }
+            if let Some(observed) = operation.observed_value().and_then(|value| graph.node(value)) {
+                let node = &mut nodes[observed];
+                node.latest = node.latest.max(operation.end);
+                if !operation.effect.is_negated() {
+                    node.deadline = node.deadline.min(operation.end);
+                }
+            }
+        }
+        let mut resolutions = vec![Resolution::Unobservable; operations.len()];
+        for equal in appends.iter_mut().filter(|equal| equal.len() > MAX_EQUAL_APPENDS) {
+            equal.iter().filter_map(|append| append.at).for_each(|at| resolutions[at] = Resolution::Ambiguous);
+            *equal = vec![Append { at: None, start: 0, end: NEVER }];
+        }
+        Resolver { graph, operations, appends, nodes, resolutions, uses: Vec::new() }
+    }
+
+    /// Computes [`NodeTimes::earliest`].
+    fn propagate_forwards(&mut self) {
+        for edge in &self.graph.edges {
+            let held = self.nodes[edge.from].earliest;
+            let in_time = self.appends[edge.piece].iter().filter(|append| append.end > held);
+            let earliest = in_time.map(|append| append.start.max(held)).min().unwrap_or(NEVER);
+            self.nodes[edge.to].earliest = self.nodes[edge.to].earliest.min(earliest);
+        }
+    }
+
+    /// Classifies the appends on `edges`, which are all the edges into one node, and updates the times of the preceding
+    /// nodes. Returns `false` if this shows that there is no linearization.
+    fn propagate_backwards(&mut self, edges: &[Edge]) -> bool {
+        let NodeTimes { first_write, latest, deadline, .. } = self.nodes[edges[0].to];
+        let first_use = self.uses.len();
+        for &edge in edges {
+            let earliest = self.nodes[edge.from].earliest;
+            for append in
+                self.appends[edge.piece].iter().filter(|append| append.end > earliest && append.start < latest)
+            {
+                self.nodes[edge.from].latest = self.nodes[edge.from].latest.max(latest.min(append.end));
+                if let Some(at) = append.at.filter(|at| matches!(self.resolutions[*at], Resolution::Unobservable)) {
+                    self.resolutions[at] = Resolution::Ambiguous;
+                }
+                self.uses.push((edge, *append));
+            }
+        }
+        if deadline == NEVER || first_write < deadline {
+            return true;
+        }
+        // One of these appends must be the first to produce the value.
+        let mut sources =
+            self.uses[first_use..].iter().filter(|(edge, append)| append.start < deadline && edge.from != edge.to);
+        let Some(&(edge, append)) = sources.next() else { return false };
+        let previous = &mut self.nodes[edge.from];
+        if sources.clone().all(|(other, _)| other.from == edge.from) {
+            previous.deadline = previous.deadline.min(deadline);
+        }
+        let (Some(at), None) = (append.at, sources.next()) else { return true };
+        previous.deadline = previous.deadline.min(append.end);
+        // One append cannot produce two values.
+        !matches!(std::mem::replace(&mut self.resolutions[at], Resolution::Forced(edge)), Resolution::Forced(_))
+    }
+
+    /// Returns the edges that an ambiguous append may follow.
+    fn ambiguous_edges(&self) -> Vec<Edge> {
+        let is_ambiguous = |at: usize| matches!(self.resolutions[at], Resolution::Ambiguous);
+        self.uses.iter().filter(|(_, append)| append.at.is_none_or(is_ambiguous)).map(|(edge, _)| *edge).collect()
+    }
+
+    /// Returns the operation at `at` with nodes in place of values. An ambiguous append holds its piece instead.
+    fn rewrite(&self, at: usize) -> PackedOp {
+        let operation = self.operations[at];
+        if !operation.is_append() {
+            let node = |value: Option<Option<u64>>| self.graph.node(value?);
+            let written = node(operation.written_value()).filter(|node| operation.start < self.nodes[*node].latest);
+            let observed = node(operation.observed_value()).unwrap_or(ABSENT) as u64;
+            return PackedOp { observed, written: written.map_or(UNOBSERVABLE, |node| node as u64), ..operation };
+        }
+        match self.resolutions[at] {
+            Resolution::Unobservable => {
+                PackedOp { written: UNOBSERVABLE, effect: operation.effect.as_put(), ..operation }
+            }
+            Resolution::Ambiguous => PackedOp { written: self.graph.piece(&operation) as u64, ..operation },
+            // The append took effect by the deadline, even if it is indeterminate.
+            Resolution::Forced(Edge { from, to, .. }) => PackedOp {
+                end: operation.end.min(self.nodes[to].deadline),
+                observed: from as u64,
+                written: to as u64,
+                effect: EffectFlags::acknowledged_cas(from == ABSENT),
+                ..operation
+            },
+        }
+    }
+}

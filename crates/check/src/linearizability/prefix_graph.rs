@@ -1,0 +1,174 @@
+//! The values that a key with appends can hold, as a graph.
+//!
+//! Concurrent appends can produce a number of strings that is factorial in the number of appends. An append only makes
+//! a string longer, however, so no operation can distinguish two strings unless one of them is a prefix of an observed
+//! value. The graph has a node for each such prefix that the writes can produce, and an edge for each append that leads
+//! from one node to another. It does not depend on the times of the operations.
+
+use super::partition_by_key::PackedOp;
+use crate::cold_sort::ColdSort;
+use crate::history::columnar::{InternTable, InternedValue};
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
+
+/// The node of an absent key.
+pub(super) const ABSENT: usize = 0;
+
+/// An append of one piece that turns one node into another.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Edge {
+    pub from: usize,
+    pub piece: usize,
+    pub to: usize,
+}
+
+/// The observable values of a key, and the appends that connect them. A *piece* is a distinct appended string.
+pub(super) struct PrefixGraph {
+    /// The edges, sorted by `to`. No edge leads to a lower node, and only the empty piece leads to the same node.
+    pub edges: Vec<Edge>,
+    pub node_count: usize,
+    pub piece_count: usize,
+    /// The node of each observed or written value, except for strings that are not a prefix of an observed value.
+    nodes: BTreeMap<u64, usize>,
+    /// The piece of each appended value.
+    pieces: BTreeMap<u64, usize>,
+}
+
+/// The approximate memory needed for an edge and its node, in bytes.
+const EDGE_BYTES: usize = 200;
+
+/// A node during construction. An append never leads to a lesser prefix.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Prefix {
+    /// The length in bytes.
+    length: usize,
+    kind: PrefixKind,
+    /// The bounds of the range of sorted observed values that start with this prefix.
+    first: usize,
+    end: usize,
+}
+
+/// The type of a value. Values of different types are distinct, even if an append treats them as the same string.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum PrefixKind {
+    Absent,
+    /// A value that is not a string, such as a number.
+    Other(u64),
+    Text,
+}
+
+impl PrefixGraph {
+    /// Builds a graph that is valid for `operations` and for every subset of them. Returns `None` if it would need more
+    /// than `memory_bytes`.
+    pub(super) fn new(interned: &InternTable, operations: &[PackedOp], memory_bytes: usize) -> Option<PrefixGraph> {
+        let observed: BTreeSet<u64> = operations.iter().filter_map(PackedOp::observed_value).flatten().collect();
+        let (appends, others): (Vec<&PackedOp>, Vec<_>) = operations.iter().partition(|op| op.is_append());
+        let appended: BTreeSet<u64> = appends.iter().map(|append| append.written).collect();
+        let (observed_texts, piece_texts) = (sorted_texts(interned, &observed), sorted_texts(interned, &appended));
+
+        let absent = Prefix { length: 0, kind: PrefixKind::Absent, first: 0, end: observed_texts.len() };
+        let prefix_of = |value: u64| {
+            let prefix = absent.extend(&observed_texts, interned.raw_text(value).as_bytes());
+            match interned.values.get(&value) {
+                Some(InternedValue::Text(_)) => (prefix.first < prefix.end).then_some((value, prefix)),
+                _ => Some((value, Prefix { kind: PrefixKind::Other(value), ..prefix })),
+            }
+        };
+        let written = others.iter().filter_map(|operation| operation.written_value().flatten());
+        let values: Vec<(u64, Prefix)> = observed.iter().copied().chain(written).filter_map(prefix_of).collect();
+
+        let longest_piece = piece_texts.iter().map(|piece| piece.len()).max().unwrap_or(0);
+        let mut pending: BTreeSet<Prefix> = values.iter().map(|(_, prefix)| *prefix).collect();
+        let (mut current, mut links) = (Some(absent), Vec::new());
+        let mut numbers: BTreeMap<Prefix, usize> = BTreeMap::new();
+        while let Some(prefix) = current {
+            let from = numbers.len();
+            numbers.insert(prefix, from);
+            for piece in prefix.next_pieces(&observed_texts, &piece_texts, longest_piece) {
+                let to = prefix.extend(&observed_texts, piece_texts[piece].as_bytes());
+                pending.insert(to);
+                links.push((from, piece, to));
+            }
+            if links.len() > memory_bytes / EDGE_BYTES {
+                return None;
+            }
+            current = pending.range((Bound::Excluded(prefix), Bound::Unbounded)).next().copied();
+        }
+        let mut edges: Vec<Edge> =
+            links.iter().map(|&(from, piece, to)| Edge { from, piece, to: numbers[&to] }).collect();
+        edges.cold_sort_by_key(|edge| edge.to);
+        let piece_of = |value: u64| {
+            let text = interned.raw_text(value);
+            (value, piece_texts.partition_point(|piece| *piece < text))
+        };
+        Some(PrefixGraph {
+            edges,
+            node_count: numbers.len(),
+            piece_count: piece_texts.len(),
+            nodes: values.iter().map(|(value, prefix)| (*value, numbers[prefix])).collect(),
+            pieces: appended.into_iter().map(piece_of).collect(),
+        })
+    }
+
+    /// Returns the node of an observed or written value, or `None` if it is not a prefix of an observed value.
+    pub(super) fn node(&self, value: Option<u64>) -> Option<usize> {
+        value.map_or(Some(ABSENT), |value| self.nodes.get(&value).copied())
+    }
+
+    /// Returns the piece of an append.
+    pub(super) fn piece(&self, append: &PackedOp) -> usize {
+        self.pieces[&append.written]
+    }
+}
+
+fn sorted_texts<'a>(interned: &'a InternTable, values: &BTreeSet<u64>) -> Vec<Cow<'a, str>> {
+    let mut texts: Vec<Cow<str>> = values.iter().map(|value| interned.raw_text(*value)).collect();
+    texts.cold_sort();
+    texts.dedup();
+    texts
+}
+
+impl Prefix {
+    /// Returns the bytes of `text` that follow this prefix, up to `max_length` of them.
+    fn continuation(self, text: &str, max_length: usize) -> &[u8] {
+        &text.as_bytes()[self.length..text.len().min(self.length + max_length)]
+    }
+
+    /// Returns the string that results from appending `piece`. Its range is empty if no observed value starts with it.
+    fn extend(self, observed: &[Cow<str>], piece: &[u8]) -> Prefix {
+        let candidates = &observed[self.first..self.end];
+        let first = candidates.partition_point(|text| self.continuation(text, piece.len()) < piece);
+        let end = candidates.partition_point(|text| self.continuation(text, piece.len()) <= piece);
+        let length = self.length + piece.len();
+        Prefix { length, kind: PrefixKind::Text, first: self.first + first, end: self.first + end }
+    }
+
+    /// Returns the indices of the sorted `pieces` that follow this prefix in some observed value.
+    fn next_pieces(self, observed: &[Cow<str>], pieces: &[Cow<str>], longest_piece: usize) -> BTreeSet<usize> {
+        let mut found = BTreeSet::new();
+        let mut candidates = &observed[self.first..self.end];
+        while let Some(text) = candidates.first() {
+            let continuation = self.continuation(text, longest_piece);
+            found.extend(prefixes_of(continuation, pieces));
+            let same = candidates.partition_point(|text| self.continuation(text, longest_piece) == continuation);
+            candidates = &candidates[same..];
+        }
+        found
+    }
+}
+
+/// Returns the indices of the sorted `pieces` that are prefixes of `text`.
+fn prefixes_of(mut text: &[u8], mut pieces: &[Cow<str>]) -> Vec<usize> {
+    let mut found = Vec::new();
+    // Every prefix of `text` is also a prefix of the greatest piece that does not exceed `text`.
+    while let Some((greatest, lesser)) = pieces[..pieces.partition_point(|piece| piece.as_bytes() <= text)].split_last()
+    {
+        let shared = greatest.bytes().zip(text).take_while(|(left, right)| left == *right).count();
+        if shared == greatest.len() {
+            found.push(lesser.len());
+        }
+        (text, pieces) = (&text[..shared], lesser);
+    }
+    found
+}
