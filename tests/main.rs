@@ -20,6 +20,7 @@ mod fault_effects;
 mod harness;
 mod link_faults;
 mod livelock;
+mod maximal_integers;
 mod nondeterminism_detection;
 mod regression_replay;
 mod safety_and_liveness_properties;

@@ -27,3 +27,12 @@ fn submissions_cannot_hang_the_grader_or_inject_csv_formulas() {
     assert_eq!(output.out.matches("not a regular file").count(), 2, "{}", output.out);
     assert!(output.out.contains("exceeds the size limit for submissions (64 KiB)"), "{}", output.out);
 }
+
+#[test]
+fn html_does_not_overwrite_a_submission_or_lesson() {
+    let dir = TestDir::new();
+    dir.write("ada.json", "{}");
+    dir.write("mine.toml", include_str!("../lessons/pool-exhaustion.toml"));
+    dir.assert_overwrite_is_refused("lesson grade . --html ada.json");
+    dir.assert_overwrite_is_refused("lesson mine.toml --reveal --html mine.toml");
+}

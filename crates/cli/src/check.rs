@@ -7,8 +7,9 @@ mod register_report;
 
 use super::JobsArg;
 use super::exit_status::{CliError, CommandStatus};
-use super::history_input::{HistoryInputArgs, history_error};
+use super::history_input::{HistoryInputArgs, history_error, input_path};
 use super::output_file_errors::DeferredWriteErrors;
+use super::overwrite_guard::ensure_no_overwrite;
 use super::terminal::Terminal;
 use check_report::{CheckReport, CheckVerdict, max_keys_shown};
 use clap::Args;
@@ -23,7 +24,7 @@ use schism::history::formats::{FormatError, HistoryFileContents, InitialValue, R
 use schism::report::atomic_file::write_atomic;
 use schism::report::json_lines;
 use serde::Serialize;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Instant;
 
 /// Arguments of `schism check`.
@@ -110,7 +111,8 @@ impl CheckArgs {
                 "the model {name} is not supported: check such histories with {tool}"
             )));
         }
-        self.ensure_svg_is_not_input()?;
+        let inputs = self.files.iter().map(|file| input_path(file));
+        ensure_no_overwrite(inputs, &[("--svg", &self.svg)])?;
         let mut summary = CheckSummary { files: self.files.len(), ..CheckSummary::default() };
         let (mut svg_output, mut verification_failed) = (SvgOutput::default(), false);
         for file in &self.files {
@@ -246,16 +248,6 @@ impl CheckArgs {
             }
         }
         Ok(())
-    }
-
-    /// Returns an error if `--svg` would overwrite an input file.
-    fn ensure_svg_is_not_input(&self) -> Result<(), CliError> {
-        let Some(svg_path) = self.svg.as_ref().and_then(|path| path.canonicalize().ok()) else { return Ok(()) };
-        let overwritten =
-            self.files.iter().find(|file| Path::new(file).canonicalize().is_ok_and(|path| path == svg_path));
-        overwritten.map_or(Ok(()), |file| {
-            Err(CliError::Usage(format!("--svg would overwrite the history {file}; choose another file")))
-        })
     }
 
     fn check_options(&self) -> CheckOptions {

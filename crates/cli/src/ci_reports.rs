@@ -2,6 +2,7 @@
 
 use super::exit_status::CliError;
 use super::output_file_errors::{DeferredWriteErrors, UNWRITABLE_DIR_HINT};
+use super::overwrite_guard::ensure_no_overwrite;
 use super::seed_classification::{FailureClass, SeedFailure, SeedResults};
 use super::terminal::Terminal;
 use crate::report::sweep_summary::verdict_lines;
@@ -35,6 +36,11 @@ pub(crate) struct CiReportArgs {
 }
 
 impl CiReportArgs {
+    /// Returns an error if a report or the sweep's `log` would overwrite one of `inputs` or another output.
+    pub(crate) fn ensure_no_overwrite(&self, inputs: &[PathBuf], log: &Option<PathBuf>) -> Result<(), CliError> {
+        ensure_no_overwrite(inputs, &[("--out", log), ("--junit", &self.junit), ("--markdown", &self.markdown)])
+    }
+
     /// Writes the selected reports.
     pub(crate) fn write(
         &self,

@@ -2,6 +2,7 @@
 
 use super::exit_status::{CliError, CommandStatus};
 use super::output_file_errors::DeferredWriteErrors;
+use super::overwrite_guard::{ensure_no_overwrite, scenario_inputs};
 use super::recording_files::{self, shell_quote};
 use super::terminal::Terminal;
 use super::warn::warn;
@@ -47,6 +48,8 @@ impl CompareArgs {
         } else {
             self.systems.iter().map(|system| ensure_program_starts(*system)).collect::<Result<_, _>>()?
         };
+        let inputs = scenario_inputs(&self.scenario_args.scenario, &scenario, &systems);
+        ensure_no_overwrite(inputs, &[("--html", &self.html)])?;
         let seed = self.seed.resolve(&scenario);
         let scenario = self.sim.apply(scenario, &systems)?;
         let comparison = compare(&scenario, &systems, seed, &self.scenario_args.run_options())?;

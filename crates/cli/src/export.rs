@@ -1,7 +1,8 @@
 //! `schism export`: converts a history for use with another checker, or a run for use with a trace viewer.
 
 use super::exit_status::{CliError, CommandStatus};
-use super::history_input::{HistoryInputArgs, history_error};
+use super::history_input::{HistoryInputArgs, history_error, input_path};
+use super::overwrite_guard::{ensure_no_overwrite, scenario_inputs};
 use super::terminal::Terminal;
 use super::{SeedArg, SimArg, SystemArg, load_scenario, parse_system};
 use crate::report::perfetto_export::to_perfetto;
@@ -68,9 +69,12 @@ impl ExportArgs {
             }
             None => None,
         };
+        let outputs = [("--out", &self.out)];
+        ensure_no_overwrite([input_path(&self.source)], &outputs)?;
         let simulated = scenario.map(|scenario| {
             let system_arg = SystemArg { system: self.system };
             let (system, seed) = (system_arg.resolve(&scenario)?, self.seed.resolve(&scenario));
+            ensure_no_overwrite(scenario_inputs(&self.source, &scenario, &[system]), &outputs)?;
             let scenario = self.sim.apply(scenario, &[system])?;
             // For systems other than key-value stores, the recorded reads and writes are only placeholders for the
             // actual operations.

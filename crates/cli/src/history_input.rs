@@ -54,6 +54,11 @@ impl HistoryInputArgs {
     }
 }
 
+/// Returns the path of the file that [`HistoryInputArgs::read`] reads for the argument `file`.
+pub(crate) fn input_path(file: &str) -> &str {
+    if file == "-" { "/dev/stdin" } else { file }
+}
+
 /// Converts a parse error to an input error with the file name and line.
 pub(crate) fn history_error(file: &str, error: FormatError) -> CliError {
     CliError::input(format!("{file}, line {}: {}", error.line, error.reason))

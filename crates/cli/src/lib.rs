@@ -45,6 +45,7 @@ mod history_input;
 mod list;
 mod other_binary_stubs;
 pub mod output_file_errors;
+pub mod overwrite_guard;
 pub mod recording_files;
 mod replay;
 mod replay_batch;
@@ -291,11 +292,17 @@ fn scenario_program(scenario: &Scenario) -> Result<Option<System>, CliError> {
     System::from_trusted_name(&format!("nodes/{service}:{nodes}")).map(Some).map_err(invalid)
 }
 
+/// The maximum of an option in seconds, about 30 years. Such a duration can be converted to nanoseconds.
+pub const MAX_SECONDS: u64 = 1_000_000_000;
+
+/// The maximum number of parallel jobs. Each needs a thread, and may need a process.
+const MAX_JOBS: i64 = 1024;
+
 /// The `--jobs` option.
 #[derive(Args, Clone, Copy)]
 pub struct JobsArg {
     /// Number of parallel jobs; does not affect results [default: number of CPUs].
-    #[arg(long, env = "SCHISM_JOBS", value_parser = clap::value_parser!(u16).range(1..))]
+    #[arg(long, env = "SCHISM_JOBS", value_parser = clap::value_parser!(u16).range(1..=MAX_JOBS))]
     jobs: Option<u16>,
 }
 

@@ -2,6 +2,7 @@
 
 use super::determinism_check::DeterminismCheck;
 use super::exit_status::{CliError, CommandStatus};
+use super::overwrite_guard::scenario_inputs;
 use super::recording_files::{format_replay_command, load_trace_for, recorded_run, reject_in_ci};
 use super::replay_batch;
 use super::run_output::RunOutputArgs;
@@ -82,6 +83,7 @@ pub(crate) fn replay(
     let original_system = recorded_system(&explicit.system)?;
     let (system, seed) =
         (overrides.system_arg.system.unwrap_or(original_system), overrides.seed.unwrap_or(explicit.seed));
+    output.ensure_no_overwrite(scenario_inputs(file, &recording, &[system]))?;
     let scenario = overrides.sim.apply(recording.clone(), &[system])?;
     let is_overridden = (system, seed, scenario.simulator()) != (original_system, explicit.seed, recording.simulator());
     // With overrides, the recorded trace is not comparable.

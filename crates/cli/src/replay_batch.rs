@@ -1,10 +1,12 @@
 //! `schism replay` for several recordings, with one line of output for each.
 
 use super::exit_status::{CliError, CommandStatus};
+use super::overwrite_guard::ensure_no_overwrite;
 use super::recording_files::{self, load_trace_for, recorded_run};
 use super::terminal::Terminal;
 use super::{load_scenario, recorded_system};
 use crate::report::replay_result::{ReplayEntry, ReplayStatus, ReplayTotals, summarize_verdict};
+use schism::report::recording_file::trace_path;
 use schism::run::{CompletedRun, RunOptions, run};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
@@ -27,6 +29,7 @@ pub(crate) fn replay_all(
             let panicked = |_| Err(CliError::Harness("the replay panicked; see the message above".into()));
             let entry = match replayed.unwrap_or_else(panicked) {
                 Ok((entry, run)) if update && entry.result == ReplayStatus::Diverged => {
+                    ensure_no_overwrite([&file], &[("the trace of --update", &Some(trace_path(&file)))])?;
                     recording_files::save_with_trace(&run, &file)?;
                     ReplayEntry { updated: true, ..entry }
                 }

@@ -2,6 +2,7 @@
 
 use super::determinism_check::DeterminismCheck;
 use super::exit_status::{CliError, CommandStatus};
+use super::overwrite_guard::scenario_inputs;
 use super::recording_files::{format_run_command, portable_scenario_arg};
 use super::replay::{ReplayOverrides, replay};
 use super::run_output::RunOutputArgs;
@@ -36,6 +37,7 @@ impl RunArgs {
             return replay(argument, &overrides, &options, &self.output, terminal);
         }
         let (system, seed) = (self.system_arg.resolve(&scenario)?, self.seed.seed);
+        self.output.ensure_no_overwrite(scenario_inputs(argument, &scenario, &[system]))?;
         let scenario = self.sim.apply(scenario, &[system])?;
         let result = run(&scenario, system, seed, &options)?;
         let determinism = DeterminismCheck { scenario: &scenario, system, seed, options: &options };

@@ -3,6 +3,7 @@
 use super::determinism_check::DeterminismCheck;
 use super::exit_status::{CliError, CommandStatus};
 use super::output_file_errors::{DeferredWriteErrors, UNWRITABLE_DIR_HINT};
+use super::overwrite_guard::ensure_no_overwrite;
 use super::recording_files;
 use super::terminal::Terminal;
 use crate::report::text_timeline;
@@ -53,6 +54,11 @@ impl OutputStatus {
 }
 
 impl RunOutputArgs {
+    /// Returns an error if an output would overwrite one of `inputs` or another output.
+    pub(crate) fn ensure_no_overwrite(&self, inputs: Vec<PathBuf>) -> Result<(), CliError> {
+        ensure_no_overwrite(inputs, &[("--trace-out", &self.trace_out), ("--out", &self.out), ("--html", &self.html)])
+    }
+
     /// Prints a run and writes the requested files. `determinism_check` holds the run's parameters, and `command` is
     /// the shell command that reproduces the run. A failing run is recorded unless `is_recorded` indicates that a
     /// recording already exists.

@@ -2,9 +2,11 @@
 
 use super::exit_status::{CliError, CommandStatus};
 use super::output_file_errors::DeferredWriteErrors;
+use super::overwrite_guard::{ensure_no_overwrite, scenario_inputs};
 use super::recording_files::{self, RECORDINGS_DIR};
+use super::stop_signals::InterruptFlag;
 use super::terminal::Terminal;
-use super::{JobsArg, ScenarioArgs, SeedArg, SimArg, SystemArg};
+use super::{JobsArg, MAX_SECONDS, ScenarioArgs, SeedArg, SimArg, SystemArg};
 use crate::report::shrink_result::{ShrinkReport, explicit_run};
 use clap::Args;
 use schism::report::recording_file;
@@ -40,7 +42,8 @@ pub(crate) struct ShrinkArgs {
     #[command(flatten)]
     jobs: JobsArg,
     /// Total budget for all candidates, in simulated seconds.
-    #[arg(long, value_name = "SECONDS", default_value_t = 14000, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, value_name = "SECONDS", default_value_t = 14000)]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..=MAX_SECONDS))]
     budget: u64,
     /// Write the shrunk recording to this file [default: a new file in target/schism/].
     #[arg(long, value_name = "FILE")]
@@ -57,10 +60,13 @@ impl ShrinkArgs {
             // Fail before doing the work.
             recording_files::reject_in_ci("--save", "; use --out FILE")?;
         }
-        let started = Instant::now();
+        let (started, interrupt) = (Instant::now(), InterruptFlag::install()?);
         let scenario = self.scenario_args.load()?;
         let options = self.scenario_args.run_options();
         let (system, seed) = self.system_and_seed(&scenario)?;
+        let trace = self.out.as_deref().map(recording_file::trace_path);
+        let inputs = scenario_inputs(&self.scenario_args.scenario, &scenario, &[system]);
+        ensure_no_overwrite(inputs, &[("--out", &self.out), ("the trace of --out", &trace)])?;
         let scenario = self.sim.apply(scenario, &[system])?;
         if !system.is_deterministic() {
             let message = "cannot shrink a real-time run, because it is not deterministic";
@@ -73,10 +79,11 @@ impl ShrinkArgs {
         let Some(check) = self.check_to_preserve(&first)? else {
             return self.report_no_failure(&recorded, &first, terminal);
         };
-        let first = CachedOracle { oracle, recorded: &recorded, trial: first };
+        let first = CachedOracle { oracle, recorded: &recorded, trial: first, interrupt: &interrupt };
         let limits = ShrinkLimits { jobs: self.jobs.count(), simulated_ms: self.budget * 1000 };
         let shrunk =
             shrink(&recorded, &check, &first, &limits).map_err(|error| CliError::Harness(error.to_string()))?;
+        let is_interrupted = interrupt.is_set();
 
         let mut write_errors = DeferredWriteErrors::default();
         let path = self.out.clone().unwrap_or_else(|| {
@@ -84,7 +91,14 @@ impl ShrinkArgs {
         });
         let (path, replay_s) = self.write_result(&shrunk, &check, &oracle, path, &mut write_errors, terminal)?;
         let elapsed_s = started.elapsed().as_secs_f64();
-        terminal.print_report(&ShrinkReport { check: &check, shrunk: &shrunk, elapsed_s, replay_s, file: &path })?;
+        terminal.print_report(&ShrinkReport {
+            check: &check,
+            shrunk: &shrunk,
+            is_interrupted,
+            elapsed_s,
+            replay_s,
+            file: &path,
+        })?;
         Ok(write_errors.final_status(CommandStatus::Expected))
     }
 
@@ -186,16 +200,21 @@ impl ShrinkArgs {
     }
 }
 
-/// An oracle that caches the result of the recorded run.
+/// An oracle that caches the result of the recorded run, and cancels the search on a stop signal.
 struct CachedOracle<'a> {
     oracle: InProcessOracle,
     recorded: &'a Scenario,
     trial: TrialResult,
+    interrupt: &'a InterruptFlag,
 }
 
 impl ShrinkOracle for CachedOracle<'_> {
     fn run(&self, candidate: &Scenario) -> TrialResult {
         if candidate == self.recorded { self.trial.clone() } else { self.oracle.run(candidate) }
+    }
+
+    fn is_cancelled(&self) -> bool {
+        self.interrupt.is_set()
     }
 }
 

@@ -3,6 +3,7 @@
 use super::ci_reports::CiReportArgs;
 use super::exit_status::{CliError, CommandStatus};
 use super::output_file_errors::{DeferredWriteErrors, UNWRITABLE_DIR_HINT};
+use super::overwrite_guard::scenario_inputs;
 use super::recording_files::{self, RECORDINGS_DIR, build_id, format_run_command, shell_quote};
 use super::seed_classification::{ExpectedVerdict, SeedFailure, SeedResults, classify_log};
 use super::seed_runner::{CompletedSeed, DeterminismSample, IsolationMode, MAX_RECORDINGS, SeedError, SeedRunner};
@@ -10,7 +11,7 @@ use super::stop_signals::InterruptFlag;
 use super::sweep_limits::SweepLimits;
 use super::sweep_log_writer::LogWriter;
 use super::terminal::Terminal;
-use super::{JobsArg, ScenarioArgs, SimArg, SystemArg};
+use super::{JobsArg, MAX_SECONDS, ScenarioArgs, SimArg, SystemArg};
 use crate::sweep_results::SweepSummary;
 use crate::sweep_results::log::{AbortReason, AbortedSeed, LogHeader, ParsedLog};
 use clap::Args;
@@ -71,7 +72,8 @@ pub(crate) struct SweepArgs {
     #[arg(long, value_name = "COUNT")]
     determinism_samples: Option<u64>,
     /// Wall-clock time limit per seed, in seconds.
-    #[arg(long, value_name = "SECONDS", default_value_t = 120, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, value_name = "SECONDS", default_value_t = 120)]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..=MAX_SECONDS))]
     seed_timeout: u64,
     /// Address space limit per worker process, in MiB (Linux only). A worker that exceeds the limit crashes.
     #[arg(long, value_name = "MIB", default_value_t = 4096, value_parser = clap::value_parser!(u64).range(64..))]
@@ -97,6 +99,8 @@ impl SweepArgs {
     pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         let scenario = self.scenario_args.load()?;
         let system = self.system_arg.resolve(&scenario)?;
+        let inputs = scenario_inputs(&self.scenario_args.scenario, &scenario, &[system]);
+        self.reports.ensure_no_overwrite(&inputs, &self.out)?;
         let scenario = &self.sim.apply(scenario, &[system])?;
         let seeds = self.limits.seeds()?;
         // Use the same job count for threads and workers. More threads than cores would only slow down each seed.

@@ -105,9 +105,9 @@ fn resolve_job_index(text: &str, variable: &dyn Fn(&str) -> Option<String>) -> R
         value.parse().map(Some).map_err(|_| format!("{name}={value} is not a job index"))
     };
     // Kubernetes counts from 0, and Slurm from the array's first index.
-    let kubernetes = number("JOB_COMPLETION_INDEX")?.map(|index| index + 1);
+    let kubernetes = number("JOB_COMPLETION_INDEX")?.map(|index| index.saturating_add(1));
     let first = number("SLURM_ARRAY_TASK_MIN")?.unwrap_or(1);
-    let slurm = number("SLURM_ARRAY_TASK_ID")?.map(|index| (index + 1).saturating_sub(first));
+    let slurm = number("SLURM_ARRAY_TASK_ID")?.map(|index| index.saturating_add(1).saturating_sub(first));
     match (kubernetes, slurm) {
         (Some(index), None) | (None, Some(index)) => Ok(format!("{index}/{shard_count}")),
         (None, None) => {

@@ -88,6 +88,7 @@ impl FromArgMatches for SweepOrMerge {
 
 impl MergeArgs {
     fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
+        self.reports.ensure_no_overwrite(&self.files, &self.out)?;
         let mut merge = LogMerger::default();
         let mut unreadable_lines = 0;
         for path in &self.files {
@@ -100,13 +101,13 @@ impl MergeArgs {
         let seeds_in_missing_shards = if is_unbounded {
             missing.len() as u64
         } else {
-            missing.iter().map(|shard| shard.end - shard.first_seed).sum()
+            missing.iter().map(|shard| shard.end - shard.first_seed).fold(0, u64::saturating_add)
         };
         // In an unbounded sweep, an unreadable line may be the only evidence that a seed is missing. Report at least as
         // many missing seeds as there are unreadable lines.
         let status = self.report(
             &merge,
-            (merge.log.missing_seed_count() + seeds_in_missing_shards).max(unreadable_lines),
+            merge.log.missing_seed_count().saturating_add(seeds_in_missing_shards).max(unreadable_lines),
             terminal,
         )?;
         for MissingShard { shard, first_seed, end } in missing {
@@ -142,7 +143,7 @@ impl MergeArgs {
             }
         }
         failures.try_for_each(|failure| terminal.print_report(failure))?;
-        summary.finish(Duration::ZERO, summary.seeds + missing);
+        summary.finish(Duration::ZERO, summary.seeds.saturating_add(missing));
         results.extract_tolerated(&summary);
         let mut write_errors = DeferredWriteErrors::default();
         terminal.print_report(&summary)?;

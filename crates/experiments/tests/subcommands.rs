@@ -120,3 +120,24 @@ fn scenario_expectations_name_known_systems() {
         schism::scenario::Scenario::parse_for_systems(name, text, Some(&schism::run::System::names())).unwrap();
     }
 }
+
+#[test]
+fn outputs_do_not_overwrite_inputs_and_maximal_integers_are_rejected() {
+    let dir = TestDir::new();
+    let table = "title = 'T'\ntext = ''\nseeds = 9223372036854775807\nmetrics = ['anomalies']\n\
+                 systems = [{ name = 'raft' }]\nscenarios = [{ name = 'small.toml' }]\n";
+    dir.write("table.toml", table);
+    dir.assert_overwrite_is_refused("table table.toml --markdown table.toml");
+    dir.assert_overwrite_is_refused("table table.toml --markdown small.toml");
+    dir.write("fuzzed.toml", &(SMALL.to_owned() + FAULTS));
+    for (arguments, code) in [
+        ("table table.toml", 65),
+        ("table table.toml --seeds MAX", 64),
+        ("fuzz --seed-timeout MAX", 64),
+        ("fuzz fuzzed.toml --system dual-primary --until-failure --seed MAX --runs MAX --report-interval MAX", 1),
+        ("bugs --seed-timeout MAX", 64),
+    ] {
+        let output = dir.run(&arguments.replace("MAX", &u64::MAX.to_string()));
+        assert_eq!(output.code, code, "{arguments}: {}", output.err);
+    }
+}

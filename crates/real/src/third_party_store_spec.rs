@@ -162,6 +162,9 @@ pub(crate) struct SystemSpecError {
     pub problem: String,
 }
 
+/// The maximum of any duration in a system file.
+const MAX_DURATION: Duration = Duration::from_secs(86_400);
+
 /// The system files embedded in the binary, as (name, TOML text) pairs.
 const EMBEDDED_SYSTEMS: &[(&str, &str)] = embed!("systems", ".toml":
     "etcd", "etcd-local-reads", "etcd-lock", "etcd-pre-vote",
@@ -221,6 +224,11 @@ impl SystemSpec {
                     "locks are not supported with the queue model; remove `model` or `lock_session_ms`".to_owned(),
                 ));
             }
+        }
+        let delays = spec.process.iter().map(|program| program.after_ms).chain(spec.election_ms);
+        if delays.map(Duration::from_millis).chain(spec.protocol.lock_session()).any(|duration| duration > MAX_DURATION)
+        {
+            return Err(invalid("`after_ms`, `election_ms` and `lock_session_ms` must not exceed one day".to_owned()));
         }
         let is_plain = |name: &String| !name.is_empty() && !name.contains(['/', '\0']) && name != "." && name != "..";
         if let Some(name) = spec.process.iter().flat_map(|program| program.files.keys()).find(|name| !is_plain(name)) {
@@ -427,6 +435,19 @@ files = { "store.conf" = "quorum {{ {quorum} }" }
             assert_eq!(spec.name, *name);
             let unknown: Vec<_> = spec.expect.keys().filter(|name| !scenarios.contains(name)).collect();
             assert!(unknown.is_empty(), "{name} has expectations for unknown scenarios {unknown:?}");
+        }
+    }
+
+    #[test]
+    fn maximal_durations_are_rejected() {
+        for (from, to) in [
+            ("initial_leader", "election_ms = MAX\ninitial_leader"),
+            ("follower_args", "after_ms = MAX\nfollower_args"),
+            ("\"redis\"", "\"etcd\", lock_session_ms = MAX"),
+        ] {
+            let text = SYSTEM_FILE.replace(from, &to.replace("MAX", &i64::MAX.to_string()));
+            let error = SystemSpec::parse("mine.toml", &text).unwrap_err();
+            assert!(error.problem.contains("must not exceed one day"), "{to}: {error}");
         }
     }
 

@@ -49,6 +49,10 @@ const DAY_MS: u64 = 86_400_000;
 /// The exclusive upper bound of scripted values. Larger values are reserved for the probes that follow the script.
 const SCRIPT_VALUES_END: u64 = 1 << 40;
 
+/// The upper limit for operation weights, operation IDs and numbers of log entries. This limit keeps their sums from
+/// overflowing.
+const MAX_COUNT: u64 = 1_000_000_000;
+
 macro_rules! path {
     ($($step:expr),*) => { vec![$(PathSegment::from($step)),*] };
 }
@@ -77,6 +81,14 @@ fn invalid<T>(
     help: impl Into<String>,
 ) -> Result<T, ValidationError> {
     Err(ValidationError { path, problem: problem.into(), help: help.into() })
+}
+
+/// Checks that `value` is at most `max`. `name` describes the value.
+fn validate_at_most(path: Vec<PathSegment>, name: &str, value: u64, max: u64) -> ValidationResult {
+    if value > max {
+        return invalid(path, format!("{name} ({value}) is out of range"), format!("allowed: up to {max}"));
+    }
+    Ok(())
 }
 
 /// Validates `scenario` and returns the first error. If `systems` is given, the scenario may name only those systems.
@@ -115,6 +127,11 @@ pub(super) fn validate(scenario: &Scenario, systems: Option<&[&str]>) -> Validat
     }
     if scenario.snapshot_entries == Some(0) {
         return invalid(path!["snapshot_entries"], "the snapshot interval must not be zero", "allowed: 1 or more");
+    }
+    for (field, count) in
+        [("snapshot_entries", scenario.snapshot_entries), ("retained_entries", scenario.retained_entries)]
+    {
+        validate_at_most(path![field], "number of entries", count.unwrap_or(0), MAX_COUNT)?;
     }
     if scenario.disk_bytes.is_some_and(|bytes| bytes < 512) {
         return invalid(path!["disk_bytes"], "the disk is too small", "allowed: 512 or more");
@@ -361,7 +378,11 @@ fn validate_workload(scenario: &Scenario) -> ValidationResult {
             format!("allowed: 1 to {}", size_limits::MAX_CLIENT_KEY_PAIRS / clients),
         );
     }
-    if [workload.get, workload.put, workload.delete, workload.cas] == [0; 4] {
+    let weights = [("get", workload.get), ("put", workload.put), ("delete", workload.delete), ("cas", workload.cas)];
+    for (field, weight) in weights {
+        validate_at_most(field_path(field), "weight", weight.into(), MAX_COUNT)?;
+    }
+    if weights.iter().all(|(_, weight)| *weight == 0) {
         let help = "give at least one of `get`, `put`, `delete`, `cas` a weight above 0";
         return invalid(path!["workload"], "all operation weights are zero", help);
     }
@@ -496,11 +517,16 @@ fn validate_explicit(explicit: &ExplicitRun, scenario: &Scenario, topology: &Top
             return invalid(path!["explicit", field], format!("too many rows ({size})"), format!("allowed: {max}"));
         }
     }
+    for (index, fault) in explicit.message_faults.iter().flatten().enumerate() {
+        validate_at_most(path!["explicit", "message_faults", index], "delay in microseconds", fault.us, DAY_MS * 1000)?;
+    }
     let clients = scenario.client_sites().len();
     let mut written = BTreeSet::new();
     let mut last = None;
     for (index, op) in explicit.script.iter().enumerate() {
         let row_path = || path!["explicit", "script", index];
+        validate_at_most(row_path(), "operation ID", op.id.into(), MAX_COUNT)?;
+        validate_at_most(row_path(), "key", op.op.key().0.into(), size_limits::MAX_KEYS.into())?;
         if op.client as usize >= clients {
             let problem = format!("unknown client {}", op.client);
             return invalid(row_path(), problem, format!("allowed: 0 to {}", clients - 1));

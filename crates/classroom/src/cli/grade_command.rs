@@ -12,6 +12,7 @@ use schism::history::text_escaping::escape_spreadsheet_cell;
 use schism::report::json_lines;
 use schism::trace::digest::Digest;
 use schism_cli::output_file_errors::DeferredWriteErrors;
+use schism_cli::overwrite_guard::ensure_no_overwrite;
 use schism_cli::recording_files;
 use schism_cli::{CliError, CommandStatus, Terminal};
 use schism_viewer::Program;
@@ -78,6 +79,7 @@ impl GradeArgs {
     /// Grades every file. The exit code is 0 if all files were scored, and 1 otherwise.
     pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         let files = find_submissions(&self.directory)?;
+        ensure_no_overwrite(&files, &[("--html", &self.html)])?;
         if files.is_empty() {
             let dir = self.directory.display();
             return Err(CliError::input(format!(

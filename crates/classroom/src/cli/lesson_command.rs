@@ -21,6 +21,7 @@ use schism::run::{self, RunOptions, System};
 use schism::scenario::name_suggestions::allowed_names_help;
 use schism::scenario::{self, size_limits};
 use schism_cli::output_file_errors::DeferredWriteErrors;
+use schism_cli::overwrite_guard::ensure_no_overwrite;
 use schism_cli::recording_files::{portable_scenario_arg, write_html_report};
 use schism_cli::{CliError, CommandStatus, SeedArg, Terminal};
 use schism_viewer::Program;
@@ -125,6 +126,7 @@ impl LessonArgs {
         terminal: &mut Terminal,
     ) -> Result<CommandStatus, CliError> {
         let PredictionArgs { student, answer, reveal, html, .. } = &self.prediction;
+        ensure_no_overwrite([name], &[("--html", html)])?;
         let seed = student.as_deref().map_or(self.seed.seed, |student| student_seed(student, &lesson_file.name));
         let mut lesson_file = lesson_file.with_shuffled_choices(seed);
         let file = self.submission_path(name, &lesson_file)?;

@@ -20,6 +20,8 @@ pub(crate) struct ShrinkReport<'a> {
     /// The check that still fails.
     pub check: &'a str,
     pub shrunk: &'a ShrinkResult,
+    /// Whether a stop signal was received during the search.
+    pub is_interrupted: bool,
     /// The wall-clock duration of shrinking, in seconds.
     pub elapsed_s: f64,
     /// The wall-clock duration of one replay in seconds, or `None` if the run panics.
@@ -81,8 +83,10 @@ impl Report for ShrinkReport<'_> {
         }
         let [before, after] = [shrunk.before, shrunk.after].map(|size| size.duration_ms as f64 / 1000.0);
         text.line(format!("  {:<12}{before:>10.3}{after:>10.3}", "seconds"));
-        if !shrunk.finished {
-            text.line("the budget ran out before the run was minimal; raise --budget");
+        match (shrunk.finished, self.is_interrupted) {
+            (true, _) => {}
+            (false, true) => text.line("interrupted before the run was minimal; shrink the file below to continue"),
+            (false, false) => text.line("the budget ran out before the run was minimal; raise --budget"),
         }
         let sites = scenario.sites.iter().map(|site| {
             format!(

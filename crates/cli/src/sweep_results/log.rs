@@ -17,6 +17,8 @@ use std::ops::Range;
 /// The maximum line length, in bytes. An outcome needs only a few thousand bytes. The limit prevents unbounded memory
 /// use when the input is not a log.
 pub(crate) const MAX_LINE_BYTES: u64 = 16 << 20;
+/// The maximum of a count in the outcome of one seed.
+const MAX_COUNT: u64 = u32::MAX as u64;
 
 /// The first line of a log, which identifies the sweep.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -167,6 +169,12 @@ pub(crate) enum LogError {
     /// The file does not start with a header.
     #[error("not a sweep log: expected a first line of kind `log`, as written by `schism sweep --out FILE`")]
     NoHeader,
+    /// A line holds a number that no sweep writes.
+    #[error("line {line}: a count or shard is out of range; remove the line or run the sweep again")]
+    OutOfRange {
+        /// The line number, starting at 1.
+        line: u64,
+    },
     /// A line is longer than any that a sweep writes.
     #[error("line {line} exceeds the maximum length of {} MiB", MAX_LINE_BYTES >> 20)]
     LongLine {
@@ -187,6 +195,24 @@ pub(crate) enum LogError {
         /// The seed on that line.
         seed: u64,
     },
+}
+
+impl LogLine {
+    /// Returns `true` if the numbers are small enough to be summed over all lines, and any shard is valid.
+    fn is_in_range(&self) -> bool {
+        match self {
+            LogLine::Log(header) => header.shard_info.is_none_or(|info| info.shard.is_valid()),
+            LogLine::Outcome(outcome) => {
+                let RunOutcome { acked, failed, unknown, lost_acked_writes, conflicting_acks, leader_changes, .. } =
+                    **outcome;
+                let counts = [acked, failed, unknown, lost_acked_writes, conflicting_acks, leader_changes];
+                let counters = serde_json::json!(outcome.counters);
+                let counters = counters.as_object().into_iter().flatten().filter_map(|(_, count)| count.as_u64());
+                counters.chain(counts).chain([outcome.simulated_s as u64]).all(|count| count <= MAX_COUNT)
+            }
+            LogLine::NoOutcome(_) => true,
+        }
+    }
 }
 
 impl ParsedLog {
@@ -222,6 +248,7 @@ impl ParsedLog {
                 });
             }
             match serde_json::from_slice(&bytes) {
+                Ok(line) if !line.is_in_range() => return Err(LogError::OutOfRange { line: line_number }),
                 Ok(LogLine::Log(header)) => {
                     if self.headers.first().is_some_and(|first| !first.is_same_sweep(&header)) {
                         return Err(LogError::DifferentSweep { line: line_number });

@@ -8,6 +8,8 @@ mod html_report;
 mod installed_binary;
 mod line_width;
 mod malicious_input;
+mod maximal_integers;
+mod overwrite_guard;
 mod readme_transcript;
 mod replay;
 mod replay_batch;

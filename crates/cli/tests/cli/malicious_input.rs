@@ -101,6 +101,10 @@ fn twenty_thousand_appends_fit_in_bounded_memory() {
     dir.write("appends.jsonl", &text);
     let output = run_bounded(&dir, "check appends.jsonl --jobs 1");
     assert_eq!(output.code, 1, "{}{}", output.out, output.err);
+    // Only prefixes of observed values take memory.
+    let everything: String = (0..20_000).map(|index| format!("piece {index},")).collect();
+    dir.write("appends.jsonl", &text.replace("nothing", &everything));
+    assert_eq!(run_bounded(&dir, "check appends.jsonl --jobs 1").code, 0);
     let output = run_bounded(&dir, "check appends.jsonl --jobs 1 --check-memory 1");
     assert_eq!(output.code, 2, "{}{}", output.out, output.err);
 }
@@ -130,14 +134,4 @@ fn control_characters_in_titles_are_escaped() {
         assert!(!text.contains(['\u{1b}', '\u{202e}']));
     }
     assert!(dir.read("page.html").contains(r"a\u001b[2Jb\u202ec"));
-}
-
-#[test]
-fn svg_does_not_overwrite_history() {
-    let dir = TestDir::new();
-    dir.write("stale.jsonl", STALE);
-    let output = dir.run("check stale.jsonl --svg ./stale.jsonl");
-    assert_eq!(output.code, 64, "{}", output.err);
-    assert!(output.err.contains("--svg would overwrite the history stale.jsonl"), "{}", output.err);
-    assert_eq!(dir.read("stale.jsonl"), STALE);
 }

@@ -74,3 +74,23 @@ fn save_writes_recording_and_trace_except_in_ci() {
     let saved = dir.recorded("sims/regressions/small-dual-primary-3-shrunk");
     assert!(dir.path(&saved.replace(".toml", ".trace")).exists());
 }
+
+#[cfg(unix)]
+#[test]
+fn interrupted_shrink_writes_a_recording_that_replays() {
+    use std::io::Write;
+    use std::process::{Command, Stdio};
+    let dir = TestDir::new();
+    assert!(Command::new("mkfifo").arg(dir.path("pipe")).status().unwrap().success());
+    let mut command = dir.command("shrink pipe --system dual-primary --seed 3 --out best.toml");
+    let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    // Opening the pipe waits for the command to open it, which it does after installing its signal handlers.
+    let mut pipe = std::fs::File::options().write(true).open(dir.path("pipe")).unwrap();
+    assert!(Command::new("sh").args(["-c", &format!("kill -INT {}", child.id())]).status().unwrap().success());
+    pipe.write_all(dir.read("small.toml").as_bytes()).unwrap();
+    drop(pipe);
+    let output = CommandOutput::from(child.wait_with_output().unwrap());
+    assert!(output.code == 0 && output.out.contains("interrupted before"), "{}{}", output.out, output.err);
+    let replayed = dir.run("replay best.toml --format json");
+    assert_eq!((replayed.code, replayed.last()["result"].as_str()), (1, Some("identical")), "{}", replayed.out);
+}

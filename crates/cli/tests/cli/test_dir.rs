@@ -87,6 +87,17 @@ impl TestDir {
     pub(crate) fn run(&self, arguments: &str) -> CommandOutput {
         CommandOutput::from(self.command(arguments).output().unwrap())
     }
+
+    /// Asserts that a command refuses to overwrite a file, and changes no file in the directory.
+    pub(crate) fn assert_overwrite_is_refused(&self, arguments: &str) {
+        let files = || -> BTreeMap<PathBuf, Option<Vec<u8>>> {
+            let paths = std::fs::read_dir(self.path("")).unwrap().map(|entry| entry.unwrap().path());
+            paths.map(|path| (path.clone(), std::fs::read(path).ok())).collect()
+        };
+        let (before, output) = (files(), self.run(arguments));
+        assert!(output.code == 64 && output.err.contains("would overwrite"), "{arguments}: {}", output.err);
+        assert!(files() == before, "{arguments} changed a file");
+    }
 }
 
 /// The exit code and output of a command.

@@ -8,6 +8,7 @@ use schism::report::json_lines;
 use schism::rng::seed_range::{SEEDS_ENV_VAR, SeedRange};
 use schism::run::{RunOptions, run};
 use schism::sweep::{SeedResult, SweepConfig, sweep};
+use schism_cli::overwrite_guard::ensure_no_overwrite;
 use schism_cli::warn::warn_about_latency;
 use schism_cli::{CliError, CommandStatus, JobsArg, Terminal};
 use schism_viewer::Program;
@@ -16,6 +17,9 @@ use std::time::Duration;
 
 /// The wall-clock time after which a run counts as hung.
 const SEED_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// The maximum number of seeds per cell. The metrics of every run are kept in memory.
+const MAX_SEEDS: u64 = 1_000_000;
 
 /// Arguments of `schism table`.
 #[derive(Args)]
@@ -33,11 +37,25 @@ pub struct TableArgs {
 }
 
 impl TableArgs {
+    /// Returns the seeds to run in each cell.
+    fn seeds(&self, spec: &TableSpec) -> Result<SeedRange, CliError> {
+        let too_many = format!("a table can have at most {MAX_SEEDS} seeds per cell");
+        match self.seeds {
+            Some(seeds) if seeds.count() > MAX_SEEDS => Err(CliError::Usage(format!("--seeds: {too_many}"))),
+            Some(seeds) => Ok(seeds),
+            None if spec.seeds > MAX_SEEDS => Err(CliError::input(format!("{}: {too_many}", self.file.display()))),
+            None => Ok(SeedRange::with_count(spec.seeds)),
+        }
+    }
+
     /// Runs every cell and prints the table.
     pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         let (spec, scenarios) = TableSpec::read(&self.file)
             .map_err(|error| CliError::input(format!("{}: {error}", self.file.display())))?;
-        let seeds = self.seeds.unwrap_or(SeedRange::with_count(spec.seeds.max(1)));
+        let inputs =
+            spec.scenarios.iter().flat_map(|column| [self.file.with_file_name(&column.name), (&column.name).into()]);
+        ensure_no_overwrite(inputs.chain([self.file.clone()]), &[("--markdown", &self.markdown)])?;
+        let seeds = self.seeds(&spec)?;
         let systems: Vec<_> = spec.systems.iter().map(|row| row.name).collect();
         for scenario in &scenarios {
             systems.iter().for_each(|system| warn_about_latency(scenario, *system));

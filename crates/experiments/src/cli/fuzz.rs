@@ -11,7 +11,8 @@ use schism_cli::recording_files::{self, RECORDINGS_DIR};
 use schism_cli::report::{Report, TextBuilder};
 use schism_cli::stop_signals::InterruptFlag;
 use schism_cli::{
-    CliError, CommandStatus, JobsArg, SeedArg, SystemArg, Terminal, ensure_program_starts, load_scenario, run_options,
+    CliError, CommandStatus, JobsArg, MAX_SECONDS, SeedArg, SystemArg, Terminal, ensure_program_starts, load_scenario,
+    run_options,
 };
 use schism_viewer::terminal_style::pluralize;
 use serde::Serialize;
@@ -56,7 +57,7 @@ pub struct FuzzArgs {
     jobs: JobsArg,
     /// Wall-clock limit per run, in seconds. A run that exceeds the limit is retried alone with four times the limit.
     /// If it times out again, it counts as hung.
-    #[arg(long, default_value_t = 120, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 120, value_parser = clap::value_parser!(u64).range(1..=MAX_SECONDS))]
     seed_timeout: u64,
 }
 

@@ -13,7 +13,7 @@ use schism::scenario::{self, Scenario};
 use schism::shrink::{InProcessOracle, ScenarioSize, ShrinkLimits, shrink};
 use schism::sweep::{SeedResult, SweepConfig, sweep};
 use schism_cli::report::{Report, TextBuilder};
-use schism_cli::{CliError, CommandStatus, JobsArg, Terminal, unknown_name_message};
+use schism_cli::{CliError, CommandStatus, JobsArg, MAX_SECONDS, Terminal, unknown_name_message};
 use schism_viewer::Program;
 use serde::{Serialize, Serializer};
 use serde_json::json;
@@ -49,7 +49,7 @@ pub struct BugsArgs {
     #[command(flatten)]
     jobs: JobsArg,
     /// Wall-clock limit per seed, in seconds.
-    #[arg(long, default_value_t = 120, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 120, value_parser = clap::value_parser!(u64).range(1..=MAX_SECONDS))]
     seed_timeout: u64,
     /// Update docs/results/injected-bugs.md in the current checkout.
     #[arg(long, conflicts_with_all = ["names", "held_out"], requires = "measure")]

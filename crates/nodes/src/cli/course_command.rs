@@ -197,6 +197,10 @@ impl GradeArgs {
         let course = self.course_dir.read()?;
         let steps = self.course_dir.load_steps(&course, &self.step)?;
         let submissions = find_submissions(&self.dir)?;
+        let scenarios = course.steps.iter().flat_map(|step| &step.trials).map(|trial| trial.scenario.as_str());
+        let course_files = scenarios.chain([MANIFEST_FILE]).map(|name| self.course_dir.course.join(name));
+        let inputs = course_files.chain(submissions.iter().flat_map(Submission::files)).chain(salt_file.cloned());
+        self.outputs.ensure_no_overwrite(inputs.collect())?;
         self.outputs.check_student_count(submissions.len())?;
         let sandbox = check_sandbox();
         if let Err(reason) = &sandbox {

@@ -11,6 +11,7 @@ use schism::report::atomic_file::write_atomic;
 use schism::report::json_lines;
 use schism::run::System;
 use schism_cli::output_file_errors::DeferredWriteErrors;
+use schism_cli::overwrite_guard::ensure_no_overwrite;
 use schism_cli::recording_files::shell_quote;
 use schism_cli::{CliError, CommandStatus, Terminal};
 use schism_viewer::Program;
@@ -377,6 +378,11 @@ impl<'a> Gradebook<'a> {
 }
 
 impl GradeOutputArgs {
+    /// Returns an error if an output would overwrite one of `inputs` or the other output.
+    pub(crate) fn ensure_no_overwrite(&self, inputs: Vec<PathBuf>) -> Result<(), CliError> {
+        ensure_no_overwrite(inputs, &[("--gradescope", &self.gradescope), ("--junit", &self.junit)])
+    }
+
     /// Checks that the selected outputs support this number of students.
     pub(crate) fn check_student_count(&self, students: usize) -> Result<(), CliError> {
         if self.gradescope.is_some() && students != 1 {

@@ -40,6 +40,14 @@ pub(crate) struct Submission {
     pub manifest: Result<SubmissionManifest, (&'static str, String)>,
 }
 
+impl Submission {
+    /// Returns the manifest and the paths that its command lines may refer to.
+    pub(crate) fn files(&self) -> impl Iterator<Item = PathBuf> {
+        let commands = self.manifest.iter().flat_map(|manifest| manifest.steps.values().chain(&manifest.node));
+        commands.flat_map(|command| command.split_whitespace()).chain([MANIFEST_FILE]).map(|name| self.dir.join(name))
+    }
+}
+
 /// Returns `dir` itself if it is a single submission, and otherwise its subdirectories, sorted by name.
 ///
 /// # Errors

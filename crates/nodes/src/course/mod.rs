@@ -21,6 +21,8 @@ use trial_runner::FailureReason;
 pub(crate) const FORMAT_VERSION: u32 = 1;
 /// The maximum number of practice seeds, and of held-out seeds, in a trial.
 const MAX_SEEDS: u64 = 10_000;
+/// The maximum number of points for a trial.
+const MAX_POINTS: u32 = 10_000;
 /// The number of bits in a held-out seed. Seeds are kept short so that they are easy to type.
 const SEED_BITS: u32 = 40;
 
@@ -109,6 +111,9 @@ impl Course {
             validate_names("trial", step.trials.iter().map(|trial| trial.name.as_str())).map_err(in_step)?;
             for trial in &step.trials {
                 trial.practice_seeds().map_err(|reason| in_step(format!("trial `{}`: {reason}", trial.name)))?;
+                if trial.points > MAX_POINTS {
+                    return Err(in_step(format!("trial `{}`: at most {MAX_POINTS} points can be awarded", trial.name)));
+                }
                 if trial.held_out > MAX_SEEDS {
                     return Err(in_step(format!("trial `{}`: at most {MAX_SEEDS} seeds can be held out", trial.name)));
                 }

@@ -323,3 +323,16 @@ fn grades_are_exported_for_gradescope_and_junit() {
     let no_course = run_grader(&class.path().join("good"), class.path(), &[]);
     assert!(no_course.status.code() == Some(65) && String::from_utf8_lossy(&no_course.stderr).contains("--course"));
 }
+
+#[test]
+fn reports_do_not_overwrite_inputs_and_maximal_points_are_rejected() {
+    let (course, class) = (one_step_course(), tempfile::tempdir().unwrap());
+    submit(class.path(), "ada", &[PYTHON_MANIFEST, ("node.py", ECHO)]);
+    let in_course = ["course.toml", "second.toml"].map(|name| course.path().join(name));
+    for input in in_course.into_iter().chain(["ada/nodes.toml", "ada/node.py"].map(|name| class.path().join(name))) {
+        let output = run_grader(course.path(), class.path(), &["--junit", input.to_str().unwrap()]);
+        assert_eq!(output.status.code(), Some(64), "{}", input.display());
+    }
+    std::fs::write(course.path().join("course.toml"), ONE_STEP.replace("points = 3", "points = 4294967295")).unwrap();
+    assert_eq!(run_grader(course.path(), class.path(), &[]).status.code(), Some(65));
+}

@@ -10,6 +10,7 @@ use schism::report::json_lines;
 use schism::rng::seed_range::SeedRange;
 use schism::run;
 use schism_cli::output_file_errors::DeferredWriteErrors;
+use schism_cli::overwrite_guard::ensure_no_overwrite;
 use schism_cli::report::system_comparison::ComparisonReport;
 use schism_cli::report::text_timeline;
 use schism_cli::{CliError, CommandStatus, ScenarioArgs, SeedArg, Terminal, comparison_exit, recording_files};
@@ -165,6 +166,7 @@ fn print_fault_notes(real: &RealRun, terminal: &mut Terminal) -> Result<(), CliE
 impl RealRunArgs {
     fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         let (scenario, system) = (self.scenario.load()?, resolve_system(&self.system_arg)?);
+        ensure_no_overwrite([&self.scenario.scenario, &self.system_arg], &[("--html", &self.html)])?;
         let seed = self.seed.resolve(&scenario);
         let real =
             run_with_progress(&self.scenario.run_options(), &scenario, &system, seed, self.crash_model, terminal)?;
@@ -197,6 +199,7 @@ impl RealCompareArgs {
     fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         let mut scenario = self.scenario.load()?;
         let systems = self.systems.iter().map(|name| resolve_system(name)).collect::<Result<Vec<_>, _>>()?;
+        ensure_no_overwrite(self.systems.iter().chain([&self.scenario.scenario]), &[("--html", &self.html)])?;
         if let Some(seeds) = self.seeds {
             return outage_table::print_outage_table(
                 &self.scenario.run_options(),

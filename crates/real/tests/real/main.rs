@@ -218,6 +218,15 @@ fn invalid_system_is_rejected_before_the_run() {
 }
 
 #[test]
+fn html_does_not_overwrite_the_scenario() {
+    for arguments in ["real partition.toml --system raft", "real compare partition.toml --systems raft"] {
+        let dir = scenario_dir();
+        let output = command(&dir, &format!("{arguments} --html partition.toml")).output().unwrap();
+        assert!(output.status.code() == Some(64) && stderr_text(&output).contains("would overwrite"), "{output:?}");
+    }
+}
+
+#[test]
 #[ignore = "needs user namespaces and /dev/net/tun"]
 fn missing_program_is_reported_with_install_instructions() {
     let system = "version = 1\nname = \"mine\"\ntitle = \"\"\ninstall = \"make it\"\n\

@@ -82,10 +82,16 @@ impl<'a> ShrinkSearch<'a> {
         self.accepted
     }
 
-    /// Returns `true` if the budget is exhausted. Only half of the budget is available while the search requires
-    /// scripted operations to expose the failure.
+    /// Returns `true` if the budget is exhausted or the search is cancelled. Only half of the budget is available
+    /// while the search requires scripted operations to expose the failure.
     pub(super) fn is_exhausted(&self) -> bool {
-        self.spent_ms >= self.limits.simulated_ms / if self.requires_scripted_evidence { 2 } else { 1 }
+        self.is_cancelled()
+            || self.spent_ms >= self.limits.simulated_ms / if self.requires_scripted_evidence { 2 } else { 1 }
+    }
+
+    /// Returns `true` if no more candidates may run, not even those that ignore the budget.
+    pub(super) fn is_cancelled(&self) -> bool {
+        self.oracle.is_cancelled()
     }
 
     /// Allows the failure to be exposed by the unscripted operations that end every run. Returns `true` if this was not
@@ -139,7 +145,7 @@ impl<'a> ShrinkSearch<'a> {
 
     /// Accepts `candidate` if it reproduces the failure, even if the budget is exhausted. Use sparingly.
     pub(super) fn try_ignoring_budget(&mut self, candidate: Scenario) {
-        if candidate == self.best || candidate.validate().is_err() {
+        if self.is_cancelled() || candidate == self.best || candidate.validate().is_err() {
             return;
         }
         let key = cache_key(&candidate);

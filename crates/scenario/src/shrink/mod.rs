@@ -71,11 +71,12 @@ pub struct ShrinkResult {
     pub after: ScenarioSize,
     /// A one-sentence explanation of the preserved failure, if there is one.
     pub explanation: Option<String>,
-    /// The effect of removing each remaining fault, each message fault, and the jitter.
+    /// The effect of removing each remaining fault, each message fault, and the jitter. Empty if the search was
+    /// cancelled.
     pub necessity: Vec<FaultNecessity>,
     /// The number of candidates that were run.
     pub trials: u64,
-    /// Whether no further reduction was possible. `false` if the budget ran out first.
+    /// Whether no further reduction was possible. `false` if the budget ran out or the search was cancelled first.
     pub finished: bool,
 }
 
@@ -161,7 +162,7 @@ pub fn recheck_minimized(
 }
 
 fn build_result(mut search: ShrinkSearch<'_>, before: ScenarioSize, check: &str, finished: bool) -> ShrinkResult {
-    let necessity = fault_necessity::necessity_table(&mut search);
+    let necessity = if search.is_cancelled() { Vec::new() } else { fault_necessity::necessity_table(&mut search) };
     let scenario = search.best().clone();
     ShrinkResult {
         before,

@@ -8,6 +8,11 @@ use serde::{Deserialize, Serialize};
 pub trait ShrinkOracle: Sync {
     /// Runs `candidate`, which is always a valid scenario in explicit form. The result must be deterministic.
     fn run(&self, candidate: &Scenario) -> TrialResult;
+
+    /// Returns `true` to make the shrinker run no more candidates and return its best result so far.
+    fn is_cancelled(&self) -> bool {
+        false
+    }
 }
 
 /// The result of running one shrink candidate.

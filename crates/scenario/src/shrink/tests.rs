@@ -103,6 +103,28 @@ fn unnecessary_faults_are_removed_when_budget_runs_out() {
     assert!(shrunk.necessity.iter().all(|row| row.needed), "{:?}", shrunk.necessity);
 }
 
+#[test]
+fn cancelled_search_returns_its_best_result_without_further_trials() {
+    /// An oracle for which every scenario with a fault fails, and which counts its trials.
+    struct CancellingOracle(std::sync::Mutex<u64>);
+
+    impl ShrinkOracle for CancellingOracle {
+        fn run(&self, candidate: &Scenario) -> TrialResult {
+            *self.0.lock().unwrap() += 1;
+            FakeOracle(|scenario: &Scenario| !explicit_run(scenario).schedule.is_empty()).run(candidate)
+        }
+
+        fn is_cancelled(&self) -> bool {
+            *self.0.lock().unwrap() >= 6
+        }
+    }
+
+    let oracle = CancellingOracle(0.into());
+    let shrunk = shrink(&recorded(3), "broken", &oracle, &LIMITS).unwrap();
+    assert_eq!((shrunk.finished, oracle.0.into_inner().unwrap()), (false, 6));
+    assert!(shrunk.after.faults > 0 && shrunk.after.duration_ms < shrunk.before.duration_ms, "{:?}", shrunk.after);
+}
+
 /// Returns a failure condition derived from `seed`. The condition holds only if the scenario retains certain faults,
 /// operations and nodes, and has a minimum duration.
 fn random_condition(seed: u64) -> impl Fn(&Scenario) -> bool + Sync {

@@ -121,10 +121,18 @@ pub struct SeedShard {
 
 /// An error from parsing a shard.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` is not a shard: expected INDEX/COUNT with INDEX starting at 1, such as 3/8")]
+#[error("`{}` is not a shard: expected INDEX/COUNT with 1 <= INDEX <= COUNT <= {}, such as 3/8", .0, SeedShard::MAX_COUNT)]
 pub struct ShardError(String);
 
 impl SeedShard {
+    /// The maximum number of shards. Merging their logs examines each one.
+    pub const MAX_COUNT: u64 = 100_000;
+
+    /// Returns `true` if `index` is between 1 and `of`, and `of` is at most [`SeedShard::MAX_COUNT`].
+    pub fn is_valid(self) -> bool {
+        (1..=self.of).contains(&self.index) && self.of <= SeedShard::MAX_COUNT
+    }
+
     /// Returns the seeds that belong to this shard, or `None` if there are none because shards outnumber seeds.
     ///
     /// Shards are disjoint and ordered, and differ in size by at most one seed.
@@ -147,8 +155,8 @@ impl FromStr for SeedShard {
         let invalid = || ShardError(text.to_string());
         let (index, of) = text.split_once('/').ok_or_else(invalid)?;
         let number = |text: &str| text.trim().parse::<u64>().map_err(|_| invalid());
-        let (index, of) = (number(index)?, number(of)?);
-        if index == 0 || index > of { Err(invalid()) } else { Ok(SeedShard { index, of }) }
+        let shard = SeedShard { index: number(index)?, of: number(of)? };
+        if shard.is_valid() { Ok(shard) } else { Err(invalid()) }
     }
 }
 

@@ -1,0 +1,67 @@
+//! Tests that no command overwrites one of its inputs, or one of its outputs with another.
+
+use super::test_dir::TestDir;
+
+#[test]
+fn no_output_option_overwrites_an_input_or_another_output() {
+    let dir = TestDir::new();
+    assert_eq!(dir.run("run small.toml --system dual-primary --out r.toml --trace-out r.trace").code, 1);
+    assert_eq!(dir.run("sweep small.toml --seeds 1 --out log.jsonl").code, 0);
+    assert_eq!(dir.run("export r.toml --to json --out history.jsonl").code, 0);
+    for arguments in [
+        "run small.toml --html small.toml",
+        "run small.toml --out small.toml",
+        "run small.toml --trace-out small.toml",
+        "run small.toml --out new --html new",
+        "run r.toml --html r.trace",
+        "replay r.toml --html r.toml",
+        "replay r.toml --trace-out r.trace",
+        "compare small.toml --html small.toml",
+        "sweep small.toml --out small.toml",
+        "sweep small.toml --markdown small.toml",
+        "sweep small.toml --seeds 2 --out log.jsonl --resume --junit log.jsonl",
+        "sweep merge log.jsonl --junit log.jsonl",
+        "sweep merge log.jsonl --out log.jsonl",
+        "sweep merge log.jsonl --junit new --markdown new",
+        "shrink r.toml --out r.toml",
+        "shrink r.toml --out r.shrunk",
+        "shrink r.toml --out new.trace",
+        "check history.jsonl --svg history.jsonl",
+        "export history.jsonl --to jepsen --out history.jsonl",
+        "export r.toml --to jepsen --out r.trace",
+    ] {
+        dir.assert_overwrite_is_refused(arguments);
+    }
+}
+
+#[cfg(unix)]
+#[test]
+fn files_are_recognized_through_links_and_other_spellings() {
+    let dir = TestDir::new();
+    dir.write("h.edn", "{:process 0 :type :invoke :f :write :value 1}\n{:process 0 :type :ok :f :write :value 1}\n");
+    std::fs::hard_link(dir.path("h.edn"), dir.path("hard")).unwrap();
+    for (target, link) in [("h.edn", "soft"), (".", "here"), ("new", "dangling"), ("loop/loop", "loop")] {
+        std::os::unix::fs::symlink(target, dir.path(link)).unwrap();
+    }
+    let absolute = dir.path("h.edn").display().to_string();
+    for name in ["./h.edn", &absolute, "hard", "soft", "here/h.edn"] {
+        dir.assert_overwrite_is_refused(&format!("check h.edn --svg {name}"));
+        dir.assert_overwrite_is_refused(&format!("check {name} --svg h.edn"));
+    }
+    dir.assert_overwrite_is_refused("check h.edn --svg new/../h.edn");
+    for name in ["here/new", "dangling", "other/../new"] {
+        dir.assert_overwrite_is_refused(&format!("sweep split-brain --out {name} --junit new"));
+    }
+    let from_stdin = dir.command("check - --svg h.edn").stdin(std::fs::File::open(dir.path("h.edn")).unwrap()).output();
+    assert_eq!(from_stdin.unwrap().status.code(), Some(64));
+    assert_eq!(dir.run("check h.edn --svg loop").code, 70);
+}
+
+#[cfg(unix)]
+#[test]
+fn earlier_outputs_and_devices_may_be_overwritten() {
+    let dir = TestDir::new();
+    dir.write("small.trace", "from an earlier run");
+    let output = dir.run("run small.toml --trace-out small.trace --out /dev/null --html /dev/null");
+    assert_eq!(output.code, 0, "{}", output.err);
+}
