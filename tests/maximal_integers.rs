@@ -1,12 +1,13 @@
 //! Tests that the largest integers in a scenario or recording never cause a panic.
 
+use schism::check::CheckName;
 use schism::run::{RunOptions, System, run};
 use schism::scenario::Scenario;
 
 const EXTREMES: [&str; 4] = ["4294967295", "9223372036854775807", "18446744073709551615", "-9223372036854775808"];
 
-/// The text in the lines that may hold any number, because the number only identifies something or is only compared.
-const UNBOUNDED: [&str; 5] = ["seed = ", "disk_bytes = ", "\"put k1=", "\"cas k1 ", "[\""];
+/// Identifies the lines that may hold any number, because the number is an identifier, is only compared, or saturates.
+const UNBOUNDED: [&str; 6] = ["seed = ", "disk_bytes = ", "offset_ms = ", "\"put k1=", "\"cas k1 ", "[\""];
 
 /// Replaces each number in turn. The result must be rejected, or else run.
 #[test]
@@ -25,8 +26,10 @@ fn every_number_is_bounded_or_harmless() {
             };
             assert!(UNBOUNDED.iter().any(|allowed| line.contains(allowed)), "`{line}{extreme}` should be rejected");
             let seed = scenario.explicit.as_ref().unwrap().seed;
-            let outcome = run(&scenario, System::RAFT, seed, &RunOptions::default()).unwrap().outcome;
-            assert_eq!(outcome.violations, [], "`{line}{extreme}`");
+            for system in [System::RAFT, System::DUAL_PRIMARY] {
+                let outcome = run(&scenario, system, seed, &RunOptions::default()).unwrap().outcome;
+                assert!(!outcome.violates(CheckName::Panic), "`{line}{extreme}`: {:?}", outcome.violations);
+            }
         }
     }
     assert!(rejected > 400, "{rejected}");
