@@ -277,14 +277,15 @@ impl<'a> LogHistory<'a> {
         let mut slots: Vec<Slot> = Vec::new();
         let mut indices: Vec<Option<(usize, usize)>> = vec![None; self.values.names.len()];
         // Bound the index so that a bogus one cannot exhaust memory.
-        let max = self.reads.iter().map(|read| read.from + read.records.len()).max().unwrap_or(0);
-        let max = max.max(self.appends.len());
+        let end = |read: &Read| read.from.min(self.appends.len()) + read.records.len();
+        let max = self.reads.iter().map(end).max().unwrap_or(0).max(self.appends.len());
         for (index, record, at) in appended.chain(read) {
             let name = self.record_name(record);
             let client = |at: usize| self.timeline.describe(at);
             if index >= max {
+                let verb = if self.find_read(at).is_some() { "read" } else { "appended" };
                 let message = format!(
-                    "{} appended {name} at index {index}, but fewer than {index} other records exist",
+                    "{} {verb} {name} at index {index}, but fewer than {index} other records exist",
                     client(at)
                 );
                 return Err(evidence(message, &[at]));

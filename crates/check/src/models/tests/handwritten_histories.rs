@@ -43,6 +43,12 @@ const CASES: &[Case] = &[
         "read a total balance of 0, which is too low: client 0 (line 1) had transferred 5",
     ),
     // Logs.
+    (
+        "invoke 0 append 7; ok 0 append 7; invoke 1 read 9223372036854775807; ok 1 read [7]",
+        None,
+        Some(false),
+        "read 7 at index 9223372036854775807, but fewer",
+    ),
     ("invoke 0 append 7; ok 0 append [7 0]; invoke 1 read nil; ok 1 read [7]", None, Some(true), "log"),
     (
         "invoke 0 append 1; ok 0 append 1; invoke 0 append 2; ok 0 append 2; invoke 1 read nil; ok 1 read [1]",
