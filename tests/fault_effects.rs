@@ -146,3 +146,27 @@ fn missed_coverage_point_makes_run_inconclusive() {
         "{outcome:?}"
     );
 }
+
+/// The other nodes restart at the same time and keep their disks, so the cluster has lost nothing.
+#[test]
+fn wiped_node_restarts_empty_and_is_not_blamed() {
+    let text = r#"
+version = 1
+name = "wipe"
+title = "A follower returns with an empty disk"
+sites = [{ name = "a", nodes = 3, clients = 3 }]
+timing = { duration_ms = 9000 }
+workload = { operations = 100 }
+faults = [
+  { fault = "crash", at_ms = 5000, for_ms = 1000, target = "n1" },
+  { fault = "crash", at_ms = 5000, for_ms = 1000, target = "n2" },
+  { fault = "wipe", at_ms = 5000, for_ms = 1000, target = "n3" },
+]
+"#;
+    let scenario = Scenario::parse("wipe", text).unwrap().prefer_fast();
+    let run = run(&scenario, System::RAFT, 1, &RunOptions::default()).unwrap();
+    let mut after_wipe = run.trace.events.iter().map(|event| event.kind).skip_while(|kind| *kind != EventKind::Wipe);
+    let found = after_wipe.find(|kind| matches!(kind, EventKind::FoundLog { .. }));
+    assert_eq!(found, Some(EventKind::FoundLog { last: None }));
+    assert!(run.outcome.violations.is_empty(), "{:?}", run.outcome.violations);
+}

@@ -281,8 +281,9 @@ impl<S: Service> Cluster<S> {
     pub fn restart(&self, node: impl AsRef<str>) {
         let node = node.as_ref();
         let targets_node = |kind: &FaultKind| kind.target().is_some_and(|target| target.0 == node);
-        let is_crash =
-            |kind: &FaultKind| targets_node(kind) && matches!(kind, FaultKind::Crash(_) | FaultKind::PowerLoss(_));
+        let is_crash = |kind: &FaultKind| {
+            targets_node(kind) && matches!(kind, FaultKind::Crash(_) | FaultKind::PowerLoss(_) | FaultKind::Wipe(_))
+        };
         if !self.end_matching(is_crash) {
             let handle = self.crash(node);
             self.end_fault(handle);

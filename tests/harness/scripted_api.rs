@@ -1,7 +1,7 @@
 //! Scripted tests, whose code sends requests and injects partitions and crashes.
 
 use super::{InjectedBug, SingleServer, failure_output, read_frame, single_server, write_frame};
-use schism::fault::kinds::{Clock, Flapping};
+use schism::fault::kinds::{Clock, Flapping, Wipe};
 use schism::host::block_device::BlockDevice;
 use schism::prelude::*;
 use serde::{Deserialize, Serialize};
@@ -259,6 +259,15 @@ async fn unsynced_data_survives_crash_but_not_power_loss(cluster: Cluster<DiskAp
     cluster.restart("n1");
     cluster.wait_for(|| (cluster.service().0.lock().unwrap().len() == 3).then_some(())).await;
     assert_eq!(*cluster.service().0.lock().unwrap(), [0, 2, 3]);
+}
+
+#[schism::test(nodes = 1, seeds = 1)]
+async fn wipe_erases_synced_data(cluster: Cluster<DiskAppender>) {
+    cluster.sleep(10 * MS).await;
+    cluster.inject(Wipe { target: "n1".into() });
+    cluster.restart("n1");
+    cluster.sleep(10 * MS).await;
+    assert_eq!(*cluster.service().0.lock().unwrap(), [0, 0]);
 }
 
 #[schism::test(scenario = "tests/harness/between-nodes.toml", seeds = 2)]

@@ -37,7 +37,7 @@ test("a fault template targets the clicked item, and stopping faults come first"
   assert.deepEqual(onNode("isolate from all hosts", "n3"), { fault: "isolate", target: "n3", from_clients: true });
   assert.equal(faultTemplates(kinds, "link")[0].label, "partition link");
   assert.equal(faultTemplates(kinds, "node")[0].label, "crash node");
-  assert.deepEqual([...stoppingKindNames].sort(), ["crash", "pause", "power_loss"]);
+  assert.deepEqual([...stoppingKindNames].sort(), ["crash", "pause", "power_loss", "wipe"]);
   assert.equal(kinds.flatMap((kind) => kind.clicks).length, faultTemplates(kinds, "link").length + faultTemplates(kinds, "node").length);
 });
 

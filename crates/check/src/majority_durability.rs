@@ -21,6 +21,9 @@ type Version = (u64, RequestId);
 pub fn check(trace: &Trace) -> Option<Violation> {
     let mut stored: BTreeMap<(Key, HostId), Version> = BTreeMap::new();
     for event in &trace.events {
+        if event.kind == EventKind::Wipe {
+            stored.retain(|(_, node), _| *node != event.host);
+        }
         let EventKind::Version { key, counter, writer, returned } = event.kind else { continue };
         let version = (counter, writer);
         if !returned {

@@ -1,6 +1,6 @@
 //! Syncs and simulated power loss for the in-memory file system.
 
-use super::file_system::{Inode, InodeId, InodeKind, ROOT_INODE, SimFileSystem};
+use super::file_system::{Inode, InodeId, InodeKind, ROOT_INODE, SimDirectory, SimFileSystem};
 use nix::errno::Errno;
 use schism_disk::crash_model::{CrashModel, DurableHorizon};
 use schism_disk::faults::IoOutcome;
@@ -158,6 +158,14 @@ impl SimFileSystem {
         self.counter.reset_write_position();
         self.journal_committed = self.now;
         lost
+    }
+
+    /// Erases all files and directories, including durable ones. A mounted disk must be remounted afterwards.
+    pub fn wipe(&mut self) {
+        if let Some(root) = self.inodes.get_mut(&ROOT_INODE) {
+            (root.kind, root.subdir_count) = (InodeKind::Directory(SimDirectory::new(ROOT_INODE)), 0);
+        }
+        self.rebuild_link_counts();
     }
 
     /// Walks the tree from the root, like fsck: recounts the links and removes unreachable inodes.

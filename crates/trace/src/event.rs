@@ -507,4 +507,6 @@ pub enum EventKind {
         /// newer one.
         returned: bool,
     },
+    /// A fault erased the disk.
+    Wipe,
 }

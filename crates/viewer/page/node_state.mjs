@@ -117,6 +117,7 @@ const TRANSITIONS = {
     state.roles.clear();
   },
   power_off: (state, field) => (state.lost = field("lost")),
+  wipe: (state) => Object.assign(state, initialNodeState(state.node)),
   pause: (state) => (state.paused = true),
   resume: (state) => (state.paused = false),
   role: setRole,

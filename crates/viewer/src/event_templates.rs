@@ -75,6 +75,7 @@ pub fn event_template(kind: &EventKind) -> &'static str {
         EventKind::Info { .. } => "{operation:operation} has an unknown outcome",
         EventKind::Final { .. } => "holds state {state:hash} at the end of the run",
         EventKind::PowerOff { .. } => "loses power and {lost} unsynced writes",
+        EventKind::Wipe => "loses all data on its disk",
         EventKind::Restored { upto: None } => "finds an empty state machine on disk",
         EventKind::Restored { upto: Some(_) } => {
             concat!("finds its state machine on disk, applied up to ", entry!("upto"))

@@ -27,6 +27,10 @@ impl Property for LogDurability {
                 self.installed.insert(event.host, upto.index);
                 None
             }
+            EventKind::Wipe => {
+                self.installed.remove(&event.host);
+                None
+            }
             EventKind::FoundLog { last } => check_log_end(event, last, durable?, "recovered"),
             EventKind::SurvivingLog { last, .. } => durable
                 .and_then(|durable| check_log_end(event, last, durable, "would, after a power loss, have recovered"))

@@ -110,6 +110,7 @@ fn is_raft_event(kind: &EventKind) -> bool {
             | EventKind::Members { .. }
             | EventKind::Misread { .. }
             | EventKind::Apply { .. }
+            | EventKind::Wipe
             | EventKind::Crash
             | EventKind::Start
     )

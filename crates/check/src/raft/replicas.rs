@@ -177,6 +177,8 @@ impl ClusterState {
             }
             EventKind::Purge { upto } => node.cover(upto),
             EventKind::Start => node.commit = None,
+            // The node is not to blame for what it has lost, but the consequences for the cluster are still checked.
+            EventKind::Wipe => *node = ReplicaState::default(),
             _ => {}
         }
     }

@@ -54,10 +54,12 @@ pub enum ProcessState {
     /// The process is down and its disk has no power. This state lasts until all power-loss faults on the node have
     /// ended.
     PoweredOff,
+    /// The process is down and its disk has been erased.
+    Wiped,
 }
 
 impl ProcessState {
-    /// Returns whether the process is crashed or powered off.
+    /// Returns whether the process is crashed, powered off or wiped.
     pub fn is_down(self) -> bool {
         self >= ProcessState::Crashed
     }

@@ -59,6 +59,8 @@ mod absent {
 
         pub(crate) fn detach(&self) {}
 
+        pub(crate) fn wipe(&self) {}
+
         pub(crate) fn power_on(&self) {}
     }
 

@@ -141,7 +141,7 @@ impl Host {
 
     /// Returns this host's observer state, creating it on first use.
     ///
-    /// The state survives restarts, so the system under test must not depend on it.
+    /// The state survives restarts, so the system under test must not depend on it. A disk wipe resets it.
     ///
     /// # Panics
     /// Panics if an earlier call on this host used a different type.

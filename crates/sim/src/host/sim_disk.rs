@@ -370,6 +370,16 @@ impl Host {
         self.disk_device().detach();
     }
 
+    /// Detaches the disk from its process and erases it, together with the observers' knowledge of its content.
+    pub(crate) fn wipe_disk(&self) {
+        let disk = self.disk_device();
+        disk.detach();
+        lock(&disk.state).content = Content::default();
+        disk.data_dir.wipe();
+        *lock(&self.inner.observer_state) = None;
+        disk.sim_state.recorder().record(disk.host, EventKind::Wipe);
+    }
+
     /// Simulates a power loss, in which unsynced writes are lost or torn.
     pub fn power_off(&self) {
         let disk = self.disk_device();

@@ -189,7 +189,7 @@ impl FaultInjector {
         before: &[ProcessState],
         after: &[ProcessState],
     ) {
-        use ProcessState::{Paused, PoweredOff, Running};
+        use ProcessState::{Paused, PoweredOff, Running, Wiped};
         for (index, (old, new)) in before.iter().zip(after).enumerate() {
             let host = &self.hosts[index];
             let gate = self.sim_state.pause_gate(host.id());
@@ -205,10 +205,10 @@ impl FaultInjector {
             }
             if new.is_down() {
                 // Detach the disk first, so that writes from the process's destructors do not reach it.
-                if *new == PoweredOff {
-                    host.power_off();
-                } else {
-                    host.detach_disk();
+                match new {
+                    PoweredOff => host.power_off(),
+                    Wiped => host.wipe_disk(),
+                    _ => host.detach_disk(),
                 }
             }
             match (old.is_down(), new.is_down()) {

@@ -1,6 +1,6 @@
 //! What a node can do and observe around a power loss or a disk error.
 
-use schism::fault::kinds::{DiskErrors, PowerLoss};
+use schism::fault::kinds::{DiskErrors, PowerLoss, Wipe};
 use schism::net::UdpSocket;
 use schism::prelude::*;
 use std::collections::BTreeSet;
@@ -83,6 +83,19 @@ async fn rewritten_file_is_torn_deterministically(cluster: Cluster<Node>) {
         cluster.restart("n1");
     }
     assert!(BTreeSet::from_iter(lengths(&cluster)).is_subset(&[0, 4096, 8192, 10_000].into()));
+}
+
+#[schism::test(nodes = 1, seeds = 1, service = node(Behaviour::Rewrites))]
+async fn file_survives_a_crash_but_not_a_wipe(cluster: Cluster<Node>) {
+    for is_wiped in [false, true, false] {
+        cluster.sleep(10 * MS).await;
+        if is_wiped {
+            cluster.inject(Wipe { target: "n1".into() });
+        }
+        cluster.restart("n1");
+    }
+    cluster.sleep(10 * MS).await;
+    assert_eq!(lengths(&cluster), [0, 10_000, 0, 10_000]);
 }
 
 #[schism::test(nodes = 2, seeds = 1, service = node(Behaviour::PanicsOnError))]

@@ -23,6 +23,7 @@ mod pause;
 mod power_loss;
 mod prelude;
 mod slow_disk;
+mod wipe;
 
 use super::definition::{FaultDefinition, FaultDescriptor, FaultFamily, FlapIntervals, MenuAction};
 use super::effect::{FaultEffect, TargetResolver};
@@ -230,6 +231,7 @@ kinds! {
     power_loss::PowerLoss,
     clock::Clock,
     membership::Membership,
+    wipe::Wipe,
 }
 
 #[cfg(test)]

@@ -190,6 +190,11 @@ impl DataDir {
         }
     }
 
+    /// Erases a detached directory.
+    pub(crate) fn wipe(&self) {
+        lock(&self.mount).iter().for_each(|mount| mount.disk.file_system().wipe());
+    }
+
     /// Remounts the directory for a new process.
     pub(crate) fn power_on(&self) {
         let mut mount = lock(&self.mount);
