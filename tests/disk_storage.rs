@@ -1,18 +1,23 @@
 //! Tests of on-disk storage: written data survives a crash, synced data survives a power loss, and foreign data is
 //! rejected instead of overwritten.
 
+use schism::fault::kinds::{FaultKind, FullDisk, PowerLoss};
+use schism::fault::schedule::Fault;
 use schism::host::Host;
-use schism::host::block_device::FileDevice;
+use schism::host::block_device::{BlockDevice, FileDevice};
 use schism::host::host_task::ProcessFuture;
-use schism::run::build_plan;
-use schism::scenario::Scenario;
+use schism::run::{RunOptions, RunTarget, System, Verdict, build_plan, create_target, run, run_target};
+use schism::scenario::{Scenario, load};
 use schism::sim::simulate;
+use schism::systems::Cluster;
 use schism::systems::raft::state_types::RaftStateChange;
 use schism::systems::raft::type_config::TypeConfig;
 use schism::systems::storage::disk_layout;
 use std::fs::File;
 use std::path::Path;
 use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Runs a single-node cluster under `faults` for `duration_ms`.
 pub(crate) fn simulate_single_node(
@@ -118,4 +123,63 @@ fn corrupt_record_is_reported_and_torn_record_is_ignored() {
     assert!(error.contains("is corrupt") && error.contains("restore the node from a peer"), "{error}");
     let (disk, _) = load_with_flipped_bit(end).unwrap();
     assert_eq!(disk.vote, Some(openraft::Vote::new(7, 3)), "the last write should be treated as torn");
+}
+
+/// A cluster that notes whether any node starts from a journal that ends in a torn record.
+struct TornRecordDetector {
+    cluster: Arc<dyn Cluster>,
+    has_found: AtomicBool,
+}
+
+impl Cluster for TornRecordDetector {
+    fn node_process(&self, host: Host) -> ProcessFuture {
+        if let Some(copy) = host.durable_disk_copy().filter(|copy| !copy.is_empty().unwrap()) {
+            let (file, mut bytes) = (tempfile::NamedTempFile::new().unwrap(), vec![0; copy.len().unwrap() as usize]);
+            copy.read(0, &mut bytes).unwrap();
+            std::fs::write(&file, &bytes).unwrap();
+            disk_layout::open_database::<TypeConfig>(open_file_device(file.path())).unwrap();
+            // Recovery erases whatever follows the journal: a torn record, or a much longer obsolete journal.
+            let erased = std::fs::read(&file).unwrap().iter().zip(&bytes).filter(|(new, old)| new != old).count();
+            self.has_found.fetch_or((1..8000).contains(&erased), Ordering::Relaxed);
+        }
+        self.cluster.node_process(host)
+    }
+}
+
+#[test]
+fn every_fault_scenario_tears_a_record() {
+    let scenario = load("every-fault").unwrap().prefer_fast();
+    let waits_for_seek = |fault: &Fault| matches!(fault.kind, FaultKind::PowerLoss(PowerLoss { from_seek: true, .. }));
+    let tears_a_record = |seed| {
+        let target = create_target(&scenario, System::RAFT, seed);
+        let detector = Arc::new(TornRecordDetector { cluster: target.cluster, has_found: AtomicBool::new(false) });
+        let target = RunTarget { cluster: detector.clone(), ..target };
+        let outcome = run_target(&scenario, &target, seed, &RunOptions::default()).unwrap().outcome;
+        assert_eq!(outcome.violations, [], "seed {seed}");
+        eprintln!("TMP {seed} {:?}", detector.has_found);
+        detector.has_found.load(Ordering::Relaxed)
+    };
+    assert!(
+        (0..40)
+            .filter(|seed| build_plan(&scenario, *seed).faults().iter().any(waits_for_seek))
+            .filter(|s| tears_a_record(*s))
+            .count()
+            > 0
+    );
+}
+
+/// A run passes only if a write has failed. The node stops unless compaction has made room for that write.
+#[test]
+fn full_disk_stops_a_node_unless_compaction_frees_space() {
+    let crashes = |at_ms| {
+        let mut scenario = load("every-fault").unwrap().prefer_fast();
+        let kind = FullDisk { target: "n2".into() }.into();
+        (scenario.nemesis, scenario.faults) = (None, vec![Fault { at_ms, for_ms: Some(2000), kind, when: None }]);
+        let run = run(&scenario, System::RAFT, 1, &RunOptions::default()).unwrap();
+        assert_eq!(run.outcome.verdict, Verdict::Pass, "{:?}", run.outcome.inconclusive);
+        run.outcome.counters.crashes
+    };
+    // Until its first compaction, the journal has no obsolete data in front of it.
+    assert!(crashes(2000) > 0);
+    assert_eq!(crashes(11_000), 0);
 }

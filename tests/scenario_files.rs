@@ -314,6 +314,7 @@ fn any_nemesis() -> impl Strategy<Value = Nemesis> {
         ranges: NemesisRanges { drift_ppm: 600_000 - u64::from(faults % 2), ..NemesisRanges::default() },
         triggered_percent: 30,
         correlated_percent: u64::from(faults % 3),
+        torn_percent: u64::from(faults % 5),
         failover_ms: u64::from(faults % 2),
         kinds: kinds.into_iter().map(str::to_string).collect(),
     })

@@ -405,9 +405,11 @@ fn validate_nemesis(nemesis: &Nemesis, topology: &Topology, duration_ms: u64) ->
     if let Err((field, problem, help)) = nemesis.ranges.validate(window) {
         return invalid(path!["nemesis", "ranges", field], problem, help);
     }
-    for (field, percent) in
-        [("triggered_percent", nemesis.triggered_percent), ("correlated_percent", nemesis.correlated_percent)]
-    {
+    for (field, percent) in [
+        ("triggered_percent", nemesis.triggered_percent),
+        ("correlated_percent", nemesis.correlated_percent),
+        ("torn_percent", nemesis.torn_percent),
+    ] {
         if percent > 100 {
             return invalid(field_path(field), format!("percentage ({percent}) is out of range"), "allowed: 0 to 100");
         }

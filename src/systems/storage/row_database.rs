@@ -29,8 +29,7 @@ const JOURNAL_START: u64 = 2 * SECTOR_SIZE;
 const FRAME_HEADER_SIZE: usize = 12;
 /// The number of read attempts after which data is considered corrupt. A faulty disk may return wrong data transiently.
 const MAX_READ_ATTEMPTS: usize = 6;
-/// The number of bytes by which the device grows at a time. On a full disk, a write fails only if it needs the device
-/// to grow.
+/// The number of bytes by which the device grows at a time.
 const GROWTH_STEP: u64 = 64 << 10;
 /// The number of obsolete bytes that is always tolerated without compaction.
 const COMPACTION_SLACK: u64 = 32 << 10;
@@ -273,7 +272,7 @@ impl Journal {
             self.end += filled as u64;
         } else if filled > 0 {
             // Erase the torn write so that its remains are not found after future records.
-            self.device.write(self.end, &vec![0; tail.len()])?;
+            self.device.write(self.end, &vec![0; filled])?;
         }
         // A crashed process may have left unsynced records. Sync them, because this process's responses will depend on
         // them.

@@ -48,6 +48,10 @@ pub struct Nemesis {
     /// other fault, and starts during or just before it.
     #[serde(skip_serializing_if = "is_zero")]
     pub correlated_percent: u64,
+    /// The percentage of power losses that tear the write at the disk's next seek. Other power losses rarely tear
+    /// anything, because most writes are short and are synced at once.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub torn_percent: u64,
     /// How long to isolate the leader at `until_ms`, in milliseconds, or 0 to skip this final isolation. The isolation
     /// forces a failover in every run, which reveals any state that only the leader holds after the other faults.
     #[serde(skip_serializing_if = "is_zero")]
@@ -70,6 +74,7 @@ impl Default for Nemesis {
             ranges: NemesisRanges::default(),
             triggered_percent: 0,
             correlated_percent: 0,
+            torn_percent: 0,
             failover_ms: 0,
         }
     }
@@ -117,6 +122,18 @@ impl Nemesis {
         Nemesis::possible_descriptors(topology)
             .flat_map(|descriptor| std::iter::repeat_n(descriptor.name, weight(descriptor)))
             .collect()
+    }
+
+    /// Makes some power losses tear the write at the next seek, using a separate random stream.
+    fn tear_seeks(&self, faults: &mut [Fault], topology: &Topology, seed: u64) {
+        let mut sampler = FaultParameterSampler::with_stream_name("tear", topology, &self.ranges, seed);
+        for fault in faults {
+            if let FaultKind::PowerLoss(loss) = &mut fault.kind
+                && sampler.uniform_between(1, 100) <= self.torn_percent
+            {
+                (loss.torn, loss.at_operation, loss.from_seek) = (true, Some(1), true);
+            }
+        }
     }
 
     /// Starts each power loss that waits for a seek earlier, so that a seek is more likely to occur while the fault is
@@ -279,6 +296,7 @@ impl Nemesis {
             }
             faults.push(fault);
         }
+        self.tear_seeks(&mut faults, topology, seed);
         self.extend_seek_windows(&mut faults, topology);
         if let Some(range) = self.ranges.restart_ms {
             self.shorten_crashes(range, &mut faults, topology, seed);

@@ -8,6 +8,9 @@
 //! In both cases the process's handle becomes invalid. Otherwise a database that flushes on drop would turn a power
 //! loss into a clean shutdown.
 //!
+//! The device is sparse, like a file that `ftruncate` has extended. On a **full disk**, it cannot grow, and a write to a
+//! page that was never written also fails.
+//!
 //! If the host is a real process, its disk is a real file without fault injection.
 //!
 //! A sync takes no simulated time, because a database may call it synchronously during a commit. Instead, the writer
@@ -186,7 +189,11 @@ impl SimulatedDiskHandle {
         change: impl FnOnce(&mut Content, u64),
     ) -> io::Result<()> {
         let faults = self.check_usable()?;
-        if faults.full && end > lock(&self.disk.state).content.length() {
+        let needs_space = |content: &Content| {
+            let first_hole = written.as_ref().and_then(|range| content.seek_data_or_hole(range.start, false));
+            end > content.length() || first_hole.is_some_and(|hole| hole < end)
+        };
+        if faults.full && needs_space(&lock(&self.disk.state).content) {
             self.disk.sim_state.report_disk_failure(self.disk.host);
             return Err(io::Error::from(io::ErrorKind::StorageFull));
         }
