@@ -156,16 +156,10 @@ fn every_fault_scenario_tears_a_record() {
         let target = RunTarget { cluster: detector.clone(), ..target };
         let outcome = run_target(&scenario, &target, seed, &RunOptions::default()).unwrap().outcome;
         assert_eq!(outcome.violations, [], "seed {seed}");
-        eprintln!("TMP {seed} {:?}", detector.has_found);
         detector.has_found.load(Ordering::Relaxed)
     };
-    assert!(
-        (0..40)
-            .filter(|seed| build_plan(&scenario, *seed).faults().iter().any(waits_for_seek))
-            .filter(|s| tears_a_record(*s))
-            .count()
-            > 0
-    );
+    let mut seeds = (0..40).filter(|seed| build_plan(&scenario, *seed).faults().iter().any(waits_for_seek));
+    assert!(seeds.any(tears_a_record));
 }
 
 /// A run passes only if a write has failed. The node stops unless compaction has made room for that write.

@@ -245,8 +245,7 @@ impl Nemesis {
         let kinds = self.enabled_kinds(topology);
         assert!(!kinds.is_empty() && self.min_ms <= self.max_ms && self.start_ms + self.max_ms <= self.until_ms);
         let max_down = (topology.node_count - 1) / 2;
-        let mut faults: Vec<Fault> = Vec::new();
-        let mut start_ms = self.start_ms;
+        let (mut faults, mut start_ms) = (Vec::<Fault>::new(), self.start_ms);
         let (required, others) = self.choose_kinds(&kinds, &mut sampler);
         let required = required.into_iter().map(|kind| (kind, true));
         for (kind, guaranteed) in required.chain(others.into_iter().map(|kind| (kind, false))) {
