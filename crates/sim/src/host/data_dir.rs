@@ -53,7 +53,7 @@ mod absent {
             false
         }
 
-        pub(crate) fn power_off(&self) -> u32 {
+        pub(crate) fn power_off(&self, _torn: bool) -> u32 {
             0
         }
 

@@ -2,15 +2,16 @@
 //!
 //! Link faults take effect immediately, so they also affect messages that are sent later in the same instant. Process
 //! faults take effect at the end of the simulator's current step. Every
-//! [`ProcessStateChange`](super::process_table::ProcessStateChange) is queued, so a process that is crashed and
+//! [`ProcessStateChange`] is queued, so a process that is crashed and
 //! restarted in the same instant goes through both transitions.
 
+use super::process_table::ProcessStateChange;
 use super::sim_state::SimState;
 use crate::fault::combined_effects::ProcessState;
 use crate::fault::schedule::{Fault, FaultKind};
 use crate::fault::schedule_validation::ScheduleError;
 use crate::fault::topology::TargetRole;
-use schism_trace::{EventKind, HostId};
+use schism_trace::{EventKind, HostId, HostSet};
 
 impl SimState {
     /// Starts a fault that lasts until [`SimState::end_fault`] is called, and returns its index in the schedule.
@@ -58,6 +59,13 @@ impl SimState {
         }
     }
 
+    /// Returns the nodes on which a power loss now tears writes.
+    pub(crate) fn torn_disks(&self) -> HostSet {
+        self.with_active_faults(|active| {
+            active.topology().node_ids().filter(|node| active.disk_state(*node).torn).collect()
+        })
+    }
+
     fn now_ms(&self) -> u64 {
         self.recorder().now_ns() / 1_000_000
     }
@@ -73,7 +81,7 @@ impl SimState {
         self.apply_fault_state();
         let after = states();
         if before != after {
-            self.processes().push_change([before, after]);
+            self.processes().push_change(ProcessStateChange { states: [before, after], torn: self.torn_disks() });
         }
     }
 }

@@ -4,8 +4,8 @@ use super::host_task::PauseGate;
 use super::lock;
 use crate::fault::combined_effects::ProcessState;
 use rand::Rng;
-use schism_trace::HostId;
 use schism_trace::rng::{self, RngStream};
+use schism_trace::{HostId, HostSet};
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -33,8 +33,13 @@ pub struct NodeExit {
     pub reason: String,
 }
 
-/// The states of all processes, indexed by host, before and after a fault change.
-pub type ProcessStateChange = [Vec<ProcessState>; 2];
+/// A change of process states that test code has made.
+pub struct ProcessStateChange {
+    /// The states of all processes, indexed by host, before and after the change.
+    pub states: [Vec<ProcessState>; 2],
+    /// The hosts on which a power loss tears writes. The fault may have ended by the time the change is applied.
+    pub torn: HostSet,
+}
 
 /// The state of all processes in a run.
 pub struct ProcessTable {

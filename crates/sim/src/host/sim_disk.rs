@@ -97,7 +97,7 @@ impl Disk {
         let lost =
             state.content.lose_power(&seed.map_or(horizon, |seed| horizon.with_torn_journal(seed, now)), seed) as u32;
         drop(guard);
-        let lost = lost + self.data_dir.power_off();
+        let lost = lost + self.data_dir.power_off(torn);
         self.sim_state.recorder().record(self.host, EventKind::PowerOff { lost });
     }
 
@@ -388,8 +388,7 @@ impl Host {
     }
 
     /// Simulates a power loss, in which unsynced writes are lost or torn.
-    pub fn power_off(&self) {
-        let disk = self.disk_device();
-        disk.power_off(disk.faults().torn);
+    pub fn power_off(&self, torn: bool) {
+        self.disk_device().power_off(torn);
     }
 }

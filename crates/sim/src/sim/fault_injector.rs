@@ -13,7 +13,7 @@ use crate::host::Host;
 use crate::host::host_task::RESTART_DELAY;
 use crate::host::process_table::NodePanic;
 use crate::host::sim_state::SimState;
-use schism_trace::{EventKind, HostId, Trace};
+use schism_trace::{EventKind, HostId, HostSet, Trace};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -62,8 +62,8 @@ impl FaultInjector {
             }
         }
         for change in self.sim_state.processes().take_changes() {
-            let [before, after] = change.map(|states| self.with_panicked(states));
-            self.apply_process_states(processes, &before, &after);
+            let [before, after] = change.states.map(|states| self.with_panicked(states));
+            self.apply_process_states(processes, &before, &after, change.torn);
         }
         // Apply pending power losses before the transitions. They occurred in the previous tick, and a transition that
         // is due now may end the fault that caused them.
@@ -164,7 +164,7 @@ impl FaultInjector {
         let before = self.states();
         self.sim_state.with_active_faults(|active| change(active, &mut self.restart_times));
         self.sim_state.apply_fault_state();
-        self.apply_process_states(processes, &before, &self.states());
+        self.apply_process_states(processes, &before, &self.states(), self.sim_state.torn_disks());
     }
 
     /// Returns the required state of each process, by host.
@@ -188,6 +188,7 @@ impl FaultInjector {
         processes: &mut impl ProcessControl,
         before: &[ProcessState],
         after: &[ProcessState],
+        torn: HostSet,
     ) {
         use ProcessState::{Paused, PoweredOff, Running, Wiped};
         for (index, (old, new)) in before.iter().zip(after).enumerate() {
@@ -206,7 +207,7 @@ impl FaultInjector {
             if new.is_down() {
                 // Detach the disk first, so that writes from the process's destructors do not reach it.
                 match new {
-                    PoweredOff => host.power_off(),
+                    PoweredOff => host.power_off(torn.contains(host.id())),
                     Wiped => host.wipe_disk(),
                     _ => host.detach_disk(),
                 }

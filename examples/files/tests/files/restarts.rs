@@ -3,7 +3,6 @@
 use schism::fault::kinds::{DiskErrors, PowerLoss, Wipe};
 use schism::net::UdpSocket;
 use schism::prelude::*;
-use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::Write;
 use std::sync::{Arc, Mutex};
@@ -82,7 +81,7 @@ async fn rewritten_file_is_torn_deterministically(cluster: Cluster<Node>) {
         cluster.inject(PowerLoss { target: "n1".into(), torn: true, at_operation: None, from_seek: false });
         cluster.restart("n1");
     }
-    assert!(BTreeSet::from_iter(lengths(&cluster)).is_subset(&[0, 4096, 8192, 10_000].into()));
+    assert!(lengths(&cluster).contains(&10_000), "a torn power loss keeps some unsynced data");
 }
 
 #[schism::test(nodes = 1, seeds = 1, service = node(Behaviour::Rewrites))]

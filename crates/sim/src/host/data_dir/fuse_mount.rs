@@ -169,13 +169,14 @@ impl DataDir {
     }
 
     /// Simulates a power loss and returns the number of discarded changes.
-    pub(crate) fn power_off(&self) -> u32 {
+    pub(crate) fn power_off(&self, torn: bool) -> u32 {
         let mut mount = lock(&self.mount);
         let Some(mount) = &mut *mount else { return 0 };
         mount.is_detached = true;
         let now_ns = self.sim_state.recorder().now_ns();
         self.update_file_system(&mount.disk, Duration::from_nanos(now_ns));
         let mut files = mount.disk.file_system();
+        files.set_faults(DiskFaults { torn, ..self.faults() });
         let lost = files.lose_power(rng::hash(self.sim_state.seed(), &[0x6669_6c65, u64::from(self.host.0), now_ns]));
         files.set_power(false);
         (lost.writes + lost.dir_entries) as u32
