@@ -514,4 +514,6 @@ pub enum EventKind {
         /// The node to which `@follower` resolved.
         follower: HostId,
     },
+    /// A fault erased the disk.
+    Wipe,
 }

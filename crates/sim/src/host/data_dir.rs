@@ -53,11 +53,13 @@ mod absent {
             false
         }
 
-        pub(crate) fn power_off(&self) -> u32 {
+        pub(crate) fn power_off(&self, _torn: bool) -> u32 {
             0
         }
 
         pub(crate) fn detach(&self) {}
+
+        pub(crate) fn wipe(&self) {}
 
         pub(crate) fn power_on(&self) {}
     }

@@ -8,6 +8,9 @@
 //! In both cases the process's handle becomes invalid. Otherwise a database that flushes on drop would turn a power
 //! loss into a clean shutdown.
 //!
+//! The device is sparse, like a file that `ftruncate` has extended. On a **full disk**, it cannot grow, and a write to a
+//! page that was never written also fails.
+//!
 //! If the host is a real process, its disk is a real file without fault injection.
 //!
 //! A sync takes no simulated time, because a database may call it synchronously during a commit. Instead, the writer
@@ -94,7 +97,7 @@ impl Disk {
         let lost =
             state.content.lose_power(&seed.map_or(horizon, |seed| horizon.with_torn_journal(seed, now)), seed) as u32;
         drop(guard);
-        let lost = lost + self.data_dir.power_off();
+        let lost = lost + self.data_dir.power_off(torn);
         self.sim_state.recorder().record(self.host, EventKind::PowerOff { lost });
     }
 
@@ -186,7 +189,11 @@ impl SimulatedDiskHandle {
         change: impl FnOnce(&mut Content, u64),
     ) -> io::Result<()> {
         let faults = self.check_usable()?;
-        if faults.full && end > lock(&self.disk.state).content.length() {
+        let needs_space = |content: &Content| {
+            let first_hole = written.as_ref().and_then(|range| content.seek_data_or_hole(range.start, false));
+            end > content.length() || first_hole.is_some_and(|hole| hole < end)
+        };
+        if faults.full && needs_space(&lock(&self.disk.state).content) {
             self.disk.sim_state.report_disk_failure(self.disk.host);
             return Err(io::Error::from(io::ErrorKind::StorageFull));
         }
@@ -370,9 +377,18 @@ impl Host {
         self.disk_device().detach();
     }
 
-    /// Simulates a power loss, in which unsynced writes are lost or torn.
-    pub fn power_off(&self) {
+    /// Detaches the disk from its process and erases it, together with the observers' knowledge of its content.
+    pub(crate) fn wipe_disk(&self) {
         let disk = self.disk_device();
-        disk.power_off(disk.faults().torn);
+        disk.detach();
+        lock(&disk.state).content = Content::default();
+        disk.data_dir.wipe();
+        *lock(&self.inner.observer_state) = None;
+        disk.sim_state.recorder().record(disk.host, EventKind::Wipe);
+    }
+
+    /// Simulates a power loss, in which unsynced writes are lost or torn.
+    pub fn power_off(&self, torn: bool) {
+        self.disk_device().power_off(torn);
     }
 }

@@ -14,7 +14,7 @@ use crate::host::Host;
 use crate::host::host_task::RESTART_DELAY;
 use crate::host::process_table::NodePanic;
 use crate::host::sim_state::SimState;
-use schism_trace::{EventKind, HostId, Trace};
+use schism_trace::{EventKind, HostId, HostSet, Trace};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -66,8 +66,8 @@ impl FaultInjector {
             }
         }
         for change in self.sim_state.processes().take_changes() {
-            let [before, after] = change.map(|states| self.with_panicked(states));
-            self.apply_process_states(processes, &before, &after);
+            let [before, after] = change.states.map(|states| self.with_panicked(states));
+            self.apply_process_states(processes, &before, &after, change.torn);
         }
         // Apply pending power losses before the transitions. They occurred in the previous tick, and a transition that
         // is due now may end the fault that caused them.
@@ -160,7 +160,7 @@ impl FaultInjector {
         let before = self.states();
         self.sim_state.with_active_faults(|active| change(active, &mut self.restart_times));
         self.sim_state.apply_fault_state();
-        self.apply_process_states(processes, &before, &self.states());
+        self.apply_process_states(processes, &before, &self.states(), self.sim_state.torn_disks());
     }
 
     /// Returns the required state of each process, by host.
@@ -184,8 +184,9 @@ impl FaultInjector {
         processes: &mut impl ProcessControl,
         before: &[ProcessState],
         after: &[ProcessState],
+        torn: HostSet,
     ) {
-        use ProcessState::{Paused, PoweredOff, Running};
+        use ProcessState::{Paused, PoweredOff, Running, Wiped};
         for (index, (old, new)) in before.iter().zip(after).enumerate() {
             let host = &self.hosts[index];
             let gate = self.sim_state.pause_gate(host.id());
@@ -201,10 +202,10 @@ impl FaultInjector {
             }
             if new.is_down() {
                 // Detach the disk first, so that writes from the process's destructors do not reach it.
-                if *new == PoweredOff {
-                    host.power_off();
-                } else {
-                    host.detach_disk();
+                match new {
+                    PoweredOff => host.power_off(torn.contains(host.id())),
+                    Wiped => host.wipe_disk(),
+                    _ => host.detach_disk(),
                 }
             }
             match (old.is_down(), new.is_down()) {
