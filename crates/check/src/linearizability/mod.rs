@@ -41,6 +41,7 @@ mod zone_algorithm;
 pub use violation_witness::{ChainLifetime, RequiredDelete, Witness, WitnessReason};
 
 use crate::cold_sort::ColdSort;
+use crate::history::columnar::RegisterCall;
 use crate::history::{ColumnarHistory, History, Operation};
 use partition_by_key::{OperationsByKey, PackedOp};
 use schism_trace::kv::{Key, Response};
@@ -236,12 +237,26 @@ fn check_key(columns: &ColumnarHistory, key: u32, operations: &[PackedOp], optio
             let order = options.record_linearizations.then(|| order.into_iter().map(id).collect());
             KeyVerdict::Linearizable { order }
         }
-        Ok(None) => KeyVerdict::Unknown,
+        Ok(None) => find_violation_without_mismatches(columns, key, operations, options).unwrap_or(KeyVerdict::Unknown),
         Err(conflict) => KeyVerdict::Violation {
             witness: Box::new(build_witness::build_witness(columns, key, operations, conflict)),
         },
     };
     KeyReport { key: Key(key), operations: operations.len(), algorithm, steps: result.steps, verdict: key_verdict }
+}
+
+/// Checks an undecided key again without the cas operations that failed and reported no value. They need the search and
+/// write nothing, so a violation among the other operations stands.
+fn find_violation_without_mismatches(
+    columns: &ColumnarHistory,
+    key: u32,
+    operations: &[PackedOp],
+    options: CheckOptions,
+) -> Option<KeyVerdict> {
+    let mut others = operations.to_vec();
+    others.retain(|op| !matches!(columns.row(op.row as usize).call, RegisterCall::CasMismatch { found: None, .. }));
+    let verdict = (others.len() < operations.len()).then(|| check_key(columns, key, &others, options).verdict);
+    verdict.filter(|verdict| matches!(verdict, KeyVerdict::Violation { .. }))
 }
 
 /// The outcome of applying the zone algorithm to a key.

@@ -10,7 +10,8 @@ use std::fmt::Write;
 ///
 /// Some operations have no Jepsen equivalent. A delete becomes a write of nil. A cas that found an unexpected value
 /// becomes a read of that value, because Jepsen's `:fail` cannot report the value. The arguments of such a cas are kept
-/// under `:cas`. After an indeterminate outcome, a client continues as a new process.
+/// under `:cas`. If it did not report the value, it fails with Maelstrom's `:precondition-failed`. After an
+/// indeterminate outcome, a client continues as a new process.
 pub fn write(columns: &ColumnarHistory) -> String {
     let format_interned = |interned: &InternedValue| match interned {
         InternedValue::Text(text) => format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\"")),
@@ -56,7 +57,8 @@ pub fn write(columns: &ColumnarHistory) -> String {
                 ("read", if has_result { value(found) } else { "nil".to_owned() }, arguments)
             }
             RegisterCall::CasMismatch { expected, new, found: None } => {
-                ("cas", format!("[{} {}]", value(expected), value(Some(new))), String::new())
+                let error = if has_result { ", :error :precondition-failed" } else { "" };
+                ("cas", format!("[{} {}]", value(expected), value(Some(new))), error.to_owned())
             }
             RegisterCall::Append(new) => ("append", value(Some(new)), String::new()),
         };

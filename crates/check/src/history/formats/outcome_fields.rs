@@ -48,6 +48,30 @@ pub(super) fn find_contradiction(name: &str, value: &Edn, is_absent: bool) -> Op
     })
 }
 
+/// An error that reports the state of a key, with the name and meaning that Maelstrom gives it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum StateError {
+    /// The key was absent (error 20).
+    KeyDoesNotExist,
+    /// The key did not hold the value that a cas expected (error 22).
+    PreconditionFailed,
+}
+
+impl StateError {
+    /// Parses `:name` or `[:name text]`. In a log, the error is unparsed text of the same form.
+    pub(super) fn parse(error: &Edn) -> Option<StateError> {
+        let text = match error {
+            Edn::Vector(parts) => parts.first()?.name()?,
+            error => error.name()?,
+        };
+        match text.trim_start_matches(['[', ':']).split([' ', ']']).next()? {
+            "key-does-not-exist" => Some(StateError::KeyDoesNotExist),
+            "precondition-failed" => Some(StateError::PreconditionFailed),
+            _ => None,
+        }
+    }
+}
+
 /// Removes differences in spelling, so that `timed-out?`, `timed_out` and `TimedOut` are equal.
 fn normalize(word: &str) -> String {
     word.chars().filter(char::is_ascii_alphanumeric).map(|letter| letter.to_ascii_lowercase()).collect()

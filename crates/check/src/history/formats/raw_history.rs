@@ -5,7 +5,7 @@
 
 use super::completion_check::find_mismatch;
 use super::edn_parser::Edn;
-use super::outcome_fields::find_contradiction;
+use super::outcome_fields::{StateError, find_contradiction};
 use super::{FormatError, Interner, check_time};
 use crate::history::columnar::{CompletionType, InternedValue, NEVER_NS, NemesisEvent};
 use std::borrow::Cow;
@@ -68,12 +68,24 @@ pub struct RawOperation {
     pub start_ns: u64,
     /// The completion time in nanoseconds, or [`NEVER_NS`] if the outcome is indeterminate.
     pub end_ns: u64,
+    /// The error of a failed operation, if it reports the state of the key.
+    pub(crate) state_error: Option<StateError>,
 }
 
 impl RawOperation {
     /// Returns the value of an update. If the client chose the value itself, only the completion reports it.
     pub(crate) fn update_value(&self) -> &Edn {
         if self.argument == Edn::Nil { &self.result } else { &self.argument }
+    }
+
+    /// Records the operation's completion event.
+    fn complete(&mut self, kind: EventType, result: Edn, error: Option<Edn>, now_ns: u64) {
+        self.result = result;
+        (self.completion, self.end_ns, self.state_error) = match kind {
+            EventType::Ok => (CompletionType::Ok, now_ns, None),
+            EventType::Fail => (CompletionType::Fail, now_ns, error.as_ref().and_then(StateError::parse)),
+            EventType::Info | EventType::Invoke => (CompletionType::Info, NEVER_NS, None),
+        };
     }
 
     /// Returns `true` if this is a transaction with a micro-operation of the given name, such as `[[:append :x 1]]`.
@@ -191,7 +203,7 @@ impl HistoryBuilder {
     /// Adds the next event.
     pub(crate) fn push(&mut self, event: RawEvent<'_>) -> Result<(), FormatError> {
         let (is_nemesis, unit) = (event.is_nemesis(), self.history.location_unit());
-        let RawEvent { line, process, kind, f, key, value, time_ns, .. } = event.normalize_outcome()?;
+        let RawEvent { line, process, kind, f, key, value, time_ns, failure } = event.normalize_outcome()?;
         let invalid = |reason: String| Err(FormatError::new(line, reason));
         let after = self.last_ns.map_or(0, |last| last + 1);
         let now_ns = check_time(line, time_ns.map_or(after, |time| time.max(after)))?;
@@ -215,10 +227,11 @@ impl HistoryBuilder {
         let pending = open.map(|at| &mut self.history.operations[at]);
         match (kind, pending) {
             (EventType::Invoke, None) => {
-                let (argument, result, completion, start_ns, end_ns) =
-                    (value, Edn::Nil, CompletionType::Info, now_ns, NEVER_NS);
+                let (argument, result, completion, start_ns, end_ns, state_error) =
+                    (value, Edn::Nil, CompletionType::Info, now_ns, NEVER_NS, None);
                 self.pending.insert(process, at);
-                let operation = RawOperation { line, process, f, key, argument, result, completion, start_ns, end_ns };
+                let operation =
+                    RawOperation { line, process, f, key, argument, result, completion, start_ns, end_ns, state_error };
                 self.history.operations.push(operation);
             }
             (EventType::Invoke, Some(open)) => {
@@ -249,14 +262,7 @@ impl HistoryBuilder {
                     open.line
                 ));
             }
-            (_, Some(open)) => {
-                open.result = value;
-                (open.completion, open.end_ns) = match kind {
-                    EventType::Ok => (CompletionType::Ok, now_ns),
-                    EventType::Fail => (CompletionType::Fail, now_ns),
-                    EventType::Info | EventType::Invoke => (CompletionType::Info, NEVER_NS),
-                };
-            }
+            (_, Some(open)) => open.complete(kind, value, failure.map(|(_, error)| error), now_ns),
         }
         Ok(())
     }

@@ -5,6 +5,7 @@
 //! Callers can skip this heuristic with `assume_register`.
 
 use super::edn_parser::Edn;
+use super::outcome_fields::StateError;
 use super::raw_history::{RawHistory, RawOperation, locate_error};
 use super::{FormatError, Interner};
 use crate::history::ColumnarHistory;
@@ -95,12 +96,33 @@ fn to_row(id: u32, operation: &RawOperation, interner: &mut Interner) -> Result<
             RegisterCall::Cas { expected, new }
         }
     };
+    let (call, completion) = match operation.state_error.and_then(|error| to_observation(call, error)) {
+        Some(observation) => (observation, CompletionType::Ok),
+        None => (call, completion),
+    };
     let key = match key {
         None => 0,
         Some(Edn::Integer(key @ 0..0x8000_0000)) => *key as u32,
         Some(key) => interner.key(key.to_interned()),
     };
     Ok(OperationRow { id, client: process, key, call, start_ns, end_ns, completion })
+}
+
+/// Returns what a failed call observed, or `None` if `error` does not apply to the call.
+fn to_observation(call: RegisterCall, error: StateError) -> Option<RegisterCall> {
+    Some(match (call, error) {
+        // Maelstrom's stores do not support a cas that expects an absent key. They only report the absence.
+        (RegisterCall::Get(_) | RegisterCall::Cas { expected: None, .. }, StateError::KeyDoesNotExist) => {
+            RegisterCall::Get(None)
+        }
+        (RegisterCall::Cas { expected, new }, StateError::KeyDoesNotExist) => {
+            RegisterCall::CasMismatch { expected, new, found: Some(None) }
+        }
+        (RegisterCall::Cas { expected, new }, StateError::PreconditionFailed) => {
+            RegisterCall::CasMismatch { expected, new, found: None }
+        }
+        _ => return None,
+    })
 }
 
 fn invalid_cas_message(value: &Edn) -> String {

@@ -10,6 +10,7 @@ mod contradictory_completions;
 mod free_text_in_logs;
 mod input_format_variants;
 mod out_of_order_events;
+mod state_errors;
 
 const CONFIG: GeneratorConfig = GeneratorConfig {
     operations: 300,
