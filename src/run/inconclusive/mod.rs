@@ -66,7 +66,12 @@ pub(super) fn find_reasons(
         let message = "convergence was not checked, because a fault never ends; give each fault a `for_ms`";
         reasons.push(InconclusiveReason::new(UnmetRequirement::Acknowledgements, message.into()));
     }
-    let untested = target.cluster.find_untested().into_iter().filter(|_| !is_replay);
+    let mut untested = target.cluster.find_untested();
+    // An external program reports these itself, under the names of its requests.
+    if !target.cluster.is_external_program() {
+        untested.extend(too_few_acks::find_unacknowledged_kinds(history));
+    }
+    let untested = untested.into_iter().filter(|_| !is_replay);
     reasons.extend(untested.map(|message| InconclusiveReason::new(UnmetRequirement::Acknowledgements, message)));
 
     let reported = output

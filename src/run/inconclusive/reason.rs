@@ -37,7 +37,7 @@ impl InconclusiveReason {
 pub enum UnmetRequirement {
     /// The checker ran out of budget.
     CheckerBudget,
-    /// Too few operations were acknowledged, either overall or on some key after the last fault.
+    /// Too few operations were acknowledged, overall, of one kind, or on some key after the last fault.
     Acknowledgements,
     /// Only one leader acknowledged operations, so failover was not tested.
     SecondLeader,

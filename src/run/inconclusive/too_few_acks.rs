@@ -2,12 +2,15 @@
 
 use super::reason::{InconclusiveReason, UnmetRequirement};
 use crate::history::{History, Operation};
-use crate::kv::Key;
+use crate::kv::{Key, Op};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// At least one in this many scheduled operations must be acknowledged. The threshold is low because long faults block
 /// clients, so many operations may never be sent.
 const MIN_ACKED_ONE_IN: usize = 10;
+
+/// The number of unacknowledged updates of one kind that may be due to faults alone. Reads have no such allowance.
+const MAX_UNACKED_UPDATES: usize = 4;
 
 /// The requirements for a run to be conclusive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -77,11 +80,33 @@ pub(super) fn check(history: &History, params: &AckRequirements) -> Vec<Inconclu
     reasons
 }
 
+/// Describes each kind of operation that was sent but never acknowledged. The checkers see only acknowledged results,
+/// so a system that refuses or ignores one kind would otherwise pass.
+pub(super) fn find_unacknowledged_kinds(history: &History) -> Vec<String> {
+    let mut counts: BTreeMap<&str, (usize, bool)> = BTreeMap::new();
+    for operation in &history.operations {
+        let kind = match operation.op {
+            Op::Get { .. } => "get",
+            Op::Put { .. } => "put",
+            Op::Delete { .. } => "delete",
+            Op::Cas { .. } => "cas",
+        };
+        let (sent, is_acked) = counts.entry(kind).or_default();
+        *sent += 1;
+        *is_acked |= operation.outcome().is_some();
+    }
+    // `check` already reports a run without any acknowledgement.
+    let has_acks = counts.values().any(|(_, is_acked)| *is_acked);
+    counts.retain(|kind, (sent, is_acked)| has_acks && !*is_acked && (*kind == "get" || *sent > MAX_UNACKED_UPDATES));
+    let describe = |(kind, (sent, _))| format!("no `{kind}` of the workload was acknowledged ({sent} sent)");
+    counts.into_iter().map(describe).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::history::{Acknowledger, OperationStatus};
-    use crate::kv::{Op, RequestId, Response};
+    use crate::kv::{RequestId, Response};
     use crate::trace::HostId;
 
     fn get(key: u32, start_ns: u64, by: Option<(u16, u64)>) -> Operation {
@@ -136,6 +161,18 @@ mod tests {
             check(&two_keys, &params),
             [InconclusiveReason::new(UnmetRequirement::Acknowledgements, message.to_owned())]
         );
+    }
+
+    #[test]
+    fn each_kind_of_operation_must_be_acknowledged() {
+        let find = |parts: &[&[Operation]]| find_unacknowledged_kinds(&History { operations: parts.concat() });
+        let (acked, failed) = (get(1, 0, Some((1, 1))), get(1, 0, None));
+        let put = Operation { op: Op::Put { key: Key(1), value: 1 }, ..acked };
+        let cas = |operation| Operation { op: Op::Cas { key: Key(1), expected: None, new: 2 }, ..operation };
+        assert_eq!(find(&[&[put, failed]]), ["no `get` of the workload was acknowledged (1 sent)"]);
+        assert_eq!(find(&[&[acked], &[cas(failed); 5]]), ["no `cas` of the workload was acknowledged (5 sent)"]);
+        assert!(find(&[&[put, failed, acked, cas(acked)], &[cas(failed); 5]]).is_empty());
+        assert!(find(&[&[acked], &[cas(failed); 4]]).is_empty(), "faults can explain a few failures");
     }
 
     #[test]
