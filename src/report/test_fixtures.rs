@@ -171,6 +171,7 @@ pub(crate) fn run(scenario: &Scenario, system: &str, seed: u64) -> CompletedRun 
         message_faults: Vec::new(),
         trace,
         history,
+        requests: Default::default(),
         reasons: Vec::new(),
         bytes_between_nodes: 0,
     }

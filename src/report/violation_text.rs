@@ -36,7 +36,7 @@ pub fn format_certificates(outcome: &RunOutcome, max_per_check: usize, max_check
 ///
 /// The operation is shown only once if it is the same for all systems.
 pub fn describe_system_difference(difference: &OperationDifference) -> String {
-    let ops: Vec<String> = difference.results.iter().map(|observed| observed.op.to_string()).collect();
+    let ops: Vec<String> = difference.results.iter().map(describe_request).collect();
     let same = ops.iter().all(|op| *op == ops[0]);
     let request = if same { format!(", {}", ops[0]) } else { String::new() };
     let results: Vec<String> = difference.results.iter().map(|observed| describe_result(observed, !same)).collect();
@@ -44,8 +44,12 @@ pub fn describe_system_difference(difference: &OperationDifference) -> String {
     format!("#{id} of client {client}{request} at {at}: {}", results.join(", "))
 }
 
+fn describe_request(observed: &ObservedResult) -> String {
+    observed.request.clone().unwrap_or_else(|| observed.op.to_string())
+}
+
 fn describe_result(observed: &ObservedResult, with_op: bool) -> String {
-    let request = if with_op { format!(" {}", observed.op) } else { String::new() };
+    let request = if with_op { format!(" {}", describe_request(observed)) } else { String::new() };
     let by = observed.by.as_ref().map_or(String::new(), |by| format!(" at {by}"));
     let result = match (observed.status, observed.outcome) {
         (CompletionStatus::Ok, Some(outcome @ kv::Response::Value(_))) => format!("read {outcome}{by}"),

@@ -54,9 +54,12 @@ pub struct ObservedResult {
     pub system: String,
     /// The operation as issued. The expected value of a CAS may differ between systems.
     pub op: Op,
+    /// The request that `op` stands for, if it is a placeholder. See [`CompletedRun::requests`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub request: Option<String>,
     /// The completion status.
     pub status: CompletionStatus,
-    /// The response, if the operation was acknowledged.
+    /// The response, if the operation was acknowledged and is not a placeholder.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outcome: Option<kv::Response>,
     /// The node that acknowledged the operation.
@@ -220,11 +223,13 @@ impl CompletionStatus {
 
 impl ObservedResult {
     fn new(run: &CompletedRun, operation: &Operation) -> ObservedResult {
+        let request = run.requests.get(&operation.id);
         ObservedResult {
             system: run.outcome.system.clone(),
             op: operation.op,
+            request: request.cloned(),
             status: CompletionStatus::from_operation(operation),
-            outcome: operation.outcome(),
+            outcome: operation.outcome().filter(|_| request.is_none()),
             by: operation.acknowledger().map(|by| run.trace.name(by.node).to_string()),
         }
     }

@@ -27,6 +27,9 @@ pub struct CompletedRun {
     pub trace: Trace,
     /// The clients' requests and responses.
     pub history: History,
+    /// The request that each operation in `history` stands for, by operation ID. Empty unless the system is an external
+    /// program that is not a key-value store.
+    pub requests: BTreeMap<u32, String>,
     /// The reasons why the run is inconclusive, regardless of its verdict. The entries correspond to those of
     /// [`RunOutcome::inconclusive`].
     pub reasons: Vec<InconclusiveReason>,

@@ -36,7 +36,11 @@ pub fn check_run(
     let outcome = input.build_outcome(results, &reasons, coverage);
     let SimOutput { simulator, trace, message_faults, bytes_between_nodes, .. } = output;
     let scenario = Scenario { sim: simulator, ..scenario.clone() };
-    CompletedRun { scenario, plan, outcome, message_faults, trace, history, reasons, bytes_between_nodes }
+    let placeholders = history.operations.iter().filter(|_| target.checker.is_some());
+    let requests = placeholders
+        .filter_map(|operation| Some((operation.id, target.cluster.describe_request(operation.id, operation.op)?)))
+        .collect();
+    CompletedRun { scenario, plan, outcome, message_faults, trace, history, requests, reasons, bytes_between_nodes }
 }
 
 struct CheckResults {

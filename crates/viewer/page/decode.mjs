@@ -83,6 +83,7 @@ export function decodeOperations(raw) {
     client: get("client", i),
     requestId: `p${get("session", i)}#${get("sequence", i)}`,
     op: get("op", i),
+    request: get("request", i),
     key: get("key", i),
     value: get("value", i),
     expected: get("expected", i),

@@ -5,7 +5,8 @@ import { requestIdOf } from "./decode.mjs";
 export const formatSeconds = (t) => `${(t / 1000).toFixed(3)} s`;
 
 /** Formats an operation, for example `put k0=341`, `cas k3 absent->7` or, for a purchase, `seat 14C: Ana`. */
-export function formatOperation({ op, seat, buyer, value, expected }) {
+export function formatOperation({ op, request, seat, buyer, value, expected }) {
+  if (request) return request;
   if (buyer) return `seat ${seat}: ${buyer}`;
   if (op === "get") return `get ${seat}`;
   if (op === "put") return `put ${seat}=${value}`;
@@ -14,10 +15,11 @@ export function formatOperation({ op, seat, buyer, value, expected }) {
 }
 
 /** Formats the result of an operation, for example `done at n4` or `read 7 at n1`. */
-export function formatResult(run, { status, result, found, by, buyer }) {
+export function formatResult(run, { request, status, result, found, by, buyer }) {
   if (status === "fail") return "failed: it did not take effect";
   if (status === "info") return "unknown: it may or may not take effect";
   const at = by === null ? "" : ` at ${run.name(by)}`;
+  if (request) return `ok${at}`;
   if (buyer && result !== "value") return result === "swapped" ? `sold${at}` : `already sold to ${run.buyerOf(found)}`;
   if (result === "value") return `read ${run.buyerOf(found) ?? "nothing"}${at}`;
   if (result === "unmatched") return `did not match${at}`;

@@ -212,7 +212,13 @@ fn gcd(a: u64, b: u64) -> u64 {
 
 fn operations_to_json(run: &CompletedRun, hashes: &mut HashInterner) -> Value {
     let mut table = ColumnTable::default();
-    run.history.operations.iter().for_each(|operation| table.push(&operation_to_row(operation)));
+    for operation in &run.history.operations {
+        let mut row = operation_to_row(operation);
+        if let Some(request) = run.requests.get(&operation.id) {
+            row["request"] = request.as_str().into();
+        }
+        table.push(&row);
+    }
     table.encode(hashes)
 }
 

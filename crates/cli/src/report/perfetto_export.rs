@@ -147,15 +147,16 @@ fn event_slices(
 fn operation_slice(run: &CompletedRun, operation: &Operation) -> Option<Value> {
     let site = *run.scenario.client_sites().get(operation.client as usize)?;
     let host = run.plan.spec.topology.sites.get(site)?.client_host?;
+    let request = run.requests.get(&operation.id);
     let end = match operation.status {
         OperationStatus::Ok { outcome, by } => {
             let by = by.map_or(String::new(), |by| format!(" at {}", run.trace.name(by.node)));
-            format!("{outcome}{by}")
+            if request.is_some() { format!("ok{by}") } else { format!("{outcome}{by}") }
         }
         OperationStatus::Fail => "failed".into(),
         OperationStatus::Info => "unknown".into(),
     };
-    let name = format!("#{} {}: {end}", operation.id, operation.op);
+    let name = format!("#{} {}: {end}", operation.id, request.cloned().unwrap_or_else(|| operation.op.to_string()));
     let dur_us = ns_to_us(operation.end_ns - operation.start_ns);
     Some(slice(name, host, FIRST_CLIENT_TID + operation.client, operation.start_ns, dur_us))
 }

@@ -2,6 +2,8 @@
 
 use super::{BROADCAST, GOSSIP, ONE_NODE, THREE_NODES, failed_checks, run_program, write_python_program};
 use schism::check::CheckName;
+use schism::report::violation_text::describe_system_difference;
+use schism::run::compare::compare_runs;
 use schism::run::{CompletedRun, Verdict};
 use schism_nodes::NodeService;
 
@@ -95,6 +97,18 @@ node.run()";
     let outcome = run_code(&scenario, NodeService::TxnListAppend, code).outcome;
     assert_eq!(outcome.verdict, Verdict::Inconclusive);
     assert!(outcome.inconclusive.contains(&"no read-only `txn` request succeeded".to_owned()), "{outcome:?}");
+}
+
+#[test]
+fn comparison_shows_the_request_that_one_node_refused() {
+    let run_with = |handler: &str| {
+        let code = format!("@node.on('echo')\ndef echo(message):\n    {handler}\nnode.run()");
+        run_code(ONE_NODE, NodeService::Echo, &code)
+    };
+    let answers = run_with("node.reply(message, type='echo_ok', echo=message['body']['echo'])");
+    let comparison = compare_runs(&answers.scenario.clone(), vec![answers, run_with("raise Error(10)")]);
+    let text = describe_system_difference(&comparison.first_availability_difference.unwrap());
+    assert!(text.contains(r#""type":"echo""#) && text.contains(" ok at n1"), "{text}");
 }
 
 #[test]
