@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FaultPattern {
-    /// The leader is isolated, and usually paused, until its successor has acknowledged writes.
+    /// The leader is paused and isolated, and resumes once its successor has acknowledged a write.
     StaleLeader,
     /// The voters restart just after an election, and hold another without the winner.
     VoterRestart,

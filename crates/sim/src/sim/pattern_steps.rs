@@ -53,10 +53,11 @@ impl Steps<'_, '_> {
     async fn stale_leader(&mut self) -> Option<()> {
         // A paused leader cannot step down, and finds old responses from its followers when it resumes.
         self.context.peer_message(Some(self.leader)).await;
-        let pause = (!self.sampler.one_in(3)).then(|| self.context.inject(Pause { target: self.target(self.leader) }));
-        self.sleep(ROUND_TRIPS_MS).await;
+        let pause = self.context.inject(Pause { target: self.target(self.leader) });
+        self.context.sleep(ROUND_TRIPS_MS[1]).await;
         let _isolation = self.isolate(self.leader);
-        self.observe_successor(self.leader).await;
+        self.context.write_ack(Some(self.leader)).await;
+        self.sleep([0, OBSERVATION_MS[0]]).await;
         drop(pause);
         self.context.sleep(self.context.schedule.attempt_timeout_ms).await;
         Some(())
@@ -81,7 +82,8 @@ impl Steps<'_, '_> {
         drop(crash);
         self.sleep(RESTART_MS).await;
         drop(restarts);
-        let successor = self.observe_successor(winner).await?;
+        let successor = self.context.write_ack(Some(winner)).await?;
+        self.sleep(OBSERVATION_MS).await;
         // If the winner still counts as leader, let clients see its state.
         let _isolation = self.isolate(successor);
         drop(hold);
@@ -157,8 +159,12 @@ impl Steps<'_, '_> {
     /// Exposes an old message that undoes a newer one. The crash makes the followers' state visible.
     async fn reordered_messages(&mut self) -> Option<()> {
         let reorder_ms = self.sampler.uniform_between(20, 20 + 2 * self.context.schedule.attempt_timeout_ms);
-        let chaos = MessageChaos { reorder_ppm: 200_000, reorder_ms, duplicate_ppm: 200_000, ..MessageChaos::NONE };
-        let _chaos = self.context.inject(Messages { from: Vec::new(), to: Vec::new(), kinds: Vec::new(), chaos });
+        let chaos = MessageChaos { reorder_ppm: 100_000, reorder_ms, ..MessageChaos::NONE };
+        let _delays = self.context.inject(Messages { from: Vec::new(), to: Vec::new(), kinds: Vec::new(), chaos });
+        // Clients' requests are not duplicated, because a recording cannot tell the two responses apart.
+        let from = [self.peer_targets(self.leader), vec![self.target(self.leader)]].concat();
+        let chaos = MessageChaos { duplicate_ppm: 200_000, ..chaos };
+        let _duplicates = self.context.inject(Messages { from, to: Vec::new(), kinds: Vec::new(), chaos });
         self.sleep([reorder_ms, reorder_ms + OBSERVATION_MS[1]]).await;
         self.context.write_ack(None).await;
         let _crash = self.crash(self.leader);
@@ -228,13 +234,6 @@ impl<'a> Steps<'a, '_> {
             self.context.peer_message(Some(candidate)).await?;
         }
         Some((candidate, voter))
-    }
-
-    /// Waits until a node other than `old` has served writes for a while, and returns that node.
-    async fn observe_successor(&mut self, old: HostId) -> Option<HostId> {
-        let successor = self.context.write_ack(Some(old)).await?;
-        self.sleep(OBSERVATION_MS).await;
-        Some(successor)
     }
 
     async fn sleep(&mut self, range_ms: [u64; 2]) {
