@@ -7,13 +7,14 @@
 //! * `turmoil_simulator` and `fast_simulator`: the two [`SimulatorKind`]s.
 //! * `per_host_runtime`: the executor for users' services.
 //! * `trigger_watcher`: fires event-triggered faults.
-//! * `pattern_runner` and `pattern_steps`: run fault patterns.
+//! * `pattern_runner`, `pattern_steps` and `pattern_context`: run fault patterns.
 //! * `fault_injector`: applies each transition of the fault schedule.
 //! * `hang_detection`: a step counter for detecting hangs from another thread.
 
 mod fast_simulator;
 mod fault_injector;
 mod hang_detection;
+mod pattern_context;
 mod pattern_runner;
 mod pattern_steps;
 mod per_host_runtime;

@@ -1,24 +1,17 @@
-//! The executor of fault patterns, and the operations from which [`pattern_steps`] builds them.
-//!
-//! The patterns of a run are one future, which is polled between steps. It observes only what any service reveals:
-//! messages, responses to clients, and roles if the service reports them.
+//! The executor of fault patterns. The patterns of a run are one future, which is polled between steps.
 
+use super::pattern_context::PatternContext;
 use super::pattern_steps;
 use super::simulation_spec::SimulationSpec;
 use crate::fault::nemesis_ranges::NemesisRanges;
-use crate::fault::pattern::PatternSchedule;
 use crate::fault::sampler::FaultParameterSampler;
-use crate::fault::schedule::{Fault, FaultKind, Target};
-use crate::fault::timeline::{FaultTransition, TransitionKind};
-use crate::fault::topology::Topology;
+use crate::fault::timeline::FaultTransition;
 use crate::host::sim_state::SimState;
-use schism_trace::{Event, EventKind, HostId, Role, rng};
-use std::cell::{Cell, RefCell};
-use std::future::poll_fn;
+use schism_trace::HostId;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Waker};
 use std::time::Duration;
 
 /// The range of the time between the recovery from one pattern and the start of the next, in milliseconds. Clients use
@@ -34,14 +27,7 @@ pub(super) struct PatternRunner {
 
 impl PatternRunner {
     pub(super) fn new(spec: &SimulationSpec, sim_state: Arc<SimState>) -> PatternRunner {
-        let context = Rc::new(PatternContext {
-            schedule: spec.patterns.clone(),
-            topology: spec.topology.clone(),
-            sim_state,
-            now_ms: Cell::new(0),
-            transitions: RefCell::default(),
-            activity: Cell::default(),
-        });
+        let context = Rc::new(PatternContext::new(spec.patterns.clone(), spec.topology.clone(), sim_state));
         let has_patterns = !spec.patterns.patterns.is_empty();
         PatternRunner { future: has_patterns.then(|| Box::pin(run_patterns(context.clone())) as _), context }
     }
@@ -54,10 +40,8 @@ impl PatternRunner {
     /// Advances the current pattern, and returns the starts and ends of faults that it causes.
     pub(super) fn poll(&mut self, now: Duration) -> Vec<FaultTransition> {
         let Some(future) = &mut self.future else { return Vec::new() };
-        let PatternSchedule { until_ms, max_failures, .. } = self.context.schedule;
-        self.context.now_ms.set(until_ms.min(now.as_millis() as u64));
-        let is_over = self.context.now_ms.get() == until_ms || self.context.activity().failures > max_failures;
-        if is_over || future.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_ready() {
+        self.context.now_ms.set(self.context.schedule.until_ms.min(now.as_millis() as u64));
+        if self.context.is_over() || future.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_ready() {
             // Dropping the future ends its faults.
             self.future = None;
         }
@@ -80,188 +64,5 @@ async fn run_patterns(context: Rc<PatternContext>) {
             let leader = context.sim_state.recorder().leader().unwrap_or(any_node);
             pattern_steps::run(*pattern, &context, leader, &mut sampler).await;
         }
-    }
-}
-
-/// A summary of the first `events` events of the run.
-#[derive(Clone, Copy, Default)]
-struct Activity {
-    events: usize,
-    /// The number of operations that ended without an acknowledgement.
-    failures: u64,
-    has_roles: bool,
-    has_peer_messages: bool,
-}
-
-/// A pattern's interface to the simulation.
-pub(super) struct PatternContext {
-    pub schedule: PatternSchedule,
-    topology: Topology,
-    sim_state: Arc<SimState>,
-    now_ms: Cell<u64>,
-    /// The transitions that the injector has not taken yet.
-    transitions: RefCell<Vec<FaultTransition>>,
-    activity: Cell<Activity>,
-}
-
-/// An active fault of a pattern.
-#[must_use = "the fault ends when the guard is dropped"]
-pub(super) struct FaultGuard<'a> {
-    context: &'a PatternContext,
-    fault: u32,
-    at_ms: u64,
-}
-
-impl Drop for FaultGuard<'_> {
-    fn drop(&mut self) {
-        // A fault's duration must be positive.
-        let end_ms = self.context.now_ms.get().max(self.at_ms + 1);
-        self.context.sim_state.with_active_faults(|active| active.set_end(self.fault, end_ms));
-        self.context.push_transition(self.fault, TransitionKind::End, end_ms);
-    }
-}
-
-impl PatternContext {
-    /// Starts a fault before the next step.
-    pub(super) fn inject(&self, kind: impl Into<FaultKind>) -> FaultGuard<'_> {
-        let at_ms = self.now_ms.get();
-        let fault = Fault { at_ms, for_ms: None, when: None, kind: kind.into() };
-        let fault = self.sim_state.with_active_faults(|active| active.register(fault));
-        let fault = fault.expect("a pattern's faults are valid in a cluster of three or more nodes");
-        self.push_transition(fault, TransitionKind::Start, at_ms);
-        FaultGuard { context: self, fault, at_ms }
-    }
-
-    fn push_transition(&self, fault: u32, kind: TransitionKind, at_ms: u64) {
-        self.transitions.borrow_mut().push(FaultTransition { t_ns: at_ms * 1_000_000, kind, fault });
-    }
-
-    /// Returns the target that names `host`.
-    pub(super) fn target(&self, host: HostId) -> Target {
-        self.topology.host_name(host).into()
-    }
-
-    /// Returns all nodes except `node`.
-    pub(super) fn peers(&self, node: HostId) -> Vec<HostId> {
-        self.topology.node_ids().filter(|peer| *peer != node).collect()
-    }
-
-    /// Returns whether any node has reported a role.
-    pub(super) fn has_roles(&self) -> bool {
-        self.activity().has_roles
-    }
-
-    fn activity(&self) -> Activity {
-        let mut activity = self.activity.get();
-        self.sim_state.recorder().with_events_since(activity.events, |events| {
-            activity.events += events.len();
-            for event in events {
-                match event.kind {
-                    EventKind::Fail { .. } | EventKind::Info { .. } => activity.failures += 1,
-                    EventKind::Role { .. } => activity.has_roles = true,
-                    EventKind::Send { to, .. } => {
-                        activity.has_peer_messages |= self.sim_state.is_node(event.host) && self.sim_state.is_node(to)
-                    }
-                    _ => {}
-                }
-            }
-        });
-        self.activity.set(activity);
-        activity
-    }
-
-    /// Returns the time to wait for an election. Nodes that never communicate do not hold any.
-    fn election_wait_ms(&self) -> u64 {
-        if self.activity().has_peer_messages { self.schedule.max_wait_ms } else { self.schedule.attempt_timeout_ms }
-    }
-
-    /// Waits until `condition` returns a value, but for at most `limit_ms`.
-    async fn wait<T>(&self, limit_ms: u64, mut condition: impl FnMut() -> Option<T>) -> Option<T> {
-        let deadline_ms = self.now_ms.get() + limit_ms;
-        poll_fn(|_| match condition() {
-            None if self.now_ms.get() < deadline_ms => Poll::Pending,
-            result => Poll::Ready(result),
-        })
-        .await
-    }
-
-    pub(super) async fn sleep(&self, duration_ms: u64) {
-        self.wait(duration_ms, || None::<()>).await;
-    }
-
-    /// Waits for the next event for which `select` returns a value, but for at most `limit_ms`.
-    pub(super) async fn event<T>(&self, limit_ms: u64, mut select: impl FnMut(&Event) -> Option<T>) -> Option<T> {
-        let recorder = self.sim_state.recorder();
-        let mut examined = recorder.event_count();
-        let scan = || {
-            recorder.with_events_since(examined, |events| {
-                examined += events.len();
-                events.iter().find_map(&mut select)
-            })
-        };
-        self.wait(limit_ms, scan).await
-    }
-
-    /// Returns the receiver if `event` sends data to a host that can receive it. The end of a stream is not data.
-    fn data_receiver(&self, event: &Event) -> Option<HostId> {
-        let EventKind::Send { to, payload, .. } = event.kind else { return None };
-        let arrives = self.sim_state.is_link_open(event.host, to) && !self.sim_state.is_down(to);
-        (arrives && to != event.host && payload != rng::hash_bytes(0, &[])).then_some(to)
-    }
-
-    /// Waits until a message is in flight from one node to another, and returns its sender and receiver. If `from` is
-    /// set, waits for that sender.
-    pub(super) async fn peer_message(&self, from: Option<HostId>) -> Option<(HostId, HostId)> {
-        let select = |event: &Event| {
-            let to = self.data_receiver(event).filter(|to| self.sim_state.is_node(*to))?;
-            from.map_or(self.sim_state.is_node(event.host), |from| from == event.host).then_some((event.host, to))
-        };
-        self.event(self.election_wait_ms(), select).await
-    }
-
-    /// Waits until `node` has sent a response to a client.
-    pub(super) async fn response(&self, node: HostId) {
-        let select = |event: &Event| {
-            self.data_receiver(event).filter(|to| event.host == node && !self.sim_state.is_node(*to)).map(drop)
-        };
-        self.event(self.schedule.attempt_timeout_ms, select).await;
-    }
-
-    /// Waits until `node` has read a client's request, and returns the client's host.
-    pub(super) async fn request(&self, node: HostId) -> Option<HostId> {
-        let mut sent = Vec::new();
-        let select = |event: &Event| match event.kind {
-            EventKind::Send { message, .. } if !self.sim_state.is_node(event.host) => {
-                sent.extend(self.data_receiver(event).filter(|to| *to == node).map(|_| message));
-                None
-            }
-            EventKind::Deliver { from, message, .. } => sent.contains(&message).then_some(from),
-            _ => None,
-        };
-        self.event(self.schedule.attempt_timeout_ms, select).await
-    }
-
-    /// Waits until a client learns that a node other than `except` has acknowledged its write, and returns that node.
-    pub(super) async fn write_ack(&self, except: Option<HostId>) -> Option<HostId> {
-        let recorder = self.sim_state.recorder();
-        let (before, _) = recorder.write_acks();
-        let writer = || {
-            let (count, writer) = recorder.write_acks();
-            writer.filter(|_| count > before && writer != except)
-        };
-        self.wait(self.election_wait_ms(), writer).await
-    }
-
-    /// Waits until a node other than `old` reports that it is leader or, in a service without roles, acknowledges a
-    /// write. Returns that node.
-    pub(super) async fn new_leader(&self, old: HostId) -> Option<HostId> {
-        if !self.has_roles() {
-            return self.write_ack(Some(old)).await;
-        }
-        let select = |event: &Event| {
-            (matches!(event.kind, EventKind::Role { role: Role::Leader, .. }) && event.host != old)
-                .then_some(event.host)
-        };
-        self.event(self.election_wait_ms(), select).await
     }
 }

@@ -3,7 +3,7 @@
 //! A fault lasts until its guard is dropped. A pattern ends early, and returns `None`, if the cluster does not react.
 //! No pattern does anything that a correct service need not tolerate: disks keep what was synced, and clocks are right.
 
-use super::pattern_runner::{FaultGuard, PatternContext};
+use super::pattern_context::{FaultGuard, PatternContext};
 use crate::fault::kinds::{Crash, Hold, Isolate, Messages, OneWay, Pause, PowerLoss};
 use crate::fault::pattern::FaultPattern;
 use crate::fault::sampler::FaultParameterSampler;
@@ -199,8 +199,8 @@ impl Steps<'_, '_> {
         let mut nodes = self.context.peers(self.leader);
         // If the leader keeps running, it can act on the followers' last replies.
         nodes.extend(self.sampler.one_in(2).then_some(self.leader));
-        // The first operation is a write. Any of the next few may be its sync.
-        let operation = self.sampler.uniform_between(2, 4);
+        // The first operation is a write. Its sync is usually the second, but a record may take several writes.
+        let operation = if self.sampler.one_in(3) { self.sampler.uniform_between(3, 4) } else { 2 };
         let losses = nodes.into_iter().map(|node| self.power_off(node, Some(operation))).collect();
         let timeout_ms = self.context.schedule.attempt_timeout_ms;
         self.context.event(timeout_ms, |event| matches!(event.kind, EventKind::PowerOff { .. }).then_some(())).await?;

@@ -1,0 +1,207 @@
+//! The operations from which fault patterns are built: starting a fault, and waiting for the cluster.
+//!
+//! A pattern observes only what any service reveals: messages, responses to clients, and roles if it reports them.
+
+use crate::fault::pattern::PatternSchedule;
+use crate::fault::schedule::{Fault, FaultKind, Target};
+use crate::fault::timeline::{FaultTransition, TransitionKind};
+use crate::fault::topology::Topology;
+use crate::host::sim_state::SimState;
+use schism_trace::{Event, EventKind, HostId, Role, rng};
+use std::cell::{Cell, RefCell};
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::task::Poll;
+
+/// A summary of the first `events` events of the run.
+#[derive(Clone, Copy, Default)]
+struct Activity {
+    events: usize,
+    /// The number of operations that ended without an acknowledgement.
+    failures: u64,
+    has_roles: bool,
+    has_peer_messages: bool,
+}
+
+/// A pattern's interface to the simulation.
+pub(super) struct PatternContext {
+    pub schedule: PatternSchedule,
+    pub topology: Topology,
+    pub sim_state: Arc<SimState>,
+    pub now_ms: Cell<u64>,
+    /// The transitions that the injector has not taken yet.
+    pub transitions: RefCell<Vec<FaultTransition>>,
+    activity: Cell<Activity>,
+}
+
+/// An active fault of a pattern.
+#[must_use = "the fault ends when the guard is dropped"]
+pub(super) struct FaultGuard<'a> {
+    context: &'a PatternContext,
+    fault: u32,
+    at_ms: u64,
+}
+
+impl Drop for FaultGuard<'_> {
+    fn drop(&mut self) {
+        // A fault's duration must be positive.
+        let end_ms = self.context.now_ms.get().max(self.at_ms + 1);
+        self.context.sim_state.with_active_faults(|active| active.set_end(self.fault, end_ms));
+        self.context.push_transition(self.fault, TransitionKind::End, end_ms);
+    }
+}
+
+impl PatternContext {
+    pub(super) fn new(schedule: PatternSchedule, topology: Topology, sim_state: Arc<SimState>) -> PatternContext {
+        let (now_ms, transitions, activity) = Default::default();
+        PatternContext { schedule, topology, sim_state, now_ms, transitions, activity }
+    }
+
+    /// Starts a fault before the next step.
+    pub(super) fn inject(&self, kind: impl Into<FaultKind>) -> FaultGuard<'_> {
+        let at_ms = self.now_ms.get();
+        let fault = Fault { at_ms, for_ms: None, when: None, kind: kind.into() };
+        let fault = self.sim_state.with_active_faults(|active| active.register(fault));
+        let fault = fault.expect("a pattern's faults are valid in a cluster of three or more nodes");
+        self.push_transition(fault, TransitionKind::Start, at_ms);
+        FaultGuard { context: self, fault, at_ms }
+    }
+
+    fn push_transition(&self, fault: u32, kind: TransitionKind, at_ms: u64) {
+        self.transitions.borrow_mut().push(FaultTransition { t_ns: at_ms * 1_000_000, kind, fault });
+    }
+
+    /// Returns the target that names `host`.
+    pub(super) fn target(&self, host: HostId) -> Target {
+        self.topology.host_name(host).into()
+    }
+
+    /// Returns all nodes except `node`.
+    pub(super) fn peers(&self, node: HostId) -> Vec<HostId> {
+        self.topology.node_ids().filter(|peer| *peer != node).collect()
+    }
+
+    /// Returns whether any node has reported a role.
+    pub(super) fn has_roles(&self) -> bool {
+        self.activity().has_roles
+    }
+
+    /// Returns whether the patterns have used up their time or their allowance of failed operations.
+    pub(super) fn is_over(&self) -> bool {
+        self.now_ms.get() >= self.schedule.until_ms || self.activity().failures > self.schedule.max_failures
+    }
+
+    fn activity(&self) -> Activity {
+        let mut activity = self.activity.get();
+        self.sim_state.recorder().with_events_since(activity.events, |events| {
+            activity.events += events.len();
+            for event in events {
+                match event.kind {
+                    EventKind::Fail { .. } | EventKind::Info { .. } => activity.failures += 1,
+                    EventKind::Role { .. } => activity.has_roles = true,
+                    EventKind::Send { to, .. } => {
+                        activity.has_peer_messages |= self.sim_state.is_node(event.host) && self.sim_state.is_node(to)
+                    }
+                    _ => {}
+                }
+            }
+        });
+        self.activity.set(activity);
+        activity
+    }
+
+    /// Returns the time to wait for an election. Nodes that never communicate do not hold any.
+    fn election_wait_ms(&self) -> u64 {
+        if self.activity().has_peer_messages { self.schedule.max_wait_ms } else { self.schedule.attempt_timeout_ms }
+    }
+
+    /// Waits until `condition` returns a value, but for at most `limit_ms`.
+    async fn wait<T>(&self, limit_ms: u64, mut condition: impl FnMut() -> Option<T>) -> Option<T> {
+        let deadline_ms = self.now_ms.get() + limit_ms;
+        poll_fn(|_| match condition() {
+            None if self.now_ms.get() < deadline_ms => Poll::Pending,
+            result => Poll::Ready(result),
+        })
+        .await
+    }
+
+    pub(super) async fn sleep(&self, duration_ms: u64) {
+        self.wait(duration_ms, || None::<()>).await;
+    }
+
+    /// Waits for the next event for which `select` returns a value, but for at most `limit_ms`.
+    pub(super) async fn event<T>(&self, limit_ms: u64, mut select: impl FnMut(&Event) -> Option<T>) -> Option<T> {
+        let recorder = self.sim_state.recorder();
+        let mut examined = recorder.event_count();
+        let scan = || {
+            recorder.with_events_since(examined, |events| {
+                examined += events.len();
+                events.iter().find_map(&mut select)
+            })
+        };
+        self.wait(limit_ms, scan).await
+    }
+
+    /// Returns the receiver if `event` sends data to a host that can receive it. The end of a stream is not data.
+    fn data_receiver(&self, event: &Event) -> Option<HostId> {
+        let EventKind::Send { to, payload, .. } = event.kind else { return None };
+        let arrives = self.sim_state.is_link_open(event.host, to) && !self.sim_state.is_down(to);
+        (arrives && to != event.host && payload != rng::hash_bytes(0, &[])).then_some(to)
+    }
+
+    /// Waits until a message is in flight from one node to another, and returns its sender and receiver. If `from` is
+    /// set, waits for that sender.
+    pub(super) async fn peer_message(&self, from: Option<HostId>) -> Option<(HostId, HostId)> {
+        let select = |event: &Event| {
+            let to = self.data_receiver(event).filter(|to| self.sim_state.is_node(*to))?;
+            from.map_or(self.sim_state.is_node(event.host), |from| from == event.host).then_some((event.host, to))
+        };
+        self.event(self.election_wait_ms(), select).await
+    }
+
+    /// Waits until `node` has sent a response to a client.
+    pub(super) async fn response(&self, node: HostId) {
+        let select = |event: &Event| {
+            self.data_receiver(event).filter(|to| event.host == node && !self.sim_state.is_node(*to)).map(drop)
+        };
+        self.event(self.schedule.attempt_timeout_ms, select).await;
+    }
+
+    /// Waits until `node` has read a client's request, and returns the client's host.
+    pub(super) async fn request(&self, node: HostId) -> Option<HostId> {
+        let mut sent = Vec::new();
+        let select = |event: &Event| match event.kind {
+            EventKind::Send { message, .. } if !self.sim_state.is_node(event.host) => {
+                sent.extend(self.data_receiver(event).filter(|to| *to == node).map(|_| message));
+                None
+            }
+            EventKind::Deliver { from, message, .. } => sent.contains(&message).then_some(from),
+            _ => None,
+        };
+        self.event(self.schedule.attempt_timeout_ms, select).await
+    }
+
+    /// Waits until a client learns that a node other than `except` has acknowledged its write, and returns that node.
+    pub(super) async fn write_ack(&self, except: Option<HostId>) -> Option<HostId> {
+        let recorder = self.sim_state.recorder();
+        let (before, _) = recorder.write_acks();
+        let writer = || {
+            let (count, writer) = recorder.write_acks();
+            writer.filter(|_| count > before && writer != except)
+        };
+        self.wait(self.election_wait_ms(), writer).await
+    }
+
+    /// Waits until a node other than `old` reports that it is leader or, in a service without roles, acknowledges a
+    /// write. Returns that node.
+    pub(super) async fn new_leader(&self, old: HostId) -> Option<HostId> {
+        if !self.has_roles() {
+            return self.write_ack(Some(old)).await;
+        }
+        let select = |event: &Event| {
+            (matches!(event.kind, EventKind::Role { role: Role::Leader, .. }) && event.host != old)
+                .then_some(event.host)
+        };
+        self.event(self.election_wait_ms(), select).await
+    }
+}
