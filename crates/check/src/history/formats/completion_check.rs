@@ -5,18 +5,20 @@
 
 use super::edn_parser::Edn;
 use super::outcome_fields::{find_contradiction, reports_success};
-use super::raw_history::{RawOperation, UPDATE_OPS};
 use crate::history::columnar::CompletionType;
 use std::mem::discriminant;
 
-/// Returns an error message if the completion of `operation` contradicts its invocation or its own type.
-pub(super) fn find_mismatch(operation: &RawOperation) -> Option<String> {
-    let RawOperation { f, argument, result, completion, .. } = operation;
-    let is_lock = matches!(&**f, "acquire" | "release");
-    if argument == result || !is_lock && !UPDATE_OPS.contains(&&**f) {
+/// Operations whose invocation or completion must have a value.
+pub(super) const UPDATE_OPS: [&str; 10] =
+    ["write", "put", "w", "cas", "compare-and-set", "append", "add", "enqueue", "transfer", "txn"];
+
+/// Returns an error message if the `result` of the operation `f` contradicts its `argument` or its `completion` type.
+pub(super) fn find_mismatch(f: &str, argument: &Edn, result: &Edn, completion: CompletionType) -> Option<String> {
+    let is_lock = matches!(f, "acquire" | "release");
+    if argument == result || !is_lock && !UPDATE_OPS.contains(&f) {
         return None;
     }
-    let is_ok = *completion == CompletionType::Ok;
+    let is_ok = completion == CompletionType::Ok;
     // An update without an argument reports the value that the client chose, which can be anything.
     if is_ok
         && (is_lock || *argument != Edn::Nil)
@@ -24,7 +26,7 @@ pub(super) fn find_mismatch(operation: &RawOperation) -> Option<String> {
     {
         return Some(reason);
     }
-    let is_consistent = match (&**f, argument, result) {
+    let is_consistent = match (f, argument, result) {
         (_, Edn::Nil, _) | (_, _, Edn::Nil) => true,
         // Clients may report an error in place of the value.
         _ if !is_ok && !has_same_form(argument, result) => true,

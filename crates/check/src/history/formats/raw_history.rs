@@ -3,7 +3,7 @@
 //! All event-based formats share this layer, which pairs invocations with completions. Other modules interpret the
 //! operations; for example, `register_conversion` converts them to register operations.
 
-use super::completion_check::find_mismatch;
+use super::completion_check::{UPDATE_OPS, find_mismatch};
 use super::edn_parser::Edn;
 use super::outcome_fields::{StateError, find_contradiction};
 use super::{FormatError, Interner, check_time};
@@ -172,9 +172,6 @@ impl RawEvent<'_> {
 
 /// Operations whose completion must have a value.
 const QUERY_OPS: [&str; 6] = ["read", "get", "r", "dequeue", "drain", "txn"];
-/// Operations whose invocation or completion must have a value.
-pub(super) const UPDATE_OPS: [&str; 10] =
-    ["write", "put", "w", "cas", "compare-and-set", "append", "add", "enqueue", "transfer", "txn"];
 
 /// Pairs invocations with completions.
 ///
@@ -305,8 +302,10 @@ impl HistoryBuilder {
             self.history.returns_totals = self.history.operations.iter().any(is_sum);
             self.history.operations.iter_mut().for_each(canonicalize);
         }
-        for operation in &self.history.operations {
-            find_mismatch(operation).map_or(Ok(()), |reason| Err(FormatError::new(operation.line, reason)))?;
+        for RawOperation { line, f, argument, result, completion, .. } in &self.history.operations {
+            if let Some(reason) = find_mismatch(f, argument, result, *completion) {
+                return Err(FormatError::new(*line, reason));
+            }
         }
         Ok(self.history)
     }
