@@ -147,6 +147,7 @@ impl Cluster for TornRecordDetector {
 }
 
 #[test]
+#[expect(clippy::arc_with_non_send_sync, reason = "`RunTarget` holds its cluster in an `Arc`")]
 fn every_fault_scenario_tears_a_record() {
     let scenario = load("every-fault").unwrap().prefer_fast();
     let waits_for_seek = |fault: &Fault| matches!(fault.kind, FaultKind::PowerLoss(PowerLoss { from_seek: true, .. }));

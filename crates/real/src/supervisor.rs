@@ -106,7 +106,7 @@ impl SystemUnderTest {
     pub(crate) fn build_plan(&self, scenario: &Scenario, seed: u64) -> RunPlan {
         let mut plan = build_plan(scenario, seed);
         if let SystemUnderTest::ThirdParty(spec) = self {
-            let recovery_ms = RECOVERY_ELECTION_TIMEOUTS * u64::from(spec.election_ms);
+            let recovery_ms = RECOVERY_ELECTION_TIMEOUTS * spec.election_ms;
             plan.load.recovery_ms = plan.load.recovery_ms.max(recovery_ms);
         }
         plan

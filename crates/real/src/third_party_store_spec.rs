@@ -36,7 +36,7 @@ pub(crate) struct SystemSpec {
     /// The system's own maximum election timeout, in milliseconds. If it is longer than the scenario's, the system
     /// gets correspondingly more time to recover after the faults.
     #[serde(default)]
-    pub election_ms: u32,
+    pub election_ms: u64,
     /// The node that starts as the leader, for systems that are configured with one.
     #[serde(default)]
     pub initial_leader: InitialLeader,
@@ -225,7 +225,7 @@ impl SystemSpec {
                 ));
             }
         }
-        let delays = spec.process.iter().map(|program| program.after_ms).chain(spec.election_ms);
+        let delays = spec.process.iter().map(|program| program.after_ms).chain([spec.election_ms]);
         if delays.map(Duration::from_millis).chain(spec.protocol.lock_session()).any(|duration| duration > MAX_DURATION)
         {
             return Err(invalid("`after_ms`, `election_ms` and `lock_session_ms` must not exceed one day".to_owned()));
