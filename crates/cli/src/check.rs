@@ -213,10 +213,15 @@ impl CheckArgs {
             Some(consistency) => consistency.select(model.consistency_models, file, model.description)?,
             None => model.consistency_models[0],
         };
+        // `--consistency linearizable` rules out an eventually consistent set or counter. No level says whether a lock
+        // is a semaphore or a bank allows overdrafts.
+        let rules_out_eventual = self.consistency.is_some()
+            && consistency != ConsistencyModel::Eventual
+            && model.consistency_models.contains(&ConsistencyModel::Eventual);
         non_register_report::check(
             model,
             consistency,
-            self.model.is_none() && self.consistency.is_none(),
+            self.model.is_none() && !rules_out_eventual,
             history,
             self.check_options().budget,
             self.timeline_detail(),

@@ -11,9 +11,9 @@ use std::time::Instant;
 /// The maximum number of characters of a value to print.
 const MAX_VALUE_WIDTH: usize = 36;
 
-/// Checks `history` against `model` and `consistency`. `is_inferred` indicates that the user named neither. In that
-/// case, a violation that another model would accept is returned as an error, because the inferred model may be the
-/// wrong one.
+/// Checks `history` against `model` and `consistency`. `is_inferred` indicates that the options leave the model open.
+/// In that case, a violation that another model would accept is returned as an error, because the inferred model may be
+/// the wrong one.
 pub(crate) fn check(
     model: &NamedModel,
     consistency: ConsistencyModel,

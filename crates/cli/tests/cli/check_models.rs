@@ -160,6 +160,15 @@ fn each_isolation_level_allows_only_its_own_anomalies() {
 }
 
 #[test]
+fn consistency_option_does_not_select_the_model() {
+    let dir = TestDir::new();
+    let overdraft = "{:type :invoke, :process 1, :f :read}\n{:type :ok, :process 1, :f :read, :value {0 -5, 1 25}}\n";
+    dir.write("bank.edn", overdraft);
+    assert_eq!(dir.run("check bank.edn --consistency snapshot-isolation").code, 65);
+    assert_eq!(dir.run("check bank.edn --consistency snapshot-isolation --model bank").code, 1);
+}
+
+#[test]
 fn unknown_or_undecidable_consistency_is_a_usage_error() {
     let dir = TestDir::new();
     dir.write("lists.edn", &transactions(&["[:append 1 1] [:r 1 [1]]"]));
