@@ -49,6 +49,10 @@ impl Cluster for LoggingCluster {
         self.inner.capabilities()
     }
 
+    fn is_available_with_majority(&self) -> bool {
+        self.inner.is_available_with_majority()
+    }
+
     fn attempt<'a>(&'a self, attempt: OperationAttempt<'a>) -> AttemptFuture<'a> {
         Box::pin(async move {
             let op = attempt.command.op;

@@ -12,6 +12,9 @@ pub(crate) struct DeliveryDecider {
     explicit: Option<BTreeMap<MessageKey, DeliveryDecision>>,
     /// The number of messages so far, by directed link and kind.
     counts: BTreeMap<(HostId, HostId, MessageKind), u64>,
+    /// The hashed decisions for messages that their callers numbered. Such a key can recur, as in the replies to a
+    /// duplicated request, and a recording holds only one decision per key.
+    first_decisions: BTreeMap<MessageKey, DeliveryDecision>,
     message_faults: Vec<MessageFault>,
 }
 
@@ -26,7 +29,8 @@ impl DeliveryDecider {
             }
             decisions
         });
-        DeliveryDecider { seed, explicit, counts: BTreeMap::new(), message_faults: Vec::new() }
+        let (counts, first_decisions, message_faults) = Default::default();
+        DeliveryDecider { seed, explicit, counts, first_decisions, message_faults }
     }
 
     /// Returns the key of the next message of `kind` on a link. On client links, the caller supplies the message number
@@ -40,10 +44,12 @@ impl DeliveryDecider {
         MessageKey { from, to, kind, n }
     }
 
-    /// Returns the delivery decision and the jitter, in nanoseconds, for a message.
-    pub(crate) fn decide(&mut self, key: MessageKey, chaos: &MessageChaos) -> (DeliveryDecision, u64) {
+    /// Returns the delivery decision and the jitter, in nanoseconds, for a message. If `may_recur` is set, later
+    /// messages with the same key get the same decision.
+    pub(crate) fn decide(&mut self, key: MessageKey, may_recur: bool, chaos: &MessageChaos) -> (DeliveryDecision, u64) {
         let decision = match &self.explicit {
             Some(decisions) => decisions.get(&key).copied().unwrap_or_default(),
+            None if may_recur => *self.first_decisions.entry(key).or_insert_with(|| chaos.decide(self.seed, &key)),
             None => chaos.decide(self.seed, &key),
         };
         self.message_faults.extend(decision.message_faults(key));

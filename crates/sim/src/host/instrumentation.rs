@@ -106,8 +106,11 @@ impl Site {
         HITS.take()
     }
 
-    /// Records that the site was reached, and whether it was true.
+    /// Records that the site was reached, and whether it was true, unless the current process has ended.
     pub fn record(self, is_true: bool) {
+        if host_task::try_current_host().is_some_and(|host| host.is_halted()) {
+            return;
+        }
         // A destructor may reach a site while its thread exits.
         let _ = HITS.try_with(|hits| *hits.borrow_mut().entry(self).or_default() += u64::from(is_true));
     }
@@ -119,7 +122,7 @@ impl Site {
     #[track_caller]
     pub fn fires(self, probability: f64) -> bool {
         assert!((0.0..=1.0).contains(&probability), "the probability of `{}` must be between 0 and 1", self.name);
-        let Some(host) = host_task::try_current_host() else { return false };
+        let Some(host) = host_task::try_current_host().filter(|host| !host.is_halted()) else { return false };
         let (sim_state, ppm) = (host.sim_state(), (probability * 1e6) as u32);
         let fires = sim_state.fault_points().decide(sim_state.seed(), (host.id(), self.name), host.now_ns(), ppm);
         self.record(fires);

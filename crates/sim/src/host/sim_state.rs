@@ -297,8 +297,8 @@ impl SimState {
     ) -> (DeliveryDecision, u64) {
         let chaos = self.with_active_faults(|active| active.message_chaos(from, to, kind));
         let mut decider = lock(&self.decider);
-        let key = decider.next_key(from, to, kind, key);
-        decider.decide(key, &chaos)
+        let (may_recur, key) = (key.is_some(), decider.next_key(from, to, kind, key));
+        decider.decide(key, may_recur, &chaos)
     }
 
     /// Records a message as sent and decides its delivery. This is step 1 in [`super::link_model`]. [`SimState::transmit`]

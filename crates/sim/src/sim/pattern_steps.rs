@@ -161,7 +161,7 @@ impl Steps<'_, '_> {
         let reorder_ms = self.sampler.uniform_between(20, 20 + 2 * self.context.schedule.attempt_timeout_ms);
         let chaos = MessageChaos { reorder_ppm: 100_000, reorder_ms, ..MessageChaos::NONE };
         let _delays = self.context.inject(Messages { from: Vec::new(), to: Vec::new(), kinds: Vec::new(), chaos });
-        // Clients' requests are not duplicated, because a recording cannot tell the two responses apart.
+        // Clients' requests are not duplicated, because a service that is not idempotent need not tolerate that.
         let from = [self.peer_targets(self.leader), vec![self.target(self.leader)]].concat();
         let chaos = MessageChaos { duplicate_ppm: 200_000, ..chaos };
         let _duplicates = self.context.inject(Messages { from, to: Vec::new(), kinds: Vec::new(), chaos });
