@@ -92,7 +92,7 @@ impl fmt::Display for Op {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Response {
-    /// The value returned by a get, or by a compare-and-swap that only read the key.
+    /// The value returned by a get, or `None` from a store that cannot compare and swap an absent key.
     Value(Option<Value>),
     /// A put or delete completed.
     Done,

@@ -500,8 +500,8 @@ impl FromIterator<OperationRow> for ColumnarHistory {
 
 fn to_call(op: Op, outcome: Option<Response>) -> RegisterCall {
     match (op, outcome) {
-        (Op::Get { .. } | Op::Cas { .. }, Some(Response::Value(value))) => RegisterCall::Get(value),
-        (Op::Get { .. }, _) => RegisterCall::Get(None),
+        (Op::Get { .. }, Some(Response::Value(value))) => RegisterCall::Get(value),
+        (Op::Get { .. }, _) | (Op::Cas { expected: None, .. }, Some(Response::Value(None))) => RegisterCall::Get(None),
         (Op::Put { value, .. }, _) => RegisterCall::Put(value),
         (Op::Delete { .. }, _) => RegisterCall::Delete,
         (Op::Cas { expected, new, .. }, Some(Response::Mismatch { found })) => {
