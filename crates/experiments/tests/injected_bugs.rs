@@ -144,7 +144,7 @@ fn lease_and_state_checks_detect_bugs_invisible_to_clients() {
         (Bug::GrantForgotten, 1, "lease_exclusivity"),
         (Bug::RenewedFromAnswer, 0, "lease_exclusivity"),
         (Bug::OwnGrantGivenAway, 9, "lease_exclusivity"),
-        (Bug::ReleasedByAnyone, 0, "lease_exclusivity"),
+        (Bug::ReleasedByAnyone, 3, "lease_exclusivity"),
         (Bug::LateDuplicateApplied, 0, "snapshot_agreement"),
         (Bug::SnapshotBehindItsLabel, 34, "snapshot_agreement"),
     ] {
