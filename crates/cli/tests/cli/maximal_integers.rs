@@ -9,7 +9,10 @@ const MAX: &str = "18446744073709551615";
 #[test]
 fn every_numeric_option_is_rejected_or_works() {
     let dir = TestDir::new();
-    dir.write("h.edn", "{:process 0 :type :invoke :f :write :value 1}\n{:process 0 :type :ok :f :write :value 1}\n");
+    dir.write(
+        "h.edn",
+        &"{:process 0 :type :invoke :f :read}\n{:process 0 :type :ok :f :read :value MAX}\n".replace("MAX", MAX),
+    );
     for (arguments, code) in [
         ("run small.toml --seed MAX --check-steps MAX --check-determinism", 0),
         ("run small.toml --seed MAX0", 64),

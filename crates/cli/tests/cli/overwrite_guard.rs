@@ -38,7 +38,7 @@ fn no_output_option_overwrites_an_input_or_another_output() {
 #[test]
 fn files_are_recognized_through_links_and_other_spellings() {
     let dir = TestDir::new();
-    dir.write("h.edn", "{:process 0 :type :invoke :f :write :value 1}\n{:process 0 :type :ok :f :write :value 1}\n");
+    dir.write("h.edn", "{:process 0 :type :invoke :f :read}\n{:process 0 :type :ok :f :read :value nil}\n");
     std::fs::hard_link(dir.path("h.edn"), dir.path("hard")).unwrap();
     for (target, link) in [("h.edn", "soft"), (".", "here"), ("new", "dangling"), ("loop/loop", "loop")] {
         std::os::unix::fs::symlink(target, dir.path(link)).unwrap();
