@@ -5,7 +5,7 @@ use schism::fault::schedule::{Fault, Target};
 use schism::run::System;
 use schism::run::{CompletedRun, RunOptions, Verdict, run};
 use schism::scenario::{Scenario, load};
-use schism::trace::{DropReason, EventKind, MessageId};
+use schism::trace::{DropReason, EventKind, HostId, MessageId};
 use std::collections::{BTreeMap, BTreeSet};
 
 const HOLD_AND_PARTITION: &str = r#"
@@ -206,7 +206,8 @@ faults = [
 "#;
     let scenario = Scenario::parse("wipe", text).unwrap().prefer_fast();
     let run = run(&scenario, System::RAFT, 1, &RunOptions::default()).unwrap();
-    let mut after_wipe = run.trace.events.iter().map(|event| event.kind).skip_while(|kind| *kind != EventKind::Wipe);
+    let at_n3 = run.trace.events.iter().filter(|event| event.host == HostId(3)).map(|event| event.kind);
+    let mut after_wipe = at_n3.skip_while(|kind| *kind != EventKind::Wipe);
     let found = after_wipe.find(|kind| matches!(kind, EventKind::FoundLog { .. }));
     assert_eq!(found, Some(EventKind::FoundLog { last: None }));
     assert!(run.outcome.violations.is_empty(), "{:?}", run.outcome.violations);

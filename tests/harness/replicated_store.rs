@@ -517,8 +517,10 @@ fn passing_test_prints_coverage_summary() {
     let stderr = stderr_with(&[("SCHISM_SEEDS", "2")]);
     let summary = stderr.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(summary.contains(": 2 seeds passed. Covered: ") && summary.contains(" leader change ("), "{stderr}");
+    // Other tests in this executable have `sometimes!` and `buggify!` sites.
+    let line_count = stderr.lines().filter(|line| !line.contains("! never reached: ")).count();
     assert!(
-        stderr.lines().count() <= 4 && summary.contains(" Not covered: two concurrent leaders (use host.record_role)"),
+        line_count <= 4 && summary.contains(" Not covered: two concurrent leaders (use host.record_role)"),
         "{stderr}"
     );
     assert_eq!(stderr_with(&[("SCHISM_SEED", "1")]), "", "a single-seed run should print no summary");

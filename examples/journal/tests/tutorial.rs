@@ -87,6 +87,7 @@ fn tutorial_excerpts_match_the_source() {
         "journal/tests/chaos.rs",
         "meter/tests/chaos.rs",
         "lock/tests/chaos.rs",
+        "files/tests/files/logs.rs",
         "files/tests/files/votes.rs",
         "../tests/harness/instrumentation.rs",
         "../crates/nodes/tests/nodes/test_attribute.rs",

@@ -27,7 +27,10 @@ fn every_numeric_option_is_rejected_or_works() {
         ("sweep small.toml --shard job/8", 64),
         ("sweep small.toml --jobs 65535", 64),
         ("shrink small.toml --system dual-primary --budget MAX", 64),
-        ("check h.edn --check-steps MAX --check-memory 4294967295 --input-limit 4294967295 --initial MAX", 0),
+        (
+            "check h.edn --model register --check-steps MAX --check-memory 4294967295 --input-limit 4294967295 --initial MAX",
+            0,
+        ),
         ("check h.edn --check-memory MAX", 64),
         ("check h.edn --input-limit MAX", 64),
     ] {
