@@ -4,7 +4,7 @@
 //! of the two was executed, and a checker that trusted either one could miss a lost write.
 
 use super::edn_parser::Edn;
-use super::outcome_fields::{find_contradiction, reports_success};
+use super::outcome_fields::{describes_failure, find_contradiction, reports_success};
 use crate::history::columnar::CompletionType;
 use std::mem::discriminant;
 
@@ -54,7 +54,7 @@ pub(super) fn find_mismatch(f: &str, argument: &Edn, result: &Edn, completion: C
 fn find_reported_failure(f: &str, result: &Edn) -> Option<String> {
     match result {
         Edn::Map(fields) => fields.iter().find_map(|(name, value)| find_contradiction(name.name()?, value, false)),
-        _ if *result == Edn::Bool(false) || reports_success("result", result) == Some(false) => Some(format!(
+        _ if *result == Edn::Bool(false) || describes_failure(result) => Some(format!(
             "this {f} completed with :ok and the value {}; use :fail if the operation did not take effect, and \
              otherwise remove the value",
             result.abbreviate()

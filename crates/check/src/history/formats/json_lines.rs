@@ -16,7 +16,7 @@
 //! appear in any order. Unknown fields are ignored, unless they contradict an acknowledgement, as an `error` does.
 
 use super::edn_parser::{Edn, EdnReader};
-use super::outcome_fields::find_contradiction;
+use super::outcome_fields::{describes_failure, find_contradiction};
 use super::{FormatError, Interner, check_time, sort_by_invocation};
 use crate::history::ColumnarHistory;
 use crate::history::columnar::{CompletionType, InternTable, InternedValue, NEVER_NS, OperationRow, RegisterCall};
@@ -182,6 +182,15 @@ impl<'a> JsonOperation<'a> {
             (RegisterCall::CasMismatch { .. } | RegisterCall::DeleteWithResult { found: false }, ..) => {}
             (_, FieldValue::Bool(false), _) => return find_contradiction("ok", &Edn::Bool(false), false),
             _ => {}
+        }
+        let is_refused = match &self.out {
+            FieldValue::Bool(has_succeeded) => !has_succeeded,
+            FieldValue::Text(text) => describes_failure(&Edn::Text(text.to_string())),
+            _ => false,
+        };
+        if is_refused && self.out != self.val && matches!(call, RegisterCall::Put(_) | RegisterCall::Append(_)) {
+            let remedy = "record it as failed or indeterminate, or remove `out`";
+            return Some(format!("this update is recorded as acknowledged, but its `out` reports a failure; {remedy}"));
         }
         self.other.iter().find_map(|(name, value)| {
             let value = EdnReader::json(value.to_string().as_bytes()).read_value().ok()?;

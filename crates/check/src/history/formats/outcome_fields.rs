@@ -20,13 +20,22 @@ pub(super) fn reports_success(name: &str, value: &Edn) -> Option<bool> {
         name if name.starts_with("error") => Some(is_unset || is_ok || *value == Edn::Vector(Vec::new())),
         // A number is the length of a timeout.
         "timeout" => Some(*value != Edn::Bool(true)),
-        "status" | "outcome" | "result" if is_ok => Some(true),
-        "status" | "outcome" | "result" => {
-            let word = normalize(value.name()?);
-            let failures = ["fail", "err", "abort", "info", "unknown", "timeout", "timedout"];
-            failures.iter().any(|failure| word.starts_with(failure)).then_some(false)
-        }
+        "status" | "outcome" | "result" | "response" if is_ok => Some(true),
+        // An HTTP server error. Client errors such as 404 and 412 can be ordinary results.
+        "status" if matches!(value, Edn::Integer(500..600)) => Some(false),
+        "status" | "outcome" | "result" | "response" => describes_failure(value).then_some(false),
         _ => None,
+    }
+}
+
+/// Returns `true` for a word such as `failed` or `ErrVersion`, and for a map with a field that reports a failure.
+pub(super) fn describes_failure(value: &Edn) -> bool {
+    const FAILURES: [&str; 7] = ["fail", "err", "abort", "info", "unknown", "timeout", "timedout"];
+    match value {
+        Edn::Map(fields) => {
+            fields.iter().any(|(name, value)| name.name().and_then(|name| reports_success(name, value)) == Some(false))
+        }
+        _ => value.name().map(normalize).is_some_and(|word| FAILURES.iter().any(|failure| word.starts_with(failure))),
     }
 }
 
