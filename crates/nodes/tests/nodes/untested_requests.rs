@@ -68,6 +68,16 @@ fn store_whose_cas_never_succeeds_is_inconclusive() {
 }
 
 #[test]
+fn store_whose_cas_only_creates_keys_is_inconclusive() {
+    let outcome = run_store(
+        "if body['from'] is not None: raise Error(30)
+    if found is None: store[body['key']] = body['to']; return node.reply(message, type='cas_ok')",
+    )
+    .outcome;
+    assert_eq!(outcome.inconclusive, ["no value-replacing `cas` request succeeded"]);
+}
+
+#[test]
 fn every_node_must_answer_a_final_read() {
     let run_with = |condition: &str| {
         let read = format!("def read(message):\n    if node.id == 'n2' and {condition}: return\n");
