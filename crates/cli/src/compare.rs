@@ -10,11 +10,12 @@ use super::{ScenarioArgs, SeedArg, SimArg, ensure_program_starts, parse_system, 
 use crate::report::system_comparison::ComparisonReport;
 use clap::Args;
 use schism::report::html::render_html_report;
+use schism::report::recording_file::{recording_file_name, save_run};
 use schism::run::System;
 use schism::run::{SimulatorKind, SystemComparison, compare};
 use schism::scenario::Scenario;
 use schism_viewer::Program;
-use std::path::Path;
+use std::path::PathBuf;
 
 /// Arguments of `schism compare`.
 #[derive(Args)]
@@ -33,10 +34,10 @@ pub(crate) struct CompareArgs {
     verbose: bool,
     /// Write a recording of each run to this directory.
     #[arg(long, value_name = "DIR")]
-    out: Option<std::path::PathBuf>,
+    out: Option<PathBuf>,
     /// Write the comparison as a self-contained HTML report.
     #[arg(long, value_name = "FILE")]
-    html: Option<std::path::PathBuf>,
+    html: Option<PathBuf>,
 }
 
 impl CompareArgs {
@@ -49,14 +50,19 @@ impl CompareArgs {
             self.systems.iter().map(|system| ensure_program_starts(*system)).collect::<Result<_, _>>()?
         };
         let inputs = scenario_inputs(&self.scenario_args.scenario, &scenario, &systems);
-        ensure_no_overwrite(inputs, &[("--html", &self.html)])?;
+        ensure_no_overwrite(&inputs, &[("--html", &self.html)])?;
         let seed = self.seed.resolve(&scenario);
         let scenario = self.sim.apply(scenario, &systems)?;
         let comparison = compare(&scenario, &systems, seed, &self.scenario_args.run_options())?;
         let mut write_errors = DeferredWriteErrors::default();
         if let Some(dir) = &self.out {
-            write_errors
-                .warn_on_error(self.write_recordings(&comparison, dir), "choose another directory with --out")?;
+            // The name of a recording is known only after its run.
+            let paths: Vec<PathBuf> =
+                comparison.runs.iter().map(|run| dir.join(recording_file_name(&run.to_recording(), ""))).collect();
+            for path in &paths {
+                ensure_no_overwrite(&inputs, &[("--out", &Some(path.clone())), ("--html", &self.html)])?;
+            }
+            write_errors.warn_on_error(write_recordings(&comparison, &paths), "choose another directory with --out")?;
         }
         terminal.print_report(&ComparisonReport { comparison: &comparison, verbose: self.verbose })?;
         if let Some(path) = &self.html {
@@ -80,15 +86,14 @@ impl CompareArgs {
         }
         args
     }
+}
 
-    fn write_recordings(&self, comparison: &SystemComparison, dir: &Path) -> Result<(), CliError> {
-        for run in &comparison.runs {
-            let path = dir.join(schism::report::recording_file::recording_file_name(&run.to_recording(), ""));
-            schism::report::recording_file::save_run(run, &path)?;
-            warn(&format!("recorded: {}", recording_files::format_replay_command(&path)));
-        }
-        Ok(())
+fn write_recordings(comparison: &SystemComparison, paths: &[PathBuf]) -> Result<(), CliError> {
+    for (run, path) in comparison.runs.iter().zip(paths) {
+        save_run(run, path)?;
+        warn(&format!("recorded: {}", recording_files::format_replay_command(path)));
     }
+    Ok(())
 }
 
 /// Returns the systems to compare by default. If the scenario has an external program, these are `raft` and that

@@ -34,6 +34,16 @@ fn no_output_option_overwrites_an_input_or_another_output() {
     }
 }
 
+#[test]
+fn compare_does_not_overwrite_the_recordings_in_its_output_directory() {
+    let dir = TestDir::new();
+    let compare = "compare small.toml --out recordings";
+    dir.run(compare);
+    let mut files = std::fs::read_dir(dir.path("recordings")).unwrap().map(|entry| entry.unwrap().path());
+    let recording = files.find(|path| path.extension().is_some_and(|extension| extension == "toml")).unwrap();
+    assert_eq!(dir.run(&format!("{compare} --html {}", recording.display())).code, 64);
+}
+
 #[cfg(unix)]
 #[test]
 fn files_are_recognized_through_links_and_other_spellings() {
