@@ -37,8 +37,9 @@ pub(super) fn check_panics(output: &SimOutput, panics: &[NodePanic]) -> Option<V
     let panics: Vec<&NodePanic> = panics.iter().filter(|panic| !is_fail_stop(panic)).collect();
     let first @ NodePanic { host, t_ns, message } = *panics.first()?;
     let location = |panic: &&NodePanic| panic.message.split(": ").next().unwrap_or_default().to_owned();
-    let other_locations: BTreeSet<String> =
-        panics.iter().map(location).filter(|location| !message.starts_with(location.as_str())).collect();
+    // The message of an external program starts with its command in backticks, and has no source location.
+    let is_other_location = |location: &String| !location.starts_with('`') && !message.starts_with(location.as_str());
+    let other_locations: BTreeSet<String> = panics.iter().map(location).filter(is_other_location).collect();
     let other_locations: String = other_locations.iter().map(|location| format!(", also at {location}")).collect();
     let more = match panics.len() {
         1 => String::new(),

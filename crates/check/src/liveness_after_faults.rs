@@ -74,7 +74,7 @@ pub fn check(history: &History, trace: &Trace, params: &LivenessParams) -> Liven
     let explanation = match (unserved.first(), inactive, &diverged) {
         (Some(client), _, _) => Some(format!(
             "{} of {} clients, including client {client}, did not have each kind of request acknowledged \
-             within {limit_s:.1} s after the last fault ended at {since_s:.3} s",
+             within {limit_s:.1} s, although no fault was active after {since_s:.3} s",
             unserved.len() + inactive,
             params.clients.max(clients.len() as u32),
         )),
@@ -186,8 +186,8 @@ mod tests {
             run_check(&operations, [7, 7], &params).violation.unwrap().certificate;
         assert_eq!(
             explanation,
-            "5 of 5 clients, including client 1, did not have each kind of request acknowledged within 2.0 s \
-             after the last fault ended at 3.000 s"
+            "5 of 5 clients, including client 1, did not have each kind of request acknowledged within 2.0 s, \
+             although no fault was active after 3.000 s"
         );
         assert_eq!(at_ns, Some(5_000_000_000));
     }

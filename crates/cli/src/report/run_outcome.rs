@@ -84,6 +84,8 @@ fn describe_liveness(outcome: &RunOutcome) -> String {
 /// Returns the longest outages, at most [`MAX_CERTIFICATES_SHOWN`], in chronological order.
 fn longest_outages(outages: &[WriteOutage]) -> Vec<&WriteOutage> {
     let mut longest: Vec<&WriteOutage> = outages.iter().collect();
+    // Simultaneous faults of one kind, such as the two directions of a link, cause one outage.
+    longest.dedup();
     longest.sort_by_key(|outage| Reverse(outage.during_ms.max(outage.after_ms)));
     longest.truncate(MAX_CERTIFICATES_SHOWN);
     longest.sort_by_key(|outage| outage.from_ms);

@@ -102,6 +102,7 @@ impl Explainer<'_> {
             RegisterCall::CasMismatch { expected, found: Some(found), .. } => {
                 format!("{client}'s cas expecting {} found {}", self.format_state(expected), self.format_state(found))
             }
+            RegisterCall::CasMismatch { expected: None, .. } => format!("{client}'s cas found the key present"),
             RegisterCall::CasMismatch { expected, .. } => {
                 format!("{client}'s cas did not find {}", self.format_state(expected))
             }
