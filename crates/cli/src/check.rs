@@ -27,6 +27,9 @@ use serde::Serialize;
 use std::path::PathBuf;
 use std::time::Instant;
 
+/// Starting a thread takes longer than checking a history with fewer operations than this.
+const MIN_OPERATIONS_FOR_THREADS: usize = 200;
+
 /// Arguments of `schism check`.
 #[derive(Args)]
 pub(crate) struct CheckArgs {
@@ -182,7 +185,11 @@ impl CheckArgs {
         if let Some(consistency) = self.consistency {
             consistency.select(ConsistencyModel::LINEARIZABLE, file, "a register")?;
         }
-        let mut registers = RegisterCheck::check(columns, &self.initial, self.check_options(), self.timeline_detail())
+        let mut options = self.check_options();
+        if columns.len() < MIN_OPERATIONS_FOR_THREADS {
+            options.jobs = 1;
+        }
+        let mut registers = RegisterCheck::check(columns, &self.initial, options, self.timeline_detail())
             .map_err(|error| CliError::input(format!("{file}: --initial: {error}")))?;
         if !terminal.json {
             registers.add_violation_figures(terminal.style.unicode);
