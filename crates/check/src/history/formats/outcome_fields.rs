@@ -9,18 +9,18 @@ use super::edn_parser::Edn;
 /// Returns whether a field reports success, or `None` if the field does not appear to report an outcome.
 pub(super) fn reports_success(name: &str, value: &Edn) -> Option<bool> {
     let is_unset = matches!(value, Edn::Nil | Edn::Bool(false) | Edn::Integer(0)) || value.name() == Some("");
-    let is_ok = value.name().is_some_and(|word| matches!(&*normalize(word), "ok" | "success" | "none"));
+    let is_ok = || value.name().is_some_and(|word| matches!(&*normalize(word), "ok" | "success" | "none"));
     match &*normalize(name) {
         "ok" | "success" | "succeeded" | "applied" | "committed" | "swapped" => {
-            Some(is_ok || matches!(value, Edn::Nil | Edn::Bool(true) | Edn::Integer(1)))
+            Some(is_ok() || matches!(value, Edn::Nil | Edn::Bool(true) | Edn::Integer(1)))
         }
         "err" | "errno" | "exception" | "failed" | "aborted" | "timedout" | "unknown" | "indeterminate" => {
-            Some(is_unset || is_ok)
+            Some(is_unset || is_ok())
         }
-        name if name.starts_with("error") => Some(is_unset || is_ok || *value == Edn::Vector(Vec::new())),
+        name if name.starts_with("error") => Some(is_unset || is_ok() || *value == Edn::Vector(Vec::new())),
         // A number is the length of a timeout.
         "timeout" => Some(*value != Edn::Bool(true)),
-        "status" | "outcome" | "result" | "response" if is_ok => Some(true),
+        "status" | "outcome" | "result" | "response" if is_ok() => Some(true),
         // An HTTP server error. Client errors such as 404 and 412 can be ordinary results.
         "status" if matches!(value, Edn::Integer(500..600)) => Some(false),
         "status" | "outcome" | "result" | "response" => describes_failure(value).then_some(false),
@@ -46,8 +46,8 @@ pub(super) fn find_contradiction(name: &str, value: &Edn, is_absent: bool) -> Op
     if reports_success(name, value) != Some(false) {
         return None;
     }
-    let text = value.to_edn_string();
-    let is_missing_key = ["notfound", "nokey", "notexist"].iter().any(|error| normalize(&text).contains(error));
+    let text = normalize(&value.to_edn_string());
+    let is_missing_key = ["notfound", "nokey", "notexist"].iter().any(|error| text.contains(error));
     (!(is_absent && is_missing_key)).then(|| {
         format!(
             "this operation is recorded as acknowledged, but its `{name}` is {}; record it as failed if it \
