@@ -278,7 +278,7 @@ pub enum EventKind {
     Vote {
         /// The term of the vote.
         term: u64,
-        /// The candidate that received the vote.
+        /// The candidate that received the vote, or [`HostId::WORLD`] if the node has not voted in this term.
         candidate: HostId,
         /// Whether the vote is known to be granted by a quorum.
         committed: bool,
@@ -516,4 +516,18 @@ pub enum EventKind {
     },
     /// A fault erased the disk.
     Wipe,
+    /// A Raft node restarted or stopped its election timer.
+    ElectionTimer {
+        /// The timeout in nanoseconds on the node's clock, or `None` if the timer was stopped.
+        after_ns: Option<u64>,
+    },
+    /// A Raft leader changed its record of a follower's log (Raft paper, figure 2).
+    Progress {
+        /// The follower.
+        follower: HostId,
+        /// The index of the next entry to send to the follower.
+        next_index: u64,
+        /// The highest index known to be replicated on the follower.
+        match_index: u64,
+    },
 }

@@ -20,6 +20,7 @@ pub use event_labels::EventLabels;
 pub use host_set::HostSet;
 
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::fmt;
 
 /// The maximum number of events in a run. The `chaos` scenario reaches this limit after about twenty simulated minutes.
@@ -65,6 +66,9 @@ pub struct Trace {
     /// Application-defined labels for events. They are derived from the messages sent, so they are excluded from the
     /// digest.
     pub labels: EventLabels,
+    /// The fields of messages as JSON objects, by the payload hash in [`EventKind::Send`]. Only some systems describe
+    /// their messages, and the descriptions are excluded from the digest.
+    pub message_fields: BTreeMap<u64, String>,
 }
 
 impl Trace {

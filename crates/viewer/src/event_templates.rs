@@ -77,6 +77,9 @@ pub fn event_template(kind: &EventKind) -> &'static str {
         EventKind::Final { .. } => "holds state {state:hash} at the end of the run",
         EventKind::PowerOff { .. } => "loses power and {lost} unsynced writes",
         EventKind::Wipe => "loses all data on its disk",
+        EventKind::ElectionTimer { after_ns: None } => "stops its election timer",
+        EventKind::ElectionTimer { after_ns: Some(_) } => "sets its election timer to {after_ns:seconds}",
+        EventKind::Progress { .. } => "has nextIndex {next_index} and matchIndex {match_index} for {follower:host}",
         EventKind::Restored { upto: None } => "finds an empty state machine on disk",
         EventKind::Restored { upto: Some(_) } => {
             concat!("finds its state machine on disk, applied up to ", entry!("upto"))

@@ -165,6 +165,11 @@ fn events_to_json(run: &CompletedRun, hashes: &mut HashInterner) -> Value {
         if let Some(label) = labels.label(run, event) {
             fields["label"] = label.into();
         }
+        if let EventKind::Send { payload, .. } = event.kind
+            && let Some(json) = run.trace.message_fields.get(&payload)
+        {
+            fields["fields"] = json.as_str().into();
+        }
         let template = event_template(&event.kind);
         let kind = kinds.iter().position(|known| (known.0.as_str(), known.1) == (&name, template));
         let kind = kind.unwrap_or_else(|| {

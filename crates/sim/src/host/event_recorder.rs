@@ -264,6 +264,12 @@ impl EventRecorder {
         log.trace.labels.add((host, last), label);
     }
 
+    /// Attaches fields to all messages that carry `payload`. `to_json` returns them as a JSON object, and is called once
+    /// per distinct payload.
+    pub fn describe_message(&self, payload: &[u8], to_json: impl FnOnce() -> String) {
+        lock(&self.log).trace.message_fields.entry(schism_trace::rng::hash_bytes(0, payload)).or_insert_with(to_json);
+    }
+
     /// Calls `f` with the events from index `first` onwards, in recording order. Hosts take turns to run each step, so
     /// the events are not sorted by time.
     pub fn with_events_since<T>(&self, first: usize, f: impl FnOnce(&[Event]) -> T) -> T {
