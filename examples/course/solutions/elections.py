@@ -11,8 +11,11 @@ class Elections:
         self.role, self.leader, self.votes = "follower", None, set()
 
     def start(self):
-        node.role(self.role, self.term)
+        node.report_raft(self.raft_state)
         self.reset_election_timer()
+
+    def raft_state(self):
+        return {"role": self.role, "term": self.term, "voted_for": self.voted_for, "election_timer": "election"}
 
     def majority(self):
         return len(node.ids) // 2 + 1
@@ -49,11 +52,12 @@ class Elections:
         self.become("candidate")
         self.save_vote()
         self.reset_election_timer()
-        node.broadcast(type="request_vote", term=self.term, position=self.position())
+        last_term, last_index = self.position()
+        node.broadcast(type="request_vote", term=self.term, last_log_index=last_index, last_log_term=last_term)
 
     def on_request_vote_reply(self, src, body):
         self.observe_term(body["term"])
-        if self.role == "candidate" and body["term"] == self.term and body["granted"]:
+        if self.role == "candidate" and body["term"] == self.term and body["vote_granted"]:
             self.votes.add(src)
             if len(self.votes) >= self.majority():
                 self.leader = node.id
@@ -68,7 +72,6 @@ class Elections:
             node.stop("heartbeat")
             self.stepped_down()
         self.role = role
-        node.role(role, self.term)
 
     def observe_term(self, term):
         """Steps down to follower if `term` is higher than the current term."""
@@ -80,7 +83,7 @@ class Elections:
             self.become("follower")
 
     def should_grant_vote(self, src, body):
-        is_up_to_date = body["position"] >= self.position()
+        is_up_to_date = [body["last_log_term"], body["last_log_index"]] >= self.position()
         return body["term"] == self.term and self.voted_for in (None, src) and is_up_to_date
 
     def on_request_vote(self, src, body):
@@ -90,7 +93,7 @@ class Elections:
             self.voted_for = src
             self.save_vote()
             self.reset_election_timer()
-        node.send(src, type="request_vote_reply", term=self.term, granted=granted)
+        node.send(src, type="request_vote_reply", term=self.term, vote_granted=granted)
 
     def accept_leader(self, src, term):
         """Follows `src` and returns True, or returns False if `term` is stale."""

@@ -3,6 +3,8 @@
 from elections import Elections, node, run
 from store import Store, command
 
+MAX_BATCH = 8  # entries per message
+
 
 class Log(Elections):
     def __init__(self):
@@ -13,6 +15,12 @@ class Log(Elections):
         self.commit = self.applied = 0
         self.next, self.match, self.waiting = {}, {}, {}
         self.is_flushing = False
+
+    def raft_state(self):
+        return {
+            **super().raft_state(), "log": self.log, "commit_index": self.commit, "snapshot_index": self.base,
+            "snapshot_term": self.base_term, "next_index": self.next, "match_index": self.match,
+        }
 
     # Hooks for later steps.
 
@@ -76,26 +84,29 @@ class Log(Elections):
 
     def replicate(self, peer):
         before = self.next[peer] - 1
+        entries = self.log[before - self.base : before - self.base + MAX_BATCH]
         node.send(
-            peer, type="append_entries", term=self.term, before=before, before_term=self.term_at(before),
-            entries=self.log[before - self.base :], commit=self.commit,
+            peer, type="append_entries", term=self.term, prev_log_index=before, prev_log_term=self.term_at(before),
+            entries=entries, leader_commit=self.commit,
         )
         # Assume that the message arrives, so that the next one can be sent immediately. If this message is lost, the
         # peer rejects the next one and reports the first entry that it lacks.
-        self.next[peer] = self.last() + 1
+        self.next[peer] += len(entries)
 
     def on_append_entries_reply(self, src, body):
         self.observe_term(body["term"])
         if self.role != "leader" or body["term"] != self.term:
             return
-        if body["has"] is not None:
-            self.match[src] = max(self.match[src], body["has"])
+        if body["success"]:
+            self.match[src] = max(self.match[src], body["match_index"])
             self.next[src] = max(self.next[src], self.match[src] + 1)
             self.advance_commit()
-        elif body["lacks"] < self.next[src]:
-            self.next[src] = max(body["lacks"], self.match[src] + 1)
+            if self.next[src] <= self.last():
+                self.replicate(src)
+        elif body["next_index"] < self.next[src]:
+            self.next[src] = max(body["next_index"], self.match[src] + 1)
             # Retry immediately only if the reply cannot be stale. Otherwise, wait for the next heartbeat.
-            if body["lacks"] > self.match[src]:
+            if body["next_index"] > self.match[src]:
                 self.replicate(src)
 
     def advance_commit(self):
@@ -108,11 +119,11 @@ class Log(Elections):
     # Followers.
 
     def on_append_entries(self, src, body):
-        before, entries = body["before"], body["entries"]
+        before, entries = body["prev_log_index"], body["entries"]
         if not self.accept_leader(src, body["term"]):
-            return node.send(src, type="append_entries_reply", term=self.term, has=None, lacks=0)
-        if not self.log_matches(before, body["before_term"]):
-            return node.send(src, type="append_entries_reply", term=self.term, has=None, lacks=self.retry_from(before))
+            return self.reject(src, 0)
+        if not self.log_matches(before, body["prev_log_term"]):
+            return self.reject(src, self.retry_from(before))
         for index, entry in enumerate(entries, before + 1):
             if index > self.base and self.term_at(index) != entry[0]:
                 if index <= self.last():
@@ -120,9 +131,15 @@ class Log(Elections):
                 self.append(entry)
         self.sync()
         has = before + len(entries)
-        self.commit = max(self.commit, min(body["commit"], has))
+        self.commit = max(self.commit, min(body["leader_commit"], has))
         self.apply()
-        node.send(src, type="append_entries_reply", term=self.term, has=has, lacks=0)
+        self.acknowledge(src, has)
+
+    def acknowledge(self, leader, match_index):
+        node.send(leader, type="append_entries_reply", term=self.term, success=True, match_index=match_index)
+
+    def reject(self, leader, next_index):
+        node.send(leader, type="append_entries_reply", term=self.term, success=False, next_index=next_index)
 
     def retry_from(self, before):
         """Returns the index to retry from. Skips a whole conflicting term, to avoid a retry per entry (section 5.3)."""

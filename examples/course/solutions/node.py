@@ -46,6 +46,8 @@ class Node:
         self._out = []
         self._next_id = 0
         self._callbacks = {}
+        self._raft_state = None
+        self._reported = {}
 
     # Handler registration.
 
@@ -57,6 +59,15 @@ class Node:
         """Registers the startup handler, which runs once `id`, `peers`, `disk` and `timing` are set."""
         self._init = handler
         return handler
+
+    def report_raft(self, get_state):
+        """Registers a function that returns the node's Raft state as a dict. It is called after every event.
+
+        The keys are role, term and voted_for; log and commit_index once there is a log; snapshot_index and
+        snapshot_term once it is compacted; and optionally next_index, match_index and election_timer. `log` lists the
+        entries from index snapshot_index + 1, each [term, command] or a dict with a "term". Never modify an entry.
+        """
+        self._raft_state = get_state
 
     # Actions.
 
@@ -106,9 +117,24 @@ class Node:
         write, flush, dumps = sys.stdout.write, sys.stdout.flush, json.JSONEncoder(separators=(",", ":")).encode
         for line in sys.stdin:
             self._handle(json.loads(line))
+            if self._raft_state:
+                self._report_changes(self._raft_state())
             out, self._out = self._out, []
             write("\n".join([dumps(action) for action in out] + ['{"done":true}\n']))
             flush()
+
+    def _report_changes(self, state):
+        reported, old_log = self._reported, self._reported.get("log", [])
+        changes = {key: value for key, value in state.items() if key not in reported or reported[key] != value}
+        for key, value in changes.items():
+            reported[key] = value.copy() if isinstance(value, (list, dict)) else value
+        if "snapshot_index" in changes:
+            changes["log"] = state.get("log", [])
+        elif "log" in changes and state["log"][: len(old_log)] == old_log:
+            changes["log"] = state["log"][len(old_log) :]
+            changes["log_from"] = state.get("snapshot_index", 0) + len(old_log) + 1
+        if changes:
+            self._out.append({"raft": changes})
 
     def _handle(self, event):
         self.now = event["now_ms"]

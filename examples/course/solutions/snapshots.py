@@ -55,7 +55,7 @@ class Snapshots(Persistent):
     def on_install_snapshot(self, src, body):
         snapshot = body["snapshot"]
         if not self.accept_leader(src, body["term"]):
-            return node.send(src, type="append_entries_reply", term=self.term, has=None, lacks=0)
+            return self.reject(src, 0)
         if snapshot["index"] > self.commit:
             # If the snapshot conflicts with the log, remove the later entries before saving it.
             if self.term_at(snapshot["index"]) != snapshot["term"]:
@@ -64,7 +64,7 @@ class Snapshots(Persistent):
             self.save_snapshot(snapshot)
             self.log = retained
             self.restore(snapshot)
-        node.send(src, type="append_entries_reply", term=self.term, has=snapshot["index"], lacks=0)
+        self.acknowledge(src, snapshot["index"])
 
     # Reads.
 

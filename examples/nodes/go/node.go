@@ -16,6 +16,7 @@ import (
 	"encoding/json"
 	"math/rand"
 	"os"
+	"reflect"
 )
 
 // Maelstrom error codes.
@@ -27,6 +28,20 @@ type Body map[string]any
 type Message struct {
 	Src, Dest string
 	Body      Body
+}
+
+// RaftState is the state that a Raft node reports. Set the fields that the node has.
+type RaftState struct {
+	Role          string         `json:"role"`
+	Term          int            `json:"term"`
+	VotedFor      string         `json:"voted_for"` // empty if the node has not voted in this term
+	Log           any            `json:"-"`         // a slice of structs with a Term, from index SnapshotIndex + 1
+	CommitIndex   int            `json:"commit_index"`
+	SnapshotIndex int            `json:"snapshot_index"`
+	SnapshotTerm  int            `json:"snapshot_term"`
+	NextIndex     map[string]int `json:"next_index"`
+	MatchIndex    map[string]int `json:"match_index"`
+	ElectionTimer string         `json:"election_timer"`
 }
 
 type event struct {
@@ -50,6 +65,9 @@ type Node struct {
 	handlers   map[string]func(Message)
 	timers     map[string]func()
 	out        *bufio.Writer
+	raftState  func() RaftState
+	lastLog    []any // the log in the last report
+	lastBase   int   // the snapshot index in the last report
 }
 
 func NewNode() *Node {
@@ -61,6 +79,30 @@ func (n *Node) On(kind string, handler func(Message)) { n.handlers[kind] = handl
 
 // OnInit registers the startup handler, which runs once ID, Peers, Disk and Timing are set.
 func (n *Node) OnInit(handler func()) { n.init = handler }
+
+// ReportRaft registers a function that returns the node's Raft state. It is called after every event.
+func (n *Node) ReportRaft(getState func() RaftState) { n.raftState = getState }
+
+// report writes the state, without the entries that were already reported.
+func (n *Node) report(state RaftState) {
+	log, length, kept := reflect.ValueOf(state.Log), 0, 0
+	if log.IsValid() {
+		length = log.Len()
+	}
+	for state.SnapshotIndex == n.lastBase && kept < length && kept < len(n.lastLog) &&
+		reflect.DeepEqual(n.lastLog[kept], log.Index(kept).Interface()) {
+		kept++
+	}
+	n.lastLog, n.lastBase = n.lastLog[:kept], state.SnapshotIndex
+	for at := kept; at < length; at++ {
+		n.lastLog = append(n.lastLog, log.Index(at).Interface())
+	}
+	n.write(Body{"raft": struct {
+		RaftState
+		From    int   `json:"log_from"`
+		Entries []any `json:"log"`
+	}{state, state.SnapshotIndex + kept + 1, append([]any{}, n.lastLog[kept:]...)}})
+}
 
 func (n *Node) write(line any) {
 	if err := json.NewEncoder(n.out).Encode(line); err != nil {
@@ -117,6 +159,9 @@ func (n *Node) Run() {
 		n.Now = e.Now
 		n.Random.Seed(e.Random)
 		n.handle(e)
+		if n.raftState != nil {
+			n.report(n.raftState())
+		}
 		n.out.WriteString("{\"done\":true}\n")
 		n.out.Flush()
 	}

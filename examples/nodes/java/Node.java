@@ -1,7 +1,7 @@
 import java.io.*;
 import java.nio.charset.StandardCharsets;
 import java.util.*;
-import java.util.function.Consumer;
+import java.util.function.*;
 
 /**
  * A library for nodes that run in lockstep with schism. Copy it next to your program. See
@@ -21,11 +21,34 @@ public class Node {
     private final Map<String, Consumer<Message>> handlers = new HashMap<>();
     private final Map<String, Runnable> timers = new HashMap<>();
     private Runnable init = () -> {};
+    private Supplier<Map<String, Object>> raftState;
+    private List<?> reportedLog = List.of();
+    private long reportedSnapshot;
     private final StringBuilder out = new StringBuilder();
 
     public void on(String type, Consumer<Message> handler) { handlers.put(type, handler); }
     /** Registers the startup handler, which runs once id, peers, disk and timing are set. */
     public void onInit(Runnable handler) { init = handler; }
+
+    /**
+     * Registers a function that returns the node's Raft state. It is called after every event. The keys are role, term and
+     * voted_for; log and commit_index once there is a log; snapshot_index and snapshot_term once it is compacted; and
+     * optionally next_index, match_index and election_timer. The log lists the entries from index snapshot_index + 1, each a
+     * List that starts with its term or a Map with a "term". Never modify an entry.
+     */
+    public void reportRaft(Supplier<Map<String, Object>> getState) { raftState = getState; }
+
+    /** Writes the state, without the entries that were already reported. */
+    private void report(Map<String, Object> state) {
+        var log = (List<?>) state.getOrDefault("log", List.of());
+        long snapshot = ((Number) state.getOrDefault("snapshot_index", 0)).longValue();
+        int kept = 0, limit = snapshot == reportedSnapshot ? Math.min(log.size(), reportedLog.size()) : 0;
+        while (kept < limit && log.get(kept).equals(reportedLog.get(kept))) kept++;
+        state.putAll(body("log_from", snapshot + kept + 1, "log", log.subList(kept, log.size())));
+        write("raft", state);
+        reportedLog = new ArrayList<>(log);
+        reportedSnapshot = snapshot;
+    }
 
     /** Builds a message body from alternating names and values. */
     public static Map<String, Object> body(Object... pairs) {
@@ -86,6 +109,7 @@ public class Node {
                     else if (body.get("in_reply_to") == null) error(message, 10, "unsupported message type: " + body.get("type"));
                 }
             }
+            if (raftState != null) report(new TreeMap<>(raftState.get()));
             System.out.write(out.append("{\"done\":true}\n").toString().getBytes(StandardCharsets.UTF_8));
             System.out.flush();
             out.setLength(0);

@@ -42,12 +42,24 @@ export class Node {
   #init = () => {};
   #out = [];
   #random = 0n;
+  #raftState = null;
+  #reported = {};
+  #reportedLog = [];
 
   /** Registers the handler for a message type. */
   on = (type, handler) => this.#handlers.set(type, handler);
 
   /** Registers the startup handler, which runs once `id`, `peers`, `disk` and `timing` are set. */
   onInit = (handler) => (this.#init = handler);
+
+  /**
+   * Registers a function that returns the node's Raft state as an object. It is called after every event.
+   *
+   * The keys are role, term and voted_for; log and commit_index once there is a log; snapshot_index and snapshot_term
+   * once it is compacted; and optionally next_index, match_index and election_timer. `log` lists the entries from index
+   * snapshot_index + 1, each [term, command] or an object with a `term`. Never modify an entry.
+   */
+  reportRaft = (getState) => (this.#raftState = getState);
 
   send(dest, body) {
     this.#out.push(JSON.stringify({ dest, body }));
@@ -111,12 +123,30 @@ export class Node {
         continue;
       }
       this.#handle(JSON.parse(rest.subarray(0, end).toString()));
+      if (this.#raftState) this.#reportChanges(this.#raftState());
       rest = rest.subarray(end + 1);
       this.#out.push('{"done":true}\n');
       let out = Buffer.from(this.#out.join("\n"));
       this.#out = [];
       while (out.length) out = out.subarray(writeSync(1, out));
     }
+  }
+
+  #reportChanges({ log = [], ...state }) {
+    const changes = {};
+    for (const [key, value] of Object.entries(state)) {
+      const text = JSON.stringify(value ?? null);
+      if (text !== this.#reported[key]) changes[key] = value ?? null;
+      this.#reported[key] = text;
+    }
+    const old = this.#reportedLog;
+    const isExtended = !("snapshot_index" in changes) && old.every((entry, at) => entry === log[at]);
+    if (!isExtended || log.length > old.length) {
+      const kept = isExtended ? old.length : 0;
+      Object.assign(changes, { log_from: (state.snapshot_index ?? 0) + kept + 1, log: log.slice(kept) });
+      this.#reportedLog = [...log];
+    }
+    if (Object.keys(changes).length) this.#out.push(JSON.stringify({ raft: changes }));
   }
 
   #handle(event) {

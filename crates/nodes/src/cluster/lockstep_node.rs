@@ -4,10 +4,11 @@ use super::lockstep_process::LockstepChild;
 use super::message_router::Mailbox;
 use super::outbox::{Outbox, json_members, json_string};
 use super::output_parser::{Envelope, NodeAction, NodeOutput};
+use super::raft_report::{RaftReport, ReportContext, ReportedState, parse_role};
 use super::{ClusterState, EnvironmentError, NodeError};
-use schism::host::Host;
 use schism::host::host_task::RESTART_DELAY;
 use schism::host::sim_network::MessageMeta;
+use schism::host::{Host, lock};
 use schism::systems::storage::row_database::{Database, DatabaseOpenError, RowChange};
 use schism::trace::{EventKind, KeyScope, Role};
 use std::collections::BTreeMap;
@@ -100,6 +101,7 @@ struct RunningNode<'a> {
     timers: BTreeMap<String, (u64, u64)>,
     timers_set: u64,
     term: u64,
+    raft: ReportedState,
     /// The number of consecutive messages from the node to itself.
     self_sends: usize,
 }
@@ -110,10 +112,10 @@ async fn run_process(cluster: &ClusterState, host: &Host, child: LockstepChild, 
         Err(error) => return StopReason::Disk(error),
     };
     cluster.record_start(host);
-    let (timers, timers_set, term, self_sends) = (BTreeMap::new(), 0, 0, 0);
+    let (timers, timers_set, term, raft, self_sends) = Default::default();
     let saved_bytes = disk.read(|rows| rows.iter().map(|(key, value)| (key.len() + value.len()) as u64).sum());
     let mut node =
-        RunningNode { cluster, host, child, mailbox, disk, saved_bytes, timers, timers_set, term, self_sends };
+        RunningNode { cluster, host, child, mailbox, disk, saved_bytes, timers, timers_set, term, raft, self_sends };
     let Err(stop_reason) = node.event_loop().await;
     stop_reason
 }
@@ -208,7 +210,11 @@ impl RunningNode<'_> {
 
     /// Sends an event to the process and performs the resulting actions in order.
     async fn handle(&mut self, event: &str, meta: Option<&MessageMeta>) -> Result<(), StopReason> {
-        let NodeOutput { actions, .. } = self.cluster.send_event(self.host, &mut self.child, event)?;
+        let NodeOutput { actions, reports, .. } = self.cluster.send_event(self.host, &mut self.child, event)?;
+        // The program changed its state before any of the actions took place.
+        for report in reports {
+            self.record_report(report).map_err(|reason| format!("reported invalid Raft state: {reason}"))?;
+        }
         for action in actions {
             match action {
                 NodeAction::Send(message) => {
@@ -221,19 +227,40 @@ impl RunningNode<'_> {
                     self.host.sleep(self.host.disk_latency()).await;
                     self.disk.sync()?;
                 }
-                NodeAction::Role { name: role_name, term } => {
-                    self.term = term;
-                    let role = parse_role(&role_name);
-                    if role == Role::Leader {
-                        self.cluster.record_leader(self.host, term);
-                    }
-                    self.host.record_role(role, KeyScope::All, term);
-                    self.host.sim_state().recorder().label_last_event(self.host.id(), &role_name);
-                }
+                // The Raft state includes the role.
+                NodeAction::Role { .. } if self.raft.role.is_some() => {}
+                NodeAction::Role { name, term } => self.record_role(&name, term),
                 NodeAction::Log(text) => {
                     let t_ms = self.host.now_ns() / 1_000_000;
                     tracing::info!(target: "schism::nodes", "{} {t_ms} ms: {text}", self.host.name());
                 }
+            }
+        }
+        Ok(())
+    }
+
+    fn record_role(&mut self, name: &str, term: u64) {
+        self.term = term;
+        let role = parse_role(name);
+        if role == Role::Leader {
+            self.cluster.record_leader(self.host, term);
+        }
+        self.host.record_role(role, KeyScope::All, term);
+        self.host.sim_state().recorder().label_last_event(self.host.id(), name);
+    }
+
+    fn record_report(&mut self, report: RaftReport) -> Result<(), String> {
+        let (cluster, node) = (self.cluster, self.host.id());
+        let context = ReportContext {
+            node,
+            node_by_name: &|name| cluster.router.node_by_name(name),
+            leader_of: &|term| lock(&cluster.leaders).get(&term)?.first().copied(),
+        };
+        let events = self.raft.apply(report, lock(&cluster.raft_logs).entry(node).or_default(), &context)?;
+        for event in events {
+            match event {
+                EventKind::Role { term, .. } => self.record_role(&self.raft.role.clone().unwrap_or_default(), term),
+                _ => self.host.record(event),
             }
         }
         Ok(())
@@ -260,6 +287,9 @@ impl RunningNode<'_> {
     }
 
     fn set_timer(&mut self, name: String, after_ms: Option<f64>) {
+        if self.raft.election_timer.as_ref() == Some(&name) {
+            self.host.record(EventKind::ElectionTimer { after_ns: after_ms.map(|ms| (ms * 1e6) as u64) });
+        }
         let Some(after_ms) = after_ms else {
             self.timers.remove(&name);
             return;
@@ -269,25 +299,5 @@ impl RunningNode<'_> {
         let after_ns = ((after_ms * 1e6) as u64).max(1);
         self.timers_set += 1;
         self.timers.insert(name, (self.host.local_ns() + after_ns, self.timers_set));
-    }
-}
-
-/// Converts a role name reported by a node to a [`Role`]. Unrecognized names are treated as follower.
-fn parse_role(name: &str) -> Role {
-    match name.to_ascii_lowercase().as_str() {
-        "leader" | "primary" | "master" | "coordinator" | "active" => Role::Leader,
-        "candidate" | "precandidate" | "pre-candidate" | "pre_candidate" => Role::Candidate,
-        _ => Role::Follower,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn role_names_map_to_roles() {
-        assert_eq!(parse_role("Leader"), Role::Leader);
-        assert_eq!(parse_role("observer"), Role::Follower);
     }
 }

@@ -10,9 +10,14 @@ use schism::host::sim_network::{MessageBody, MessageMeta};
 use schism::host::sim_state::{OutgoingMessage, SimState};
 use schism::kv::{Key, RequestId};
 use schism::trace::{AttemptId, DropReason, HostId, MessageId, MessageKind};
+use serde_json::value::RawValue;
+use serde_json::{Map, Value};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, Weak};
 use tokio::sync::{Notify, oneshot};
+
+/// The maximum size of a message's description in the trace, in bytes.
+const MAX_DESCRIPTION_BYTES: usize = 1024;
 
 /// A client request that has been sent to a node.
 pub(crate) struct PendingRequest {
@@ -166,6 +171,7 @@ impl MessageRouter {
         let payload = envelope.body.get().as_bytes();
         let sent = sim_state.record_send(OutgoingMessage { from, to, class, cause, payload, attempt_number });
         sim_state.recorder().label_last_event(from, &envelope.header.kind);
+        sim_state.recorder().describe_message(payload, || describe_body(envelope.body.get()));
         let message = InFlightMessage { router: Arc::downgrade(self), envelope: Arc::new(envelope), term };
         // No process runs on `HostId::WORLD` to receive a datagram.
         let policy = if to == HostId::WORLD { DeliveryPolicy::AwaitedDatagram } else { DeliveryPolicy::Datagram };
@@ -204,6 +210,24 @@ impl MessageRouter {
             OutgoingEnvelope { envelope, class, cause, attempt_key: None, term: 0 },
         );
     }
+}
+
+/// Returns `body` if it is short enough. Otherwise, replaces its large fields with their sizes.
+fn describe_body(body: &str) -> String {
+    if body.len() <= MAX_DESCRIPTION_BYTES {
+        return body.to_owned();
+    }
+    let summarize = |text: &str| match text.len() <= MAX_DESCRIPTION_BYTES / 8 {
+        true => serde_json::from_str(text).unwrap_or_default(),
+        false => Value::String(match serde_json::from_str::<Vec<&RawValue>>(text) {
+            Ok(items) => format!("{} items", items.len()),
+            Err(_) => format!("{} bytes", text.len()),
+        }),
+    };
+    let fields: BTreeMap<String, &RawValue> = serde_json::from_str(body).unwrap_or_default();
+    let fields: Map<_, _> = fields.into_iter().map(|(name, value)| (name, summarize(value.get()))).collect();
+    let summary = Value::Object(fields).to_string();
+    if summary.len() <= MAX_DESCRIPTION_BYTES { summary } else { format!(r#"{{"body":"{} bytes"}}"#, body.len()) }
 }
 
 /// A message to send, with its routing metadata.
@@ -246,5 +270,19 @@ impl MessageBody for InFlightMessage {
             }
             None => recorder.record(meta.from, meta.drop_event(DropReason::Connection)),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn descriptions_of_messages_are_bounded() {
+        assert_eq!(describe_body(r#"{"type":"a","entries":[1]}"#), r#"{"type":"a","entries":[1]}"#);
+        let large = json!({ "entries": vec![1; 600], "data": "x".repeat(998), "term": 3 });
+        assert_eq!(describe_body(&large.to_string()), r#"{"data":"1000 bytes","entries":"600 items","term":3}"#);
+        assert_eq!(describe_body(&json!({ "x".repeat(1994): 1 }).to_string()), r#"{"body":"2000 bytes"}"#);
     }
 }

@@ -4,6 +4,7 @@
 //! * `lockstep_node`, `lockstep_process`: the event loop and the process of a node that runs in simulated time.
 //! * `real_time_node`, `real_time_setup`, `real_time_pacer`: nodes written for Maelstrom, which run in real time.
 //! * `output_parser`, `stderr_capture`: the standard output and standard error of a node process.
+//! * `raft_report`: the Raft state that a node reports.
 //! * `process_group`, `orphan_guard`, `interruptible_pipe`: ensure that no process outlives a run, and that an escaped
 //!   process cannot block the simulator.
 //! * `message_router`, `outbox`: delivery of incoming messages and routing of outgoing messages.
@@ -27,6 +28,7 @@ mod orphan_guard;
 mod outbox;
 pub(crate) mod output_parser;
 pub(crate) mod process_group;
+mod raft_report;
 mod real_time_node;
 mod real_time_pacer;
 mod real_time_setup;
@@ -40,6 +42,7 @@ use lockstep_process::LockstepChild;
 use message_router::MessageRouter;
 use node_program::{ClockMode, NodeProgram};
 use output_parser::NodeOutput;
+use raft_report::ReportedLog;
 use real_time_node::RealTimeChild;
 use real_time_pacer::Pacer;
 use real_time_setup::SetupBarrier;
@@ -81,6 +84,8 @@ pub(crate) struct ClusterState {
     requests: RequestTracker,
     /// The nodes that have reported being leader, by term.
     leaders: Mutex<BTreeMap<u64, BTreeSet<HostId>>>,
+    /// The Raft log that each node last reported.
+    raft_logs: Mutex<BTreeMap<HostId, ReportedLog>>,
     /// The reason why the run was aborted, if it was.
     abort_reason: Mutex<Option<String>>,
     /// The events to replay after the run for the determinism check.
@@ -104,6 +109,7 @@ impl NodesCluster {
             router: Arc::new(MessageRouter::new(deployment.nodes(), program.clock_mode)),
             requests: RequestTracker::new(workload),
             leaders: Mutex::default(),
+            raft_logs: Mutex::default(),
             abort_reason: Mutex::default(),
             transcript: Mutex::default(),
             pacer: Pacer::default(),

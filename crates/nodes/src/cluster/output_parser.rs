@@ -1,5 +1,6 @@
 //! Parses the JSON lines that a node writes in response to an event, and defines the message types.
 
+use super::raft_report::RaftReport;
 use serde::Deserialize;
 use serde_json::Value;
 use serde_json::value::RawValue;
@@ -12,6 +13,8 @@ const MAX_TIMER_MS: f64 = 3e9;
 pub(crate) struct NodeOutput {
     /// The requested actions, in order.
     pub actions: Vec<NodeAction>,
+    /// The reports of the node's Raft state, in order.
+    pub reports: Vec<RaftReport>,
     /// The lines that requested the actions, each followed by a space.
     pub text: String,
 }
@@ -113,6 +116,7 @@ struct OutputLine {
     sync: Option<bool>,
     role: Option<String>,
     term: Option<u64>,
+    raft: Option<RaftReport>,
     log: Option<String>,
     done: Option<bool>,
 }
@@ -135,11 +139,12 @@ pub(crate) fn parse_line(output: &mut NodeOutput, text: &str) -> Result<bool, St
         line.save.is_some(),
         line.sync.is_some(),
         line.role.is_some(),
+        line.raft.is_some(),
         line.log.is_some(),
         line.done.is_some(),
     ];
     if present.iter().filter(|present| **present).count() != 1 {
-        return Err("does not have exactly one of the fields dest, timer, save, sync, role, log, done".into());
+        return Err("does not have exactly one of the fields dest, timer, save, sync, role, raft, log, done".into());
     }
     let action = match line {
         OutputLine { done: Some(done), .. } => {
@@ -162,6 +167,11 @@ pub(crate) fn parse_line(output: &mut NodeOutput, text: &str) -> Result<bool, St
             NodeAction::Save { key, value: value.filter(|value| value.get() != "null") }
         }
         OutputLine { role: Some(role), term, .. } => NodeAction::Role { name: role, term: term.unwrap_or(0) },
+        OutputLine { raft: Some(report), .. } => {
+            output.reports.push(report);
+            output.text.extend([text, " "]);
+            return Ok(false);
+        }
         OutputLine { log: Some(text), .. } => NodeAction::Log(text),
         _ => NodeAction::Sync,
     };
@@ -227,6 +237,7 @@ mod tests {
         assert!(parse_error(r#"{"dest": "n2"}"#).contains("no `body`"));
         assert!(parse_error(r#"{"dest": "n2", "body": {"x": 1}}"#).contains("without a `type`"));
         assert!(parse_error(r#"{"dest": "n2", "sync": true, "body": {"type": "x"}}"#).contains("exactly one"));
+        assert!(parse_error(r#"{"raft": {"votedFor": "n1"}}"#).contains("unknown field `votedFor`"));
         assert!(parse_error("{}").contains("exactly one"));
         assert!(parse_error(r#"{"timer": "t", "after": -1}"#).contains("outside the range 0"));
         assert!(parse_error(r#"{"done": false}"#).contains("`done` to false"));

@@ -18,7 +18,7 @@ class NoQuorum(Elections):
 
     def lead(self):
         if self.role == "candidate":
-            self.on_request_vote_reply(node.id, {"term": self.term, "granted": True})
+            self.on_request_vote_reply(node.id, {"term": self.term, "vote_granted": True})
 
 
 run(NoQuorum())

@@ -10,10 +10,8 @@ from log import Log
 
 class AcksMissingEntries(Log):
     def on_append_entries(self, src, body):
-        if body["term"] >= self.term and not self.log_matches(body["before"], body["before_term"]):
-            self.accept_leader(src, body["term"])
-            has = body["before"] + len(body["entries"])
-            return node.send(src, type="append_entries_reply", term=self.term, has=has, lacks=0)
+        if self.accept_leader(src, body["term"]) and not self.log_matches(body["prev_log_index"], body["prev_log_term"]):
+            return self.acknowledge(src, body["prev_log_index"] + len(body["entries"]))
         super().on_append_entries(src, body)
 
 

@@ -10,7 +10,7 @@ from log import Log
 
 class NoElectionRestriction(Log):
     def should_grant_vote(self, src, body):
-        return super().should_grant_vote(src, {**body, "position": self.position()})
+        return body["term"] == self.term and self.voted_for in (None, src)
 
 
 run(NoElectionRestriction())
