@@ -52,7 +52,7 @@ function nodesTable(run, states, view) {
   const position = (index) => (index === null || index === undefined ? "–" : String(index));
   const rows = states.map((state) => {
     const last = Math.max(state.log.length - 1, state.purged, state.applied ?? 0);
-    const vote = state.vote ? `n${state.vote.candidate} in T${state.vote.term}` : "–";
+    const vote = state.vote?.candidate ? `n${state.vote.candidate} in T${state.vote.term}` : "–";
     const leader = state.leader === null ? "none" : run.name(state.leader);
     const cells = raft ? [vote, leader, position(last), position(state.committed), position(state.applied)] : [];
     return buildElement("tr", { class: view.node === state.node ? "chosen" : null },

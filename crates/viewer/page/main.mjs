@@ -10,10 +10,12 @@ import { indexMessages } from "./messages.mjs";
 import { buildRun } from "./run_model.mjs";
 import { createOverview, withRingIndexes } from "./overview.mjs";
 import { playbackStartTime, stillFrameTime } from "./playback_speed.mjs";
+import { hasRaftState } from "./raft_steps.mjs";
+import { RaftView } from "./raft_view.mjs";
 import { StateReplay } from "./node_state.mjs";
 import { renderMinorityOutageNotes, renderTables } from "./tables.mjs";
 import { buildTour } from "./tour.mjs";
-import { fromHash, toHash, View } from "./view.mjs";
+import { fromHash, fromRaftLink, toHash, toRaftLink, View } from "./view.mjs";
 import { decodeRequests, renderWaterfall } from "./waterfall.mjs";
 import { formatCount, formatOperation, formatResult, formatSeconds } from "./format.mjs";
 
@@ -70,14 +72,15 @@ async function start() {
   setUpZoom(view);
   view.set({ t: stops[0]?.t ?? 0 });
   setUpOverview(view, runs, overview, playback.player);
-  syncHash(view);
+  const raftView = setUpRaftView(page.scenario.title || page.scenario.name, view, runs, playback.player);
+  syncHash(view, raftView);
   addEventListener("resize", redraw);
   setUpPrint(redraw);
   view.onChange(() => panes.forEach((pane) => pane.invalidate()));
   redraw();
   openLegendIfRoom();
   // Exposed for the browser console and for tests.
-  globalThis.schism = { runs, view, stops };
+  globalThis.schism = { runs, view, stops, raftView };
   document.documentElement.dataset.ready = "true";
 }
 
@@ -321,6 +324,7 @@ function setUpOverview(view, runs, overview, player) {
   view.onChange(() => overview.invalidate());
   const followLink = (hash) => {
     const { t, from, node, operation } = fromHash(hash);
+    if (fromRaftLink(hash)) return true;
     const targetsTimeline = [from, node, operation].some((value) => value !== undefined);
     if (targetsTimeline) document.querySelector(".tour").scrollIntoView({ block: "start" });
     return targetsTimeline || t !== undefined;
@@ -381,9 +385,31 @@ function setUpZoom(view) {
   document.getElementById("all").addEventListener("click", () => view.show(0, view.end));
 }
 
-/** Keeps the URL fragment and the view in sync. */
-function syncHash(view) {
+/** Creates the Raft view, and shows the button that opens it if any run has Raft state. */
+function setUpRaftView(title, view, runs, player) {
+  const button = document.getElementById("open-raft");
+  const raftView = new RaftView(document.getElementById("raft"), {
+    closeLabel: "Timelines",
+    onMove: (position) => {
+      player.stop();
+      history.replaceState(null, "", `#${toRaftLink(position)}`);
+    },
+    onClose: ({ t }) => {
+      view.go(t);
+      history.replaceState(null, "", toHash(view));
+      button.focus();
+    },
+  });
+  raftView.load(title, runs);
+  button.hidden = !runs.some(hasRaftState);
+  button.addEventListener("click", () => raftView.open({ t: view.t }));
+  return raftView;
+}
+
+/** Keeps the URL fragment and the view in sync. While the Raft view is open, the fragment holds its position instead. */
+function syncHash(view, raftView) {
   const follow = (hash) => {
+    if (raftView.open(fromRaftLink(hash))) return;
     const { from, until, ...changes } = fromHash(hash);
     if (from !== undefined) view.show(from, until, changes);
     else if (changes.t !== undefined) view.go(changes.t, changes);
@@ -393,7 +419,7 @@ function syncHash(view) {
   view.onChange((changed) => {
     if (changed.every((name) => name === "hover")) return;
     clearTimeout(timer);
-    timer = setTimeout(() => history.replaceState(null, "", toHash(view)), 250);
+    timer = setTimeout(() => raftView.isOpen || history.replaceState(null, "", toHash(view)), 250);
   });
   // Use the event's URL: the timer may already have overwritten `location.hash` with the old view.
   addEventListener("hashchange", ({ newURL }) => follow(new URL(newURL).hash));

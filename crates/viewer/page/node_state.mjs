@@ -65,6 +65,8 @@ function initialNodeState(node) {
   return {
     node, up: false, paused: false, roles: new Map(), vote: null, log: [], purged: 0, committed: null, applied: null,
     store: new Map(), synced: null, lost: null, leader: null,
+    // `vote` may only name a known leader. `ballot` is the last vote that the node cast, with candidate 0 for none.
+    term: null, ballot: null, timer: null, progress: new Map(),
   };
 }
 
@@ -105,16 +107,34 @@ function setRole(state, field) {
   const shard = field("scope.shard");
   const [role, term] = [field("role"), field("term")];
   state.roles.set(shard === null ? "all" : String(shard), { role, label: field("label"), term });
-  if (shard === null && role === "leader") state.leader = state.node;
-  if (shard === null && role === "candidate") state.leader = null;
+  if (shard !== null) return;
+  state.term = term;
+  if (role === "leader") state.leader = state.node;
+  else state.progress.clear();
+  if (role === "candidate") state.leader = null;
 }
+
+/** Records that a snapshot covers the log up to a position. Keeps the term of that position, as a Raft node does. */
+function coverLog(state, field) {
+  const index = field("upto.index");
+  if (index === null) return;
+  state.purged = Math.max(state.purged, index);
+  if (state.log[index]?.term !== field("upto.term")) state.log[index] = unrecordedEntry(field, "upto");
+}
+
+/** Returns an entry of which only the position is known. */
+const unrecordedEntry = (field, position) => ({ term: field(`${position}.term`), leader: field(`${position}.leader`), payload: null, requestId: null });
+
+/** Returns whether two log entries at the same index are known and equal. */
+export const isSameEntry = (a, b) => Boolean(a && b) && a.term === b.term && (a.payload === b.payload || a.payload === null || b.payload === null);
 
 /** State transitions by event kind. Other kinds do not change a node's state. */
 const TRANSITIONS = {
   start: (state) => Object.assign(state, { up: true, paused: false }),
   crash: (state) => {
-    Object.assign(state, { up: false, paused: false, committed: null, leader: null });
+    Object.assign(state, { up: false, paused: false, committed: null, leader: null, timer: null });
     state.roles.clear();
+    state.progress.clear();
   },
   power_off: (state, field) => (state.lost = field("lost")),
   wipe: (state) => Object.assign(state, initialNodeState(state.node)),
@@ -124,20 +144,30 @@ const TRANSITIONS = {
   vote: (state, field) => {
     state.vote = { term: field("term"), candidate: field("candidate"), committed: field("committed") === 1 };
     state.leader = state.vote.committed ? state.vote.candidate : null;
+    state.term = state.vote.term;
+    if (!state.vote.committed) state.ballot = state.vote;
   },
+  election_timer: (state, field, commands, events, i) => {
+    state.timer = field("after_ns") === null ? null : { from: events.t[i], duration: field("after_ns") / 1e6 };
+  },
+  progress: (state, field) => state.progress.set(field("follower"), { next: field("next_index"), match: field("match_index") }),
   append: (state, field, commands, events, i) => {
     const index = field("at.index");
-    state.log.length = Math.max(state.log.length, index);
-    state.log[index] = { term: field("at.term"), leader: field("at.leader"), requestId: requestIdOf(events, i, "command") };
+    const entry = { term: field("at.term"), leader: field("at.leader"), payload: field("payload"), requestId: requestIdOf(events, i, "command") };
+    // Overwriting an entry also discards all later entries.
+    if (state.log[index] && !isSameEntry(state.log[index], entry)) state.log.length = index;
+    state.log[index] = entry;
   },
   truncate: (state, field) => (state.log.length = Math.min(state.log.length, field("from"))),
-  purge: (state, field) => (state.purged = Math.max(state.purged, field("upto.index"))),
+  purge: coverLog,
   commit: (state, field) => (state.committed = field("upto.index")),
   apply_entry: (state, field) => (state.applied = field("at.index")),
   sync: (state, field, commands, events, i) => (state.synced = events.t[i]),
   found_log: (state, field) => {
     const last = field("last.index");
-    if (last !== null) state.log.length = Math.min(state.log.length, last + 1);
+    state.log.length = last === null ? 0 : last + 1;
+    // A node may crash after an append became durable but before it was recorded.
+    if (last !== null && state.log[last]?.term !== field("last.term")) state.log[last] = unrecordedEntry(field, "last");
   },
   restored: (state, field, commands) => {
     state.applied = field("upto.index");
@@ -145,6 +175,7 @@ const TRANSITIONS = {
     else if (commands.hasLog) state.store = new Map();
   },
   snapshot_installed: (state, field, commands) => {
+    coverLog(state, field);
     state.applied = field("upto.index");
     if (state.applied !== null) state.store = storeUpTo(commands, state.applied);
   },

@@ -90,3 +90,16 @@ export const isOperationVisible = (view, { key, client }) =>
 
 /** Returns whether a message passes the view's filters. */
 export const isMessageVisible = (view, { kind, isRoutine }) => (view.routine || !isRoutine) && !view.kinds.has(kind);
+
+/** Encodes a position in the Raft view, `{ system, t, node, step }`, as the parameters of a URL fragment. */
+export function toRaftLink({ system, t, node, step }) {
+  return `view=raft&t=${Math.round(t * 1000) / 1e6}${node ? `&node=n${node}` : ""}&system=${encodeURIComponent(system)}&step=${step}`;
+}
+
+/** Parses a position in the Raft view from a URL fragment. Returns null if the fragment does not open that view. */
+export function fromRaftLink(hash) {
+  const params = new URLSearchParams(hash.replace(/^#/, ""));
+  if (params.get("view") !== "raft") return null;
+  const { t, node } = fromHash(hash);
+  return { system: params.get("system"), t, node, step: /^\d+$/.test(params.get("step")) ? Number(params.get("step")) : undefined };
+}

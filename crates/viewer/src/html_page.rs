@@ -3,7 +3,7 @@
 //! The sources are in `page/`. Tests import the JavaScript modules directly, but this module concatenates them into one
 //! script, because a file opened from disk cannot import modules. [`SCRIPT_MODULES`] lists them in dependency order:
 //! data decoding and the run model first, then the timeline, inspector and request waterfall, the animated ring view,
-//! and finally the controls. The ring view has its own stylesheet because the playground also uses that view.
+//! the Raft view, and finally the controls. Those two views have their own stylesheets because the playground uses them.
 //!
 //! The output depends only on the runs. It contains no date, path or build information.
 
@@ -14,15 +14,21 @@ use sha2::{Digest, Sha256};
 
 /// The HTML template, with `{{name}}` placeholders.
 pub const HTML_TEMPLATE: &str = include_str!("../page/page.html");
-const CSS: &str =
-    concat!(include_str!("../page/page.css"), include_str!("../page/ring.css"), include_str!("../page/waterfall.css"));
+const CSS: &str = concat!(
+    include_str!("../page/page.css"),
+    include_str!("../page/ring.css"),
+    include_str!("../page/waterfall.css"),
+    include_str!("../page/raft.css")
+);
 /// The stylesheet of the ring view, which the playground also uses.
 pub const RING_CSS: &str = include_str!("../page/ring.css");
 /// The stylesheet of the request waterfall, for other pages that embed one.
 pub const WATERFALL_CSS: &str = include_str!("../page/waterfall.css");
+/// The stylesheet of the Raft view, which the playground also uses.
+pub const RAFT_CSS: &str = include_str!("../page/raft.css");
 
 /// The viewer's JavaScript modules as (file name, source) pairs, in dependency order. Other pages reuse some of them.
-pub const SCRIPT_MODULES: [(&str, &str); 23] = [
+pub const SCRIPT_MODULES: [(&str, &str); 29] = [
     ("decode.mjs", include_str!("../page/decode.mjs")),
     ("elements.mjs", include_str!("../page/elements.mjs")),
     ("waterfall.mjs", include_str!("../page/waterfall.mjs")),
@@ -43,6 +49,12 @@ pub const SCRIPT_MODULES: [(&str, &str); 23] = [
     ("playback_speed.mjs", include_str!("../page/playback_speed.mjs")),
     ("playback.mjs", include_str!("../page/playback.mjs")),
     ("overview.mjs", include_str!("../page/overview.mjs")),
+    ("raft_messages.mjs", include_str!("../page/raft_messages.mjs")),
+    ("raft_sentences.mjs", include_str!("../page/raft_sentences.mjs")),
+    ("raft_steps.mjs", include_str!("../page/raft_steps.mjs")),
+    ("raft_log_grid.mjs", include_str!("../page/raft_log_grid.mjs")),
+    ("raft_cluster.mjs", include_str!("../page/raft_cluster.mjs")),
+    ("raft_view.mjs", include_str!("../page/raft_view.mjs")),
     ("tables.mjs", include_str!("../page/tables.mjs")),
     ("controls.mjs", include_str!("../page/controls.mjs")),
     ("main.mjs", include_str!("../page/main.mjs")),

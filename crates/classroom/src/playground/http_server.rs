@@ -65,7 +65,7 @@ const PLAYGROUND_LIMITS: ConnectionLimits =
     ConnectionLimits { max_total: 64, max_per_address: 64, max_lifetime: Duration::from_secs(300) };
 
 /// The path, contents and media type of each static file.
-const STATIC_FILES: [(&str, &str, &str); 20] = [
+const STATIC_FILES: [(&str, &str, &str); 21] = [
     ("/playground.css", include_str!("page/playground.css"), "text/css"),
     ("/main.mjs", include_str!("page/main.mjs"), "text/javascript"),
     ("/engine.mjs", include_str!("page/engine.mjs"), "text/javascript"),
@@ -78,6 +78,7 @@ const STATIC_FILES: [(&str, &str, &str); 20] = [
     // The HTML viewer's styles. Its modules are added in `router`.
     ("/page/ring.css", html_page::RING_CSS, "text/css"),
     ("/page/waterfall.css", html_page::WATERFALL_CSS, "text/css"),
+    ("/page/raft.css", html_page::RAFT_CSS, "text/css"),
     ("/lesson_url.mjs", include_str!("page/lesson_url.mjs"), "text/javascript"),
     ("/case.mjs", include_str!("page/case.mjs"), "text/javascript"),
     ("/lesson_text.mjs", include_str!("page/lesson_text.mjs"), "text/javascript"),

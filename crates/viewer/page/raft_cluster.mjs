@@ -1,0 +1,136 @@
+// The cluster diagram of the Raft view: a card for each node, the links between them, and the messages in flight.
+// Lengths are in em, so the diagram scales with the view.
+import { createSvgElement } from "./elements.mjs";
+import { buildElement } from "./inspector.mjs";
+import { termColour } from "./raft_log_grid.mjs";
+import { raftRoleOf, rpcLabel } from "./raft_messages.mjs";
+import { currentVoteOf } from "./raft_sentences.mjs";
+
+/** The size of the diagram and of a node's card, as in raft.css. */
+const CLUSTER_SIZE = { width: 35, height: 30 };
+const CARD_SIZE = { width: 9, height: 5.3 };
+/** The number of characters after which the label of a message is cut off. */
+const MAX_LABEL_LENGTH = 22;
+
+/** Returns the centre and size of each node's card, on an ellipse. */
+function layoutCards(nodes) {
+  const scale = nodes.length > 7 ? 0.78 : nodes.length > 5 ? 0.88 : 1;
+  const [width, height] = [CARD_SIZE.width * scale, CARD_SIZE.height * scale];
+  const angles = nodes.map((_, i) => (2 * Math.PI * i) / nodes.length);
+  // Stretch the polygon until the outermost cards touch the edges.
+  const spread = (values, length, size) => {
+    const [low, high] = [Math.min(...values), Math.max(...values)];
+    return values.map((value) => (high - low < 0.01 ? length / 2 : size / 2 + 0.4 + ((value - low) / (high - low)) * (length - size - 0.8)));
+  };
+  const [xs, ys] = [spread(angles.map(Math.sin), CLUSTER_SIZE.width, width), spread(angles.map((angle) => -Math.cos(angle)), CLUSTER_SIZE.height, height)];
+  return new Map(nodes.map((node, i) => [node, { x: xs[i], y: ys[i], width, height, scale }]));
+}
+
+/** Returns the directed links that are partitioned at a step, as `"from to"`. */
+export function partitionedLinksAt({ faults, t }) {
+  const isDown = ({ flaps }) => flaps.findLast(([at]) => at <= t)?.[1] ?? true;
+  return new Set(faults.filter(isDown).flatMap(({ links }) => links.map((link) => link.join(" "))));
+}
+
+/** Returns whether a message has been dropped by the end of a step. */
+export const isDroppedAt = ({ message }, step) => message.delivery === "dropped" && message.end <= step.until;
+
+/**
+ * Builds the diagram for the states after `step`. The `rpcs` on one link share a label. `onSelect` receives `{ node }`
+ * or `{ link }`, and `selection` is the current one.
+ */
+export function buildClusterDiagram(model, step, states, rpcs, selection, onSelect) {
+  const { nodes, name } = model.run;
+  const cards = layoutCards(nodes);
+  const blocked = partitionedLinksAt(step);
+  const svg = createSvgElement("svg", { viewBox: `0 0 ${CLUSTER_SIZE.width} ${CLUSTER_SIZE.height}`, "aria-hidden": "true" });
+  // Each direction of a link is the half next to its sender, so a one-way partition is half a dashed line.
+  for (const [from, a] of cards) {
+    for (const [to, b] of cards) {
+      if (from !== to) svg.append(createSvgElement("path", { class: blocked.has(`${from} ${to}`) ? "link cut" : "link", d: `M${a.x} ${a.y}L${(a.x + b.x) / 2} ${(a.y + b.y) / 2}` }));
+    }
+  }
+  const occupied = [...cards.values()];
+  const labels = [...groupRpcsByLink(rpcs, step)].map(([link, group]) => {
+    const [rpc] = group;
+    const isDropped = isDroppedAt(rpc, step);
+    const text = `${isDropped ? "\u2715 " : ""}${rpcLabel(rpc).slice(0, MAX_LABEL_LENGTH)}${group.length > 1 ? ` +${group.length - 1}` : ""}`;
+    const status = isDropped ? "dropped" : step.received.includes(rpc) ? "received" : step.sent.includes(rpc) ? "sent" : "in-flight";
+    const box = placeRpcLabel(cards.get(rpc.from), cards.get(rpc.to), { received: 0.68, sent: 0.4 }[status] ?? 0.5, text, occupied);
+    const classes = `${status} ${rpc.purpose?.startsWith("vote") ? "vote" : "append"} ${rpc.isAccepted === false ? "refused" : ""}`;
+    svg.append(buildRpcArrow(cards.get(rpc.from), box, cards.get(rpc.to), classes, isDropped));
+    return buildElement("button", {
+      type: "button", class: `raft-rpc ${classes}`, "data-key": `link ${link}`, "data-message": rpc.message.id, style: `left: ${box.x}em; top: ${box.y}em`,
+      "aria-label": `${text} from ${name(rpc.from)} to ${name(rpc.to)}, ${status}`, "aria-pressed": String(selection?.link === link), onclick: () => onSelect({ link }),
+    }, buildElement("span", {}, text));
+  });
+  return [svg, ...nodes.map((node) => buildNodeCard(model, step, states.get(node), cards.get(node), selection, onSelect)), ...labels];
+}
+
+/** Groups messages by directed link. The messages of the step itself come first. */
+export function groupRpcsByLink(rpcs, step) {
+  const rank = (rpc) => (step.received.includes(rpc) ? 0 : step.sent.includes(rpc) ? 1 : 2);
+  const links = new Map();
+  for (const rpc of [...rpcs].sort((a, b) => rank(a) - rank(b))) {
+    const link = `${rpc.from} ${rpc.to}`;
+    if (!links.has(link)) links.set(link, []);
+    links.get(link).push(rpc);
+  }
+  return links;
+}
+
+/** Finds the free place that is nearest to a `fraction` of the way along a link, and adds it to `occupied`. */
+function placeRpcLabel(from, to, fraction, text, occupied) {
+  const [width, height] = [text.length * 0.5 + 1.2, 1.7];
+  const [dx, dy] = [to.x - from.x, to.y - from.y];
+  const length = Math.hypot(dx, dy);
+  const clamp = (value, size, limit) => Math.min(Math.max(value, size / 2), limit - size / 2);
+  let best = { cost: Infinity };
+  for (let along = 0.2; along <= 0.8; along += 0.04) {
+    for (let aside = -7; aside <= 7; aside += 0.5) {
+      const x = clamp(from.x + dx * along - (dy / length) * aside, width, CLUSTER_SIZE.width);
+      const y = clamp(from.y + dy * along + (dx / length) * aside, height, CLUSTER_SIZE.height);
+      const overlap = (box) => Math.max(0, (box.width + width) / 2 + 0.3 - Math.abs(box.x - x)) * Math.max(0, (box.height + height) / 2 + 0.3 - Math.abs(box.y - y));
+      // Prefer the right-hand side of the link, so that the two directions do not coincide.
+      const cost = Math.abs(along - fraction) * 8 + Math.abs(aside - 0.5) + 20 * occupied.reduce((sum, box) => sum + overlap(box), 0);
+      if (cost < best.cost) best = { cost, x, y, width, height };
+    }
+  }
+  occupied.push(best);
+  return best;
+}
+
+/** Builds an arrow from one card through a label to another card. The arrow of a dropped message ends at the label. */
+function buildRpcArrow(from, label, to, classes, isDropped) {
+  const edgeOf = (card) => {
+    const [dx, dy] = [label.x - card.x, label.y - card.y];
+    const scale = 1 / Math.max(Math.abs(dx) / (card.width / 2 + 0.25), Math.abs(dy) / (card.height / 2 + 0.25), 1);
+    return [card.x + dx * scale, card.y + dy * scale];
+  };
+  const [start, end] = [edgeOf(from), edgeOf(to)];
+  const angle = (Math.atan2(to.y - label.y, to.x - label.x) * 180) / Math.PI;
+  const line = createSvgElement("path", { d: `M${start}L${label.x} ${label.y}${isDropped ? "" : `L${end}`}` });
+  const head = createSvgElement("path", { class: "head", d: "M0.15 0L-0.75 0.38L-0.75 -0.38z", transform: `translate(${end}) rotate(${angle})` });
+  return createSvgElement("g", { class: `raft-arrow ${classes}` }, line, ...(isDropped ? [] : [head]));
+}
+
+function buildNodeCard({ run, narrator }, step, state, { x, y, scale }, selection, onSelect) {
+  const role = !state.up ? "crashed" : raftRoleOf(state) ?? "no role";
+  const candidate = currentVoteOf(state);
+  const vote = !narrator.hasVotes ? "vote not reported" : candidate ? `voted ${run.name(candidate)}` : "no vote";
+  const style = `left: ${x}em; top: ${y}em; scale: ${scale}; --term: ${state.term === null ? "var(--well)" : termColour(state.term)}`;
+  return buildElement("button", {
+    type: "button", class: `raft-node ${role} ${state.node === step.node ? "acting" : ""}`, "data-key": `node ${state.node}`, style,
+    "aria-pressed": String(selection?.node === state.node), onclick: () => onSelect({ node: state.node }),
+  },
+  buildElement("span", { class: "raft-role" }, buildElement("b", {}, run.name(state.node)), " ", role),
+  buildElement("span", { class: "raft-vote" }, buildElement("b", {}, `term ${state.term ?? "?"}`), " ", vote),
+  buildElectionTimer(run, step, state));
+}
+
+function buildElectionTimer({ events }, step, { up, paused, timer }) {
+  const remaining = timer && Math.max(0, timer.from + timer.duration - step.until);
+  const idleText = !up ? "" : events.names.includes("election_timer") ? "no election timer" : "timer not reported";
+  const text = paused ? "\u2016 paused" : timer ? `timeout in ${Math.round(remaining)} ms` : idleText;
+  return buildElement("span", { class: `raft-timer ${paused ? "paused" : ""}`, style: `--left: ${timer ? (100 * remaining) / timer.duration : 0}%` }, text);
+}

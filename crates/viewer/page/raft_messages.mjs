@@ -1,0 +1,92 @@
+// The messages between Raft nodes, and what each means in the protocol. A program may name its messages and their
+// fields freely, so the meaning is derived from the sender's state and refined by the fields of the paper's figure 2.
+
+/** The names of the built-in message kinds. */
+const RPC_NAMES = {
+  vote: "RequestVote", vote_reply: "vote reply", append_entries: "AppendEntries", append_entries_reply: "append reply",
+  install_snapshot: "InstallSnapshot", install_snapshot_reply: "snapshot reply",
+};
+
+/** Why a message was dropped, by the reason in its event. */
+export const DROP_REASONS = {
+  loss: "the network lost it", partition: "the link is partitioned", connection: "its connection broke", crash: "a node crashed",
+};
+
+/**
+ * Returns the messages between the nodes of a run, keyed by message ID. `sentIn` and `receivedIn` will hold steps.
+ * `replyEvent` is the index of the event that sends the reply, or -1 if there is none.
+ */
+export function collectRpcs({ messages, nodes, events }) {
+  const rpcs = new Map();
+  for (const message of messages.filter(({ from, to }) => nodes.includes(from) && nodes.includes(to))) {
+    const { id, from, to, kind, type, cause, event } = message;
+    const name = events.field(event, "label") ?? RPC_NAMES[kind] ?? type.replaceAll("_", " ");
+    const rpc = { message, from, to, kind, name, fields: parseRpcFields(events.field(event, "fields")), replyEvent: -1, sentIn: null, receivedIn: null };
+    rpcs.set(id, rpc);
+    // A forwarded client request is answered much later, after the work of many other messages.
+    const request = kind.endsWith("_reply") && kind !== "request_reply" && cause?.from === to ? rpcs.get(cause.id) : null;
+    if (request?.replyEvent === -1) Object.assign(request, { replyEvent: event, reply: rpc });
+  }
+  return rpcs;
+}
+
+function parseRpcFields(json) {
+  try {
+    const fields = JSON.parse(json);
+    return typeof fields === "object" ? fields : null;
+  } catch {
+    return null;
+  }
+}
+
+/** Returns the field `name` of figure 2, in snake case or camel case, or null unless it is present with this `type`. */
+export function rpcField(rpc, name, type = "number") {
+  const value = rpc?.fields?.[name] ?? rpc?.fields?.[name.replace(/_(.)/g, (_, letter) => letter.toUpperCase())];
+  return typeof value === type ? value : null;
+}
+
+/** Returns the role that a node has reported since it last started, or null. */
+export const raftRoleOf = (state) => state.roles.get("all")?.role ?? null;
+
+/** Returns the index, term and leader of a node's last log entry. Index and term are 0 for an empty log. */
+export const lastLogPosition = ({ log }) => ({ index: Math.max(0, log.length - 1), term: log.at(-1)?.term ?? 0, leader: log.at(-1)?.leader });
+
+/**
+ * Adds to each message that a step sent its `purpose`, the `term` and `lastLog` of the sender, and whether a reply
+ * `isAccepted`. Each of these is null if neither the fields nor the sender's state show it.
+ */
+export function interpretRpcs({ step, before, after, votes, isLogChanged }) {
+  const role = raftRoleOf(after);
+  const isNewCandidate = role === "candidate" && (raftRoleOf(before) !== role || before.term !== after.term);
+  for (const rpc of step.sent) {
+    const request = step.received.find(({ reply }) => reply === rpc)
+      ?? step.received.find(({ from, reply, purpose }) => from === rpc.to && !reply && ["vote request", "append request"].includes(purpose));
+    if (request) request.reply = rpc;
+    rpc.purpose = purposeOfRpc(rpc, request, role, isNewCandidate);
+    // A vote request that is sent later may be a pre-vote, which asks about a term that its sender has not entered.
+    const hasOwnTerm = rpc.purpose !== "vote request" || votes.includes(step.node);
+    rpc.term = rpcField(rpc, "term") ?? (hasOwnTerm && rpc.purpose ? after.term : null);
+    rpc.isPreVote = rpc.purpose === "vote request" ? after.term !== null && rpc.term > after.term : Boolean(request?.isPreVote);
+    rpc.lastLog = lastLogPosition(after);
+    rpc.isAccepted = null;
+    if (rpc.purpose === "vote reply") rpc.isAccepted = rpcField(rpc, "vote_granted", "boolean") ?? (votes.includes(rpc.to) || null);
+    if (rpc.purpose === "append reply") rpc.isAccepted = rpcField(rpc, "success", "boolean");
+    // Whether the reply tells the leader something new, unlike the reply to a heartbeat.
+    rpc.isInformative = rpc.purpose === "append reply" && (isLogChanged || rpc.isAccepted === false);
+  }
+}
+
+function purposeOfRpc({ kind }, request, role, isNewCandidate) {
+  if (kind.startsWith("request") || kind.startsWith("members")) return null;
+  if (kind === "vote_reply" || request?.purpose === "vote request") return "vote reply";
+  if (kind.endsWith("_reply") || request?.purpose === "append request") return kind === "other_reply" && !request ? null : "append reply";
+  if (kind === "vote" || isNewCandidate) return "vote request";
+  return role === "leader" ? "append request" : null;
+}
+
+/** Returns a short label: the outcome of a reply if it is known, or else the name of the message. */
+export function rpcLabel({ name, purpose, isAccepted, isPreVote }) {
+  if (isAccepted === null) return isPreVote && purpose === "vote request" ? "PreVote" : name;
+  if (purpose === "vote reply") return `${isPreVote ? "pre-vote" : "vote"} ${isAccepted ? "granted" : "denied"}`;
+  return isAccepted ? "success" : "rejected";
+}

@@ -1,0 +1,364 @@
+// Describes each step of a Raft run, from the node's reported state before and after it. Does not touch the DOM.
+//
+// A reason is given only if the state supports it. If a node acts against a rule, the sentence states the facts after
+// "although" and is marked as a warning. Sections are those of Ongaro and Ousterhout, "In Search of an Understandable
+// Consensus Algorithm" (extended version, 2014).
+import { formatList, formatOperation } from "./format.mjs";
+import { isSameEntry } from "./node_state.mjs";
+import { DROP_REASONS, interpretRpcs, lastLogPosition, raftRoleOf, rpcField, rpcLabel } from "./raft_messages.mjs";
+
+const effectClause = (text) => ({ text, hasEffect: true });
+const routineClause = (text) => ({ text, hasEffect: false });
+const warningClause = (text, contradiction, section) => ({ text: `${text}, although ${contradiction} (section ${section})`, hasEffect: true, isWarning: true });
+const withReason = (text, reason) => effectClause(reason ? `${text}: ${reason}` : text);
+const formatIndexes = (first, last) => (first === last ? `index ${first}` : `indexes ${first} to ${last}`);
+
+/** Returns the node for which a node has voted in its current term, or 0 if there is none. */
+export const currentVoteOf = ({ ballot, term }) => (ballot?.term === term ? ballot.candidate : 0);
+
+/** Describes the steps of a run, which it must be given in order. */
+export class RaftNarrator {
+  /** `hasCommands` tells whether the run reports which client command each log entry holds. */
+  constructor(run, hasCommands) {
+    const { names, tables } = run.events;
+    const [voters, joint] = ["voters", "joint"].map((column) => new Set(tables.members?.columns[column]));
+    const [bits] = voters;
+    Object.assign(this, { run, hasCommands, hasLog: names.includes("append"), hasVotes: names.includes("vote") });
+    /** Only openraft has an entry at index 0, which holds its first configuration. */
+    this.isOpenraft = names.includes("members") && Boolean(tables.append?.columns["at.index"].includes(0));
+    /** The voters, or null if the membership changes, in which case no sentence refers to a majority. */
+    this.voters = voters.size > 1 || [...joint].some(Boolean) ? null : run.nodes.filter((node) => !bits || Math.floor(bits / 2 ** node) % 2);
+    /** The first candidate of each voter in each term, and every vote cast or received. These outlast a restart. */
+    [this.firstVotes, this.castVotes, this.receivedVotes] = [new Map(), new Set(), new Set()];
+    /** The last index that each follower has acknowledged to each leader, for programs that report no matchIndex. */
+    this.acknowledged = new Map();
+    /** The entry that was first committed at each index, and the node that committed it. */
+    this.committed = [];
+    this.started = new Set();
+  }
+
+  /**
+   * Returns the `sentence` on the main consequence of a step, `details` on the others, and whether the step `hasEffect`,
+   * `isWarning` or `isElection`. `before` is the previous state of the step's node, and `states` holds the new states.
+   */
+  describe(step, before, states) {
+    if (step.node === 0) return { sentence: `A fault ${step.isFaultEnd ? "ends" : "starts"}: ${formatFault(this.run, step.fault)}.`, details: "", hasEffect: true };
+    const { events, name } = this.run;
+    const after = states.get(step.node);
+    const ofKind = (kind) => step.events.filter((i) => events.name(i) === kind);
+    const context = {
+      narrator: this, step, before, after, states, name, self: name(step.node),
+      has: (kind) => ofKind(kind).length > 0,
+      receivedFor: (purpose) => step.received.filter((rpc) => rpc.purpose === purpose),
+      votes: ofKind("vote").filter((i) => !events.field(i, "committed")).map((i) => events.field(i, "candidate")).filter(Boolean),
+      appended: ofKind("append").map((i) => events.field(i, "at.index")),
+      isLogChanged: ["append", "truncate", "snapshot_installed"].some((kind) => ofKind(kind).length),
+    };
+    interpretRpcs(context);
+    this.noteReplies(context);
+    const clauses = STEP_DESCRIBERS.flatMap((describer) => describer(context) ?? []).sort((a, b) => Boolean(b.isWarning) - Boolean(a.isWarning));
+    for (const candidate of context.votes) this.noteVote(step.node, after.ballot.term, candidate);
+    const [sentence = `${context.self} reports its state.`, ...details] = clauses.map(({ text }) => `${text}.`);
+    const any = (flag) => clauses.some((clause) => clause[flag]);
+    return { sentence, details: [...new Set(details)].join(" "), hasEffect: any("hasEffect"), isWarning: any("isWarning"), isElection: any("isElection") };
+  }
+
+  noteVote(voter, term, candidate) {
+    if (!this.firstVotes.has(`${voter} ${term}`)) this.firstVotes.set(`${voter} ${term}`, candidate);
+    this.castVotes.add(`${voter} ${term} ${candidate}`);
+  }
+
+  noteReplies({ step }) {
+    for (const { from, to, term, purpose, isAccepted, isPreVote, isInformative, lastLog } of step.received) {
+      if (purpose === "vote reply" && isAccepted && !isPreVote) this.receivedVotes.add(`${from} ${term} ${to}`);
+      if (isInformative && isAccepted !== false) this.acknowledged.set(`${from} ${term} ${to}`, lastLog.index);
+    }
+  }
+
+  /** Returns a candidate and the nodes whose vote for it in its current term is in `votes`. */
+  supportersOf({ node, term }, votes) {
+    return (this.voters ?? this.run.nodes).filter((voter) => voter === node || votes.has(`${voter} ${term} ${node}`));
+  }
+
+  /** Returns the voters that hold the leader's entry at `index`, in their log or their snapshot. */
+  holdersOf(leader, index, states) {
+    return (this.voters ?? this.run.nodes).filter((node) => {
+      const { log, purged } = states.get(node);
+      // An entry that is missing from the middle of a log was recovered from disk without having been recorded.
+      return index <= purged || isSameEntry(log[index], leader.log[index]) || (index < log.length && !log[index]);
+    });
+  }
+
+  isMajority(nodes) {
+    return this.voters !== null && nodes.length * 2 > this.voters.length;
+  }
+
+  formatShare(nodes) {
+    return this.voters ? `${nodes.length} of ${this.voters.length} nodes` : formatList(nodes.map(this.run.name));
+  }
+}
+
+/** Formats a fault without its times, and with the node to which a role resolved. */
+export function formatFault(run, { text, host }) {
+  const description = text.replace(/,? (from|at) [\d.]+ s\b.*$/, "");
+  return host ? `${description} (${run.name(host)})` : description;
+}
+
+function describeProcess({ narrator, step, self, has, before, after }) {
+  if (has("wipe")) return effectClause(`${self} ${has("crash") ? "crashes and " : ""}loses everything on its disk`);
+  if (has("crash")) return effectClause(`${self} ${has("panic") ? "panics" : has("power_off") ? "loses power" : "crashes"}`);
+  if (has("pause")) return effectClause(`${self} is paused`);
+  if (has("resume")) return effectClause(`${self} resumes`);
+  const isRecovery = has("start") || has("found_log");
+  if (!isRecovery) return null;
+  if (!narrator.started.has(step.node)) {
+    narrator.started.add(step.node);
+    return { text: `${self} starts`, hasEffect: narrator.started.size === narrator.run.nodes.length };
+  }
+  const [text, vote, last] = [`${self} restarts`, currentVoteOf(before), lastLogPosition(after).index];
+  if (after.term < before.term) return warningClause(`${text} in term ${after.term}`, `it was in term ${before.term}, which it had to save`, "5.1");
+  if (vote && after.term === before.term && !currentVoteOf(after)) {
+    return warningClause(`${text} without a vote in term ${after.term}`, `it had voted for ${narrator.run.name(vote)}, which it had to save`, "5.2");
+  }
+  const log = has("found_log") && narrator.hasLog ? [last ? `a log up to index ${last}` : "an empty log"] : [];
+  const recovered = [...(has("role") || has("vote") ? [`term ${after.term}`] : []), ...log];
+  const lost = last < lastLogPosition(before).index ? `; it has lost ${formatIndexes(last + 1, lastLogPosition(before).index)}` : "";
+  return effectClause(`${text}${recovered.length ? ` with ${formatList(recovered)}` : ""}${lost}`);
+}
+
+function describeVictory({ narrator, self, name, has, before, after }) {
+  if (raftRoleOf(after) !== "leader" || (raftRoleOf(before) === "leader" && before.term === after.term)) return null;
+  if (has("start")) return effectClause(`${self} resumes as the leader of term ${after.term}, without an election`);
+  const text = `${self} becomes the leader of term ${after.term}`;
+  if (!narrator.hasVotes || !narrator.voters) return effectClause(text);
+  const candidates = [narrator.receivedVotes, narrator.castVotes].map((votes) => narrator.supportersOf(after, votes));
+  const supporters = candidates.find((nodes) => narrator.isMajority(nodes)) ?? candidates[1];
+  const votes = `${narrator.formatShare(supporters)} voted for it in this term (${formatList(supporters.map(name))})`;
+  return narrator.isMajority(supporters) ? withReason(text, votes) : warningClause(text, `only ${votes}`, "5.2");
+}
+
+function describeCandidacy({ step, self, has, before, after, votes }) {
+  const hasVoted = votes.includes(step.node) && !(currentVoteOf(before) === step.node && before.term === after.term);
+  const isNewCandidate = raftRoleOf(after) === "candidate" && (raftRoleOf(before) !== "candidate" || before.term !== after.term);
+  if (!isNewCandidate && !hasVoted) return null;
+  if (has("start") && after.term === before.term) return null;
+  const isSpontaneous = !step.received.length && !has("start") && before.term !== null;
+  const subject = step.isForced ? `${self} is made to time out and` : isSpontaneous ? `${self} times out and` : self;
+  const isNewTerm = hasVoted || after.term > (before.term ?? 0);
+  const action = isNewTerm ? `starts an election for term ${after.term}${hasVoted ? ", voting for itself" : ""}` : `becomes a candidate without leaving term ${after.term}`;
+  const reason = raftRoleOf(before) === "candidate" && isNewTerm && isSpontaneous && before.term > 0 ? `it has not won term ${before.term}` : null;
+  return { ...withReason(`${subject} ${action}`, reason), isElection: true };
+}
+
+function describeVoteRequests(context) {
+  const { step, self, name, after, votes, receivedFor } = context;
+  const requests = receivedFor("vote request");
+  const unrequested = votes.filter((candidate) => candidate !== step.node && !requests.some(({ from }) => from === candidate) && !context.has("start"));
+  return [
+    ...requests.map((request) => ((request.reply?.isAccepted ?? votes.includes(request.from)) ? describeGrant : describeDenial)(context, request)),
+    ...unrequested.map((candidate) => effectClause(`${self} records a vote for ${name(candidate)} in term ${after.term}`)),
+  ];
+}
+
+/**
+ * Applies the election restriction (section 5.4.1). Returns why the candidate's log is less up-to-date than the
+ * voter's, "" if it is not, or null if the logs cannot be compared.
+ */
+function compareCandidateLog({ narrator, self, name, before, isLogChanged }, request) {
+  const own = lastLogPosition(before);
+  const [term, index] = ["term", "index"].map((part) => rpcField(request, `last_log_${part}`) ?? request.lastLog[part]);
+  // openraft orders the entries of two leaders of one term by leader.
+  if (!narrator.hasLog || isLogChanged || (narrator.isOpenraft && term === own.term && request.lastLog.leader !== own.leader)) return null;
+  if (term < own.term) return `${name(request.from)}'s last log term (${term}) is older than ${self}'s (${own.term})`;
+  return term === own.term && index < own.index ? `${name(request.from)}'s log has the same last term but ends at index ${index}, and ${self}'s at ${own.index}` : "";
+}
+
+function describeGrant(context, request) {
+  const { narrator, step, self, name, before, after } = context;
+  const [candidate, term] = [name(request.from), request.term ?? after.term];
+  if (request.isPreVote) return effectClause(`${self} tells ${candidate} that it would vote for it in term ${term} (a pre-vote)`);
+  const [text, outdated] = [`${self} votes for ${candidate} in term ${term}`, compareCandidateLog(context, request)];
+  const earlier = narrator.firstVotes.get(`${step.node} ${term}`);
+  narrator.noteVote(step.node, term, request.from);
+  if (earlier === request.from) return effectClause(`${self} repeats its vote for ${candidate} in term ${term}`);
+  if (term < before.term) return warningClause(text, `it is already in term ${before.term}`, "5.1");
+  if (outdated) return warningClause(text, outdated, "5.4.1");
+  if (earlier && narrator.isOpenraft) return effectClause(`${text} after voting for ${name(earlier)}: unlike the paper, openraft allows a second vote in a term`);
+  if (earlier) return warningClause(text, `it has already voted for ${name(earlier)} in this term`, "5.2");
+  return withReason(text, `it has not voted in this term${outdated === "" ? `, and ${candidate}'s log is at least as up-to-date as its own` : ""}`);
+}
+
+function describeDenial(context, request) {
+  const { narrator, self, name, after } = context;
+  const [candidate, vote, isDenied] = [name(request.from), currentVoteOf(after), request.reply?.isAccepted === false];
+  if (!isDenied && (!narrator.hasVotes || vote === request.from)) return effectClause(`${self} receives ${candidate}'s vote request`);
+  const text = isDenied ? `${self} rejects ${candidate}'s ${request.isPreVote ? "pre-vote" : "vote"} request` : `${self} does not vote for ${candidate}`;
+  if (request.term !== null && request.term < after.term) return withReason(text, `it is for term ${request.term}, and ${self} is in term ${after.term}`);
+  if (request.term === after.term && vote && vote !== request.from) {
+    return withReason(text, `it has already voted for ${vote === after.node ? "itself" : name(vote)} in term ${after.term}`);
+  }
+  return withReason(text, compareCandidateLog(context, request));
+}
+
+function describeLeaderCommit({ narrator, self, has, before, after, states }) {
+  const index = after.committed;
+  if (index === null || index <= (before.committed ?? 0)) return null;
+  const isFirst = index >= narrator.committed.length;
+  for (let i = narrator.committed.length; i <= index; i++) narrator.committed[i] = { entry: after.log[i], by: after.node };
+  if (raftRoleOf(after) !== "leader" || has("start")) return null;
+  const text = `${self} commits ${index > (before.committed ?? 0) + 1 ? "up to " : ""}index ${index}`;
+  const [entry, holders] = [after.log[index], narrator.holdersOf(after, index, states)];
+  if (!entry) return effectClause(text);
+  const share = narrator.formatShare(holders);
+  if (narrator.voters && !narrator.isMajority(holders)) return warningClause(text, `it is on only ${share}`, "5.3");
+  if (entry.term === after.term) return withReason(text, `it is on ${share} and from ${self}'s current term`);
+  // A leader may know that an earlier leader has committed the entry.
+  return isFirst ? warningClause(`${text}, which is on ${share}`, `it is from term ${entry.term}, not from ${self}'s current term ${after.term}`, "5.4.2") : effectClause(text);
+}
+
+/** Describes an entry that the leader knows to be on a majority, but may not commit because it is from an earlier term. */
+function describeWithheldCommit({ narrator, step, self, before, after, states }) {
+  const hasLearned = step.received.some(({ isInformative }) => isInformative) || [...after.progress].some(([node, { match }]) => match > (before.progress.get(node)?.match ?? 0));
+  if (raftRoleOf(after) !== "leader" || !hasLearned || after.committed !== before.committed) return null;
+  const matchOf = (node) => (node === step.node ? Infinity : after.progress.get(node)?.match ?? narrator.acknowledged.get(`${node} ${after.term} ${step.node}`) ?? 0);
+  for (let index = after.log.length - 1; index > Math.max(after.committed ?? 0, after.purged); index--) {
+    const holders = narrator.holdersOf(after, index, states);
+    if (!after.log[index] || !narrator.isMajority(holders.filter((node) => matchOf(node) >= index))) continue;
+    if (after.log[index].term === after.term) return null;
+    return effectClause(`${self} does not commit index ${index}, although it is on ${narrator.formatShare(holders)}: it is from term ${after.log[index].term}, not from ${self}'s current term ${after.term} (section 5.4.2)`);
+  }
+  return null;
+}
+
+function describeStepDown({ step, self, name, has, before, after, receivedFor }) {
+  const role = raftRoleOf(before);
+  if (has("start") || raftRoleOf(after) !== "follower" || role === "follower" || role === null) return null;
+  const text = role === "leader" ? `${self} steps down as leader` : `${self} gives up its election`;
+  const source = step.received.find(({ term }) => term === after.term);
+  if (source && after.term > before.term) return withReason(text, `${name(source.from)}'s message has term ${after.term}, which is newer than its own term ${before.term}`);
+  const leader = receivedFor("append request").find(({ term }) => term === after.term);
+  return leader ? withReason(text, `${name(leader.from)} is the leader of term ${after.term}`) : effectClause(`${text} and is a follower in term ${after.term}`);
+}
+
+function describeLogChange(context) {
+  const { narrator, self, has, before, after, appended } = context;
+  if (has("snapshot_installed")) return effectClause(`${self} installs a snapshot that replaces its log up to index ${after.purged}`);
+  if (!context.isLogChanged || has("start") || has("found_log")) return null;
+  let firstDeleted = before.log.length;
+  while (firstDeleted > after.log.length) firstDeleted--;
+  for (const index of appended) if (before.log[index] && !isSameEntry(before.log[index], after.log[index])) firstDeleted = Math.min(firstDeleted, index);
+  const actions = [
+    ...(firstDeleted < before.log.length ? [`deletes ${formatIndexes(firstDeleted, before.log.length - 1)}`] : []),
+    ...(appended.length ? [`appends ${formatIndexes(appended[0], appended.at(-1))}`] : []),
+  ];
+  if (!actions.length) return null;
+  const text = `${self} ${actions.join(" and ")}`;
+  const lost = narrator.committed.findIndex(({ entry }, index) => index >= firstDeleted && isSameEntry(entry, before.log[index]) && !isSameEntry(entry, after.log[index]));
+  if (lost >= 0) return warningClause(text, `${narrator.run.name(narrator.committed[lost].by)} had committed the deleted entry at index ${lost}`, "5.4");
+  if (raftRoleOf(after) !== "leader") return describeReplication(context, text, firstDeleted);
+  const operation = narrator.run.byRequestId.get(after.log.at(-1)?.requestId);
+  const content = operation ? `a client's command, ${formatOperation(operation)}` : narrator.hasCommands ? "an entry without a client command" : null;
+  return withReason(text, appended.length === 1 ? content : null);
+}
+
+/** Relates a follower's log change to the log of the leader that caused it (section 5.3). */
+function describeReplication({ self, name, before, after, states, appended, receivedFor }, action, firstDeleted) {
+  const request = receivedFor("append request").at(-1);
+  if (!request) return effectClause(action);
+  const [leader, sender] = [states.get(request.from), name(request.from)];
+  const text = `${action} ${appended.length ? "from" : "after a message from"} ${sender}`;
+  if (request.term < before.term) return warningClause(text, `${sender}'s term ${request.term} is older than its own term ${before.term}`, "5.1");
+  // The sender's log is that of the message only as long as the sender leads the same term.
+  if (raftRoleOf(leader) !== "leader" || leader.term !== request.term) return effectClause(text);
+  const conflictAt = (log, index) => (log[index] && leader.log[index] && log[index].term !== leader.log[index].term
+    ? `${self}'s entry at index ${index} is from term ${log[index].term}, but ${sender}'s is from term ${leader.log[index].term}` : null);
+  const previous = appended[0] - 1;
+  if (previous > Math.max(after.purged, leader.purged) && conflictAt(after.log, previous)) return warningClause(text, conflictAt(after.log, previous), "5.3");
+  if (firstDeleted < before.log.length) return withReason(text, conflictAt(before.log, firstDeleted));
+  return withReason(text, previous > 0 && isSameEntry(after.log[previous], leader.log[previous]) ? `their logs match at index ${previous} (term ${after.log[previous].term})` : null);
+}
+
+function describeRejections({ self, name, before, after, isLogChanged, receivedFor }) {
+  return receivedFor("append request").flatMap((request) => {
+    const isStale = request.term < before.term;
+    if (request.reply?.isAccepted !== false && !(isStale && !isLogChanged && request.reply?.isAccepted !== true)) return [];
+    const text = `${self} ${request.reply?.isAccepted === false ? "rejects" : "appends nothing from"} ${name(request.from)}'s ${request.name}`;
+    if (isStale) return withReason(text, `it is from term ${request.term}, and ${self} is in term ${after.term}`);
+    const [index, term, last] = [rpcField(request, "prev_log_index"), rpcField(request, "prev_log_term"), lastLogPosition(before).index];
+    if (index > last) return withReason(text, `it has no entry at prevLogIndex ${index}, because its log ${last ? `ends at index ${last}` : "is empty"}`);
+    const own = before.log[index]?.term ?? term;
+    return withReason(text, term !== null && own !== term ? `its entry at prevLogIndex ${index} is from term ${own}, but prevLogTerm is ${term}` : null);
+  });
+}
+
+function describeVoteReplies({ narrator, self, name, before, after, receivedFor }) {
+  const replies = receivedFor("vote reply");
+  if (!replies.length || (raftRoleOf(after) === "leader" && raftRoleOf(before) !== "leader")) return null;
+  const noun = ({ isAccepted, isPreVote }) => (isAccepted === null ? "reply" : !isAccepted ? "rejection" : isPreVote ? "pre-vote" : "vote");
+  const text = `${self} receives ${formatList([...new Set(replies.map((reply) => `${name(reply.from)}'s ${noun(reply)}`))])}`;
+  if (raftRoleOf(before) === "leader") return effectClause(`${text}, but is already the leader`);
+  const isCounting = raftRoleOf(after) === "candidate" && narrator.voters && replies.every(({ isAccepted, isPreVote }) => isAccepted !== null && !isPreVote);
+  if (!isCounting) return effectClause(text);
+  const count = narrator.supportersOf(after, narrator.receivedVotes).length;
+  return withReason(text, `it has ${count} of ${narrator.voters.length} votes in term ${after.term}, and a majority is ${Math.floor(narrator.voters.length / 2) + 1}`);
+}
+
+function describeProgress({ step, self, name, before, after }) {
+  if (raftRoleOf(before) !== "leader") return null;
+  return [...after.progress].flatMap(([node, { next, match }]) => {
+    const old = before.progress.get(node);
+    if (node === step.node) return [];
+    if (match > (old?.match ?? 0)) return effectClause(`${self} learns that ${name(node)}'s log matches its own up to index ${match}`);
+    if (!(next < old?.next)) return [];
+    const isRejected = step.received.some(({ from, isAccepted }) => from === node && isAccepted === false);
+    return { ...withReason(`${self} lowers ${name(node)}'s nextIndex from ${old.next} to ${next}`, isRejected && `${name(node)} rejected its entries`), hasEffect: isRejected || step.received.length > 0 };
+  });
+}
+
+function describeFollowerState({ self, name, has, before, after, votes, receivedFor }) {
+  if (has("start") || raftRoleOf(after) === "leader" || !after.up) return null;
+  const request = receivedFor("append request").at(-1);
+  const clauses = [];
+  if (after.committed > (before.committed ?? 0)) {
+    const leaderCommit = rpcField(request, "leader_commit");
+    clauses.push(withReason(`${self} commits up to index ${after.committed}`, leaderCommit >= after.committed && `${name(request.from)}'s leaderCommit is ${leaderCommit}`));
+  }
+  if (after.leader && after.leader !== after.node && (after.leader !== before.leader || after.term !== before.term)) {
+    clauses.push(effectClause(`${self} learns that ${name(after.leader)} is the leader of term ${after.term}`));
+  } else if (after.term > (before.term ?? 0) && raftRoleOf(before) === "follower" && raftRoleOf(after) === "follower" && !votes.length) {
+    clauses.push(effectClause(`${self} moves to term ${after.term}`));
+  }
+  return clauses;
+}
+
+function describeCompaction({ self, has, before, after }) {
+  return after.purged > before.purged && !has("snapshot_installed") ? effectClause(`${self} discards its log up to index ${after.purged}, which a snapshot covers`) : null;
+}
+
+/** Lists the messages of a step that no other clause has described. */
+function describeTraffic({ step, self, name, has, after }) {
+  const list = (rpcs, preposition, end) => formatList([...new Set(rpcs.map(rpcLabel))].map((label) => {
+    const peers = [...new Set(rpcs.filter((rpc) => rpcLabel(rpc) === label).map((rpc) => name(rpc[end])))].sort();
+    return `\u201c${label}\u201d ${preposition} ${formatList(peers)}`;
+  }));
+  const received = step.received.filter(({ purpose }) => !purpose?.startsWith("vote"));
+  const sent = step.sent.filter(({ purpose }) => !purpose?.endsWith("reply"));
+  const actions = [
+    ...(received.length ? [`receives ${list(received, "from", "from")}`] : []),
+    ...(has("election_timer") && after.timer && step.received.length ? ["restarts its election timer"] : []),
+    ...(sent.length || (step.sent.length && !step.received.length) ? [`sends ${list(sent.length ? sent : step.sent, "to", "to")}`] : []),
+  ];
+  const dropped = step.sent.filter(({ message }) => message.delivery === "dropped" && message.end <= step.until);
+  const drops = [...new Set(dropped.map(({ message }) => message.reason))].map((reason) => {
+    const peers = [...new Set(dropped.filter(({ message }) => message.reason === reason).map(({ to }) => name(to)))].sort();
+    return routineClause(`The message to ${formatList(peers)} is dropped: ${DROP_REASONS[reason]}`);
+  });
+  const hasEffect = sent.some(({ purpose }) => purpose === "vote request");
+  return [...(actions.length ? [{ text: `${self} ${formatList(actions)}`, hasEffect }] : []), ...drops];
+}
+
+/** Each function returns no clause, one or several. The first clause of a step becomes its sentence. */
+const STEP_DESCRIBERS = [
+  describeVictory, describeCandidacy, describeProcess, describeLeaderCommit, describeWithheldCommit, describeVoteRequests, describeStepDown,
+  describeLogChange, describeRejections, describeVoteReplies, describeProgress, describeFollowerState, describeCompaction, describeTraffic,
+];

@@ -1,0 +1,189 @@
+// Divides a Raft run into steps. A step is one cause (a delivery, a timeout or a fault) with its consequences on one
+// node. Does not touch the DOM.
+//
+// The consequences of a delivery wait for the disk, so the events of different steps interleave in the trace. Steps are
+// ordered by their causes, and the state at a step is the result of all events of the steps up to it. This preserves the
+// order of each node's events, and a message is never received before it is sent.
+import { lowerBound } from "./decode.mjs";
+import { StateReplay } from "./node_state.mjs";
+import { collectRpcs, raftRoleOf } from "./raft_messages.mjs";
+import { RaftNarrator } from "./raft_sentences.mjs";
+
+const RAFT_STATE_EVENTS = new Set([
+  "role", "vote", "append", "truncate", "commit", "purge", "snapshot_installed", "found_log", "progress", "election_timer",
+]);
+/** Events that end a process. One crash may record several of them. */
+const PROCESS_END_EVENTS = new Set(["crash", "panic", "power_off", "wipe"]);
+const PROCESS_EVENTS = new Set([...PROCESS_END_EVENTS, "start", "pause", "resume"]);
+/** The longest time in ms after which a disk sync or a forced timeout still belongs to the preceding cause. */
+const MAX_CONSEQUENCE_DELAY_MS = 10;
+/** Links have a precision of one microsecond. */
+const LINK_PRECISION_MS = 0.001;
+
+/** Returns whether the nodes of a run report Raft state: a log, or only elections. */
+export function hasRaftState({ events, messages }) {
+  const has = (name) => events.names.includes(name);
+  if (has("append")) return true;
+  // Paxos applies entries that it never appends. Only programs label their messages.
+  return has("role") && !has("apply_entry") && (has("vote") || messages.some(({ kind, event }) => kind === "vote" && events.field(event, "label")));
+}
+
+/** Returns the running leader with the highest term, or undefined. */
+export function newestLeader(states) {
+  return [...states.values()].filter((state) => raftRoleOf(state) === "leader").sort((a, b) => b.term - a.term)[0];
+}
+
+/**
+ * The steps of a run, and the state at each. A step has:
+ *
+ * - `index`, `node` (0 for a fault), the time `t` of its cause, and the time `until` by which it and all earlier steps
+ *   are complete, in ms
+ * - `events` (indexes into the trace), and the messages that it `received` and `sent`
+ * - `sentence`, `details`, `isWarning` and `isElection` (see `RaftNarrator`), and `isIdle` for a heartbeat without effect
+ * - the active `faults`, the `leaderTerm` of the newest leader, and the `violations` that became certain
+ */
+export class RaftSteps {
+  constructor(run) {
+    const rpcs = collectRpcs(run);
+    Object.assign(this, { run, rpcs: [...rpcs.values()], steps: mergeFaultSteps(groupIntoSteps(run, rpcs)), replay: new StateReplay(run), applied: 0 });
+    this.times = this.steps.map(({ t }) => t);
+    this.narrator = new RaftNarrator(run, this.replay.commands.hasCommands);
+    this.narrate();
+    this.markIdleSteps();
+    this.findLastSteps();
+    run.outcome.violations.forEach((violation) => this.stepOfViolation(violation.certificate).violations.push(violation));
+  }
+
+  /** Returns the states of all nodes after step `index`. They are valid until the next call. */
+  statesAt(index) {
+    if (index + 1 < this.applied) {
+      this.replay.rewind();
+      this.applied = 0;
+    }
+    while (this.applied <= index) for (const i of this.steps[this.applied++].events) this.replay.step(i);
+    return this.replay.states;
+  }
+
+  /** Returns the messages that are in flight, received or dropped at step `index`, in the order of sending. */
+  rpcsAt(index) {
+    return this.rpcs.filter((rpc) => (rpc.sentIn.index <= index && index <= rpc.lastStep) || this.steps[index].received.includes(rpc));
+  }
+
+  /**
+   * Returns the step that a link refers to: step number `step` if it has the time `t`, and otherwise the last step at
+   * or before `t`, on `node` if given. Among simultaneous steps, one with a violation is preferred.
+   */
+  find({ t = 0, node, step }) {
+    if (Math.abs(this.steps[step]?.t - t) <= LINK_PRECISION_MS) return this.steps[step];
+    const earlier = this.steps.slice(0, Math.max(1, lowerBound(this.times, t + LINK_PRECISION_MS)));
+    const onNode = earlier.filter((other) => other.node === node);
+    const candidates = onNode.length ? onNode : earlier;
+    return candidates.find((other) => other.violations.length && other.until >= t - LINK_PRECISION_MS) ?? candidates.at(-1);
+  }
+
+  narrate() {
+    let [faults, until] = [[], 0];
+    this.steps.forEach((step, index) => {
+      const state = this.replay.states.get(step.node);
+      const before = state && { ...state, log: state.log.slice(), roles: new Map(state.roles), progress: new Map(state.progress) };
+      const states = this.statesAt(index);
+      if (step.node === 0) faults = step.isFaultEnd ? faults.filter((fault) => fault !== step.fault) : [...faults, step.fault];
+      until = Math.max(until, step.until);
+      Object.assign(step, { index, until, faults, leaderTerm: newestLeader(states)?.term ?? null, violations: [] });
+      for (const rpc of step.sent) rpc.sentIn = step;
+      for (const rpc of step.received) rpc.receivedIn ??= step;
+      Object.assign(step, this.narrator.describe(step, before, states));
+    });
+  }
+
+  /** A step without an effect is not idle if it sends a message that has one, or receives the reply to such a message. */
+  markIdleSteps() {
+    for (const step of this.steps) {
+      const causesEffect = step.sent.some(({ purpose, receivedIn }) => purpose === "append request" && receivedIn?.hasEffect);
+      step.isIdle = !step.hasEffect && !causesEffect && !step.received.some(({ isInformative }) => isInformative);
+    }
+  }
+
+  /** Finds the last step that shows each message. A dropped message stays until it would have arrived. */
+  findLastSteps() {
+    const latencies = new Map();
+    for (const rpc of this.rpcs) {
+      const { sent, end } = rpc.message;
+      const link = `${rpc.from} ${rpc.to}`;
+      if (rpc.receivedIn) latencies.set(link, end - sent);
+      rpc.lastStep = rpc.receivedIn?.index ?? Math.max(rpc.sentIn.index, lowerBound(this.times, Math.max(end, sent + (latencies.get(link) ?? 0))));
+    }
+  }
+
+  /** Returns the step at which a violation became certain. */
+  stepOfViolation({ at_ns: atNs, nodes = [], operations = [] }) {
+    const ends = operations.map((id) => this.run.byId.get(id)?.end ?? 0);
+    const t = atNs === undefined ? (ends.length ? Math.max(...ends) : this.run.end) : atNs / 1e6;
+    const { events } = this.run;
+    const causes = this.steps.filter((step) => step.events.some((i) => Math.abs(events.t[i] - t) < LINK_PRECISION_MS));
+    const involved = causes.filter((step) => nodes.includes(step.node));
+    const step = involved.find(({ isWarning }) => isWarning) ?? involved.find(({ hasEffect }) => hasEffect) ?? this.find({ t });
+    step.isIdle = false;
+    return step;
+  }
+}
+
+/** Assigns the events of a run to steps, and returns the steps in the order of their causes. */
+function groupIntoSteps({ events, nodes, faults }, rpcs) {
+  const steps = [];
+  const current = new Map();
+  const begin = (i, received = []) => {
+    const step = { node: events.host[i], cause: i, t: events.t[i], until: events.t[i], events: [], received, sent: [], fault: null };
+    steps.push(step);
+    current.set(step.node, step);
+    return step;
+  };
+  for (let i = 0; i < events.count; i++) {
+    const [name, t] = [events.name(i), events.t[i]];
+    const fault = name === "fault_start" || name === "fault_end" ? faults[events.field(i, "fault")] : null;
+    // The loss of messages is shown on the messages themselves.
+    if (fault && fault.kind !== "messages") Object.assign(begin(i), { fault, isFaultEnd: name === "fault_end" });
+    if (!nodes.includes(events.host[i])) continue;
+    let step = current.get(events.host[i]) ?? begin(i);
+    if (name === "sync" && t - step.until <= MAX_CONSEQUENCE_DELAY_MS) step.until = t;
+    const isMessage = name === "send" || name === "deliver";
+    if (!isMessage && !RAFT_STATE_EVENTS.has(name) && !PROCESS_EVENTS.has(name)) continue;
+    const rpc = isMessage ? rpcs.get(`m${events.field(i, "message.host")}.${events.field(i, "message.number")}`) : null;
+    if (name === "send" && !rpc) continue;
+    const unanswered = PROCESS_EVENTS.has(name) ? [] : step.received.filter(({ replyEvent }) => replyEvent >= i);
+    if (!continuesStep(events, i, step, unanswered)) {
+      step.received = step.received.filter((request) => !unanswered.includes(request));
+      step = begin(i, unanswered);
+    }
+    step.until = t;
+    if (name === "send") step.sent.push(rpc);
+    else if (name !== "deliver") step.events.push(i);
+    else if (rpc) Object.assign(step, { cause: i, t }).received.push(rpc);
+  }
+  return steps.filter((step) => step.fault || step.events.length + step.sent.length + step.received.length).sort((a, b) => a.cause - b.cause);
+}
+
+/** Returns whether event `i` belongs to the node's current step, which has yet to reply to the `unanswered` requests. */
+function continuesStep(events, i, step, unanswered) {
+  const name = events.name(i);
+  const isSimultaneous = events.t[i] === step.until;
+  if (PROCESS_EVENTS.has(name)) return isSimultaneous && [i, step.events[0] ?? -1].every((other) => other >= 0 && PROCESS_END_EVENTS.has(events.name(other)));
+  // A node may handle several deliveries as a batch, whose consequences cannot be told apart.
+  if (name === "deliver") return !step.sent.length && (unanswered.length > 0 || (isSimultaneous && !step.events.length));
+  // What follows a reply is a consequence of the requests that are still waiting.
+  if (unanswered.length) return name === "send" || !step.received.some(({ reply }) => step.sent.includes(reply));
+  return isSimultaneous;
+}
+
+/** Removes the step of each fault that acts directly on a node, because the node's own step shows it. */
+function mergeFaultSteps(steps) {
+  return steps.filter((step, index) => {
+    if (!step.fault) return true;
+    if (step.fault.kind !== "election_timeout") return !["crash", "pause", "power_loss", "wipe"].includes(step.fault.kind);
+    for (let next = index + 1; !step.isFaultEnd && steps[next]?.t <= step.t + MAX_CONSEQUENCE_DELAY_MS; next++) {
+      const isTarget = steps[next].node === step.fault.host || `n${steps[next].node}` === step.fault.target;
+      if (isTarget && steps[next].sent.some(({ kind }) => kind === "vote")) return !(steps[next].isForced = true);
+    }
+    return !step.isFaultEnd;
+  });
+}

@@ -1,0 +1,258 @@
+// The Raft view: the nodes, logs and messages of a run, one step at a time. The viewer and the playground both use it.
+import { formatCheckName, formatSeconds } from "./format.mjs";
+import { buildElement } from "./inspector.mjs";
+import { isMotionAllowed } from "./playback.mjs";
+import { buildClusterDiagram, groupRpcsByLink, isDroppedAt } from "./raft_cluster.mjs";
+import { buildLogGrid, buildLogLegend, termColour } from "./raft_log_grid.mjs";
+import { DROP_REASONS } from "./raft_messages.mjs";
+import { formatFault } from "./raft_sentences.mjs";
+import { hasRaftState, RaftSteps } from "./raft_steps.mjs";
+
+/** How long playback shows each step, in wall-clock ms. */
+const PLAYBACK_STEP_MS = 1200;
+/** The number of earlier warnings that are listed with a violation, and of messages that are listed for a link. */
+const MAX_LISTED = 3;
+
+const OPENRAFT_NOTE = "openraft differs from the paper: a node may vote twice in one term, a log may hold entries of two leaders of one term, and logs start at index 0.";
+
+/**
+ * The Raft view, which covers the page while it is open. A position in it is `{ system, t, node, step }`, with `t` in ms.
+ *
+ * `onMove(position)` and `onClose(position)` report the user's navigation. `getActions(target, run, step)`, if given,
+ * returns the actions on `{ node }`, `{ rpc }` or the whole cluster (`{}`) as `{ label, act }`.
+ */
+export class RaftView {
+  constructor(container, { closeLabel, onMove, onClose, getActions = () => [] }) {
+    Object.assign(this, { container, onMove, onClose, getActions, runs: [], selection: null, timer: null });
+    const part = (name, tag, attributes = {}, ...children) => (this.parts[name] = buildElement(tag, { class: `raft-${name}`, ...attributes }, ...children));
+    const button = (name, label, onclick, attributes = {}) => part(name, "button", { type: "button", onclick, ...attributes }, label);
+    this.parts = {};
+    Object.assign(container, { className: "raft", tabIndex: -1, ariaLabel: "Raft view" });
+    container.append(buildElement("div", { class: "raft-screen" },
+      buildElement("div", { class: "raft-head" }, part("title", "h2"), part("status", "p", { role: "status" }), part("systems", "span"), part("actions", "span"), button("close", closeLabel, () => this.close())),
+      part("story", "div", { "aria-live": "polite" }),
+      part("cluster", "div", { role: "group", "aria-label": "Nodes and messages" }),
+      buildElement("div", { class: "raft-side" }, part("logs", "div", { role: "region", "aria-label": "Logs", tabindex: "0" }), part("key", "div"),
+        part("panel", "div", { role: "region", "aria-label": "Details", tabindex: "0" })),
+      buildElement("div", { class: "raft-controls" },
+        button("back", "\u2190 Back", () => this.move(-1)), button("play", "Play", () => this.togglePlayback()), button("forward", "Step \u2192", () => this.move(1)),
+        part("slider", "input", { type: "range", min: 0, "aria-label": "Step", oninput: () => this.go(this.visible[this.parts.slider.value]) }),
+        part("time", "output"),
+        buildElement("label", {}, part("idle", "input", { type: "checkbox", onchange: () => this.selectRun(this.model.run, this.position) }), " Heartbeats"),
+        button("election", "Next election", () => this.go(this.nextElection()), { "aria-keyshortcuts": "e" }),
+        button("violation", "Violation", () => this.go(this.nextViolation()), { "aria-keyshortcuts": "v" }))));
+    // Capture keys before the shortcuts of the page underneath.
+    addEventListener("keydown", (event) => this.isOpen && this.handleKey(event), { capture: true });
+  }
+
+  get isOpen() {
+    return !this.container.hidden;
+  }
+
+  get position() {
+    return { system: this.model.run.system, t: this.step.t, node: this.step.node, step: this.step.index };
+  }
+
+  /** Sets the runs that the view can show. Those without Raft state are ignored. */
+  load(title, runs) {
+    this.parts.title.textContent = title;
+    this.runs = runs.filter(hasRaftState);
+  }
+
+  /** Opens the view at a position, or hides it if the position is null or there is no run. Returns whether it is open. */
+  open(position) {
+    const wasOpen = this.isOpen;
+    this.container.hidden = !position || !this.runs.length;
+    document.documentElement.classList.toggle("raft-open", this.isOpen);
+    this.stopPlayback();
+    if (!this.isOpen) return false;
+    this.selectRun(this.runs.find(({ system }) => system === position.system) ?? this.runs[0], position);
+    // Taking the focus from an enclosing page would scroll that page.
+    if (!wasOpen && document.hasFocus()) this.container.focus({ preventScroll: true });
+    return true;
+  }
+
+  close() {
+    this.open(null);
+    this.onClose(this.position);
+  }
+
+  /** Shows a message about the run, such as the progress of a fork. */
+  setStatus(text) {
+    this.parts.status.textContent = this.parts.status.title = text;
+  }
+
+  selectRun(run, position) {
+    // The steps of a long run take a moment to compute, so they are computed on first use.
+    this.model = run.raftSteps ??= new RaftSteps(run);
+    this.visible = this.model.steps.filter(({ isIdle }) => this.parts.idle.checked || !isIdle);
+    this.parts.slider.max = this.visible.length - 1;
+    this.parts.slider.style.setProperty("--terms", termGradient(this.visible));
+    this.parts.violation.hidden = !run.outcome.violations.length;
+    this.go(this.model.find(position));
+  }
+
+  go(step) {
+    if (!step) return;
+    this.step = step;
+    this.render();
+    this.onMove(this.position);
+  }
+
+  adjacentStep(direction) {
+    return direction > 0 ? this.visible.find(({ index }) => index > this.step.index) : this.visible.findLast(({ index }) => index < this.step.index);
+  }
+
+  move(direction) {
+    this.stopPlayback();
+    this.go(this.adjacentStep(direction));
+  }
+
+  nextElection() {
+    return this.visible.find(({ index, isElection }) => isElection && index > this.step.index);
+  }
+
+  nextViolation() {
+    const steps = this.visible.filter(({ violations }) => violations.length);
+    return steps[steps.indexOf(this.step) + 1] ?? steps[0];
+  }
+
+  togglePlayback() {
+    if (this.timer !== null) return this.stopPlayback();
+    const advance = () => {
+      this.go(this.adjacentStep(1));
+      if (!this.adjacentStep(1) || this.step.violations.length) this.stopPlayback();
+    };
+    this.timer = setInterval(advance, PLAYBACK_STEP_MS);
+    this.parts.play.textContent = "Pause";
+    return advance();
+  }
+
+  stopPlayback() {
+    clearInterval(this.timer);
+    this.timer = null;
+    this.parts.play.textContent = "Play";
+  }
+
+  select(target) {
+    const isSelected = this.selection?.node === target?.node && this.selection?.link === target?.link;
+    this.selection = isSelected ? null : target;
+    this.stopPlayback();
+    this.render();
+  }
+
+  handleKey(event) {
+    // The viewer switches the theme with `t`.
+    if (event.ctrlKey || event.metaKey || event.altKey || event.key === "t") return;
+    event.stopPropagation();
+    const act = {
+      ArrowRight: () => this.move(1), ArrowLeft: () => this.move(-1), " ": () => this.togglePlayback(),
+      Home: () => this.go(this.visible[0]), End: () => this.go(this.visible.at(-1)),
+      e: () => this.go(this.nextElection()), v: () => this.go(this.nextViolation()), h: () => this.parts.idle.click(),
+      Escape: () => (this.selection ? this.select(null) : this.close()),
+    }[event.key];
+    if (!act || (event.key === " " && event.target.closest("button, input")) || (event.key.startsWith("Arrow") && event.target === this.parts.logs)) return;
+    event.preventDefault();
+    act();
+  }
+
+  render() {
+    const { model, step, parts } = this;
+    const [hadFocus, focusKey] = [this.container.contains(document.activeElement), document.activeElement?.dataset.key];
+    const states = model.statesAt(step.index);
+    const rpcs = model.rpcsAt(step.index).filter((rpc) => parts.idle.checked || [rpc.sentIn, rpc.receivedIn].some((other) => other === step || other?.isIdle === false));
+    const selectedRpcs = groupRpcsByLink(rpcs, step).get(this.selection?.link);
+    if (this.selection?.link && !selectedRpcs) this.selection = null;
+    parts.systems.replaceChildren(...this.runs.map((run) => buildElement("button", {
+      type: "button", "data-key": `system ${run.index}`, "aria-pressed": String(run === model.run), title: run.system, onclick: () => this.selectRun(run, { t: step.t }),
+    }, run.system)));
+    parts.actions.replaceChildren(...this.buildActions({}));
+    parts.story.classList.toggle("warning", Boolean(step.isWarning));
+    parts.story.replaceChildren(buildElement("p", { class: "raft-sentence" }, step.sentence), buildElement("p", { class: "raft-details" }, step.details));
+    replaceWithMotion(parts.cluster, buildClusterDiagram(model, step, states, rpcs, this.selection, (target) => this.select(target)));
+    parts.logs.replaceChildren(buildLogGrid(model, step, states));
+    parts.logs.scrollLeft = parts.logs.scrollWidth;
+    parts.key.replaceChildren(buildLogLegend(model, states), ...(model.narrator.isOpenraft ? [buildElement("p", { class: "raft-note" }, OPENRAFT_NOTE)] : []));
+    const selected = selectedRpcs ? this.buildRpcDetails(selectedRpcs) : this.selection ? [this.buildNodeDetails(states.get(this.selection.node))] : [];
+    parts.panel.replaceChildren(...selected, ...this.buildViolations(), ...(selected.length || step.violations.length ? [] : this.buildHints()));
+    this.renderControls();
+    // Rebuilding removes the focused element, so move the focus to its replacement.
+    if (hadFocus && (!this.container.contains(document.activeElement) || document.activeElement.disabled)) {
+      (this.container.querySelector(`[data-key="${focusKey}"]`) ?? this.container).focus({ preventScroll: true });
+    }
+  }
+
+  renderControls() {
+    const { parts, step } = this;
+    parts.slider.value = this.visible.findLastIndex(({ index }) => index <= step.index);
+    parts.time.textContent = parts.slider.ariaValueText = formatSeconds(step.t);
+    parts.back.disabled = !this.adjacentStep(-1);
+    parts.forward.disabled = !this.adjacentStep(1);
+    parts.election.disabled = !this.nextElection();
+  }
+
+  buildActions(target) {
+    return this.getActions(target, this.model.run, this.step).map(({ label, act }) => buildElement("button", { type: "button", class: "raft-action", onclick: () => {
+      this.stopPlayback();
+      act();
+    } }, label));
+  }
+
+  buildHints() {
+    const faults = this.step.faults.filter(({ kind }) => kind !== "election_timeout").map((fault) => buildElement("p", { class: "raft-fault" }, buildElement("b", {}, "Active fault: "), formatFault(this.model.run, fault)));
+    return [...faults, buildElement("p", { class: "raft-hint" }, "Click a node or a message. \u2190 and \u2192 step, and the space bar plays.")];
+  }
+
+  buildRpcDetails(rpcs) {
+    const { run } = this.model;
+    const boxes = rpcs.slice(0, MAX_LISTED).map((rpc) => {
+      const isReceived = this.step.received.includes(rpc);
+      const isDropped = isDroppedAt(rpc, this.step);
+      const status = isDropped ? `dropped: ${DROP_REASONS[rpc.message.reason]}` : isReceived ? "received" : "in flight";
+      const heading = [buildElement("b", {}, rpc.name), ` ${run.name(rpc.from)} \u2192 ${run.name(rpc.to)}, ${status}`];
+      const fields = Object.entries(rpc.fields ?? {}).map(([name, value]) => [name, typeof value === "string" ? value : JSON.stringify(value)]);
+      return buildDetailBox(heading, rpc.fields ? fields : [["fields", "not reported"]], isDropped ? [] : this.buildActions({ rpc }));
+    });
+    return rpcs.length > MAX_LISTED ? [...boxes, buildElement("p", { class: "raft-hint" }, `${rpcs.length - MAX_LISTED} more on this link.`)] : boxes;
+  }
+
+  buildNodeDetails({ node, leader, progress }) {
+    const { name } = this.model.run;
+    const followers = [...progress].filter(([follower]) => follower !== node).sort(([a], [b]) => a - b);
+    const list = (part) => followers.map(([follower, indexes]) => `${name(follower)}: ${indexes[part]}`).join(", ");
+    const fields = [["known leader", leader ? name(leader) : "none reported"], ...(followers.length ? [["nextIndex", list("next")], ["matchIndex", list("match")]] : [])];
+    return buildDetailBox([buildElement("b", {}, name(node))], fields, this.buildActions({ node }));
+  }
+
+  /** Builds the explanations of the step's violations, with links to the last steps that broke a rule. */
+  buildViolations() {
+    const { model: { run, steps }, step } = this;
+    if (!step.violations.length) return [];
+    const warnings = steps.filter(({ isWarning, index }) => isWarning && index < step.index).slice(-MAX_LISTED);
+    return [buildElement("div", { class: "raft-box violated" },
+      step.violations.map(({ check, certificate }) => buildElement("p", {}, buildElement("b", {}, `Violation (${formatCheckName(check)}): `), run.substituteNames(certificate.explanation))),
+      warnings.map((warning) => buildElement("p", {}, buildElement("button", { type: "button", class: "link", onclick: () => this.go(warning) }, `Earlier, at ${formatSeconds(warning.t)}`), `: ${warning.sentence}`)))];
+  }
+}
+
+function buildDetailBox(heading, fields, actions) {
+  return buildElement("div", { class: "raft-box" }, buildElement("p", { class: "raft-box-head" }, buildElement("span", {}, heading), actions),
+    buildElement("dl", {}, fields.map(([name, value]) => buildElement("div", {}, buildElement("dt", {}, name), buildElement("dd", {}, value)))));
+}
+
+/** Returns a CSS gradient that shows the term of the leader over `steps`, and is grey where there is no leader. */
+function termGradient(steps) {
+  const stops = steps.flatMap(({ leaderTerm }, i) => {
+    if (leaderTerm === steps[i + 1]?.leaderTerm) return [];
+    return `${leaderTerm === null ? "var(--line)" : termColour(leaderTerm)} 0 ${(100 * (i + 1)) / steps.length}%`;
+  });
+  return `linear-gradient(to right, ${stops.join(", ")})`;
+}
+
+/** Replaces the children of the diagram, and moves each message from its previous place to its new one. */
+function replaceWithMotion(diagram, children) {
+  const places = new Map([...diagram.querySelectorAll("[data-message]")].map(({ dataset, style }) => [dataset.message, { left: style.left, top: style.top }]));
+  diagram.replaceChildren(...children);
+  if (!isMotionAllowed()) return;
+  for (const label of diagram.querySelectorAll("[data-message]")) label.animate([{ offset: 0, ...(places.get(label.dataset.message) ?? { opacity: 0 }) }], { duration: 200, easing: "ease-out" });
+}
