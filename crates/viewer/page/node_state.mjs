@@ -166,6 +166,7 @@ const TRANSITIONS = {
   found_log: (state, field) => {
     const last = field("last.index");
     state.log.length = last === null ? 0 : last + 1;
+    state.purged = Math.min(state.purged, last ?? 0);
     // A node may crash after an append became durable but before it was recorded.
     if (last !== null && state.log[last]?.term !== field("last.term")) state.log[last] = unrecordedEntry(field, "last");
   },

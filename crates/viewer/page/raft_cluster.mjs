@@ -2,7 +2,7 @@
 // Lengths are in em, so the diagram scales with the view.
 import { createSvgElement } from "./elements.mjs";
 import { buildElement } from "./inspector.mjs";
-import { termColour } from "./raft_log_grid.mjs";
+import { raftTermColour } from "./raft_log_grid.mjs";
 import { raftRoleOf, rpcLabel } from "./raft_messages.mjs";
 import { currentVoteOf } from "./raft_sentences.mjs";
 
@@ -32,8 +32,10 @@ export function partitionedLinksAt({ faults, t }) {
   return new Set(faults.filter(isDown).flatMap(({ links }) => links.map((link) => link.join(" "))));
 }
 
-/** Returns whether a message has been dropped by the end of a step. */
-export const isDroppedAt = ({ message }, step) => message.delivery === "dropped" && message.end <= step.until;
+/** Returns whether a message has been dropped at a step, or is waiting at a partition and will be dropped. */
+export function isDroppedAt({ message, from, to }, step) {
+  return message.delivery === "dropped" && (message.end <= step.until || partitionedLinksAt(step).has(`${from} ${to}`));
+}
 
 /**
  * Builds the diagram for the states after `step`. The `rpcs` on one link share a label. `onSelect` receives `{ node }`
@@ -118,7 +120,7 @@ function buildNodeCard({ run, narrator }, step, state, { x, y, scale }, selectio
   const role = !state.up ? "crashed" : raftRoleOf(state) ?? "no role";
   const candidate = currentVoteOf(state);
   const vote = !narrator.hasVotes ? "vote not reported" : candidate ? `voted ${run.name(candidate)}` : "no vote";
-  const style = `left: ${x}em; top: ${y}em; scale: ${scale}; --term: ${state.term === null ? "var(--well)" : termColour(state.term)}`;
+  const style = `left: ${x}em; top: ${y}em; scale: ${scale}; --term: ${state.term === null ? "var(--well)" : raftTermColour(state.term)}`;
   return buildElement("button", {
     type: "button", class: `raft-node ${role} ${state.node === step.node ? "acting" : ""}`, "data-key": `node ${state.node}`, style,
     "aria-pressed": String(selection?.node === state.node), onclick: () => onSelect({ node: state.node }),

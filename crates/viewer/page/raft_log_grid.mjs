@@ -11,7 +11,7 @@ const LOG_GRID_COLUMNS = 13;
 const TERM_COLOURS = 8;
 
 /** Returns the CSS colour of a term. */
-export const termColour = (term) => `var(--raft-term${term % TERM_COLOURS})`;
+export const raftTermColour = (term) => `var(--raft-term${term % TERM_COLOURS})`;
 
 /** Returns the state whose log the others are compared with: the newest leader's, or else the most up-to-date. */
 export function referenceLogOf(states) {
@@ -81,7 +81,7 @@ function buildLogCell(run, state, { first, last }, { term, classes }) {
   const status = classes.split(" ").filter((name) => ["committed", "divergent", "snapshot"].includes(name));
   const title = [...(term === null ? [] : [`term ${term}`]), ...status, ...(operation && term !== null ? [formatOperation(operation)] : [])].join(", ");
   const text = term ?? (classes.includes("unknown") ? "?" : "");
-  return buildElement("td", { class: `raft-cell ${classes} ${first === last ? "" : "range"}`, title: title || null, style: term === null ? "" : `--term: ${termColour(term)}` },
+  return buildElement("td", { class: `raft-cell ${classes} ${first === last ? "" : "range"}`, title: title || null, style: term === null ? "" : `--term: ${raftTermColour(term)}` },
     buildElement("span", {}, String(text)));
 }
 

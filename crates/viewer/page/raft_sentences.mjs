@@ -13,6 +13,12 @@ const warningClause = (text, contradiction, section) => ({ text: `${text}, altho
 const withReason = (text, reason) => effectClause(reason ? `${text}: ${reason}` : text);
 const formatIndexes = (first, last) => (first === last ? `index ${first}` : `indexes ${first} to ${last}`);
 
+/** Lists messages by their description, each followed by its peers, as in `a vote from n2 and n3`. */
+function formatRpcList(rpcs, describe, peerOf) {
+  const peers = (text) => [...new Set(rpcs.filter((rpc) => describe(rpc) === text).map(peerOf))].sort();
+  return formatList([...new Set(rpcs.map(describe))].map((text) => `${text} ${formatList(peers(text))}`));
+}
+
 /** Returns the node for which a node has voted in its current term, or 0 if there is none. */
 export const currentVoteOf = ({ ballot, term }) => (ballot?.term === term ? ballot.candidate : 0);
 
@@ -194,7 +200,8 @@ function describeDenial(context, request) {
   if (!isDenied && (!narrator.hasVotes || vote === request.from)) return effectClause(`${self} receives ${candidate}'s vote request`);
   const text = isDenied ? `${self} rejects ${candidate}'s ${request.isPreVote ? "pre-vote" : "vote"} request` : `${self} does not vote for ${candidate}`;
   if (request.term !== null && request.term < after.term) return withReason(text, `it is for term ${request.term}, and ${self} is in term ${after.term}`);
-  if (request.term === after.term && vote && vote !== request.from) {
+  // In openraft, a vote excludes only the candidates with a lower ID.
+  if (request.term === after.term && vote && (narrator.isOpenraft ? request.from < vote : request.from !== vote)) {
     return withReason(text, `it has already voted for ${vote === after.node ? "itself" : name(vote)} in term ${after.term}`);
   }
   return withReason(text, compareCandidateLog(context, request));
@@ -204,7 +211,7 @@ function describeLeaderCommit({ narrator, self, has, before, after, states }) {
   const index = after.committed;
   if (index === null || index <= (before.committed ?? 0)) return null;
   const isFirst = index >= narrator.committed.length;
-  for (let i = narrator.committed.length; i <= index; i++) narrator.committed[i] = { entry: after.log[i], by: after.node };
+  for (let i = narrator.committed.length; i <= index; i++) narrator.committed[i] = { index: i, entry: after.log[i], by: after.node };
   if (raftRoleOf(after) !== "leader" || has("start")) return null;
   const text = `${self} commits ${index > (before.committed ?? 0) + 1 ? "up to " : ""}index ${index}`;
   const [entry, holders] = [after.log[index], narrator.holdersOf(after, index, states)];
@@ -244,8 +251,7 @@ function describeLogChange(context) {
   const { narrator, self, has, before, after, appended } = context;
   if (has("snapshot_installed")) return effectClause(`${self} installs a snapshot that replaces its log up to index ${after.purged}`);
   if (!context.isLogChanged || has("start") || has("found_log")) return null;
-  let firstDeleted = before.log.length;
-  while (firstDeleted > after.log.length) firstDeleted--;
+  let firstDeleted = Math.min(before.log.length, after.log.length);
   for (const index of appended) if (before.log[index] && !isSameEntry(before.log[index], after.log[index])) firstDeleted = Math.min(firstDeleted, index);
   const actions = [
     ...(firstDeleted < before.log.length ? [`deletes ${formatIndexes(firstDeleted, before.log.length - 1)}`] : []),
@@ -253,8 +259,8 @@ function describeLogChange(context) {
   ];
   if (!actions.length) return null;
   const text = `${self} ${actions.join(" and ")}`;
-  const lost = narrator.committed.findIndex(({ entry }, index) => index >= firstDeleted && isSameEntry(entry, before.log[index]) && !isSameEntry(entry, after.log[index]));
-  if (lost >= 0) return warningClause(text, `${narrator.run.name(narrator.committed[lost].by)} had committed the deleted entry at index ${lost}`, "5.4");
+  const lost = narrator.committed.slice(firstDeleted, before.log.length).find(({ index, entry }) => isSameEntry(entry, before.log[index]) && !isSameEntry(entry, after.log[index]));
+  if (lost) return warningClause(text, `${narrator.run.name(lost.by)} had committed the deleted entry at index ${lost.index}`, "5.4");
   if (raftRoleOf(after) !== "leader") return describeReplication(context, text, firstDeleted);
   const operation = narrator.run.byRequestId.get(after.log.at(-1)?.requestId);
   const content = operation ? `a client's command, ${formatOperation(operation)}` : narrator.hasCommands ? "an entry without a client command" : null;
@@ -295,7 +301,7 @@ function describeVoteReplies({ narrator, self, name, before, after, receivedFor 
   const replies = receivedFor("vote reply");
   if (!replies.length || (raftRoleOf(after) === "leader" && raftRoleOf(before) !== "leader")) return null;
   const noun = ({ isAccepted, isPreVote }) => (isAccepted === null ? "reply" : !isAccepted ? "rejection" : isPreVote ? "pre-vote" : "vote");
-  const text = `${self} receives ${formatList([...new Set(replies.map((reply) => `${name(reply.from)}'s ${noun(reply)}`))])}`;
+  const text = `${self} receives ${formatRpcList(replies, (reply) => `a ${noun(reply)} from`, ({ from }) => name(from))}`;
   if (raftRoleOf(before) === "leader") return effectClause(`${text}, but is already the leader`);
   const isCounting = raftRoleOf(after) === "candidate" && narrator.voters && replies.every(({ isAccepted, isPreVote }) => isAccepted !== null && !isPreVote);
   if (!isCounting) return effectClause(text);
@@ -305,6 +311,10 @@ function describeVoteReplies({ narrator, self, name, before, after, receivedFor 
 
 function describeProgress({ step, self, name, before, after }) {
   if (raftRoleOf(before) !== "leader") return null;
+  if (!after.progress.size) {
+    const acknowledgements = step.received.filter(({ isInformative, isAccepted }) => isInformative && isAccepted !== false);
+    return acknowledgements.map(({ from, lastLog }) => effectClause(`${self} receives ${name(from)}'s reply, sent when ${name(from)}'s log ended at index ${lastLog.index}`));
+  }
   return [...after.progress].flatMap(([node, { next, match }]) => {
     const old = before.progress.get(node);
     if (node === step.node) return [];
@@ -337,16 +347,13 @@ function describeCompaction({ self, has, before, after }) {
 
 /** Lists the messages of a step that no other clause has described. */
 function describeTraffic({ step, self, name, has, after }) {
-  const list = (rpcs, preposition, end) => formatList([...new Set(rpcs.map(rpcLabel))].map((label) => {
-    const peers = [...new Set(rpcs.filter((rpc) => rpcLabel(rpc) === label).map((rpc) => name(rpc[end])))].sort();
-    return `\u201c${label}\u201d ${preposition} ${formatList(peers)}`;
-  }));
+  const list = (rpcs, end) => formatRpcList(rpcs, (rpc) => `\u201c${rpcLabel(rpc)}\u201d ${end}`, (rpc) => name(rpc[end]));
   const received = step.received.filter(({ purpose }) => !purpose?.startsWith("vote"));
   const sent = step.sent.filter(({ purpose }) => !purpose?.endsWith("reply"));
   const actions = [
-    ...(received.length ? [`receives ${list(received, "from", "from")}`] : []),
+    ...(received.length ? [`receives ${list(received, "from")}`] : []),
     ...(has("election_timer") && after.timer && step.received.length ? ["restarts its election timer"] : []),
-    ...(sent.length || (step.sent.length && !step.received.length) ? [`sends ${list(sent.length ? sent : step.sent, "to", "to")}`] : []),
+    ...(sent.length || (step.sent.length && !step.received.length) ? [`sends ${list(sent.length ? sent : step.sent, "to")}`] : []),
   ];
   const dropped = step.sent.filter(({ message }) => message.delivery === "dropped" && message.end <= step.until);
   const drops = [...new Set(dropped.map(({ message }) => message.reason))].map((reason) => {

@@ -15,6 +15,7 @@ const RAFT_STATE_EVENTS = new Set([
 /** Events that end a process. One crash may record several of them. */
 const PROCESS_END_EVENTS = new Set(["crash", "panic", "power_off", "wipe"]);
 const PROCESS_EVENTS = new Set([...PROCESS_END_EVENTS, "start", "pause", "resume"]);
+const PROCESS_FAULTS = new Set(["crash", "pause", "power_loss", "wipe"]);
 /** The longest time in ms after which a disk sync or a forced timeout still belongs to the preceding cause. */
 const MAX_CONSEQUENCE_DELAY_MS = 10;
 /** Links have a precision of one microsecond. */
@@ -177,13 +178,14 @@ function continuesStep(events, i, step, unanswered) {
 
 /** Removes the step of each fault that acts directly on a node, because the node's own step shows it. */
 function mergeFaultSteps(steps) {
+  const times = steps.map(({ t }) => t);
   return steps.filter((step, index) => {
-    if (!step.fault) return true;
-    if (step.fault.kind !== "election_timeout") return !["crash", "pause", "power_loss", "wipe"].includes(step.fault.kind);
-    for (let next = index + 1; !step.isFaultEnd && steps[next]?.t <= step.t + MAX_CONSEQUENCE_DELAY_MS; next++) {
-      const isTarget = steps[next].node === step.fault.host || `n${steps[next].node}` === step.fault.target;
-      if (isTarget && steps[next].sent.some(({ kind }) => kind === "vote")) return !(steps[next].isForced = true);
-    }
-    return !step.isFaultEnd;
+    const { fault, isFaultEnd, t } = step;
+    if (fault?.kind !== "election_timeout") return !PROCESS_FAULTS.has(fault?.kind);
+    if (isFaultEnd) return false;
+    const following = steps.slice(index, lowerBound(times, t + MAX_CONSEQUENCE_DELAY_MS + LINK_PRECISION_MS));
+    const election = following.find(({ node, sent }) => (node === fault.host || `n${node}` === fault.target) && sent.some(({ kind }) => kind === "vote"));
+    if (election) election.isForced = true;
+    return !election;
   });
 }

@@ -3,7 +3,7 @@ import { formatCheckName, formatSeconds } from "./format.mjs";
 import { buildElement } from "./inspector.mjs";
 import { isMotionAllowed } from "./playback.mjs";
 import { buildClusterDiagram, groupRpcsByLink, isDroppedAt } from "./raft_cluster.mjs";
-import { buildLogGrid, buildLogLegend, termColour } from "./raft_log_grid.mjs";
+import { buildLogGrid, buildLogLegend, raftTermColour } from "./raft_log_grid.mjs";
 import { DROP_REASONS } from "./raft_messages.mjs";
 import { formatFault } from "./raft_sentences.mjs";
 import { hasRaftState, RaftSteps } from "./raft_steps.mjs";
@@ -244,7 +244,7 @@ function buildDetailBox(heading, fields, actions) {
 function termGradient(steps) {
   const stops = steps.flatMap(({ leaderTerm }, i) => {
     if (leaderTerm === steps[i + 1]?.leaderTerm) return [];
-    return `${leaderTerm === null ? "var(--line)" : termColour(leaderTerm)} 0 ${(100 * (i + 1)) / steps.length}%`;
+    return `${leaderTerm === null ? "var(--line)" : raftTermColour(leaderTerm)} 0 ${(100 * (i + 1)) / steps.length}%`;
   });
   return `linear-gradient(to right, ${stops.join(", ")})`;
 }
