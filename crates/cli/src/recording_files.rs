@@ -109,7 +109,8 @@ pub(crate) fn format_shrink_command(path: &Path) -> String {
 
 /// Quotes `word` for the shell, if necessary.
 pub fn shell_quote(word: &str) -> String {
-    let is_safe = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./:\\=@+,".contains(&byte);
+    let is_safe =
+        |byte: u8| byte.is_ascii_alphanumeric() || b"-_./:=@+,".contains(&byte) || cfg!(windows) && byte == b'\\';
     if !word.is_empty() && word.bytes().all(is_safe) {
         return word.to_string();
     }
@@ -126,6 +127,7 @@ mod tests {
         if !cfg!(windows) {
             assert_eq!(shell_quote("my file's"), "'my file'\\''s'");
             assert_eq!(shell_quote(""), "''");
+            assert_eq!(shell_quote(r"a\b"), r"'a\b'");
         }
     }
 }

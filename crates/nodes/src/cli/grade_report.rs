@@ -1,7 +1,9 @@
 //! Reports grades as a table, JSON lines, CSV, Gradescope's `results.json` or JUnit XML.
 
+use super::course_dir::STARTER_COURSE_DIR;
+use super::feedback::Feedback;
 use super::student_submission::Submission;
-use crate::course::trial_runner::{FailedRun, SeedSetResult};
+use crate::course::diagnosis::FailureReason;
 use crate::course::{CourseStep, LoadedStep, SeedSet, Trial};
 use clap::Args;
 use indicatif::ProgressBar;
@@ -9,10 +11,8 @@ use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 use schism::history::text_escaping::{escape_control_chars, escape_spreadsheet_cell};
 use schism::report::atomic_file::write_atomic;
 use schism::report::json_lines;
-use schism::run::System;
 use schism_cli::output_file_errors::DeferredWriteErrors;
 use schism_cli::overwrite_guard::ensure_no_overwrite;
-use schism_cli::recording_files::shell_quote;
 use schism_cli::{CliError, CommandStatus, Terminal};
 use schism_viewer::Program;
 use schism_viewer::terminal_style::{Highlight, wrap_with_prefix};
@@ -47,20 +47,12 @@ pub(crate) struct GradeRow {
     max_points: u32,
     seeds: u64,
     run: usize,
+    /// The number of seeds that were drawn to replace inconclusive ones.
+    redrawn: u64,
     /// The number of failed runs: 0 or 1, because the first failure ends the seed set.
     failed: usize,
-    /// The category of the failure: either the check that failed, or the requirement that the run did not meet.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    reason: Option<&'static str>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    seed: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    message: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    hint: Option<String>,
-    /// The command that reproduces the run from the student's directory.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    reproduce: Option<String>,
+    #[serde(flatten)]
+    feedback: Feedback,
     /// Whether the program ran in a sandbox.
     sandboxed: bool,
 }
@@ -88,44 +80,8 @@ struct CourseSummary {
 }
 
 impl GradeRow {
-    /// Fills in the result of the runs. Points are awarded only if every seed passed.
-    pub(crate) fn with_result(
-        self,
-        SeedSetResult { run, failed }: SeedSetResult,
-        trial: &Trial,
-        system: System,
-        hint: Option<&str>,
-    ) -> GradeRow {
-        let Some(FailedRun { seed, reason, message }) = failed else {
-            let (state, points) = if run as u64 == self.seeds { ("passed", self.max_points) } else { ("not_run", 0) };
-            return GradeRow { state, points, run, message: None, ..self };
-        };
-        GradeRow {
-            state: if reason.is_timeout() { reason.name() } else { "failed" },
-            run,
-            failed: 1,
-            reason: Some(reason.name()),
-            seed: Some(seed),
-            message: Some(message),
-            hint: hint.map(|hint| hint.trim().to_owned()),
-            reproduce: Some(format!(
-                "{} --system {} --seed {seed} --timeline",
-                trial.scenario,
-                shell_quote(system.name())
-            )),
-            ..self
-        }
-    }
-
-    /// Creates a row without points, for a program that has not been run.
-    pub(crate) fn ungraded(
-        step: &CourseStep,
-        trial: &Trial,
-        seed_set: SeedSet,
-        state: &'static str,
-        message: &str,
-        submission: &Submission,
-    ) -> GradeRow {
+    /// Creates a row without points, for a seed set that has not been run.
+    pub(crate) fn new(submission: &Submission, step: &CourseStep, trial: &Trial, seed_set: SeedSet) -> GradeRow {
         let seeds = match seed_set {
             SeedSet::Practice => trial.practice_seeds().map_or(0, |seeds| seeds.len() as u64),
             SeedSet::HeldOut => trial.held_out,
@@ -135,26 +91,43 @@ impl GradeRow {
             step: step.name.clone(),
             trial: trial.name.clone(),
             part: seed_set,
-            state,
+            state: "not_run",
             points: 0,
             max_points: trial.points,
             seeds,
             run: 0,
+            redrawn: 0,
             failed: 0,
-            reason: None,
-            seed: None,
-            message: Some(message.to_owned()),
-            hint: None,
-            reproduce: None,
+            feedback: Feedback::default(),
             sandboxed: true,
         }
     }
 
-    /// Removes the seed and details of a held-out run, which students must not see.
-    fn redact(&mut self) {
-        if self.part == SeedSet::HeldOut && self.run > 0 {
-            (self.seed, self.message, self.reproduce) = (None, None, None);
-        }
+    /// Fills in the reason why the program could not be run.
+    pub(crate) fn with_problem(self, state: &'static str, message: &str) -> GradeRow {
+        GradeRow { state, feedback: Feedback { message: Some(message.to_owned()), ..Feedback::default() }, ..self }
+    }
+
+    /// Fills in the result of the runs. `feedback` is empty unless one failed. Points are awarded only if every seed
+    /// passed.
+    pub(crate) fn with_result(self, run: usize, redrawn: u64, feedback: Feedback) -> GradeRow {
+        let (state, points) = match feedback.reason {
+            Some(reason) if reason.is_timeout() => (reason.name(), 0),
+            Some(_) => ("failed", 0),
+            None if run as u64 == self.seeds => ("passed", self.max_points),
+            None => ("not_run", 0),
+        };
+        GradeRow { state, points, run, redrawn, failed: feedback.reason.iter().len(), feedback, ..self }
+    }
+
+    /// Returns `true` if the feedback of `earlier` already tells the student what to do about this row. A program that
+    /// crashes or serves nothing does so in every step, whereas a mistake in the algorithm has a hint for each step.
+    fn repeats(&self, earlier: &GradeRow) -> bool {
+        let kind = |row: &GradeRow| (row.state, row.feedback.reason.map(FailureReason::name));
+        let is_redacted = |row: &GradeRow| row.feedback.message.is_none();
+        let is_same_scope = !self.feedback.reason.is_some_and(FailureReason::concerns_algorithm)
+            || self.step == earlier.step && (self.part == earlier.part || is_redacted(self));
+        kind(self) == kind(earlier) && is_same_scope && (is_redacted(self) || !is_redacted(earlier))
     }
 
     fn seed_set_label(&self) -> &'static str {
@@ -179,20 +152,6 @@ impl GradeRow {
         }
     }
 
-    /// Returns the detail lines: the failure, the hint, and the command that reproduces the failure.
-    fn details(&self) -> Vec<String> {
-        let reason = self.reason.map_or(String::new(), |reason| format!("{reason}: "));
-        let seed = self.seed.map_or(String::new(), |seed| format!("seed {seed}, "));
-        let failure = match &self.message {
-            Some(failure) => Some(format!("{seed}{reason}{failure}")),
-            None => self.reason.map(str::to_owned),
-        };
-        let hint = self.hint.as_ref().map(|hint| format!("Hint: {hint}"));
-        let reproduce =
-            self.reproduce.as_ref().map(|reproduce| format!("Reproduce: {} run {reproduce}", Program::NODES.name()));
-        failure.filter(|failure| !failure.is_empty()).into_iter().chain(hint).chain(reproduce).collect()
-    }
-
     /// Returns the cells of the row's CSV record.
     fn cells(&self) -> [String; COLUMNS.len()] {
         [
@@ -205,29 +164,20 @@ impl GradeRow {
             self.max_points.to_string(),
             self.seeds.to_string(),
             self.failed.to_string(),
-            self.reason.unwrap_or_default().to_owned(),
-            self.seed.map_or(String::new(), |seed| seed.to_string()),
-            self.message.clone().unwrap_or_default(),
+            self.feedback.reason.map_or("", FailureReason::name).to_owned(),
+            self.feedback.seed.map_or(String::new(), |seed| seed.to_string()),
+            self.feedback.message.clone().unwrap_or_default(),
             self.sandboxed.to_string(),
         ]
-    }
-
-    /// Returns the detail lines with terminal control characters escaped.
-    fn escaped_details(&self) -> Vec<String> {
-        self.details().iter().map(|line| escape_control_chars(line).into_owned()).collect()
     }
 }
 
 /// The settings that apply to all rows.
 pub(crate) struct GradebookSettings {
-    /// Whether the details of held-out failures are shown.
-    pub reveal_held_out: bool,
     /// Whether the held-out seeds are run.
     pub has_held_out: bool,
     /// Whether programs run in a sandbox.
     pub is_sandboxed: bool,
-    /// The absolute path of the course directory.
-    pub course_dir: PathBuf,
 }
 
 /// The grades of all students. Each row is printed as soon as it is recorded, so that earlier results survive a later
@@ -279,12 +229,6 @@ impl<'a> Gradebook<'a> {
     /// Records and prints a row for the current student.
     pub(crate) fn add_row(&mut self, mut row: GradeRow) -> Result<(), CliError> {
         row.sandboxed = self.settings.is_sandboxed;
-        // Make the scenario's path absolute, so that the command works from the student's directory.
-        row.reproduce =
-            row.reproduce.take().map(|arguments| format!("{}/{arguments}", self.settings.course_dir.display()));
-        if !self.settings.reveal_held_out {
-            row.redact();
-        }
         let (student, rows) = self.students.last_mut().expect("`start_student` is called first");
         if self.outputs.csv {
             self.terminal.print(&csv_record(row.cells())?)?;
@@ -297,8 +241,13 @@ impl<'a> Gradebook<'a> {
                 text.push_str(&format!("{}\n", style.paint(Highlight::Strong, &escape_control_chars(student))));
             }
             let highlight = if row.points == row.max_points { Highlight::Good } else { Highlight::Bad };
+            let is_repeated = rows.iter().any(|earlier| row.repeats(earlier));
+            let summary = match row.feedback.reason {
+                Some(reason) if is_repeated => format!("{} again", reason.name()),
+                _ => row.summary(),
+            };
             let (summary, points) =
-                (style.paint(highlight, &row.summary()), format!("{:>2} of {:<2}", row.points, row.max_points));
+                (style.paint(highlight, &summary), format!("{:>2} of {:<2}", row.points, row.max_points));
             let (step, trial) = self.widths;
             text.push_str(&format!(
                 "  {:step$}  {:trial$}  {:8}  {points}  {summary}\n",
@@ -306,19 +255,10 @@ impl<'a> Gradebook<'a> {
                 row.trial,
                 row.seed_set_label()
             ));
-            let details = row.details();
-            // A problem with a submission is the same for every trial, so print it only once.
-            if rows.last().is_none_or(|previous| previous.details() != details) {
-                for line in &details {
-                    // Never wrap the command, so that it can be pasted.
-                    let formatted = match line.strip_prefix("Reproduce: ") {
-                        Some(command) => format!("      Reproduce:\n        {}", escape_control_chars(command)),
-                        None => wrap_with_prefix("      ", &escape_control_chars(line), 8),
-                    };
-                    text.push_str(&format!("{formatted}\n"));
-                }
-            }
             self.terminal.print(&style.replace_unsupported_chars(&text))?;
+            if !is_repeated {
+                self.terminal.print(&row.feedback.to_terminal_text(style, 6))?;
+            }
         }
         rows.push(row);
         self.terminal.flush()
@@ -351,7 +291,7 @@ impl<'a> Gradebook<'a> {
 
     /// Prints the summary. The exit code is 0 if every student has full marks, and 1 otherwise.
     pub(crate) fn finish(self) -> Result<CommandStatus, CliError> {
-        let GradebookSettings { has_held_out, is_sandboxed, .. } = self.settings;
+        let GradebookSettings { has_held_out, is_sandboxed } = self.settings;
         let has_full_marks = |rows: &[GradeRow]| rows.iter().all(|row| row.points == row.max_points);
         let complete = self.students.iter().filter(|(_, rows)| has_full_marks(rows)).count();
         let students = self.students.len();
@@ -383,12 +323,9 @@ impl GradeOutputArgs {
         ensure_no_overwrite(inputs, &[("--gradescope", &self.gradescope), ("--junit", &self.junit)])
     }
 
-    /// Checks that the selected outputs support this number of students.
-    pub(crate) fn check_student_count(&self, students: usize) -> Result<(), CliError> {
-        if self.gradescope.is_some() && students != 1 {
-            return Err(CliError::Usage(format!("--gradescope requires exactly one submission, found {students}")));
-        }
-        Ok(())
+    /// Returns `true` if an output holds the grade of only one student.
+    pub(crate) fn is_for_one_student(&self) -> bool {
+        self.gradescope.is_some()
     }
 }
 
@@ -421,13 +358,20 @@ fn csv_record(cells: [String; COLUMNS.len()]) -> Result<String, CliError> {
 /// Formats the results for a Gradescope autograder. Students see the points for held-out seeds after the due date.
 fn format_gradescope_results(gradebook: &Gradebook) -> String {
     let test = |row: &GradeRow| -> Value {
-        let output: Vec<String> = std::iter::once(row.summary()).chain(row.escaped_details()).collect();
+        // Students cannot open the autograder's files, so give the command for their own starter directory.
+        let reproduce = row.feedback.seed.map(|seed| {
+            let (program, GradeRow { step, trial, .. }) = (Program::NODES.name(), row);
+            format!(
+                "{program} course debug . --course {STARTER_COURSE_DIR} --step {step} --trial {trial} --seed {seed}"
+            )
+        });
+        let feedback = Feedback { report: None, reproduce, ..row.feedback.clone() };
         json!({
             "name": format!("{}: {} ({})", row.step, row.trial, row.seed_set_label()),
             "score": row.points,
             "max_score": row.max_points,
             "status": if row.points == row.max_points { "passed" } else { "failed" },
-            "output": output.join("\n"),
+            "output": format!("{}\n{}", row.summary(), feedback.to_plain_text()).trim_end(),
             "visibility": if row.part == SeedSet::Practice { "visible" } else { "after_due_date" },
         })
     };
@@ -448,8 +392,10 @@ fn format_junit_report(gradebook: &Gradebook) -> String {
                 "not_run" => TestCaseStatus::skipped(),
                 _ => {
                     let mut status = TestCaseStatus::non_success(NonSuccessKind::Failure);
-                    status.set_message(row.summary()).set_type(row.reason.unwrap_or(row.state));
-                    status.set_description(row.escaped_details().join("\n"));
+                    status
+                        .set_message(row.summary())
+                        .set_type(row.feedback.reason.map_or(row.state, FailureReason::name));
+                    status.set_description(row.feedback.to_plain_text());
                     status
                 }
             };

@@ -5,25 +5,24 @@
 //! The grader is a [`WorkerProcess`] that reads a [`GraderSetup`] and then [`GraderRequest`]s from standard input. It
 //! receives the seeds, but never the salt.
 
+use super::student_submission::Submission;
 use crate::cluster::lockstep_process::response_timeout;
-use crate::course::trial_runner::{SeedSetResult, run_seed};
-use schism::host::lock;
-use schism::run::System;
+use crate::course::minimizer::{MinimizedFailure, minimize};
+use crate::course::trial_runner::{SeedSetResult, TrialRunner};
+use clap::Args;
+use schism::run::{RunError, System};
 use schism::scenario::Scenario;
 use schism::sweep::worker_process::{self, WorkerError, WorkerProcess};
 #[cfg(target_os = "linux")]
 use schism_cli::limit_memory;
 use schism_cli::warn::warn;
-use schism_cli::{CliError, CommandStatus, ensure_program_starts};
+use schism_cli::{CliError, CommandStatus, JobsArg, ensure_program_starts};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
 use std::process::Command;
-use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// The hidden subcommand that runs a grader.
 pub(crate) const GRADER_SUBCOMMAND: &str = "course-grader";
@@ -40,19 +39,76 @@ const OVERHEAD_TIMEOUT: Duration = Duration::from_secs(120);
 const ALLOWED_ENV_VARS: [&str; 8] =
     ["JAVA_HOME", "LANG", "LC_ALL", "LD_LIBRARY_PATH", "PATH", "SCHISM_LOG", "SCHISM_NODES_TIMEOUT", "TZ"];
 
+/// The options of the commands that start a grader.
+#[derive(Args)]
+pub(crate) struct GraderArgs {
+    /// Wall-clock time limit per run, in seconds.
+    #[arg(long, value_name = "SECONDS", default_value_t = 300, value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    limit: u64,
+    #[command(flatten)]
+    jobs: JobsArg,
+}
+
+impl GraderArgs {
+    /// Returns the setup of a grader that hides `secret_paths` from the programs. Warns if there is no sandbox.
+    pub(crate) fn prepare(&self, secret_paths: &[&PathBuf]) -> Result<GraderSetup, CliError> {
+        // Report an invalid timeout setting to the teacher, instead of failing every submission.
+        response_timeout().map_err(CliError::Usage)?;
+        let sandbox = check_sandbox();
+        if let Err(reason) = &sandbox {
+            warn(&format!(
+                "warning: the programs run without a sandbox: {reason}\nThey can read and modify your files and \
+                 share state with each other. Grade each submission in its own container."
+            ));
+        }
+        Ok(GraderSetup {
+            submission: None,
+            hidden: secret_paths.iter().map(|path| path.canonicalize()).collect::<Result<_, _>>()?,
+            home: std::env::home_dir(),
+            use_sandbox: sandbox.is_ok(),
+            jobs: self.jobs.count(),
+            limit: Duration::from_secs(self.limit),
+        })
+    }
+}
+
 /// The first message that a grader receives.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct GraderSetup {
     /// The submission's directory, or `None` when only probing for sandbox support.
-    pub submission: Option<PathBuf>,
+    submission: Option<PathBuf>,
     /// The paths to hide from the programs.
-    pub hidden: Vec<PathBuf>,
+    hidden: Vec<PathBuf>,
     /// The teacher's home directory.
-    pub home: Option<PathBuf>,
+    home: Option<PathBuf>,
     /// Whether to enter a sandbox.
     pub use_sandbox: bool,
     /// The number of concurrent runs.
-    pub jobs: usize,
+    jobs: usize,
+    /// The wall-clock time that one run may take.
+    limit: Duration,
+}
+
+impl GraderSetup {
+    /// Selects the submission to grade.
+    pub(crate) fn with_submission(self, submission: &Submission) -> GraderSetup {
+        GraderSetup { submission: Some(submission.dir.clone()), ..self }
+    }
+}
+
+/// The serialized form of a [`TrialRunner`].
+#[derive(Serialize, Deserialize)]
+pub(crate) struct TrialSpec {
+    system: String,
+    scenario: String,
+    debug_command: Option<String>,
+}
+
+impl TrialSpec {
+    /// Creates the specification from the fields of the same names in [`TrialRunner`].
+    pub(crate) fn new(system: System, scenario: &Scenario, debug_command: Option<String>) -> TrialSpec {
+        TrialSpec { system: system.name().to_owned(), scenario: scenario.to_toml(), debug_command }
+    }
 }
 
 /// A request to a grader.
@@ -61,14 +117,16 @@ enum GraderRequest {
     /// Checks whether the program starts.
     CheckStart { system: String },
     /// Runs the program with the given seeds, stopping at the first failure.
-    RunSeeds { system: String, scenario: String, seeds: Vec<u64>, limit: Duration },
+    RunSeeds { trial: TrialSpec, seeds: Vec<u64> },
+    /// Runs the program with one seed, and minimizes the failure.
+    Minimize { trial: TrialSpec, seed: u64, budget_ms: u64 },
 }
 
 /// The response to the setup message and to a start check: success, or the reason for the failure.
 type StartResponse = Result<(), String>;
-/// A response to [`GraderRequest::RunSeeds`]. The grader sends `None` after each seed to report progress. Its final
+/// A response to a request that runs a trial. The grader sends `None` after each run to report progress. Its final
 /// response holds either the result or the reason why the scenario cannot be run.
-type RunSeedsResponse = Option<Result<SeedSetResult, String>>;
+type TrialResponse<T> = Option<Result<T, String>>;
 
 /// A handle to a grader process. Dropping it terminates the process and its descendants.
 pub(crate) struct Grader {
@@ -85,10 +143,11 @@ impl Grader {
     ///
     /// # Errors
     /// Returns an error if the process cannot be started or cannot enter the submission's directory.
-    pub(crate) fn start(setup: &GraderSetup, limit: Duration) -> Result<Grader, GraderFailure> {
+    pub(crate) fn start(setup: &GraderSetup) -> Result<Grader, GraderFailure> {
         let command = grader_process_command(setup.use_sandbox).map_err(|error| ("grader_ended", error.to_string()))?;
         let worker = WorkerProcess::spawn(command, |line| warn(line.trim_end()));
-        let mut grader = Grader { worker: worker.map_err(|error| ("grader_ended", error.to_string()))?, limit };
+        let mut grader =
+            Grader { worker: worker.map_err(|error| ("grader_ended", error.to_string()))?, limit: setup.limit };
         grader.worker.send(setup);
         grader.receive::<StartResponse>()?.map_err(|reason| ("unreadable", reason))?;
         Ok(grader)
@@ -100,20 +159,37 @@ impl Grader {
         self.receive()
     }
 
-    /// Runs a program with the given seeds, stopping at the first failure. Calls `on_seed_done` after each seed.
+    /// Runs a program with the given seeds, stopping at the first failure. Calls `on_run` after each run.
     pub(crate) fn run_seeds(
         &mut self,
-        system: System,
-        scenario: &Scenario,
+        trial: TrialSpec,
         seeds: &[u64],
-        on_seed_done: impl Fn(),
+        on_run: impl Fn(),
     ) -> Result<Result<SeedSetResult, String>, GraderFailure> {
-        let (system, scenario) = (system.name().to_owned(), scenario.to_toml());
-        self.worker.send(&GraderRequest::RunSeeds { system, scenario, seeds: seeds.to_vec(), limit: self.limit });
+        self.request_trial(&GraderRequest::RunSeeds { trial, seeds: seeds.to_vec() }, on_run)
+    }
+
+    /// Runs a program with one seed, and minimizes the failure as [`minimize`] does. Calls `on_run` after each run.
+    pub(crate) fn minimize(
+        &mut self,
+        trial: TrialSpec,
+        seed: u64,
+        budget_ms: u64,
+        on_run: impl Fn(),
+    ) -> Result<Result<Option<MinimizedFailure>, String>, GraderFailure> {
+        self.request_trial(&GraderRequest::Minimize { trial, seed, budget_ms }, on_run)
+    }
+
+    fn request_trial<T: DeserializeOwned>(
+        &mut self,
+        request: &GraderRequest,
+        on_run: impl Fn(),
+    ) -> Result<Result<T, String>, GraderFailure> {
+        self.worker.send(request);
         loop {
-            match self.receive::<RunSeedsResponse>()? {
+            match self.receive::<TrialResponse<T>>()? {
                 Some(result) => return Ok(result),
-                None => on_seed_done(),
+                None => on_run(),
             }
         }
     }
@@ -136,7 +212,7 @@ impl Grader {
 }
 
 /// Checks whether a sandbox can be created on this machine, and returns the reason if not.
-pub(crate) fn check_sandbox() -> Result<(), String> {
+fn check_sandbox() -> Result<(), String> {
     let worker = WorkerProcess::spawn(grader_process_command(true).map_err(|error| error.to_string())?, |_| ());
     let mut worker = worker.map_err(|error| format!("cannot run `setpriv` (from util-linux): {error}"))?;
     worker.send(&GraderSetup { use_sandbox: true, jobs: 1, ..GraderSetup::default() });
@@ -193,14 +269,31 @@ pub(crate) fn serve() -> Result<CommandStatus, CliError> {
                     .map_err(CliError::into_message);
                 worker_process::send_reply(&response)?;
             }
-            GraderRequest::RunSeeds { system, scenario, seeds, limit } => {
-                let system = System::from_trusted_name(&system).map_err(CliError::input)?;
-                let scenario = Scenario::parse("the scenario of a trial", &scenario)?;
-                worker_process::send_reply(&Some(run_seeds(&scenario, system, &seeds, limit, setup.jobs)))?;
+            GraderRequest::RunSeeds { trial, seeds } => serve_trial(trial, &setup, |runner| runner.run_seeds(&seeds))?,
+            GraderRequest::Minimize { trial, seed, budget_ms } => {
+                serve_trial(trial, &setup, |runner| minimize(runner, seed, budget_ms))?
             }
         }
     }
     Ok(CommandStatus::Expected)
+}
+
+/// Calls `work` with the runner for `trial`, and sends the [`TrialResponse`]s.
+fn serve_trial<T: Serialize>(
+    trial: TrialSpec,
+    setup: &GraderSetup,
+    work: impl FnOnce(&TrialRunner) -> Result<T, RunError>,
+) -> Result<(), CliError> {
+    let runner = TrialRunner {
+        scenario: Scenario::parse("the scenario of a trial", &trial.scenario)?,
+        system: System::from_trusted_name(&trial.system).map_err(CliError::input)?,
+        limit: setup.limit,
+        jobs: setup.jobs,
+        debug_command: trial.debug_command,
+        // If the parent has stopped reading, it is about to terminate this process.
+        on_run: &|| drop(worker_process::send_reply(&TrialResponse::<()>::None)),
+    };
+    Ok(worker_process::send_reply(&Some(work(&runner).map_err(|error| error.to_string())))?)
 }
 
 /// Enters the submission's directory, inside a sandbox if one was requested.
@@ -231,38 +324,4 @@ fn enter_submission_dir(setup: &GraderSetup) -> io::Result<()> {
         }
     }
     Ok(())
-}
-
-/// Runs the seeds on `jobs` threads, starting them in order. Stops at the first failure, because the seed set can then
-/// no longer earn points. Results of later seeds that had already started are discarded, so the outcome does not depend
-/// on `jobs`.
-fn run_seeds(
-    scenario: &Scenario,
-    system: System,
-    seeds: &[u64],
-    limit: Duration,
-    jobs: usize,
-) -> Result<SeedSetResult, String> {
-    let (next, has_failed, results) = (AtomicUsize::new(0), AtomicBool::new(false), Mutex::new(BTreeMap::new()));
-    let work = || {
-        while !has_failed.load(Ordering::Relaxed) {
-            let index = next.fetch_add(1, Ordering::Relaxed);
-            let Some(seed) = seeds.get(index) else { return };
-            let started = Instant::now();
-            let outcome = run_seed(scenario, system, *seed, &|| started.elapsed() < limit);
-            has_failed.fetch_or(outcome.as_ref().map_or(true, Option::is_some), Ordering::Relaxed);
-            lock(&results).insert(index, outcome);
-            // If the parent has stopped reading, it is about to terminate this process.
-            let _ = worker_process::send_reply(&RunSeedsResponse::None);
-        }
-    };
-    std::thread::scope(|scope| (0..jobs.min(seeds.len())).for_each(|_| drop(scope.spawn(work))));
-    let mut run_count = 0;
-    for result in std::mem::take(&mut *lock(&results)).into_values() {
-        run_count += 1;
-        if let Some(failed) = result.map_err(|error| error.to_string())? {
-            return Ok(SeedSetResult { run: run_count, failed: Some(failed) });
-        }
-    }
-    Ok(SeedSetResult { run: run_count, failed: None })
 }

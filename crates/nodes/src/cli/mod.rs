@@ -1,9 +1,15 @@
 //! The subcommands that this crate adds to the command line.
 
 mod course_command;
+mod course_dir;
+mod debug_command;
+mod feedback;
+mod grade_command;
 mod grade_report;
 pub(crate) mod grader_process;
 mod grading_salt;
+mod init_command;
+mod report_files;
 mod student_submission;
 
 use clap::Subcommand;

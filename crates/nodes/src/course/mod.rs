@@ -2,12 +2,20 @@
 //! hints for failures (see `docs/guides/course.md`).
 //!
 //! A course consists of a TOML file and the scenarios that it references. A *trial* is a scenario with a set of seeds.
-//! *Practice* seeds are public, while *held-out* seeds are derived from the instructor's secret salt. [`trial_runner`]
-//! runs the trials.
+//! *Practice* seeds are public, while *held-out* seeds are derived from the instructor's secret salt.
+//!
+//! * [`trial_runner`]: runs the seeds of a trial.
+//! * [`diagnosis`]: explains a run that did not pass.
+//! * [`minimizer`]: minimizes a failing run.
+//! * [`starter`]: the directory that students start from.
 
+pub(crate) mod diagnosis;
+pub(crate) mod minimizer;
+pub(crate) mod starter;
 pub(crate) mod trial_runner;
 
 use crate::NodeService;
+use diagnosis::FailureReason;
 use schism::check::CheckName;
 use schism::rng::seed_range::SeedRange;
 use schism::scenario::Scenario;
@@ -15,7 +23,6 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
 use strum::VariantNames;
-use trial_runner::FailureReason;
 
 /// The version of the file format that this build reads.
 pub(crate) const FORMAT_VERSION: u32 = 1;
@@ -23,7 +30,7 @@ pub(crate) const FORMAT_VERSION: u32 = 1;
 const MAX_SEEDS: u64 = 10_000;
 /// The maximum number of points for a trial.
 const MAX_POINTS: u32 = 10_000;
-/// The number of bits in a held-out seed. Seeds are kept short so that they are easy to type.
+/// The number of bits in a derived seed. Seeds are kept short so that they are easy to type.
 const SEED_BITS: u32 = 40;
 
 /// The contents of a course file.
@@ -123,7 +130,7 @@ impl Course {
     }
 
     /// Returns the hint for a program that failed `step` for the given reason.
-    pub(crate) fn hint<'a>(&'a self, step: &'a CourseStep, reason: &FailureReason) -> Option<&'a str> {
+    pub(crate) fn hint<'a>(&'a self, step: &'a CourseStep, reason: FailureReason) -> Option<&'a str> {
         let name = reason.name();
         step.hints.get(name).or_else(|| self.hints.get(name)).map(String::as_str)
     }

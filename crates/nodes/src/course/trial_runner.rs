@@ -1,108 +1,160 @@
-//! Runs a program under the seeds of a trial.
+//! Runs a program under the seeds of a trial, and replaces seeds whose runs are inconclusive.
 
-use schism::check::CheckName;
-use schism::run::{CompletedRun, RunError, RunOptions, System, UnmetRequirement, Verdict, run_while};
+use super::SEED_BITS;
+use super::diagnosis::{Diagnosis, FailureReason, Responsibility};
+use schism::host::lock;
+use schism::report::html::render_html_report;
+use schism::rng;
+use schism::run::{CompletedRun, RunError, RunOptions, System, run_while};
 use schism::scenario::Scenario;
-use schism::sim::SimulationError;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
 
-/// The reason why a run did not pass. The two timeouts depend on the machine. Every other reason depends only on the
-/// program and the seed.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum FailureReason {
-    /// A check failed.
-    Check(CheckName),
-    /// No check failed, but the run was inconclusive: either too few operations were acknowledged, or all
-    /// acknowledgements came from the same leader.
-    Inconclusive,
-    /// A node responded differently when its events were replayed.
-    Nondeterministic,
-    /// A process did not respond to an event within the timeout.
-    NoResponse,
-    /// The run exceeded its time limit.
-    TooSlow,
-}
-
-impl FailureReason {
-    /// The names of the reasons that are not checks.
-    pub(crate) const NON_CHECK_NAMES: &'static [&'static str] =
-        &["inconclusive", "nondeterministic", "no_response", "too_slow"];
-
-    /// Returns the name used in files: the name of a check or one of [`Self::NON_CHECK_NAMES`].
-    pub(crate) fn name(&self) -> &'static str {
-        match self {
-            FailureReason::Check(check) => check.name(),
-            FailureReason::Inconclusive => "inconclusive",
-            FailureReason::Nondeterministic => "nondeterministic",
-            FailureReason::NoResponse => "no_response",
-            FailureReason::TooSlow => "too_slow",
-        }
-    }
-
-    /// Returns `true` if the failure is a timeout. Further seeds would probably time out too, so they are skipped.
-    pub(crate) fn is_timeout(&self) -> bool {
-        matches!(self, FailureReason::NoResponse | FailureReason::TooSlow)
-    }
-}
+/// The maximum size of an HTML report, in bytes. The program controls the size through its messages.
+const MAX_REPORT_BYTES: usize = 64 << 20;
 
 /// A run that did not pass.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct FailedRun {
     /// The seed of the run.
     pub seed: u64,
-    /// The reason for the failure.
-    pub reason: FailureReason,
-    /// A description of the failure, with nodes, operations and times.
-    pub message: String,
+    /// The explanation of the failure.
+    pub diagnosis: Diagnosis,
+    /// The HTML report of the run, if there is one.
+    pub html: Option<String>,
 }
 
 /// The result of one seed set of a trial. Seeds run in order until the first failure.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct SeedSetResult {
-    /// The number of seeds that were run.
+    /// The number of the set's seeds that were run, excluding replacements.
     pub run: usize,
+    /// The number of replacements that were drawn for inconclusive seeds.
+    pub redrawn: u64,
     /// The last run, if it did not pass.
     pub failed: Option<FailedRun>,
 }
 
-/// Runs a program under one seed and returns the failure, if any. `should_continue` is polled to enforce the time
-/// limit.
+/// A runner of one program in one scenario.
+pub(crate) struct TrialRunner<'a> {
+    /// The trial's scenario.
+    pub scenario: Scenario,
+    /// The program.
+    pub system: System,
+    /// The wall-clock time that one run may take.
+    pub limit: Duration,
+    /// The number of concurrent runs, which does not affect any result.
+    pub jobs: usize,
+    /// The command that reports show, up to the seed. If `None`, no reports are rendered.
+    pub debug_command: Option<String>,
+    /// The function to call after each run.
+    pub on_run: &'a (dyn Fn() + Sync),
+}
+
+/// Returns the number of inconclusive runs with this responsibility at which a seed fails.
 ///
-/// # Errors
-/// Returns an error if the scenario cannot be run.
-pub(crate) fn run_seed(
-    scenario: &Scenario,
-    system: System,
-    seed: u64,
-    should_continue: &dyn Fn() -> bool,
-) -> Result<Option<FailedRun>, RunError> {
-    let failed = |reason, message| Some(FailedRun { seed, reason, message });
-    match run_while(scenario, system, seed, &RunOptions::default(), should_continue) {
-        Ok(run) => Ok(classify_failure(&run).and_then(|(reason, message)| failed(reason, message))),
-        Err(RunError::ExternalFailure(message)) => Ok(failed(FailureReason::NoResponse, message)),
-        Err(RunError::Simulation(SimulationError::Stopped)) => {
-            Ok(failed(FailureReason::TooSlow, "the run exceeded its time limit".to_owned()))
-        }
-        Err(error) => Err(error),
+/// If the faults miss under three seeds in ten, a correct program reaches the first limit once in 170,000 seeds.
+fn max_inconclusive_runs(responsibility: Responsibility) -> u32 {
+    match responsibility {
+        Responsibility::Grader => 10,
+        Responsibility::Unknown => 3,
+        Responsibility::Program => 1,
     }
 }
 
-/// Returns the failure reason and message if the run did not pass. The message describes the first failed check, or
-/// explains why the run is inconclusive.
-fn classify_failure(run: &CompletedRun) -> Option<(FailureReason, String)> {
-    match run.outcome.verdict {
-        Verdict::Pass => None,
-        Verdict::Violation => {
-            // Prefer a panic, because it causes other checks to fail too.
-            let panic = run.outcome.violations.iter().find(|violation| violation.check == CheckName::Panic);
-            let first = panic.or(run.outcome.violations.first())?;
-            Some((FailureReason::Check(first.check), first.certificate.explanation.clone()))
+impl TrialRunner<'_> {
+    /// Runs the seeds, starting them in order. Stops at the first failure, because the seed set can then no longer earn
+    /// points.
+    ///
+    /// # Errors
+    /// Returns an error if the scenario cannot be run.
+    pub(crate) fn run_seeds(&self, seeds: &[u64]) -> Result<SeedSetResult, RunError> {
+        let (next, first_failed) = (AtomicUsize::new(0), AtomicUsize::new(usize::MAX));
+        let results = Mutex::new(BTreeMap::new());
+        let work = || {
+            loop {
+                let index = next.fetch_add(1, Ordering::Relaxed);
+                let is_needed = || index < first_failed.load(Ordering::Relaxed);
+                let Some(seed) = seeds.get(index).filter(|_| is_needed()) else { return };
+                let result = self.run_until_conclusive(*seed, &is_needed);
+                if !matches!(result, Ok((_, None))) {
+                    first_failed.fetch_min(index, Ordering::Relaxed);
+                }
+                lock(&results).insert(index, result);
+            }
+        };
+        std::thread::scope(|scope| (0..self.jobs.min(seeds.len())).for_each(|_| drop(scope.spawn(work))));
+        let mut set = SeedSetResult::default();
+        for result in std::mem::take(&mut *lock(&results)).into_values() {
+            let (redrawn, failed) = result?;
+            set = SeedSetResult { run: set.run + 1, redrawn: set.redrawn + redrawn, failed };
+            if set.failed.is_some() {
+                break;
+            }
         }
-        Verdict::Inconclusive => {
-            let divergence = run.reasons.iter().find(|reason| reason.requirement == UnmetRequirement::Determinism);
-            let reason =
-                if divergence.is_some() { FailureReason::Nondeterministic } else { FailureReason::Inconclusive };
-            Some((reason, divergence.or(run.reasons.first())?.message.clone()))
+        Ok(set)
+    }
+
+    /// Runs `first_seed`, and seeds derived from it while the runs are inconclusive. Returns the number of derived
+    /// seeds and the failure, if any.
+    fn run_until_conclusive(
+        &self,
+        first_seed: u64,
+        is_needed: &dyn Fn() -> bool,
+    ) -> Result<(u64, Option<FailedRun>), RunError> {
+        let (mut seed, mut redrawn, mut counts) = (first_seed, 0, BTreeMap::new());
+        loop {
+            let Some((mut diagnosis, run)) = self.diagnose(seed, is_needed)? else { return Ok((redrawn, None)) };
+            if let FailureReason::Inconclusive(responsibility) = diagnosis.reason {
+                let count = counts.entry(responsibility).or_insert(0);
+                *count += 1;
+                if *count < max_inconclusive_runs(responsibility) {
+                    redrawn += 1;
+                    seed = rng::hash(first_seed, &[redrawn]) >> (u64::BITS - SEED_BITS);
+                    continue;
+                }
+                if redrawn > 0 {
+                    diagnosis.message += &format!("; the {redrawn} seeds tried before this one were inconclusive too");
+                }
+            }
+            let html = run.filter(|_| diagnosis.reason.concerns_algorithm()).and_then(|run| self.render_report(&run));
+            return Ok((redrawn, Some(FailedRun { seed, diagnosis, html })));
         }
+    }
+
+    /// Runs one seed. Unless it passes, returns the diagnosis and, if it completed, the run.
+    pub(super) fn diagnose(
+        &self,
+        seed: u64,
+        is_needed: &dyn Fn() -> bool,
+    ) -> Result<Option<(Diagnosis, Option<CompletedRun>)>, RunError> {
+        match self.run(&self.scenario, seed, is_needed) {
+            Ok(run) => Ok(Diagnosis::from_run(&run).map(|diagnosis| (diagnosis, Some(run)))),
+            Err(error) => Ok(Some((Diagnosis::from_timeout(&error).ok_or(error)?, None))),
+        }
+    }
+
+    /// Runs `scenario` until it ends, reaches the time limit or is no longer needed.
+    pub(super) fn run(
+        &self,
+        scenario: &Scenario,
+        seed: u64,
+        is_needed: &dyn Fn() -> bool,
+    ) -> Result<CompletedRun, RunError> {
+        let started = Instant::now();
+        let should_continue = || started.elapsed() < self.limit && is_needed();
+        let result = run_while(scenario, self.system, seed, &RunOptions::default(), &should_continue);
+        (self.on_run)();
+        result
+    }
+
+    /// Renders the HTML report of `run`, unless none is wanted or it is too large.
+    pub(super) fn render_report(&self, run: &CompletedRun) -> Option<String> {
+        let command = format!("{} {}", self.debug_command.as_ref()?, run.outcome.seed);
+        Some(render_html_report(std::slice::from_ref(run), None, &command))
+            .filter(|html| html.len() <= MAX_REPORT_BYTES)
     }
 }

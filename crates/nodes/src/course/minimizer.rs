@@ -1,0 +1,119 @@
+//! Minimizes a program's failing run, keeping its cause.
+
+use super::diagnosis::{Diagnosis, FailureReason};
+use super::trial_runner::{FailedRun, TrialRunner};
+use schism::run::{CompletedRun, RunError};
+use schism::scenario::Scenario;
+use schism::shrink::{ScenarioSize, ShrinkLimits, ShrinkOracle, TrialResult, shrink};
+use serde::{Deserialize, Serialize};
+use std::sync::atomic::{AtomicBool, Ordering};
+
+/// The amount that each candidate is charged for starting its processes, in simulated milliseconds. Without it, the
+/// budget would allow thousands of short runs.
+const STARTUP_COST_MS: u64 = 2000;
+
+/// The size of a run.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct RunSize {
+    /// The number of faults in the schedule.
+    pub faults: usize,
+    /// The number of faults applied to individual messages.
+    pub message_faults: usize,
+    /// The number of client operations.
+    pub operations: usize,
+    /// The duration of the workload and faults, in simulated milliseconds.
+    pub duration_ms: u64,
+}
+
+impl From<ScenarioSize> for RunSize {
+    fn from(ScenarioSize { faults, message_faults, operations, duration_ms, .. }: ScenarioSize) -> RunSize {
+        RunSize { faults, message_faults, operations, duration_ms }
+    }
+}
+
+/// The effect of minimizing a run.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Reduction {
+    /// The size of the original run.
+    pub before: RunSize,
+    /// The size of the minimized run.
+    pub after: RunSize,
+    /// A description of each remaining fault.
+    pub faults: Vec<String>,
+    /// Whether no further reduction is possible. `false` if the budget ran out first.
+    pub finished: bool,
+}
+
+/// A failure, with the reduction if the run is a minimized one.
+pub(crate) type MinimizedFailure = (FailedRun, Option<Reduction>);
+
+/// Runs `seed` and returns its failure, if any. A violation is minimized within `budget_ms` simulated milliseconds,
+/// unless that is 0 or the program does not repeat the violation.
+///
+/// # Errors
+/// Returns an error if the scenario cannot be run.
+pub(crate) fn minimize(runner: &TrialRunner, seed: u64, budget_ms: u64) -> Result<Option<MinimizedFailure>, RunError> {
+    let Some((diagnosis, run)) = runner.diagnose(seed, &|| true)? else { return Ok(None) };
+    let minimized = run.as_ref().filter(|_| budget_ms > 0).and_then(|run| reduce(runner, run, &diagnosis, budget_ms));
+    let (diagnosis, run, reduction) = match minimized {
+        Some((diagnosis, run, reduction)) => (diagnosis, Some(run), Some(reduction)),
+        None => (diagnosis, run, None),
+    };
+    Ok(Some((FailedRun { seed, diagnosis, html: run.and_then(|run| runner.render_report(&run)) }, reduction)))
+}
+
+fn reduce(
+    runner: &TrialRunner,
+    run: &CompletedRun,
+    &Diagnosis { reason, .. }: &Diagnosis,
+    budget_ms: u64,
+) -> Option<(Diagnosis, CompletedRun, Reduction)> {
+    let FailureReason::Check(check) = reason else { return None };
+    let (recording, seed) = (run.to_recording(), run.outcome.seed);
+    let nodes = ScenarioSize::from_scenario(&recording).nodes;
+    let oracle = SameCauseOracle { runner, seed, reason, nodes, has_timed_out: AtomicBool::new(false) };
+    let limits = ShrinkLimits { jobs: runner.jobs, simulated_ms: budget_ms };
+    let shrunk = shrink(&recording, check.name(), &oracle, &limits).ok()?;
+    let run = runner.run(&shrunk.scenario, seed, &|| true).ok()?;
+    let diagnosis = Diagnosis::from_run(&run).filter(|diagnosis| diagnosis.reason == reason)?;
+    let faults = run.plan.faults().iter().map(ToString::to_string).collect();
+    let (before, after) = (shrunk.before.into(), shrunk.after.into());
+    Some((diagnosis, run, Reduction { before, after, faults, finished: shrunk.finished }))
+}
+
+/// An oracle under which a candidate fails only if its diagnosis has the original reason.
+struct SameCauseOracle<'a> {
+    runner: &'a TrialRunner<'a>,
+    seed: u64,
+    reason: FailureReason,
+    /// The size of the cluster, which is kept: a program may fail for another reason in a cluster that no trial has.
+    nodes: usize,
+    /// Whether a candidate timed out. That ends the search, because each further timeout would take minutes.
+    has_timed_out: AtomicBool,
+}
+
+impl ShrinkOracle for SameCauseOracle<'_> {
+    fn run(&self, candidate: &Scenario) -> TrialResult {
+        if ScenarioSize::from_scenario(candidate).nodes != self.nodes {
+            return TrialResult::default();
+        }
+        let run = match self.runner.run(candidate, self.seed, &|| true) {
+            Ok(run) => run,
+            Err(error) => {
+                self.has_timed_out.fetch_or(Diagnosis::from_timeout(&error).is_some(), Ordering::Relaxed);
+                return TrialResult::default();
+            }
+        };
+        let has_same_cause = Diagnosis::from_run(&run).is_some_and(|diagnosis| diagnosis.reason == self.reason);
+        let mut result = TrialResult::from(run);
+        result.simulated_ms += STARTUP_COST_MS;
+        if !has_same_cause {
+            result.failed.clear();
+        }
+        result
+    }
+
+    fn is_cancelled(&self) -> bool {
+        self.has_timed_out.load(Ordering::Relaxed)
+    }
+}
