@@ -1,6 +1,7 @@
 //! `schism compare`: runs several systems with the same faults and workload.
 
 use super::exit_status::{CliError, CommandStatus};
+use super::help::with_system_names;
 use super::output_file_errors::DeferredWriteErrors;
 use super::overwrite_guard::{ensure_no_overwrite, scenario_inputs};
 use super::recording_files::{self, shell_quote};
@@ -22,8 +23,8 @@ use std::path::PathBuf;
 pub(crate) struct CompareArgs {
     #[command(flatten)]
     scenario_args: ScenarioArgs,
-    /// Comma-separated systems to compare [default: those with an expectation in the scenario].
     #[arg(long, value_delimiter = ',', value_parser = parse_system)]
+    #[arg(help = with_system_names("Comma-separated systems [default: those with an expectation in the scenario]"))]
     systems: Vec<System>,
     #[command(flatten)]
     seed: SeedArg,

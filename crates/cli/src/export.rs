@@ -1,6 +1,7 @@
 //! `schism export`: converts a history for use with another checker, or a run for use with a trace viewer.
 
 use super::exit_status::{CliError, CommandStatus};
+use super::help::with_system_names;
 use super::history_input::{HistoryInputArgs, history_error, input_path};
 use super::overwrite_guard::{ensure_no_overwrite, scenario_inputs};
 use super::terminal::Terminal;
@@ -23,7 +24,7 @@ pub(crate) struct ExportArgs {
     /// Output format.
     #[arg(long, value_enum)]
     to: ExportFormat,
-    /// Run the scenario with this system and export the result. Not needed for a recording.
+    #[arg(help = with_system_names("Run the scenario with this system and export the result; a recording has its own"))]
     #[arg(long, value_parser = parse_system, conflicts_with_all = ["input_format", "input_limit"])]
     system: Option<System>,
     #[command(flatten)]

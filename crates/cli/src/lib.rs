@@ -9,6 +9,7 @@
 //! #[derive(Subcommand)]
 //! enum Mine {
 //!     /// Say hello.
+//!     #[command(after_help = cli::help::example("hello"))]
 //!     Hello(Hello),
 //! }
 //!
@@ -16,6 +17,8 @@
 //! struct Hello {}
 //!
 //! impl CliExtension for Mine {
+//!     const ABOUT: &str = "The schism command, with a greeting";
+//!
 //!     fn run(self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
 //!         terminal.line("hello")?;
 //!         Ok(CommandStatus::Expected)
@@ -41,6 +44,7 @@ mod compare;
 mod determinism_check;
 mod exit_status;
 mod export;
+pub mod help;
 mod history_input;
 mod list;
 mod other_binary_stubs;
@@ -71,6 +75,7 @@ mod worker_process;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::error::ErrorKind;
 use clap::{Args, Parser, Subcommand, ValueEnum};
+use help::{example, with_system_names};
 use schism::run::{RunOptions, SimulatorKind, System, create_target};
 use schism::scenario::name_suggestions::allowed_names_help;
 use schism::scenario::{NodeProgram, Scenario};
@@ -88,6 +93,9 @@ pub use worker_process::limit_memory;
 
 /// Subcommands that another crate adds to the command line.
 pub trait CliExtension: Subcommand {
+    /// The description of the program, which is the first line of its help.
+    const ABOUT: &str;
+
     /// Runs the subcommand.
     ///
     /// # Errors
@@ -95,9 +103,8 @@ pub trait CliExtension: Subcommand {
     fn run(self, terminal: &mut Terminal) -> Result<CommandStatus, CliError>;
 }
 
-/// A deterministic testbed for consensus and replication under network failures.
 #[derive(Parser)]
-#[command(name = "schism", version, max_term_width = schism_viewer::terminal_style::LINE_WIDTH)]
+#[command(name = "schism", about = M::ABOUT, version, max_term_width = schism_viewer::terminal_style::LINE_WIDTH)]
 #[command(after_help = format!("{AFTER_HELP}\n{}", other_binary_stubs::programs_help()))]
 struct Cli<M: CliExtension> {
     #[command(subcommand)]
@@ -116,35 +123,36 @@ NO_COLOR to disable colour.";
 
 #[derive(Subcommand)]
 enum Command<M: CliExtension> {
+    // The help lists the subcommands in this order.
+    #[command(flatten)]
+    Extension(M),
     /// List the scenarios and systems, or describe one scenario.
-    #[command(after_help = "Examples:\n  schism list\n  schism list split-brain")]
+    #[command(after_help = example("list split-brain"))]
     List(list::ListArgs),
     /// Run one system with one seed.
-    #[command(after_help = "Example:\n  schism run split-brain --system raft --seed 7")]
+    #[command(after_help = example("run split-brain --system raft --seed 7"))]
     Run(run::RunArgs),
     /// Run several systems with the same faults and workload, and compare the results.
-    #[command(after_help = "Example:\n  schism compare split-brain --systems raft,dual-primary --seed 7")]
+    #[command(after_help = example("compare split-brain --seed 7"))]
     Compare(compare::CompareArgs),
     /// Run one system with many seeds in parallel.
-    #[command(after_help = "Example:\n  schism sweep chaos --system raft --seeds 0..100")]
+    #[command(after_help = example("sweep chaos --system raft --seeds 0..100"))]
     Sweep(sweep_merge::SweepOrMerge),
     /// Run the seeds requested on standard input (used internally by sweep).
     #[command(hide = true)]
     Worker,
     /// Replay a recording, or a directory of recordings, and report any divergence.
-    #[command(after_help = "Example:\n  schism replay sims/regressions")]
+    #[command(after_help = example("replay sims/regressions"))]
     Replay(replay::ReplayArgs),
     /// Minimize a failing run while the same check still fails.
-    #[command(after_help = "Example:\n  schism shrink split-brain --system dual-primary --seed 7")]
+    #[command(after_help = example("shrink split-brain --system dual-primary"))]
     Shrink(shrink::ShrinkArgs),
     /// Check histories from any system for linearizability, and explain violations.
-    #[command(after_help = "Example:\n  schism check history.edn --svg violation.svg")]
+    #[command(after_help = example("check history.edn --svg violation.svg"))]
     Check(check::CheckArgs),
     /// Convert a history to a format that other checkers read.
-    #[command(after_help = "Example:\n  schism export history.jsonl --to jepsen")]
+    #[command(after_help = example("export history.jsonl --to jepsen"))]
     Export(export::ExportArgs),
-    #[command(flatten)]
-    Extension(M),
 }
 
 /// Global output options.
@@ -244,8 +252,9 @@ impl SimArg {
 /// The `--system` option.
 #[derive(Args, Clone, Copy)]
 pub struct SystemArg {
-    /// System to run (see `schism list`).
+    /// The system, if the option was given.
     #[arg(long, value_parser = parse_system)]
+    #[arg(help = with_system_names("System to run [default: raft, unless the scenario or recording has its own]"))]
     pub system: Option<System>,
 }
 

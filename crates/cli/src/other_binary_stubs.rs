@@ -32,15 +32,16 @@ pub(crate) fn systems_hint() -> String {
 
 /// Returns the list of other binaries for `--help`.
 pub(crate) fn programs_help() -> String {
-    format!(
-        "More commands are in separate programs:\n  lessons and playground: `{}`\n  engines and bugs: `{}`\n  \
-         any language, course: `{}`\n  real processes: `{}`{}",
-        Program::CLASSROOM,
-        Program::EXPERIMENTS,
-        Program::NODES,
-        Program::REAL.command_line("real"),
-        Program::CLASSROOM.install_hint()
-    )
+    let programs = [
+        ("lessons and playground", Program::CLASSROOM, ""),
+        ("engines and bugs", Program::EXPERIMENTS, ""),
+        ("any language, course", Program::NODES, ""),
+        ("real processes", Program::REAL, "real"),
+    ];
+    let others = Vec::from_iter(programs.into_iter().filter(|(_, program, _)| *program != Program::current()));
+    let lines =
+        others.iter().map(|(topic, program, command)| format!("\n  {topic}: `{}`", program.command_line(command)));
+    format!("More commands are in separate programs:{}{}", lines.collect::<String>(), others[0].1.install_hint())
 }
 
 /// The ID of the argument that collects everything after the subcommand name.
@@ -89,6 +90,8 @@ impl Subcommand for ExternalCommand {
 }
 
 impl CliExtension for ExternalCommand {
+    const ABOUT: &str = "A deterministic testbed for consensus and replication under network failures";
+
     fn run(self, _terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         let install = self.program.install_command().map_or(String::new(), |install| format!("  {install}\n"));
         let command = self.program.command_line(&self.arguments);

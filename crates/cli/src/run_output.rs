@@ -6,7 +6,7 @@ use super::output_file_errors::{DeferredWriteErrors, UNWRITABLE_DIR_HINT};
 use super::overwrite_guard::ensure_no_overwrite;
 use super::recording_files;
 use super::terminal::Terminal;
-use crate::report::text_timeline;
+use crate::report::{RunReport, text_timeline};
 use clap::Args;
 use schism::report::html::render_html_report;
 use schism::report::recording_file;
@@ -77,7 +77,7 @@ impl RunOutputArgs {
         }
         let is_deterministic = !self.check_determinism || determinism.check(run, terminal)?;
         if !terminal.json {
-            terminal.print_report(&run.outcome)?;
+            terminal.print_report(&RunReport(run))?;
         }
         if self.timeline && !terminal.json {
             terminal
@@ -114,7 +114,7 @@ impl RunOutputArgs {
         }
         // Print the JSON outcome last, so that the files exist by the time a script reads it.
         if terminal.json {
-            terminal.print_report(&run.outcome)?;
+            terminal.print_report(&RunReport(run))?;
         }
         Ok(OutputStatus { is_deterministic, write_errors })
     }

@@ -1,6 +1,7 @@
 //! `schism shrink`: reproduces a violation with fewer faults, message faults, operations and hosts.
 
 use super::exit_status::{CliError, CommandStatus};
+use super::help::with_system_names;
 use super::output_file_errors::DeferredWriteErrors;
 use super::overwrite_guard::{ensure_no_overwrite, scenario_inputs};
 use super::recording_files::{self, RECORDINGS_DIR};
@@ -26,10 +27,10 @@ const SHRUNK_SUFFIX: &str = "-shrunk";
 
 /// Arguments of `schism shrink`.
 #[derive(Args)]
+#[command(mut_arg("system", |arg| arg.help(with_system_names("System to run; a recording has its own"))))]
 pub(crate) struct ShrinkArgs {
     #[command(flatten)]
     scenario_args: ScenarioArgs,
-    /// System to run; needed only if the scenario is not a recording.
     #[command(flatten)]
     system_arg: SystemArg,
     #[command(flatten)]

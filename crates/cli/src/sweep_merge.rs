@@ -2,12 +2,14 @@
 
 use super::ci_reports::CiReportArgs;
 use super::exit_status::{CliError, CommandStatus};
+use super::help::example;
 use super::output_file_errors::DeferredWriteErrors;
 use super::recording_files::{format_run_command, shell_quote};
 use super::seed_classification::{ExpectedVerdict, classify_log};
 use super::sweep::SweepArgs;
 use super::terminal::Terminal;
 use super::warn::warn;
+use crate::report::{Report, RunReport};
 use crate::sweep_results::SweepSummary;
 use crate::sweep_results::log::{LogHeader, SeedEntry};
 use crate::sweep_results::merge::{LogMerger, MissingShard};
@@ -33,7 +35,7 @@ pub(crate) enum SweepOrMerge {
 /// Merge the logs of a sharded or interrupted sweep, summarize them, and report missing seeds. Files may be given in
 /// any order, and duplicate entries are ignored.
 #[derive(Args)]
-#[command(after_help = "Example:\n  schism sweep merge part-1.jsonl part-2.jsonl --out all.jsonl")]
+#[command(after_help = example("sweep merge a.jsonl b.jsonl --out all.jsonl"))]
 pub(crate) struct MergeArgs {
     /// Logs of one sweep, written by `schism sweep --out` or by this command.
     #[arg(required = true, value_name = "FILE")]
@@ -136,7 +138,7 @@ impl MergeArgs {
         let mut failures = results.failures.iter().peekable();
         for (seed, entry) in &log.entries {
             if let (SeedEntry::Outcome(outcome), true) = (entry, terminal.json) {
-                terminal.print_report(&**outcome)?;
+                terminal.line(&json_lines::to_json_line(RunReport::KIND, &**outcome))?;
             }
             if let Some(failure) = failures.next_if(|failure| failure.seed == *seed) {
                 terminal.print_report(failure)?;

@@ -20,6 +20,7 @@ use schism::report::json_lines::to_json_line;
 use schism::run::{self, RunOptions, System};
 use schism::scenario::name_suggestions::allowed_names_help;
 use schism::scenario::{self, size_limits};
+use schism_cli::help::example;
 use schism_cli::output_file_errors::DeferredWriteErrors;
 use schism_cli::overwrite_guard::ensure_no_overwrite;
 use schism_cli::recording_files::{portable_scenario_arg, write_html_report};
@@ -79,10 +80,10 @@ impl PredictionArgs {
 #[derive(Subcommand)]
 enum LessonSubcommand {
     /// List the lessons and case studies.
-    #[command(after_help = "Example:\n  cargo classroom lesson list")]
+    #[command(after_help = example("lesson list"))]
     List,
     /// Verify and score the submissions in a directory.
-    #[command(after_help = "Example:\n  cargo classroom lesson grade submissions --csv")]
+    #[command(after_help = example("lesson grade submissions --csv"))]
     Grade(GradeArgs),
 }
 

@@ -9,24 +9,35 @@ mod submission_file;
 mod terminal_io;
 
 use clap::Subcommand;
+use schism_cli::help::example;
 use schism_cli::{CliError, CliExtension, CommandStatus, Terminal};
 
 /// Subcommands for teaching.
 #[derive(Subcommand)]
 pub enum ClassroomCommand {
     /// Run a lesson or a case study.
-    #[command(after_help = "Example:\n  cargo classroom lesson retry-storm --reveal")]
+    #[command(after_help = example("lesson retry-storm --reveal"))]
     Lesson(Box<lesson_command::LessonArgs>),
     /// Serve the interactive playground on localhost.
-    #[command(after_help = "Example:\n  cargo classroom playground --port 7878")]
+    #[command(after_help = example("playground --port 7878"))]
     Playground(playground_command::PlaygroundArgs),
 }
 
 impl CliExtension for ClassroomCommand {
+    const ABOUT: &str = "Lessons, case studies and a playground for teaching distributed systems";
+
     fn run(self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         match self {
             ClassroomCommand::Lesson(command) => command.run(terminal),
             ClassroomCommand::Playground(command) => command.run(terminal),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn help_examples_parse() {
+        schism_cli::help::assert_examples_parse::<super::ClassroomCommand>();
     }
 }

@@ -7,6 +7,8 @@
 //!   commands.
 //! * `perfetto_export`, `shiviz_export`: traces for external viewers.
 
+mod availability;
+mod comparison_rows;
 pub(crate) mod fault_table;
 pub(crate) mod perfetto_export;
 pub(crate) mod replay_result;
@@ -19,3 +21,4 @@ pub mod system_comparison;
 pub mod text_timeline;
 
 pub use report_trait::{Report, TextBuilder};
+pub use run_outcome::RunReport;

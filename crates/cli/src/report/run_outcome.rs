@@ -1,62 +1,74 @@
 //! The report of one run: its verdict and metrics.
 
+use super::availability::{self, describe_period, describe_site, format_ms, format_served, main_period};
+use super::comparison_rows::{describe_occurrence, describe_two_writers};
 use super::report_trait::{Report, TextBuilder, simulator_suffix};
 use schism::check::{CheckName, Violation};
 use schism::report::violation_text::{MAX_CERTIFICATES_SHOWN, format_certificates};
-use schism::run::{LivenessResult, OperationCounts, RunCounters, RunOutcome, SiteAvailability, Verdict, WriteOutage};
+use schism::run::{CompletedRun, LivenessResult, OperationCounts, RunCounters, RunOutcome, Verdict, WriteOutage};
 use schism_viewer::terminal_style::{Highlight, format_seconds, pluralize};
+use serde::{Serialize, Serializer};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-impl Report for RunOutcome {
-    const KIND: &str = "outcome";
+/// The column at which the value of a metric starts.
+const VALUE_COLUMN: usize = 17;
+
+/// The report of one run. Its JSON form is the run's [`RunOutcome`].
+pub struct RunReport<'a>(pub &'a CompletedRun);
+
+impl Serialize for RunReport<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.0.outcome.serialize(serializer)
+    }
+}
+
+impl Report for RunReport<'_> {
+    const KIND: &'static str = "outcome";
 
     fn write_text(&self, text: &mut TextBuilder) {
-        let highlight = match self.verdict {
+        let (run, outcome) = (self.0, &self.0.outcome);
+        let highlight = match outcome.verdict {
             Verdict::Pass => Highlight::Good,
             Verdict::Violation => Highlight::Bad,
             Verdict::Inconclusive => Highlight::Warn,
         };
-        let title =
-            format!("{} under {}, seed {}{}: ", self.scenario, self.system, self.seed, simulator_suffix(self.sim));
-        text.prefixed_paragraph(highlight, &title, self.verdict.name(), 2);
-        format_certificates(self, MAX_CERTIFICATES_SHOWN, usize::MAX)
+        let RunOutcome { scenario, system, seed, sim, .. } = outcome;
+        let title = format!("{scenario} under {system}, seed {seed}{}: ", simulator_suffix(*sim));
+        text.prefixed_paragraph(highlight, &title, outcome.verdict.name(), 2);
+        format_certificates(outcome, MAX_CERTIFICATES_SHOWN, usize::MAX)
             .iter()
             .for_each(|certificate| text.list_item(Highlight::Bad, certificate));
-        self.inconclusive.iter().for_each(|reason| text.list_item(Highlight::Warn, reason));
-        let mut metric = |name: &str, value: String| text.row(17, &format!("  {name}"), value);
-        self.system_version.iter().for_each(|version| metric("version", version.clone()));
-        metric("safety", describe_safety(self));
-        metric("liveness", describe_liveness(self));
-        if self.violates(CheckName::ConnectedMajority) {
-            metric("availability", "unavailable despite a connected majority".into());
+        outcome.inconclusive.iter().for_each(|reason| text.list_item(Highlight::Warn, reason));
+        let mut metric = |name: &str, value: String| text.row(VALUE_COLUMN, &format!("  {name}"), value);
+        outcome.system_version.iter().for_each(|version| metric("version", version.clone()));
+        metric("safety", describe_safety(outcome));
+        metric("liveness", describe_liveness(outcome));
+        let period = main_period(run);
+        metric("availability", describe_period(run, period));
+        for entry in availability::sites(run, period) {
+            metric("", format!("{}: {}", describe_site(run, &entry.site), format_served(entry.served)));
         }
-        let OperationCounts { offered, served_in_time, late, unserved } = self.operation_counts("run");
-        metric(
-            "operations",
-            format!("{offered} offered: {served_in_time} served in time, {late} late, {unserved} unserved"),
-        );
-        for (name, period) in [("in time", "run"), ("under faults", "settled")] {
-            describe_served_in_time(self, period).into_iter().for_each(|served| metric(name, served));
+        metric("", availability::definition(run));
+        if outcome.violates(CheckName::ConnectedMajority) {
+            metric("", "violated: unavailable despite a connected majority".into());
         }
-        let nodes: Vec<String> = self.acks_by_node.iter().map(|(node, acks)| format!("{node} {acks}")).collect();
-        metric("acked by node", nodes.join(", "));
-        longest_outages(&self.outages).into_iter().for_each(|found| metric("outage", describe_outage(found)));
-        let (changes, conflicts) =
-            (pluralize(self.leader_changes, "leader change"), pluralize(self.conflicting_acks, "conflicting ack"));
-        let lost = pluralize(self.lost_acked_writes, "acked write");
-        metric("leaders", format!("{changes}, {conflicts}, {lost} lost"));
-        if self.leader_overlap_s > 0.0 {
-            let (leading_s, writing_s) = (self.leader_overlap_s, self.two_writers_s);
-            metric("two leaders", format!("for {leading_s:.3} s; both acknowledged writes for {writing_s:.3} s"));
+        metric("requests", describe_requests(run));
+        let nodes: Vec<String> = outcome.acks_by_node.iter().map(|(node, acks)| format!("{acks} by {node}")).collect();
+        metric("served", nodes.join(", "));
+        if run.requests.is_empty() {
+            let RunOutcome { lost_acked_writes: lost, conflicting_acks: conflicting, .. } = outcome;
+            metric("writes", format!("{lost} acknowledged but lost, {conflicting} conflicting"));
         }
-        if !self.inapplicable.is_empty() {
-            let names: Vec<&str> = self.inapplicable.iter().map(|check| check.name()).collect();
+        longest_outages(&outcome.outages).into_iter().for_each(|found| metric("write stall", describe_outage(found)));
+        metric("leaders", describe_leaders(run));
+        if !outcome.inapplicable.is_empty() {
+            let names: Vec<&str> = outcome.inapplicable.iter().map(|check| check.name()).collect();
             metric("not applicable", names.join(", "));
         }
-        metric("messages", format_message_counters(&self.counters));
-        metric("faults", format_fault_counters(&self.counters));
-        metric("digest", self.digest.to_string());
+        metric("messages", format_message_counters(&outcome.counters));
+        metric("faults", format_fault_counters(&outcome.counters));
+        metric("digest", outcome.digest.to_string());
     }
 }
 
@@ -71,13 +83,10 @@ fn describe_safety(outcome: &RunOutcome) -> String {
 }
 
 fn describe_liveness(outcome: &RunOutcome) -> String {
-    format_violated_checks(outcome.liveness_violations()).unwrap_or_else(|| {
-        match (outcome.liveness, outcome.recovered_ms) {
-            (LivenessResult::Failed, _) => "a client was not served in time after the faults".into(),
-            (_, Some(ms)) => format!("every site was served again {} after the faults", format_seconds(ms * 1_000_000)),
-            (LivenessResult::Ok, None) => "live".into(),
-            (LivenessResult::NotRequired, None) => "not required, because no quorum remained".into(),
-        }
+    format_violated_checks(outcome.liveness_violations()).unwrap_or_else(|| match outcome.liveness {
+        LivenessResult::Failed => "a client was not served in time after the faults".into(),
+        LivenessResult::Ok => "every client was served at the end of the run".into(),
+        LivenessResult::NotRequired => "not required, because no quorum remained".into(),
     })
 }
 
@@ -95,24 +104,26 @@ fn longest_outages(outages: &[WriteOutage]) -> Vec<&WriteOutage> {
 /// Describes how long writes were unavailable during and after a fault.
 fn describe_outage(outage: &WriteOutage) -> String {
     let WriteOutage { fault, from_ms, during_ms, after_ms } = outage;
-    let [from, during, after] = [from_ms, during_ms, after_ms].map(|ms| format_seconds(ms * 1_000_000));
-    format!("{during} during {fault} at {from}, {after} after it")
+    let [during, after] = [during_ms, after_ms].map(|ms| format_seconds(ms * 1_000_000));
+    format!("{during} during {fault} at {}, {after} after it ended", format_ms(*from_ms))
 }
 
-/// Describes how many requests from each site were served in time during `period`. The description includes the
-/// period's start and end, unless the period is the entire run.
-fn describe_served_in_time(outcome: &RunOutcome, period: &str) -> Option<String> {
-    let periods = || outcome.availability.iter().filter(|entry| entry.during == period && entry.served.offered > 0);
-    let window = periods().next()?;
-    let site = |entry: &SiteAvailability| {
-        format!("{} {} of {}", entry.site, entry.served.served_in_time, entry.served.offered)
-    };
-    let sites = periods().map(site).collect::<Vec<_>>().join(", ");
-    let (from, until) = (format_seconds(window.from_ms * 1_000_000), format_seconds(window.until_ms * 1_000_000));
-    Some(match period {
-        "run" => sites,
-        _ => format!("served in time: {sites} (excluding the first three election timeouts; {from} to {until})"),
-    })
+fn describe_requests(run: &CompletedRun) -> String {
+    let OperationCounts { offered, served_in_time, late, unserved } = run.outcome.operation_counts("run");
+    let deadline = availability::deadline(run);
+    format!("{offered} in all: {served_in_time} served within {deadline}, {late} late, {unserved} never")
+}
+
+fn describe_leaders(run: &CompletedRun) -> String {
+    let mut text = pluralize(run.outcome.leader_changes, "change");
+    if run.outcome.leader_overlap_s > 0.0 {
+        text += &format!("; two nodes claimed to lead {}", describe_occurrence(run.outcome.leader_overlap_s));
+        text += &match describe_two_writers(run) {
+            Some(occurrence) => format!(", and both served writes {occurrence}"),
+            None => ", but only one at a time served writes".into(),
+        };
+    }
+    text
 }
 
 /// Formats the message counters of a run or sweep.
@@ -142,9 +153,9 @@ mod tests {
 
     #[test]
     fn violation_is_reported_with_evidence() {
-        let outcome = crate::test_fixtures::failing_run().outcome;
-        let text = outcome.to_text(TerminalStyle::PLAIN);
-        assert!(text.contains(&outcome.digest.to_string()) && text.lines().all(|line| line.len() <= 80), "{text}");
+        let run = crate::test_fixtures::failing_run();
+        let text = RunReport(&run).to_text(TerminalStyle::PLAIN);
+        assert!(text.contains(&run.outcome.digest.to_string()) && text.lines().all(|line| line.len() <= 80), "{text}");
         snapbox::assert_data_eq!(text, snapbox::file!["snapshots/outcome.txt"]);
     }
 }

@@ -11,8 +11,6 @@ use std::collections::BTreeSet;
 const LABEL_WIDTH: usize = 15;
 /// The width of the time axis.
 const AXIS_WIDTH: usize = LINE_WIDTH - LABEL_WIDTH;
-const LEADER_LEGEND: &str = "(L leader  c candidate  . follower)";
-const PRIMARY_LEGEND: &str = "(P primary  p primary of some keys  . backup)";
 
 /// Renders runs of the same schedule, with one block of rows per system under a shared time axis and fault bands.
 ///
@@ -26,27 +24,37 @@ pub fn render_timeline(runs: &[CompletedRun], style: TerminalStyle) -> String {
         lines.extend(fault_bands(run, scale, style));
     }
     for run in runs {
-        let roles = if holds_elections(run) { LEADER_LEGEND } else { PRIMARY_LEGEND };
+        let (rows, legend) = node_rows(run, scale, style);
         let name = format!("{:<1$}", run.outcome.system, LABEL_WIDTH - 1);
-        let separator = if name.len() + 1 + roles.len() > LINE_WIDTH { "\n" } else { " " };
+        let separator = if name.len() + 1 + legend.len() > LINE_WIDTH { "\n" } else { " " };
         lines.push(format!(
             "{}{separator}{}",
             style.paint(Highlight::Strong, &name),
-            style.paint(Highlight::Dim, roles)
+            style.paint(Highlight::Dim, &legend)
         ));
-        lines.extend(node_rows(run, scale, style));
+        lines.extend(rows);
         lines.extend(violation_row(run, scale, style));
     }
-    lines.push(style.paint(Highlight::Dim, "x crashed  ~ paused  ! violation"));
     style.replace_unsupported_chars(&(lines.join("\n") + "\n"))
 }
 
-/// Returns `true` if the system elects leaders and is therefore described in Raft's terms.
-fn holds_elections(run: &CompletedRun) -> bool {
-    run.trace
-        .events
-        .iter()
-        .any(|event| matches!(event.kind, EventKind::Vote { .. } | EventKind::Role { role: Role::Candidate, .. }))
+/// Returns the mark that a system's rows show for a cell of [`node_cells`], and the mark's meaning.
+fn describe_cell(run: &CompletedRun, cell: char) -> (char, &'static str) {
+    // The roles follow the system's own name. Raft and most other systems call them leader and follower.
+    let has_primary = run.outcome.system.contains("primary");
+    let has_roles = || run.trace.events.iter().any(|event| matches!(event.kind, EventKind::Role { .. }));
+    match cell {
+        'P' if has_primary => ('P', "primary"),
+        'p' if has_primary => ('p', "primary of some keys"),
+        'P' => ('L', "leader"),
+        'p' => ('l', "leader of some keys"),
+        'c' => ('c', "candidate"),
+        'x' => ('x', "crashed"),
+        '~' => ('~', "paused"),
+        _ if has_primary => ('.', "backup"),
+        _ if has_roles() => ('.', "follower"),
+        _ => ('.', "running"),
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -109,30 +117,30 @@ fn fault_bands(run: &CompletedRun, scale: TimeScale, style: TerminalStyle) -> Ve
         .collect()
 }
 
-fn node_rows(run: &CompletedRun, scale: TimeScale, style: TerminalStyle) -> Vec<String> {
+/// Returns one row per node, and a legend of the marks that occur in the rows.
+fn node_rows(run: &CompletedRun, scale: TimeScale, style: TerminalStyle) -> (Vec<String>, String) {
     let tenures = tenures(&run.trace);
     let shards: BTreeSet<KeyScope> = tenures.iter().map(|tenure| tenure.scope).collect();
-    let leader = if holds_elections(run) { "L" } else { "P" };
-    run.trace
-        .node_ids()
-        .map(|node| {
-            let cells = node_cells(run, node, &tenures, &shards, scale);
-            let painted: String = cells
-                .chunk_by(|a, b| a == b)
-                .map(|same| {
-                    let text: String = same.iter().collect();
-                    match same[0] {
-                        'P' => style.paint(Highlight::Good, &leader.repeat(same.len())),
-                        'p' => style.paint(Highlight::Strong, &text),
-                        'x' => style.paint(Highlight::Bad, &text),
-                        '~' | 'c' => style.paint(Highlight::Warn, &text),
-                        _ => style.paint(Highlight::Dim, &text),
-                    }
-                })
-                .collect();
-            format!("{}{painted}", fit_label(&format!(" {} {}", run.trace.name(node), site_of(run, node))))
-        })
-        .collect()
+    let (mut rows, mut used) = (Vec::new(), BTreeSet::new());
+    for node in run.trace.node_ids() {
+        let cells = node_cells(run, node, &tenures, &shards, scale);
+        used.extend(cells);
+        let mut row = fit_label(&format!(" {} {}", run.trace.name(node), site_of(run, node)));
+        for same in cells.chunk_by(|a, b| a == b) {
+            let highlight = match same[0] {
+                'P' => Highlight::Good,
+                'p' => Highlight::Strong,
+                'x' => Highlight::Bad,
+                '~' | 'c' => Highlight::Warn,
+                _ => Highlight::Dim,
+            };
+            row += &style.paint(highlight, &describe_cell(run, same[0]).0.to_string().repeat(same.len()));
+        }
+        rows.push(row);
+    }
+    let marks = "Ppc.x~".chars().filter(|cell| used.contains(cell)).map(|cell| describe_cell(run, cell));
+    let legend: Vec<String> = marks.map(|(mark, meaning)| format!("{mark} {meaning}")).collect();
+    (rows, format!("({})", legend.join("  ")))
 }
 
 fn site_of(run: &CompletedRun, node: HostId) -> &str {

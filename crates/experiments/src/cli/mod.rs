@@ -6,26 +6,29 @@ mod injected_bugs;
 mod upstream_bugs;
 
 use clap::Subcommand;
+use schism_cli::help::example;
 use schism_cli::{CliError, CliExtension, CommandStatus, Terminal};
 
 /// Subcommands for fuzzing, bug detection and comparison tables.
 #[derive(Subcommand)]
 pub enum ExperimentCommand {
     /// Search for failing fault schedules with coverage-guided fuzzing.
-    #[command(after_help = "Example:\n  cargo experiments fuzz chaos --system raft --time-limit 5m")]
+    #[command(after_help = example("fuzz chaos --system raft --time-limit 5m"))]
     Fuzz(fuzz::FuzzArgs),
     /// Compare systems across the scenarios listed in a table file.
-    #[command(after_help = "Example:\n  cargo experiments table sims/tables/replication-designs.toml --seeds 5")]
+    #[command(after_help = example("table sims/tables/replication-designs.toml --seeds 5"))]
     Table(comparison_table::TableArgs),
     /// List the injected bugs, or measure how many seeds are needed to detect each.
-    #[command(after_help = "Example:\n  cargo experiments bugs lease-read --measure")]
+    #[command(after_help = example("bugs lease-read --measure"))]
     Bugs(injected_bugs::BugsArgs),
     /// Show reproductions of real bugs in published consensus engines.
-    #[command(after_help = "Example:\n  cargo experiments upstream list")]
+    #[command(after_help = example("upstream list"))]
     Upstream(upstream_bugs::UpstreamArgs),
 }
 
 impl CliExtension for ExperimentCommand {
+    const ABOUT: &str = "Experiments with other consensus engines, injected bugs and fuzzing";
+
     fn run(self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         match self {
             ExperimentCommand::Fuzz(command) => command.run(terminal),
@@ -33,5 +36,13 @@ impl CliExtension for ExperimentCommand {
             ExperimentCommand::Bugs(command) => command.run(terminal),
             ExperimentCommand::Upstream(command) => command.run(terminal),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn help_examples_parse() {
+        schism_cli::help::assert_examples_parse::<super::ExperimentCommand>();
     }
 }

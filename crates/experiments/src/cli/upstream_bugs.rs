@@ -4,6 +4,7 @@ use crate::upstream::{self, BugReproduction, UpstreamFix};
 use clap::{Args, Subcommand};
 use schism::scenario::name_suggestions::allowed_names_help;
 use schism::shrink::ScenarioSize;
+use schism_cli::help::example;
 use schism_cli::report::{Report, TextBuilder};
 use schism_cli::{CliError, CommandStatus, Terminal};
 use schism_viewer::Program;
@@ -21,10 +22,10 @@ pub struct UpstreamArgs {
 #[derive(Subcommand)]
 enum UpstreamCommand {
     /// List the reproduced bugs.
-    #[command(after_help = "Example:\n  cargo experiments upstream list")]
+    #[command(after_help = example("upstream list"))]
     List,
     /// Show a bug's description, upstream reports and source locations.
-    #[command(after_help = "Example:\n  cargo experiments upstream show restored-leader")]
+    #[command(after_help = example("upstream show restored-leader"))]
     Show {
         /// Name of the bug (see `upstream list`).
         name: String,

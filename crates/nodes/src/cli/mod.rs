@@ -13,13 +13,14 @@ mod report_files;
 mod student_submission;
 
 use clap::Subcommand;
+use schism_cli::help::example;
 use schism_cli::{CliError, CliExtension, CommandStatus, Terminal};
 
 /// The subcommands of this crate.
 #[derive(Subcommand)]
 pub(crate) enum NodesCommand {
     /// Show the course on writing distributed nodes, or grade submissions.
-    #[command(after_help = "Example:\n  schism-nodes course list")]
+    #[command(after_help = example("course list"))]
     Course(course_command::CourseArgs),
     /// Grade one student's program (started internally by `course grade`).
     #[command(hide = true)]
@@ -27,10 +28,20 @@ pub(crate) enum NodesCommand {
 }
 
 impl CliExtension for NodesCommand {
+    const ABOUT: &str = "Tests of nodes written in any language, and a graded course on Raft";
+
     fn run(self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         match self {
             NodesCommand::Course(course) => course.run(terminal),
             NodesCommand::CourseGrader => grader_process::serve(),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn help_examples_parse() {
+        schism_cli::help::assert_examples_parse::<super::NodesCommand>();
     }
 }

@@ -9,13 +9,14 @@ use crate::{CrashModelArg, RealRun, SystemUnderTest, builtin_node, supervisor};
 use clap::Subcommand;
 use schism::run::{CompletedRun, RunOptions, UnmetRequirement};
 use schism::scenario::Scenario;
+use schism_cli::help::example;
 use schism_cli::{CliError, CliExtension, CommandStatus, Terminal};
 
 /// The subcommands for runs on real processes.
 #[derive(Subcommand)]
 pub enum RealCommands {
     /// Run a scenario against real processes, such as third-party stores, in real time
-    #[command(after_help = "Example:\n  schism-real real split-brain --system etcd --seed 7")]
+    #[command(after_help = example("real split-brain --system etcd --seed 7"))]
     Real(real_command::RealArgs),
     /// Supervise a run on real processes (internal)
     #[command(hide = true, name = supervisor::SUBCOMMAND)]
@@ -26,6 +27,8 @@ pub enum RealCommands {
 }
 
 impl CliExtension for RealCommands {
+    const ABOUT: &str = "Tests of real processes, such as etcd and Redis, under injected faults";
+
     fn run(self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         match self {
             RealCommands::Real(real) => return real.run(terminal),
@@ -76,5 +79,13 @@ fn table_status(has_failed: bool, is_unreliable: bool) -> CommandStatus {
         (true, _) => CommandStatus::Violation,
         (false, true) => CommandStatus::Inconclusive,
         (false, false) => CommandStatus::Expected,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn help_examples_parse() {
+        schism_cli::help::assert_examples_parse::<super::RealCommands>();
     }
 }

@@ -9,8 +9,10 @@ use schism::report::html::render_html_report;
 use schism::report::json_lines;
 use schism::rng::seed_range::SeedRange;
 use schism::run;
+use schism_cli::help::example;
 use schism_cli::output_file_errors::DeferredWriteErrors;
 use schism_cli::overwrite_guard::ensure_no_overwrite;
+use schism_cli::report::RunReport;
 use schism_cli::report::system_comparison::ComparisonReport;
 use schism_cli::report::text_timeline;
 use schism_cli::{CliError, CommandStatus, ScenarioArgs, SeedArg, Terminal, comparison_exit, recording_files};
@@ -32,13 +34,13 @@ pub enum RealArgs {
 #[derive(Subcommand)]
 pub enum RealSubcommand {
     /// Run several systems in turn under the same faults and workload, and compare them
-    #[command(after_help = "Example:\n  schism-real real compare split-brain --systems etcd,redis-sentinel")]
+    #[command(after_help = example("real compare split-brain --systems etcd,redis-sentinel"))]
     Compare(RealCompareArgs),
     /// Compare simulated runs of the built-in systems with runs on real processes
-    #[command(after_help = "Example:\n  schism-real real fidelity --scenarios split-brain --systems raft")]
+    #[command(after_help = example("real fidelity --scenarios split-brain --systems raft"))]
     Fidelity(FidelityArgs),
     /// Inject power losses into real stores and report the acknowledged writes that they lose
-    #[command(after_help = "Example:\n  schism-real real power --systems etcd,redis --seeds 3")]
+    #[command(after_help = example("real power --systems etcd,redis --seeds 3"))]
     Power(PowerArgs),
 }
 
@@ -172,7 +174,7 @@ impl RealRunArgs {
             run_with_progress(&self.scenario.run_options(), &scenario, &system, seed, self.crash_model, terminal)?;
         let run = &real.run;
         let mut write_errors = DeferredWriteErrors::default();
-        terminal.print_report(&run.outcome)?;
+        terminal.print_report(&RunReport(run))?;
         if self.timeline && !terminal.json {
             terminal
                 .print(&format!("\n{}", text_timeline::render_timeline(std::slice::from_ref(run), terminal.style)))?;

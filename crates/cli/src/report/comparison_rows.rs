@@ -1,0 +1,268 @@
+//! The table of a comparison, with one row per metric and one column per system.
+
+use super::availability::{self, describe_period, describe_site, format_ms, format_served, main_period};
+use schism::check::CheckName;
+use schism::check::leader_tenures::{acks_during_overlaps, overlaps};
+use schism::run::compare::unmet_expectations;
+use schism::run::{CompletedRun, Verdict, WriteOutage};
+use schism_viewer::terminal_style::{Highlight, LINE_WIDTH, TerminalStyle, format_seconds, wrap_name, wrap_text};
+
+/// The width of the label column.
+const LABEL_WIDTH: usize = 28;
+/// The minimum space between two columns.
+const GAP: usize = 2;
+/// The maximum number of systems that fit side by side.
+const MAX_COLUMNS: usize = 3;
+/// The shortest duration that does not round to `0.0 s`.
+pub(super) const MIN_DURATION_S: f64 = 0.05;
+
+/// Renders the table, followed by the definition of availability. Systems that do not fit side by side continue in
+/// further tables.
+pub(super) fn render_table(runs: &[CompletedRun], verbose: bool, style: TerminalStyle) -> Vec<String> {
+    let columns = runs.len().div_ceil(runs.len().div_ceil(MAX_COLUMNS));
+    let mut lines = Vec::new();
+    for runs in runs.chunks(columns) {
+        if !lines.is_empty() {
+            lines.push(String::new());
+        }
+        let mut table = Table { runs, column_width: (LINE_WIDTH - LABEL_WIDTH) / columns, style, lines: &mut lines };
+        table.add_summary();
+        if verbose {
+            table.add_other_periods();
+            table.add_write_stalls();
+            table.add_details();
+        }
+    }
+    lines.push(style.paint(Highlight::Dim, &wrap_text(&availability::definition(&runs[0]), LINE_WIDTH, 2)));
+    lines
+}
+
+/// The text and highlight of a table cell. A line break in the text takes effect only if the text is too wide.
+struct Cell(String, Option<Highlight>);
+
+impl Cell {
+    fn plain(text: impl ToString) -> Cell {
+        Cell(text.to_string(), None)
+    }
+
+    /// Creates a cell that is highlighted as bad if `is_bad` is set, and as good otherwise.
+    fn rated(text: impl ToString, is_bad: bool) -> Cell {
+        Cell(text.to_string(), Some(if is_bad { Highlight::Bad } else { Highlight::Good }))
+    }
+
+    /// Returns the text as lines of at most `width` characters, each with the indentation of the text.
+    fn wrap(&self, width: usize) -> Vec<String> {
+        if self.0.chars().count() <= width {
+            return vec![self.0.replace('\n', " ")];
+        }
+        let (indent, text) = self.0.strip_prefix("  ").map_or(("", self.0.as_str()), |text| ("  ", text));
+        let width = width - indent.len();
+        // The name of an external program can contain a path that is wider than the column.
+        let split = |line: &String| Vec::from_iter(Vec::from_iter(line.chars()).chunks(width).map(String::from_iter));
+        wrap_name(text, width).iter().flat_map(split).map(|line| format!("{indent}{line}")).collect()
+    }
+}
+
+/// A table that is being appended to `lines`.
+struct Table<'a> {
+    runs: &'a [CompletedRun],
+    column_width: usize,
+    style: TerminalStyle,
+    lines: &'a mut Vec<String>,
+}
+
+impl Table<'_> {
+    fn add_row(&mut self, label: &str, cell: impl Fn(&CompletedRun) -> Cell) {
+        let cells = self.runs.iter().map(|run| (cell(run), self.column_width));
+        let columns = [(Cell::plain(label), LABEL_WIDTH)].into_iter().chain(cells);
+        let columns: Vec<_> = columns.map(|(cell, width)| (cell.wrap(width - GAP), cell.1, width)).collect();
+        for index in 0..columns.iter().map(|(lines, ..)| lines.len()).max().unwrap_or(0) {
+            let mut line = String::new();
+            for (lines, highlight, width) in &columns {
+                let text = lines.get(index).map_or("", String::as_str);
+                line += &highlight.map_or(text.to_string(), |highlight| self.style.paint(highlight, text));
+                line += &" ".repeat(width - text.chars().count());
+            }
+            self.lines.push(line.trim_end().to_string());
+        }
+    }
+
+    /// Adds a row that only a key-value store has.
+    fn add_store_row(&mut self, label: &str, cell: impl Fn(&CompletedRun) -> Cell) {
+        self.add_row(label, |run| if run.requests.is_empty() { cell(run) } else { Cell::plain("not applicable") });
+    }
+
+    fn add_summary(&mut self) {
+        self.add_row("", |run| Cell(run.outcome.system.clone(), Some(Highlight::Strong)));
+        self.add_row("verdict", verdict_cell);
+        self.add_store_row("linearizable", |run| match run.outcome.linearizable {
+            Some(true) => Cell::rated("yes", false),
+            Some(false) => Cell::rated("no", true),
+            None => Cell("unknown,\nout of budget".into(), Some(Highlight::Warn)),
+        });
+        self.add_store_row("two leaders serving writes", two_writers_cell);
+        self.add_store_row("acknowledged writes lost", |run| {
+            Cell::rated(run.outcome.lost_acked_writes, run.outcome.lost_acked_writes > 0)
+        });
+        self.add_availability(main_period(&self.runs[0]));
+    }
+
+    fn add_availability(&mut self, period: &str) {
+        let first = &self.runs[0];
+        self.lines.push(format!("availability {}", describe_period(first, period)));
+        for (index, entry) in availability::sites(first, period).enumerate() {
+            self.add_row(&format!("  {}", describe_site(first, &entry.site)), |run| {
+                let served = availability::sites(run, period).nth(index).map(|entry| entry.served);
+                Cell::plain(format_served(served.unwrap_or_default()))
+            });
+        }
+    }
+
+    /// Adds the periods that the summary omits. The whole run comes last, so that its totals follow it.
+    fn add_other_periods(&mut self) {
+        let first = &self.runs[0];
+        if first.outcome.operation_counts("settled").offered > 0 {
+            self.add_availability("settled");
+        }
+        if main_period(first) != "run" {
+            self.add_availability("run");
+        }
+        self.add_row("  requests served late", |run| Cell::plain(run.outcome.operation_counts("run").late));
+        self.add_row("  requests never served", |run| Cell::plain(run.outcome.operation_counts("run").unserved));
+    }
+
+    fn add_write_stalls(&mut self) {
+        let outages = &self.runs[0].outcome.outages;
+        if !outages.is_empty() {
+            self.lines.push("longest write stall".into());
+        }
+        for (index, outage) in outages.iter().enumerate() {
+            let stall = |run: &CompletedRun, ms: fn(&WriteOutage) -> u64| {
+                // A triggered fault may fire under only some of the systems.
+                let same = run.outcome.outages.get(index).filter(|found| found.fault == outage.fault);
+                Cell::plain(same.map_or("-".into(), |outage| format_seconds(ms(outage) * 1_000_000)))
+            };
+            let label = format!("  during {} at {}", outage.fault, format_ms(outage.from_ms));
+            self.add_row(&label, |run| stall(run, |outage| outage.during_ms));
+            self.add_row("    after it ended", |run| stall(run, |outage| outage.after_ms));
+        }
+    }
+
+    fn add_details(&mut self) {
+        self.add_store_row("conflicting writes", |run| {
+            Cell::rated(run.outcome.conflicting_acks, run.outcome.conflicting_acks > 0)
+        });
+        self.add_row("replicas equal at the end", |run| {
+            Cell::rated(if run.outcome.converged { "yes" } else { "no" }, !run.outcome.converged)
+        });
+        self.add_row("leader changes", |run| Cell::plain(run.outcome.leader_changes));
+        self.add_row("two nodes claiming to lead", |run| {
+            let overlap_s = run.outcome.leader_overlap_s;
+            Cell::plain(if overlap_s > 0.0 { describe_occurrence(overlap_s) } else { "no".into() })
+        });
+        self.add_row("  requests served by them", |run| {
+            let acks = acks_during_overlaps(&overlaps(&run.trace), &run.history, &run.trace);
+            let acks = Vec::from_iter(acks.iter().map(|(node, acks)| format!("{acks} by {}", run.trace.name(*node))));
+            Cell::plain(if acks.is_empty() { "-".into() } else { acks.join(",\n") })
+        });
+        let trace = &self.runs[0].trace;
+        for node in trace.node_ids().map(|node| trace.name(node)) {
+            self.add_row(&format!("requests served by {node}"), |run| {
+                Cell::plain(run.outcome.acks_by_node.get(node).copied().unwrap_or(0))
+            });
+        }
+        self.add_row("messages sent", |run| Cell::plain(run.outcome.counters.messages_sent));
+        self.add_row("  dropped", |run| Cell::plain(run.outcome.counters.messages_dropped));
+        self.add_row("  reordered", |run| Cell::plain(run.outcome.counters.messages_reordered));
+        self.add_row("  duplicated", |run| Cell::plain(run.outcome.counters.messages_duplicated));
+        self.add_row("digest", |run| {
+            Cell(run.outcome.digest.to_string().chars().take(12).collect(), Some(Highlight::Dim))
+        });
+    }
+}
+
+/// Returns the verdict cell, which names each kind of violated property.
+fn verdict_cell(run: &CompletedRun) -> Cell {
+    let outcome = &run.outcome;
+    if outcome.verdict == Verdict::Inconclusive {
+        return Cell("inconclusive".into(), Some(Highlight::Warn));
+    }
+    let safety = if outcome.violates(CheckName::SplitBrain) { "split-brain" } else { "safety violation" };
+    let violated = [
+        outcome.safety_violations().next().map(|_| safety),
+        outcome.liveness_violations().next().map(|_| "liveness violation"),
+        outcome.violates(CheckName::ConnectedMajority).then_some("unavailable"),
+    ];
+    let violated: Vec<&str> = violated.into_iter().flatten().collect();
+    let name = if violated.is_empty() { "pass".into() } else { violated.join(" and ") };
+    let expected = unmet_expectations(&run.scenario, outcome).is_empty();
+    Cell::rated(format!("{name},\n{}as expected", if expected { "" } else { "not " }), !expected)
+}
+
+fn two_writers_cell(run: &CompletedRun) -> Cell {
+    match describe_two_writers(run) {
+        Some(occurrence) => Cell::rated(occurrence, true),
+        None => Cell::rated("no", false),
+    }
+}
+
+/// Describes for how long two leaders both acknowledged writes, or returns `None` if they never did.
+pub(super) fn describe_two_writers(run: &CompletedRun) -> Option<String> {
+    // One write on each leader is a split-brain, but has no duration.
+    let has_occurred = run.outcome.two_writers_s > 0.0 || run.outcome.violates(CheckName::SplitBrain);
+    has_occurred.then(|| describe_occurrence(run.outcome.two_writers_s))
+}
+
+/// Describes something that occurred for `duration_s` seconds.
+pub(super) fn describe_occurrence(duration_s: f64) -> String {
+    if duration_s < MIN_DURATION_S { "briefly".into() } else { format!("for {duration_s:.1} s") }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::test_fixtures;
+    use schism::check::Violation;
+
+    #[test]
+    fn verdict_distinguishes_safety_liveness_and_availability() {
+        let mut run = test_fixtures::failing_run();
+        let violation = run.outcome.violations[0].clone();
+        for (checks, expected) in [
+            (&[CheckName::LostWrite][..], "safety violation,"),
+            (&[CheckName::CatchUp], "liveness violation,"),
+            (&[CheckName::ConnectedMajority], "unavailable,"),
+            (&[CheckName::Liveness, CheckName::SplitBrain], "split-brain and liveness violation,"),
+        ] {
+            run.outcome.violations = checks.iter().map(|&check| Violation { check, ..violation.clone() }).collect();
+            assert!(verdict_cell(&run).0.starts_with(expected), "{}", verdict_cell(&run).0);
+        }
+    }
+
+    #[test]
+    fn split_brain_without_duration_shows_two_writers() {
+        let mut run = test_fixtures::failing_run();
+        run.outcome.two_writers_s = 0.0;
+        assert_eq!(two_writers_cell(&run).0, "briefly");
+    }
+
+    #[test]
+    fn only_a_store_is_called_linearizable() {
+        let mut run = test_fixtures::passing_run();
+        run.requests.insert(0, "broadcast 1".into());
+        let lines = render_table(&[run, test_fixtures::passing_run()], false, TerminalStyle::PLAIN);
+        assert_eq!(lines[2], "linearizable                not applicable            yes");
+    }
+
+    #[test]
+    fn any_number_of_systems_with_long_names_fits_the_line() {
+        let mut run = test_fixtures::failing_run();
+        run.outcome.system = "nodes:python3 examples/nodes/python/a_program_with_a_long_name.py".into();
+        let runs = vec![run; 7];
+        for count in 1..=runs.len() {
+            let text = render_table(&runs[..count], true, TerminalStyle::PLAIN).join("\n");
+            assert!(text.lines().all(|line| line.len() <= LINE_WIDTH), "{text}");
+            assert_eq!(text.matches("(293 of 293)").count(), count, "{text}");
+        }
+    }
+}
