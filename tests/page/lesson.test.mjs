@@ -192,13 +192,40 @@ testWithEngine("native", "the lesson list links to every lesson and to the playg
   await context.close();
 });
 
+test("a lesson about topology shows its diagrams before the questions", async () => {
+  const { page, context, errors } = await open("native", "#lesson=five-data-centres", { viewport: { width: 390, height: 844 } });
+  const diagrams = await page.locator("section:has(+ form.predict) svg.network").evaluateAll((all) => all.map((svg) =>
+    [svg.querySelectorAll(".site").length, svg.querySelectorAll(".node").length, ...[...svg.querySelectorAll(".link-label")].map((label) => label.textContent)]));
+  assert.deepEqual(diagrams, [[2, 5, "15 ms"], [3, 5, "15 ms", "45 ms"], [5, 5, "15 ms", "45 ms", "75 ms", "115 ms"]]);
+  assert.deepEqual(await accessibilityViolations(page, ".diagrams"), []);
+  assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), 390);
+  assert.deepEqual(errors, []);
+  await context.close();
+});
+
+test("radio buttons are aligned with their labels, and an approximate answer is reported as within tolerance", async () => {
+  const { page, context } = await open("native", "#lesson=latency-not-bandwidth");
+  const offsets = await page.locator(".choice").evaluateAll((all) => all.map(({ firstChild: radio, lastChild: label }) => {
+    const text = document.createRange();
+    text.selectNodeContents(label);
+    const [button, firstLine] = [radio.getBoundingClientRect(), text.getClientRects()[0]];
+    return button.y + button.height / 2 - (firstLine.y + firstLine.height / 2);
+  }));
+  assert.ok(offsets.length && offsets.every((offset) => Math.abs(offset) <= 2), `${offsets}`);
+  await page.getByRole("spinbutton").fill("4800");
+  await page.getByRole("radio").first().check();
+  await reveal(page);
+  assert.match(await page.locator("#outcome").innerText(), /you answered 4800 ms, which is within tolerance\. The answer is/);
+  await context.close();
+});
+
 test("a student ID selects individual runs, and an ID that is not a valid file name is rejected", async () => {
   const { page, context } = await open("native", "#lesson=latency-not-bandwidth");
   const evidence = () => page.locator(".chart").first().innerText();
   const before = await evidence();
   await page.fill("#student", "s1234");
   await page.getByRole("button", { name: "Use this ID" }).click();
-  await page.getByText("These runs are specific to your ID").waitFor();
+  await page.getByText("Your answer file will carry this ID").waitFor();
   assert.notEqual(await evidence(), before);
   await page.fill("#student", "../x");
   await page.keyboard.press("Enter");

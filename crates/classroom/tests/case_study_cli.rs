@@ -18,6 +18,7 @@ fn case_shows_requested_evidence_and_grades_the_cause_before_the_fix() {
     assert!(!intro.out.contains("bulkhead") && !intro.out.contains("audit records slow"), "{}", intro.out);
     let evidence = dir.run("lesson service-is-slow --ask 2,3");
     assert_eq!(evidence.out.matches("      > ").count(), 2, "{}", evidence.out);
+    assert_eq!([&intro, &evidence].map(|output| output.out.contains("You are on call")), [true, false]);
     assert!(
         evidence.out.ends_with(
             "Choose a cause with:\n  schism-classroom lesson service-is-slow --seed 0 --ask 2,3 --cause a\n"
@@ -27,7 +28,9 @@ fn case_shows_requested_evidence_and_grades_the_cause_before_the_fix() {
     let (wrong_cause, correct_cause) = (cause_letter(&case, false), cause_letter(&case, true));
     let wrong = dir.run(&format!("lesson service-is-slow --ask 2,3 --cause {wrong_cause}"));
     assert!(
-        wrong.out.contains(&format!("Cause {wrong_cause}: incorrect. The answer is {correct_cause}."))
+        wrong
+            .out
+            .contains(&format!("Cause {wrong_cause}: incorrect. The answer is {correct_cause}.\n   {wrong_cause}) "))
             && wrong.out.contains("20 of 30 minutes"),
         "{}",
         wrong.out

@@ -355,6 +355,21 @@ fn solutions_are_hidden_until_answered() {
 }
 
 #[test]
+fn answering_prints_only_the_results() {
+    let answers = student_answers("latency-not-bandwidth", "ada", "4800", false);
+    let output = run(&TestDir::new(), &format!("lesson latency-not-bandwidth --student ada --answer {answers}"), 0).out;
+    assert!(output.starts_with("\nResults\n\n1. 4800 ms: within tolerance. The answer is "), "{output}");
+    // Every explanation has the letter of its choice, including that of the wrong answer.
+    let (_, explanations) = output.split_once("incorrect. The answer is ").unwrap();
+    let letters: String = explanations
+        .lines()
+        .filter_map(|line| line.strip_prefix("   ")?.split_once(") "))
+        .map(|(letter, _)| letter)
+        .collect();
+    assert!(letters.starts_with("abc"), "{output}");
+}
+
+#[test]
 fn grading_reports_scores_and_tampered_submissions() {
     let dir = TestDir::new();
     let choices =
@@ -365,7 +380,7 @@ fn grading_reports_scores_and_tampered_submissions() {
         run(&dir, &format!("lesson retry-storm --student {student} --out class --answer {answer}"), 0);
     }
     let again = run(&dir, "lesson retry-storm --student ada --out class --answer 0,a,a", 64);
-    assert!(again.err.contains("the first submission counts"), "{}", again.err);
+    assert!(again.err.contains("already exists and is not overwritten"), "{}", again.err);
     let file = |student: &str| format!("class/{student}-retry-storm.json");
     let read = |student: &str| std::fs::read_to_string(dir.path(&file(student))).unwrap();
     dir.write(&file("eve"), &read("eve").replace("\"99\"", "\"0\""));
@@ -479,24 +494,32 @@ mod chapters {
     /// The seed of every transcript.
     const SEED: u64 = 7;
 
-    fn command(file: &LessonFile) -> String {
-        format!("lesson {} --seed {SEED} --answer {}", file.name, file.lesson.example_answers())
+    /// Returns the command that shows a lesson's questions, and the command that answers them.
+    fn commands(file: &LessonFile) -> [String; 2] {
+        let ask = format!("lesson {} --seed {SEED}", file.name);
+        let answer = format!("{ask} --answer {}", file.lesson.example_answers());
+        [ask, answer]
     }
 
     fn chapter(name: &str) -> PathBuf {
         Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/lessons").join(name)
     }
 
-    /// Compares a chapter's transcript of `command` with its actual output. If `BLESS` is set, updates the chapter
+    /// Compares a chapter's transcript of `commands` with their actual output. If `BLESS` is set, updates the chapter
     /// instead.
-    fn check_transcript(page: &str, command: &str, dir: &TestDir) {
+    fn check_transcript(page: &str, commands: &[String], dir: &TestDir) {
+        let command = &commands[0];
         let path = chapter(page);
         let text = std::fs::read_to_string(&path).unwrap_or_default();
         let start = format!("```console\n$ cargo classroom {command}\n");
         let at = text.find(&start).unwrap_or_else(|| panic!("{} has no transcript of `{command}`", path.display()))
             + start.len();
         let end = at + text[at..].find("```").unwrap();
-        let printed = run_offline(dir, &format!("{command} --ascii")).out;
+        let output = |command: &String| run_offline(dir, &format!("{command} --ascii")).out;
+        let mut printed = output(command);
+        for next in &commands[1..] {
+            printed += &format!("$ cargo classroom {next}\n{}", output(next));
+        }
         assert!(!printed.contains(" ."), "a quantity is missing its unit in:\n{printed}");
         assert!(printed.lines().all(|line| line.chars().count() <= 80), "a line is too long in:\n{printed}");
         if text[at..end] == printed {
@@ -516,7 +539,7 @@ mod chapters {
     #[test]
     fn lesson_transcripts_are_current() {
         let dir = TestDir::checkout();
-        builtin_lessons().iter().for_each(|file| check_transcript(&format!("{}.md", file.name), &command(file), &dir));
+        builtin_lessons().iter().for_each(|file| check_transcript(&format!("{}.md", file.name), &commands(file), &dir));
     }
 
     #[test]
@@ -529,7 +552,7 @@ mod chapters {
             let inquiries: Vec<String> = cause.decided_by.iter().map(usize::to_string).collect();
             let inquiries = inquiries.join(",");
             let command = format!("lesson {} --seed {SEED} --ask {inquiries} --cause {letter} --fix a", case.name);
-            check_transcript("cases.md", &command, &dir);
+            check_transcript("cases.md", &[command], &dir);
         }
     }
 

@@ -18,7 +18,8 @@ pub(crate) fn run_case_study(
 ) -> Result<CommandStatus, CliError> {
     let case = &case.shuffled(seed);
     let (mut cause, mut fix) = steps.validate(case).map_err(usage_error)?;
-    if !terminal.json {
+    let is_first_step = *steps == CaseStudySteps::default();
+    if is_first_step && !terminal.json {
         print_text(
             terminal,
             &format_introduction(&case.name, &case.title, std::slice::from_ref(&case.background), terminal.style),
@@ -27,7 +28,7 @@ pub(crate) fn run_case_study(
     let mut view = with_progress(terminal, 1, |_| CaseStudyView::new(case, seed))?;
     view.reveal_findings(&steps.requested_evidence).map_err(usage_error)?;
     print_view(&view, terminal)?;
-    let is_interactive = *steps == CaseStudySteps::default() && !terminal.json && std::io::stdin().is_terminal();
+    let is_interactive = is_first_step && !terminal.json && std::io::stdin().is_terminal();
     if is_interactive {
         prompt_for_evidence(case, &mut view, terminal)?;
         cause = Some(prompt(terminal, "Cause: ", |text| parse_choice(text, case.causes.len()))?);

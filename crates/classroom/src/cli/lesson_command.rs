@@ -135,7 +135,15 @@ impl LessonArgs {
         if let Some(answer) = answer.as_ref().filter(|_| !lesson_file.lesson.needs_answer_key()) {
             lesson_file.lesson.parse_answers(answer).map_err(usage_error)?;
         }
-        print_introduction(&mut lesson_file, seed, terminal)?;
+        // A student who passes `--answer` has already read the introduction and the questions.
+        if answer.is_none() && !terminal.json {
+            let LessonFile { name, title, lesson, .. } = &lesson_file;
+            print_text(
+                terminal,
+                &format_introduction(name, title, &split_paragraphs(&lesson.background), terminal.style),
+            )?;
+        }
+        update_answer_key(&mut lesson_file, seed, terminal)?;
         let lesson_file = &lesson_file;
         let answer =
             answer.as_deref().map(|text| lesson_file.lesson.parse_answers(text)).transpose().map_err(usage_error)?;
@@ -152,7 +160,9 @@ impl LessonArgs {
             })
         };
         let comparison = run(selected, terminal)?;
-        print_questions(lesson_file, &comparison, terminal)?;
+        if answer.is_none() || terminal.json {
+            print_questions(lesson_file, &comparison, terminal)?;
+        }
         let answer = match answer {
             None if !reveal && !terminal.json && std::io::stdin().is_terminal() => {
                 Some(prompt_for_answers(lesson_file, terminal)?)
@@ -160,15 +170,7 @@ impl LessonArgs {
             answer => answer,
         };
         if answer.is_none() && !reveal {
-            if !terminal.json {
-                let seed_option =
-                    student.as_ref().map_or(format!("--seed {seed}"), |student| format!("--student {student}"));
-                let (name, example) = (portable_scenario_arg(name), lesson_file.lesson.example_answers());
-                terminal.line(&format!(
-                    "\nAnswer with:\n  {} lesson {name} {seed_option} --answer {example}",
-                    Program::CLASSROOM
-                ))?;
-            }
+            self.print_answer_command(name, lesson_file, terminal)?;
             return Ok(CommandStatus::Expected);
         }
         let comparison = if needs_all_variants { comparison } else { run(all_variants.iter().collect(), terminal)? };
@@ -190,16 +192,32 @@ impl LessonArgs {
         }))
     }
 
-    /// Returns the path of the submission file, if `--student` was given. Returns an error if the file exists, because
-    /// only the first submission counts.
+    /// Prints an example of the command that answers the questions.
+    fn print_answer_command(
+        &self,
+        name: &str,
+        lesson_file: &LessonFile,
+        terminal: &mut Terminal,
+    ) -> Result<(), CliError> {
+        if terminal.json {
+            return Ok(());
+        }
+        let student = self.prediction.student.as_ref();
+        let seed_option =
+            student.map_or(format!("--seed {}", self.seed.seed), |student| format!("--student {student}"));
+        let (name, example) = (portable_scenario_arg(name), lesson_file.lesson.example_answers());
+        terminal
+            .line(&format!("\nAnswer with:\n  {} lesson {name} {seed_option} --answer {example}", Program::CLASSROOM))
+    }
+
+    /// Returns the path of the submission file, if `--student` was given. Returns an error if the file exists.
     fn submission_path(&self, name: &str, lesson_file: &LessonFile) -> Result<Option<PathBuf>, CliError> {
         let Some(student) = &self.prediction.student else { return Ok(None) };
         let path = self.prediction.out.join(submission_file_name(student, &lesson_file.name));
         if path.exists() {
             let path = path.display();
             return Err(CliError::Usage(format!(
-                "{path} already exists, and only the first submission counts; to see the results, run:\n  {} \
-                 lesson {} --seed {} --reveal",
+                "{path} already exists and is not overwritten; to see the results, run:\n  {} lesson {} --seed {} --reveal",
                 Program::CLASSROOM,
                 portable_scenario_arg(name),
                 student_seed(student, &lesson_file.name)
@@ -287,13 +305,9 @@ fn render_html(name: &str, lesson_file: &LessonFile, comparison: &VariantCompari
     Ok(render_html_report(&runs.runs, Some(&runs), &format!("schism compare {name} --seed {seed} --sim fast")))
 }
 
-/// Prints the introduction before the runs start. For a modified lesson, also determines the correct choices by
-/// simulation and lists the questions that no longer apply.
-fn print_introduction(lesson_file: &mut LessonFile, seed: u64, terminal: &mut Terminal) -> Result<(), CliError> {
-    let LessonFile { name, title, lesson, model, .. } = lesson_file;
-    if !terminal.json {
-        print_text(terminal, &format_introduction(name, title, &split_paragraphs(&lesson.background), terminal.style))?;
-    }
+/// For a modified lesson, determines the correct choices by simulation and lists the questions that no longer apply.
+fn update_answer_key(lesson_file: &mut LessonFile, seed: u64, terminal: &mut Terminal) -> Result<(), CliError> {
+    let LessonFile { lesson, model, .. } = lesson_file;
     if !lesson.needs_answer_key() {
         return Ok(());
     }

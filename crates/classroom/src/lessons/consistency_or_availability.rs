@@ -7,6 +7,7 @@
 //! only read, and the others only write.
 
 use super::model_trait::{DerivedValue, HasModelDescription, LessonModel, VariantResults, VariantSetup};
+use super::network_diagram::NetworkDiagram;
 use super::predictions::Tolerance::Absolute;
 use super::predictions::{Measurement, Predictions};
 use super::replication_helpers::{
@@ -95,6 +96,10 @@ impl LessonModel for ConsistencyOrAvailability {
     fn derived_values(&self) -> Vec<DerivedValue> {
         [partition_derived_values(self.partition_at_s, self.partition_s), vec![("each", CLIENTS_PER_ROLE.into())]]
             .concat()
+    }
+
+    fn diagrams(&self) -> Vec<NetworkDiagram> {
+        vec![NetworkDiagram::new("the partition", &[("east", self.east), ("west", self.west)], |_| None)]
     }
 
     fn add_predictions(&self, claims: &mut Predictions) {

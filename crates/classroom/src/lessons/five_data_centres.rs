@@ -7,6 +7,7 @@
 
 use super::evidence_tables::percentile;
 use super::model_trait::{DerivedValue, HasModelDescription, LessonModel, VariantResults, VariantSetup};
+use super::network_diagram::NetworkDiagram;
 use super::predictions::Tolerance::{Absolute, Relative};
 use super::predictions::{Measurement, Predictions};
 use super::replication_helpers::{
@@ -150,6 +151,15 @@ impl LessonModel for FiveDataCentres {
             ("timeout_s", timeout_s(&scenario)),
             ("tick_ms", scenario.timing.tick_ms as f64),
         ]
+    }
+
+    fn diagrams(&self) -> Vec<NetworkDiagram> {
+        let latency = self.scenario(FRANKFURT).latency;
+        let diagram = |variant| {
+            let title = format!("{} cities, with one-way delays from Frankfurt", voters(variant).len());
+            NetworkDiagram::new(title, voters(variant), |city| Some(latency.one_way_ms("frankfurt", city)))
+        };
+        [THREE_TWO, TWO_TWO_ONE, FRANKFURT].map(diagram).into()
     }
 
     fn add_predictions(&self, claims: &mut Predictions) {

@@ -218,7 +218,8 @@ pub(crate) fn score(graded: &[GradedAnswer]) -> usize {
     graded.iter().filter(|graded| graded.is_correct).count()
 }
 
-/// Derives the seed of a student's run. Each student gets a different run, which the teacher can reproduce.
+/// Derives the seed of a student's run. The seed changes the order of the choices and the details of the run, but not
+/// the solutions.
 pub fn student_seed(student: &str, lesson: &str) -> u64 {
     rng::hash_bytes(rng::hash_bytes(0, lesson.as_bytes()), student.as_bytes())
 }
@@ -274,6 +275,8 @@ mod tests {
         let letter = |index: usize| super::super::question::choice_letter(index).to_string();
         let near = [(39.9 + tolerance).to_string(), letter(correct)];
         assert!(grade_answers(&lesson, &near, &claims).iter().all(|graded| graded.is_correct));
+        let is_approximate = |number: f64| grade_answers(&lesson, &[number.to_string()], &claims)[0].is_approximate;
+        assert_eq!([40.0, 39.9 + tolerance, 40.1 + tolerance].map(is_approximate), [false, true, false]);
         let far = [(40.1 + tolerance).to_string(), letter((correct + 1) % 3)];
         let graded = grade_answers(&lesson, &far, &claims);
         assert!(graded.iter().all(|graded| !graded.is_correct && !graded.solution.is_empty()), "{graded:?}");

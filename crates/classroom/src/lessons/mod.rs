@@ -11,6 +11,7 @@
 //! * [`case_study`]: case studies, which are solved from evidence within a time budget.
 //! * [`variant_comparison`]: runs the variants.
 //! * [`evidence_tables`]: the tables that an on-call engineer would see.
+//! * [`network_diagram`]: the sites and nodes that a question refers to.
 //! * `request_tracing`: the timeline of each request.
 //! * `simulation_helpers`: servers and clients in the simulator.
 //! * `http`, `dns`, `tls`, `quic`: protocols, built on hyper, hickory, rustls and quinn.
@@ -27,6 +28,7 @@ pub mod lesson_registry;
 pub mod lesson_text;
 pub(crate) mod model_description;
 pub mod model_trait;
+pub mod network_diagram;
 pub mod predictions;
 pub mod question;
 mod request_tracing;

@@ -2,6 +2,7 @@
 
 use super::evidence_tables::EvidenceTable;
 use super::model_description::{LessonVariant, ModelDescription, as_number, fill_placeholders};
+use super::network_diagram::NetworkDiagram;
 use super::predictions::{Measurement, Prediction, Predictions};
 use schism::fault::schedule::Fault;
 use schism::run::RunError;
@@ -86,6 +87,10 @@ pub trait LessonModel: ModelParameters + HasModelDescription + Send + Sync {
     }
     /// Returns the values of the description's placeholders that are not parameters.
     fn derived_values(&self) -> Vec<DerivedValue> {
+        Vec::new()
+    }
+    /// Returns the diagrams that are shown before the questions.
+    fn diagrams(&self) -> Vec<NetworkDiagram> {
         Vec::new()
     }
     /// Adds the predictions, which follow from the parameters alone.

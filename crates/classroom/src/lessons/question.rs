@@ -109,6 +109,8 @@ pub struct GradedAnswer {
     pub answer: String,
     /// Whether the answer is correct.
     pub is_correct: bool,
+    /// Whether the answer is a number that differs from the solution, but is within the question's tolerance.
+    pub is_approximate: bool,
     /// The correct answer: a letter (possibly several, for a modified lesson) or the measured value.
     pub solution: String,
     /// The explanation that is shown to the student.
@@ -191,6 +193,7 @@ impl Question {
             let is_correct = chosen.is_some_and(|choice| choice.correct);
             return GradedAnswer {
                 is_correct,
+                is_approximate: false,
                 solution,
                 answer,
                 explanation,
@@ -202,10 +205,11 @@ impl Question {
         let number = answer.parse::<f64>().ok();
         let is_correct = measured.zip(number).is_some_and(|(measured, number)| (measured - number).abs() <= tolerance);
         let unit = claim.map_or("", |claim| claim.unit.as_str());
-        let solution =
-            measured.map_or("not measured".into(), |measured| format!("{measured:.1} {unit}").trim_end().to_string());
+        let format_value = |value: f64| format!("{value:.1} {unit}").trim_end().to_string();
+        let solution = measured.map_or("not measured".into(), format_value);
+        let is_approximate = is_correct && number.is_some_and(|number| format_value(number) != solution);
         let explanation = self.explanation.clone().unwrap_or_default();
-        GradedAnswer { answer, is_correct, solution, explanation, chosen: None }
+        GradedAnswer { answer, is_correct, is_approximate, solution, explanation, chosen: None }
     }
 }
 

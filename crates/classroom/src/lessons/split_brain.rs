@@ -6,6 +6,7 @@
 //! responses conflict.
 
 use super::model_trait::{DerivedValue, LessonModel, VariantResults, VariantSetup};
+use super::network_diagram::NetworkDiagram;
 use super::predictions::Tolerance::Absolute;
 use super::predictions::{Measurement, Predictions};
 use super::replication_helpers::{
@@ -74,6 +75,11 @@ impl SplitBrain {
 impl LessonModel for SplitBrain {
     fn derived_values(&self) -> Vec<DerivedValue> {
         partition_derived_values(self.partition_at_s, self.partition_s)
+    }
+
+    fn diagrams(&self) -> Vec<NetworkDiagram> {
+        let title = format!("the partition; in dual-primary, n1 is the primary and n{} the standby", self.east + 1);
+        vec![NetworkDiagram::new(title, &[("east", self.east), ("west", self.west)], |_| None)]
     }
 
     fn add_predictions(&self, claims: &mut Predictions) {

@@ -1,6 +1,6 @@
 //! The view model of a case study in progress. The playground's script reads its serialized form.
 
-use super::terminal_text::{format_choices, format_grade, split_paragraphs};
+use super::terminal_text::{format_choice, format_choices, format_grade, split_paragraphs};
 use crate::lessons::case_study::{CaseRun, CaseStudy};
 use crate::lessons::choice_simulation::CriterionResult;
 use crate::lessons::model_trait::ValidationError;
@@ -134,8 +134,8 @@ impl<'a> GradedChoice<'a> {
     }
 
     fn to_text(&self, style: TerminalStyle) -> String {
-        let summary = format_grade(&self.chosen.to_string(), self.is_correct, &self.solution.to_string(), style);
-        format!("{summary}\n{}\n", wrap_with_prefix("   ", self.explanation, 3))
+        let summary = format_grade(&self.chosen.to_string(), self.is_correct, false, &self.solution.to_string(), style);
+        format!("{summary}\n{}", format_choice(self.chosen, self.explanation))
     }
 }
 
@@ -250,7 +250,7 @@ impl<'a> CaseStudyView<'a> {
             return format!("\nFix {}{ran}\n\n{takeaway}\n\n{footer}\n", verdict.to_text(style));
         }
         if let (Some(cause), Some(fix)) = (&self.cause, &self.fix) {
-            let (prompt, fixes) = (wrap_text(fix.prompt, LINE_WIDTH, 0), format_choices(&fix.choices, ""));
+            let (prompt, fixes) = (wrap_text(fix.prompt, LINE_WIDTH, 0), format_choices(&fix.choices));
             let used = format!("{} of {} minutes used.", self.used, self.minutes);
             return format!("\nCause {}\n{used}\n\n{prompt}\n{fixes}", cause.to_text(style));
         }
@@ -263,7 +263,7 @@ impl<'a> CaseStudyView<'a> {
             let entry = wrap_with_prefix(&format!("{number:>4}. "), &format!("{prompt} ({minutes} minutes)"), 6);
             text += &format!("{entry}\n{}", self.format_finding(number));
         }
-        text + "\nWhat is the cause?\n" + &format_choices(&self.causes, "")
+        text + "\nWhat is the cause?\n" + &format_choices(&self.causes)
     }
 
     /// Formats the finding of the inquiry with this 1-based number. Returns an empty string if it was not requested.

@@ -191,6 +191,7 @@ mod tests {
         let grade = |index: usize, solution: &str| GradedAnswer {
             answer: answers[index].into(),
             is_correct: is_right[index],
+            is_approximate: false,
             solution: solution.into(),
             explanation: String::new(),
             chosen: questions[index]

@@ -1,8 +1,11 @@
 //! View models of a lesson before and after it is answered. The pages' scripts read their serialized forms.
 
 use super::evidence_chart::EvidenceChart;
-use super::terminal_text::{format_choices, format_grade, format_table, split_paragraphs, wrap_paragraphs};
+use super::terminal_text::{
+    format_choices, format_diagram, format_grade, format_table, split_paragraphs, wrap_paragraphs,
+};
 use crate::lessons::lesson_text::{grade_answers, score};
+use crate::lessons::network_diagram::NetworkDiagram;
 use crate::lessons::predictions::CheckedClaim;
 use crate::lessons::question::{GradedAnswer, Question};
 use crate::lessons::{LessonFile, VariantComparison, VariantRun};
@@ -20,6 +23,7 @@ pub(crate) struct LessonPrompt<'a> {
     background: Vec<String>,
     /// The evidence that an on-call engineer would see.
     pub evidence: Vec<EvidenceChart>,
+    diagrams: Vec<NetworkDiagram>,
     /// The questions, in order.
     pub questions: Vec<OpenQuestion<'a>>,
 }
@@ -51,17 +55,19 @@ impl<'a> LessonPrompt<'a> {
             version: lesson_file.lesson.version,
             background: split_paragraphs(&lesson_file.lesson.background),
             evidence: shown.flat_map(|run| &run.results.evidence).map(EvidenceChart::from_table).collect(),
+            diagrams: lesson_file.model.diagrams(),
             questions: lesson_file.lesson.questions.iter().map(OpenQuestion::new).collect(),
         }
     }
 
-    /// Formats the evidence and questions for the terminal. The introduction is printed earlier, before the runs.
+    /// Formats the evidence, diagrams and questions for the terminal. The introduction is printed earlier, before the runs.
     pub(crate) fn to_text(&self) -> String {
         let tables = self.evidence.iter().map(|chart| format!("\n{}\n", format_table(&chart.table)));
+        let diagrams = self.diagrams.iter().map(|diagram| format!("\n{}\n", format_diagram(diagram)));
         let questions = (1..).zip(&self.questions).map(|(number, OpenQuestion { prompt, choices, .. })| {
-            format!("\n{}\n{}", wrap_text(&format!("{number}. {prompt}"), LINE_WIDTH, 3), format_choices(choices, ""))
+            format!("\n{}\n{}", wrap_text(&format!("{number}. {prompt}"), LINE_WIDTH, 3), format_choices(choices))
         });
-        tables.chain(questions).collect()
+        tables.chain(diagrams).chain(questions).collect()
     }
 }
 
@@ -123,18 +129,19 @@ impl<'a> LessonReview<'a> {
     /// Formats the grades, explanations and takeaway for the terminal.
     pub(crate) fn to_text(&self, style: TerminalStyle) -> String {
         let mut text = String::new();
-        for (index, GradedAnswer { answer, is_correct, solution, explanation, .. }) in self.grades.iter().enumerate() {
+        for (index, grade) in self.grades.iter().enumerate() {
+            let GradedAnswer { answer, is_correct, is_approximate, solution, explanation, .. } = grade;
             let given = format!("{answer} {}", self.questions[index].unit());
             let summary = if answer.is_empty() {
                 format!("The answer is {solution}.")
             } else {
-                format_grade(given.trim(), *is_correct, solution, style)
+                format_grade(given.trim(), *is_correct, *is_approximate, solution, style)
             };
             text += &format!("\n{}. {summary}\n", index + 1);
-            if !explanation.is_empty() {
-                text += &format!("{}\n", wrap_with_prefix("   ", explanation, 3));
-            }
-            text += &format_choices(&self.reasons[index], answer);
+            text += &match &self.reasons[index][..] {
+                [] => wrap_with_prefix("   ", explanation, 3) + "\n",
+                reasons => format_choices(reasons),
+            };
         }
         text + &wrap_paragraphs(&self.takeaway)
     }

@@ -1,6 +1,7 @@
 //! Formats claims, tables and choices as 80-column text.
 
 use crate::lessons::evidence_tables::EvidenceTable;
+use crate::lessons::network_diagram::{DiagramSite, NetworkDiagram};
 use crate::lessons::predictions::{CheckedClaim, format_quantity};
 use crate::lessons::{LessonFile, VariantComparison};
 use schism_viewer::terminal_style::{Highlight, LINE_WIDTH, TerminalStyle, wrap_text, wrap_with_prefix};
@@ -109,18 +110,44 @@ pub(crate) fn format_introduction(name: &str, title: &str, text: &[String], styl
 }
 
 /// Formats the grade of an answer, such as `50 s: incorrect. The answer is 2.1 s.`
-pub(super) fn format_grade(chosen: &str, is_correct: bool, solution: &str, style: TerminalStyle) -> String {
-    let (tone, verdict) = if is_correct { (Highlight::Good, "correct") } else { (Highlight::Bad, "incorrect") };
+pub(super) fn format_grade(
+    chosen: &str,
+    is_correct: bool,
+    is_approximate: bool,
+    solution: &str,
+    style: TerminalStyle,
+) -> String {
+    let (tone, verdict) = match (is_correct, is_approximate) {
+        (true, true) => (Highlight::Good, "within tolerance"),
+        (true, false) => (Highlight::Good, "correct"),
+        (false, _) => (Highlight::Bad, "incorrect"),
+    };
     let summary = format!("{chosen}: {}.", style.paint(tone, verdict));
-    // Omit the solution if it is identical to the student's answer. A numeric answer can be correct without matching
-    // the measured value exactly.
     if chosen == solution { summary } else { format!("{summary} The answer is {solution}.") }
 }
 
-/// Formats `choices` as a lettered list, omitting the choice with the letter `skipped`.
-pub(super) fn format_choices(choices: &[&str], skipped: &str) -> String {
-    let shown = ('a'..).zip(choices).filter(|(letter, _)| letter.to_string() != skipped);
-    shown.map(|(letter, text)| wrap_with_prefix(&format!("   {letter}) "), text, 6) + "\n").collect()
+/// Formats `choices` as a lettered list.
+pub(super) fn format_choices(choices: &[&str]) -> String {
+    ('a'..).zip(choices).map(|(letter, text)| format_choice(letter, text)).collect()
+}
+
+/// Formats a choice, or its explanation, as one item of a lettered list.
+pub(super) fn format_choice(letter: char, text: &str) -> String {
+    wrap_with_prefix(&format!("   {letter}) "), text, 6) + "\n"
+}
+
+/// Formats a diagram with the first site on the left, and one line for its link to each other site.
+pub(super) fn format_diagram(diagram: &NetworkDiagram) -> String {
+    let format_site = |site: &DiagramSite| format!("{} [{}]", site.name, site.nodes.join(" "));
+    let first = format!("  {} -", format_site(&diagram.sites[0]));
+    let indent = " ".repeat(first.len());
+    let branch = if diagram.sites.len() > 2 { '+' } else { '-' };
+    let links = diagram.sites[1..].iter().enumerate().map(|(index, site)| {
+        let label = site.delay_ms.map_or("link down".into(), |delay_ms| format!("{delay_ms} ms"));
+        let start = if index == 0 { &first } else { &indent };
+        format!("\n{start}{branch}-{:->8}--- {}", format!(" {label} "), format_site(site))
+    });
+    format!("{}:{}", diagram.title, links.collect::<String>())
 }
 
 /// Formats an evidence table with aligned columns.
@@ -178,6 +205,14 @@ mod tests {
             CheckedClaim { predicted: 0.0, statement: Some("split-brain".into()), ..claim("", Some(1.0), false) };
         let line = format_claim(&boolean, TerminalStyle::PLAIN);
         assert_eq!(line.split_whitespace().collect::<Vec<_>>(), ["split-brain", "no", "yes", "NO"], "{line}");
+    }
+
+    #[test]
+    fn diagram_follows_the_parameters() {
+        let model = crate::lessons::find_lesson("split-brain").unwrap().model;
+        let diagrams = model.with_parameters(&"east = 2\nwest = 3".parse().unwrap()).unwrap().diagrams();
+        let text = format_diagram(&diagrams[0]);
+        assert!(text.ends_with("n3 the standby:\n  east [n1 n2] --- link down --- west [n3 n4 n5]"), "{text}");
     }
 
     #[test]

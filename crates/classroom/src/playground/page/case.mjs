@@ -69,7 +69,7 @@ function renderDecision({ id, title, prompt, choices, verdict, ran: result, butt
     const lines = choices.map((text, at) => `${CHOICE_LETTERS[at]}) ${text}`);
     const section = createElement("section", { id, tabIndex: -1 }, heading, ...question, renderBullets(lines),
       createElement("div", { className: `marked${verdict.is_correct ? " right" : ""}` }, createElement("p", {}, createElement("b", { textContent: `You chose ${text}` })),
-        createElement("p", { textContent: verdict.explanation }), ...(result ? [createElement("p", { textContent: result })] : [])));
+        createElement("p", { textContent: `${verdict.chosen}) ${verdict.explanation}` }), ...(result ? [createElement("p", { textContent: result })] : [])));
     section.setAttribute("aria-label", title);
     return section;
   }

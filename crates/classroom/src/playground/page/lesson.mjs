@@ -1,10 +1,11 @@
 // The lesson pages: background, evidence, the student's prediction, and then the results. `#lessons` lists the lessons
-// and `#lesson=retry-storm` opens one. `&student=ID` gives a student individual runs and an answer file to submit.
+// and `#lesson=retry-storm` opens one. `&student=ID` derives the seed from an ID and enables the answer file.
 // `#case=NAME` opens a case.
 import { buildLessonRequest, isLessonHash, parseCaseHash, parseLessonHash, sliderToValue, toCaseHash, toLessonHash, valueToSlider } from "./lesson_url.mjs";
 import { createElement } from "./page/elements.mjs";
 import { renderClaims, renderEvidenceChart } from "./report/evidence_charts.mjs";
 import { renderCase } from "./case.mjs";
+import { renderLessonDiagram } from "./network_diagram.mjs";
 import { buildElement } from "./page/inspector.mjs";
 import { Player } from "./page/playback.mjs";
 import { createOverview } from "./page/overview.mjs";
@@ -96,15 +97,23 @@ function renderLesson(params, lesson) {
   const background = createElement("section", { className: "text" }, ...renderParagraphs(lesson.background));
   const result = createElement("section", { id: "outcome", tabIndex: -1, hidden: true });
   result.setAttribute("aria-label", "Results");
-  main.replaceChildren(createElement("h2", { textContent: lesson.title }), renderStudentForm(params), background, evidence, renderPredictionForm(params, lesson, result), result);
+  main.replaceChildren(createElement("h2", { textContent: lesson.title }), renderStudentForm(params), background, evidence, ...renderDiagrams(lesson.diagrams),
+    renderPredictionForm(params, lesson, result), result);
 }
 
-/** Renders the student ID form. An ID selects individual runs and enables the answer file. */
+/** Renders the section with the lesson's network diagrams, if it has any. */
+function renderDiagrams(diagrams) {
+  if (!diagrams.length) return [];
+  const figure = (diagram) => createElement("figure", { className: "chart" }, createElement("figcaption", { textContent: diagram.title }), renderLessonDiagram(diagram));
+  return [createElement("section", {}, createElement("h3", { textContent: "Topology" }), createElement("div", { className: "diagrams" }, ...diagrams.map(figure)))];
+}
+
+/** Renders the student ID form. An ID determines the seed and enables the answer file. */
 function renderStudentForm(params) {
   const field = createElement("input", { id: "student", value: params.student ?? "", autocomplete: "off", spellcheck: false, size: 12 });
   const form = createElement("form", { className: "who", noValidate: true },
     createElement("label", {}, "Student ID (required to submit): ", field), createElement("button", { type: "submit", textContent: "Use this ID" }),
-    createElement("span", { className: "faint", textContent: params.student ? "These runs are specific to your ID." : "Without an ID you can practise but not submit." }));
+    createElement("span", { className: "faint", textContent: params.student ? "Your answer file will carry this ID." : "Without an ID you can practise but not submit." }));
   form.onsubmit = (event) => {
     event.preventDefault();
     location.hash = toLessonHash({ lesson: params.lesson, student: field.value.trim() });
@@ -241,7 +250,7 @@ function renderGradedQuestion({ choices, unit }, grade, reasons, at) {
     const label = mark.length ? `${letter}) (${mark.join(", ")}) ` : `${letter}) `;
     return createElement("p", {}, createElement("b", { textContent: label }), `${choices[number]}. `, createElement("span", { className: "faint", textContent: reason }));
   });
-  const verdict = grade.is_correct ? "correct" : "incorrect";
+  const verdict = grade.is_approximate ? "within tolerance" : grade.is_correct ? "correct" : "incorrect";
   return createElement("div", { className: `marked${grade.is_correct ? " right" : ""}` },
     createElement("p", {}, createElement("b", { textContent: `Question ${at + 1}: you answered ${`${grade.answer} ${unit}`.trim()}, which is ${verdict}.${grade.answer === grade.solution ? "" : ` The answer is ${grade.solution}.`}` })), ...explanation, ...lines);
 }
@@ -251,5 +260,5 @@ function renderSubmissionLink({ file }) {
   if (!file) return [];
   const href = URL.createObjectURL(new Blob([file.text], { type: "application/json" }));
   return [createElement("p", { className: "handin" }, createElement("a", { href, download: file.name, id: "handin", textContent: `Save ${file.name}` }),
-    createElement("span", { className: "faint", textContent: " and submit it. Grading repeats the runs, and only your first answer counts." }))];
+    createElement("span", { className: "faint", textContent: " and submit it. Grading repeats the runs." }))];
 }

@@ -1,4 +1,4 @@
-// The network diagram of the configuration form. Every node and link is a button.
+// Network diagrams: that of the configuration form, in which every node and link is a button, and those of the lessons.
 import { activeFaultsAt, sitesWithNodeNames } from "./run_config.mjs";
 
 const SVG_NAMESPACE = "http://www.w3.org/2000/svg";
@@ -66,6 +66,38 @@ function pairs(list) {
   return list.flatMap((a, index) => list.slice(index + 1).map((b) => [a, b]));
 }
 
+/** Returns the shapes of a site's box and its label. */
+const siteShapes = ({ x, y, width, height }, label, isLabelBelow = false) => [
+  svgElement("rect", { class: "site", x, y, width, height, rx: 10 }),
+  svgElement("text", { class: "site-name", x: x + 6, y: isLabelBelow ? y + height + 18 : y - 8 }, label),
+];
+
+/** Returns the shapes of a node. */
+const nodeShapes = (name, { x, y }) => [svgElement("circle", { cx: x, cy: y, r: 17 }), svgElement("text", { x, y: y + 5 }, name)];
+
+/** Returns a lesson's diagram as an SVG image: the sites and their nodes, and a link from the first site to each other. */
+export function renderLessonDiagram({ sites }) {
+  const { boxes, positions, width, height } = layoutNetwork(sites.map((site) => ({ ...site, names: site.nodes })));
+  const group = (className, ...shapes) => {
+    const element = svgElement("g", { class: className });
+    element.append(...shapes);
+    return element;
+  };
+  const [from, ...others] = sites.map(({ name }) => boxes.find((box) => box.name === name));
+  const linkLabel = ({ delay_ms }) => (delay_ms === null ? "link down" : `${delay_ms} ms`);
+  const links = others.map((to) => {
+    const [[x1, y1], [x2, y2]] = [from, to].map((box) => [box.x + box.width / 2, box.y + box.height / 2]);
+    const label = svgElement("text", { class: "link-label", x: (x1 + x2) / 2, y: (y1 + y2) / 2 + 5 }, linkLabel(to));
+    return group(to.delay_ms === null ? "broken" : "", svgElement("line", { x1, y1, x2, y2, class: "wire" }), label);
+  });
+  const describe = ({ name, nodes }) => `${name} (${nodes.join(", ")})`;
+  const description = `From ${describe(from)} ${others.map((to) => `to ${describe(to)}: ${linkLabel(to)}`).join("; ")}`;
+  const svg = svgElement("svg", { class: "network", viewBox: `0 0 ${width} ${height + 12}`, role: "img", "aria-label": description });
+  // The links arrive from above, where they would cross a label.
+  svg.append(...links, ...boxes.flatMap((box) => siteShapes(box, box.name, box.y > from.y)), ...[...positions].map((node) => group("node", ...nodeShapes(...node))));
+  return svg;
+}
+
 /**
  * Draws the network at time `at_ms` and returns the faulty links and nodes. Clicks call `onLink(a, b)` or
  * `onNode(name)`.
@@ -82,9 +114,8 @@ export function drawNetwork(svg, config, at_ms, { onLink, onNode }) {
   svg.setAttribute("viewBox", `0 0 ${width} ${height + rows * 34}`);
   svg.replaceChildren();
   for (const box of boxes) {
-    svg.append(svgElement("rect", { class: "site", x: box.x, y: box.y, width: box.width, height: box.height, rx: 10 }));
     const clients = box.clients ? `, ${box.clients} client${box.clients > 1 ? "s" : ""}` : "";
-    svg.append(svgElement("text", { class: "site-name", x: box.x + 6, y: box.y - 8 }, `${box.name}${clients}`));
+    svg.append(...siteShapes(box, `${box.name}${clients}`));
   }
   // Add one button per pair of sites, for all links between them.
   for (const [index, [a, b]] of between.entries()) {
@@ -112,7 +143,7 @@ export function drawNetwork(svg, config, at_ms, { onLink, onNode }) {
   }
   for (const [name, { x, y }] of positions) {
     const fault = faulty.nodes.get(name);
-    const shapes = [svgElement("circle", { cx: x, cy: y, r: 17 }), svgElement("text", { x, y: y + 5 }, name)];
+    const shapes = nodeShapes(name, { x, y });
     if (fault) shapes.push(svgElement("path", { class: "cross", d: `M${x - 13} ${y - 13}l26 26m0-26l-26 26` }));
     const label = `the node ${name}${fault ? `, ${fault.fault.replace("_", " ")}` : ""}`;
     svg.append(button(label, fault ? "node broken" : "node", shapes, () => onNode(name)));
