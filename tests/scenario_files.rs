@@ -24,7 +24,7 @@ use std::collections::BTreeSet;
 
 /// The scenarios that have no expectation for `dual-primary`. They either compare other replication designs or test
 /// features that `dual-primary` lacks (data on disk, cheaper leader reads).
-const WITHOUT_DUAL_PRIMARY: [&str; 9] = [
+const WITHOUT_DUAL_PRIMARY: [&str; 10] = [
     "stale-reads",
     "power-loss",
     "failover",
@@ -34,6 +34,7 @@ const WITHOUT_DUAL_PRIMARY: [&str; 9] = [
     "partial-partition",
     "every-fault",
     "swarm",
+    "raft-basics",
 ];
 
 fn builtin_scenarios() -> impl Iterator<Item = (&'static str, Scenario)> {
@@ -46,7 +47,7 @@ fn builtin_scenarios() -> impl Iterator<Item = (&'static str, Scenario)> {
 #[test]
 fn builtin_scenarios_have_descriptions_and_expectations() {
     assert_eq!(builtin_scenarios().map(|(_, scenario)| scenario).collect::<Vec<_>>(), built_in_scenarios());
-    assert_eq!(builtin_scenarios().count(), 26);
+    assert_eq!(builtin_scenarios().count(), 27);
     for (name, scenario) in builtin_scenarios() {
         assert_eq!(scenario.name, name);
         assert!(scenario.description.lines().count() >= 8, "{name} needs a description");

@@ -50,6 +50,8 @@ pub struct ClusterSimulation {
     /// The client host that runs the admin task, if the schedule has membership faults.
     administrator: Option<HostId>,
     next_poll_ns: Cell<u64>,
+    /// See [`SimWorkload::describes_messages`].
+    pub describes_messages: bool,
 }
 
 impl ClusterSimulation {
@@ -71,6 +73,7 @@ impl ClusterSimulation {
             shared,
             administrator,
             next_poll_ns: Cell::new(0),
+            describes_messages: false,
         }
     }
 
@@ -149,6 +152,10 @@ impl SimWorkload for ClusterSimulation {
                 client.await.expect("a client panic should have ended the run");
             }
         })
+    }
+
+    fn describes_messages(&self) -> bool {
+        self.describes_messages
     }
 
     fn expected_operations(&self) -> usize {

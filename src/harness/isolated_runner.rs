@@ -243,7 +243,7 @@ impl IsolatedRunner {
             let run = || {
                 let scenario = explicit.as_ref().unwrap_or(&runner.scenario);
                 let TestInstance { target, attempts, driver } = (runner.factory)(scenario, seed)?;
-                let options = RunOptions { budget: runner.settings.budget };
+                let options = RunOptions { budget: runner.settings.budget, ..RunOptions::default() };
                 let run = match driver {
                     Some(driver) => driver(scenario, &target, seed, &options),
                     None => run_target(scenario, &target, seed, &options),

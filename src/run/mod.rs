@@ -171,7 +171,9 @@ fn run_plan(
         plan.spec.simulator = SimulatorKind::Fast;
     }
     let is_interactive = customers.is_some();
-    let clients = Rc::new(ClusterSimulation::new(&plan.spec, &plan.load, target.cluster.clone(), customers));
+    let mut clients = ClusterSimulation::new(&plan.spec, &plan.load, target.cluster.clone(), customers);
+    clients.describes_messages = options.describes_messages;
+    let clients = Rc::new(clients);
     let cluster = &target.cluster;
     let keep_running = || should_continue() && cluster.external_failure().is_none();
     let simulated = simulate_while(&plan.spec, &clients, &keep_running);

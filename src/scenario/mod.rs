@@ -43,6 +43,7 @@ pub fn built_in_sources() -> &'static [(&'static str, &'static str)] {
         "every-fault",
         "swarm",
         "reference",
+        "raft-basics",
     ]
 }
 

@@ -54,7 +54,8 @@ impl CompareArgs {
         ensure_no_overwrite(&inputs, &[("--html", &self.html)])?;
         let seed = self.seed.resolve(&scenario);
         let scenario = self.sim.apply(scenario, &systems)?;
-        let comparison = compare(&scenario, &systems, seed, &self.scenario_args.run_options())?;
+        let options = self.scenario_args.run_options().with_message_descriptions(self.html.is_some());
+        let comparison = compare(&scenario, &systems, seed, &options)?;
         let mut write_errors = DeferredWriteErrors::default();
         if let Some(dir) = &self.out {
             // The name of a recording is known only after its run.

@@ -88,7 +88,7 @@ pub(crate) fn replay(
     let is_overridden = (system, seed, scenario.simulator()) != (original_system, explicit.seed, recording.simulator());
     // With overrides, the recorded trace is not comparable.
     let trace = if is_overridden { None } else { load_trace_for(Path::new(file))? };
-    let replayed = run(&scenario, system, seed, options)?;
+    let replayed = run(&scenario, system, seed, &options.with_message_descriptions(output.writes_html()))?;
     let determinism = DeterminismCheck { scenario: &scenario, system, seed, options };
     let mut command = format_replay_command(Path::new(file));
     if is_overridden {

@@ -39,7 +39,7 @@ impl RunArgs {
         let (system, seed) = (self.system_arg.resolve(&scenario)?, self.seed.seed);
         self.output.ensure_no_overwrite(scenario_inputs(argument, &scenario, &[system]))?;
         let scenario = self.sim.apply(scenario, &[system])?;
-        let result = run(&scenario, system, seed, &options)?;
+        let result = run(&scenario, system, seed, &options.with_message_descriptions(self.output.writes_html()))?;
         let determinism = DeterminismCheck { scenario: &scenario, system, seed, options: &options };
         let command = format_run_command(&portable_scenario_arg(argument), system.name(), seed, scenario.simulator());
         let output_status = self.output.write_output(&result, &determinism, (&command, false), terminal)?;

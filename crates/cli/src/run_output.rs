@@ -54,6 +54,11 @@ impl OutputStatus {
 }
 
 impl RunOutputArgs {
+    /// Returns whether an HTML report is written.
+    pub(crate) fn writes_html(&self) -> bool {
+        self.html.is_some()
+    }
+
     /// Returns an error if an output would overwrite one of `inputs` or another output.
     pub(crate) fn ensure_no_overwrite(&self, inputs: Vec<PathBuf>) -> Result<(), CliError> {
         ensure_no_overwrite(inputs, &[("--trace-out", &self.trace_out), ("--out", &self.out), ("--html", &self.html)])

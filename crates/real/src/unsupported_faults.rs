@@ -19,6 +19,7 @@ pub(crate) fn find_unsupported_faults(sim_spec: &SimulationSpec, is_builtin: boo
         let reason = match fault.kind.descriptor().family {
             _ if fault.when.is_some() => "faults with a `when` trigger are only supported in simulated runs",
             _ if matches!(fault.kind, FaultKind::Wipe(_)) => "disks can only be wiped in simulated runs",
+            _ if matches!(fault.kind, FaultKind::ElectionTimeout(_)) => "timers can only be expired in simulated runs",
             FaultFamily::Clock => "real processes share the machine's clock",
             FaultFamily::Members if is_builtin => continue,
             FaultFamily::Members => "the membership of a third-party cluster can only be changed with its own tools",

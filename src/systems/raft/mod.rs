@@ -6,6 +6,7 @@
 //! * [`client_requests`]: the client protocol.
 //! * [`membership_changes`]: membership changes.
 //! * [`rpc_network`]: RPCs over the host's transport.
+//! * `message_fields`: the fields of RPCs, for reports.
 //! * [`leader_fence`]: keeps a deposed leader from replicating.
 //! * [`state_types`]: openraft's types for the persistent state.
 //! * [`log_store`], [`state_machine`]: openraft's storage traits, implemented on that state.
@@ -31,6 +32,7 @@ pub mod leader_fence;
 pub mod log_store;
 #[doc(hidden)]
 pub mod membership_changes;
+mod message_fields;
 #[doc(hidden)]
 pub mod node;
 pub mod observed_storage;

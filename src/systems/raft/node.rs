@@ -125,6 +125,13 @@ impl RaftNode {
 }
 
 impl node_supervisor::SupervisedNode for RaftNode {
+    const HAS_ELECTION_TIMER: bool = true;
+
+    async fn expire_election_timer(&self) {
+        // This fails only if openraft has stopped.
+        let _ = self.raft.trigger().elect().await;
+    }
+
     async fn handle(self: Rc<Self>, incoming: RpcRequest) -> Option<Vec<u8>> {
         // openraft's futures are kilobytes in size. Box them so that moving the enclosing future is cheap.
         match incoming.kind {

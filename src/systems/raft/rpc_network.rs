@@ -1,8 +1,9 @@
 //! Raft's RPCs over the host's transport, encoded with postcard in both directions.
 
+use super::message_fields::MessageFields;
 use super::type_config::{NodeId, Raft, TypeConfig, host_id};
-use crate::host::Host;
 use crate::host::rpc_transport::{RpcError, RpcRequest};
+use crate::host::{Host, host_task};
 use crate::systems::wire_codec::{decode, encode};
 use crate::trace::{HostId, MessageKind};
 use openraft::EmptyNode;
@@ -51,14 +52,16 @@ pub struct PeerClient {
 impl PeerClient {
     async fn call<Q, T, E>(&self, kind: MessageKind, request: Q, option: RPCOption) -> RpcResult<T, E>
     where
-        Q: Serialize,
+        Q: Serialize + MessageFields,
         T: DeserializeOwned,
         E: std::error::Error + DeserializeOwned,
     {
         // openraft drops this future when the hard TTL expires. The soft TTL expires earlier, which gives the transport
         // a chance to record the timeout.
         let timeout = option.soft_ttl();
-        let reply = self.host.transport().call(self.target, kind, encode(&request), timeout, None).await;
+        let payload = encode(&request);
+        self.host.describe_message(&payload, || request.to_json());
+        let reply = self.host.transport().call(self.target, kind, payload, timeout, None).await;
         decode_reply(reply, self.target)
     }
 }
@@ -119,9 +122,17 @@ impl RaftNetwork<TypeConfig> for PeerClient {
 pub async fn handle_rpc(raft: &Raft, incoming: &RpcRequest) -> Option<Vec<u8>> {
     let payload = &incoming.payload;
     match incoming.kind {
-        MessageKind::AppendEntries => Some(encode(&Box::pin(raft.append_entries(decode(payload)?)).await)),
-        MessageKind::Vote => Some(encode(&Box::pin(raft.vote(decode(payload)?)).await)),
+        MessageKind::AppendEntries => Some(encode_reply(&Box::pin(raft.append_entries(decode(payload)?)).await)),
+        MessageKind::Vote => Some(encode_reply(&Box::pin(raft.vote(decode(payload)?)).await)),
         MessageKind::InstallSnapshot => Some(encode(&Box::pin(raft.install_snapshot(decode(payload)?)).await)),
         _ => None,
     }
+}
+
+fn encode_reply(result: &Result<impl Serialize + MessageFields, impl Serialize>) -> Vec<u8> {
+    let payload = encode(result);
+    if let Ok(response) = result {
+        host_task::current_host().describe_message(&payload, || response.to_json());
+    }
+    payload
 }

@@ -6,6 +6,7 @@ use crate::host::host_task::RESTART_DELAY;
 use crate::host::rpc_transport::RpcRequest;
 use crate::trace::EventKind;
 use std::cell::RefCell;
+use std::convert::Infallible;
 use std::fmt::Display;
 use std::future::Future;
 use std::pin::Pin;
@@ -13,6 +14,14 @@ use std::rc::Rc;
 
 /// A node that runs under [`supervise`].
 pub trait SupervisedNode: 'static {
+    /// Whether the node implements [`SupervisedNode::expire_election_timer`].
+    const HAS_ELECTION_TIMER: bool = false;
+
+    /// Acts as if the node's election timer had expired.
+    fn expire_election_timer(&self) -> impl Future<Output = ()> {
+        std::future::ready(())
+    }
+
     /// Spawns the node's background tasks.
     fn spawn_tasks(self: &Rc<Self>) {}
 
@@ -50,7 +59,11 @@ pub async fn supervise<N: SupervisedNode, E: Display>(host: Host, start: impl As
             Ok(node) => {
                 *current.borrow_mut() = Some(node.clone());
                 node.spawn_tasks();
-                node.wait_for_storage_failure().await;
+                tokio::select! {
+                    biased;
+                    () = node.wait_for_storage_failure() => {}
+                    never = forward_election_timeouts(&host, &*node), if N::HAS_ELECTION_TIMER => match never {},
+                }
                 *current.borrow_mut() = None;
                 node.shutdown().await;
             }
@@ -65,4 +78,13 @@ pub async fn supervise<N: SupervisedNode, E: Display>(host: Host, start: impl As
         host.sleep(RESTART_DELAY).await;
         host.record(EventKind::Start);
     }
+}
+
+/// Passes each `election_timeout` fault to `node`.
+async fn forward_election_timeouts(host: &Host, node: &impl SupervisedNode) -> Infallible {
+    let mut faults = host.election_timeout_faults();
+    while faults.recv().await.is_some() {
+        node.expire_election_timer().await;
+    }
+    std::future::pending().await
 }

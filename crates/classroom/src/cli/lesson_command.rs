@@ -301,7 +301,7 @@ fn render_html(name: &str, lesson_file: &LessonFile, comparison: &VariantCompari
     };
     let mut systems = System::all();
     systems.retain(|system| scenario.expect.contains_key(system.name()));
-    let runs = run::compare(&scenario, &systems, seed, &RunOptions::default())?;
+    let runs = run::compare(&scenario, &systems, seed, &RunOptions::default().with_message_descriptions(true))?;
     Ok(render_html_report(&runs.runs, Some(&runs), &format!("schism compare {name} --seed {seed} --sim fast")))
 }
 

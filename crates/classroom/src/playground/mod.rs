@@ -192,6 +192,7 @@ pub(crate) fn error_response(message: &str) -> String {
 }
 
 fn dispatch(request: &EngineRequest, should_continue: &dyn Fn() -> bool) -> Result<String, Box<dyn Error>> {
+    crate::register_systems();
     match request {
         EngineRequest::Catalogue => Ok(json_lines::to_json_line("catalogue", catalogue())),
         EngineRequest::Plan { config } => {
@@ -285,7 +286,8 @@ fn compare_systems(
     seed: u64,
     should_continue: &dyn Fn() -> bool,
 ) -> Result<SystemComparison, String> {
-    compare_while(scenario, systems, seed, &RunOptions::default(), should_continue).map_err(|error| error.to_string())
+    let options = RunOptions::default().with_message_descriptions(true);
+    compare_while(scenario, systems, seed, &options, should_continue).map_err(|error| error.to_string())
 }
 
 fn compare_base(

@@ -14,7 +14,7 @@ pub(super) fn heartbeat_interval(deployment: &Deployment) -> Duration {
 
 /// Returns the leader lease: the time after a leader's last message during which a follower refuses to vote. Its
 /// election timeout starts only afterwards (`src/engine/engine_config.rs:56`, `src/core/raft_core.rs:1477-1481`).
-#[cfg(feature = "engines")]
+#[cfg(feature = "raft-rs")]
 pub(super) fn leader_lease(deployment: &Deployment) -> Duration {
     deployment.election_timeout.1
 }

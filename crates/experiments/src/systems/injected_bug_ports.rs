@@ -23,7 +23,7 @@ type Constructor = fn(&Deployment, Bug) -> SystemInstance;
 const ENGINES: &[(&str, Constructor)] = &[
     #[cfg(feature = "openraft-0-10")]
     ("raft-0.10", |deployment, bug| super::raft_0_10::Raft010Cluster::with_bug(deployment, bug).into()),
-    #[cfg(feature = "engines")]
+    #[cfg(feature = "raft-rs")]
     ("raft-rs", |deployment, bug| super::engines::raft_rs::RaftRsCluster::with_bug(deployment, bug).into()),
 ];
 

@@ -1,16 +1,16 @@
 //! The replicated key-value store on additional engines, and systems with injected bugs.
 //!
 //! * [`injected_bugs`]: injected bugs, each exposed as a separate system.
-//! * `engines` (feature `engines`): the store on raft-rs and OmniPaxos.
+//! * `engines` (features `raft-rs` and `engines`): the store on raft-rs and OmniPaxos.
 //! * `raft_0_10` (feature `openraft-0-10`): the store on an alpha release of openraft 0.10.
 //! * `effective_timeouts`: the timeouts that all engines share.
 //! * `bug_injection_hooks`: the engine-independent node behaviour that injected bugs override.
 //! * `injected_bug_ports`: a subset of the injected bugs on the additional engines.
 
 pub(crate) mod bug_injection_hooks;
-#[cfg(any(feature = "engines", feature = "openraft-0-10"))]
+#[cfg(any(feature = "raft-rs", feature = "openraft-0-10"))]
 mod effective_timeouts;
-#[cfg(feature = "engines")]
+#[cfg(feature = "raft-rs")]
 mod engines;
 mod injected_bug_ports;
 pub mod injected_bugs;
@@ -40,10 +40,15 @@ macro_rules! systems {
 
 systems! {
     /// The replicated store on TiKV's raft-rs.
-    RAFT_RS if "engines" = "raft-rs", engines::raft_rs::RaftRsCluster::new, as "raft";
+    RAFT_RS if "raft-rs" = "raft-rs", engines::raft_rs::RaftRsCluster::new, as "raft";
     /// The store on raft-rs with an election timeout chosen once per process, as in openraft 0.9.
-    RAFT_RS_FIXED_TIMEOUT if "engines" =
+    RAFT_RS_FIXED_TIMEOUT if "raft-rs" =
         "raft-rs-fixed-timeout", engines::raft_rs::RaftRsCluster::with_fixed_election_timeout, as "raft-rs-fixed-timeout";
+    /// The store on raft-rs, configured to follow the Raft paper and recording all the state of its figure 2.
+    RAFT_PAPER if "raft-rs" = "raft-paper", engines::raft_rs::RaftRsCluster::following_paper, as "raft-paper";
+    /// Like `raft-paper`, but a leader commits entries of earlier terms by counting replicas (Raft paper, figure 8).
+    RAFT_PAPER_FIGURE_8 if "raft-rs" =
+        "raft-paper-figure-8", engines::raft_rs::RaftRsCluster::with_figure_8_bug, as "raft-paper";
     /// The replicated store on an alpha release of openraft 0.10.
     RAFT_0_10 if "openraft-0-10" = "raft-0.10", raft_0_10::Raft010Cluster::new, as "raft";
     /// The store on openraft 0.10 with its default options, so a restarted leader resumes leading in the same term.

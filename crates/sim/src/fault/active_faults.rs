@@ -283,6 +283,7 @@ impl ActiveFaults {
                     }
                 }
                 FaultEffect::Voters(set) => self.voters = Some(*set),
+                FaultEffect::ElectionTimeout(_) => {}
             }
         }
     }

@@ -44,6 +44,8 @@ pub enum FaultEffect {
     Clock(HostSet, ClockSkew),
     /// The set of voters changes to these nodes.
     Voters(HostSet),
+    /// Election timers expire when the fault starts.
+    ElectionTimeout(HostSet),
 }
 
 impl FaultEffect {
@@ -59,6 +61,7 @@ impl FaultEffect {
             | FaultEffect::DiskError(..)
             | FaultEffect::PowerLoss { .. }
             | FaultEffect::Clock(..)
+            | FaultEffect::ElectionTimeout(_)
             | FaultEffect::Voters(_) => Vec::new(),
         }
     }
@@ -70,6 +73,7 @@ impl FaultEffect {
             | FaultEffect::Disk(set, _)
             | FaultEffect::DiskError(set, _)
             | FaultEffect::PowerLoss { set, .. }
+            | FaultEffect::ElectionTimeout(set)
             | FaultEffect::Clock(set, _) => *set,
             FaultEffect::Partition(_)
             | FaultEffect::Hold(_)

@@ -37,7 +37,7 @@ pub struct Fault {
 impl Fault {
     /// Returns the end time, in milliseconds, or `None` if the fault lasts until the end of the run.
     pub fn end_ms(&self) -> Option<u64> {
-        self.for_ms.map(|length| self.at_ms.saturating_add(length))
+        self.for_ms.or(self.kind.default_duration_ms()).map(|length| self.at_ms.saturating_add(length))
     }
 }
 

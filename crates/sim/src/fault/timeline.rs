@@ -104,7 +104,7 @@ pub fn max_flap_transitions(schedule: &[Fault], duration_ms: u64) -> u64 {
 impl FaultSchedule {
     /// Returns whether every fault has an end, so that the cluster is expected to recover.
     pub fn all_faults_end(&self) -> bool {
-        self.faults.iter().all(|fault| fault.for_ms.is_some())
+        self.faults.iter().all(|fault| fault.end_ms().is_some())
     }
 }
 

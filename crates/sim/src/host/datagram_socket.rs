@@ -11,12 +11,12 @@ use super::link_model::DeliveryPolicy;
 use super::sim_network::{MessageBody, MessageMeta};
 use super::sim_state::OutgoingMessage;
 use super::{Host, lock};
-use schism_trace::{DropReason, HostId, MessageKind};
+use schism_trace::{DropReason, HostId, MessageId, MessageKind};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
-/// The message kind of datagrams in traces and fault filters.
+/// The default message kind of datagrams in traces and fault filters.
 const MESSAGE_KIND: MessageKind = MessageKind::Other;
 /// The first ephemeral port.
 const FIRST_EPHEMERAL_PORT: u16 = 32_768;
@@ -93,20 +93,32 @@ impl DatagramSocket {
     }
 
     /// Like [`DatagramSocket::send`], but can use the loopback interface.
-    pub(crate) fn send_to(&self, bytes: &[u8], (to, port): (HostId, u16), is_loopback: bool) {
+    pub(crate) fn send_to(&self, bytes: &[u8], to: (HostId, u16), is_loopback: bool) {
+        self.transmit(bytes, to, is_loopback, MESSAGE_KIND, None);
+    }
+
+    /// Like [`DatagramSocket::send`], but gives the datagram a kind for traces and fault filters. `cause` is the message
+    /// that it responds to, if any.
+    pub fn send_as(&self, kind: MessageKind, cause: Option<MessageId>, bytes: &[u8], to: (HostId, u16)) {
+        self.transmit(bytes, to, false, kind, cause);
+    }
+
+    fn transmit(
+        &self,
+        bytes: &[u8],
+        (to, port): (HostId, u16),
+        is_loopback: bool,
+        class: MessageKind,
+        cause: Option<MessageId>,
+    ) {
         if self.host.is_halted() {
             return;
         }
         let (sim_state, from) = (self.host.sim_state(), self.host.id());
-        let sent = sim_state.record_send(OutgoingMessage {
-            from,
-            to,
-            class: MESSAGE_KIND,
-            cause: None,
-            payload: bytes,
-            attempt_number: None,
-        });
-        let datagram = Datagram { from: (from, self.port), is_loopback, bytes: bytes.to_vec() };
+        let sent =
+            sim_state.record_send(OutgoingMessage { from, to, class, cause, payload: bytes, attempt_number: None });
+        let datagram =
+            Datagram { message: sent.meta.message, from: (from, self.port), is_loopback, bytes: bytes.to_vec() };
         sim_state.transmit(sent, DeliveryPolicy::Datagram, Arc::new(AddressedDatagram { port, datagram }));
     }
 

@@ -1,7 +1,7 @@
 //! The bound datagram ports of a run and their receive queues.
 
 use super::sim_network::MessageMeta;
-use schism_trace::HostId;
+use schism_trace::{HostId, MessageId};
 use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
@@ -31,6 +31,8 @@ pub(super) struct Mailbox {
 /// A received datagram.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Datagram {
+    /// The ID of the message in the trace.
+    pub message: MessageId,
     /// The sender's host and port.
     pub from: (HostId, u16),
     /// Whether the datagram was sent to a loopback address.

@@ -28,7 +28,7 @@ impl SimState {
     }
 
     /// Records the start of a fault, and returns the nodes that hold its roles. If one role has no holder, none of the
-    /// fault's roles matches a host.
+    /// fault's roles matches a host. An `election_timeout` acts here, because it changes no lasting state.
     fn record_fault_start(&self, fault: u32) -> RoleHolders {
         let roles: Vec<TargetRole> =
             self.with_active_faults(|active| active.schedule().faults[fault as usize].kind.roles().collect());
@@ -36,9 +36,12 @@ impl SimState {
         let mut holders = holders.into_iter().flatten();
         let (resolved, follower) = (holders.next(), holders.next());
         self.recorder().record(HostId::WORLD, EventKind::FaultStart { fault, resolved });
-        let Some(follower) = follower else { return resolved.into() };
-        self.recorder().record(HostId::WORLD, EventKind::FollowerResolved { fault, follower });
-        RoleHolders { leader: resolved, follower: Some(follower) }
+        let role_holders = follower.map_or(resolved.into(), |follower| {
+            self.recorder().record(HostId::WORLD, EventKind::FollowerResolved { fault, follower });
+            RoleHolders { leader: resolved, follower: Some(follower) }
+        });
+        self.expire_election_timers(fault, role_holders);
+        role_holders
     }
 
     /// Records a transition of the schedule, and returns the role holders with which to apply it.

@@ -19,6 +19,7 @@
 //! * `local_clock`: a node's local time.
 //! * [`host_task`] and `task_reordering`: pausable tasks and their seeded scheduling order.
 //! * [`process_table`]: the paused, halted and panicked processes.
+//! * `election_timers`: delivery of `election_timeout` faults.
 //! * [`manual_faults`]: faults injected by test code.
 //! * [`instrumentation`] and [`fault_points`]: `sometimes!` and `buggify!` in the code of a service.
 //! * [`panic_capture`] and `livelock_detection`: detection of panics and of processes that never let time advance.
@@ -33,6 +34,7 @@ pub mod data_dir;
 pub mod datagram_socket;
 mod datagram_table;
 mod delivery_decisions;
+mod election_timers;
 pub mod event_recorder;
 pub(crate) mod external_network;
 pub mod fault_points;
@@ -275,6 +277,14 @@ impl Host {
     pub fn record(&self, kind: EventKind) {
         if !self.is_halted() {
             self.inner.sim_state.recorder().record(self.inner.id, kind);
+        }
+    }
+
+    /// Attaches fields to the messages that carry `payload`, if the run is for an HTML report. `to_json` returns them
+    /// as a JSON object.
+    pub fn describe_message(&self, payload: &[u8], to_json: impl FnOnce() -> String) {
+        if self.sim_state().describes_messages() {
+            self.sim_state().recorder().describe_message(payload, to_json);
         }
     }
 

@@ -9,6 +9,7 @@
 use super::connection_table::ConnectionTable;
 use super::datagram_table::DatagramTable;
 use super::delivery_decisions::DeliveryDecider;
+use super::election_timers::ElectionTimers;
 use super::event_recorder::EventRecorder;
 use super::fault_points::FaultPoints;
 use super::host_task::PauseGate;
@@ -54,6 +55,7 @@ pub struct SimState {
     datagrams: DatagramTable,
     processes: ProcessTable,
     clocks: Clocks,
+    election_timers: ElectionTimers,
     fault_points: FaultPoints,
     active_faults: Mutex<ActiveFaults>,
     decider: Mutex<DeliveryDecider>,
@@ -68,6 +70,7 @@ pub struct SimState {
     real_io: Option<RealIo>,
     /// Whether requests and replies travel on an external network.
     has_external_network: bool,
+    describes_messages: bool,
 }
 
 /// A message that is about to be sent.
@@ -111,6 +114,7 @@ impl SimState {
             streams: StreamTable::default(),
             datagrams: DatagramTable::default(),
             clocks: Clocks::default(),
+            election_timers: ElectionTimers::default(),
             fault_points: FaultPoints::default(),
             active_faults: Mutex::new(config.active_faults),
             decider: Mutex::new(DeliveryDecider::new(config.seed, config.message_faults)),
@@ -119,6 +123,7 @@ impl SimState {
             bytes_between_nodes: AtomicU64::new(0),
             real_io: None,
             has_external_network: false,
+            describes_messages: false,
         }
     }
 
@@ -131,6 +136,16 @@ impl SimState {
     /// [`super::external_network`].
     pub(crate) fn with_external_network(self, has_external_network: bool) -> SimState {
         SimState { has_external_network, ..self }
+    }
+
+    /// Sets the result of [`SimState::describes_messages`].
+    pub(crate) fn with_message_descriptions(self, describes_messages: bool) -> SimState {
+        SimState { describes_messages, ..self }
+    }
+
+    /// Returns whether the trace should hold the fields of messages.
+    pub fn describes_messages(&self) -> bool {
+        self.describes_messages
     }
 
     /// Returns the delivery policy for requests and replies on `connection`.
@@ -201,6 +216,10 @@ impl SimState {
 
     pub(super) fn clocks(&self) -> &Clocks {
         &self.clocks
+    }
+
+    pub(super) fn election_timers(&self) -> &ElectionTimers {
+        &self.election_timers
     }
 
     /// Returns the state of the service's fault points.

@@ -164,8 +164,9 @@ pub fn simulate_while<W: SimWorkload + 'static>(
         message_faults: spec.message_faults.clone(),
     };
     let simulator = (!workload.needs_runtime_per_host()).then_some(spec.simulator);
-    let sim_state =
-        SimState::new(recorder, names, config).with_external_network(simulator == Some(SimulatorKind::Turmoil));
+    let sim_state = SimState::new(recorder, names, config)
+        .with_external_network(simulator == Some(SimulatorKind::Turmoil))
+        .with_message_descriptions(workload.describes_messages());
     sim_state.fault_points().allow_until(spec.quiet_period_start_ns());
     let sim_state = Arc::new(sim_state);
     let hosts: Vec<Host> =

@@ -28,6 +28,11 @@ pub trait SimWorkload {
         Box::pin(std::future::pending())
     }
 
+    /// Returns whether the trace should hold the fields of messages. See [`Host::describe_message`].
+    fn describes_messages(&self) -> bool {
+        false
+    }
+
     /// Returns the approximate number of client operations. The simulator allows more events per step for larger
     /// workloads.
     fn expected_operations(&self) -> usize {

@@ -13,9 +13,9 @@ export function faultTemplates(kinds, targetType) {
     return Object.fromEntries(Object.entries(template).map(([key, value]) => [key, instantiate(value, targets)]));
   };
   const sorted = [...kinds].sort((a, b) => order.indexOf(a.impact) - order.indexOf(b.impact));
-  return sorted.flatMap((kind) => kind.clicks).filter((click) => click.on === targetType).map(({ label, fault }) => ({
+  return sorted.flatMap((kind) => kind.clicks).filter((click) => click.on === targetType).map(({ label, fault, for_ms }) => ({
     label,
-    fault: (a, b) => instantiate(fault, { "{a}": a, "{b}": b }),
+    fault: (a, b) => ({ ...instantiate(fault, { "{a}": a, "{b}": b }), ...(for_ms && { for_ms }) }),
   }));
 }
 

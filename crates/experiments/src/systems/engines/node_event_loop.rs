@@ -17,6 +17,12 @@ use tokio::sync::{Notify, oneshot};
 
 /// A consensus engine driven by a node's event loop.
 pub(crate) trait EngineDriver: 'static {
+    /// Whether the engine implements [`EngineDriver::expire_election_timer`].
+    const HAS_ELECTION_TIMER: bool = false;
+
+    /// Acts as if the engine's election timer had expired.
+    fn expire_election_timer(&mut self) {}
+
     /// Handles a message from a peer or the completion of a call.
     fn handle_input(&mut self, input: NetworkInput);
 
@@ -49,6 +55,7 @@ pub(crate) trait EngineDriver: 'static {
 enum EngineRequest {
     Command(PendingRequest),
     Members(HostSet, ResponseSender),
+    ElectionTimeout,
 }
 
 /// One process of a node. It queues input for the engine and drives the engine from a single task.
@@ -111,16 +118,24 @@ impl<E: EngineDriver> EngineNode<E> {
             match queued {
                 EngineRequest::Command(request) => engine.handle_request(request),
                 EngineRequest::Members(voters, reply_to) => engine.change_members(voters, reply_to),
+                EngineRequest::ElectionTimeout => engine.expire_election_timer(),
             }
         }
         engine.process_ready(&self.mailbox, &mut batch).await?;
-        batch.reply();
+        batch.reply(&self.host);
         engine.respond_to_clients();
         Ok(())
     }
 }
 
 impl<E: EngineDriver> node_supervisor::SupervisedNode for EngineNode<E> {
+    const HAS_ELECTION_TIMER: bool = E::HAS_ELECTION_TIMER;
+
+    async fn expire_election_timer(&self) {
+        self.requests.borrow_mut().push(EngineRequest::ElectionTimeout);
+        self.mailbox.wake();
+    }
+
     fn spawn_tasks(self: &Rc<Self>) {
         self.host.spawn(self.clone().run_ticker());
         self.host.spawn(self.clone().drive());

@@ -24,6 +24,17 @@ pub(crate) struct OutgoingMessage {
     pub is_response: bool,
     /// The encoded message.
     pub bytes: Vec<u8>,
+    /// The fields as a JSON object, if the trace should hold them.
+    pub fields: Option<String>,
+}
+
+impl OutgoingMessage {
+    /// Adds the fields to the trace, for a message that is sent on its own.
+    pub(crate) fn describe(&self, host: &Host) {
+        if let Some(fields) = &self.fields {
+            host.describe_message(&self.bytes, || fields.clone());
+        }
+    }
 }
 
 /// A network input for the engine.
@@ -113,6 +124,7 @@ impl Mailbox {
 
     /// Sends `message` as a request and queues the response as input.
     fn call(self: &Rc<Self>, message: OutgoingMessage) {
+        message.describe(&self.host);
         let (this, OutgoingMessage { to, kind, bytes, .. }) = (self.clone(), message);
         self.host.spawn(async move {
             let reply = this.host.transport().call(to, kind, bytes, this.call_timeout, None).await;
@@ -131,7 +143,7 @@ impl Mailbox {
 /// The responses being collected for one batch of input.
 pub(crate) struct ResponseBatch {
     callers: Vec<Caller>,
-    responses: BTreeMap<HostId, Vec<Vec<u8>>>,
+    responses: BTreeMap<HostId, Vec<OutgoingMessage>>,
 }
 
 impl ResponseBatch {
@@ -139,7 +151,7 @@ impl ResponseBatch {
     /// is sent as a new request.
     pub(crate) fn send(&mut self, mailbox: &Rc<Mailbox>, message: OutgoingMessage) {
         if message.is_response && self.callers.iter().any(|caller| caller.peer == message.to) {
-            self.responses.entry(message.to).or_default().push(message.bytes);
+            self.responses.entry(message.to).or_default().push(message);
         } else {
             mailbox.call(message);
         }
@@ -147,11 +159,18 @@ impl ResponseBatch {
 
     /// Responds to every pending call. If a peer has several calls pending, the first response carries all messages for
     /// that peer.
-    pub(crate) fn reply(mut self) {
+    pub(crate) fn reply(mut self, host: &Host) {
         for Caller { peer, reply } in self.callers {
             let responses = self.responses.remove(&peer).unwrap_or_default();
+            let payload = encode(&responses.iter().map(|response| &response.bytes).collect::<Vec<_>>());
+            let fields: Vec<&str> = responses.iter().filter_map(|response| response.fields.as_deref()).collect();
+            match fields[..] {
+                [] => {}
+                [only] => host.describe_message(&payload, || only.to_owned()),
+                _ => host.describe_message(&payload, || format!(r#"{{"messages":[{}]}}"#, fields.join(","))),
+            }
             // The receiver is gone if the process has stopped.
-            let _ = reply.send(encode(&responses));
+            let _ = reply.send(payload);
         }
     }
 }

@@ -7,7 +7,8 @@ use schism::check::CheckName;
 use schism::run::System;
 use schism::run::{CompletedRun, RunOptions, Verdict, run};
 use schism::scenario::{CoveragePoint, Scenario, load};
-use schism::trace::{EventKind, MessageKind, Role};
+use schism::trace::{EventKind, HostId, MessageKind, Role};
+use std::collections::BTreeMap;
 
 const ENGINES: [System; 2] = [systems::RAFT_RS, systems::OMNIPAXOS];
 
@@ -71,6 +72,81 @@ fn reads_without_read_index_are_detected() {
     let seed = (0..20).find(|seed| !checks(buggy, *seed).is_empty());
     let seed = seed.expect("a leader with a slow clock should serve a stale read within twenty seeds");
     assert_eq!(checks(systems::RAFT_RS, seed), Vec::<String>::new());
+}
+
+#[test]
+fn raft_paper_passes_under_faults_and_votes_once_per_term() {
+    let run = run_scenario("power-loss", systems::RAFT_PAPER, 3);
+    assert_eq!(run.outcome.verdict, Verdict::Pass, "{:?} {:?}", run.outcome.violations, run.outcome.inconclusive);
+    let mut votes = BTreeMap::new();
+    for event in &run.trace.events {
+        if let EventKind::Vote { term, candidate, .. } = event.kind
+            && candidate != HostId::WORLD
+        {
+            assert_eq!(*votes.entry((event.host, term)).or_insert(candidate), candidate, "{event:?}");
+        }
+    }
+    assert!(votes.keys().any(|(_, term)| *term > 1), "there should have been a second election");
+    let has = |predicate: fn(&EventKind) -> bool| run.trace.events.iter().any(|event| predicate(&event.kind));
+    assert!(has(|kind| matches!(kind, EventKind::ElectionTimer { after_ns: Some(_) })));
+    assert!(has(|kind| matches!(kind, EventKind::Progress { match_index: 1.., .. })));
+}
+
+#[test]
+fn message_fields_are_recorded_on_request_and_leave_the_digest_unchanged() {
+    let scenario = load("raft-basics").unwrap();
+    for system in [System::RAFT, systems::RAFT_RS, systems::RAFT_PAPER] {
+        let [plain, described] = [false, true]
+            .map(|is_on| run(&scenario, system, 0, &RunOptions::default().with_message_descriptions(is_on)).unwrap());
+        assert!(plain.trace.message_fields.is_empty());
+        assert_eq!(plain.outcome.digest, described.outcome.digest);
+        for (kind, field) in [
+            (MessageKind::Vote, "last_log_term"),
+            (MessageKind::VoteReply, "vote_granted"),
+            (MessageKind::AppendEntries, "prev_log_index"),
+            (MessageKind::AppendEntriesReply, "success"),
+        ] {
+            let fields = described.trace.events.iter().find_map(|event| match event.kind {
+                EventKind::Send { class, payload, .. } if class == kind => described.trace.message_fields.get(&payload),
+                _ => None,
+            });
+            let fields: serde_json::Value = serde_json::from_str(fields.unwrap()).unwrap();
+            assert!(fields.get(field).is_some(), "{system}, {kind}: {fields}");
+        }
+    }
+}
+
+#[test]
+fn election_timeout_starts_an_election_or_is_reported_as_ineffective() {
+    let run_with = |system, faults: &str| {
+        let text = format!(
+            r#"version = 1
+            name = "timeout"
+            title = "A timer expires"
+            sim = "fast"
+            sites = [{{ name = "here", nodes = 3, clients = 2 }}]
+            timing = {{ duration_ms = 4000 }}
+            workload = {{ operations = 30, start_ms = 500, keys = 1 }}
+            faults = [{{ fault = "election_timeout", at_ms = 2000, {faults} }}]"#
+        );
+        run(&Scenario::parse("timeout", &text).unwrap(), system, 0, &RunOptions::default()).unwrap()
+    };
+    for system in [System::RAFT, systems::RAFT_RS, systems::RAFT_PAPER] {
+        let run = run_with(system, r#"target = "n2""#);
+        assert_eq!(run.outcome.verdict, Verdict::Pass, "{system}: {:?}", run.outcome.inconclusive);
+        let mut at_n2 = run.trace.events.iter().filter(|event| event.host == HostId(2));
+        let campaign = at_n2.find(|event| matches!(event.kind, EventKind::Role { role: Role::Candidate, .. }));
+        assert_eq!(campaign.map(|event| event.t_ns / 100_000_000), Some(20), "{system}");
+    }
+    let crashed = r#"target = "n2" }, { fault = "crash", target = "n2", at_ms = 1500, for_ms = 1000"#;
+    for (system, faults, reason) in [
+        (systems::RAFT_PAPER, r#"target = "@leader""#, "a leader has no election timer"),
+        (systems::RAFT_PAPER, crashed, "the node is down"),
+        (systems::OMNIPAXOS, r#"target = "n2""#, "access to its election timer"),
+    ] {
+        let reasons = run_with(system, faults).outcome.inconclusive;
+        assert!(reasons.iter().any(|found| found.contains(reason)), "{reason}: {reasons:?}");
+    }
 }
 
 /// A node rejoins while the latest snapshot predates its membership, and no further entries are written.

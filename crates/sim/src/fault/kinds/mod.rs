@@ -8,6 +8,7 @@ mod clock;
 mod corrupt_reads;
 mod crash;
 mod disk_errors;
+mod election_timeout;
 mod flapping;
 mod full_disk;
 mod hold;
@@ -45,6 +46,9 @@ pub struct PlaygroundMenuItem {
     /// The fault to inject. In a node's menu, [`PlaygroundMenuItem::A`] is a placeholder for the node. In a link's
     /// menu, [`PlaygroundMenuItem::A`] and [`PlaygroundMenuItem::B`] are placeholders for the two ends.
     pub fault: FaultKind,
+    /// See [`FaultKind::default_duration_ms`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub for_ms: Option<u64>,
 }
 
 impl PlaygroundMenuItem {
@@ -55,10 +59,11 @@ impl PlaygroundMenuItem {
 
     fn from_action<K: FaultDefinition + Into<FaultKind>>(action: &MenuAction<K>) -> PlaygroundMenuItem {
         let [a, b] = [PlaygroundMenuItem::A, PlaygroundMenuItem::B].map(|end| Target(end.to_owned()));
-        match action {
-            MenuAction::Link(label, fault) => PlaygroundMenuItem { on: "link", label, fault: fault(a, b).into() },
-            MenuAction::Node(label, fault) => PlaygroundMenuItem { on: "node", label, fault: fault(a).into() },
-        }
+        let (on, label, fault): (_, _, FaultKind) = match action {
+            MenuAction::Link(label, fault) => ("link", label, fault(a, b).into()),
+            MenuAction::Node(label, fault) => ("node", label, fault(a).into()),
+        };
+        PlaygroundMenuItem { on, label, for_ms: fault.default_duration_ms(), fault }
     }
 }
 
@@ -195,6 +200,12 @@ impl FaultKind {
         matches!(self, FaultKind::OneWay(_))
     }
 
+    /// Returns the duration in milliseconds of a fault that has no `for_ms`, or `None` if it then lasts until the end
+    /// of the run. A fault that acts only when it starts has the shortest possible duration.
+    pub fn default_duration_ms(&self) -> Option<u64> {
+        matches!(self, FaultKind::ElectionTimeout(_)).then_some(1)
+    }
+
     /// Returns whether the fault affects disks.
     pub fn is_disk_fault(&self) -> bool {
         self.descriptor().family == FaultFamily::Disk
@@ -232,6 +243,7 @@ kinds! {
     clock::Clock,
     membership::Membership,
     wipe::Wipe,
+    election_timeout::ElectionTimeout,
 }
 
 #[cfg(test)]

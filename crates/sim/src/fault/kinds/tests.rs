@@ -350,7 +350,7 @@ fn declared_family_and_impact_match_effect() {
 #[test]
 fn menu_items_create_valid_faults() {
     for entry in FaultKind::catalogue() {
-        for PlaygroundMenuItem { on, label: description, fault } in entry.clicks {
+        for PlaygroundMenuItem { on, label: description, fault, .. } in entry.clicks {
             let placeholders: &[&str] =
                 if on == "link" { &[PlaygroundMenuItem::A, PlaygroundMenuItem::B] } else { &[PlaygroundMenuItem::A] };
             assert_eq!(

@@ -218,12 +218,15 @@ impl EngineDriver for OmniPaxosDriver {
         let (overdue, reset_peers) = self.channels.poll_timeouts(now_ns);
         reset_peers.into_iter().for_each(|peer| self.paxos.reconnected(u64::from(peer.0)));
         for (to, bytes) in overdue {
-            batch.send(mailbox, OutgoingMessage { to, kind: MessageKind::Other, is_response: false, bytes });
+            batch.send(
+                mailbox,
+                OutgoingMessage { to, kind: MessageKind::Other, is_response: false, bytes, fields: None },
+            );
         }
         for message in messages {
             let (to, (kind, is_response)) = (HostId(message.get_receiver() as u16), classify(&message));
             let bytes = self.channels.encode_frame(to, message, now_ns);
-            batch.send(mailbox, OutgoingMessage { to, kind, is_response, bytes });
+            batch.send(mailbox, OutgoingMessage { to, kind, is_response, bytes, fields: None });
         }
         self.apply();
         Ok(())

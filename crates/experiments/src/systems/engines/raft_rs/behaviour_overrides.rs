@@ -13,6 +13,10 @@ pub(crate) struct RaftRsHooks {
     pub has_fixed_election_timeout: bool,
     /// Responds to a request whose command is in the log of a deposed leader.
     pub on_deposed: fn(PendingRequest),
+    /// Whether the node follows the Raft paper as closely as raft-rs allows. See [`super`].
+    pub follows_paper: bool,
+    /// Whether a leader takes every entry that is on a majority as committed, whatever the entry's term.
+    pub commits_by_counting: bool,
 }
 
 impl Default for RaftRsHooks {
@@ -22,6 +26,8 @@ impl Default for RaftRsHooks {
             has_fixed_election_timeout: false,
             // Another leader may still commit the command.
             on_deposed: PendingRequest::respond_indeterminate,
+            follows_paper: false,
+            commits_by_counting: false,
         }
     }
 }

@@ -1,11 +1,12 @@
 //! Adapts raft-rs to the node's event loop: starts raft-rs from the state on disk and tracks client requests.
 
-use super::RaftRsNodeConfig;
 use super::membership_changes::MembershipChanges;
 use super::replica::{Completion, Replica};
 use super::storage::{Change, Disk, Effects, Machine, RaftRs, RaftRsStorage};
+use super::{RaftRsNodeConfig, commit_by_counting};
 use crate::systems::bug_injection_hooks::ReadMode;
 use crate::systems::engines::cluster_nodes::StateMachineSlot;
+use crate::systems::engines::datagram_link::DatagramLink;
 use crate::systems::engines::node_event_loop::EngineDriver;
 use crate::systems::engines::peer_mailbox::{Mailbox, NetworkInput, ResponseBatch};
 use crate::systems::engines::pending_requests::{PendingProposals, PendingRequest, ResponseSender, acknowledge};
@@ -53,7 +54,7 @@ pub(crate) struct RaftRsDriver {
 }
 
 impl RaftRsDriver {
-    /// Starts raft-rs from the state on the node's disk.
+    /// Starts raft-rs from the state on the node's disk. Without `link`, messages are sent as RPCs.
     ///
     /// # Errors
     /// Returns an error if the storage cannot be read or raft-rs rejects the stored state.
@@ -61,6 +62,7 @@ impl RaftRsDriver {
         config: &Rc<RaftRsNodeConfig>,
         host: &Host,
         slot: &StateMachineSlot<RaftRs>,
+        link: Option<Rc<DatagramLink>>,
     ) -> Result<RaftRsDriver, Box<dyn Error>> {
         let database = (config.hooks.node.open)(host)?;
         let (disk, mut machine): (Disk, Machine) = disk_layout::load_node_state(&database)?;
@@ -81,7 +83,7 @@ impl RaftRsDriver {
         Ok(RaftRsDriver {
             host: host.clone(),
             config: config.clone(),
-            replica: Replica::new(host, config, state, queue)?,
+            replica: Replica::new(host, config, state, queue, link)?,
             pending: PendingProposals::default(),
             reads: PendingReads::default(),
             membership_changes: MembershipChanges::default(),
@@ -119,6 +121,14 @@ impl RaftRsDriver {
 }
 
 impl EngineDriver for RaftRsDriver {
+    const HAS_ELECTION_TIMER: bool = true;
+
+    fn expire_election_timer(&mut self) {
+        // raft-rs ignores the request if the node is leader or cannot campaign.
+        let _ = self.replica.raw.campaign();
+        self.replica.after_step();
+    }
+
     fn handle_input(&mut self, input: NetworkInput) {
         match input {
             NetworkInput::Message { bytes, .. } => self.replica.receive(&bytes),
@@ -157,6 +167,9 @@ impl EngineDriver for RaftRsDriver {
     async fn process_ready(&mut self, mailbox: &Rc<Mailbox>, batch: &mut ResponseBatch) -> io::Result<()> {
         self.confirm_reads();
         self.completed = self.replica.process_ready(mailbox, batch).await?;
+        if self.config.hooks.commits_by_counting {
+            self.completed.extend(commit_by_counting::commit(&mut self.replica));
+        }
         Ok(())
     }
 
@@ -175,7 +188,10 @@ impl EngineDriver for RaftRsDriver {
         }
         self.serve_reads();
         if !self.replica.is_leader() {
-            self.pending.abandon(self.config.hooks.on_deposed);
+            // In the paper, a client gets no response until its entry is applied, which can still happen.
+            if !self.config.hooks.follows_paper {
+                self.pending.abandon(self.config.hooks.on_deposed);
+            }
             self.membership_changes.abandon();
             let hint = self.replica.leader_hint();
             self.reads.take_all().into_iter().for_each(|request| request.reject(hint));

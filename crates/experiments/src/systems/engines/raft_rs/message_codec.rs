@@ -1,7 +1,8 @@
-//! Encodes, decodes and classifies raft-rs messages.
+//! Encodes, decodes, classifies and describes raft-rs messages.
 
+use super::trace_recorder::host_id;
 use protobuf::Message as _;
-use raft::eraftpb::{Message, MessageType};
+use raft::eraftpb::{Entry, Message, MessageType};
 use schism::systems::wire_codec::{decode, encode};
 use schism::trace::{HostId, MessageKind};
 use std::collections::BTreeMap;
@@ -44,4 +45,34 @@ pub(crate) fn classify(message: &Message) -> (MessageKind, bool) {
         MessageType::MsgSnapshot => (MessageKind::InstallSnapshot, false),
         _ => (MessageKind::Other, false),
     }
+}
+
+/// Returns the fields of `message` as a JSON object, under the names of the Raft paper's figure 2 where it has them.
+pub(crate) fn fields_to_json(message: &Message) -> String {
+    let &Message { term, from, index, log_term, commit, reject, reject_hint, .. } = message;
+    let vote = || format!(r#","candidate_id":"{}","last_log_index":{index},"last_log_term":{log_term}"#, host_id(from));
+    let fields = match message.get_msg_type() {
+        MessageType::MsgRequestVote => vote(),
+        MessageType::MsgRequestPreVote => vote() + r#","pre_vote":true"#,
+        MessageType::MsgRequestVoteResponse => format!(r#","vote_granted":{}"#, !reject),
+        MessageType::MsgRequestPreVoteResponse => format!(r#","vote_granted":{},"pre_vote":true"#, !reject),
+        MessageType::MsgAppend => {
+            let to_json = |entry: &Entry| format!(r#"{{"index":{},"term":{}}}"#, entry.index, entry.term);
+            let entries = message.entries.iter().map(to_json).collect::<Vec<_>>().join(",");
+            format!(
+                r#","prev_log_index":{index},"prev_log_term":{log_term},"entries":[{entries}],"leader_commit":{commit}"#
+            )
+        }
+        MessageType::MsgAppendResponse if reject => {
+            format!(r#","success":false,"hint_index":{reject_hint},"hint_term":{log_term}"#)
+        }
+        MessageType::MsgAppendResponse => format!(r#","success":true,"match_index":{index}"#),
+        MessageType::MsgHeartbeat => format!(r#","leader_commit":{commit}"#),
+        MessageType::MsgSnapshot => {
+            let last = message.get_snapshot().get_metadata();
+            format!(r#","last_included_index":{},"last_included_term":{}"#, last.index, last.term)
+        }
+        _ => String::new(),
+    };
+    format!(r#"{{"term":{term}{fields}}}"#)
 }

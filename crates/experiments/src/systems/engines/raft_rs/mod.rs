@@ -4,16 +4,22 @@
 //! `replica` overrides each sample. The library is otherwise deterministic: its hash maps use a fixed hasher and it
 //! measures time in ticks.
 //!
+//! The system `raft-paper` follows the Raft paper instead. It has no CheckQuorum, PreVote or lease, and uses the
+//! scenario's timeouts unchanged. Each message is a datagram with at most one entry, and the trace also holds election
+//! timers, `nextIndex` and `matchIndex`. `docs/reference/raft-paper.md` lists the differences from the paper that remain.
+//!
 //! * `driver`: adapts raft-rs to the node's event loop.
 //! * `replica`: the `Ready` loop.
 //! * `storage`: the persistent state.
 //! * `behaviour_overrides`: the node behaviour that injected bugs override.
+//! * `commit_by_counting`: the bug of the Raft paper's figure 8.
 //! * `injected_bugs`: the hooks for each injected bug.
 //! * `membership_changes`: membership changes by joint consensus.
-//! * `message_codec`: message encoding.
+//! * `message_codec`: message encoding, and the fields of messages for reports.
 //! * `trace_recorder`: trace events for the checkers.
 
 mod behaviour_overrides;
+mod commit_by_counting;
 mod driver;
 mod injected_bugs;
 mod membership_changes;
@@ -24,6 +30,7 @@ mod trace_recorder;
 
 use crate::systems::effective_timeouts;
 use crate::systems::engines::cluster_nodes::ClusterNodes;
+use crate::systems::engines::datagram_link::DatagramLink;
 use crate::systems::injected_bugs::Bug;
 use behaviour_overrides::RaftRsHooks;
 use driver::RaftRsDriver;
@@ -33,6 +40,7 @@ use schism::systems::client_protocol;
 use schism::systems::storage::state_types::{LOGS_KEPT_AFTER_SNAPSHOT, LOGS_PER_SNAPSHOT};
 use schism::systems::{Cluster, Deployment, ProcessFuture, ReconfigureFuture, ReconfigureRequest};
 use schism::trace::HostId;
+use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
@@ -45,7 +53,7 @@ const TICKS_PER_HEARTBEAT: u32 = 10;
 pub(crate) struct RaftRsNodeConfig {
     initial_members: Members,
     tick: Duration,
-    /// The leader lease, in ticks. raft-rs also uses it as the period of CheckQuorum.
+    /// The leader lease in ticks, or 0 if there is none. raft-rs also uses it as the period of CheckQuorum.
     lease_ticks: usize,
     /// The minimum and maximum election timeout, in ticks, excluding the lease.
     election_ticks: (usize, usize),
@@ -55,6 +63,38 @@ pub(crate) struct RaftRsNodeConfig {
     /// The number of entries that are retained in the log although a snapshot covers them.
     retained_entries: u64,
     hooks: RaftRsHooks,
+}
+
+impl RaftRsNodeConfig {
+    /// Returns the library's configuration for a node that has applied the entries up to index `applied`.
+    fn library_config(&self, node: HostId, applied: u64) -> raft::Config {
+        let (min_ticks, max_ticks) = self.election_ticks;
+        let paper = raft::Config {
+            id: u64::from(node.0),
+            applied,
+            election_tick: min_ticks,
+            min_election_tick: self.lease_ticks + min_ticks,
+            max_election_tick: self.lease_ticks + max_ticks,
+            heartbeat_tick: TICKS_PER_HEARTBEAT as usize,
+            // One entry per message. Otherwise, a leader's no-op would accompany its entries of earlier terms, and the
+            // state of figure 8 (c) would not occur.
+            max_size_per_msg: 0,
+            // Followers learn the commit index from the next message.
+            skip_bcast_commit: true,
+            ..raft::Config::default()
+        };
+        if self.hooks.follows_paper {
+            return paper;
+        }
+        raft::Config {
+            election_tick: self.lease_ticks,
+            max_size_per_msg: 1 << 20,
+            skip_bcast_commit: false,
+            check_quorum: true,
+            pre_vote: true,
+            ..paper
+        }
+    }
 }
 
 /// A cluster of raft-rs nodes.
@@ -77,6 +117,17 @@ impl RaftRsCluster {
         )
     }
 
+    /// Creates a cluster that follows the Raft paper.
+    pub(crate) fn following_paper(deployment: &Deployment) -> RaftRsCluster {
+        RaftRsCluster::with_hooks(deployment, RaftRsHooks { follows_paper: true, ..RaftRsHooks::default() })
+    }
+
+    /// Creates a cluster that follows the Raft paper, except that its leaders commit by counting replicas.
+    pub(crate) fn with_figure_8_bug(deployment: &Deployment) -> RaftRsCluster {
+        let hooks = RaftRsHooks { follows_paper: true, commits_by_counting: true, ..RaftRsHooks::default() };
+        RaftRsCluster::with_hooks(deployment, hooks)
+    }
+
     /// Creates a cluster in which every node has `bug`.
     ///
     /// # Panics
@@ -86,7 +137,11 @@ impl RaftRsCluster {
     }
 
     fn with_hooks(deployment: &Deployment, hooks: RaftRsHooks) -> RaftRsCluster {
-        let tick = effective_timeouts::heartbeat_interval(deployment) / TICKS_PER_HEARTBEAT;
+        let (heartbeat, lease) = match hooks.follows_paper {
+            true => (deployment.heartbeat, Duration::ZERO),
+            false => (effective_timeouts::heartbeat_interval(deployment), effective_timeouts::leader_lease(deployment)),
+        };
+        let tick = heartbeat / TICKS_PER_HEARTBEAT;
         let ticks = |span: Duration| span.as_nanos().div_ceil(tick.as_nanos()) as usize;
         let min_ticks = ticks(deployment.election_timeout.0);
         let initial_members =
@@ -94,7 +149,7 @@ impl RaftRsCluster {
         let config = RaftRsNodeConfig {
             initial_members,
             tick,
-            lease_ticks: ticks(effective_timeouts::leader_lease(deployment)),
+            lease_ticks: ticks(lease),
             election_ticks: (min_ticks, ticks(deployment.election_timeout.1).max(min_ticks + 1)),
             call_timeout: deployment.election_timeout.0,
             snapshot_entries: deployment.snapshot_entries.unwrap_or(LOGS_PER_SNAPSHOT),
@@ -109,7 +164,16 @@ impl Cluster for RaftRsCluster {
     fn node_process(&self, host: Host) -> ProcessFuture {
         let config = self.config.clone();
         let timing = (config.tick, config.call_timeout);
-        self.nodes.process(host, timing, move |host, slot| RaftRsDriver::start(&config, host, slot))
+        // The link outlives a restart after a storage failure, because its socket stays bound.
+        let link = OnceCell::new();
+        self.nodes.process(host, timing, move |host, slot| {
+            let link = config.hooks.follows_paper.then(|| link.get_or_init(|| DatagramLink::start(host)).clone());
+            RaftRsDriver::start(&config, host, slot, link)
+        })
+    }
+
+    fn runs_on_turmoil(&self) -> bool {
+        !self.config.hooks.follows_paper
     }
 
     fn replicates_log(&self) -> bool {

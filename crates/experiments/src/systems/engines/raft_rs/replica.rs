@@ -1,17 +1,18 @@
 //! A raft-rs instance with its storage and `Ready` loop. State is persisted, sent and applied in the order required by
 //! the `raft` 0.7 documentation ("Processing the Ready State").
 
+use super::RaftRsNodeConfig;
 use super::behaviour_overrides::RaftRsHooks;
 use super::message_codec::{self, LeadersByTerm};
 use super::storage::{
     Change, Effects, EntryKind, Members, RaftRsStorage, SnapshotMetadata, StoredEntry, StoredSnapshot, Vote,
 };
 use super::trace_recorder::{TraceRecorder, host_id};
-use super::{RaftRsNodeConfig, TICKS_PER_HEARTBEAT};
+use crate::systems::engines::datagram_link::DatagramLink;
 use crate::systems::engines::peer_mailbox::{Mailbox, OutgoingMessage, ResponseBatch};
 use protobuf::Message as _;
 use raft::eraftpb::{ConfChangeV2, Entry, EntryType, Message, Snapshot};
-use raft::{Config, RawNode, ReadState, SnapshotStatus, StateRole};
+use raft::{RawNode, ReadState, SnapshotStatus, StateRole};
 use schism::host::{Host, lock};
 use schism::kv::{ApplyResult, Command, Value};
 use schism::systems::storage::write_queue::WriteQueue;
@@ -19,6 +20,7 @@ use schism::systems::wire_codec::{decode, encode};
 use schism::trace::{HostId, LogPosition};
 use std::io;
 use std::rc::Rc;
+use std::time::Duration;
 
 /// A result of the `Ready` loop that a request may be waiting for.
 pub(crate) enum Completion {
@@ -34,11 +36,15 @@ pub(crate) enum Completion {
 pub(crate) struct Replica {
     host: Host,
     pub raw: RawNode<RaftRsStorage>,
-    state: RaftRsStorage,
+    pub state: RaftRsStorage,
     queue: WriteQueue<Change>,
+    link: Option<Rc<DatagramLink>>,
     hooks: RaftRsHooks,
     leaders: LeadersByTerm,
-    recorder: TraceRecorder,
+    pub recorder: TraceRecorder,
+    tick: Duration,
+    /// The number of ticks since the process started.
+    ticks: usize,
     /// The election timeout in ticks, preceded by the term, role and leader at the time it was chosen.
     election_timeout: (ElectionState, usize),
     /// The minimum and maximum election timeout, in ticks, including the leader lease.
@@ -61,22 +67,10 @@ impl Replica {
         node_config: &RaftRsNodeConfig,
         state: RaftRsStorage,
         queue: WriteQueue<Change>,
+        link: Option<Rc<DatagramLink>>,
     ) -> raft::Result<Replica> {
         let applied = lock(&state.machine).applied;
-        let (lease_ticks, (min_ticks, max_ticks)) = (node_config.lease_ticks, node_config.election_ticks);
-        let election_ticks = (lease_ticks + min_ticks, lease_ticks + max_ticks);
-        let config = Config {
-            id: u64::from(host.id().0),
-            applied: applied.map_or(0, |at| at.index),
-            election_tick: lease_ticks,
-            min_election_tick: election_ticks.0,
-            max_election_tick: election_ticks.1,
-            heartbeat_tick: TICKS_PER_HEARTBEAT as usize,
-            max_size_per_msg: 1 << 20,
-            check_quorum: true,
-            pre_vote: true,
-            ..Config::default()
-        };
+        let config = node_config.library_config(host.id(), applied.map_or(0, |at| at.index));
         let logger = slog::Logger::root(slog::Discard, slog::o!());
         let raw = RawNode::new(&config, state.clone(), &logger)?;
         let (leaders, last, vote) = {
@@ -94,15 +88,23 @@ impl Replica {
             raw,
             state,
             queue,
+            link,
             hooks,
             leaders,
             recorder,
+            tick: node_config.tick,
+            ticks: 0,
             election_timeout,
-            election_ticks,
+            election_ticks: (config.min_election_tick, config.max_election_tick),
             snapshot_entries: node_config.snapshot_entries,
             retained_entries: node_config.retained_entries,
             completed: Vec::new(),
         };
+        // Unlike the paper, raft-rs keeps its commit index across restarts.
+        let committed = lock(&replica.state.disk).log.get(&replica.raw.raft.raft_log.committed).map(|entry| entry.at);
+        if let Some(upto) = committed.filter(|_| hooks.follows_paper) {
+            replica.recorder.record_commit(upto);
+        }
         // As on openraft, the first node starts the first election, so that a scenario has the same leader on both.
         if vote.term == 0 && node_config.initial_members.voters.first() == Some(&config.id) {
             replica.raw.campaign()?;
@@ -153,6 +155,7 @@ impl Replica {
 
     /// Advances the clock by one tick.
     pub(crate) fn tick(&mut self) {
+        self.ticks += 1;
         self.raw.tick();
         self.after_step();
     }
@@ -186,13 +189,16 @@ impl Replica {
         }
         raft.set_randomized_election_timeout(self.election_timeout.1);
         // As on openraft, a node that knows no leader has no lease to wait for.
-        if raft.leader_id == raft::INVALID_ID {
+        if raft.check_quorum && raft.leader_id == raft::INVALID_ID {
             raft.election_elapsed = raft.election_elapsed.max(raft.election_timeout());
         }
         if raft.state == StateRole::Leader {
             self.leaders.insert(raft.term, self.host.id());
         }
         self.recorder.record_role(raft.state, raft.term);
+        if self.hooks.follows_paper {
+            self.recorder.record_election_timer(raft, self.ticks, self.tick);
+        }
     }
 
     /// Runs the `Ready` loop until raft-rs has no more work, and returns the completions.
@@ -206,7 +212,11 @@ impl Replica {
     ) -> io::Result<Vec<Completion>> {
         while self.raw.has_ready() {
             let mut ready = self.raw.ready();
-            self.send_messages(ready.take_messages(), mailbox, batch);
+            let mut messages = ready.take_messages();
+            // A leader may send entries while it writes them (Raft dissertation, section 10.2.1). The paper's does not.
+            if !self.hooks.follows_paper {
+                self.send_messages(std::mem::take(&mut messages), mailbox, batch);
+            }
             self.completed.extend(ready.take_read_states().into_iter().map(Completion::Read));
             if !ready.snapshot().is_empty() {
                 self.install_snapshot(ready.snapshot()).await?;
@@ -227,7 +237,8 @@ impl Replica {
             self.record_votes(hard_state);
             self.commit(hard_state.map(|(_, _, commit)| commit));
             self.apply(committed);
-            self.send_messages(ready.take_persisted_messages(), mailbox, batch);
+            messages.extend(ready.take_persisted_messages());
+            self.send_messages(messages, mailbox, batch);
             let mut light = self.raw.advance_append(ready);
             self.commit(light.commit_index());
             self.send_messages(light.take_messages(), mailbox, batch);
@@ -235,6 +246,9 @@ impl Replica {
             self.raw.advance_apply();
             self.after_step();
             self.compact().await?;
+        }
+        if self.hooks.follows_paper {
+            self.recorder.record_progress(&self.raw.raft);
         }
         Ok(std::mem::take(&mut self.completed))
     }
@@ -252,21 +266,33 @@ impl Replica {
         self.queue.push(change);
     }
 
-    fn send_messages(&self, messages: Vec<Message>, mailbox: &Rc<Mailbox>, batch: &mut ResponseBatch) {
+    fn send_messages(&self, mut messages: Vec<Message>, mailbox: &Rc<Mailbox>, batch: &mut ResponseBatch) {
+        if self.hooks.follows_paper {
+            // raft-rs broadcasts in the order of a hash map, which differs on 32-bit platforms such as WebAssembly.
+            messages.sort_by_key(|message| message.to);
+        }
         for message in messages {
             let (kind, is_response) = message_codec::classify(&message);
             let (to, bytes) = (host_id(message.to), message_codec::encode_message(&message, &self.leaders));
-            batch.send(mailbox, OutgoingMessage { to, kind, is_response, bytes });
+            let fields = self.host.sim_state().describes_messages().then(|| message_codec::fields_to_json(&message));
+            let message = OutgoingMessage { to, kind, is_response, bytes, fields };
+            match &self.link {
+                Some(link) => link.send(message),
+                None => batch.send(mailbox, message),
+            }
         }
     }
 
-    /// Records the node's vote and known leader once they are durable.
+    /// Records the node's vote and known leader once they are durable. A node that follows the paper records exactly
+    /// its `votedFor`, which is [`HostId::WORLD`] until it votes.
     fn record_votes(&mut self, hard_state: Option<(u64, u64, u64)>) {
-        if let Some((term, candidate, _)) = hard_state.filter(|(_, candidate, _)| *candidate != 0) {
+        if let Some((term, candidate, _)) =
+            hard_state.filter(|(_, candidate, _)| *candidate != 0 || self.hooks.follows_paper)
+        {
             self.recorder.record_vote(term, host_id(candidate), false);
         }
         let raft = &self.raw.raft;
-        if raft.leader_id != 0 {
+        if raft.leader_id != 0 && !self.hooks.follows_paper {
             self.recorder.record_vote(raft.term, host_id(raft.leader_id), true);
         }
     }

@@ -1,12 +1,14 @@
 //! Records the decisions of raft-rs as trace events for the Raft invariant checkers.
 
-use super::storage::{Members, StoredEntry};
-use raft::StateRole;
+use super::storage::{Members, RaftRsStorage, StoredEntry};
+use raft::{Raft, StateRole};
 use schism::host::Host;
 use schism::kv::ApplyResult;
 use schism::rng;
 use schism::trace::postcard_encoding::hash;
 use schism::trace::{EventKind, HostId, HostSet, KeyScope, LogPosition, Role};
+use std::collections::BTreeMap;
+use std::time::Duration;
 
 /// The trace recorder for one raft-rs process.
 pub(crate) struct TraceRecorder {
@@ -15,6 +17,10 @@ pub(crate) struct TraceRecorder {
     /// The last recorded vote: the term, the candidate, and whether the candidate is known to be leader.
     vote: (u64, HostId, bool),
     commit: u64,
+    /// The tick at which the election timer expires, if it is running.
+    election_deadline: Option<usize>,
+    /// The `nextIndex` and `matchIndex` of each follower, while the node is leader.
+    progress: BTreeMap<u64, (u64, u64)>,
 }
 
 /// Converts a raft-rs node ID to a host ID.
@@ -25,7 +31,14 @@ pub(crate) fn host_id(node: u64) -> HostId {
 impl TraceRecorder {
     /// Creates a recorder for a process that recovered the given vote from disk.
     pub(crate) fn new(host: Host, term: u64, candidate: u64) -> TraceRecorder {
-        TraceRecorder { host, role: None, vote: (term, host_id(candidate), false), commit: 0 }
+        TraceRecorder {
+            host,
+            role: None,
+            vote: (term, host_id(candidate), false),
+            commit: 0,
+            election_deadline: None,
+            progress: BTreeMap::new(),
+        }
     }
 
     /// Records the state recovered at startup.
@@ -67,6 +80,36 @@ impl TraceRecorder {
             self.vote = vote;
             self.host.record(EventKind::Vote { term, candidate, committed });
         }
+    }
+
+    /// Records the election timer if it was restarted or stopped. `ticks` is the number of ticks since the process
+    /// started. The timer counts whole ticks, so it can expire up to one `tick` before the recorded time.
+    pub(crate) fn record_election_timer(&mut self, raft: &Raft<RaftRsStorage>, ticks: usize, tick: Duration) {
+        let remaining = raft.randomized_election_timeout().saturating_sub(raft.election_elapsed);
+        // The timer of a node that has been removed from the cluster does not start an election.
+        let deadline = (raft.state != StateRole::Leader && raft.promotable()).then_some(ticks + remaining);
+        if std::mem::replace(&mut self.election_deadline, deadline) != deadline {
+            let after_ns = deadline.map(|_| remaining as u64 * tick.as_nanos() as u64);
+            self.host.record(EventKind::ElectionTimer { after_ns });
+        }
+    }
+
+    /// Records each `nextIndex` and `matchIndex` of a leader that has changed.
+    pub(crate) fn record_progress(&mut self, raft: &Raft<RaftRsStorage>) {
+        let followers = raft.prs().iter().filter(|(node, _)| raft.state == StateRole::Leader && **node != raft.id);
+        // Sort by node, because the order of raft-rs's hash map depends on the platform.
+        let current = followers.map(|(node, progress)| (*node, (progress.next_idx, progress.matched))).collect();
+        let previous = std::mem::replace(&mut self.progress, current);
+        for (node, &(next_index, match_index)) in &self.progress {
+            if previous.get(node) != Some(&(next_index, match_index)) {
+                self.host.record(EventKind::Progress { follower: host_id(*node), next_index, match_index });
+            }
+        }
+    }
+
+    /// Returns the last recorded commit index.
+    pub(crate) fn commit_index(&self) -> u64 {
+        self.commit
     }
 
     /// Records that the entries from index `from` onwards were removed.
