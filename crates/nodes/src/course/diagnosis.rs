@@ -73,7 +73,7 @@ impl Responsibility {
             // A program that never changes its leader misses `SecondLeader` under every seed, and so runs out of seeds.
             FaultExercised | Coverage(_) | RequiredLeader | SecondLeader => Responsibility::Grader,
             CheckerBudget | MachineLoad => Responsibility::Grader,
-            // The program never reports a leader, stores nothing on its disk, is nondeterministic or does not restart.
+            // `FaultEffective` means that a fault cannot affect this program at all, not that one missed by chance.
             RoleReported | FaultEffective | Determinism | NodeRestarted => Responsibility::Program,
             _ => Responsibility::Unknown,
         }

@@ -30,7 +30,7 @@ start_ms = 300
 keys = 1
 "#;
 
-const ONE_STEP: &str = r#"
+pub(crate) const ONE_STEP: &str = r#"
 version = 1
 title = "One step"
 
@@ -62,7 +62,7 @@ for line in sys.stdin:
     print('{"done":true}', flush=True)
 "#;
 
-fn example_course() -> PathBuf {
+pub(crate) fn example_course() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/course")
 }
 
@@ -70,6 +70,8 @@ fn example_course() -> PathBuf {
 pub(crate) fn grade_command(course: &Path, dir: &Path) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_schism-nodes"));
     command.args(["course", "grade"]).arg(dir).arg("--course").arg(course).env_remove("SCHISM_COURSE_SALT");
+    // The grader writes its reports below the working directory.
+    command.current_dir(env!("CARGO_TARGET_TMPDIR"));
     command
 }
 
@@ -102,7 +104,7 @@ pub(crate) fn one_step_course() -> TempDir {
 
 /// Creates a student's submission in the class directory.
 pub(crate) fn submit(class: &Path, student: &str, files: &[(&str, &str)]) {
-    std::fs::create_dir(class.join(student)).expect("cannot create the directory");
+    std::fs::create_dir_all(class.join(student)).expect("cannot create the directory");
     for (name, text) in files {
         std::fs::write(class.join(student).join(name), text).expect("cannot write the file");
     }

@@ -2,6 +2,8 @@
 //! verdicts from the machine. They need Python and Node.js. Tests that need other tools are ignored by default.
 
 mod course;
+#[cfg(unix)]
+mod course_feedback;
 mod maelstrom_compatibility;
 #[cfg(target_os = "linux")]
 mod process_lifecycle;
