@@ -7,6 +7,7 @@ use super::init_command::InitArgs;
 use crate::course::{CourseStep, Trial};
 use clap::{Args, Subcommand};
 use schism::report::json_lines;
+use schism_cli::help::example;
 use schism_cli::{CliError, CommandStatus, Terminal};
 use schism_viewer::terminal_style::{Highlight, LINE_WIDTH, wrap_text, wrap_with_prefix};
 
@@ -20,16 +21,16 @@ pub(crate) struct CourseArgs {
 #[derive(Subcommand)]
 enum CourseCommand {
     /// List the steps, or show one step's assignment and trials.
-    #[command(after_help = "Example:\n  schism-nodes course list elections")]
+    #[command(after_help = example("course list elections"))]
     List(ListArgs),
     /// Create a starter directory with a library, a stub, the assignments and the trials.
-    #[command(after_help = "Example:\n  schism-nodes course init my-raft --lang python")]
+    #[command(after_help = example("course init my-raft --lang python"))]
     Init(InitArgs),
     /// Run the submitted programs and report the points for each step.
-    #[command(after_help = "Example:\n  schism-nodes course grade submissions --step elections")]
+    #[command(after_help = example("course grade submissions --step elections"))]
     Grade(GradeArgs),
     /// Minimize one failing seed of a submission, and write its HTML report.
-    #[command(after_help = "Example:\n  schism-nodes course debug submissions/ada --step log --trial cuts --seed 0")]
+    #[command(after_help = example("course debug submissions/ada --step log --trial cuts --seed 0"))]
     Debug(DebugArgs),
 }
 
