@@ -86,7 +86,7 @@ export class RaftSteps {
     let [faults, until] = [[], 0];
     this.steps.forEach((step, index) => {
       const state = this.replay.states.get(step.node);
-      const before = state && { ...state, log: state.log.slice(), roles: new Map(state.roles), progress: new Map(state.progress) };
+      const before = !step.events.length ? state : { ...state, log: state.log.slice(), roles: new Map(state.roles), progress: new Map(state.progress) };
       const states = this.statesAt(index);
       if (step.node === 0) faults = step.isFaultEnd ? faults.filter((fault) => fault !== step.fault) : [...faults, step.fault];
       until = Math.max(until, step.until);

@@ -10,6 +10,8 @@ import { hasRaftState, RaftSteps } from "./raft_steps.mjs";
 
 /** How long playback shows each step, in wall-clock ms. */
 const PLAYBACK_STEP_MS = 1200;
+/** How long after the last move `onMove` is called, in ms. Browsers limit how often a page may change its URL. */
+const MOVE_REPORT_DELAY_MS = 150;
 /** The number of earlier warnings that are listed with a violation, and of messages that are listed for a link. */
 const MAX_LISTED = 3;
 
@@ -19,10 +21,10 @@ const OPENRAFT_NOTE = "openraft differs from the paper: a node may vote twice in
  * The Raft view, which covers the page while it is open. A position in it is `{ system, t, node, step }`, with `t` in ms.
  *
  * `onMove(position)` and `onClose(position)` report the user's navigation. `getActions(target, run, step)`, if given,
- * returns the actions on `{ node }`, `{ rpc }` or the whole cluster (`{}`) as `{ label, act }`.
+ * returns the actions on a node (`{ state }`), a message (`{ rpc }`) or the cluster (`{}`) as `{ label, act }`.
  */
 export class RaftView {
-  constructor(container, { closeLabel, onMove, onClose, getActions = () => [] }) {
+  constructor(container, { closeLabel, onMove, onClose, getActions = null }) {
     Object.assign(this, { container, onMove, onClose, getActions, runs: [], selection: null, timer: null });
     const part = (name, tag, attributes = {}, ...children) => (this.parts[name] = buildElement(tag, { class: `raft-${name}`, ...attributes }, ...children));
     const button = (name, label, onclick, attributes = {}) => part(name, "button", { type: "button", onclick, ...attributes }, label);
@@ -35,7 +37,7 @@ export class RaftView {
       buildElement("div", { class: "raft-side" }, part("logs", "div", { role: "region", "aria-label": "Logs", tabindex: "0" }), part("key", "div"),
         part("panel", "div", { role: "region", "aria-label": "Details", tabindex: "0" })),
       buildElement("div", { class: "raft-controls" },
-        button("back", "\u2190 Back", () => this.move(-1)), button("play", "Play", () => this.togglePlayback()), button("forward", "Step \u2192", () => this.move(1)),
+        button("back", "\u2190 Previous", () => this.move(-1)), button("play", "Play", () => this.togglePlayback()), button("forward", "Next \u2192", () => this.move(1)),
         part("slider", "input", { type: "range", min: 0, "aria-label": "Step", oninput: () => this.go(this.visible[this.parts.slider.value]) }),
         part("time", "output"),
         buildElement("label", {}, part("idle", "input", { type: "checkbox", onchange: () => this.selectRun(this.model.run, this.position) }), " Heartbeats"),
@@ -82,6 +84,12 @@ export class RaftView {
     this.parts.status.textContent = this.parts.status.title = text;
   }
 
+  /** Disables the actions while a run is in progress. */
+  setBusy(isBusy) {
+    this.container.ariaBusy = String(isBusy);
+    if (isBusy) this.setStatus("Running the simulation.");
+  }
+
   selectRun(run, position) {
     // The steps of a long run take a moment to compute, so they are computed on first use.
     this.model = run.raftSteps ??= new RaftSteps(run);
@@ -96,7 +104,8 @@ export class RaftView {
     if (!step) return;
     this.step = step;
     this.render();
-    this.onMove(this.position);
+    clearTimeout(this.moveReport);
+    this.moveReport = setTimeout(() => this.isOpen && this.onMove(this.position), MOVE_REPORT_DELAY_MS);
   }
 
   adjacentStep(direction) {
@@ -192,15 +201,15 @@ export class RaftView {
   }
 
   buildActions(target) {
-    return this.getActions(target, this.model.run, this.step).map(({ label, act }) => buildElement("button", { type: "button", class: "raft-action", onclick: () => {
+    return (this.getActions?.(target, this.model.run, this.step) ?? []).map(({ label, act }) => buildElement("button", { type: "button", class: "raft-action", onclick: () => {
       this.stopPlayback();
-      act();
+      if (this.container.ariaBusy !== "true") act();
     } }, label));
   }
 
   buildHints() {
     const faults = this.step.faults.filter(({ kind }) => kind !== "election_timeout").map((fault) => buildElement("p", { class: "raft-fault" }, buildElement("b", {}, "Active fault: "), formatFault(this.model.run, fault)));
-    return [...faults, buildElement("p", { class: "raft-hint" }, "Click a node or a message. \u2190 and \u2192 step, and the space bar plays.")];
+    return [...faults, buildElement("p", { class: "raft-hint" }, `Click a node or a message${this.getActions ? " to inspect it or to change the run" : " for details"}. \u2190 and \u2192 step, and the space bar plays.`)];
   }
 
   buildRpcDetails(rpcs) {
@@ -216,12 +225,13 @@ export class RaftView {
     return rpcs.length > MAX_LISTED ? [...boxes, buildElement("p", { class: "raft-hint" }, `${rpcs.length - MAX_LISTED} more on this link.`)] : boxes;
   }
 
-  buildNodeDetails({ node, leader, progress }) {
+  buildNodeDetails(state) {
+    const { node, leader, progress } = state;
     const { name } = this.model.run;
     const followers = [...progress].filter(([follower]) => follower !== node).sort(([a], [b]) => a - b);
     const list = (part) => followers.map(([follower, indexes]) => `${name(follower)}: ${indexes[part]}`).join(", ");
     const fields = [["known leader", leader ? name(leader) : "none reported"], ...(followers.length ? [["nextIndex", list("next")], ["matchIndex", list("match")]] : [])];
-    return buildDetailBox([buildElement("b", {}, name(node))], fields, this.buildActions({ node }));
+    return buildDetailBox([buildElement("b", {}, name(node))], fields, this.buildActions({ state }));
   }
 
   /** Builds the explanations of the step's violations, with links to the last steps that broke a rule. */

@@ -65,13 +65,14 @@ const PLAYGROUND_LIMITS: ConnectionLimits =
     ConnectionLimits { max_total: 64, max_per_address: 64, max_lifetime: Duration::from_secs(300) };
 
 /// The path, contents and media type of each static file.
-const STATIC_FILES: [(&str, &str, &str); 21] = [
+const STATIC_FILES: [(&str, &str, &str); 22] = [
     ("/playground.css", include_str!("page/playground.css"), "text/css"),
     ("/main.mjs", include_str!("page/main.mjs"), "text/javascript"),
     ("/engine.mjs", include_str!("page/engine.mjs"), "text/javascript"),
     ("/network_diagram.mjs", include_str!("page/network_diagram.mjs"), "text/javascript"),
     ("/run_config.mjs", include_str!("page/run_config.mjs"), "text/javascript"),
     ("/fault_actions.mjs", include_str!("page/fault_actions.mjs"), "text/javascript"),
+    ("/raft_actions.mjs", include_str!("page/raft_actions.mjs"), "text/javascript"),
     ("/share_link.mjs", include_str!("page/share_link.mjs"), "text/javascript"),
     ("/ring_player.mjs", include_str!("page/ring_player.mjs"), "text/javascript"),
     ("/headline.mjs", include_str!("page/headline.mjs"), "text/javascript"),

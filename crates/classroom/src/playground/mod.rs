@@ -491,6 +491,23 @@ mod tests {
         assert!(run(none, None)["message"].as_str().unwrap().contains("not a ticket sale"));
     }
 
+    /// An added write does not affect earlier events, including those of an earlier added write.
+    #[test]
+    fn added_write_forks_the_run_at_its_time() {
+        let config = |times: &[u64]| {
+            let writes: Vec<Value> = times.iter().map(|at_ms| json!({"at_ms": at_ms, "client": 0})).collect();
+            json!({"scenario": "raft-basics", "seed": 1, "writes": writes})
+        };
+        let response = run(config(&[9_000, 13_000]), Some(config(&[9_000])));
+        assert_eq!(response["divergences"][0]["at_ns"], 13_000_000_000_u64, "{}", response["message"]);
+        let saved = Scenario::parse("saved.toml", response["toml"].as_str().unwrap()).unwrap();
+        assert_eq!(saved.explicit.unwrap().script.len(), saved.workload.operations as usize + 2);
+        let error = |config: Value| run(config, None)["message"].as_str().unwrap().to_owned();
+        assert!(error(config(&[99_000])).contains("after the end of the run"));
+        assert!(error(config(&[1; 201])).contains("limit of 200"));
+        assert!(error(json!({"scenario": "seat-14c", "seed": 7, "writes": []})).contains("add purchases instead"));
+    }
+
     #[test]
     fn oversized_scenarios_are_rejected() {
         let split_brain = scenario::built_in_sources()[0].1;

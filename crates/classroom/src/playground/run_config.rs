@@ -2,7 +2,7 @@
 
 use schism::fault::schedule::Fault;
 use schism::fault::timeline::max_flap_transitions;
-use schism::kv::Key;
+use schism::kv::{Key, Op};
 use schism::rng::seed_range::parse_seed;
 use schism::run::System;
 use schism::scenario::{self, Scenario, ScriptedOp, SiteConfig};
@@ -16,6 +16,8 @@ mod limits {
     pub(crate) const MAX_NODES: usize = 9;
     pub(crate) const MAX_CLIENTS: usize = 64;
     pub(crate) const MAX_FAULTS: usize = 200;
+    /// The maximum number of writes that are added to a scenario.
+    pub(crate) const MAX_WRITES: usize = 200;
     /// The maximum number of systems in one comparison.
     pub(crate) const MAX_SYSTEMS: usize = 7;
     /// The maximum number of keys. Every node stores all keys, and each key's history is checked separately.
@@ -58,6 +60,19 @@ pub struct PlaygroundRunConfig {
     /// Additional purchases. Valid only for a sale workload.
     #[serde(default)]
     purchases: Option<Vec<Purchase>>,
+    /// Additional writes. Not valid for a sale workload.
+    #[serde(default)]
+    writes: Option<Vec<AddedWrite>>,
+}
+
+/// A request to write a new value to the first key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct AddedWrite {
+    /// The simulated time of the request.
+    at_ms: u64,
+    /// The index of the client.
+    client: u32,
 }
 
 /// A request to buy a seat.
@@ -110,7 +125,7 @@ impl PlaygroundRunConfig {
     }
 
     fn is_edited(&self) -> bool {
-        self.sites.is_some() || self.faults.is_some() || self.purchases.is_some()
+        self.sites.is_some() || self.faults.is_some() || self.purchases.is_some() || self.writes.is_some()
     }
 
     /// Returns the scenario with the edits applied. An edited scenario gets a title that lists the edits, and loses its
@@ -134,6 +149,11 @@ impl PlaygroundRunConfig {
             scenario.validate().map_err(|error| error.to_plain_text())?;
         }
         check_limits(&scenario)?;
+        // Adding writes generates the script, which requires a valid scenario.
+        if let Some(writes) = &self.writes {
+            scenario = with_writes(&scenario, self.seed()?, writes)?;
+            scenario.validate().map_err(|error| error.to_plain_text())?;
+        }
         Ok(scenario)
     }
 
@@ -159,6 +179,7 @@ impl PlaygroundRunConfig {
             (self.sites.is_some(), "another cluster"),
             (self.faults.is_some(), "other faults"),
             (self.purchases.is_some(), "more customers"),
+            (self.writes.is_some(), "more writes"),
         ];
         let changed: Vec<&str> =
             changed.into_iter().filter(|(is_edited, _)| *is_edited).map(|(_, label)| label).collect();
@@ -189,6 +210,29 @@ fn with_purchases(scenario: &Scenario, seed: u64, purchases: &[Purchase]) -> Res
         *op = ScriptedOp::purchase(id, op.client, op.at_us, op.op.key());
     }
     Ok(sale)
+}
+
+/// Returns a copy of a scenario with `writes` added. Only later operations are renumbered, so the run is unchanged up to
+/// the first new write.
+fn with_writes(scenario: &Scenario, seed: u64, writes: &[AddedWrite]) -> Result<Scenario, String> {
+    if scenario.workload.sale {
+        return Err(format!("cannot add writes: `{}` is a ticket sale scenario; add purchases instead", scenario.name));
+    }
+    if writes.len() > limits::MAX_WRITES {
+        return Err(format!("{} writes exceed the playground's limit of {}", writes.len(), limits::MAX_WRITES));
+    }
+    let mut edited = scenario.to_explicit(System::RAFT.name(), seed);
+    let script = &mut edited.explicit.as_mut().expect("a materialized scenario is explicit").script;
+    for &AddedWrite { at_ms, client } in writes {
+        let at_us = at_ms.saturating_mul(1000);
+        let position = script.partition_point(|op| op.at_us <= at_us);
+        let id = script[..position].last().map_or(1, |previous| previous.id + 1);
+        let value = script.iter().filter_map(|op| op.op.written_value()).max().unwrap_or(0) + 1;
+        script[position..].iter_mut().for_each(|op| op.id += 1);
+        let op = Op::Put { key: Key(0), value };
+        script.insert(position, ScriptedOp { id, client, at_us, op, fixed_expectation: false });
+    }
+    Ok(edited)
 }
 
 fn check_limits(scenario: &Scenario) -> Result<(), String> {

@@ -5,7 +5,7 @@ import { faultsOf, faultTemplates, stoppingKinds, withFault, withFaultEnd } from
 const LEADER = "@leader";
 
 /** Returns the faults that are active on a node or link at time `ms`, with their indexes in the configuration. */
-function activeFaultsOn(config, run, { node, link }, ms) {
+export function activeFaultsOn(config, run, { node, link }, ms) {
   const names = link?.map(run.name).sort().join(" ");
   const affects = (fault, index) => (link
     ? (fault.links ?? []).some((ends) => [...ends].sort().join(" ") === names)

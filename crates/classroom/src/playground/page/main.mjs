@@ -5,6 +5,9 @@ import { isLessonHash } from "./lesson_url.mjs";
 import { startLessons } from "./lesson.mjs";
 import { decodeShareLink, encodeShareLink } from "./share_link.mjs";
 import { drawNetwork } from "./network_diagram.mjs";
+import { RaftView } from "./page/raft_view.mjs";
+import { fromRaftLink, toRaftLink } from "./page/view.mjs";
+import { EXPLORE_RAFT_LINK, raftActions } from "./raft_actions.mjs";
 import {
   buildRunRequest, createConfig, faultsOf, faultTemplates, forkConfig, formatShortSeconds, isBeforeFork, isEdited,
   sitesOf, stoppingKinds, toEngineConfig, withFault, withoutFault, withPurchase, withSite,
@@ -29,6 +32,7 @@ const runs = [];
 /** The run shown in the ring player. */
 let currentRun = null;
 let ringPlayer;
+let raftView;
 
 const faultStartMs = () => Math.round(Number(byId("at-s").value) * 1000);
 const faultDurationMs = () => Math.max(1, Math.round(Number(byId("for-s").value) * 1000));
@@ -38,6 +42,7 @@ function showError(message) {
   byId("refused").textContent = message ?? "";
   // Also show the error beside the ring player, because the form is below the fold.
   byId("told").textContent = message ?? "";
+  raftView.setStatus(message ?? "");
   return false;
 }
 
@@ -169,12 +174,18 @@ const createBlobUrl = (text, type) => URL.createObjectURL(new Blob([text], { typ
 
 const isBusy = () => "busy" in document.documentElement.dataset;
 
-async function submitRun() {
-  // Cancel any run in progress, such as the initial one.
+/** Cancels any run in progress, such as the initial one. */
+async function cancelRun() {
+  if (!isBusy()) return;
   while (isBusy()) {
     engine.stop();
     await new Promise((resolve) => setTimeout(resolve, 10));
   }
+  showError(null);
+}
+
+async function submitRun() {
+  await cancelRun();
   config = { ...config, seed: byId("seed").value.trim() || "0" };
   if (!(await executeRun(config, buildRunRequest(config)))) return;
   byId("result").focus({ preventScroll: true });
@@ -212,6 +223,7 @@ async function addRun(runConfig, response, duration, display) {
 function setBusy(busy, isInitial = false) {
   byId("run").disabled = busy && !isInitial;
   byId("crash-leader").disabled = busy || !currentRun;
+  raftView.setBusy(busy);
   byId("stop").hidden = !busy;
   byId("state").textContent = busy ? "running" : "";
   document.documentElement.toggleAttribute("data-busy", busy);
@@ -271,14 +283,37 @@ async function showInRingPlayer(run, display) {
   const before = currentRun && { run: currentRun, decoded: ringPlayer.runs };
   currentRun = run;
   // The run recorded at build time is already showing.
-  if (display.isAlreadyShown) return updateUrl();
+  if (display.isAlreadyShown) return showInRaftView(run, display);
   const decoded = await decodeRunsFromHtml(run.answer.html);
   if (currentRun !== run) return;
   const { config: runConfig, answer: response } = run;
   // Feature the seat that the user bought last.
   ringPlayer.show(runTitle(runConfig), decoded, { autoplay: false, seat: runConfig.purchases?.at(-1).key, ...display });
   if (runConfig.fork && !response.divergences.length && before) byId("partings").textContent = describeCommonPrefixes(before.decoded, decoded);
+  showInRaftView(run, display);
+}
+
+/** Gives the ring player's runs to the Raft view, which opens if `display.raft` is a position in it. */
+function showInRaftView(run, { raft = null, status = "" }) {
+  raftView.load(runTitle(run.config), ringPlayer.runs);
+  raftView.open(raft);
+  raftView.setStatus(status);
+  byId("open-raft").hidden = !raftView.runs.length;
   updateUrl();
+}
+
+function createRaftView() {
+  const fork = (action) => forkCurrentRun(action, action.ms, { t: action.ms, raft: raftView.position, status: `Forked: ${action.outcome}. The browser's Back undoes it.` });
+  return new RaftView(byId("raft"), {
+    closeLabel: "Playground",
+    onMove: updateUrl,
+    onClose: ({ t }) => {
+      ringPlayer.view.go(t);
+      byId("open-raft").focus();
+      updateUrl();
+    },
+    getActions: (target, run, step) => raftActions(currentRun.config, run, step, target, catalogue.kinds).map((action) => ({ label: action.label, act: () => fork(action) })),
+  });
 }
 
 const runTitle = (runConfig) => (runConfig.fork ? `Your run, changed at ${formatShortSeconds(runConfig.fork.at_ms)}`
@@ -298,8 +333,8 @@ function loadConfig(next) {
   renderForm();
 }
 
-/** Forks the current run at time `ms` by applying an action, and resumes playback from there. */
-async function forkCurrentRun({ edit }, ms) {
+/** Forks the current run at time `ms` by applying an action, and by default resumes playback from there. */
+async function forkCurrentRun({ edit }, ms, display = { t: ms, autoplay: true }) {
   if (!currentRun) return;
   let fork;
   try {
@@ -313,7 +348,7 @@ async function forkCurrentRun({ edit }, ms) {
   if (!(await refreshPlan())) return;
   // The page computes the common prefix of the two runs itself. The engine could do so only by repeating the original
   // run.
-  await executeRun(config, buildRunRequest({ ...config, fork: null }), { t: ms, autoplay: true });
+  await executeRun(config, buildRunRequest({ ...config, fork: null }), display);
 }
 
 /** Whether the next URL update adds a history entry, and a counter that identifies the latest update. */
@@ -324,14 +359,15 @@ async function updateUrl() {
   if (isLessonHash(location.hash) || !currentRun) return;
   urlVersion += 1;
   const version = urlVersion;
-  const hash = await encodeShareLink(toEngineConfig(config), config.systems, ringPlayer.headline.isAsking ? null : ringPlayer.view.t);
+  const raftPosition = raftView.isOpen ? `&${toRaftLink(raftView.position)}` : "";
+  const hash = await encodeShareLink(toEngineConfig(config), config.systems, raftPosition || ringPlayer.headline.isAsking ? null : ringPlayer.view.t) + raftPosition;
   if (version !== urlVersion) return;
   if (hash !== location.hash) history[isNewEntry ? "pushState" : "replaceState"](null, "", hash);
   isNewEntry = false;
 }
 
 /** Builds the configuration for a parsed link. Missing fields take their values from the catalogue. */
-async function configFromLink({ scenario, toml, seed = "7", systems, sites, faults, purchases }) {
+async function configFromLink({ scenario, toml, seed = "7", systems, sites, faults, purchases, writes }) {
   const known = catalogue.scenarios.find((plan) => plan.scenario === scenario);
   if (scenario !== undefined && !known) throw new Error(`There is no scenario \`${scenario}\`.`);
   const plan = toml ? await engine.request({ request: "plan", config: { toml, seed } }) : known ?? catalogue.scenarios[0];
@@ -339,15 +375,17 @@ async function configFromLink({ scenario, toml, seed = "7", systems, sites, faul
   const config = createConfig(plan, seed, toml);
   if (systems?.length) config.systems = systems;
   if (config.systems.length === 0) config.systems = ["raft", "dual-primary"];
-  return { ...config, sites: sites ?? null, faults: faults ?? null, purchases: purchases ?? null };
+  return { ...config, sites: sites ?? null, faults: faults ?? null, purchases: purchases ?? null, writes: writes ?? null };
 }
 
 /** Shows the run that the URL specifies, executing it unless it is already stored. */
 async function openLink(recorded = null) {
   if (isLessonHash(location.hash)) return;
+  const hash = location.hash === "#raft" ? EXPLORE_RAFT_LINK : location.hash;
+  await cancelRun();
   let [params, linkConfig, linkError] = [{}, null, null];
   try {
-    params = await decodeShareLink(location.hash);
+    params = await decodeShareLink(hash);
     linkConfig = await configFromLink(params);
   } catch (error) {
     [params, linkConfig, linkError] = [{}, await configFromLink({}), error.message];
@@ -355,7 +393,9 @@ async function openLink(recorded = null) {
   loadConfig(linkConfig);
   const { faults } = linkConfig.faults ? linkConfig : linkConfig.plan;
   if (faults[0]) byId("at-s").value = faults[0].at_ms / 1000;
-  const display = { t: params.t ?? null, autoplay: params.t === undefined && isMotionAllowed(), isAsking: params.t === undefined };
+  const raft = fromRaftLink(hash);
+  const isAtStart = params.t === undefined && !raft;
+  const display = { t: params.t ?? null, autoplay: isAtStart && isMotionAllowed(), isAsking: isAtStart, raft };
   const link = await encodeShareLink(toEngineConfig(linkConfig), linkConfig.systems);
   const index = runs.findIndex((run) => run.link === link);
   if (index >= 0) {
@@ -407,7 +447,12 @@ function installListeners() {
     ringPlayer.player.stop();
     forkCurrentRun(crashLeaderAction(ms, catalogue.kinds), ms);
   };
-  addEventListener("popstate", () => openLink());
+  byId("open-raft").onclick = () => {
+    ringPlayer.player.stop();
+    raftView.open({ t: ringPlayer.view.t });
+  };
+  // Until the catalogue has arrived, `start` opens the link.
+  addEventListener("popstate", () => catalogue && openLink());
   new IntersectionObserver((entries) => {
     const { url } = byId("page").dataset;
     if (entries.at(-1).isIntersecting && url && byId("page").getAttribute("src") !== url) byId("page").src = url;
@@ -444,6 +489,7 @@ async function start() {
     },
     onSeek: () => updateUrl(),
   });
+  raftView = createRaftView();
   installListeners();
   const recorded = showRecordedRun();
   try {

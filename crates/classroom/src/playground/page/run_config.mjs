@@ -27,7 +27,7 @@ export const withoutDerivedFields = ({ description, links, nodes, ...fault }) =>
 
 /** Creates a configuration from a scenario plan. Its `title` is null until the configuration is edited. */
 export function createConfig(plan, seed, toml) {
-  return { plan, toml, seed, sites: null, faults: null, purchases: null, title: null, systems: [...plan.systems], fork: null };
+  return { plan, toml, seed, sites: null, faults: null, purchases: null, writes: null, title: null, systems: [...plan.systems], fork: null };
 }
 
 /** Returns the faults of a configuration: the edited ones, or else the scenario's. */
@@ -49,7 +49,7 @@ export function sitesWithNodeNames(config) {
 * Returns whether a configuration differs from its scenario. If it does, the scenario's title, description and
 * expectations no longer apply.
 */
-export const isEdited = (config) => config.sites !== null || config.faults !== null || config.purchases !== null;
+export const isEdited = (config) => config.sites !== null || config.faults !== null || config.purchases !== null || config.writes !== null;
 
 const byStartTime = (a, b) => a.at_ms - b.at_ms;
 const endOf = ({ at_ms, for_ms }) => (for_ms === undefined || for_ms === null ? Infinity : at_ms + for_ms);
@@ -86,6 +86,11 @@ export function withFault(config, fault, stoppingKindNames) {
 
 /** Returns the configuration with a purchase, `{ at_ms, client, key }`, added. */
 export const withPurchase = (config, purchase) => ({ ...config, purchases: [...(config.purchases ?? []), purchase] });
+
+/** Returns the configuration with a write, `{ at_ms, client }`, added. Keeps the faults, which may depend on the writes. */
+export function withWrite(config, write) {
+  return { ...config, faults: faultsOf(config).length ? faultsOf(config) : config.faults, writes: [...(config.writes ?? []), write] };
+}
 
 /** Returns whether a fault starts before the fork point and therefore cannot be removed. */
 export const isBeforeFork = (config, fault) => Boolean(config.fork && fault.at_ms < config.fork.at_ms);
@@ -127,6 +132,7 @@ export function toEngineConfig(config) {
   if (config.sites) result.sites = config.sites;
   if (config.faults) result.faults = config.faults.map(withoutDerivedFields);
   if (config.purchases) result.purchases = config.purchases;
+  if (config.writes) result.writes = config.writes;
   return result;
 }
 
