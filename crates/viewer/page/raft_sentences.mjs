@@ -95,6 +95,12 @@ export class RaftNarrator {
     });
   }
 
+  /** Returns the holders of an entry that the leader knows about, from its matchIndex or else from their replies. */
+  knownHoldersOf(leader, index, states) {
+    const matchOf = (node) => leader.progress.get(node)?.match ?? this.acknowledged.get(`${node} ${leader.term} ${leader.node}`) ?? 0;
+    return this.holdersOf(leader, index, states).filter((node) => node === leader.node || matchOf(node) >= index);
+  }
+
   isMajority(nodes) {
     return this.voters !== null && nodes.length * 2 > this.voters.length;
   }
@@ -146,8 +152,8 @@ function describeVictory({ narrator, self, name, has, before, after }) {
 function describeCandidacy({ step, self, has, before, after, votes }) {
   const hasVoted = votes.includes(step.node) && !(currentVoteOf(before) === step.node && before.term === after.term);
   const isNewCandidate = raftRoleOf(after) === "candidate" && (raftRoleOf(before) !== "candidate" || before.term !== after.term);
-  if (!isNewCandidate && !hasVoted) return null;
   if (has("start") && after.term === before.term) return null;
+  if (!isNewCandidate) return hasVoted && raftRoleOf(after) === "candidate" ? effectClause(`${self} votes for itself in term ${after.term}`) : null;
   const isSpontaneous = !step.received.length && !has("start") && before.term !== null;
   const subject = step.isForced ? `${self} is made to time out and` : isSpontaneous ? `${self} times out and` : self;
   const isNewTerm = hasVoted || after.term > (before.term ?? 0);
@@ -216,23 +222,23 @@ function describeLeaderCommit({ narrator, self, has, before, after, states }) {
   const text = `${self} commits ${index > (before.committed ?? 0) + 1 ? "up to " : ""}index ${index}`;
   const [entry, holders] = [after.log[index], narrator.holdersOf(after, index, states)];
   if (!entry) return effectClause(text);
-  const share = narrator.formatShare(holders);
-  if (narrator.voters && !narrator.isMajority(holders)) return warningClause(text, `it is on only ${share}`, "5.3");
-  if (entry.term === after.term) return withReason(text, `it is on ${share} and from ${self}'s current term`);
+  if (narrator.voters && !narrator.isMajority(holders)) return warningClause(text, `it is on only ${narrator.formatShare(holders)}`, "5.3");
+  const known = narrator.knownHoldersOf(after, index, states);
+  const share = narrator.isMajority(known) ? `known to be on ${narrator.formatShare(known)}` : `on ${narrator.formatShare(holders)}`;
+  if (entry.term === after.term) return withReason(text, `it is ${share} and is from ${self}'s current term`);
   // A leader may know that an earlier leader has committed the entry.
-  return isFirst ? warningClause(`${text}, which is on ${share}`, `it is from term ${entry.term}, not from ${self}'s current term ${after.term}`, "5.4.2") : effectClause(text);
+  return isFirst ? warningClause(`${text}, which is ${share}`, `it is from term ${entry.term}, not from ${self}'s current term ${after.term}`, "5.4.2") : effectClause(text);
 }
 
 /** Describes an entry that the leader knows to be on a majority, but may not commit because it is from an earlier term. */
 function describeWithheldCommit({ narrator, step, self, before, after, states }) {
   const hasLearned = step.received.some(({ isInformative }) => isInformative) || [...after.progress].some(([node, { match }]) => match > (before.progress.get(node)?.match ?? 0));
   if (raftRoleOf(after) !== "leader" || !hasLearned || after.committed !== before.committed) return null;
-  const matchOf = (node) => (node === step.node ? Infinity : after.progress.get(node)?.match ?? narrator.acknowledged.get(`${node} ${after.term} ${step.node}`) ?? 0);
   for (let index = after.log.length - 1; index > Math.max(after.committed ?? 0, after.purged); index--) {
-    const holders = narrator.holdersOf(after, index, states);
-    if (!after.log[index] || !narrator.isMajority(holders.filter((node) => matchOf(node) >= index))) continue;
+    const holders = narrator.knownHoldersOf(after, index, states);
+    if (!after.log[index] || !narrator.isMajority(holders)) continue;
     if (after.log[index].term === after.term) return null;
-    return effectClause(`${self} does not commit index ${index}, although it is on ${narrator.formatShare(holders)}: it is from term ${after.log[index].term}, not from ${self}'s current term ${after.term} (section 5.4.2)`);
+    return effectClause(`${self} does not commit index ${index}, although it is on a majority: it is from term ${after.log[index].term}, not from ${self}'s current term ${after.term} (section 5.4.2)`);
   }
   return null;
 }
@@ -263,8 +269,9 @@ function describeLogChange(context) {
   if (lost) return warningClause(text, `${narrator.run.name(lost.by)} had committed the deleted entry at index ${lost.index}`, "5.4");
   if (raftRoleOf(after) !== "leader") return describeReplication(context, text, firstDeleted);
   const operation = narrator.run.byRequestId.get(after.log.at(-1)?.requestId);
-  const content = operation ? `a client's command, ${formatOperation(operation)}` : narrator.hasCommands ? "an entry without a client command" : null;
-  return withReason(text, appended.length === 1 ? content : null);
+  if (appended.length === 1 && operation) return effectClause(`${text}, which holds a client's command: ${formatOperation(operation)}`);
+  if (appended.length === 1 && narrator.hasCommands) return effectClause(`${text}, which holds no client command`);
+  return effectClause(context.step.hasClientRequest ? `${text} after a client's request` : text);
 }
 
 /** Relates a follower's log change to the log of the leader that caused it (section 5.3). */
@@ -309,7 +316,7 @@ function describeVoteReplies({ narrator, self, name, before, after, receivedFor 
   return withReason(text, `it has ${count} of ${narrator.voters.length} votes in term ${after.term}, and a majority is ${Math.floor(narrator.voters.length / 2) + 1}`);
 }
 
-function describeProgress({ step, self, name, before, after }) {
+function describeProgress({ narrator, step, self, name, before, after, states }) {
   if (raftRoleOf(before) !== "leader") return null;
   if (!after.progress.size) {
     const acknowledgements = step.received.filter(({ isInformative, isAccepted }) => isInformative && isAccepted !== false);
@@ -318,7 +325,11 @@ function describeProgress({ step, self, name, before, after }) {
   return [...after.progress].flatMap(([node, { next, match }]) => {
     const old = before.progress.get(node);
     if (node === step.node) return [];
-    if (match > (old?.match ?? 0)) return effectClause(`${self} learns that ${name(node)}'s log matches its own up to index ${match}`);
+    if (match > (old?.match ?? 0)) {
+      const known = narrator.knownHoldersOf(after, match, states);
+      const isPending = narrator.voters && match > (after.committed ?? 0) && !narrator.isMajority(known);
+      return effectClause(`${self} learns that ${name(node)}'s log matches its own up to index ${match}${isPending ? `, which is now known to be on ${narrator.formatShare(known)}, not a majority` : ""}`);
+    }
     if (!(next < old?.next)) return [];
     const isRejected = step.received.some(({ from, isAccepted }) => from === node && isAccepted === false);
     return { ...withReason(`${self} lowers ${name(node)}'s nextIndex from ${old.next} to ${next}`, isRejected && `${name(node)} rejected its entries`), hasEffect: isRejected || step.received.length > 0 };

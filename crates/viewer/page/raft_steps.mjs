@@ -160,6 +160,7 @@ function groupIntoSteps({ events, nodes, faults }, rpcs) {
     if (name === "send") step.sent.push(rpc);
     else if (name !== "deliver") step.events.push(i);
     else if (rpc) Object.assign(step, { cause: i, t }).received.push(rpc);
+    else step.hasClientRequest = true;
   }
   return steps.filter((step) => step.fault || step.events.length + step.sent.length + step.received.length).sort((a, b) => a.cause - b.cause);
 }
