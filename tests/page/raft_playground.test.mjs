@@ -1,0 +1,112 @@
+// Browser tests of the Raft view in the playground, and of its sentences on the systems that follow the Raft paper.
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import path from "node:path";
+import { test } from "node:test";
+import { RaftSteps } from "../../crates/viewer/page/raft_steps.mjs";
+import { buildRun } from "../../crates/viewer/page/run_model.mjs";
+import { accessibilityViolations, classroomBinary, openFile, setUpPlayground, testWithEngine, waitUntil } from "./browser.mjs";
+import { pagePath, pagesDir, readPageData } from "./pages.mjs";
+import { assertSentencesAgreeWithTrace } from "./raft_claims.mjs";
+
+const fixture = setUpPlayground();
+const viewport = { width: 1280, height: 720 };
+
+const sentenceOf = (page) => page.locator(".raft-sentence").textContent();
+/** Returns what the view shows of the current step. */
+const screenOf = (page) => page.locator(".raft-sentence, .raft-node, .raft-logs, .raft-time").allTextContents();
+const digestOf = (page) => page.locator("#verdicts li").getAttribute("data-digest");
+
+/** Steps forward until the sentence matches. */
+async function stepUntil(page, pattern) {
+  const isFound = await page.evaluate((source) => {
+    const [next, matches] = [document.querySelector(".raft-forward"), () => new RegExp(source).test(document.querySelector(".raft-sentence").textContent)];
+    do next.click(); while (!matches() && !next.disabled);
+    return matches();
+  }, pattern.source);
+  assert.ok(isFound, `no step matches ${pattern}`);
+}
+
+/** Performs an action, and asserts that the run changes while the current step does not. */
+async function fork(page, label) {
+  const [screen, digest] = [await screenOf(page), await digestOf(page)];
+  await page.getByRole("button", { name: label, exact: true }).click();
+  await waitUntil(page, () => document.querySelector(".raft-status").textContent.startsWith("Forked") && !("busy" in document.documentElement.dataset));
+  await waitUntil(page, (old) => document.querySelector("#verdicts li").dataset.digest !== old && !("busy" in document.documentElement.dataset), digest);
+  assert.deepEqual(await screenOf(page), screen);
+}
+
+testWithEngine("native", "each action forks the run at the current step, and the result can be shared, undone and replayed", async (engine) => {
+  const { page, context, errors } = await fixture.visit(engine, { viewport, reducedMotion: "reduce" });
+  await page.getByRole("link", { name: "Explore Raft" }).click();
+  await page.waitForSelector(".raft-sentence");
+  await stepUntil(page, /^n1 becomes the leader of term 1/);
+  await page.getByRole("button", { name: /^AppendEntries from n1 to n3/ }).click();
+  await fork(page, "Drop this message");
+  assert.deepEqual(await page.locator(".raft-rpc.dropped").evaluateAll((all) => all.map(({ dataset }) => dataset.key)), ["link 1 3"]);
+  await stepUntil(page, /^n1 commits index 1/);
+  await fork(page, "Submit a write");
+  await stepUntil(page, /^n1 appends index 2, which holds a client's command: put k0=/);
+  await page.click('[data-key="node 1"]');
+  assert.deepEqual(await page.locator(".raft-panel button").allTextContents(), ["Crash n1"]);
+  await fork(page, "Crash n1");
+  await stepUntil(page, /^n1 crashes/);
+  await stepUntil(page, /^n\d appends index/);
+  await page.click('[data-key="node 2"]');
+  await fork(page, "Time out n2");
+  await stepUntil(page, /^n2 is made to time out and starts an election for term 2/);
+  await stepUntil(page, /^n2 becomes the leader of term 2/);
+  await page.click('[data-key="node 1"]');
+  const [screen, digestBeforeRestart] = [await screenOf(page), await digestOf(page)];
+  await fork(page, "Restart n1");
+  assert.deepEqual(await accessibilityViolations(page, "#raft"), []);
+  await stepUntil(page, /^n1 restarts with term 1/);
+
+  const seconds = parseFloat(await page.locator(".raft-time").textContent());
+  await waitUntil(page, (t) => location.hash.includes(`&t=${t}&`), seconds);
+  const shared = await fixture.visit(engine, { hash: new URL(page.url()).hash, viewport });
+  await shared.page.waitForSelector(".raft-sentence");
+  assert.deepEqual([await screenOf(shared.page), await digestOf(shared.page)], [await screenOf(page), await digestOf(page)]);
+  await shared.page.getByRole("button", { name: "Playground" }).click();
+  const [download] = await Promise.all([shared.page.waitForEvent("download"), shared.page.click("#save")]);
+  await download.saveAs(path.join(pagesDir, download.suggestedFilename()));
+  const args = (await shared.page.locator("#command").textContent()).split(" ").slice(1);
+  const { stdout } = spawnSync(classroomBinary, [...args, "--format", "json"], { cwd: pagesDir, encoding: "utf8" });
+  assert.equal(JSON.parse(stdout.split("\n")[0]).digest, await digestOf(page));
+
+  await page.goBack();
+  await waitUntil(page, (digest) => document.querySelector("#verdicts li").dataset.digest === digest, digestBeforeRestart);
+  await page.getByText(screen[0]).waitFor();
+  assert.deepEqual([await screenOf(page), errors, shared.errors], [screen, [], []]);
+  await Promise.all([context.close(), shared.context.close()]);
+});
+
+testWithEngine("wasm", "the actions work in the Raft view of another run", async (engine) => {
+  const { page, context, errors } = await fixture.visit(engine, { hash: "#run=seat-14c&seed=7&systems=dual-primary,raft&t=1", viewport });
+  await page.getByRole("button", { name: "Raft view" }).click();
+  assert.equal(await page.getByRole("button", { name: "Submit a write" }).count(), 0, "a sale has only purchases");
+  await page.click('[data-key="node 5"]');
+  await page.getByRole("button", { name: "Time out n5" }).click();
+  await page.getByText(/^Forked: n5 times out/).waitFor();
+  await page.keyboard.press("e");
+  assert.match(await sentenceOf(page), /^n5 is made to time out/);
+  assert.deepEqual(errors, []);
+  await context.close();
+});
+
+test("the sentences tell the commit rule of figure 8 from its violation", () => {
+  const data = readPageData("figure-8");
+  const [correct, buggy] = data.systems.map((raw, index) => new RaftSteps(buildRun(data, raw, index)));
+  const [correctClaims, buggyClaims] = [correct, buggy].map(assertSentencesAgreeWithTrace);
+  assert.ok(correctClaims.has("withheldCommit") && !correct.steps.some(({ isWarning }) => isWarning));
+  assert.ok(buggyClaims.has("oldTermCommit") && !buggyClaims.has("withheldCommit"));
+});
+
+test("the violation of figure 8 leads to the commit that caused it", async () => {
+  const { page, context, errors } = await openFile(fixture.browser, pagePath("figure-8"), { hash: "#view=raft&system=raft-paper-figure-8", viewport });
+  await page.getByRole("button", { name: "Violation" }).click();
+  assert.match(await page.locator(".raft-panel").textContent(), /^Violation/);
+  assert.match(await page.locator("#raft").textContent(), /commits index \d+, which is .*, although it is from term \d+, not from n\d's current term \d+ \(section 5\.4\.2\)/);
+  assert.deepEqual(errors, []);
+  await context.close();
+});
