@@ -9,6 +9,8 @@ import { currentVoteOf } from "./raft_sentences.mjs";
 /** The size of the diagram and of a node's card, as in raft.css. */
 const CLUSTER_SIZE = { width: 35, height: 30 };
 const CARD_SIZE = { width: 9, height: 5.3 };
+/** Messages keep to the right-hand side of their link by this distance, so that the two directions do not coincide. */
+const LANE_OFFSET = 0.5;
 /** The number of characters after which the label of a message is cut off. */
 const MAX_LABEL_LENGTH = 22;
 
@@ -27,14 +29,14 @@ function layoutCards(nodes) {
 }
 
 /** Returns the directed links that are partitioned at a step, as `"from to"`. */
-export function partitionedLinksAt({ faults, t }) {
+function partitionedLinksAt({ faults, t }) {
   const isDown = ({ flaps }) => flaps.findLast(([at]) => at <= t)?.[1] ?? true;
   return new Set(faults.filter(isDown).flatMap(({ links }) => links.map((link) => link.join(" "))));
 }
 
-/** Returns whether a message has been dropped at a step, or is waiting at a partition and will be dropped. */
-export function isDroppedAt({ message, from, to }, step) {
-  return message.delivery === "dropped" && (message.end <= step.until || partitionedLinksAt(step).has(`${from} ${to}`));
+/** Returns whether a message is lost at a step, or is waiting at a partition and will be lost. */
+export function isDroppedAt({ lostAt, from, to }, step) {
+  return lostAt <= step.until || (lostAt < Infinity && partitionedLinksAt(step).has(`${from} ${to}`));
 }
 
 /**
@@ -60,9 +62,9 @@ export function buildClusterDiagram(model, step, states, rpcs, selection, onSele
     const status = isDropped ? "dropped" : step.received.includes(rpc) ? "received" : step.sent.includes(rpc) ? "sent" : "in-flight";
     const box = placeRpcLabel(cards.get(rpc.from), cards.get(rpc.to), { received: 0.68, sent: 0.4 }[status] ?? 0.5, text, occupied);
     const classes = `${status} ${rpc.purpose?.startsWith("vote") ? "vote" : "append"} ${rpc.isAccepted === false ? "refused" : ""}`;
-    svg.append(buildRpcArrow(cards.get(rpc.from), box, cards.get(rpc.to), classes, isDropped));
+    svg.append(buildRpcArrow(cards.get(rpc.from), box, cards.get(rpc.to), classes));
     return buildElement("button", {
-      type: "button", class: `raft-rpc ${classes}`, "data-key": `link ${link}`, "data-message": rpc.message.id, style: `left: ${box.x}em; top: ${box.y}em`,
+      type: "button", class: `raft-rpc ${classes}`, "data-key": `link ${link}`, "data-message": rpc.message.id, style: `left: ${box.x}em; top: ${box.y}em; scale: ${cards.get(rpc.from).scale}`,
       "aria-label": `${text} from ${name(rpc.from)} to ${name(rpc.to)}, ${status}`, "aria-pressed": String(selection?.link === link), onclick: () => onSelect({ link }),
     }, buildElement("span", {}, text));
   });
@@ -83,7 +85,7 @@ export function groupRpcsByLink(rpcs, step) {
 
 /** Finds the free place that is nearest to a `fraction` of the way along a link, and adds it to `occupied`. */
 function placeRpcLabel(from, to, fraction, text, occupied) {
-  const [width, height] = [text.length * 0.5 + 1.2, 1.7];
+  const [width, height] = [(text.length * 0.5 + 1.2) * from.scale, 1.7 * from.scale];
   const [dx, dy] = [to.x - from.x, to.y - from.y];
   const length = Math.hypot(dx, dy);
   const clamp = (value, size, limit) => Math.min(Math.max(value, size / 2), limit - size / 2);
@@ -93,8 +95,7 @@ function placeRpcLabel(from, to, fraction, text, occupied) {
       const x = clamp(from.x + dx * along - (dy / length) * aside, width, CLUSTER_SIZE.width);
       const y = clamp(from.y + dy * along + (dx / length) * aside, height, CLUSTER_SIZE.height);
       const overlap = (box) => Math.max(0, (box.width + width) / 2 + 0.3 - Math.abs(box.x - x)) * Math.max(0, (box.height + height) / 2 + 0.3 - Math.abs(box.y - y));
-      // Prefer the right-hand side of the link, so that the two directions do not coincide.
-      const cost = Math.abs(along - fraction) * 8 + Math.abs(aside - 0.5) + 20 * occupied.reduce((sum, box) => sum + overlap(box), 0);
+      const cost = Math.abs(along - fraction) * 8 + Math.abs(aside - LANE_OFFSET) + 20 * occupied.reduce((sum, box) => sum + overlap(box), 0);
       if (cost < best.cost) best = { cost, x, y, width, height };
     }
   }
@@ -102,18 +103,19 @@ function placeRpcLabel(from, to, fraction, text, occupied) {
   return best;
 }
 
-/** Builds an arrow from one card through a label to another card. The arrow of a dropped message ends at the label. */
-function buildRpcArrow(from, label, to, classes, isDropped) {
+/** Builds an arrow from one card through a label to another card. For a dropped message, the second half is faint. */
+function buildRpcArrow(from, label, to, classes) {
+  const offset = LANE_OFFSET / Math.hypot(to.x - from.x, to.y - from.y);
   const edgeOf = (card) => {
     const [dx, dy] = [label.x - card.x, label.y - card.y];
-    const scale = 1 / Math.max(Math.abs(dx) / (card.width / 2 + 0.25), Math.abs(dy) / (card.height / 2 + 0.25), 1);
-    return [card.x + dx * scale, card.y + dy * scale];
+    const scale = 1 / Math.max(Math.abs(dx) / (card.width / 2 + 0.35), Math.abs(dy) / (card.height / 2 + 0.35), 1);
+    return [card.x + dx * scale - (to.y - from.y) * offset, card.y + dy * scale + (to.x - from.x) * offset];
   };
   const [start, end] = [edgeOf(from), edgeOf(to)];
-  const angle = (Math.atan2(to.y - label.y, to.x - label.x) * 180) / Math.PI;
-  const line = createSvgElement("path", { d: `M${start}L${label.x} ${label.y}${isDropped ? "" : `L${end}`}` });
+  const angle = (Math.atan2(end[1] - label.y, end[0] - label.x) * 180) / Math.PI;
   const head = createSvgElement("path", { class: "head", d: "M0.15 0L-0.75 0.38L-0.75 -0.38z", transform: `translate(${end}) rotate(${angle})` });
-  return createSvgElement("g", { class: `raft-arrow ${classes}` }, line, ...(isDropped ? [] : [head]));
+  return createSvgElement("g", { class: `raft-arrow ${classes}` }, createSvgElement("path", { d: `M${start}L${label.x} ${label.y}` }),
+    createSvgElement("g", {}, createSvgElement("path", { d: `M${label.x} ${label.y}L${end}` }), head));
 }
 
 function buildNodeCard({ run, narrator }, step, state, { x, y, scale }, selection, onSelect) {

@@ -9,7 +9,7 @@ const RPC_NAMES = {
 
 /** Why a message was dropped, by the reason in its event. */
 export const DROP_REASONS = {
-  loss: "the network lost it", partition: "the link is partitioned", connection: "its connection broke", crash: "a node crashed",
+  loss: "the network lost it", partition: "the link is partitioned", connection: "its connection is broken", crash: "a node crashed",
 };
 
 /**

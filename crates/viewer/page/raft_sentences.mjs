@@ -216,7 +216,7 @@ function describeDenial(context, request) {
 function describeLeaderCommit({ narrator, self, has, before, after, states }) {
   const index = after.committed;
   if (index === null || index <= (before.committed ?? 0)) return null;
-  const isFirst = index >= narrator.committed.length;
+  const earlier = narrator.committed[index];
   for (let i = narrator.committed.length; i <= index; i++) narrator.committed[i] = { index: i, entry: after.log[i], by: after.node };
   if (raftRoleOf(after) !== "leader" || has("start")) return null;
   const text = `${self} commits ${index > (before.committed ?? 0) + 1 ? "up to " : ""}index ${index}`;
@@ -227,7 +227,8 @@ function describeLeaderCommit({ narrator, self, has, before, after, states }) {
   const share = narrator.isMajority(known) ? `known to be on ${narrator.formatShare(known)}` : `on ${narrator.formatShare(holders)}`;
   if (entry.term === after.term) return withReason(text, `it is ${share} and is from ${self}'s current term`);
   // A leader may know that an earlier leader has committed the entry.
-  return isFirst ? warningClause(`${text}, which is ${share}`, `it is from term ${entry.term}, not from ${self}'s current term ${after.term}`, "5.4.2") : effectClause(text);
+  if (earlier && isSameEntry(earlier.entry ?? entry, entry)) return effectClause(text);
+  return warningClause(`${text}, which is ${share}`, `it is from term ${entry.term}, not from ${self}'s current term ${after.term}`, "5.4.2");
 }
 
 /** Describes an entry that the leader knows to be on a majority, but may not commit because it is from an earlier term. */
@@ -337,7 +338,7 @@ function describeProgress({ narrator, step, self, name, before, after, states })
 }
 
 function describeFollowerState({ self, name, has, before, after, votes, receivedFor }) {
-  if (has("start") || raftRoleOf(after) === "leader" || !after.up) return null;
+  if (has("start") || raftRoleOf(after) === "leader") return null;
   const request = receivedFor("append request").at(-1);
   const clauses = [];
   if (after.committed > (before.committed ?? 0)) {

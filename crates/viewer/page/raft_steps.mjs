@@ -105,14 +105,21 @@ export class RaftSteps {
     }
   }
 
-  /** Finds the last step that shows each message. A dropped message stays until it would have arrived. */
+  /**
+   * Finds the last step that shows each message. One that is never received stays until it would have arrived, and
+   * counts as lost by then: the trace may record its loss only seconds later, when a connection closes.
+   */
   findLastSteps() {
     const latencies = new Map();
+    const linkOf = ({ from, to }) => `${Math.min(from, to)} ${Math.max(from, to)}`;
+    for (const rpc of this.rpcs.filter(({ receivedIn }) => receivedIn)) {
+      latencies.set(linkOf(rpc), Math.min(rpc.message.end - rpc.message.sent, latencies.get(linkOf(rpc)) ?? Infinity));
+    }
     for (const rpc of this.rpcs) {
-      const { sent, end } = rpc.message;
-      const link = `${rpc.from} ${rpc.to}`;
-      if (rpc.receivedIn) latencies.set(link, end - sent);
-      rpc.lastStep = rpc.receivedIn?.index ?? Math.max(rpc.sentIn.index, lowerBound(this.times, Math.max(end, sent + (latencies.get(link) ?? 0))));
+      const { sent, end, held, delivery } = rpc.message;
+      const due = held || !latencies.has(linkOf(rpc)) ? end : sent + latencies.get(linkOf(rpc));
+      rpc.lostAt = delivery === "dropped" ? Math.min(end, due) : Infinity;
+      rpc.lastStep = rpc.receivedIn?.index ?? Math.max(rpc.sentIn.index, lowerBound(this.times, due));
     }
   }
 

@@ -219,7 +219,7 @@ export class RaftView {
       const isDropped = isDroppedAt(rpc, this.step);
       const status = isDropped ? `dropped: ${DROP_REASONS[rpc.message.reason]}` : isReceived ? "received" : "in flight";
       const heading = [buildElement("b", {}, rpc.name), ` ${run.name(rpc.from)} \u2192 ${run.name(rpc.to)}, ${status}`];
-      const fields = Object.entries(rpc.fields ?? {}).map(([name, value]) => [name, typeof value === "string" ? value : JSON.stringify(value)]);
+      const fields = Object.entries(rpc.fields ?? {}).map(([name, value]) => [name, typeof value === "string" ? value : JSON.stringify(value, null, 1).replace(/"(\w+)":/g, "$1:")]);
       return buildDetailBox(heading, rpc.fields ? fields : [["fields", "not reported"]], isDropped ? [] : this.buildActions({ rpc }));
     });
     return rpcs.length > MAX_LISTED ? [...boxes, buildElement("p", { class: "raft-hint" }, `${rpcs.length - MAX_LISTED} more on this link.`)] : boxes;
