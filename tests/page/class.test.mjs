@@ -16,7 +16,7 @@ const phones = [];
 before(async () => {
   browser = await launchBrowser();
   server = await servePlayground("--class", "--address", "127.0.0.1");
-  teacher = await visit(browser, `${server.address}class`, { viewport: { width: 1280, height: 800 }, acceptDownloads: true });
+  teacher = await visit(browser, `${server.address}class`, { viewport: { width: 1280, height: 720 }, acceptDownloads: true });
 });
 after(async () => {
   await browser?.close();
@@ -85,7 +85,8 @@ test("in every round a partition makes dual-primary sell a seat twice, and the R
     // The rest of the round is simulated immediately.
     await page.click("#end");
     await waitForButton("raft");
-    const lost = await page.locator("td .bad").allTextContents();
+    assert.equal(await page.locator("#link").textContent(), "Copy the link");
+    const lost = await page.locator("td.bad:not(:empty)").allTextContents();
     assert.ok(lost.length, "each seat that was sold twice has one owner");
     // A player who lost a seat sees the invalid receipt.
     await Promise.any(phones.map((item) => item.page.waitForSelector("#receipts .bad")));
@@ -93,13 +94,62 @@ test("in every round a partition makes dual-primary sell a seat twice, and the R
     await page.click("#raft");
     await waitUntil(page, () => !document.getElementById("why").hidden, null, 60_000);
     assert.match(await page.locator("#why").textContent(), /The partition left a quorum on one side/);
-    assert.equal(await page.locator("td:nth-child(3) .good").count() > 0, true, "Raft sells at least one seat");
-    assert.deepEqual(await page.locator("td:nth-child(3) .bad").allTextContents(), [], "Raft loses no sold seat");
+    assert.equal(await page.locator("td.good:nth-child(5)").count() > 0, true, "Raft sells at least one seat");
+    assert.deepEqual(await page.locator("td.bad:nth-child(6):not(:empty)").allTextContents(), [], "Raft loses no sold seat");
+    assert.equal(await page.locator("h1").textContent(), `Sold twice: ${lost.length} against 0`);
     if (game === 1) await checkSharedLinks(page);
     await page.click("#clear");
     await waitForButton("begin");
   }
   for (const { errors } of [teacher, ...phones]) assert.deepEqual(errors, []);
+});
+
+test("a phone says that it is offline, whether its requests fail or hang, and recovers", async () => {
+  const [{ page, context }] = phones;
+  const expectOffline = async (isOffline) => {
+    await page.getByText("This phone is offline.").waitFor({ state: isOffline ? "visible" : "hidden" });
+    assert.equal(await page.locator("#counter").isVisible(), !isOffline);
+  };
+  for (const isOffline of [true, false]) {
+    await context.setOffline(isOffline);
+    await expectOffline(isOffline);
+  }
+  await page.route("**/news*", () => {});
+  await page.evaluate(() => document.dispatchEvent(new Event("visibilitychange")));
+  await expectOffline(true);
+  await page.unroute("**/news*");
+  await expectOffline(false);
+});
+
+test("the results of a full class fit on 1280 x 720, with totals and a note for each different buyer", async () => {
+  const [ana, ben, cem] = ["Anastasia-Marie", "Benedikt-Johann", "Cemal Muhammad 2"];
+  const others = Array.from({ length: 31 }, (_, number) => `Player ${number}`);
+  const result = (list, receipts, waited = []) => ({ list, receipts, waited });
+  const soldTwice = result(ben, [ana, ben]);
+  const rows = [
+    [soldTwice, result(cem, [cem], [ben])],
+    [soldTwice, result(cem, [cem], [ana, ben])],
+    [result(ana, [], [ana]), result(null, [], [ana])],
+    [result(null, [ana]), result(ana, [ana])],
+  ];
+  const { view } = await (await fetch(`${server.address}class/news`)).json();
+  for (const seats of [14, 29]) {
+    const sheet = Array.from({ length: seats }, (_, seat) => ({ seat: `${seat}A`, runs: rows[seat] ?? [soldTwice, result(ana, [ana], others)] }));
+    const page = await browser.newPage({ viewport: { width: 1280, height: 720 } });
+    const json = { name: "1", view: { ...view, phase: "compared", max_severity: "no_majority", sheet } };
+    await page.route("**/news*", (route) => route.request().url().endsWith("?") && route.fulfill({ json }));
+    await page.goto(`${server.address}class`);
+    await page.getByText(`Sold twice: ${seats - 2} against 0`).waitFor();
+    const texts = (selector) => page.locator(selector).allTextContents();
+    assert.deepEqual(await texts("tfoot td"), [`${seats - 1} sold`, `${seats - 1}`, "1", `${seats - 1} sold`, "0", `${4 + 31 * (seats - 4)}`]);
+    assert.deepEqual((await texts("tbody td:nth-child(5)")).slice(0, 5), [`${cem}*`, `${cem}†`, "unsold", ana, ana]);
+    assert.match(await page.locator("#why").textContent(), /\* .*reached the leader first.*† .*did not respond/);
+    const overflowing = await page.locator("html, #sheet, td").evaluateAll((all) =>
+      all.filter((item) => item.scrollWidth > item.clientWidth || item.scrollHeight > item.clientHeight).map((item) => item.id || item.tagName));
+    assert.deepEqual(overflowing, seats === 14 ? [] : ["sheet"], "only the table of a long sale scrolls");
+    assert.deepEqual(await accessibilityViolations(page), []);
+    await page.close();
+  }
 });
 
 /** Checks that the saved recording replays identically. */

@@ -1,6 +1,7 @@
 //! Integration tests of the classroom command and of its lessons' claims.
 
 mod case_study_cli;
+mod class_address;
 mod lessons;
 mod malicious_submissions;
 mod proposed_parameter_changes;

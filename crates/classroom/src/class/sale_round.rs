@@ -68,8 +68,6 @@ pub(crate) struct Round {
     pub broken: BTreeSet<BreakableComponent>,
     /// The highest severity reached so far.
     pub max_severity: FaultSeverity,
-    /// The seat that was on sale when the first fault was injected.
-    first_fault_seat: Option<u32>,
     /// The outcome of each purchase.
     pub outcomes: PurchaseOutcomes,
     /// The ledgers of the finished runs: dual-primary first, then Raft.
@@ -133,7 +131,6 @@ impl Round {
             customers,
             broken: BTreeSet::new(),
             max_severity: FaultSeverity::None,
-            first_fault_seat: None,
             outcomes: PurchaseOutcomes::new(),
             ledgers: Vec::new(),
             is_closed: false,
@@ -195,7 +192,6 @@ impl Round {
                 self.broken.insert(component);
             }
             self.max_severity = self.max_severity.max(self.current_severity());
-            self.first_fault_seat = self.first_fault_seat.or(Some(self.seat_on_sale().unwrap_or_default()));
         }
     }
 
@@ -216,14 +212,6 @@ impl Round {
             false if is_partitioned => FaultSeverity::Partitioned,
             false => FaultSeverity::Crashed,
         }
-    }
-
-    /// Returns the seats that were sold before the first fault but went to a different customer under Raft.
-    pub(crate) fn seats_with_different_owner(&self) -> Vec<&str> {
-        let [dual_primary, raft] = &self.ledgers[..] else { return Vec::new() };
-        let fault_free_seats = self.first_fault_seat.map_or(dual_primary.owners.len(), |seat| seat as usize);
-        let owners = dual_primary.owners.iter().zip(&raft.owners).take(fault_free_seats).zip(0..);
-        owners.filter(|((dual_primary, raft), _)| dual_primary != raft).map(|(_, seat)| self.seat_name(seat)).collect()
     }
 
     /// Ends the sale and repairs all components.

@@ -69,9 +69,6 @@ struct TeacherView<'a> {
     /// The results, available after the round.
     sheet: Vec<ResultRow<'a>>,
     max_severity: FaultSeverity,
-    /// The seats that were sold before the first fault and went to different customers in the dual-primary and Raft
-    /// runs.
-    changed_hands: Vec<&'a str>,
 }
 
 #[derive(Serialize)]
@@ -104,8 +101,6 @@ struct SeatResult<'a> {
     receipts: Vec<&'a str>,
     /// The owner according to the servers.
     list: Option<&'a str>,
-    /// The customers who were told that the seat is sold.
-    refused: Vec<&'a str>,
     /// The customers who got no response.
     waited: Vec<&'a str>,
 }
@@ -237,7 +232,6 @@ fn teacher_view(class: &ClassState) -> TeacherView<'_> {
         twice: round.map(double_bookings).unwrap_or_default(),
         sheet: round.filter(|round| !round.ledgers.is_empty()).map(result_rows).unwrap_or_default(),
         max_severity: round.map_or(FaultSeverity::None, |round| round.max_severity),
-        changed_hands: round.map(Round::seats_with_different_owner).unwrap_or_default(),
     }
 }
 
@@ -275,7 +269,6 @@ fn seat_result<'a>(round: &'a Round, ledger: &PurchaseLedger, seat: u32) -> Seat
     SeatResult {
         receipts: names_with(|outcome| outcome == PurchaseOutcome::Confirmed),
         list: ledger.owners[seat as usize].map(|client| round.customers[client as usize].name.as_str()),
-        refused: names_with(|outcome| matches!(outcome, PurchaseOutcome::AlreadySold(_))),
         waited: names_with(|outcome| outcome == PurchaseOutcome::Unknown),
     }
 }

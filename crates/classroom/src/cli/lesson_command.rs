@@ -137,11 +137,9 @@ impl LessonArgs {
         }
         // A student who passes `--answer` has already read the introduction and the questions.
         if answer.is_none() && !terminal.json {
-            let LessonFile { name, title, lesson, .. } = &lesson_file;
-            print_text(
-                terminal,
-                &format_introduction(name, title, &split_paragraphs(&lesson.background), terminal.style),
-            )?;
+            let background = split_paragraphs(&lesson_file.lesson.background);
+            let text = format_introduction(&lesson_file.name, &lesson_file.title, &background, terminal.style);
+            print_text(terminal, &text)?;
         }
         update_answer_key(&mut lesson_file, seed, terminal)?;
         let lesson_file = &lesson_file;

@@ -7,7 +7,8 @@ use clap::Args;
 use schism::report::json_lines;
 use schism_cli::{CliError, CommandStatus, JobsArg, Terminal};
 use serde::Serialize;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::io::ErrorKind;
+use std::net::{IpAddr, Ipv4Addr};
 use tokio::net::{TcpListener, UdpSocket};
 
 /// Arguments of `playground`.
@@ -23,7 +24,7 @@ pub struct PlaygroundArgs {
     #[arg(long, value_name = "SECONDS", requires = "class", default_value_t = 60,
         value_parser = clap::value_parser!(u64).range(5..=120))]
     sale: u64,
-    /// IP address at which phones can reach this machine, if it has several.
+    /// IP address to listen on for phones [default: this machine's address on its default route].
     #[arg(long, value_name = "ADDRESS", requires = "class")]
     address: Option<IpAddr>,
     #[command(flatten)]
@@ -44,7 +45,7 @@ impl PlaygroundArgs {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
         let jobs = self.jobs.count();
         runtime.block_on(async {
-            let listener = bind(Ipv4Addr::LOCALHOST, self.port).await?;
+            let listener = bind(Ipv4Addr::LOCALHOST.into(), self.port).await?;
             let port = listener.local_addr()?.port();
             let address = format!("http://{}", listener.local_addr()?);
             let phones = if self.class { Some(self.open_class(port).await?) } else { None };
@@ -68,28 +69,42 @@ impl PlaygroundArgs {
         })
     }
 
-    /// Binds the port that phones connect to. This is the playground's port plus one, or any free port if `--port` is
-    /// 0.
+    /// Listens for phones, only on the address in the join URL. The port is the playground's plus one, or any free port
+    /// if `--port` is 0.
     async fn open_class(&self, port: u16) -> Result<(TcpListener, class::ClassSession), CliError> {
         let phone_port = if self.port == 0 { 0 } else { port.checked_add(1).unwrap_or(0) };
-        let phone_listener = bind(Ipv4Addr::UNSPECIFIED, phone_port).await?;
         let host = match self.address {
-            Some(address) => address,
+            Some(address) => address.to_canonical(),
             None => local_address().await.ok_or_else(|| {
                 CliError::Usage(
                     "cannot determine this machine's network address; connect to a network or pass --address".into(),
                 )
             })?,
         };
-        let address = SocketAddr::new(host, phone_listener.local_addr()?.port());
+        // The operating system accepts these addresses, but a join URL cannot contain them.
+        if host.is_unspecified() || host.is_multicast() || host == Ipv4Addr::BROADCAST {
+            return Err(not_a_local_address(host));
+        }
+        let phone_listener = bind(host, phone_port).await?;
+        let address = phone_listener.local_addr()?;
         Ok((phone_listener, class::create_session(address, self.sale * 1000)))
     }
 }
 
-async fn bind(address: Ipv4Addr, port: u16) -> Result<TcpListener, CliError> {
-    TcpListener::bind((address, port))
-        .await
-        .map_err(|error| CliError::Usage(format!("cannot listen on port {port}: {error}; choose another with --port")))
+async fn bind(address: IpAddr, port: u16) -> Result<TcpListener, CliError> {
+    TcpListener::bind((address, port)).await.map_err(|error| match error.kind() {
+        ErrorKind::AddrInUse | ErrorKind::PermissionDenied => {
+            CliError::Usage(format!("cannot listen on port {port}: {error}; choose another with --port"))
+        }
+        ErrorKind::AddrNotAvailable => not_a_local_address(address),
+        _ => CliError::Usage(format!("cannot listen on {address}: {error}")),
+    })
+}
+
+fn not_a_local_address(address: IpAddr) -> CliError {
+    CliError::Usage(format!(
+        "{address} is not an address of this machine; pass its address on the phones' network, or omit --address"
+    ))
 }
 
 /// Returns the source address of this machine's default route. Sends no packets.

@@ -5,8 +5,8 @@ import { encodeShareLink } from "./share_link.mjs";
 
 const byId = (id) => document.getElementById(id);
 const CROWN = "M2 20 0 5l7 6 5-10 5 10 7-6-2 15z";
-/** Maximum number of names listed. The rest are only counted. */
-const MAX_NAMES = 4;
+/** The systems in the order of a seat's results. */
+const SYSTEMS = ["dual-primary", "Raft"];
 
 /** Explanation of Raft's behaviour, keyed by the most severe fault of the round. */
 const RAFT_EXPLANATIONS = {
@@ -14,6 +14,12 @@ const RAFT_EXPLANATIONS = {
   crashed: "A quorum of servers kept running, so the sale continued.",
   partitioned: "The partition left a quorum on one side. The other side waited, and no customer lost a seat.",
   no_majority: "For a while no quorum was connected. Sales stopped, but no customer lost a seat.",
+};
+
+/** The footnotes for a seat that Raft sold to a player who did not buy it under dual-primary, keyed by their marks. */
+const NEW_OWNER_NOTES = {
+  "*": "A different buyer: with Raft, requests take other routes and wait for elections, and this one reached the leader first.",
+  "†": "A different buyer: Raft did not respond to those who bought the seat with dual-primary, so it stayed on sale.",
 };
 
 let currentView = null;
@@ -32,7 +38,10 @@ async function pollForUpdates() {
       const { name, view } = await (await fetch(`class/news?${version}`)).json();
       if (name !== version) render(view);
       version = name;
+      byId("offline").hidden = true;
     } catch {
+      version = "";
+      byId("offline").hidden = false;
       await new Promise((resolve) => setTimeout(resolve, 1000));
     }
   }
@@ -65,12 +74,15 @@ function render(view) {
     byId(id).ariaPressed = String(view.players.some(plays));
   }
   for (const id of ["save", "open", "link"]) byId(id).hidden = !isOver;
+  if (!isOver) byId("link").textContent = "Copy the link";
+  document.body.classList.toggle("over", isOver);
   document.documentElement.dataset.ready = "true";
 }
 
+const isAnySeatSold = (sheet) => sheet.some(({ runs }) => runs.some(({ receipts }) => receipts.length));
+
 function headline({ phase, seat, holders, players, sheet }) {
-  const lost = sheet.flatMap(({ runs: [pair] }) => pair.receipts.filter((name) => name !== pair.list));
-  const isSold = sheet.some(({ runs }) => runs.some(({ receipts }) => receipts.length));
+  const [isSold, { invalid, soldTwice }] = [isAnySeatSold(sheet), totals(sheet, 0)];
   return {
     joining: () => (players.length ? `Players: ${players.length}` : "Waiting for players"),
     selling: () => {
@@ -78,9 +90,9 @@ function headline({ phase, seat, holders, players, sheet }) {
       return holders.length ? `${seat}: sold to ${holders.join(" and to ")}` : `${seat} is on sale`;
     },
     closing: () => "The sale is over. Which purchases did the servers keep?",
-    closed: () => (!isSold ? "No seat was sold" : lost.length ? `${lost.length} ${lost.length === 1 ? "receipt is" : "receipts are"} invalid` : "Every receipt is valid"),
+    closed: () => (!isSold ? "No seat was sold" : invalid ? `${invalid} ${invalid === 1 ? "receipt is" : "receipts are"} invalid` : "Every receipt is valid"),
     replaying: () => "Replaying the same sale with Raft …",
-    compared: () => (isSold ? "The same sale with both systems" : "No seat was sold with either system"),
+    compared: () => (isSold ? `Sold twice: ${soldTwice} against ${totals(sheet, 1).soldTwice}` : "No seat was sold with either system"),
   }[phase]();
 }
 
@@ -121,32 +133,56 @@ function renderDoubleSales({ twice: doubleSales, phase }) {
   updateList(byId("twice"), lines, (line) => createElement("p", { textContent: line }));
 }
 
-const abbreviateNames = (names) => (names.length > MAX_NAMES ? `${names.slice(0, MAX_NAMES - 1).join(", ")} and ${names.length - MAX_NAMES + 1} more` : formatList(names));
-
-function renderResults({ sheet, max_severity: worstFault, changed_hands: changed }) {
-  byId("sheet").hidden = !sheet.length;
-  if (!sheet.length) return;
-  const isCompared = sheet[0].runs.length > 1;
-  const titles = ["Seat", "With dual-primary", ...(isCompared ? ["With Raft"] : [])];
-  document.querySelector("thead").replaceChildren(createElement("tr", {}, ...titles.map((textContent) => createElement("th", { scope: "col", textContent }))));
-  const row = ({ seat, runs }) => createElement("tr", {}, createElement("td", { textContent: seat }), ...runs.map(renderResultCell));
-  document.querySelector("tbody").replaceChildren(...sheet.map(row));
-  byId("why").hidden = !isCompared || !sheet.some(({ runs }) => runs.some(({ receipts }) => receipts.length));
-  const others = changed.length ? ` ${formatList(changed)}: two players tapped at nearly the same time. With Raft, requests take a different route to the leader, and the other request arrived first.` : "";
-  byId("why").textContent = `Raft sells a seat only when a quorum (three of the five servers) agrees. ${RAFT_EXPLANATIONS[worstFault]}${others}`;
+/** Returns the totals of a run. `index` is its position in `SYSTEMS`. */
+function totals(sheet, index) {
+  const sum = (count) => sheet.reduce((total, { runs }) => total + Number(count(runs[index])), 0);
+  return {
+    sold: sum(({ list: owner }) => owner !== null),
+    soldTwice: sum(({ receipts }) => receipts.length > 1),
+    invalid: sum((result) => invalidReceipts(result).length),
+    unanswered: sum(({ waited }) => waited.length),
+  };
 }
 
-function renderResultCell({ receipts, list: storedOwner, refused, waited }) {
-  const lost = receipts.filter((name) => name !== storedOwner);
-  const owner = !storedOwner ? "unsold" : receipts.includes(storedOwner) ? storedOwner : `${storedOwner}, who received no response`;
-  const parts = [
-    createElement("span", { className: storedOwner ? "good" : "", textContent: owner }),
-    ...(lost.length ? [createElement("span", { className: "bad", textContent: `${formatList(lost)} lost it` })] : []),
-    ...(waited.length ? [createElement("small", { textContent: `no response: ${abbreviateNames(waited)}` })] : []),
-    ...(refused.length ? [createElement("small", { textContent: `rejected: ${abbreviateNames(refused)}` })] : []),
+const invalidReceipts = ({ receipts, list: owner }) => receipts.filter((name) => name !== owner);
+
+/** Returns the key in `NEW_OWNER_NOTES` if Raft sold a seat to none of its buyers under dual-primary, or else null. */
+function newOwnerMark({ runs: [dualPrimary, raft] }) {
+  const buyers = [...dualPrimary.receipts, dualPrimary.list].filter(Boolean);
+  if (!raft?.list || !buyers.length || buyers.includes(raft.list)) return null;
+  return buyers.every((name) => raft.waited.includes(name)) ? "†" : "*";
+}
+
+function renderResults({ sheet, max_severity: worstFault }) {
+  const systems = SYSTEMS.slice(0, sheet[0]?.runs.length ?? 0);
+  byId("sheet").hidden = !sheet.length;
+  byId("why").hidden = systems.length < 2 || !isAnySeatSold(sheet);
+  const heading = (textContent, properties) => createElement("th", { scope: "col", textContent, ...properties });
+  const row = (...cells) => createElement("tr", {}, ...cells);
+  const cell = (textContent) => createElement("td", { textContent });
+  document.querySelector("thead").replaceChildren(
+    row(heading("Seat", { rowSpan: 2 }), ...systems.map((name) => heading(`With ${name}`, { scope: "colgroup", colSpan: 3 }))),
+    row(...systems.flatMap(() => ["Owner", "Invalid receipts", "No response"].map((title) => heading(title)))));
+  document.querySelector("tbody").replaceChildren(...sheet.map((item) =>
+    row(heading(item.seat, { scope: "row" }), ...item.runs.flatMap((result, index) => renderResultCells(result, index > 0 ? newOwnerMark(item) : null)))));
+  document.querySelector("tfoot").replaceChildren(row(heading("Total", { scope: "row" }), ...systems.flatMap((_, index) => {
+    const { sold, invalid, unanswered } = totals(sheet, index);
+    return [`${sold} sold`, invalid, unanswered].map(cell);
+  })));
+  const notes = Object.entries(NEW_OWNER_NOTES).filter(([mark]) => sheet.some((item) => newOwnerMark(item) === mark));
+  byId("why").replaceChildren(
+    createElement("p", { className: "lead", textContent: `Raft sells a seat only when a quorum (three of the five servers) agrees. ${RAFT_EXPLANATIONS[worstFault]}` }),
+    ...notes.map((note) => createElement("p", { textContent: note.join(" ") })));
+}
+
+function renderResultCells(result, mark) {
+  const { receipts, list: owner, waited } = result;
+  const details = owner && !receipts.includes(owner) ? [createElement("small", { textContent: " no receipt" })] : [];
+  return [
+    createElement("td", { className: owner ? "good" : "" }, owner ?? "unsold", mark ?? "", ...details),
+    createElement("td", { className: "bad", textContent: invalidReceipts(result).join(", ") }),
+    createElement("td", { title: waited.join(", "), textContent: waited.length || "" }),
   ];
-  const title = [waited.length && `No response: ${formatList(waited)}`, refused.length && `Rejected: ${formatList(refused)}`].filter(Boolean).join("\n");
-  return createElement("td", { title }, ...parts.flatMap((part, index) => (index ? [" · ", part] : [part])));
 }
 
 for (const id of ["begin", "end", "clear", "raft", "keyboard", "bots", "cable"]) {

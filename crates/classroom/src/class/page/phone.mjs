@@ -10,24 +10,41 @@ async function send(path, body) {
   return response.json();
 }
 
+/**
+ * The time within which a poll is answered if the phone is online, in milliseconds. The server answers a refresh at
+ * once, a poll during a sale when the next seat goes on sale (4 s), and any other poll after at most 25 s.
+ */
+const POLL_TIMEOUT_MS = { refresh: 3000, selling: 5000, idle: 30_000 };
+
 let pollController = new AbortController();
 
 /** Long-polls the server and renders each update. */
 async function pollForUpdates() {
-  let version = "";
+  let [version, isSelling] = ["", false];
   while (true) {
     pollController = new AbortController();
+    // If packets are dropped silently, a request hangs instead of failing. A late poll is followed by a refresh, and a
+    // late refresh means that the phone is offline.
+    const timer = setTimeout(() => {
+      if (!version) byId("offline").hidden = false;
+      pollController.abort();
+    }, POLL_TIMEOUT_MS[!version ? "refresh" : isSelling ? "selling" : "idle"]);
     try {
       const response = await fetch(urlFor(`news?${version}`), { signal: pollController.signal });
       if (!response.ok) throw new Error(response.status);
       const { name, view } = await response.json();
-      version = name;
+      [version, isSelling] = [name, view?.phase === "selling"];
+      byId("offline").hidden = true;
       render(view);
     } catch (error) {
       // An abort requests a full refresh, for example after joining. Any other error is retried after a second.
-      if (error.name === "AbortError") version = "";
-      else await sleep(1000);
+      version = "";
+      if (error.name !== "AbortError") {
+        byId("offline").hidden = false;
+        await sleep(1000);
+      }
     }
+    clearTimeout(timer);
   }
 }
 
@@ -90,7 +107,8 @@ byId("join").onsubmit = async (event) => {
   if (!message) pollController.abort();
 };
 
-// Refresh immediately when the page becomes visible again.
+// Refresh immediately when the page becomes visible again, or the phone loses its network.
 document.addEventListener("visibilitychange", () => document.hidden || pollController.abort());
+addEventListener("offline", () => pollController.abort());
 
 pollForUpdates();
