@@ -81,13 +81,18 @@ test("a node that acts against a rule gets a warning with the facts instead of a
     [[[2, append(1, 1)], leads(1, 2, append(1, 2), append(2, 2), send(1, 1, 2)), [2, deliver(1, 1), append(2, 2)]],
       "n2 appends index 2 from n1, although n2's entry at index 1 is from term 1, but n1's is from term 2 (section 5.3)."],
     [[[2, append(1, 1), commit(1)], [2, ["truncate", { from: 1 }]]], "n2 deletes index 1, although n2 had committed the deleted entry at index 1 (section 5.4)."],
-    [[[2, ["start"]], [2, vote(1, 1)], [2, ["crash"]], [2, ["start"], vote(1, 0)]],
+    [[[2, ["start"]], [2, vote(1, 1), send(2, 1, 1)], [2, ["crash"]], [2, ["start"], vote(1, 0)]],
       "n2 restarts without a vote in term 1, although it had voted for n1, which it had to save (section 5.2)."],
   ];
   for (const [instants, sentence] of cases) {
     const step = stepsOf(...instants).steps.at(-1);
     assert.deepEqual([step.sentence, step.isWarning], [sentence, true]);
   }
+});
+
+test("a node may lose a term and vote on which it has not acted", () => {
+  const { steps } = stepsOf([3, ["start"]], [3, vote(2, 2)], [3, ["crash"]], [3, ["start"], vote(1, 0)], campaign(1, 2, 3), [3, deliver(1, 2), vote(2, 1)]);
+  assert.deepEqual([steps.some(({ isWarning }) => isWarning), steps.at(-1).sentence], [false, "n3 votes for n1 in term 2: it has not voted in this term."]);
 });
 
 test("a rejection has a reason only if the state supports one", () => {

@@ -40,6 +40,8 @@ export class RaftNarrator {
     this.acknowledged = new Map();
     /** The entry that was first committed at each index, and the node that committed it. */
     this.committed = [];
+    /** The term and vote of each node when it last sent a message. Until then, it need not have saved them. */
+    this.promises = new Map();
     this.started = new Set();
   }
 
@@ -64,6 +66,7 @@ export class RaftNarrator {
     this.noteReplies(context);
     const clauses = STEP_DESCRIBERS.flatMap((describer) => describer(context) ?? []).sort((a, b) => Boolean(b.isWarning) - Boolean(a.isWarning));
     for (const candidate of context.votes) this.noteVote(step.node, after.ballot.term, candidate);
+    if (step.sent.length) this.promises.set(step.node, { term: after.term, vote: currentVoteOf(after) });
     const [sentence = `${context.self} reports its state.`, ...details] = clauses.map(({ text }) => `${text}.`);
     const any = (flag) => clauses.some((clause) => clause[flag]);
     return { sentence, details: [...new Set(details)].join(" "), hasEffect: any("hasEffect"), isWarning: any("isWarning"), isElection: any("isElection") };
@@ -117,21 +120,24 @@ export function formatFault(run, { text, host }) {
 }
 
 function describeProcess({ narrator, step, self, has, before, after }) {
+  if (has("wipe")) narrator.promises.delete(step.node);
   if (has("wipe")) return effectClause(`${self} ${has("crash") ? "crashes and " : ""}loses everything on its disk`);
   if (has("crash")) return effectClause(`${self} ${has("panic") ? "panics" : has("power_off") ? "loses power" : "crashes"}`);
   if (has("pause")) return effectClause(`${self} is paused`);
   if (has("resume")) return effectClause(`${self} resumes`);
-  const isRecovery = has("start") || has("found_log");
-  if (!isRecovery) return null;
+  if (!has("start") && !has("found_log")) return null;
   if (!narrator.started.has(step.node)) {
     narrator.started.add(step.node);
     return { text: `${self} starts`, hasEffect: narrator.started.size === narrator.run.nodes.length };
   }
-  const [text, vote, last] = [`${self} restarts`, currentVoteOf(before), lastLogPosition(after).index];
-  if (after.term < before.term) return warningClause(`${text} in term ${after.term}`, `it was in term ${before.term}, which it had to save`, "5.1");
-  if (vote && after.term === before.term && !currentVoteOf(after)) {
-    return warningClause(`${text} without a vote in term ${after.term}`, `it had voted for ${narrator.run.name(vote)}, which it had to save`, "5.2");
+  const [text, last] = [`${self} restarts`, lastLogPosition(after).index];
+  const { term = 0, vote = 0 } = narrator.promises.get(step.node) ?? {};
+  if (after.term !== null && after.term < term) return warningClause(`${text} in term ${after.term}`, `it had sent a message in term ${term}, which it had to save first`, "5.1");
+  if (vote && after.term === term && !currentVoteOf(after)) {
+    return warningClause(`${text} without a vote in term ${term}`, `it had voted for ${narrator.run.name(vote)}, which it had to save`, "5.2");
   }
+  // A vote that was neither saved nor sent does not count.
+  if (!(vote && term === before.term) && (after.term < before.term || !currentVoteOf(after))) narrator.firstVotes.delete(`${step.node} ${before.term}`);
   const log = has("found_log") && narrator.hasLog ? [last ? `a log up to index ${last}` : "an empty log"] : [];
   const recovered = [...(has("role") || has("vote") ? [`term ${after.term}`] : []), ...log];
   const lost = last < lastLogPosition(before).index ? `; it has lost ${formatIndexes(last + 1, lastLogPosition(before).index)}` : "";

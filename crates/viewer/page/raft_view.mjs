@@ -169,7 +169,8 @@ export class RaftView {
     const { model, step, parts } = this;
     const [hadFocus, focusKey] = [this.container.contains(document.activeElement), document.activeElement?.dataset.key];
     const states = model.statesAt(step.index);
-    const rpcs = model.rpcsAt(step.index).filter((rpc) => parts.idle.checked || [rpc.sentIn, rpc.receivedIn].some((other) => other === step || other?.isIdle === false));
+    const isNotable = ({ sentIn, receivedIn, message }) => message.reason === "loss" || [sentIn, receivedIn].some((other) => other === step || other?.isIdle === false);
+    const rpcs = model.rpcsAt(step.index).filter((rpc) => parts.idle.checked || isNotable(rpc));
     const selectedRpcs = groupRpcsByLink(rpcs, step).get(this.selection?.link);
     if (this.selection?.link && !selectedRpcs) this.selection = null;
     parts.systems.replaceChildren(...this.runs.map((run) => buildElement("button", {
@@ -180,7 +181,8 @@ export class RaftView {
     parts.story.replaceChildren(buildElement("p", { class: "raft-sentence" }, step.sentence), buildElement("p", { class: "raft-details" }, step.details));
     replaceWithMotion(parts.cluster, buildClusterDiagram(model, step, states, rpcs, this.selection, (target) => this.select(target)));
     parts.logs.replaceChildren(buildLogGrid(model, step, states));
-    parts.logs.scrollLeft = parts.logs.scrollWidth;
+    // Keep the newest entries in view, to the left of the three columns of indexes.
+    parts.logs.scrollLeft = Math.max(...[...parts.logs.querySelectorAll(".entry")].map(({ offsetLeft }) => offsetLeft)) - 0.6 * parts.logs.clientWidth;
     parts.key.replaceChildren(buildLogLegend(model, states), ...(model.narrator.isOpenraft ? [buildElement("p", { class: "raft-note" }, OPENRAFT_NOTE)] : []));
     const selected = selectedRpcs ? this.buildRpcDetails(selectedRpcs) : this.selection ? [this.buildNodeDetails(states.get(this.selection.node))] : [];
     parts.panel.replaceChildren(...selected, ...this.buildViolations(), ...(selected.length || step.violations.length ? [] : this.buildHints()));
@@ -230,7 +232,7 @@ export class RaftView {
     const { name } = this.model.run;
     const followers = [...progress].filter(([follower]) => follower !== node).sort(([a], [b]) => a - b);
     const list = (part) => followers.map(([follower, indexes]) => `${name(follower)}: ${indexes[part]}`).join(", ");
-    const fields = [["known leader", leader ? name(leader) : "none reported"], ...(followers.length ? [["nextIndex", list("next")], ["matchIndex", list("match")]] : [])];
+    const fields = [...(leader ? [["known leader", name(leader)]] : []), ...(followers.length ? [["nextIndex", list("next")], ["matchIndex", list("match")]] : [])];
     return buildDetailBox([buildElement("b", {}, name(node))], fields, this.buildActions({ state }));
   }
 
