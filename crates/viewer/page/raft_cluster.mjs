@@ -121,7 +121,7 @@ function buildRpcArrow(from, label, to, classes) {
 function buildNodeCard({ run, narrator }, step, state, { x, y, scale }, selection, onSelect) {
   const role = !state.up ? "crashed" : raftRoleOf(state) ?? "no role";
   const candidate = currentVoteOf(state);
-  const vote = !narrator.hasVotes ? "vote not reported" : candidate ? `voted ${run.name(candidate)}` : "no vote";
+  const vote = !narrator.hasVotes ? "vote ?" : candidate ? `voted ${run.name(candidate)}` : "no vote";
   const style = `left: ${x}em; top: ${y}em; scale: ${scale}; --term: ${state.term === null ? "var(--well)" : raftTermColour(state.term)}`;
   return buildElement("button", {
     type: "button", class: `raft-node ${role} ${state.node === step.node ? "acting" : ""}`, "data-key": `node ${state.node}`, style,

@@ -89,8 +89,8 @@ function buildLogCell(run, state, { first, last }, { term, classes }) {
 export function buildLogLegend({ run, narrator }, states) {
   const key = (classes, text, content = "") => buildElement("li", {}, buildElement("i", { class: `raft-cell ${classes}`, "aria-hidden": "true" }, buildElement("span", {}, content)), text);
   const [reference, leader] = [run.name(referenceLogOf(states).node), newestLeader(states)];
-  const absent = [["election_timer", "election timers"], ["progress", "nextIndex and matchIndex"], ["commit", "commit indexes"]]
-    .filter(([name]) => !run.events.names.includes(name) && (narrator.hasLog || name === "election_timer")).map(([, text]) => text);
+  const absent = [["vote", "votes"], ["election_timer", "election timers"], ["progress", "nextIndex and matchIndex"], ["commit", "commit indexes"]]
+    .filter(([name]) => !run.events.names.includes(name) && (narrator.hasLog || name === "vote" || name === "election_timer")).map(([, text]) => text);
   const logKeys = [
     key("entry committed", "committed, term 1", "1"), key("entry", "not known to be committed", "1"),
     key("entry divergent", `conflicts with ${reference}, ${leader ? "the leader" : "the most up-to-date log"}`, "1"),
