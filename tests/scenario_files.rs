@@ -359,6 +359,7 @@ prop_compose! {
             snapshot_entries: None,
             retained_entries: None,
             disk_bytes: None,
+            requires_raft_state: false,
             version: 1,
             name,
             title,

@@ -32,6 +32,7 @@ pub(crate) fn scenario() -> Scenario {
         snapshot_entries: None,
         retained_entries: None,
         disk_bytes: None,
+        requires_raft_state: false,
         version: crate::scenario::FORMAT_VERSION,
         name: "split-brain".into(),
         title: "Two data centres lose the link between them".into(),

@@ -65,7 +65,13 @@ impl CheckInput<'_> {
                 ModelCheckResult { linearizable: report.is_linearizable(), violations }
             }
         };
-        violations.extend(check::raft::check(trace));
+        if self.target.cluster.is_external_program() {
+            // A broken rule comes first, because it explains what the clients saw.
+            let history = self.target.checker.is_none().then_some(history);
+            violations.splice(0..0, check::raft::check_reported(trace, history, self.scenario.requires_raft_state));
+        } else {
+            violations.extend(check::raft::check(trace));
+        }
         // Only a user's service promises that its terms are unique. Dual-primary, for example, counts takeovers per node.
         if self.target.cluster.needs_runtime_per_host() {
             violations.extend(check::one_leader_per_term::check(trace));
@@ -103,7 +109,8 @@ impl CheckInput<'_> {
         let params = check::follower_catch_up::CatchUpParams {
             last_fault_end_ns: spec.timeline().last_end_ns().unwrap_or(0),
             limit_ns: load.recovery_ms * 1_000_000,
-            required: spec.schedule.all_faults_end(),
+            // External programs do not report which entries they have applied.
+            required: spec.schedule.all_faults_end() && !self.target.cluster.is_external_program(),
         };
         check::follower_catch_up::check(self.history, &self.output.trace, &params)
     }

@@ -168,6 +168,8 @@ pub enum CheckName {
     ConnectedMajority,
     /// The test's own assertions hold.
     Assertion,
+    /// An external program reports its Raft state if required, and that state accounts for the acknowledged writes.
+    ReportedState,
 }
 
 /// Formats simulated nanoseconds as seconds, for example `1.250 s`.

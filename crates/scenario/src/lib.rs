@@ -96,6 +96,9 @@ pub struct Scenario {
     /// The storage quota of each node of an external program, in bytes of keys and values. `None` means unlimited.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk_bytes: Option<u64>,
+    /// Whether the nodes of an external program must report their Raft state.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub requires_raft_state: bool,
     /// The coverage points that a run must hit. A run that misses one is inconclusive.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub coverage: Vec<CoveragePoint>,

@@ -3,12 +3,14 @@
 //! The check makes one pass over the trace. Each property sees every event together with the cluster state *before*
 //! that event, and reports only its first violation, since later ones are usually consequences. Only what nodes wrote
 //! and applied is used, not metrics or messages. A trace without Raft events has no violations.
+//! [`check_reported`] checks the state that external programs report instead.
 //!
 //! Sources: Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm" (USENIX ATC 2014), figure 3.
 //! TLA+ names are from Ongaro's `raft.tla`.
 
 mod commit_quorum;
 mod committed_immutable;
+mod current_term_commit;
 mod election_safety;
 mod exactly_once;
 mod leader_completeness;
@@ -17,6 +19,7 @@ mod log_matching;
 mod monotonic;
 mod read_index;
 mod replicas;
+mod reported;
 mod snapshot_agreement;
 mod state_machine_safety;
 mod storage_contract;
@@ -25,6 +28,8 @@ use super::{CheckName, Violation, format_seconds};
 use crate::cold_sort::ColdSort;
 use replicas::{ClusterState, LeaderId};
 use schism_trace::{Event, EventKind, HostId, Trace};
+
+pub use reported::check_reported;
 
 /// A Raft property that is checked one event at a time.
 trait Property {
@@ -43,6 +48,7 @@ pub fn check(trace: &Trace) -> Vec<Violation> {
         Box::new(committed_immutable::CommittedImmutable::default()),
         Box::new(monotonic::Monotonic::default()),
         Box::new(commit_quorum::CommitQuorum::default()),
+        Box::new(current_term_commit::CurrentTermCommit),
         Box::new(log_durability::LogDurability::default()),
         Box::new(exactly_once::ExactlyOnce::default()),
         Box::new(read_index::ReadIndex::default()),

@@ -72,6 +72,12 @@ impl ReplicaState {
         self.covered.is_some_and(|covered| index <= covered.index)
     }
 
+    /// Returns the term and index of the last entry, which voters compare, or zeros if there is none.
+    pub(crate) fn last_term_and_index(&self) -> (u64, u64) {
+        let last = self.log.last_key_value().map(|(index, entry)| (entry.leader.term, *index));
+        last.or(self.covered.map(|covered| (covered.term, covered.index))).unwrap_or_default()
+    }
+
     fn cover(&mut self, upto: LogPosition) {
         if !self.covers(upto.index) {
             self.covered = Some(upto);
@@ -109,6 +115,36 @@ impl ClusterState {
     /// Returns the state of `host`.
     pub(crate) fn node(&self, host: HostId) -> &ReplicaState {
         self.nodes.get(host.index()).unwrap_or(&self.empty_node)
+    }
+
+    /// Returns the highest entry known to be committed.
+    pub(crate) fn last_committed(&self) -> Option<LogPosition> {
+        let (&index, entry) = self.committed.last_key_value()?;
+        Some(LogPosition { term: entry.leader.term, leader: entry.leader.node, index })
+    }
+
+    /// Returns the term of the entry that `replica` has at `index`, in its log or as a committed entry in its snapshot.
+    pub(crate) fn term_at(&self, replica: &ReplicaState, index: u64) -> Option<u64> {
+        let compacted = || self.committed.get(&index).filter(|_| replica.covers(index)).map(|entry| entry.leader);
+        replica.leader_at(index).or_else(compacted).map(|leader| leader.term)
+    }
+
+    /// Returns whether `replica` has an entry with the index and term of `at`.
+    pub(crate) fn holds(&self, replica: &ReplicaState, at: LogPosition) -> bool {
+        self.term_at(replica, at.index).map_or(replica.covers(at.index), |term| term == at.term)
+    }
+
+    /// Returns the number of entries that two replicas share, given that log matching holds.
+    pub(crate) fn common_prefix(&self, a: &ReplicaState, b: &ReplicaState) -> u64 {
+        let shorter = a.last_term_and_index().1.min(b.last_term_and_index().1);
+        (1..=shorter).rfind(|index| self.term_at(a, *index) == self.term_at(b, *index)).unwrap_or(0)
+    }
+
+    /// Sets the snapshot with which `host` restarted, which may be older than the one that it had in memory.
+    pub(crate) fn restore_snapshot(&mut self, host: HostId, upto: Option<LogPosition>) {
+        let node = &mut self.nodes[host.index()];
+        node.covered = None;
+        upto.into_iter().for_each(|upto| node.cover(upto));
     }
 
     /// Returns the entries that `host` reports as committed for the first time when it commits up to `upto`.

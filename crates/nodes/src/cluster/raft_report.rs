@@ -248,12 +248,11 @@ fn update_log(
         ));
     }
     let (mut events, mut purge) = (Vec::new(), None);
-    if (index, term) != old_snapshot {
+    if (index, term) != old_snapshot || is_first && index > 0 {
         let is_compaction = log.replace_snapshot(index, term);
         match log.position(index, context) {
+            upto if is_first => events.push(EventKind::Restored { upto }),
             Some(upto) if is_compaction => purge = Some(EventKind::Purge { upto }),
-            // The restart lost the newer snapshot.
-            _ if index < old_snapshot.0 => {}
             upto => events.push(EventKind::SnapshotInstalled { upto, payload: 0 }),
         }
     }

@@ -33,6 +33,23 @@ pub enum FaultPattern {
     PowerLossAfterAck,
     /// Nodes lose power between a write and its sync, and then the others lose power too.
     PowerLossDuringWrite,
+    /// The votes for a candidate are delayed until it campaigns again.
+    StaleVotes,
+    /// A candidate reaches only one voter, whose response is duplicated.
+    DuplicateVotes,
+    /// A request for a vote is delayed until the voter has learned of a later term.
+    StaleVoteRequest,
+    /// A follower's responses are delayed until the same leader has won another term.
+    StaleAcks,
+    /// A follower loses contact with the leader only, misses writes, and campaigns.
+    LaggingCandidate,
+    /// A deposed leader with a long uncommitted log can reach only a follower of its successor, and then rejoins.
+    DivergentLogs,
+    /// A leader with a backlog from its earlier term is elected again, while a rival has a newer entry (Raft paper,
+    /// figure 8).
+    OldTermBacklog,
+    /// All nodes lose power just after a commit by a bare majority, of which one node did not vote for the leader.
+    PowerLossAfterCommit,
 }
 
 /// The patterns of a run. They run one at a time, in an order that the seed determines, for as long as time remains.

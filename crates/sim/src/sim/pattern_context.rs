@@ -111,7 +111,7 @@ impl PatternContext {
     }
 
     /// Returns the time to wait for an election. Nodes that never communicate do not hold any.
-    fn election_wait_ms(&self) -> u64 {
+    pub(super) fn election_wait_ms(&self) -> u64 {
         if self.activity().has_peer_messages { self.schedule.max_wait_ms } else { self.schedule.attempt_timeout_ms }
     }
 
@@ -198,8 +198,13 @@ impl PatternContext {
         if !self.has_roles() {
             return self.write_ack(Some(old)).await;
         }
+        self.election(|node| node != old).await
+    }
+
+    /// Waits until a node for which `is_wanted` holds reports that it is leader, and returns that node.
+    pub(super) async fn election(&self, is_wanted: impl Fn(HostId) -> bool) -> Option<HostId> {
         let select = |event: &Event| {
-            (matches!(event.kind, EventKind::Role { role: Role::Leader, .. }) && event.host != old)
+            (matches!(event.kind, EventKind::Role { role: Role::Leader, .. }) && is_wanted(event.host))
                 .then_some(event.host)
         };
         self.event(self.election_wait_ms(), select).await

@@ -3,6 +3,8 @@
 //! A fault lasts until its guard is dropped. A pattern ends early, and returns `None`, if the cluster does not react.
 //! No pattern does anything that a correct service need not tolerate: disks keep what was synced, and clocks are right.
 
+mod raft_rules;
+
 use super::pattern_context::{FaultGuard, PatternContext};
 use crate::fault::kinds::{Crash, Hold, Isolate, Messages, OneWay, Pause, PowerLoss};
 use crate::fault::pattern::FaultPattern;
@@ -37,6 +39,14 @@ pub(super) async fn run(
         FaultPattern::CrashDuringRequest => steps.crash_during_request().await,
         FaultPattern::PowerLossAfterAck => steps.power_loss_after_ack().await,
         FaultPattern::PowerLossDuringWrite => steps.power_loss_during_write().await,
+        FaultPattern::StaleVotes => steps.stale_votes().await,
+        FaultPattern::DuplicateVotes => steps.duplicate_votes().await,
+        FaultPattern::StaleVoteRequest => steps.stale_vote_request().await,
+        FaultPattern::StaleAcks => steps.stale_acks().await,
+        FaultPattern::LaggingCandidate => steps.lagging_candidate().await,
+        FaultPattern::DivergentLogs => steps.divergent_logs().await,
+        FaultPattern::OldTermBacklog => steps.old_term_backlog().await,
+        FaultPattern::PowerLossAfterCommit => steps.power_loss_after_commit().await,
     };
 }
 

@@ -11,7 +11,7 @@ class FixedLeader(Elections):
     def start(self):
         self.term, self.leader = 1, node.ids[0]
         self.role = "leader" if node.id == self.leader else "follower"
-        node.role(self.role, self.term)
+        node.report_raft(self.raft_state)
 
 
 run(FixedLeader())

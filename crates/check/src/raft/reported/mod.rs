@@ -1,0 +1,123 @@
+//! The rules of figure 2 of the Raft paper, checked on the state that external programs report.
+//!
+//! The invariants of [`super`] fail only once a broken rule has had a consequence, and most of them assume that events
+//! describe durable state. Programs report the state in their memory after every event. That shows each decision, so a
+//! rule fails as soon as it is broken. Message bodies are not interpreted: a message is taken to tell its receiver
+//! everything that the sender has done so far, which is an upper bound for any protocol.
+
+mod elections;
+mod observations;
+mod replication;
+#[cfg(test)]
+mod tests;
+
+use super::{ClusterState, Property, committed_immutable, format_seconds, leader_completeness, log_matching};
+use crate::history::History;
+use crate::{CheckName, Violation};
+use observations::Observations;
+use schism_trace::kv::RequestId;
+use schism_trace::{Event, EventKind, HostId, Trace};
+use std::collections::BTreeMap;
+
+/// A rule, with its source, and the check under which it is reported.
+struct Rule(CheckName, &'static str);
+
+impl Rule {
+    /// Returns the violation in which the host of `event` did `action`, involving `others`.
+    fn broken(&self, event: &Event, others: &[HostId], action: String) -> Option<Violation> {
+        let explanation = format!("at {}, {} {action}. Rule: {}", format_seconds(event.t_ns), event.host, self.1);
+        Some(Violation::from_event(self.0, event, &[&[event.host], others].concat(), &[], explanation))
+    }
+}
+
+const REPORT_STATE: Rule = Rule(
+    CheckName::ReportedState,
+    "this scenario requires nodes to report their Raft state from `init` onwards (`report_raft` in the Python library)",
+);
+const COMMIT_BEFORE_RESPONDING: Rule = Rule(
+    CheckName::ReportedState,
+    "respond to a write only after its entry is committed (Raft paper, section 5.3), and report the real `log` and \
+     `commit_index`",
+);
+
+/// Returns the invariants that also hold for state in memory, each with the rule that preserves it.
+fn invariants() -> [(Box<dyn Property>, &'static str); 3] {
+    [
+        (
+            Box::new(log_matching::LogMatching::default()),
+            "a follower accepts entries only if its entry at prevLogIndex has the term prevLogTerm, and deletes a \
+             conflicting entry with all that follow it (Raft paper, section 5.3)",
+        ),
+        (
+            Box::new(leader_completeness::LeaderCompleteness::default()),
+            "a leader has every committed entry (Raft paper, section 5.4.1)",
+        ),
+        (
+            Box::new(committed_immutable::CommittedImmutable::default()),
+            "a committed entry never changes, so a follower commits only entries that it has matched with the leader's: \
+             min(leaderCommit, index of last new entry) (Raft paper, figure 2 and section 5.3)",
+        ),
+    ]
+}
+
+/// Returns the first violation of a rule in a sorted trace. Later ones are usually its consequences.
+///
+/// If `is_required` is set, every node must report its state. `history` is given if the service is a key-value store,
+/// whose writes must go through the log.
+pub fn check_reported(trace: &Trace, history: Option<&History>, is_required: bool) -> Option<Violation> {
+    let operations = history.iter().flat_map(|history| &history.operations);
+    let writes: BTreeMap<RequestId, u64> = operations
+        .filter(|operation| operation.op.is_write())
+        .map(|operation| (operation.request_id, operation.start_ns))
+        .collect();
+    let (mut cluster, mut seen, mut invariants) = (ClusterState::default(), Observations::new(trace), invariants());
+    for event in trace.events.iter().filter(|event| (1..=trace.nodes).contains(&event.host.index())) {
+        let violation = check_completeness(event, &seen, &writes, is_required)
+            .or_else(|| elections::check(event, &cluster, &seen))
+            .or_else(|| replication::check(event, &cluster, &seen))
+            .or_else(|| {
+                invariants.iter_mut().find_map(|(invariant, rule)| {
+                    let mut violation = invariant.observe(event, &cluster)?;
+                    violation.certificate.explanation.push_str(&format!(". Rule: {rule}"));
+                    // Put the node that broke the rule first.
+                    let certificate = &mut violation.certificate;
+                    certificate.nodes.sort_by_key(|node| *node != event.host);
+                    certificate.terms.clear();
+                    Some(violation)
+                })
+            });
+        if violation.is_some() {
+            return violation;
+        }
+        seen.apply(event, &cluster);
+        cluster.apply(event);
+        if let EventKind::Restored { upto } = event.kind {
+            cluster.restore_snapshot(event.host, upto);
+        }
+    }
+    None
+}
+
+/// Checks that the reports account for what a node does. `writes` holds the time at which each write was invoked.
+fn check_completeness(
+    event: &Event,
+    seen: &Observations,
+    writes: &BTreeMap<RequestId, u64>,
+    is_required: bool,
+) -> Option<Violation> {
+    match event.kind {
+        EventKind::Send { .. } if is_required && !seen.node(event.host).has_reported => {
+            REPORT_STATE.broken(event, &[], "sent a message without having reported its Raft state".to_owned())
+        }
+        // An entry may hold several writes, but none that was invoked after the entry was created.
+        EventKind::Acknowledge { request_id, .. } if is_required || !seen.created_ns.is_empty() => {
+            let invoked_ns = *writes.get(&request_id).filter(|invoked_ns| seen.newest_committed_ns < **invoked_ns)?;
+            let action = format!(
+                "acknowledged a write that was invoked at {}, but no entry appended since then is reported as committed",
+                format_seconds(invoked_ns)
+            );
+            COMMIT_BEFORE_RESPONDING.broken(event, &[], action)
+        }
+        _ => None,
+    }
+}

@@ -1,0 +1,214 @@
+//! What each node has done, and what it can know about the others from the messages that it has received.
+
+use crate::raft::replicas::{ClusterState, ReplicaState};
+use schism_trace::{Event, EventKind, HostId, HostSet, LogPosition, MessageId, Role, Trace};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The observations about one process.
+#[derive(Default)]
+pub(super) struct Process {
+    /// Whether the process has reported its term. Until then, log events describe what it recovered from disk.
+    pub has_reported: bool,
+    pub term: u64,
+    pub vote: Option<HostId>,
+    pub is_candidate: bool,
+    /// The term in which the process is leader.
+    pub leader_term: Option<u64>,
+    pub commit_index: u64,
+    /// The nodes that may have told the process of their vote for it in this term.
+    pub voters: HostSet,
+    /// The highest index that each node may have acknowledged to the process in this term.
+    pub acknowledged: BTreeMap<HostId, u64>,
+    /// The highest term in which each node has sent a message that the process received.
+    pub heard_terms: BTreeMap<HostId, u64>,
+    /// The highest commit index of any sender.
+    pub heard_commit: u64,
+    /// The number of successive round trips in which the process, as leader, had a response from a higher term.
+    pub outdated_rounds: u32,
+}
+
+/// The past actions of a node, which a restart does not undo.
+#[derive(Default)]
+struct NodeRecord {
+    votes: BTreeSet<(u64, HostId)>,
+    /// For each term, the length of the longest prefix that the node shared with that term's leader during the term.
+    matched: BTreeMap<u64, u64>,
+    /// The latest vote on which another node may depend.
+    promised_vote: Option<(u64, HostId)>,
+}
+
+/// The most that a message can tell its receiver.
+struct MessageFacts {
+    sender_term: u64,
+    sender_commit: u64,
+    /// The receiver's term when the message was sent, to which `has_voted` and `matched` refer.
+    receiver_term: u64,
+    has_voted: bool,
+    matched: u64,
+    /// The term in which the sender was leader, and its [`Process::outdated_rounds`].
+    leadership: Option<(u64, u32)>,
+    cause: Option<MessageId>,
+}
+
+/// The observations about all nodes.
+#[derive(Default)]
+pub(super) struct Observations {
+    pub nodes: HostSet,
+    /// The leader of each term.
+    pub leaders: BTreeMap<u64, HostId>,
+    /// The term and index of the last entry of each candidate, by term and candidate.
+    pub campaigns: BTreeMap<(u64, HostId), (u64, u64)>,
+    /// The time at which each entry was first appended.
+    pub created_ns: BTreeMap<LogPosition, u64>,
+    /// The time at which the newest committed entry was first appended.
+    pub newest_committed_ns: u64,
+    processes: Vec<Process>,
+    records: Vec<NodeRecord>,
+    /// The log with which each former leader ended its term.
+    final_logs: BTreeMap<u64, ReplicaState>,
+    messages: BTreeMap<MessageId, MessageFacts>,
+}
+
+impl Observations {
+    pub(super) fn new(trace: &Trace) -> Observations {
+        Observations {
+            nodes: trace.node_ids().collect(),
+            processes: (0..=trace.nodes).map(|_| Process::default()).collect(),
+            records: (0..=trace.nodes).map(|_| NodeRecord::default()).collect(),
+            ..Observations::default()
+        }
+    }
+
+    /// Returns the current process of `node` or, if it has not reported yet, what is left of the previous one.
+    pub(super) fn node(&self, node: HostId) -> &Process {
+        &self.processes[node.index()]
+    }
+
+    pub(super) fn promised_vote(&self, node: HostId) -> Option<(u64, HostId)> {
+        self.records[node.index()].promised_vote
+    }
+
+    pub(super) fn is_majority(&self, nodes: HostSet) -> bool {
+        nodes.len() * 2 > self.nodes.len()
+    }
+
+    /// Returns the log that the leader of `term` has, or had when its term ended.
+    pub(super) fn leader_log<'a>(&'a self, term: u64, cluster: &'a ClusterState) -> Option<&'a ReplicaState> {
+        let leader = *self.leaders.get(&term)?;
+        if self.node(leader).leader_term == Some(term) {
+            Some(cluster.node(leader))
+        } else {
+            self.final_logs.get(&term)
+        }
+    }
+
+    /// Applies an event of a node, given the cluster state just before it.
+    pub(super) fn apply(&mut self, event: &Event, before: &ClusterState) {
+        let host = event.host;
+        if matches!(event.kind, EventKind::Role { .. } | EventKind::Crash)
+            && let Some(term) = self.processes[host.index()].leader_term.take()
+        {
+            self.final_logs.insert(term, before.node(host).clone());
+        }
+        let process = &mut self.processes[host.index()];
+        match event.kind {
+            EventKind::Vote { term, candidate, .. } => self.record_vote(host, term, candidate, before),
+            EventKind::Role { role, term, .. } => {
+                process.is_candidate = role == Role::Candidate;
+                if role == Role::Leader {
+                    process.leader_term = Some(term);
+                    self.leaders.insert(term, host);
+                } else if role == Role::Candidate {
+                    self.campaigns.insert((term, host), before.node(host).last_term_and_index());
+                }
+            }
+            EventKind::Append { at, .. } => drop(self.created_ns.entry(at).or_insert(event.t_ns)),
+            EventKind::Commit { upto } => {
+                process.commit_index = upto.index;
+                let created_ns = self.created_ns.get(&upto).copied().unwrap_or(event.t_ns);
+                self.newest_committed_ns = self.newest_committed_ns.max(created_ns);
+            }
+            EventKind::Send { to, message, cause, .. } if process.has_reported && self.nodes.contains(to) => {
+                let facts = self.record_send(host, to, cause, before);
+                self.messages.insert(message, facts);
+            }
+            EventKind::Deliver { message, .. } => self.record_delivery(host, message),
+            EventKind::Crash => *process = Process { term: process.term, ..Process::default() },
+            EventKind::Wipe => self.records[host.index()].promised_vote = None,
+            _ => {}
+        }
+    }
+
+    fn record_vote(&mut self, host: HostId, term: u64, candidate: HostId, before: &ClusterState) {
+        let old_term = self.node(host).term;
+        if term != old_term {
+            // An acknowledgement may be sent after the term has ended.
+            self.record_match(host, old_term, before);
+            let process = &mut self.processes[host.index()];
+            (process.voters, process.acknowledged, process.outdated_rounds) = Default::default();
+        }
+        let process = &mut self.processes[host.index()];
+        (process.has_reported, process.term) = (true, term);
+        process.vote = (candidate != HostId::WORLD).then_some(candidate);
+        self.records[host.index()].votes.insert((term, candidate));
+    }
+
+    fn record_match(&mut self, host: HostId, term: u64, cluster: &ClusterState) {
+        if let Some(leader_log) = self.leader_log(term, cluster) {
+            let length = cluster.common_prefix(cluster.node(host), leader_log);
+            let matched = self.records[host.index()].matched.entry(term).or_default();
+            *matched = length.max(*matched);
+        }
+    }
+
+    fn record_send(
+        &mut self,
+        from: HostId,
+        to: HostId,
+        cause: Option<MessageId>,
+        cluster: &ClusterState,
+    ) -> MessageFacts {
+        let receiver_term = self.node(to).term;
+        if self.node(from).term == receiver_term && self.node(to).leader_term.is_some() {
+            self.record_match(from, receiver_term, cluster);
+        }
+        let (sender, record) = (&self.processes[from.index()], &mut self.records[from.index()]);
+        if sender.leader_term.is_some() {
+            record.promised_vote = Some((sender.term, from));
+        } else if sender.vote == Some(to) && !self.leaders.contains_key(&sender.term) {
+            record.promised_vote = Some((sender.term, to));
+        }
+        MessageFacts {
+            sender_term: sender.term,
+            sender_commit: sender.commit_index,
+            receiver_term,
+            has_voted: record.votes.contains(&(receiver_term, to)),
+            matched: record.matched.get(&receiver_term).copied().unwrap_or(0),
+            leadership: sender.leader_term.map(|term| (term, sender.outdated_rounds)),
+            cause,
+        }
+    }
+
+    fn record_delivery(&mut self, host: HostId, message: MessageId) {
+        let Some(facts) = self.messages.get(&message) else { return };
+        let (process, from) = (&mut self.processes[host.index()], message.host);
+        let heard_term = process.heard_terms.entry(from).or_default();
+        *heard_term = facts.sender_term.max(*heard_term);
+        process.heard_commit = process.heard_commit.max(facts.sender_commit);
+        if facts.receiver_term != process.term {
+            return;
+        }
+        if facts.has_voted {
+            process.voters = process.voters.union(HostSet::singleton(from));
+        }
+        let acknowledged = process.acknowledged.entry(from).or_default();
+        *acknowledged = facts.matched.max(*acknowledged);
+        let request = facts.cause.filter(|cause| cause.host == host).and_then(|cause| self.messages.get(&cause));
+        if let Some((term, rounds)) = request.and_then(|request| request.leadership)
+            && term == process.term
+            && facts.sender_term > term
+        {
+            process.outdated_rounds = process.outdated_rounds.max(rounds + 1);
+        }
+    }
+}

@@ -1,0 +1,183 @@
+//! The rules for replicating and committing entries (Raft paper, sections 5.3 and 5.4.2).
+
+use super::{Observations, Rule};
+use crate::raft::ClusterState;
+use crate::raft::current_term_commit::CURRENT_TERM_RULE;
+use crate::{CheckName, Violation};
+use schism_trace::{Event, EventKind, HostId, HostSet, LogPosition};
+
+const APPEND_ONLY: Rule = Rule(
+    CheckName::LogMatching,
+    "a leader only appends entries of its own term, and never overwrites or deletes any (Raft paper, section 5.3)",
+);
+const CURRENT_LEADER: Rule = Rule(
+    CheckName::LogMatching,
+    "a node rejects AppendEntries from earlier terms; otherwise it adopts the leader's term and becomes a follower \
+     (Raft paper, sections 5.1 and 5.2)",
+);
+const SAME_INDEX: Rule = Rule(
+    CheckName::LogMatching,
+    "a follower accepts entries only if it has the entry at prevLogIndex, and stores each of them once, at the index that \
+     it has in the leader's log (Raft paper, section 5.3)",
+);
+const DELETE_ONLY_CONFLICTS: Rule = Rule(
+    CheckName::LogMatching,
+    "a follower deletes entries only if they conflict with the leader's, because a request may be late or duplicated \
+     (Raft paper, figure 2 and section 5.3)",
+);
+const MATCH_INDEX: Rule = Rule(
+    CheckName::CommitQuorum,
+    "matchIndex starts at 0 in each term, and covers only entries that the follower has stored and acknowledged in that \
+     term (Raft paper, figure 2 and section 5.3)",
+);
+const COMMIT_ON_MAJORITY: Rule = Rule(
+    CheckName::CommitQuorum,
+    "a leader commits an entry once a majority has stored and acknowledged it in the leader's current term (Raft paper, \
+     section 5.3)",
+);
+const CURRENT_TERM: Rule = Rule(CheckName::CommitQuorum, CURRENT_TERM_RULE);
+const FOLLOW_COMMIT: Rule = Rule(
+    CheckName::CommitQuorum,
+    "a follower commits up to min(leaderCommit, index of last new entry) (Raft paper, figure 2)",
+);
+const COMMIT_INCREASES: Rule =
+    Rule(CheckName::Monotonic, "commitIndex changes only if leaderCommit is higher (Raft paper, figure 2)");
+const PERSIST_LOG: Rule = Rule(
+    CheckName::LogDurability,
+    "a node saves and syncs entries, and currentTerm, before it acknowledges them or counts itself for them (Raft paper, \
+     figure 2)",
+);
+
+/// Returns the rule that `event` breaks, if any.
+pub(super) fn check(event: &Event, before: &ClusterState, seen: &Observations) -> Option<Violation> {
+    let node = seen.node(event.host);
+    match event.kind {
+        EventKind::Vote { term, .. } if !node.has_reported => check_recovery(event, term, before, seen),
+        _ if !node.has_reported => None,
+        EventKind::Truncate { from } if node.leader_term.is_some() => {
+            APPEND_ONLY.broken(event, &[], format!("deleted its entries from index {from} as leader"))
+        }
+        EventKind::Append { at, .. } if node.leader_term.is_some() => {
+            let action = || format!("appended an entry of term {} as leader of term {}", at.term, node.term);
+            (at.term != node.term).then(|| APPEND_ONLY.broken(event, &[], action()))?
+        }
+        EventKind::Truncate { from } => check_truncation(event, from, before, seen),
+        EventKind::Append { at, .. } => check_append(event, at, before, seen),
+        EventKind::Progress { follower, match_index, .. } => {
+            let known = node.acknowledged.get(&follower).copied().unwrap_or(0);
+            let action = || {
+                format!(
+                    "set matchIndex for {follower} to {match_index}, although {follower} can have acknowledged at most \
+                     index {known} in term {}",
+                    node.term
+                )
+            };
+            (match_index > known).then(|| MATCH_INDEX.broken(event, &[follower], action()))?
+        }
+        // The formula in figure 2 lowers the commit index if a late request carries a higher one but few entries.
+        EventKind::Commit { upto } if upto.index < node.commit_index && node.heard_commit <= node.commit_index => {
+            let action = format!("lowered its commit index from {} to {}", node.commit_index, upto.index);
+            COMMIT_INCREASES.broken(event, &[], action)
+        }
+        EventKind::Commit { upto } | EventKind::SnapshotInstalled { upto: Some(upto), .. } => {
+            check_commit(event, upto, before, seen)
+        }
+        _ => None,
+    }
+}
+
+fn check_truncation(event: &Event, from: u64, before: &ClusterState, seen: &Observations) -> Option<Violation> {
+    let term = seen.node(event.host).term;
+    let Some(leader_log) = seen.leader_log(term, before) else {
+        let action = format!("deleted its entries from index {from} in term {term}, which has no leader");
+        return CURRENT_LEADER.broken(event, &[], action);
+    };
+    let leader = seen.leaders[&term];
+    let action = || format!("deleted its entries from index {from}, although its leader {leader} has the same entry");
+    let is_shared = before.term_at(leader_log, from)? == before.term_at(before.node(event.host), from)?;
+    is_shared.then(|| DELETE_ONLY_CONFLICTS.broken(event, &[leader], action()))?
+}
+
+fn check_append(event: &Event, at: LogPosition, before: &ClusterState, seen: &Observations) -> Option<Violation> {
+    let (node, LogPosition { index, term, .. }) = (seen.node(event.host), at);
+    let leader_log = seen.leader_log(node.term, before);
+    let is_from_leader = leader_log.is_some_and(|log| before.holds(log, at));
+    if is_from_leader && !node.is_candidate {
+        return None;
+    }
+    let role = if node.is_candidate { "candidate" } else { "follower" };
+    let action = format!("appended an entry of term {term} at index {index} as a {role} in term {}", node.term);
+    match leader_log {
+        None => CURRENT_LEADER.broken(event, &[], format!("{action}, which has no leader")),
+        Some(_) if is_from_leader => CURRENT_LEADER.broken(event, &[], action),
+        Some(_) => {
+            let rule = if seen.created_ns.contains_key(&at) { CURRENT_LEADER } else { SAME_INDEX };
+            let leader = seen.leaders[&node.term];
+            rule.broken(event, &[leader], format!("{action}, whose leader {leader} has no such entry"))
+        }
+    }
+}
+
+/// Returns the nodes that hold `entry` and reject leaders of earlier terms, which could overwrite it.
+fn holders(entry: LogPosition, cluster: &ClusterState, term_of: impl Fn(HostId) -> u64, nodes: HostSet) -> HostSet {
+    nodes.iter().filter(|node| cluster.holds(cluster.node(*node), entry) && term_of(*node) >= entry.term).collect()
+}
+
+fn check_commit(event: &Event, upto: LogPosition, before: &ClusterState, seen: &Observations) -> Option<Violation> {
+    if before.last_committed().is_some_and(|known| known.index >= upto.index) {
+        return None;
+    }
+    let (node, index) = (seen.node(event.host), upto.index);
+    let holders = holders(upto, before, |node| seen.node(node).term, seen.nodes).union(HostSet::singleton(event.host));
+    if node.leader_term.is_none() {
+        // With three nodes, a follower and its leader are a majority.
+        let is_safe = upto.term == node.term && seen.is_majority(holders);
+        let action = || format!("committed index {index}, which no leader has committed");
+        return (!is_safe).then(|| FOLLOW_COMMIT.broken(event, &[], action()))?;
+    }
+    let supporters = |index: u64| -> HostSet {
+        let followers = node.acknowledged.iter().filter(|(_, matched)| **matched >= index).map(|(node, _)| *node);
+        followers.chain([event.host]).collect()
+    };
+    let (known, nodes) = (supporters(index), seen.nodes.len());
+    if !seen.is_majority(known) {
+        let action =
+            format!("committed index {index}, which it can know to be on {} of {nodes} nodes ({known})", known.len());
+        return COMMIT_ON_MAJORITY.broken(event, &[], action);
+    }
+    let is_own_entry_on_majority = |&matched: &u64| {
+        before.term_at(before.node(event.host), matched) == Some(node.term) && seen.is_majority(supporters(matched))
+    };
+    // Section 5.4.2 also allows committing an entry that is stored on every server.
+    if upto.term != node.term && known != seen.nodes && !node.acknowledged.values().any(is_own_entry_on_majority) {
+        let action = format!(
+            "committed index {index} of term {} as leader of term {}, before a majority had acknowledged an entry of \
+             its own term",
+            upto.term, node.term
+        );
+        return CURRENT_TERM.broken(event, &[], action);
+    }
+    let lost = known.difference(holders);
+    let action = || format!("committed index {index}, which {lost} had acknowledged but lost in a restart");
+    (!seen.is_majority(holders)).then(|| PERSIST_LOG.broken(event, &Vec::from_iter(lost.iter()), action()))?
+}
+
+/// Checks that the committed entries are still on a majority after a node has restarted in `term`.
+fn check_recovery(event: &Event, term: u64, before: &ClusterState, seen: &Observations) -> Option<Violation> {
+    let entry = before.last_committed()?;
+    let term_of = |node| if node == event.host { term } else { seen.node(node).term };
+    let holders = holders(entry, before, term_of, seen.nodes);
+    if seen.is_majority(holders) || holders.contains(event.host) {
+        return None;
+    }
+    let action = format!(
+        "restarted in term {term} with a log that ends at index {}, so the committed entry {} of term {} is safe on \
+         only {} of {} nodes",
+        before.node(event.host).last_term_and_index().1,
+        entry.index,
+        entry.term,
+        holders.len(),
+        seen.nodes.len()
+    );
+    PERSIST_LOG.broken(event, &[], action)
+}

@@ -1,0 +1,172 @@
+//! Each test has a run that breaks a rule and a similar one that does not. The course's incorrect programs test the
+//! rules on whole runs, so these tests concentrate on what correct implementations may do.
+
+use super::*;
+use crate::raft::testing::{append, at, n, trace, vote};
+use schism_trace::{KeyScope, MessageId, MessageKind, Role};
+
+/// The events of a run of five nodes.
+#[derive(Clone)]
+struct Run(Vec<(u16, EventKind)>);
+
+impl Run {
+    /// Returns a run in which n1 is leader of term 1 and has appended one entry.
+    fn new() -> Run {
+        let started = Run((1..=5).map(|node| (node, vote(0, 0, false))).collect());
+        started.elect(1, 1, &[2, 3]).then(1, append(at(1, 1, 1), 1))
+    }
+
+    fn then(mut self, node: u16, event: EventKind) -> Run {
+        self.0.push((node, event));
+        self
+    }
+
+    fn role(self, node: u16, role: Role, term: u64) -> Run {
+        self.then(node, EventKind::Role { role, scope: KeyScope::All, term })
+    }
+
+    fn message(self, from: u16, to: u16) -> Run {
+        let (message, class) = (MessageId { host: n(from), number: self.0.len() as u32 }, MessageKind::Other);
+        let cause = self.0.iter().rev().find_map(|(node, event)| match event {
+            EventKind::Deliver { message, .. } if *node == from => Some(*message),
+            _ => None,
+        });
+        self.then(from, EventKind::Send { to: n(to), message, class, cause, payload: 0 })
+            .then(to, EventKind::Deliver { from: n(from), message, class })
+    }
+
+    fn campaign(self, node: u16, term: u64, voters: &[u16]) -> Run {
+        let run = self.then(node, vote(term, node, false)).role(node, Role::Candidate, term);
+        voters
+            .iter()
+            .fold(run, |run, &voter| run.message(node, voter).then(voter, vote(term, node, false)).message(voter, node))
+    }
+
+    fn elect(self, node: u16, term: u64, voters: &[u16]) -> Run {
+        self.campaign(node, term, voters).role(node, Role::Leader, term)
+    }
+
+    /// Replicates n1's first entry.
+    fn replicate(self, followers: &[u16]) -> Run {
+        followers.iter().fold(self, |run, &node| run.then(node, append(at(1, 1, 1), 1)).message(node, 1))
+    }
+
+    fn commit(self, node: u16) -> Run {
+        self.then(node, EventKind::Commit { upto: at(1, 1, 1) })
+    }
+
+    fn restart(self, node: u16, has_entry: bool, recovered_vote: EventKind) -> Run {
+        let last = has_entry.then_some(at(1, 1, 1));
+        self.then(node, EventKind::Crash).then(node, EventKind::FoundLog { last }).then(node, recovered_vote)
+    }
+
+    #[track_caller]
+    fn passes(self) {
+        assert_eq!(check_reported(&trace(&self.0), None, true), None);
+    }
+
+    /// Asserts that the last event breaks the rule that contains `rule`.
+    #[track_caller]
+    fn breaks(self, rule: &str) {
+        let trace = trace(&self.0);
+        let certificate = check_reported(&trace, None, true).expect("no violation").certificate;
+        assert!(certificate.explanation.contains(rule), "{}", certificate.explanation);
+        let last = trace.events.last().unwrap();
+        assert_eq!((certificate.at_ns, certificate.nodes[0]), (Some(last.t_ns), last.host));
+    }
+}
+
+#[test]
+fn vote_may_change_only_to_the_elected_leader() {
+    let rival = Run::new().campaign(4, 1, &[]);
+    rival.clone().then(4, vote(1, 1, false)).passes();
+    rival.clone().then(2, vote(1, 4, false)).breaks("at most one candidate");
+    rival.then(2, vote(1, 0, false)).breaks("at most one candidate");
+}
+
+#[test]
+fn leader_needs_a_majority_of_received_votes_of_its_term() {
+    Run::new().elect(2, 2, &[3, 4]).passes();
+    Run::new().elect(2, 2, &[3, 3]).breaks("2 of 5 votes");
+    Run::new().campaign(2, 2, &[3]).elect(2, 3, &[4]).breaks("2 of 5 votes");
+    let unsent = Run::new().campaign(2, 2, &[3]).message(2, 4).then(4, vote(2, 2, false));
+    unsent.clone().role(2, Role::Leader, 2).breaks("2 of 5 votes");
+    unsent.then(4, vote(3, 0, false)).message(4, 2).role(2, Role::Leader, 2).passes();
+}
+
+#[test]
+fn voter_compares_terms_and_logs() {
+    let asked = Run::new().replicate(&[2]).campaign(4, 2, &[]).message(4, 2).message(4, 3);
+    asked.clone().then(3, vote(2, 4, false)).passes();
+    asked.clone().then(3, vote(3, 4, false)).breaks("rejects requests from earlier terms");
+    asked.then(2, vote(2, 4, false)).breaks("section 5.4.1");
+}
+
+#[test]
+fn only_state_on_which_others_depend_must_survive_a_restart() {
+    let forgets = |run: Run, node| run.restart(node, false, vote(0, 0, false));
+    forgets(Run::new().then(4, vote(1, 0, false)).message(4, 1), 4).passes();
+    forgets(Run::new().campaign(4, 2, &[5]), 4).passes();
+    forgets(Run::new().campaign(4, 2, &[5]), 5).breaks("currentTerm and votedFor");
+    let committed = Run::new().replicate(&[2, 3]).commit(1);
+    committed.clone().restart(1, false, vote(1, 1, false)).breaks("safe on only 2 of 5");
+    let with_spare = committed.then(4, vote(1, 0, false)).replicate(&[4]).restart(1, false, vote(1, 1, false));
+    with_spare.clone().restart(4, true, vote(1, 0, false)).passes();
+    with_spare.restart(4, true, vote(0, 0, false)).breaks("safe on only 2 of 5");
+    Run::new().replicate(&[2, 3]).restart(2, false, vote(1, 1, false)).commit(1).breaks("lost in a restart");
+}
+
+#[test]
+fn commit_needs_acknowledgements_from_a_majority() {
+    Run::new().replicate(&[2, 3]).commit(1).commit(2).passes();
+    Run::new().replicate(&[2]).then(3, append(at(1, 1, 1), 1)).commit(1).breaks("on 2 of 5 nodes");
+    Run::new().replicate(&[2]).commit(2).breaks("no leader has committed");
+}
+
+#[test]
+fn old_entry_is_committed_only_on_all_nodes_or_with_a_current_one() {
+    let reelected = Run::new().elect(1, 2, &[2, 3, 4, 5]).then(1, append(at(2, 1, 2), 2)).replicate(&[2, 3]);
+    reelected.clone().commit(1).breaks("figure 8");
+    reelected.clone().replicate(&[4, 5]).commit(1).passes();
+    let acknowledge = |run: Run, node| run.then(node, append(at(2, 1, 2), 2)).message(node, 1);
+    [2, 3].into_iter().fold(reelected, acknowledge).commit(1).passes();
+}
+
+#[test]
+fn log_follows_only_the_current_leader() {
+    let truncate = EventKind::Truncate { from: 1 };
+    Run::new().then(1, truncate).breaks("only appends");
+    Run::new().replicate(&[2]).then(2, truncate).breaks("only if they conflict");
+    Run::new().replicate(&[2]).elect(3, 2, &[4, 5]).then(2, vote(2, 0, false)).then(2, truncate).passes();
+    Run::new().elect(3, 2, &[4, 5]).replicate(&[2]).passes();
+    Run::new().elect(3, 2, &[4, 5]).then(4, append(at(1, 1, 1), 1)).breaks("rejects AppendEntries");
+}
+
+#[test]
+fn commit_index_may_decrease_only_as_in_figure_2() {
+    let extend = |run: Run, index| {
+        let entry = append(at(1, 1, index), index);
+        let run = [2, 3].into_iter().fold(run.then(1, entry), |run, node| run.then(node, entry).message(node, 1));
+        run.then(1, EventKind::Commit { upto: at(1, 1, index) })
+    };
+    let run = extend(Run::new().replicate(&[2, 3]), 2).message(1, 2).then(2, EventKind::Commit { upto: at(1, 1, 2) });
+    run.clone().commit(2).breaks("lowered its commit index");
+    extend(run, 3).message(1, 2).commit(2).passes();
+}
+
+#[test]
+fn leader_steps_down_after_responses_from_a_higher_term() {
+    let round_trip = |run: Run| run.message(1, 2).message(2, 1);
+    let outdated = round_trip(round_trip(Run::new().campaign(2, 2, &[])));
+    outdated.clone().message(2, 1).message(2, 1).message(1, 2).passes();
+    let mut ignored = round_trip(outdated).message(1, 2);
+    ignored.0.pop();
+    ignored.breaks("becomes a follower");
+}
+
+#[test]
+fn reports_are_needed_only_if_required() {
+    let silent = trace(&Run(Vec::new()).role(1, Role::Leader, 1).message(1, 2).0);
+    assert_eq!(check_reported(&silent, None, false), None);
+    assert_eq!(check_reported(&silent, None, true).map(|violation| violation.check), Some(CheckName::ReportedState));
+}

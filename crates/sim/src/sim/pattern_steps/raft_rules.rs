@@ -1,0 +1,211 @@
+//! Patterns that lead to the states in which the rules of figure 2 of the Raft paper matter.
+//!
+//! They follow the votes and commits that nodes record. They decide an election by connecting only the intended winner
+//! to a majority, and are meant for three nodes unless they say otherwise.
+
+use super::{FaultGuard, RESTART_MS, ROUND_TRIPS_MS, Steps};
+use crate::fault::kinds::{Hold, Messages, OneWay, Partition, Pause};
+use crate::fault::schedule::MessageChaos;
+use schism_trace::{Event, EventKind, HostId};
+
+/// The number of requests in a backlog. Implementations commonly send at most 64 or 100 entries in one message.
+const BACKLOG_REQUESTS: usize = 110;
+/// The number of requests that followers store without the leader learning of it.
+const UNACKNOWLEDGED_REQUESTS: usize = 12;
+
+impl<'a> Steps<'a, '_> {
+    /// Exposes a candidate that counts votes from an earlier term.
+    pub(super) async fn stale_votes(&mut self) -> Option<()> {
+        let _isolation = self.isolate(self.leader);
+        loop {
+            let candidate = self.campaign(|node| node != self.leader).await?;
+            // The requests are in flight, so only the responses are held.
+            let hold = self.hold(candidate);
+            // After a split vote, try the next campaign.
+            if self.vote_for(candidate, ROUND_TRIPS_MS[1], |_| true).await.is_some() {
+                self.campaign(|node| node == candidate).await?;
+                drop(hold);
+                return self.context.new_leader(self.leader).await.map(drop);
+            }
+        }
+    }
+
+    /// Exposes a candidate that counts a duplicated vote twice. Needs five nodes.
+    pub(super) async fn duplicate_votes(&mut self) -> Option<()> {
+        let _isolation = self.isolate(self.leader);
+        let nodes: Vec<_> = self.context.topology.node_ids().map(|node| self.target(node)).collect();
+        let chaos = MessageChaos { duplicate_ppm: 1_000_000, reorder_ms: ROUND_TRIPS_MS[1] / 2, ..MessageChaos::NONE };
+        let _duplicates = self.context.inject(Messages { from: nodes.clone(), to: nodes, kinds: Vec::new(), chaos });
+        let candidate = self.campaign(|node| node != self.leader).await?;
+        let voter = self.vote_for(candidate, ROUND_TRIPS_MS[1], |node| node != candidate).await?;
+        let _cut = self.isolate_except(candidate, voter);
+        self.context.sleep(2 * ROUND_TRIPS_MS[1]).await;
+        Some(())
+    }
+
+    /// Exposes a vote for a request from an earlier term. Needs five nodes.
+    pub(super) async fn stale_vote_request(&mut self) -> Option<()> {
+        // The pause keeps the voter's term and log behind during two elections.
+        let voter = self.any_follower();
+        let (pause, hold) = (self.context.inject(Pause { target: self.target(voter) }), self.hold(voter));
+        let isolation = self.isolate(self.leader);
+        let first = self.context.new_leader(self.leader).await?;
+        let held_request = self.hold_between(first, voter);
+        let (_deposed, voter_isolation) = (self.isolate_except(first, voter), self.isolate_except(voter, first));
+        // Faults end before others start at the same instant, which would release the request.
+        self.context.sleep(1).await;
+        drop((hold, isolation));
+        self.context.new_leader(first).await?;
+        drop((pause, voter_isolation));
+        // The voter learns of the second term without voting in it.
+        self.vote_for(HostId::WORLD, self.context.election_wait_ms(), |node| node == voter).await?;
+        let _voter_isolation = self.isolate_except(voter, first);
+        drop(held_request);
+        self.context.sleep(ROUND_TRIPS_MS[1]).await;
+        Some(())
+    }
+
+    /// Exposes a leader that counts acknowledgements from an earlier term, or keeps its `matchIndex`.
+    pub(super) async fn stale_acks(&mut self) -> Option<()> {
+        let (leader, follower) = self.context.peer_message(Some(self.leader)).await?;
+        let _hold = self.hold_between(leader, follower);
+        let voter = self.other_than([leader, follower]);
+        let _cut = self.cut(voter, follower);
+        // The voter's campaign deposes the leader, whose longer log then wins it the next election.
+        let isolation = self.isolate(voter);
+        self.campaign(|node| node == voter).await?;
+        self.sleep(ROUND_TRIPS_MS).await;
+        drop(isolation);
+        self.context.election(|node| node == leader).await.map(drop)
+    }
+
+    /// Exposes a vote for a candidate whose log has the same last term but is shorter.
+    pub(super) async fn lagging_candidate(&mut self) -> Option<()> {
+        let follower = self.any_follower();
+        let _cut = self.cut(self.leader, follower);
+        self.campaign(|node| node == follower).await?;
+        self.context.sleep(ROUND_TRIPS_MS[1]).await;
+        Some(())
+    }
+
+    /// Exposes mistakes in rejecting a deposed leader, in stepping down, in comparing logs, and in repairing them.
+    pub(super) async fn divergent_logs(&mut self) -> Option<()> {
+        let old = self.leader;
+        let loss = self.context.inject(OneWay { from: self.peer_targets(old), to: vec![self.target(old)] });
+        let is_request = |event: &Event| matches!(event.kind, EventKind::Deliver { from, .. } if event.host == old && self.is_client(from));
+        self.count(UNACKNOWLEDGED_REQUESTS, is_request).await;
+        let hold = self.hold(old);
+        let new = self.context.new_leader(old).await?;
+        self.commit_by(new).await;
+        let _cut = self.cut(old, new);
+        self.context.sleep(1).await;
+        // The old leader's entries reach a follower, from which it learns of the new term and then asks for a vote.
+        drop((loss, hold));
+        self.campaign(|node| node == old).await?;
+        self.context.sleep(ROUND_TRIPS_MS[1]).await;
+        Some(())
+    }
+
+    /// Exposes a leader that commits entries of an earlier term by counting their replicas. The backlog exceeds a batch,
+    /// so that the voter acknowledges old entries before it receives one of the current term.
+    pub(super) async fn old_term_backlog(&mut self) -> Option<()> {
+        let first = self.leader;
+        // Collecting the requests beforehand works even if an isolated leader steps down.
+        let clients = self.context.topology.all_clients().iter().map(|client| self.target(client)).collect();
+        let hold = self.context.inject(Hold { a: vec![self.target(first)], b: clients });
+        self.count(BACKLOG_REQUESTS, |event| matches!(event.kind, EventKind::Hold { to, .. } if to == first)).await;
+        // (a) Only the first leader has the backlog.
+        let isolation = self.isolate(first);
+        drop(hold);
+        // (b) Only the rival has the entries of its term.
+        let rival = self.context.new_leader(first).await?;
+        let rival_isolation = self.isolate(rival);
+        // (c) The first leader returns and replicates a part of the backlog.
+        drop(isolation);
+        self.context.election(|node| node == first).await?;
+        self.commit_by(first).await?;
+        // (d) Unless that commit included an entry of the current term, the rival can win and overwrite the backlog.
+        let _isolation = self.isolate(first);
+        drop(rival_isolation);
+        self.context.new_leader(first).await.map(drop)
+    }
+
+    /// Exposes entries or terms that a leader or a follower counts as stored before they are durable.
+    pub(super) async fn power_loss_after_commit(&mut self) -> Option<()> {
+        let crash = self.crash(self.leader);
+        let new = self.context.new_leader(self.leader).await?;
+        let _isolation = self.isolate(self.other_than([self.leader, new]));
+        drop(crash);
+        self.commit_by(new).await?;
+        if self.sampler.one_in(2) {
+            self.commit_by(new).await;
+        }
+        let nodes: Vec<_> = self.context.topology.node_ids().collect();
+        let _losses: Vec<_> = nodes.into_iter().map(|node| self.power_off(node, None)).collect();
+        self.sleep(RESTART_MS).await;
+        Some(())
+    }
+
+    /// Waits until a node for which `is_wanted` holds has voted for itself and sent its first request.
+    async fn campaign(&self, is_wanted: impl Fn(HostId) -> bool) -> Option<HostId> {
+        let mut candidate = None;
+        let select = |event: &Event| match event.kind {
+            EventKind::Vote { candidate: vote, committed: false, .. } if vote == event.host && is_wanted(vote) => {
+                candidate = candidate.or(Some(vote));
+                None
+            }
+            EventKind::Send { to, .. } if !self.is_client(to) => candidate.filter(|node| *node == event.host),
+            _ => None,
+        };
+        self.context.event(self.context.election_wait_ms(), select).await
+    }
+
+    /// Waits until a node for which `is_wanted` holds votes for `candidate`, and returns that node.
+    async fn vote_for(&self, candidate: HostId, limit_ms: u64, is_wanted: impl Fn(HostId) -> bool) -> Option<HostId> {
+        let is_vote = |kind| matches!(kind, EventKind::Vote { candidate: vote, .. } if vote == candidate);
+        self.context.event(limit_ms, |event| (is_vote(event.kind) && is_wanted(event.host)).then_some(event.host)).await
+    }
+
+    async fn commit_by(&self, node: HostId) -> Option<()> {
+        let select =
+            |event: &Event| (event.host == node && matches!(event.kind, EventKind::Commit { .. })).then_some(());
+        self.context.event(self.context.election_wait_ms(), select).await
+    }
+
+    /// Waits for `count` events that concern client requests, but not for so long that the clients give up.
+    async fn count(&self, mut count: usize, is_counted: impl Fn(&Event) -> bool) {
+        let select = |event: &Event| {
+            count = count.saturating_sub(usize::from(is_counted(event)));
+            (count == 0).then_some(())
+        };
+        self.context.event(self.context.schedule.attempt_timeout_ms / 2, select).await;
+    }
+
+    fn is_client(&self, host: HostId) -> bool {
+        self.context.topology.all_clients().contains(host)
+    }
+
+    fn any_follower(&mut self) -> HostId {
+        let mut followers = self.context.peers(self.leader);
+        self.sampler.shuffle(&mut followers);
+        followers[0]
+    }
+
+    fn other_than(&self, nodes: [HostId; 2]) -> HostId {
+        self.context.topology.node_ids().find(|node| !nodes.contains(node)).expect("patterns need three nodes")
+    }
+
+    fn hold_between(&self, a: HostId, b: HostId) -> FaultGuard<'a> {
+        self.context.inject(Hold { a: vec![self.target(a)], b: vec![self.target(b)] })
+    }
+
+    fn isolate_except(&self, node: HostId, peer: HostId) -> FaultGuard<'a> {
+        let others = self.context.peers(node).into_iter().filter(|other| *other != peer);
+        let groups = vec![vec![self.target(node)], others.map(|other| self.target(other)).collect()];
+        self.context.inject(Partition { groups })
+    }
+
+    fn cut(&self, a: HostId, b: HostId) -> FaultGuard<'a> {
+        self.context.inject(Partition { groups: vec![vec![self.target(a)], vec![self.target(b)]] })
+    }
+}
