@@ -1,35 +1,38 @@
-"""List transactions (`txn-list-append`) on top of raft.py. Each transaction is one log entry and takes effect when the entry
-is applied. Transactions therefore execute one at a time in log order, which gives strict serializability.
+"""List transactions (`txn-list-append`) on top of the course's Raft. Each transaction is one log entry and takes effect
+when the entry is applied. Transactions therefore execute one at a time in log order, which gives strict serializability.
 
     cargo nodes sweep chaos --system "nodes/txn-list-append:python3 examples/nodes/python/transactions.py" --seeds 20
 """
 
-from copy import copy
+import sys
 
-from raft import Raft, node, raft
+sys.path.append(f"{sys.path[0]}/../../course/solutions")
+
+from elections import node, run
+from snapshots import Snapshots
+from store import Store
 
 
-def run(state, steps):
+def execute(state, steps):
     """Executes the steps and returns a response with the results of the reads."""
     results = []
     for kind, key, value in steps:
         if kind == "r":
-            value = copy(state.get(str(key)))
+            value = state.get(str(key))
         else:
-            state.setdefault(str(key), []).append(value)
+            state[str(key)] = state.get(str(key), []) + [value]
         results.append([kind, key, value])
     return {"type": "txn_ok", "txn": results}
 
 
-def on_txn(raft, message):
-    # Commands in raft.py have a single key, which a transaction does not use.
-    body = {**message["body"], "key": None}
-    raft.on_write({**message, "body": body}, "txn", [body["txn"]])
+Store.apply_update = lambda store, kind, key, values: execute(store.kv, values[0])
 
 
-Raft.on_txn = on_txn
-Raft.write = lambda raft, kind, key, values: run(raft.kv, values[0])
-node.on("txn")(lambda message: raft.on_txn(message))
+class Transactions(Snapshots):
+    def on_txn(self, src, body):
+        # Replicate the transaction as a write whose value is the list of steps.
+        self.serve({"src": src, "body": {**body, "type": "write", "key": None, "value": body["txn"]}})
+
 
 if __name__ == "__main__":
-    node.run()
+    run(Transactions())

@@ -5,16 +5,15 @@ serializable.
     cargo nodes sweep chaos --system "nodes/txn-list-append:python3 examples/nodes/python/transactions_local_reads.py" --seeds 4
 """
 
-from transactions import Raft, node, on_txn, run
+from transactions import Transactions, execute, node, run
 
 
-def on_txn_or_read(raft, message):
-    steps = message["body"]["txn"]
-    if all(kind == "r" for kind, _, _ in steps):
-        node.reply(message, **run(raft.kv, steps))
-    else:
-        on_txn(raft, message)
+class LocalReads(Transactions):
+    def on_txn(self, src, body):
+        if all(kind == "r" for kind, _, _ in body["txn"]):
+            node.reply({"src": src, "body": body}, **execute(self.store.kv, body["txn"]))
+        else:
+            super().on_txn(src, body)
 
 
-Raft.on_txn = on_txn_or_read
-node.run()
+run(LocalReads())

@@ -80,7 +80,7 @@ pub(crate) struct Trial {
     pub faults: String,
     /// The points awarded for passing all practice seeds. The same number is awarded for passing all held-out seeds.
     pub points: u32,
-    /// The public seeds, in the syntax of `schism sweep --seeds`.
+    /// The public seeds, in the syntax of `schism sweep --seeds`, or an empty string for none.
     pub practice: String,
     /// The number of held-out seeds.
     pub held_out: u64,
@@ -142,6 +142,9 @@ impl Trial {
     /// # Errors
     /// Returns an error if the seed list is malformed or too long.
     pub(crate) fn practice_seeds(&self) -> Result<Vec<u64>, String> {
+        if self.practice.is_empty() {
+            return Ok(Vec::new());
+        }
         let seeds: SeedRange =
             self.practice.parse().map_err(|error| format!("practice = \"{}\": {error}", self.practice))?;
         if seeds.count() > MAX_SEEDS {

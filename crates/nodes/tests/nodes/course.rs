@@ -2,7 +2,8 @@
 //! submission is reported with a specific `state`.
 
 use serde_json::Value;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use tempfile::TempDir;
@@ -110,47 +111,66 @@ pub(crate) fn submit(class: &Path, student: &str, files: &[(&str, &str)]) {
     }
 }
 
-/// Returns a copy of the example course with one seed in each seed set.
-fn shortened_course() -> TempDir {
-    let dir = tempfile::tempdir().expect("cannot create the directory");
-    let text = std::fs::read_to_string(example_course().join("course.toml")).expect("cannot read the file");
-    let sims = example_course().join("sims").display().to_string();
-    let lines = text.lines().map(|line| match line.split(" = ").next() {
-        Some("practice") => "practice = \"0..1\"".to_owned(),
-        Some("held_out") => "held_out = 1".to_owned(),
-        _ => line.replace("\"sims/", &format!("\"{sims}/")),
-    });
-    std::fs::write(dir.path().join("course.toml"), lines.collect::<Vec<_>>().join("\n"))
-        .expect("cannot write the file");
-    dir
+/// A trial of the example course.
+struct Trial {
+    step: String,
+    name: String,
+    /// A course that has only this trial and its held-out seeds, so that grading can stop at the first lost points.
+    course: TempDir,
 }
 
-/// Returns a class directory with one submission for each incorrect program of `step`. Each submission includes the
-/// solution modules that the program imports.
-fn incorrect_submissions(step: &str) -> TempDir {
-    let class = tempfile::tempdir().expect("cannot create the directory");
-    let programs = |dir: &Path| {
-        let entries = std::fs::read_dir(dir).expect("cannot read the directory").flatten();
-        entries.map(|entry| entry.path()).filter(|path| path.extension().is_some_and(|extension| extension == "py"))
-    };
-    for program in programs(&example_course().join("wrong").join(step)) {
-        let file = program.file_name().expect("the path has no file name").to_string_lossy().into_owned();
-        let student = class.path().join(file.trim_end_matches(".py"));
-        for dir in ["wrong/step", "solutions"] {
-            std::fs::create_dir_all(student.join(dir)).expect("cannot create the directory");
+fn example_trials() -> Vec<Trial> {
+    let course: toml::Table = std::fs::read_to_string(example_course().join("course.toml")).unwrap().parse().unwrap();
+    let text = |value: &toml::Value| value.as_str().unwrap().to_owned();
+    let mut trials = Vec::new();
+    for step in course["steps"].as_array().unwrap() {
+        for trial in step["trials"].as_array().unwrap() {
+            let (mut course, mut step, mut trial) = (course.clone(), step.clone(), trial.clone());
+            trial["scenario"] = example_course().join(text(&trial["scenario"])).display().to_string().into();
+            trial["practice"] = "".into();
+            let found =
+                Trial { step: text(&step["name"]), name: text(&trial["name"]), course: TempDir::new().unwrap() };
+            step["trials"] = vec![trial].into();
+            course["steps"] = vec![step].into();
+            std::fs::write(found.course.path().join("course.toml"), course.to_string()).unwrap();
+            trials.push(found);
         }
-        std::fs::copy(&program, student.join("wrong/step").join(&file)).expect("cannot write the file");
-        for module in programs(&example_course().join("solutions")) {
-            std::fs::copy(
-                &module,
-                student.join("solutions").join(module.file_name().expect("the path has no file name")),
-            )
-            .expect("cannot write the file");
-        }
-        std::fs::write(student.join("nodes.toml"), format!("node = \"python3 wrong/step/{file}\"\n"))
-            .expect("cannot write the file");
     }
-    class
+    trials
+}
+
+impl Trial {
+    /// Grades a submission under the held-out seeds of salt `number`. Returns the reason and message of a failure.
+    fn failure(&self, submission: &Path, number: u32) -> Option<String> {
+        let mut command = grade_command(self.course.path(), submission);
+        command.args(["--format", "json", "--reveal", "--jobs", "1"]);
+        let output = command.env("SCHISM_COURSE_SALT", format!("class-salt-{number:010}")).output().unwrap();
+        let (rows, _) = parse_records(&output);
+        let row = rows.iter().find(|row| row["part"] == "held_out");
+        let row = row.unwrap_or_else(|| panic!("{}", String::from_utf8_lossy(&output.stderr)));
+        // An incorrect program must fail because of its bug, not because it is broken.
+        let is_broken = row["message"].as_str().is_some_and(|message| message.contains("Traceback"));
+        assert!(row["state"] == "passed" || row["state"] == "failed" && !is_broken, "{row}");
+        (row["state"] == "failed").then(|| format!("{}: {}", row["reason"], row["message"]))
+    }
+}
+
+fn python_files(dir: &Path) -> Vec<PathBuf> {
+    let paths = std::fs::read_dir(dir).expect("cannot read the directory").flatten().map(|entry| entry.path());
+    let mut files: Vec<_> = paths.filter(|path| path.extension().is_some_and(|extension| extension == "py")).collect();
+    files.sort();
+    files
+}
+
+/// Returns a submission with an incorrect program and the solutions that it imports.
+fn incorrect_submission(program: &Path) -> TempDir {
+    let dir = tempfile::tempdir().expect("cannot create the directory");
+    for module in python_files(&example_course().join("solutions")) {
+        std::fs::copy(&module, dir.path().join(module.file_name().unwrap())).expect("cannot write the file");
+    }
+    std::fs::copy(program, dir.path().join("main.py")).expect("cannot write the file");
+    std::fs::write(dir.path().join("nodes.toml"), "node = \"python3 main.py\"\n").expect("cannot write the file");
+    dir
 }
 
 /// Like a student's submission, the solutions include a copy of the node library. That copy must be up to date.
@@ -161,48 +181,67 @@ fn solutions_contain_the_current_node_library() {
 }
 
 #[test]
-fn first_two_solutions_pass_and_incorrect_programs_fail() {
-    let course = shortened_course();
-    let steps = ["--step", "primary", "--step", "elections"];
-    let (trials, students) = grade_records(course.path(), &example_course().join("solutions"), &steps);
-    assert_eq!((&students[0]["points"], &students[0]["max_points"]), (&20.into(), &20.into()), "{trials:?}");
-    for (step, caught) in [("primary", &["all_primaries", "takeover"][..]), ("elections", &["fixed_leader"])] {
-        let (_, students) = grade_records(course.path(), incorrect_submissions(step).path(), &["--step", step]);
-        assert_eq!(students.len(), 3, "expected three incorrect programs for {step}");
-        for student in students.iter().filter(|student| caught.iter().any(|name| student["student"] == *name)) {
-            assert!(student["points"].as_u64() < student["max_points"].as_u64(), "{student}");
-        }
+fn solutions_pass_the_trials_that_name_the_bugs_of_incorrect_programs() {
+    let trials = example_trials();
+    for (step, trial, program, expected) in [
+        ("primary", "first-node-cut", "takeover", "split_brain"),
+        ("elections", "late-votes", "counts_old_votes", "section 5.2"),
+        ("log", "divergent-logs", "longest_log_wins", "section 5.4.1"),
+        ("log", "figure-8", "commits_old_terms", "section 5.4.2"),
+        ("persistence", "voter-restart", "vote_not_saved", "votedFor"),
+    ] {
+        let trial = trials.iter().find(|known| known.step == step && known.name == trial).unwrap();
+        assert_eq!(trial.failure(&example_course().join("solutions"), 0), None, "{step}");
+        let submission = incorrect_submission(&example_course().join(format!("wrong/{step}/{program}.py")));
+        let failure = trial.failure(submission.path(), 0);
+        assert!(failure.as_ref().is_some_and(|failure| failure.contains(expected)), "{program}: {failure:?}");
     }
 }
 
-/// Grades all solutions and incorrect programs under all seeds. Set `SCHISM_COURSE=log` to grade only that step.
+/// Returns the numbers of the salts, of which there are `SCHISM_COURSE_SALTS`, and the trials. If `SCHISM_COURSE` is
+/// set, returns only the trials of that step.
+fn selected_salts_and_trials() -> (Range<u32>, Vec<Trial>) {
+    let salts = std::env::var("SCHISM_COURSE_SALTS").map_or(Ok(2), |count| count.parse());
+    let mut trials = example_trials();
+    trials.retain(|trial| std::env::var("SCHISM_COURSE").ok().is_none_or(|step| step == trial.step));
+    assert!(!trials.is_empty(), "SCHISM_COURSE must be unset or the name of a step");
+    (0..salts.ok().filter(|count| *count > 0).expect("SCHISM_COURSE_SALTS must be a positive number"), trials)
+}
+
 #[test]
-#[ignore = "takes twenty minutes on two cores"]
-fn solutions_get_full_marks_and_incorrect_programs_do_not() {
-    let only = std::env::var("SCHISM_COURSE").ok();
-    let all = ["primary", "elections", "log", "persistence", "snapshots"];
-    let steps: Vec<&str> = all.into_iter().filter(|step| only.as_ref().is_none_or(|only| only == step)).collect();
-    assert!(!steps.is_empty(), "SCHISM_COURSE must be unset or one of {all:?}");
-    let dir = tempfile::tempdir().expect("cannot create the directory");
-    let salt = dir.path().join("salt");
-    std::fs::write(&salt, "a salt for tests\n").expect("cannot write the file");
-    let salted = ["--salt-file", salt.to_str().expect("invalid UTF-8")];
-    for step in steps {
-        let step_args = [&salted[..], &["--step", step]].concat();
-        let (trials, students) = grade_records(&example_course(), &example_course().join("solutions"), &step_args);
-        let failed: Vec<_> = trials.iter().filter(|trial| trial["state"] != "passed").collect();
-        assert!(failed.is_empty() && students[0]["points"] == 20, "{step}: {failed:?}");
-        let (trials, students) = grade_records(&example_course(), incorrect_submissions(step).path(), &step_args);
-        assert_eq!(students.len(), 3, "expected three incorrect programs for {step}");
-        for student in &students {
-            let fails_in = |seed_set: &str| {
-                trials.iter().any(|trial| {
-                    trial["student"] == student["student"] && trial["part"] == seed_set && trial["state"] == "failed"
-                })
-            };
-            assert!(fails_in("practice") && fails_in("held_out"), "{step}: {student} was not caught");
+#[ignore = "takes half a minute per salt"]
+fn solutions_get_full_marks_under_every_salt() {
+    let ((salts, trials), solutions) = (selected_salts_and_trials(), example_course().join("solutions"));
+    let steps: BTreeSet<&str> = trials.iter().map(|trial| trial.step.as_str()).collect();
+    let arguments: Vec<&str> = steps.into_iter().flat_map(|step| ["--step", step]).collect();
+    let (practice, _) = grade_records(&example_course(), &solutions, &arguments);
+    let mut failures: Vec<_> = practice.iter().filter(|row| row["state"] != "passed").map(Value::to_string).collect();
+    for (salt, trial) in salts.flat_map(|salt| trials.iter().map(move |trial| (salt, trial))) {
+        let failure = trial.failure(&solutions, salt);
+        failures.extend(failure.map(|failure| format!("salt {salt}, {} {}: {failure}", trial.step, trial.name)));
+    }
+    assert!(failures.is_empty(), "{failures:#?}");
+}
+
+/// The practice seeds are left out, because they would give the same result under every salt.
+#[test]
+#[ignore = "takes a minute per salt"]
+fn incorrect_programs_lose_points_under_every_salt() {
+    let (salts, trials) = selected_salts_and_trials();
+    let mut missed = Vec::new();
+    for step in trials.chunk_by(|a, b| a.step == b.step) {
+        for program in python_files(&example_course().join("wrong").join(&step[0].step)) {
+            let (submission, mut trials) = (incorrect_submission(&program), Vec::from_iter(step));
+            for salt in salts.clone() {
+                match trials.iter().position(|trial| trial.failure(submission.path(), salt).is_some()) {
+                    // Start with the same trial under the next salt.
+                    Some(index) => trials[..=index].rotate_right(1),
+                    None => missed.push(format!("{} under salt {salt}", program.display())),
+                }
+            }
         }
     }
+    assert!(missed.is_empty(), "{missed:#?}");
 }
 
 #[test]

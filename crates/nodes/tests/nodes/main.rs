@@ -7,6 +7,7 @@ mod course_feedback;
 mod maelstrom_compatibility;
 #[cfg(target_os = "linux")]
 mod process_lifecycle;
+mod raft_reports;
 #[cfg(target_os = "linux")]
 mod sandbox;
 mod test_attribute;
@@ -95,6 +96,9 @@ fn run_program(text: &str, command: &str, service: NodeService, seed: u64) -> Re
     run(&parse_scenario(text), program_with_service(service, command), seed, &RunOptions::default())
 }
 
+/// The path of a complete Raft, for [`example_path`].
+const COURSE_RAFT: &str = "../course/solutions/snapshots.py";
+
 fn example_path(file: &str) -> String {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/nodes").join(file).display().to_string()
 }
@@ -119,7 +123,7 @@ fn python_raft_passes_where_dual_primary_fails() {
     let run_file = |file: &str| {
         run_program(&text, &format!("python3 '{}'", example_path(file)), NodeService::LinKv, 3).expect("the run failed")
     };
-    let raft = run_file("python/raft.py");
+    let raft = run_file(COURSE_RAFT);
     assert_eq!(raft.outcome.verdict, Verdict::Pass, "{:?} {:?}", raft.outcome.violations, raft.outcome.inconclusive);
     let labels: Vec<_> = raft.trace.events.iter().filter_map(|event| raft.trace.labels.get(event)).collect();
     assert!(
@@ -147,7 +151,7 @@ fn only_key_value_histories_can_be_exported() {
         let system = format!("{service}:python3 '{}'", example_path(file));
         schism(&["export", "brief.toml", "--system", &system, "--seed", "1", "--to", format, "--out", "history"])
     };
-    assert_eq!(export("nodes", "python/raft.py", "jepsen").0, Some(0));
+    assert_eq!(export("nodes", COURSE_RAFT, "jepsen").0, Some(0));
     assert_eq!(schism(&["check", "history"]).0, Some(0));
     for format in ["jepsen", "json", "porcupine"] {
         let (code, stderr) = export("nodes/txn-list-append", "python/transactions.py", format);
