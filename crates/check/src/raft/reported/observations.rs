@@ -21,6 +21,8 @@ pub(super) struct Process {
     pub acknowledged: BTreeMap<HostId, u64>,
     /// The highest term in which each node has sent a message that the process received.
     pub heard_terms: BTreeMap<HostId, u64>,
+    /// The term of the sender of the last message.
+    pub last_heard_term: u64,
     /// The highest commit index of any sender.
     pub heard_commit: u64,
     /// The number of successive round trips in which the process, as leader, had a response from a higher term.
@@ -194,6 +196,7 @@ impl Observations {
         let (process, from) = (&mut self.processes[host.index()], message.host);
         let heard_term = process.heard_terms.entry(from).or_default();
         *heard_term = facts.sender_term.max(*heard_term);
+        process.last_heard_term = facts.sender_term;
         process.heard_commit = process.heard_commit.max(facts.sender_commit);
         if facts.receiver_term != process.term {
             return;

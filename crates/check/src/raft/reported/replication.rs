@@ -88,33 +88,38 @@ pub(super) fn check(event: &Event, before: &ClusterState, seen: &Observations) -
 
 fn check_truncation(event: &Event, from: u64, before: &ClusterState, seen: &Observations) -> Option<Violation> {
     let term = seen.node(event.host).term;
-    let Some(leader_log) = seen.leader_log(term, before) else {
-        let action = format!("deleted its entries from index {from} in term {term}, which has no leader");
-        return CURRENT_LEADER.broken(event, &[], action);
-    };
-    let leader = seen.leaders[&term];
-    let action = || format!("deleted its entries from index {from}, although its leader {leader} has the same entry");
-    let is_shared = before.term_at(leader_log, from)? == before.term_at(before.node(event.host), from)?;
-    is_shared.then(|| DELETE_ONLY_CONFLICTS.broken(event, &[leader], action()))?
+    if let Some(leader_log) = seen.leader_log(term, before)
+        && before.term_at(leader_log, from) != before.term_at(before.node(event.host), from)
+    {
+        return None;
+    }
+    let action = format!("deleted its entries from index {from}");
+    blame_follower(event, seen, &action, (DELETE_ONLY_CONFLICTS, "has the same entry there"))
 }
 
 fn check_append(event: &Event, at: LogPosition, before: &ClusterState, seen: &Observations) -> Option<Violation> {
-    let (node, LogPosition { index, term, .. }) = (seen.node(event.host), at);
-    let leader_log = seen.leader_log(node.term, before);
-    let is_from_leader = leader_log.is_some_and(|log| before.holds(log, at));
-    if is_from_leader && !node.is_candidate {
-        return None;
+    let node = seen.node(event.host);
+    let action = || format!("appended an entry of term {} at index {}", at.term, at.index);
+    if !seen.leader_log(node.term, before).is_some_and(|log| before.holds(log, at)) {
+        return blame_follower(event, seen, &action(), (SAME_INDEX, "has no such entry"));
     }
-    let role = if node.is_candidate { "candidate" } else { "follower" };
-    let action = format!("appended an entry of term {term} at index {index} as a {role} in term {}", node.term);
-    match leader_log {
-        None => CURRENT_LEADER.broken(event, &[], format!("{action}, which has no leader")),
-        Some(_) if is_from_leader => CURRENT_LEADER.broken(event, &[], action),
-        Some(_) => {
-            let rule = if seen.created_ns.contains_key(&at) { CURRENT_LEADER } else { SAME_INDEX };
-            let leader = seen.leaders[&node.term];
-            rule.broken(event, &[leader], format!("{action}, whose leader {leader} has no such entry"))
+    node.is_candidate.then(|| CURRENT_LEADER.broken(event, &[], format!("{} as a candidate", action())))?
+}
+
+/// Explains a change to a follower's log that the leader of its term cannot have requested. Unless the follower obeyed
+/// the leader of another term, it broke `rule`, because its own leader `differs`.
+fn blame_follower(
+    event: &Event,
+    seen: &Observations,
+    action: &str,
+    (rule, differs): (Rule, &str),
+) -> Option<Violation> {
+    let (term, heard) = (seen.node(event.host).term, seen.node(event.host).last_heard_term);
+    match seen.leaders.get(&term) {
+        Some(&leader) if heard == term => {
+            rule.broken(event, &[leader], format!("{action}, although its leader {leader} {differs}"))
         }
+        _ => CURRENT_LEADER.broken(event, &[], format!("{action} in term {term}, after a message from term {heard}")),
     }
 }
 

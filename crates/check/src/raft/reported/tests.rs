@@ -48,7 +48,9 @@ impl Run {
 
     /// Replicates n1's first entry.
     fn replicate(self, followers: &[u16]) -> Run {
-        followers.iter().fold(self, |run, &node| run.then(node, append(at(1, 1, 1), 1)).message(node, 1))
+        followers
+            .iter()
+            .fold(self, |run, &node| run.message(1, node).then(node, append(at(1, 1, 1), 1)).message(node, 1))
     }
 
     fn commit(self, node: u16) -> Run {
@@ -139,7 +141,7 @@ fn log_follows_only_the_current_leader() {
     Run::new().replicate(&[2]).then(2, truncate).breaks("only if they conflict");
     Run::new().replicate(&[2]).elect(3, 2, &[4, 5]).then(2, vote(2, 0, false)).then(2, truncate).passes();
     Run::new().elect(3, 2, &[4, 5]).replicate(&[2]).passes();
-    Run::new().elect(3, 2, &[4, 5]).then(4, append(at(1, 1, 1), 1)).breaks("rejects AppendEntries");
+    Run::new().elect(3, 2, &[4, 5]).message(1, 4).then(4, append(at(1, 1, 1), 1)).breaks("rejects AppendEntries");
 }
 
 #[test]
