@@ -50,6 +50,8 @@ pub enum FaultPattern {
     OldTermBacklog,
     /// All nodes lose power just after a commit by a bare majority, of which one node did not vote for the leader.
     PowerLossAfterCommit,
+    /// A deposed leader loses power just after its successor has made it delete entries.
+    PowerLossAfterTruncation,
 }
 
 /// The patterns of a run. They run one at a time, in an order that the seed determines, for as long as time remains.

@@ -47,6 +47,7 @@ pub(super) async fn run(
         FaultPattern::DivergentLogs => steps.divergent_logs().await,
         FaultPattern::OldTermBacklog => steps.old_term_backlog().await,
         FaultPattern::PowerLossAfterCommit => steps.power_loss_after_commit().await,
+        FaultPattern::PowerLossAfterTruncation => steps.power_loss_after_truncation().await,
     };
 }
 

@@ -146,6 +146,22 @@ impl<'a> Steps<'a, '_> {
         Some(())
     }
 
+    /// Exposes deleted entries that remain on disk, and so reappear after newer ones.
+    pub(super) async fn power_loss_after_truncation(&mut self) -> Option<()> {
+        let old = self.leader;
+        let isolation = self.isolate(old);
+        let new = self.context.new_leader(old).await?;
+        self.commit_by(new).await;
+        drop(isolation);
+        let select =
+            |event: &Event| (event.host == old && matches!(event.kind, EventKind::Truncate { .. })).then_some(());
+        self.context.event(self.context.election_wait_ms(), select).await?;
+        self.context.peer_message(Some(old)).await;
+        let _loss = self.power_off(old, None);
+        self.sleep(RESTART_MS).await;
+        Some(())
+    }
+
     /// Waits until a node for which `is_wanted` holds has voted for itself and sent its first request.
     async fn campaign(&self, is_wanted: impl Fn(HostId) -> bool) -> Option<HostId> {
         let mut candidate = None;
