@@ -41,10 +41,13 @@ fn run(dir: &TestDir, args: &str, code: i32) -> CommandOutput {
     output
 }
 
+const RAFT_LESSONS: [&str; 4] = ["raft-election", "raft-replication", "raft-log-repair", "raft-figure-8"];
+
 /// Returns the lessons that run in a second or two.
 fn short_lessons() -> impl Iterator<Item = LessonFile> {
     ["latency-not-bandwidth", "tcp-states", "head-of-line", "retry-storm"]
         .into_iter()
+        .chain(RAFT_LESSONS)
         .map(|name| find_lesson(name).unwrap())
 }
 
@@ -138,6 +141,9 @@ fn assert_evidence_has_a_chart(file: &LessonFile, comparison: &VariantComparison
 
 /// Asserts that every naive variant scores worse than every fixed one on the deciding claim.
 fn assert_naive_variants_are_worse(file: &LessonFile, comparison: &VariantComparison) {
+    if file.model.variants().len() == 1 {
+        return;
+    }
     let DecidingClaim { claim, more_is_better } = file.decides.clone().unwrap_or_else(|| panic!("{}", file.name));
     let name = &file.name;
     let values = |naive: bool| {
@@ -184,10 +190,34 @@ fn every_seed_meets_every_prediction() {
     }
 }
 
+/// The scripts leave nothing to the seed, and the predictions hold for every value of the parameters.
+#[test]
+fn raft_lessons_follow_their_scripts() {
+    let changes: [(&str, &[i64]); 4] = [
+        ("gap_ms", &[0, 99, 100, 145]),
+        ("reachable_followers", &[0, 2, 4]),
+        ("candidate", &[2, 3, 4, 6, 7]),
+        ("current_term_copies", &[2, 4]),
+    ];
+    for (name, (parameter, values)) in RAFT_LESSONS.into_iter().zip(changes) {
+        let file = find_lesson(name).unwrap();
+        let evidence =
+            |seed| run_lesson(&file, seed).runs.into_iter().map(|run| run.results.evidence).collect::<Vec<_>>();
+        assert_eq!(evidence(1), evidence(2), "{name}");
+        for (seed, value) in (3..).zip(values) {
+            let model =
+                file.model.with_parameters(&[(parameter.into(), (*value).into())].into_iter().collect()).unwrap();
+            let claims = lessons::compare_variants(&*model, model.variants(), seed).unwrap().claims;
+            assert_eq!(failed_claims(&claims), Vec::<String>::new(), "{name}, {parameter} = {value}");
+        }
+    }
+}
+
 /// Checks the answer key by simulating each choice. Returns an error message for each choice whose `correct` flag
 /// disagrees with the simulation, or whose question has no criteria.
 fn answer_key_errors(file: &LessonFile, seed: u64) -> Vec<String> {
-    let questions = file.lesson.questions.iter().filter(|question| !question.choices.is_empty());
+    // A question with a measurement has no answer key.
+    let questions = file.lesson.questions.iter().filter(|question| question.measurement().is_none());
     let choices = questions.flat_map(|question| question.choices.iter().map(move |choice| (question, choice)));
     let check = |(question, choice): (&Question, &AnswerChoice)| {
         let wrong =
@@ -477,7 +507,11 @@ fn custom_lesson_runs_by_path() {
 #[test]
 fn lesson_is_written_as_html() {
     let dir = TestDir::new();
-    for (name, expected) in [("retry-storm", "claims hold"), ("split-brain", "schism compare split-brain --seed 7")] {
+    for (name, expected) in [
+        ("retry-storm", "claims hold"),
+        ("raft-figure-8", "raft-paper and raft-paper-figure-8"),
+        ("split-brain", "schism compare split-brain --seed 7"),
+    ] {
         run(&dir, &format!("lesson {name} --seed 7 --reveal --html page.html"), 0);
         let page = std::fs::read_to_string(dir.path("page.html")).unwrap();
         assert!(page.contains(expected), "{name}");

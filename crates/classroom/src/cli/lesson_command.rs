@@ -12,6 +12,7 @@ use crate::lessons::{self, LessonFile, LessonVariant, VariantComparison, case_st
 use crate::report::case_study_view::CaseStudySteps;
 use crate::report::lesson_html;
 use crate::report::lesson_view::{LessonPrompt, LessonReview};
+use crate::report::raft_replay::render_raft_report;
 use crate::report::student_submission::{Submission, parse_student_id, submission_file_name};
 use crate::report::terminal_text::{format_assumptions, format_claims, format_introduction, split_paragraphs};
 use clap::{Args, Subcommand};
@@ -289,10 +290,13 @@ fn load_lesson(name: &str) -> Result<LessonFile, CliError> {
     LessonFile::parse(name, &text).map_err(CliError::from)
 }
 
-/// Renders the results as HTML. If a scenario has the same name as the lesson, this renders that scenario's runs in the
-/// HTML viewer instead.
+/// Renders the results as HTML. For a lesson on Raft, or if a scenario has the same name as the lesson, this renders
+/// the runs in the HTML viewer instead.
 fn render_html(name: &str, lesson_file: &LessonFile, comparison: &VariantComparison) -> Result<String, CliError> {
     let seed = comparison.seed;
+    if let Some(page) = render_raft_report(lesson_file, seed)? {
+        return Ok(page);
+    }
     let Some(scenario) = scenario::find_built_in(name).map(scenario::Scenario::prefer_fast) else {
         let command = format!("{} lesson {} --seed {seed} --reveal", Program::CLASSROOM, portable_scenario_arg(name));
         return Ok(lesson_html::render_lesson_report(lesson_file, comparison, &command));

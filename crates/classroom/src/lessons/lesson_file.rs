@@ -125,7 +125,7 @@ impl LessonFile {
             lesson.adapt_to_parameters(&*model, &*original.model, &original.lesson);
         }
         lesson.validate(&*model).map_err(|error| error_in("lesson", error))?;
-        lesson.questions.iter_mut().for_each(|question| question.resolve_unit(&predictions));
+        lesson.questions.iter_mut().for_each(|question| question.apply_prediction(&predictions));
         Ok(LessonFile { name: raw.name, title: raw.title, model, perturbed, decides: raw.decides, lesson })
     }
 }

@@ -43,6 +43,10 @@ lessons! {
     "split-brain": split_brain::SplitBrain;
     "consistency-or-availability": consistency_or_availability::ConsistencyOrAvailability;
     "five-data-centres": five_data_centres::FiveDataCentres;
+    "raft-election": raft::RaftElection;
+    "raft-replication": raft::RaftReplication;
+    "raft-log-repair": raft::RaftLogRepair;
+    "raft-figure-8": raft::RaftFigure8;
     "latency-not-bandwidth": latency_not_bandwidth::LatencyNotBandwidth;
     "tcp-states": tcp_states::TcpStates;
     "connection-storm": connection_storm::ConnectionStorm;

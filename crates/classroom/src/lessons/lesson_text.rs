@@ -7,7 +7,7 @@
 use super::choice_simulation;
 use super::model_trait::{LessonModel, ValidationError};
 use super::predictions::CheckedClaim;
-use super::question::{GradedAnswer, Question, shuffle};
+use super::question::{AnswerChoice, GradedAnswer, Question, shuffle};
 use schism::rng;
 use schism::run::RunError;
 use schism::scenario;
@@ -189,19 +189,26 @@ fn validate_question(question: &Question, model: &dyn LessonModel) -> Result<(),
         let help = "set `explanation` on a numeric question, or on each choice of a multiple-choice question";
         return invalid("missing or misplaced explanation", help);
     }
-    if let Some((claim, variant, _)) = question.as_numeric() {
+    let predictions = model.predict();
+    let prediction = question.find_prediction(&predictions);
+    if question.measurement().is_some() && prediction.is_none() {
+        let known: Vec<_> =
+            predictions.iter().map(|known| format!("`{}` of `{}`", known.claim, known.variant)).collect();
+        return invalid("unknown claim or variant", &format!("allowed: {}", known.join(", ")));
+    }
+    let has_claim = prediction.is_some();
+    let is_correct =
+        |choice: &&AnswerChoice| prediction.map_or(choice.correct, |known| choice.value == Some(known.value));
+    if question.as_numeric().is_some() {
         if !question.choices.is_empty() {
             return invalid("a numeric question cannot have choices", "split it into two questions");
         }
-        let predictions = model.predict();
-        if !predictions.iter().any(|known| known.claim == claim && known.variant == variant) {
-            let known = predictions.iter().map(|known| format!("`{}` of `{}`", known.claim, known.variant));
-            let known: Vec<_> = known.collect();
-            return invalid("unknown claim or variant", &format!("allowed: {}", known.join(", ")));
-        }
     } else if question.answers.is_some() {
         return invalid("`answers` is only allowed on a numeric question", "remove `answers`");
-    } else if question.choices.iter().filter(|choice| choice.correct).count() != 1 || question.choices.len() > 26 {
+    } else if question.choices.iter().any(|choice| choice.value.is_some() != has_claim || has_claim && choice.correct) {
+        let help = "set `claim` and `variant` with a `value` for every choice, or else `correct = true` for one choice";
+        return invalid("missing or misplaced `value`", help);
+    } else if question.choices.iter().filter(is_correct).count() != 1 || question.choices.len() > 26 {
         let help = "set `claim`, `variant` and `tolerance`, or `choices` with exactly one `correct = true`";
         return invalid("exactly one choice must be correct", help);
     }
@@ -227,6 +234,7 @@ pub fn student_seed(student: &str, lesson: &str) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::super::lesson_file::find_lesson;
+    use super::super::predictions::{Measurement, check_predictions};
     use super::*;
 
     fn lesson() -> LessonText {
@@ -281,6 +289,21 @@ mod tests {
         let graded = grade_answers(&lesson, &far, &claims);
         assert!(graded.iter().all(|graded| !graded.is_correct && !graded.solution.is_empty()), "{graded:?}");
         assert!(!grade_answers(&lesson, &near, &[])[0].is_correct, "an unmeasured claim makes no answer correct");
+    }
+
+    #[test]
+    fn choices_with_values_are_graded_by_the_run() {
+        let file = find_lesson("raft-election").unwrap();
+        let question = &file.lesson.questions[0];
+        let (claim, variant) = question.measurement().unwrap();
+        let grades = |measured: &[Measurement]| {
+            let claims = check_predictions(&file.model.predict(), variant, measured);
+            ["a", "b", "c"].map(|letter| question.grade(letter, &claims).is_correct)
+        };
+        let claim = claim.to_owned().leak();
+        assert_eq!(grades(&[Measurement::new(claim, 2.0)]), [true, false, false]);
+        assert_eq!(grades(&[Measurement::new(claim, 4.0)]), [false, false, true], "the run overrides the prediction");
+        assert_eq!(grades(&[]), [false; 3]);
     }
 
     #[test]

@@ -19,6 +19,7 @@
 //! * `tcp_log_tables`: TCP stack logs as tables.
 //! * `components`: a reusable client, load balancer, queue and request log.
 //! * `replication_helpers`: the testbed's own systems as variants.
+//! * [`raft_script`]: scripted runs for the lessons in `raft`.
 
 pub mod case_study;
 pub mod choice_simulation;
@@ -31,6 +32,7 @@ pub mod model_trait;
 pub mod network_diagram;
 pub mod predictions;
 pub mod question;
+pub mod raft_script;
 mod request_tracing;
 pub mod variant_comparison;
 
@@ -56,6 +58,7 @@ mod load_balancer;
 mod million_connections;
 mod one_region;
 mod pool_exhaustion;
+mod raft;
 mod retry_storm;
 mod split_brain;
 mod tcp_or_udp;

@@ -4,6 +4,7 @@ use super::evidence_tables::EvidenceTable;
 use super::model_description::{LessonVariant, ModelDescription, as_number, fill_placeholders};
 use super::network_diagram::NetworkDiagram;
 use super::predictions::{Measurement, Prediction, Predictions};
+use super::raft_script::RaftScript;
 use schism::fault::schedule::Fault;
 use schism::run::RunError;
 use schism::run::request_spans::RequestTimeline;
@@ -92,6 +93,10 @@ pub trait LessonModel: ModelParameters + HasModelDescription + Send + Sync {
     /// Returns the diagrams that are shown before the questions.
     fn diagrams(&self) -> Vec<NetworkDiagram> {
         Vec::new()
+    }
+    /// Returns the script of a variant, if the lesson is shown in the Raft view.
+    fn raft_script(&self, _variant: &str) -> Option<RaftScript> {
+        None
     }
     /// Adds the predictions, which follow from the parameters alone.
     fn add_predictions(&self, claims: &mut Predictions);

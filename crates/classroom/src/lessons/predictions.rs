@@ -142,6 +142,11 @@ impl Predictions {
     ) {
         self.0.push(Prediction { claim, variant, value, unit, tolerance, rationale: rationale.into() });
     }
+
+    /// Appends the prediction of a whole number, which must be met exactly.
+    pub(super) fn add_exact(&mut self, claim: &'static str, variant: &'static str, value: u64, rationale: &str) {
+        self.add(claim, variant, (value as f64, ""), Tolerance::Absolute(0.0), rationale);
+    }
 }
 
 impl Prediction {

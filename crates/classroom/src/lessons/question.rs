@@ -9,15 +9,16 @@ use serde::{Deserialize, Serialize};
 const SHUFFLE_DOMAIN: u64 = u64::from_le_bytes(*b"choices ");
 
 /// A question of a lesson: either multiple choice (`choices`) or numeric (the measurement of `claim` for `variant`).
+/// If a question has both, the correct choice is the one whose `value` is measured.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Question {
     /// The text of the question.
     pub prompt: String,
-    /// The claim whose measurement answers a numeric question.
+    /// The claim whose measurement answers the question.
     #[serde(default)]
     pub claim: Option<String>,
-    /// The variant that a numeric question is about.
+    /// The variant whose run is measured.
     #[serde(default)]
     pub variant: Option<String>,
     /// The allowed error of an answer, in the claim's unit.
@@ -65,6 +66,9 @@ pub struct AnswerChoice {
     /// Whether this is the correct choice.
     #[serde(default)]
     pub correct: bool,
+    /// The measurement that makes this choice correct, if the question has a claim.
+    #[serde(default)]
+    pub value: Option<f64>,
     /// The simulation that tests this choice, if the question has criteria.
     #[serde(default)]
     pub simulation: Option<ChoiceSimulation>,
@@ -148,12 +152,23 @@ impl Question {
         self.unit
     }
 
-    /// Copies the unit from the prediction that the question refers to.
-    pub(super) fn resolve_unit(&mut self, predictions: &[Prediction]) {
-        let Some((claim, variant, _)) = self.as_numeric() else { return };
-        let prediction =
-            predictions.iter().find(|prediction| prediction.claim == claim && prediction.variant == variant);
-        self.unit = prediction.map_or("", |prediction| prediction.unit);
+    /// Returns the claim and variant whose measurement answers the question, if it has them.
+    pub fn measurement(&self) -> Option<(&str, &str)> {
+        self.claim.as_deref().zip(self.variant.as_deref())
+    }
+
+    /// Returns the prediction of [`Question::measurement`].
+    pub(super) fn find_prediction<'p>(&self, predictions: &'p [Prediction]) -> Option<&'p Prediction> {
+        predictions.iter().find(|prediction| self.measurement() == Some((prediction.claim, prediction.variant)))
+    }
+
+    /// Copies the unit from the question's prediction, or marks the predicted choice for reports that have no run.
+    pub(super) fn apply_prediction(&mut self, predictions: &[Prediction]) {
+        let Some(prediction) = self.find_prediction(predictions) else { return };
+        if self.choices.is_empty() {
+            self.unit = prediction.unit;
+        }
+        self.choices.iter_mut().for_each(|choice| choice.correct = choice.value == Some(prediction.value));
     }
 
     /// Parses and normalizes one answer.
@@ -184,13 +199,17 @@ impl Question {
 
     pub(super) fn grade(&self, answer: &str, claims: &[CheckedClaim]) -> GradedAnswer {
         let answer = answer.to_string();
-        let Some((name, variant, tolerance)) = self.as_numeric() else {
-            let correct_choices = self.choices.iter().zip('a'..).filter(|(choice, _)| choice.correct);
+        let claim = claims.iter().find(|claim| self.measurement() == Some((&claim.name, &claim.variant)));
+        let measured = claim.and_then(|claim| claim.measured);
+        let Some((_, _, tolerance)) = self.as_numeric() else {
+            let is_solution =
+                |choice: &AnswerChoice| choice.value.map_or(choice.correct, |value| measured == Some(value));
+            let correct_choices = self.choices.iter().zip('a'..).filter(|(choice, _)| is_solution(choice));
             let solution = correct_choices.map(|(_, letter)| letter.to_string()).collect::<Vec<_>>().join(" or ");
             let chosen = self.choices.iter().zip('a'..).find(|(_, letter)| answer == letter.to_string());
             let chosen = chosen.map(|(choice, _)| choice);
             let explanation = chosen.map_or(String::new(), |choice| choice.explanation.clone());
-            let is_correct = chosen.is_some_and(|choice| choice.correct);
+            let is_correct = chosen.is_some_and(is_solution);
             return GradedAnswer {
                 is_correct,
                 is_approximate: false,
@@ -200,8 +219,6 @@ impl Question {
                 chosen: chosen.map(|choice| choice.text.clone()),
             };
         };
-        let claim = claims.iter().find(|claim| claim.variant == variant && claim.name == name);
-        let measured = claim.and_then(|claim| claim.measured);
         let number = answer.parse::<f64>().ok();
         let is_correct = measured.zip(number).is_some_and(|(measured, number)| (measured - number).abs() <= tolerance);
         let unit = claim.map_or("", |claim| claim.unit.as_str());

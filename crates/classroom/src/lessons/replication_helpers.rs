@@ -95,7 +95,7 @@ pub(crate) fn run_checked(
 }
 
 /// Returns the spans of the scripted operations, ordered by planned start time.
-fn request_spans(run: &CompletedRun) -> Vec<RequestTimeline> {
+pub(super) fn request_spans(run: &CompletedRun) -> Vec<RequestTimeline> {
     let scripted: BTreeSet<_> = run.plan.load.script.iter().map(|op| op.id).collect();
     let mut operations: Vec<&Operation> =
         run.history.operations.iter().filter(|operation| scripted.contains(&operation.id)).collect();

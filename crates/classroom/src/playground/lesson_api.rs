@@ -9,6 +9,7 @@ use crate::lessons::lesson_registry::lesson_names;
 use crate::lessons::lesson_text::student_seed;
 use crate::lessons::{LessonFile, builtin_lessons, compare_sequentially, find_lesson};
 use crate::report::lesson_view::{LessonPrompt, LessonReview, LessonRunsView};
+use crate::report::raft_replay::render_replays;
 use crate::report::student_submission::{Submission, parse_student_id};
 use schism::report::json_lines::to_json_line;
 use schism_viewer::Program;
@@ -100,7 +101,7 @@ pub(super) fn questions(request: &LessonRequest, should_continue: &dyn Fn() -> b
         "lesson",
         seed,
         LessonPrompt::new(&lesson_file, &comparison),
-        json!({"student": request.student}),
+        json!({"student": request.student, "replays": render_replays(&lesson_file, seed, false)?}),
     ))
 }
 
@@ -123,7 +124,12 @@ pub(super) fn grade(
     let file = request.student.as_ref().map(|id| Submission::new(&lesson_file, id, seed, answer, review.digest));
     let file = file.map(|file| json!({"name": file.file_name(), "text": file.to_json()}));
     let view = FlattenedPair { view: review, more: LessonRunsView::new(&lesson_file, &comparison) };
-    Ok(build_response("answered", seed, view, json!({"command": command, "file": file})))
+    Ok(build_response(
+        "answered",
+        seed,
+        view,
+        json!({"command": command, "file": file, "replays": render_replays(&lesson_file, seed, true)?}),
+    ))
 }
 
 #[cfg(test)]
@@ -149,8 +155,10 @@ mod tests {
     #[test]
     fn solutions_are_not_revealed_before_answering() {
         for lesson_file in crate::lessons::builtin_lessons() {
-            let lesson = send(&json!({"request": "lesson", "lesson": lesson_file.name}));
+            let mut lesson = send(&json!({"request": "lesson", "lesson": lesson_file.name}));
             assert_eq!(lesson["kind"], "lesson", "{lesson}");
+            // The viewer's script is not part of the lesson. A browser test checks where its run ends.
+            lesson["replays"].take();
             let text = lesson.to_string();
             let reasons = lesson_file.lesson.questions.iter().flat_map(|question| &question.choices);
             let secrets = reasons.map(|choice| &choice.explanation).chain([&lesson_file.lesson.takeaway]);

@@ -19,6 +19,8 @@ let engine;
 let main;
 /** The URL fragment being shown. Responses for an earlier fragment are ignored. */
 let currentHash;
+/** The object URLs of the pages that the current lesson has embedded. */
+const replayUrls = [];
 
 /** Replaces the playground with the lesson pages. `engineLocation` describes where `lessonEngine` runs. */
 export async function startLessons(lessonEngine, engineLocation) {
@@ -49,6 +51,7 @@ const loadStylesheet = (href) => new Promise((loaded) => {
 async function render() {
   const [hash, params, progress] = [location.hash, parseLessonHash(location.hash), parseCaseHash(location.hash)];
   currentHash = hash;
+  replayUrls.splice(0).forEach((url) => URL.revokeObjectURL(url));
   delete document.documentElement.dataset.ready;
   // Keep a case visible while its next step loads.
   if (!main.hasAttribute("aria-busy")) main.replaceChildren(createElement("p", { className: "faint", role: "status", textContent: "The engine is starting \u2026" }));
@@ -93,7 +96,9 @@ const caseItem = ({ name, title, minutes }) => createElement("li", {}, createEle
 
 function renderLesson(params, lesson) {
   document.title = `${lesson.title}: a lesson`;
-  const evidence = createElement("section", {}, createElement("h3", { textContent: "Evidence" }), ...lesson.evidence.map(renderEvidenceChart));
+  const evidence = lesson.replays.length
+    ? renderReplays("The run so far", "The run is paused here. Step back with Previous to see how it got here, and click a message for its fields.", lesson.replays)
+    : createElement("section", {}, createElement("h3", { textContent: "Evidence" }), ...lesson.evidence.map(renderEvidenceChart));
   const background = createElement("section", { className: "text" }, ...renderParagraphs(lesson.background));
   const result = createElement("section", { id: "outcome", tabIndex: -1, hidden: true });
   result.setAttribute("aria-label", "Results");
@@ -106,6 +111,22 @@ function renderDiagrams(diagrams) {
   if (!diagrams.length) return [];
   const figure = (diagram) => createElement("figure", { className: "chart" }, createElement("figcaption", { textContent: diagram.title }), renderLessonDiagram(diagram));
   return [createElement("section", {}, createElement("h3", { textContent: "Topology" }), createElement("div", { className: "diagrams" }, ...diagrams.map(figure)))];
+}
+
+/** Renders runs in the Raft view, one at a time. Each opens at the moment that the questions are about. */
+function renderReplays(heading, help, replays, first = replays[0].variant) {
+  const stage = createElement("div", { className: "replay" });
+  const inputs = replays.map(({ variant, question_ms, html }) => createElement("input", { type: "radio", name: "replay", value: variant, onchange: () => {
+    const page = URL.createObjectURL(new Blob([html], { type: "text/html" }));
+    replayUrls.push(page);
+    // A new frame adds no entry to the browser's history.
+    stage.replaceChildren(createElement("iframe", { title: `Raft view of the variant ${variant}`, src: `${page}#view=raft&t=${question_ms / 1000}` }));
+  } }));
+  const selected = inputs.find(({ value }) => value === first);
+  selected.checked = true;
+  selected.onchange();
+  const choices = replays.map(({ variant, description }, at) => createElement("label", { className: "choice" }, inputs[at], createElement("span", {}, createElement("b", { textContent: `${variant}: ` }), description)));
+  return createElement("section", {}, createElement("h3", { textContent: heading }), createElement("p", { className: "faint", textContent: help }), ...(replays.length > 1 ? choices : []), stage);
 }
 
 /** Renders the student ID form. An ID determines the seed and enables the answer file. */
@@ -196,12 +217,15 @@ function renderOutcome(lesson, answer, graded, result) {
   result.replaceChildren(
     createElement("h3", { textContent: `Results: ${graded.score} of ${graded.grades.length} correct` }),
     ...graded.grades.map((grade, at) => renderGradedQuestion(lesson.questions[at], grade, graded.reasons[at], at)),
+    ...(graded.replays.length ? [renderReplays("What happens next", "Step on with Next, or press Play.", graded.replays, lesson.replays[0].variant)] : []),
     ...(graded.animation ? [renderAnimation(graded)] : []),
     createElement("section", { className: "moral text" }, createElement("h3", { textContent: "Key points" }), ...renderParagraphs(graded.takeaway)),
     ...renderSubmissionLink(graded),
     createElement("details", { id: "claims" }, createElement("summary", { textContent: "All measurements, compared with the model's predictions" }), renderClaims(graded.claims, graded.variants, predictions)),
-    createElement("h3", { textContent: "Trace one request" }), ...renderVariantRequests(graded),
-    createElement("h3", { textContent: "Evidence for each variant" }), ...others,
+    ...(graded.replays.length ? [] : [
+      createElement("h3", { textContent: "Trace one request" }), ...renderVariantRequests(graded),
+      createElement("h3", { textContent: "Evidence for each variant" }), ...others,
+    ]),
     createElement("h3", { textContent: "Assumptions" }), renderBullets(graded.assumptions),
     createElement("h3", { textContent: "Modelled rather than executed" }), renderBullets(graded.modelled),
     createElement("p", { className: "faint" }, "On the command line: ", createElement("code", { textContent: graded.command }),

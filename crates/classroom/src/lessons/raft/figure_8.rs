@@ -1,0 +1,114 @@
+//! The `raft-figure-8` lesson: an entry of an earlier term can be overwritten although a majority stores it (Raft paper,
+//! section 5.4.2).
+
+use super::node_states::{leader_of, states_at};
+use super::script_results::run_script;
+use crate::lessons::model_trait::{LessonModel, VariantResults, VariantSetup};
+use crate::lessons::predictions::{Measurement, Predictions};
+use crate::lessons::raft_script::{ELECTED_MS, LOCAL_MS, RaftScript};
+use crate::lessons::replication_helpers::{indicator, majority};
+use schism::run::RunError;
+use schism::trace::HostId;
+use schism_experiments::systems::RAFT_PAPER_FIGURE_8;
+use serde::{Deserialize, Serialize};
+
+const COUNTING: &str = "counting";
+const RAFT: &str = "raft";
+const CURRENT_TERM: &str = "current-term";
+
+const COMMIT_INDEX: &str = "n1's commit index in term 4";
+const N5_ELECTED: &str = "n5 wins term 5 (1: yes)";
+const LOST: &str = "acknowledged writes lost";
+
+const NODES: u16 = 5;
+/// The time at which `n1` starts the election of term 4.
+const TERM_4_MS: u64 = 3500;
+/// The time at which `n1` crashes. The client has given up by then, so it does not repeat its write at another node.
+const CRASH_MS: u64 = 4300;
+
+/// The lesson's parameters, documented in `lessons/raft-figure-8.toml`.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct RaftFigure8 {
+    current_term_copies: u16,
+}
+
+impl RaftFigure8 {
+    /// Returns the number of nodes that store the entry of term 4 when `n1` crashes.
+    fn copies(&self, variant: &str) -> u16 {
+        if variant == CURRENT_TERM { self.current_term_copies } else { 2 }
+    }
+
+    fn is_term_4_committed(&self, variant: &str) -> bool {
+        self.copies(variant) >= majority(NODES)
+    }
+}
+
+impl LessonModel for RaftFigure8 {
+    fn add_predictions(&self, claims: &mut Predictions) {
+        for variant in [COUNTING, RAFT, CURRENT_TERM] {
+            let (is_committed, is_counting) = (self.is_term_4_committed(variant), variant == COUNTING);
+            let (commit_index, rationale) = match (is_committed, is_counting) {
+                (true, _) => (3, "an entry of the current term is on a majority, which commits the earlier ones too"),
+                (false, true) => (2, "entry 2 is on a majority, and the leader does not check its term"),
+                (false, false) => (1, "entry 2 is on a majority, but it is not from the current term"),
+            };
+            claims.add_exact(COMMIT_INDEX, variant, commit_index, rationale);
+            claims.add_exact(
+                N5_ELECTED,
+                variant,
+                (!is_committed).into(),
+                "only nodes with the entry of term 4 refuse n5",
+            );
+            claims.add_exact(
+                LOST,
+                variant,
+                is_counting.into(),
+                "n5 overwrites entry 2 if it wins, even if n1 acknowledged it",
+            );
+        }
+    }
+
+    fn raft_script(&self, variant: &str) -> Option<RaftScript> {
+        let mut script = RaftScript::new(&[("cluster", NODES)]);
+        if variant == COUNTING {
+            script.system = RAFT_PAPER_FIGURE_8;
+        }
+        // The election of term 1 fails, so that the terms of the disputed entries are those of the paper.
+        script.partition(0, 300, [1]);
+        script.time_out(500, 1);
+        // (a) The write reaches only n2.
+        script.partition(1800, 2500, [1, 2]);
+        script.write(1900, 1);
+        script.client_timeout_ms = CRASH_MS - 2000;
+        // (b) n5 wins term 3, and its entry reaches no other node.
+        script.time_out(2500, 5);
+        script.partition(2500 + ELECTED_MS, 2800, [5]);
+        script.crash(2800, 3200, 5);
+        // (c) n1 wins term 4. n3 rejects the first AppendEntries, and accepts the write one round trip later.
+        script.time_out(TERM_4_MS, 1);
+        let reply_in_flight_ms = TERM_4_MS + ELECTED_MS + 3 * LOCAL_MS;
+        let (copies, entry_3_in_flight_ms) = (self.copies(variant), reply_in_flight_ms + LOCAL_MS);
+        script.partition(TERM_4_MS + ELECTED_MS, entry_3_in_flight_ms, 1..=copies.max(3));
+        script.partition(entry_3_in_flight_ms, CRASH_MS, 1..=copies);
+        // (d) or (e)
+        script.crash(CRASH_MS, 6200, 1);
+        script.time_out(4800, 5);
+        if self.is_term_4_committed(variant) {
+            script.time_out(5500, 2);
+        }
+        script.read(7200, 5);
+        (script.question_ms, script.end_ms) = (reply_in_flight_ms, 8200);
+        Some(script)
+    }
+
+    fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
+        run_script(self, setup, |run| {
+            vec![
+                Measurement::new(COMMIT_INDEX, states_at(&run.trace, CRASH_MS)[0].commit_index as f64),
+                Measurement::new(N5_ELECTED, indicator(leader_of(&run.trace, 5) == Some(HostId(5)))),
+                Measurement::new(LOST, run.outcome.lost_acked_writes as f64),
+            ]
+        })
+    }
+}

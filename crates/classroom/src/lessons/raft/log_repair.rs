@@ -1,0 +1,123 @@
+//! The `raft-log-repair` lesson: seven terms produce the logs of the Raft paper's figure 7, and the leader of term 8
+//! makes them match its own (sections 5.3 and 5.4.1).
+
+use super::node_states::{count_votes, states_at};
+use super::script_results::run_script;
+use crate::lessons::model_trait::{LessonModel, VariantResults, VariantSetup};
+use crate::lessons::predictions::{Measurement, Predictions};
+use crate::lessons::raft_script::{ELECTED_MS, RaftScript};
+use crate::lessons::replication_helpers::{indicator, majority};
+use schism::run::RunError;
+use serde::{Deserialize, Serialize};
+
+const VARIANT: &str = "raft";
+
+const IS_FIGURE_7: &str = "logs are as in figure 7 (1: yes)";
+const VOTES: &str = "votes for the candidate";
+/// The claims about deleted entries, with the node that each is about.
+const DELETED: [(&str, usize); 2] = [("entries that n5 deletes", 5), ("entries that n7 deletes", 7)];
+
+const NODES: u16 = 7;
+/// The terms of the entries in figure 7: the leader's log, followed by logs (a) to (f).
+const FIGURE_7: [&[u64]; NODES as usize] = [
+    &[1, 1, 1, 4, 4, 5, 5, 6, 6, 6],
+    &[1, 1, 1, 4, 4, 5, 5, 6, 6],
+    &[1, 1, 1, 4],
+    &[1, 1, 1, 4, 4, 5, 5, 6, 6, 6, 6],
+    &[1, 1, 1, 4, 4, 5, 5, 6, 6, 6, 7, 7],
+    &[1, 1, 1, 4, 4, 4, 4],
+    &[1, 1, 1, 2, 2, 2, 3, 3, 3, 3, 3],
+];
+
+/// A period of a term: the nodes that are connected to the leader, and the number of writes that the leader receives.
+type Period = (&'static [u16], u64);
+
+/// The leader and the periods of terms 1 to 7. A leader appends a no-op in its first period, and crashes after its last.
+const TERMS: [(u16, &[Period]); 7] = [
+    (1, &[(&[1, 2, 3, 4, 5, 6, 7], 2)]),
+    (7, &[(&[7], 2)]),
+    (7, &[(&[7], 4)]),
+    (6, &[(&[1, 2, 3, 4, 5, 6], 0), (&[1, 2, 4, 5, 6], 1), (&[6], 2)]),
+    (1, &[(&[1, 2, 4, 5], 1)]),
+    (4, &[(&[1, 2, 4, 5], 1), (&[1, 4, 5], 1), (&[4], 1)]),
+    (5, &[(&[5], 1)]),
+];
+/// The time between two writes, and for which a crashed leader is down.
+const STEP_MS: u64 = 100;
+
+/// The lesson's parameters, documented in `lessons/raft-log-repair.toml`.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct RaftLogRepair {
+    candidate: u16,
+}
+
+impl RaftLogRepair {
+    fn script(&self) -> RaftScript {
+        let mut script = RaftScript::new(&[("cluster", NODES)]);
+        let mut now_ms = 0;
+        for (leader, periods) in TERMS {
+            if now_ms > 0 {
+                script.time_out(now_ms, leader);
+            }
+            now_ms += ELECTED_MS;
+            for &(connected, writes) in periods {
+                (0..writes).for_each(|write| script.write(now_ms + write * STEP_MS, leader));
+                // The clients give up within the period, so they do not retry at the next leader.
+                let until_ms = now_ms + writes * STEP_MS + script.client_timeout_ms;
+                script.partition(now_ms, until_ms, connected.iter().copied());
+                now_ms = until_ms;
+            }
+            script.crash(now_ms, now_ms + STEP_MS, leader);
+            now_ms += 2 * STEP_MS;
+        }
+        script.time_out(now_ms, self.candidate);
+        (1..=NODES).for_each(|node| script.read(now_ms + 1500, node));
+        (script.question_ms, script.end_ms) = (now_ms + 10, now_ms + 2500);
+        script
+    }
+}
+
+/// Returns the number of entries of `log` from the first one that `other` does not have.
+fn divergent_entries(log: &[u64], other: &[u64]) -> u64 {
+    (log.len() - log.iter().zip(other).take_while(|(ours, theirs)| ours == theirs).count()) as u64
+}
+
+impl LessonModel for RaftLogRepair {
+    fn add_predictions(&self, claims: &mut Predictions) {
+        let candidate = FIGURE_7[usize::from(self.candidate) - 1];
+        let votes =
+            FIGURE_7.iter().filter(|log| (log.last(), log.len()) <= (candidate.last(), candidate.len())).count();
+        claims.add_exact(IS_FIGURE_7, VARIANT, 1, "a node has the entries that leaders sent while they could reach it");
+        claims.add_exact(
+            VOTES,
+            VARIANT,
+            votes as u64,
+            "a node refuses a candidate whose log is less up to date than its own",
+        );
+        let is_elected = votes >= majority(NODES).into();
+        for (claim, node) in DELETED {
+            let deleted = if is_elected { divergent_entries(FIGURE_7[node - 1], candidate) } else { 0 };
+            claims.add_exact(claim, VARIANT, deleted, "a leader replaces everything after the last entry that matches");
+        }
+    }
+
+    fn raft_script(&self, _variant: &str) -> Option<RaftScript> {
+        Some(self.script())
+    }
+
+    fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
+        let script = self.script();
+        run_script(self, setup, |run| {
+            let [before, after] = [script.question_ms, script.end_ms].map(|at_ms| states_at(&run.trace, at_ms));
+            let is_figure_7 = before.iter().map(|state| &state.log[..]).eq(FIGURE_7);
+            let mut measured = vec![
+                Measurement::new(IS_FIGURE_7, indicator(is_figure_7)),
+                Measurement::new(VOTES, count_votes(&run.trace, 8, self.candidate)),
+            ];
+            let deleted = |node: usize| divergent_entries(&before[node - 1].log, &after[node - 1].log) as f64;
+            measured.extend(DELETED.map(|(claim, node)| Measurement::new(claim, deleted(node))));
+            measured
+        })
+    }
+}

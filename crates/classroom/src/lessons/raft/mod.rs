@@ -1,0 +1,20 @@
+//! The lessons on Raft. Each follows a [script](super::raft_script), and measures the state that the nodes recorded in the trace.
+//!
+//! * `election`: elections and split votes.
+//! * `replication`: replication and commit.
+//! * `log_repair`: the logs of the Raft paper's figure 7.
+//! * `figure_8`: why entries of earlier terms are not committed by counting replicas.
+//! * `node_states`: the state of the nodes at a given time.
+//! * `script_results`: the results and evidence of a script's run.
+
+mod election;
+mod figure_8;
+mod log_repair;
+mod node_states;
+mod replication;
+mod script_results;
+
+pub(super) use election::RaftElection;
+pub(super) use figure_8::RaftFigure8;
+pub(super) use log_repair::RaftLogRepair;
+pub(super) use replication::RaftReplication;

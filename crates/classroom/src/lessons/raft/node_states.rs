@@ -1,0 +1,48 @@
+//! The state of the Raft paper's figure 2 on each node, reconstructed from a trace without snapshots.
+
+use schism::trace::{EventKind, HostId, Role, Trace};
+
+/// The state of one node.
+#[derive(Debug, Clone, Default)]
+pub(super) struct NodeState {
+    /// The role, or `None` while the node is down.
+    pub role: Option<Role>,
+    /// `currentTerm`.
+    pub term: u64,
+    /// `votedFor`.
+    pub voted_for: Option<HostId>,
+    /// The term of each log entry, starting with index 1.
+    pub log: Vec<u64>,
+    /// `commitIndex`.
+    pub commit_index: u64,
+}
+
+/// Returns the state of each node at `at_ms`, starting with `n1`.
+pub(super) fn states_at(trace: &Trace, at_ms: u64) -> Vec<NodeState> {
+    let mut states = vec![NodeState::default(); trace.nodes];
+    for event in trace.events.iter().take_while(|event| event.t_ns <= at_ms * 1_000_000) {
+        let Some(state) = states.get_mut(event.host.index().wrapping_sub(1)) else { continue };
+        match event.kind {
+            EventKind::Role { role, term, .. } => (state.role, state.term) = (Some(role), term),
+            EventKind::Crash => state.role = None,
+            EventKind::Vote { candidate, .. } => state.voted_for = (candidate != HostId::WORLD).then_some(candidate),
+            EventKind::Append { at, .. } => state.log.push(at.term),
+            EventKind::Truncate { from } => state.log.truncate(from as usize - 1),
+            EventKind::Commit { upto } => state.commit_index = upto.index,
+            _ => {}
+        }
+    }
+    states
+}
+
+/// Returns the node that became leader of `term`, if any.
+pub(super) fn leader_of(trace: &Trace, term: u64) -> Option<HostId> {
+    let is_win = |kind: EventKind| matches!(kind, EventKind::Role { role: Role::Leader, term: won, .. } if won == term);
+    trace.events.iter().find(|event| is_win(event.kind)).map(|event| event.host)
+}
+
+/// Returns the number of nodes that voted for node number `candidate` in `term`, including the candidate itself.
+pub(super) fn count_votes(trace: &Trace, term: u64, candidate: u16) -> f64 {
+    let vote = EventKind::Vote { term, candidate: HostId(candidate), committed: false };
+    trace.events.iter().filter(|event| event.kind == vote).count() as f64
+}

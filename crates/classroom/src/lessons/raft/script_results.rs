@@ -1,0 +1,50 @@
+//! The results of a script's run, with the state of the nodes as evidence.
+
+use super::node_states::states_at;
+use crate::lessons::evidence_tables::EvidenceTable;
+use crate::lessons::model_trait::{LessonModel, VariantResults, VariantSetup};
+use crate::lessons::predictions::Measurement;
+use crate::lessons::replication_helpers::request_spans;
+use schism::run::{CompletedRun, RunError};
+use schism::trace::{Role, Trace};
+
+/// Runs the script of one variant of `model`. The evidence is the state at the moment of the questions.
+///
+/// # Panics
+/// Panics if `model` has no script.
+pub(super) fn run_script(
+    model: &dyn LessonModel,
+    setup: &VariantSetup,
+    measure: impl Fn(&CompletedRun) -> Vec<Measurement>,
+) -> Result<VariantResults, RunError> {
+    let script = model.raft_script(setup.variant).expect("a lesson on Raft has a script");
+    let run = script.run(setup.seed)?;
+    Ok(VariantResults {
+        measured: measure(&run),
+        evidence: vec![state_table(&run.trace, script.question_ms)],
+        timelines: request_spans(&run),
+        trace_digest: run.outcome.digest,
+        simulated_s: run.outcome.simulated_s,
+    })
+}
+
+fn state_table(trace: &Trace, at_ms: u64) -> EvidenceTable {
+    let states = states_at(trace, at_ms);
+    let title = format!("the nodes at {:.2} s, with the term of each log entry", at_ms as f64 / 1000.0);
+    let mut table = EvidenceTable::new(title, &["node", "role", "term", "vote", "commit"]);
+    let length = states.iter().map(|state| state.log.len()).max().unwrap_or(0);
+    table.header.extend((1..=length).map(|index| if index == 1 { "log: 1".into() } else { index.to_string() }));
+    for (node, state) in trace.node_ids().zip(states) {
+        let role = match state.role {
+            Some(Role::Leader) => "leader",
+            Some(Role::Candidate) => "candidate",
+            Some(Role::Follower) => "follower",
+            None => "crashed",
+        };
+        let vote = state.voted_for.map_or("-".into(), |candidate| candidate.to_string());
+        let cells = [node.to_string(), role.into(), state.term.to_string(), vote, state.commit_index.to_string()];
+        let log = (0..length).map(|index| state.log.get(index).map_or(String::new(), u64::to_string));
+        table.push_row(cells.into_iter().chain(log));
+    }
+    table
+}

@@ -1,0 +1,152 @@
+//! Scripted runs of `raft-paper`, for the lessons on Raft.
+//!
+//! A script decides when each node times out, which links work and where each client request goes. The nodes' own
+//! election timeouts are too long to expire first, so every seed gives the same elections and logs.
+
+use schism::fault::kinds::{Crash, ElectionTimeout, FaultKind, Partition};
+use schism::fault::schedule::{Fault, Target};
+use schism::kv::{Key, Op};
+use schism::run::{CompletedRun, RunError, RunOptions, System, run};
+use schism::scenario::{LatencyConfig, Scenario, ScriptedOp, SiteConfig, TimingConfig, find_built_in};
+use schism_experiments::systems::RAFT_PAPER;
+
+/// The one-way latency within a site.
+pub(super) const LOCAL_MS: u64 = 50;
+/// The one-way latency between sites.
+pub(super) const REMOTE_MS: u64 = 150;
+/// The time from a node's election timeout until it has won within its site, but its first entry is still in flight.
+pub(super) const ELECTED_MS: u64 = 2 * LOCAL_MS + LOCAL_MS / 2;
+/// The only key.
+const KEY: Key = Key(0);
+
+/// A scripted run. Times are in milliseconds, and nodes are numbered from 1. `n1` starts an election at time 0.
+#[derive(Debug, Clone, PartialEq)]
+pub struct RaftScript {
+    /// The system to run.
+    pub(crate) system: System,
+    /// The moment at which the student predicts what happens next.
+    pub(crate) question_ms: u64,
+    /// The end of the part of the run that the lesson is about. The clients' final checks follow it.
+    pub(crate) end_ms: u64,
+    /// The time after which a client gives up a request.
+    pub(super) client_timeout_ms: u64,
+    sites: Vec<(&'static str, u16)>,
+    faults: Vec<Fault>,
+    /// The time, node and operation of each request, in order of time.
+    requests: Vec<(u64, u16, Op)>,
+}
+
+fn node_target(node: u16) -> Target {
+    Target(format!("n{node}"))
+}
+
+impl RaftScript {
+    /// Creates an empty script for sites with the given names and numbers of nodes. Clients are at the first site.
+    pub(super) fn new(sites: &[(&'static str, u16)]) -> RaftScript {
+        RaftScript {
+            system: RAFT_PAPER,
+            question_ms: 0,
+            end_ms: 0,
+            client_timeout_ms: 12 * LOCAL_MS,
+            sites: sites.to_vec(),
+            faults: Vec::new(),
+            requests: Vec::new(),
+        }
+    }
+
+    fn inject(&mut self, at_ms: u64, for_ms: Option<u64>, kind: impl Into<FaultKind>) {
+        self.faults.push(Fault { at_ms, for_ms, kind: kind.into(), when: None });
+    }
+
+    /// Makes the election timer of `node` expire.
+    pub(super) fn time_out(&mut self, at_ms: u64, node: u16) {
+        self.inject(at_ms, None, ElectionTimeout { target: node_target(node) });
+    }
+
+    /// Crashes `node`, and restarts it at `until_ms`.
+    pub(super) fn crash(&mut self, at_ms: u64, until_ms: u64, node: u16) {
+        self.inject(at_ms, Some(until_ms - at_ms), Crash { target: node_target(node) });
+    }
+
+    /// Separates the nodes in `group` from the other nodes, if there are any. Clients still reach all nodes.
+    pub(super) fn partition(&mut self, at_ms: u64, until_ms: u64, group: impl IntoIterator<Item = u16>) {
+        let group: Vec<Target> = group.into_iter().map(node_target).collect();
+        let nodes = (1..=self.sites.iter().map(|(_, nodes)| nodes).sum()).map(node_target);
+        let others: Vec<Target> = nodes.filter(|node| !group.contains(node)).collect();
+        if !others.is_empty() {
+            self.inject(at_ms, Some(until_ms - at_ms), Partition { groups: vec![group, others] });
+        }
+    }
+
+    /// Sends a write to `node`, which must be at the first site. It arrives after `3 * LOCAL_MS`, because the client
+    /// first connects.
+    pub(super) fn write(&mut self, at_ms: u64, node: u16) {
+        self.requests.push((at_ms, node, Op::Put { key: KEY, value: self.requests.len() as u64 + 1 }));
+    }
+
+    /// Like [`RaftScript::write`], but reads.
+    pub(super) fn read(&mut self, at_ms: u64, node: u16) {
+        self.requests.push((at_ms, node, Op::Get { key: KEY }));
+    }
+
+    /// Returns whether two scripts differ at most in their systems.
+    pub(crate) fn has_same_schedule(&self, other: &RaftScript) -> bool {
+        *self == RaftScript { system: self.system, ..other.clone() }
+    }
+
+    /// Runs and checks the script.
+    ///
+    /// # Errors
+    /// Returns an error if the simulation cannot be run; see [`run`].
+    pub(crate) fn run(&self, seed: u64) -> Result<CompletedRun, RunError> {
+        run(&self.to_scenario(seed), self.system, seed, &RunOptions::default().with_message_descriptions(true))
+    }
+
+    fn to_scenario(&self, seed: u64) -> Scenario {
+        let mut scenario =
+            find_built_in("raft-basics").expect("the scenario is built in").to_explicit(self.system.name(), seed);
+        let explicit = scenario.explicit.as_mut().expect("a materialized scenario is explicit");
+        explicit.schedule = self.faults.clone();
+        explicit.schedule.sort_by_key(|fault| fault.at_ms);
+        // Each request has a client of its own, whose first choice is the request's node. Client `i` starts with node
+        // `i` modulo the size of its site.
+        let site_size = usize::from(self.sites[0].1);
+        let mut next_clients: Vec<usize> = (0..site_size).collect();
+        explicit.script.clear();
+        for (id, &(at_ms, node, op)) in (1..).zip(&self.requests) {
+            let client = &mut next_clients[usize::from(node) - 1];
+            explicit.script.push(ScriptedOp {
+                id,
+                client: *client as u32,
+                at_us: at_ms * 1000,
+                op,
+                fixed_expectation: false,
+            });
+            *client += site_size;
+        }
+        let mut clients = explicit.script.iter().map(|op| op.client as u16 + 1).max();
+        let site = |&(name, nodes): &(&str, u16)| SiteConfig {
+            name: name.into(),
+            nodes,
+            clients: clients.take().unwrap_or(0),
+            witness: false,
+            standby: false,
+        };
+        Scenario {
+            sites: self.sites.iter().map(site).collect(),
+            latency: LatencyConfig { local_ms: LOCAL_MS, wan_ms: REMOTE_MS, between: Vec::new() },
+            timing: TimingConfig {
+                duration_ms: self.end_ms,
+                heartbeat_ms: 1000,
+                election_min_ms: 6000,
+                election_max_ms: 9000,
+                attempt_timeout_ms: self.client_timeout_ms,
+                operation_timeout_ms: self.client_timeout_ms,
+                ..TimingConfig::default()
+            },
+            description: String::new(),
+            expect: Default::default(),
+            ..scenario
+        }
+    }
+}

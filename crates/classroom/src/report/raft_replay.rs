@@ -1,0 +1,67 @@
+//! The runs of a lesson on Raft as pages of the HTML viewer.
+
+use crate::lessons::LessonFile;
+use crate::lessons::raft_script::RaftScript;
+use schism::report::html::render_html_report;
+use schism::run::{CompletedRun, RunError};
+use schism_viewer::Program;
+use serde::Serialize;
+
+/// A page that shows one variant in the Raft view.
+#[derive(Debug, Serialize)]
+pub(crate) struct RaftReplay {
+    variant: &'static str,
+    description: String,
+    /// The moment that the questions are about, in milliseconds.
+    question_ms: u64,
+    html: String,
+}
+
+/// Returns a page for each variant of a lesson on Raft, and none for another lesson. Until the student has answered,
+/// there is only the page of the evidence, which ends at the moment of the questions.
+///
+/// # Errors
+/// Returns an error if a simulation cannot be run.
+pub(crate) fn render_replays(file: &LessonFile, seed: u64, is_answered: bool) -> Result<Vec<RaftReplay>, RunError> {
+    let variants = file.model.variants().iter().filter(|variant| is_answered || variant.name == file.lesson.evidence);
+    let scripted = variants.filter_map(|variant| Some((variant, file.model.raft_script(variant.name)?)));
+    scripted
+        .map(|(variant, script)| {
+            let run = run_until(file, &script, seed, if is_answered { script.end_ms } else { script.question_ms })?;
+            Ok(RaftReplay {
+                variant: variant.name,
+                description: file.model.describe_variant(variant),
+                question_ms: script.question_ms,
+                html: render_page(file, &[run], seed),
+            })
+        })
+        .collect()
+}
+
+/// Returns one page with the evidence of a lesson on Raft, beside the variants that run other systems under the same
+/// schedule. Returns `None` for another lesson.
+///
+/// # Errors
+/// Returns an error if a simulation cannot be run.
+pub(crate) fn render_raft_report(file: &LessonFile, seed: u64) -> Result<Option<String>, RunError> {
+    let Some(evidence) = file.model.raft_script(&file.lesson.evidence) else { return Ok(None) };
+    let scripts = file.model.variants().iter().filter_map(|variant| file.model.raft_script(variant.name));
+    let others = scripts.filter(|script| script.system != evidence.system && script.has_same_schedule(&evidence));
+    let runs = [evidence.clone()].into_iter().chain(others).map(|script| run_until(file, &script, seed, script.end_ms));
+    Ok(Some(render_page(file, &runs.collect::<Result<Vec<_>, _>>()?, seed)))
+}
+
+fn render_page(file: &LessonFile, runs: &[CompletedRun], seed: u64) -> String {
+    render_html_report(runs, None, &format!("{} lesson {} --seed {seed} --reveal", Program::CLASSROOM, file.name))
+}
+
+/// Runs a script, and removes the events, operations and faults after `until_ms`.
+fn run_until(file: &LessonFile, script: &RaftScript, seed: u64, until_ms: u64) -> Result<CompletedRun, RunError> {
+    let (mut run, until_ns) = (script.run(seed)?, until_ms * 1_000_000);
+    run.trace.events.retain(|event| event.t_ns < until_ns);
+    run.history.operations.retain(|operation| operation.start_ns < until_ns);
+    run.plan.spec.schedule.faults.retain(|fault| fault.at_ms < until_ms);
+    run.scenario.timing.duration_ms = until_ms;
+    (run.scenario.title, run.outcome.scenario) = (file.title.clone(), file.name.clone());
+    Ok(run)
+}
