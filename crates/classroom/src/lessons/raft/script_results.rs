@@ -33,7 +33,7 @@ fn state_table(trace: &Trace, at_ms: u64) -> EvidenceTable {
     let title = format!("the nodes at {:.2} s, with the term of each log entry", at_ms as f64 / 1000.0);
     let mut table = EvidenceTable::new(title, &["node", "role", "term", "vote", "commit"]);
     let length = states.iter().map(|state| state.log.len()).max().unwrap_or(0);
-    table.header.extend((1..=length).map(|index| if index == 1 { "log: 1".into() } else { index.to_string() }));
+    table.header.extend((1..=length).map(|index| if index == 1 { "log 1".into() } else { index.to_string() }));
     for (node, state) in trace.node_ids().zip(states) {
         let role = match state.role {
             Some(Role::Leader) => "leader",

@@ -17,7 +17,7 @@ use schism::host::{Host, lock};
 use schism::kv::{ApplyResult, Command, Value};
 use schism::systems::storage::write_queue::WriteQueue;
 use schism::systems::wire_codec::{decode, encode};
-use schism::trace::{HostId, LogPosition};
+use schism::trace::{HostId, LogPosition, MessageKind};
 use std::io;
 use std::rc::Rc;
 use std::time::Duration;
@@ -266,7 +266,7 @@ impl Replica {
         self.queue.push(change);
     }
 
-    fn send_messages(&self, mut messages: Vec<Message>, mailbox: &Rc<Mailbox>, batch: &mut ResponseBatch) {
+    fn send_messages(&mut self, mut messages: Vec<Message>, mailbox: &Rc<Mailbox>, batch: &mut ResponseBatch) {
         if self.hooks.follows_paper {
             // raft-rs broadcasts in the order of a hash map, which differs on 32-bit platforms such as WebAssembly.
             messages.sort_by_key(|message| message.to);
@@ -276,9 +276,15 @@ impl Replica {
             let (to, bytes) = (host_id(message.to), message_codec::encode_message(&message, &self.leaders));
             let fields = self.host.sim_state().describes_messages().then(|| message_codec::fields_to_json(&message));
             let message = OutgoingMessage { to, kind, is_response, bytes, fields };
-            match &self.link {
-                Some(link) => link.send(message),
-                None => batch.send(mailbox, message),
+            let Some(link) = &self.link else {
+                batch.send(mailbox, message);
+                continue;
+            };
+            link.send(message);
+            // raft-rs sends nothing more until it is told the outcome. If the datagram is lost, the follower rejects
+            // the next entry and is sent the snapshot again.
+            if kind == MessageKind::InstallSnapshot {
+                self.raw.report_snapshot(to.0.into(), SnapshotStatus::Finish);
             }
         }
     }
