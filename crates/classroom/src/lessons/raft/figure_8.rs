@@ -13,7 +13,7 @@ use schism_experiments::systems::RAFT_PAPER_FIGURE_8;
 use serde::{Deserialize, Serialize};
 
 const COUNTING: &str = "counting";
-const RAFT: &str = "raft";
+const CORRECT: &str = "correct";
 const CURRENT_TERM: &str = "current-term";
 
 const COMMIT_INDEX: &str = "n1's commit index in term 4";
@@ -46,7 +46,7 @@ impl RaftFigure8 {
 
 impl LessonModel for RaftFigure8 {
     fn add_predictions(&self, claims: &mut Predictions) {
-        for variant in [COUNTING, RAFT, CURRENT_TERM] {
+        for variant in [COUNTING, CORRECT, CURRENT_TERM] {
             let (is_committed, is_counting) = (self.is_term_4_committed(variant), variant == COUNTING);
             let (commit_index, rationale) = match (is_committed, is_counting) {
                 (true, _) => (3, "an entry of the current term is on a majority, which commits the earlier ones too"),

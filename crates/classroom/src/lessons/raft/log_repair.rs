@@ -10,7 +10,7 @@ use crate::lessons::replication_helpers::{indicator, majority};
 use schism::run::RunError;
 use serde::{Deserialize, Serialize};
 
-const VARIANT: &str = "raft";
+const VARIANT: &str = "term-8";
 
 const IS_FIGURE_7: &str = "logs are as in figure 7 (1: yes)";
 const VOTES: &str = "votes for the candidate";
