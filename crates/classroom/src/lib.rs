@@ -17,10 +17,3 @@ pub mod lessons;
 pub mod playground;
 pub mod report;
 mod tcp;
-
-use schism_experiments::systems::{RAFT_PAPER, RAFT_PAPER_FIGURE_8};
-
-/// Registers the systems that teach Raft, so that they can be selected by name.
-pub fn register_systems() {
-    schism::run::System::register([RAFT_PAPER, RAFT_PAPER_FIGURE_8]);
-}

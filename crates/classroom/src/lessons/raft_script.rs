@@ -8,7 +8,7 @@ use schism::fault::schedule::{Fault, Target};
 use schism::kv::{Key, Op};
 use schism::run::{CompletedRun, RunError, RunOptions, System, run};
 use schism::scenario::{LatencyConfig, Scenario, ScriptedOp, SiteConfig, TimingConfig, find_built_in};
-use schism_experiments::systems::RAFT_PAPER;
+use schism_experiments::systems::{RAFT_PAPER, RAFT_PAPER_FIGURE_8};
 
 /// The one-way latency within a site.
 pub(super) const LOCAL_MS: u64 = 50;
@@ -18,6 +18,11 @@ pub(super) const REMOTE_MS: u64 = 150;
 pub(super) const ELECTED_MS: u64 = 2 * LOCAL_MS + LOCAL_MS / 2;
 /// The only key.
 const KEY: Key = Key(0);
+
+/// Registers the systems that teach Raft, so that they can be selected by name.
+pub fn register_systems() {
+    System::register([RAFT_PAPER, RAFT_PAPER_FIGURE_8]);
+}
 
 /// A scripted run. Times are in milliseconds, and nodes are numbered from 1. `n1` starts an election at time 0.
 #[derive(Debug, Clone, PartialEq)]

@@ -192,7 +192,7 @@ pub(crate) fn error_response(message: &str) -> String {
 }
 
 fn dispatch(request: &EngineRequest, should_continue: &dyn Fn() -> bool) -> Result<String, Box<dyn Error>> {
-    crate::register_systems();
+    crate::lessons::raft_script::register_systems();
     match request {
         EngineRequest::Catalogue => Ok(json_lines::to_json_line("catalogue", catalogue())),
         EngineRequest::Plan { config } => {

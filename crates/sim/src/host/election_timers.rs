@@ -6,21 +6,15 @@ use crate::fault::effect::TargetResolver;
 use crate::fault::kinds::{ElectionTimeout, FaultKind};
 use crate::fault::schedule::IneffectiveFault;
 use crate::fault::topology::RoleHolders;
-use schism_trace::{HostId, HostSet};
-use std::collections::BTreeMap;
-use std::sync::Mutex;
+use schism_trace::HostSet;
 use tokio::sync::mpsc;
-
-/// The channel to the latest process of each node that supports the fault.
-#[derive(Default)]
-pub(super) struct ElectionTimers(Mutex<BTreeMap<HostId, mpsc::UnboundedSender<()>>>);
 
 impl Host {
     /// Returns a channel that receives a message whenever an `election_timeout` fault targets this node. The node
     /// should then act as if its election timer had expired. Without this call, such a fault is reported as ineffective.
     pub fn election_timeout_faults(&self) -> mpsc::UnboundedReceiver<()> {
         let (sender, receiver) = mpsc::unbounded_channel();
-        lock(&self.sim_state().election_timers().0).insert(self.id(), sender);
+        lock(&self.sim_state().processes().election_timers).insert(self.id(), sender);
         receiver
     }
 }
@@ -35,7 +29,7 @@ impl SimState {
             _ => HostSet::EMPTY,
         });
         for node in nodes.iter() {
-            let problem = match lock(&self.election_timers().0).get(&node) {
+            let problem = match lock(&self.processes().election_timers).get(&node) {
                 None => "the system has not given the simulator access to its election timer",
                 Some(_) if self.recorder().is_leader(node) => "a leader has no election timer",
                 Some(process) if process.send(()).is_err() => "the node is down",

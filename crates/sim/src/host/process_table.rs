@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::runtime::Handle;
+use tokio::sync::mpsc;
 
 /// A record of a panic in a node's process.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -47,6 +48,8 @@ pub struct ProcessTable {
     /// For each host, see [`ProcessTable::is_halted`].
     halted: Vec<AtomicBool>,
     runtimes: Mutex<BTreeMap<HostId, Handle>>,
+    /// The channel for `election_timeout` faults to the latest process of each node that supports them.
+    pub(super) election_timers: Mutex<BTreeMap<HostId, mpsc::UnboundedSender<()>>>,
     /// The random stream of each host that orders its ready tasks.
     task_order_rngs: Vec<Mutex<RngStream>>,
     panics: Mutex<Vec<NodePanic>>,
@@ -66,6 +69,7 @@ impl ProcessTable {
             gates: (0..hosts).map(|_| PauseGate::default()).collect(),
             halted: (0..hosts).map(|_| AtomicBool::new(false)).collect(),
             runtimes: Mutex::default(),
+            election_timers: Mutex::default(),
             task_order_rngs: (0..hosts).map(|id| Mutex::new(rng::stream(seed, &format!("tasks {id}")))).collect(),
             panics: Mutex::default(),
             exits: Mutex::default(),

@@ -9,7 +9,6 @@
 use super::connection_table::ConnectionTable;
 use super::datagram_table::DatagramTable;
 use super::delivery_decisions::DeliveryDecider;
-use super::election_timers::ElectionTimers;
 use super::event_recorder::EventRecorder;
 use super::fault_points::FaultPoints;
 use super::host_task::PauseGate;
@@ -55,7 +54,6 @@ pub struct SimState {
     datagrams: DatagramTable,
     processes: ProcessTable,
     clocks: Clocks,
-    election_timers: ElectionTimers,
     fault_points: FaultPoints,
     active_faults: Mutex<ActiveFaults>,
     decider: Mutex<DeliveryDecider>,
@@ -114,7 +112,6 @@ impl SimState {
             streams: StreamTable::default(),
             datagrams: DatagramTable::default(),
             clocks: Clocks::default(),
-            election_timers: ElectionTimers::default(),
             fault_points: FaultPoints::default(),
             active_faults: Mutex::new(config.active_faults),
             decider: Mutex::new(DeliveryDecider::new(config.seed, config.message_faults)),
@@ -216,10 +213,6 @@ impl SimState {
 
     pub(super) fn clocks(&self) -> &Clocks {
         &self.clocks
-    }
-
-    pub(super) fn election_timers(&self) -> &ElectionTimers {
-        &self.election_timers
     }
 
     /// Returns the state of the service's fault points.
