@@ -6,6 +6,7 @@ import { test } from "node:test";
 import { decodeDeltas, decodeTable, lowerBound, requestIdOf } from "../../crates/viewer/page/decode.mjs";
 import { SITE_CHARTS } from "../../crates/viewer/page/charts.mjs";
 import { axisLabels, axisTicks, createTimeScale, layoutTimeline } from "../../crates/viewer/page/timeline_layout.mjs";
+import { chooseLogIndexes, nodesBehind } from "../../crates/viewer/page/inspector.mjs";
 import { prepareRun } from "../../crates/viewer/page/main.mjs";
 import { messagesInView } from "../../crates/viewer/page/messages.mjs";
 import { buildMessages, partitionSides } from "../../crates/viewer/page/run_model.mjs";
@@ -83,8 +84,7 @@ test("only delivered heartbeats without effect are collapsed", () => {
 test("leader overlaps match the command's output", () => {
   const total = dual.overlaps.reduce((sum, { from, until }) => sum + until - from, 0);
   assert.ok(Math.abs(total / 1000 - dual.outcome.leader_overlap_s) < 0.01);
-  assert.deepEqual(dual.overlaps.map(({ nodes }) => nodes), [[1, 3]]);
-  assert.deepEqual([raft.overlaps.map(({ nodes }) => nodes), raft.areOverlapsHarmless, dual.areOverlapsHarmless], [[[1, 5]], true, false]);
+  assert.deepEqual([raft, dual].map((run) => run.overlaps.map(({ nodes, isSplitBrain }) => [nodes, isSplitBrain])), [[[[1, 5], false]], [[[1, 3], true]]]);
 });
 
 test("a partition splits the nodes into sides and identifies the minority's clients", () => {
@@ -161,6 +161,30 @@ test("seeking backwards reproduces the earlier state", () => {
   const states = [...replay.at(25000).values()];
   assert.ok(states.every(({ store, up }) => up && store.size > 0));
   assert.equal(writeEffectOf({ op: "cas", key: 1, value: 2, expected: 3 }, 4), undefined);
+});
+
+test("a node is behind only for the keys whose value differs from the newest", () => {
+  const replay = new StateReplay(raft);
+  let [same, different] = [0, 0];
+  for (let t = 8000; t < 9000; t += 10) {
+    const states = [...replay.at(t).values()];
+    const newest = states.reduce((a, b) => (b.applied > a.applied ? b : a));
+    for (const [key, value] of newest.store) {
+      const differing = states.filter(({ store }) => store.get(key) !== value).map(({ node }) => node);
+      assert.deepEqual(nodesBehind(states, key), differing);
+      differing.length < states.filter(({ applied }) => applied < newest.applied).length ? same++ : different++;
+    }
+  }
+  assert.ok(same && different, "nodes that lag have the newest value of some keys, but not of all");
+});
+
+test("the log table shows the end of every log, including a stale leader's uncommitted entries", () => {
+  const states = [...new StateReplay(raft).at(16_000).values()];
+  const [stale, leader] = [states[0], states[4]];
+  assert.ok(stale.committed < stale.log.length - 2 && stale.log.length < leader.log.length - 8);
+  const indexes = chooseLogIndexes(states.map(({ log }) => log.length - 1), 8);
+  assert.ok(indexes.length === 8 && states.every(({ log }) => indexes.includes(log.length - 1)), `${indexes}`);
+  assert.deepEqual([chooseLogIndexes([1, 2], 8), chooseLogIndexes([-1], 8)], [[0, 1, 2], []]);
 });
 
 test("the tour covers the partition, the split-brain, the conflict, the lost write and Raft's outage", () => {

@@ -6,7 +6,7 @@ import { pagePath } from "./pages.mjs";
 
 /** The viewport sizes that the overview is designed for. */
 const SCREENS = [{ width: 1280, height: 800 }, { width: 390, height: 844 }];
-const SENTENCE = /^A 12-second partition between two data centres: Raft made one side wait and dual-primary acknowledged conflicting operations\.$/;
+const SENTENCE = /^A 12-second partition between two data centres: Raft made a minority wait and dual-primary acknowledged conflicting operations\.$/;
 
 const fixture = setUpPlayground();
 
@@ -57,12 +57,12 @@ async function assertFitsScreen(page, viewport, below) {
 async function assertPartitionCaptions(page) {
   assert.match(await page.locator(".headline").textContent(), SENTENCE);
   await seek(page, 5900);
-  assert.deepEqual([await caption(page, "raft"), await caption(page, "dual-primary")], ["n1 is the leader.", "n1 is the leader."]);
+  assert.deepEqual([await caption(page, "raft"), await caption(page, "dual-primary")], ["n1 is the leader (term 1).", "n1 is the primary."]);
   await seek(page, 7203);
-  assert.match(await caption(page, "raft"), /^West and east must wait/);
-  assert.match(await caption(page, "dual-primary"), /^n1 and n3 are both leader \(split-brain\)/);
+  assert.match(await caption(page, "raft"), /^The leader, n1 \(term 1\), reaches only 2 of 5 voters/);
+  assert.match(await caption(page, "dual-primary"), /Split-brain: n1 and n3 are both primary/);
   await seek(page, 8700);
-  assert.match(await caption(page, "raft"), /^West must wait.* n1 is a stale leader/);
+  assert.match(await caption(page, "raft"), /n1 \(term 1\) is a stale leader.* West cannot write/);
   assert.match(await caption(page, "dual-primary"), /^Conflicting acknowledgements: k\d/);
 }
 
@@ -145,6 +145,15 @@ for (const viewport of SCREENS) {
   });
 }
 
+testWithEngine("native", "a fork keeps the faults of fault patterns", async (engine) => {
+  const { page, context, errors } = await start(engine, { hash: "#run=service&seed=7&t=15" });
+  assert.ok((await page.locator("#faults li").count()) > 2, "the scenario plans two faults, and its patterns add more");
+  await triggerRun(page, () => page.click("#crash-leader"));
+  assert.match(await page.locator("#partings").textContent(), /^raft: both runs have the same \d+ events until 15 s\. dual-primary: .* until 15 s/);
+  assert.deepEqual(errors, []);
+  await context.close();
+});
+
 testWithEngine("wasm", "playback starts after the prediction and stops at the end of the sale", async (engine) => {
   const { page, context, errors } = await start(engine, { reducedMotion: "no-preference" });
   const first = await currentTime(page);
@@ -218,7 +227,7 @@ testWithEngine("native", "an action on a node or link forks the run, and playbac
     const [, events, until_s] = new RegExp(`${system}: both runs have the same (\\d+) events until ([\\d.]+) s`).exec(past) ?? assert.fail(past);
     assert.ok(Number(events) > 100 && Math.abs(Number(until_s) - at) < 0.002, past);
   }
-  assert.match(await headline(page), /^(A server is down|The network is partitioned, and a server is down)\.$/);
+  assert.match(await headline(page), /^(The network is partitioned\. )?n1 has crashed\.$/);
   assert.match(await page.locator("#faults").textContent(), /crash of n1, from [\d.]+ s/);
   await waitUntil(page, (t) => Number(document.querySelector("#time").value) > t, Math.ceil(at * 1000));
   const crashed = await digests(page);
@@ -244,7 +253,8 @@ testWithEngine("native", "the leader can be crashed, Back undoes the crash, and 
   await page.locator("#faults").getByText("crash of @leader, from 5.000 s").waitFor();
   // The headline must match these runs, in which east cannot sell after its first server crashes.
   await seek(page, 5500);
-  assert.equal(await headline(page), "A server is down.");
+  assert.equal(await headline(page), "n1 has crashed.");
+  assert.match(await caption(page, "raft"), /The leader, n1 \(term 1\), has crashed\..*election/i);
   await seek(page, 21_000);
   const violated = await page.locator("#verdicts li").evaluateAll((items) => items.map(({ className }) => className === "violation"));
   assert.deepEqual((await headline(page)).match(/sold (no seat|nothing|seat|\d seats?)/g).map((text) => !/sold no/.test(text)), violated);

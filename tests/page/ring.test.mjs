@@ -5,11 +5,12 @@ import { searchRuns } from "../../crates/viewer/page/controls.mjs";
 import { prepareRun } from "../../crates/viewer/page/main.mjs";
 import { adjacentStepTime, animationTimingAt, findHighlights, playbackSpeedAt, playbackStartTime, stepTimes, stillFrameTime } from "../../crates/viewer/page/playback_speed.mjs";
 import { paintRing } from "../../crates/viewer/page/ring_painter.mjs";
-import { hitTestRing, layoutRing } from "../../crates/viewer/page/ring_layout.mjs";
+import { hitTestRing, layoutRing, partitionSegments } from "../../crates/viewer/page/ring_layout.mjs";
 import { assignFeaturedSale, isClientAvailable, isSaleMessage, seatOnSaleAt } from "../../crates/viewer/page/seat_sale.mjs";
 import { placeholderRun, sceneAt, summarizeRuns } from "../../crates/viewer/page/ring_scene.mjs";
 import { availableActions, crashLeaderAction } from "../../crates/classroom/src/playground/page/fault_actions.mjs";
 import { isLessonHash } from "../../crates/classroom/src/playground/page/lesson_url.mjs";
+import { layoutNetwork } from "../../crates/classroom/src/playground/page/network_diagram.mjs";
 import { decodeShareLink, encodeShareLink } from "../../crates/classroom/src/playground/page/share_link.mjs";
 import { createConfig, faultsOf, forkConfig, toEngineConfig } from "../../crates/classroom/src/playground/page/run_config.mjs";
 import { formatOperation, formatResult } from "../../crates/viewer/page/format.mjs";
@@ -21,6 +22,7 @@ const sale = readPageData("seat-14c").systems.map((raw, index) => prepareRun(rea
 const featured = assignFeaturedSale(sale);
 const chaos = prepareRun(readPageData("chaos"), readPageData("chaos").systems[0], 0);
 const kinds = readJsonLines("faults").filter(({ kind }) => kind === "fault_kind");
+const captionOf = ({ caption }) => caption.map(({ text }) => text).join(" ");
 const leading = (scene) => [...scene.states.values()].filter(({ leaderFraction }) => leaderFraction > 0).map(({ node, leaderFraction }) => [node, leaderFraction]);
 
 test("all nodes and clients fit the canvas without overlap, at desktop and phone sizes", () => {
@@ -34,7 +36,33 @@ test("all nodes and clients fit the canvas without overlap, at desktop and phone
       for (const [index, a] of positions.entries()) {
         for (const b of positions.slice(index + 1)) assert.ok(Math.hypot(a.x - b.x, a.y - b.y) > ring.unit * 1.5, `${text}: two nodes overlap`);
       }
+      const others = ring.tall ? [] : [...ring.clients.values(), ...ring.sites.map(({ label }) => label)];
+      for (const a of positions) for (const b of others) assert.ok(Math.hypot(a.x - b.x, a.y - b.y) > ring.unit * 1.3, `${text}: a client or name covers a node`);
     }
+  }
+});
+
+test("a partition line never crosses a node", () => {
+  for (let count = 2; count <= 9; count++) {
+    const run = placeholderRun("x", [{ name: "a", nodes: count, clients: 1 }], 1000, "");
+    const ring = layoutRing(run, 600, 440);
+    // Each bit of `split` gives the side of one node.
+    for (let split = 1; split < 2 ** count - 1; split++) {
+      const segments = partitionSegments(ring, [0, 1].map((side) => run.nodes.filter((node) => ((split >> (node - 1)) & 1) === side)));
+      const points = segments.flatMap(([a, b]) => Array.from({ length: 41 }, (_, i) => ({ x: a.x + ((b.x - a.x) * i) / 40, y: a.y + ((b.y - a.y) * i) / 40 })));
+      assert.ok(points.length && [...ring.positions.values()].every((node) => points.every(({ x, y }) => Math.hypot(x - node.x, y - node.y) > ring.unit)), `${count} nodes, split ${split}`);
+    }
+  }
+});
+
+test("the ring and the fault editor show each site on the same side, with the west on the left", () => {
+  for (const names of [["east", "west"], ["west", "east"], ["a", "b"], ["east", "west", "north"], ["a", "b", "c", "d", "e"]]) {
+    const sites = names.map((name, index) => ({ name, nodes: 1, clients: 1, names: [`n${index + 1}`] }));
+    const { positions } = layoutRing(placeholderRun("x", sites, 1000, ""), 600, 440);
+    const editor = layoutNetwork(sites);
+    const order = (points, axis) => points.flatMap((a) => points.map((b) => Math.sign(Math.round(a[axis] - b[axis])) || 0));
+    for (const axis of ["x", "y"]) assert.deepEqual(order([...editor.positions.values()], axis), order([...positions.values()], axis), `${names}`);
+    if (names.includes("west")) assert.ok(positions.get(names.indexOf("west") + 1).x < positions.get(names.indexOf("east") + 1).x);
   }
 });
 
@@ -50,14 +78,13 @@ test("the same partition makes Raft's minority unavailable and gives dual-primar
   const at = (run, t) => sceneAt(run, t, 500);
   assert.deepEqual([leading(at(raft, 5900)), leading(at(dual, 5900))], [[[1, 1]], [[1, 1]]]);
   assert.deepEqual([[...at(raft, 5999).unavailable], [...at(raft, 6000).unavailable], [...at(raft, 9000).unavailable]], [[], [1, 2, 3, 4, 5], [1, 2]]);
-  assert.equal(at(raft, 7000).caption, "West and east must wait. 2 of 5 votes is not a quorum. East has no leader yet.");
-  const { caption, tone } = at(raft, 9000);
-  assert.deepEqual([caption, tone], ["West must wait. 2 of 5 votes is not a quorum. n1 is a stale leader.", "grey"]);
+  assert.equal(captionOf(at(raft, 7000)), "The leader, n1 (term 1), reaches only 2 of 5 voters. The majority has not elected a leader yet. West cannot write: 2 of 5 voters are not a quorum.");
+  assert.equal(captionOf(at(raft, 9000)), "n5 has won the election for term 2. n1 (term 1) is a stale leader and acknowledges nothing. West cannot write: 2 of 5 voters are not a quorum.");
   // The standby's side is unavailable until the standby takes over.
   assert.deepEqual([...at(dual, 7100).unavailable], [3, 4, 5]);
   for (const t of [7203, 12000, 17999]) assert.equal(at(dual, t).unavailable.size, 0, `${t}`);
   assert.deepEqual(leading(at(dual, 7203)), [[1, 1], [3, 1]]);
-  assert.match(at(dual, 7203).caption, /^n1 and n3 are both leader \(split-brain\)/);
+  assert.match(captionOf(at(dual, 7203)), /Split-brain: n1 and n3 are both primary\.$/);
   assert.deepEqual([...at(raft, 26000).unavailable], []);
 });
 
@@ -66,10 +93,10 @@ test("conflicting acknowledgements of one key are shown once both have been rece
   const [a, b] = first.operations;
   assert.deepEqual([a.key === b.key, a.status, b.status, first.at], [true, "ok", "ok", Math.max(a.end, b.end)]);
   assert.equal(sceneAt(dual, first.at - 1, 40).pair, null);
-  assert.match(sceneAt(dual, first.at, 40).caption, new RegExp(`^Conflicting acknowledgements: k${a.key}\\s=\\s\\d+ and k${a.key}\\s=\\s\\d+\\.$`));
+  assert.match(captionOf(sceneAt(dual, first.at, 40)), new RegExp(`^Conflicting acknowledgements: k${a.key}\\s=\\s\\d+ and k${a.key}\\s=\\s\\d+\\. `));
   assert.deepEqual(raft.scene.conflicts, []);
-  assert.match(sceneAt(dual, dual.end, 40).caption, /^121 acknowledged writes were lost\.$/);
-  assert.equal(summarizeRuns("A cut.", [raft, dual]), "A cut: Raft made one side wait and dual-primary acknowledged conflicting operations.");
+  assert.match(captionOf(sceneAt(dual, dual.end, 40)), /^121 acknowledged writes were lost\. n1 is the primary\.$/);
+  assert.equal(summarizeRuns("A cut.", [raft, dual]), "A cut: Raft made a minority wait and dual-primary acknowledged conflicting operations.");
 });
 
 test("responses are attributed to the client that sent the request", () => {
@@ -108,6 +135,39 @@ test("a frame depends only on the time, not on earlier frames", () => {
     assert.deepEqual(times.toReversed().map(painted).toReversed(), forwards);
     assert.equal(new Set(forwards).size, forwards.length, "frames at different times differ");
   }
+});
+
+/** Paints a frame at the highest playback speed and returns the calls, each with the fill colour at that time. */
+function paintedCalls(run, ring, t) {
+  const { canvas, log } = recordingContext();
+  paintRing(canvas, sceneAt(run, t, 400), ring, animationTimingAt(1.2), { good: "good", family: "f" });
+  let colour = null;
+  return log.map(([name, ...args]) => ({ name, args, colour: (colour = name === "fillStyle" ? args[0] : colour) }));
+}
+
+test("labels stay inside the canvas, and messages are too few to merge into lines", () => {
+  for (const run of [raft, dual, chaos, ...sale]) {
+    const ring = layoutRing(run, 420, 400);
+    for (let t = 0; t < run.end; t += 250) {
+      const calls = paintedCalls(run, ring, t);
+      for (const { args: [text, x, y] } of calls.filter(({ name }) => name === "fillText")) {
+        assert.ok(x >= text.length * 4 && x <= ring.width - text.length * 4 && y > 0 && y < ring.height, `${text} at ${t} ms`);
+      }
+      const dots = calls.filter(({ name, args }) => name === "arc" && args[2] === ring.unit * 0.13).length;
+      assert.ok(dots < 60, `${dots} messages at ${t} ms`);
+    }
+  }
+});
+
+test("nothing is green while no client is served", () => {
+  const hasGreen = (t) => paintedCalls(raft, layoutRing(raft, 600, 520), t).some(({ colour }) => colour === "good");
+  assert.ok(!raft.operations.some(({ status, end }) => status === "ok" && end > 6100 && end < 7800));
+  for (let t = 6500; t < 7500; t += 20) assert.ok(!hasGreen(t), `${t}`);
+  assert.ok(hasGreen(5000));
+});
+
+test("the standby is labelled under dual-primary only", () => {
+  assert.deepEqual(sale.map((run) => sceneAt(run, 4300, 40).notes.map(({ node, text }) => [node, text])), [[], [[1, "primary"], [4, "standby"]]]);
 });
 
 test("receipts of adjacent clients do not overlap on a phone", () => {
@@ -149,23 +209,23 @@ const ticketsOf = (index, t) => saleScene(index, t).tickets.map(({ client, text,
 test("dual-primary has one leader before the partition and two during it", () => {
   for (const t of [4300, 6400, 7400]) assert.deepEqual([leading(saleScene(0, t)), leading(saleScene(1, t))], [[[1, 1]], [[1, 1]]], `${t}`);
   assert.deepEqual([leading(saleScene(0, 8500)), leading(saleScene(1, 8500))], [[[1, 1]], [[1, 1], [4, 1]]]);
-  assert.equal(saleScene(1, 7530).caption, "The standby takes over. Split-brain: two servers sell seats.");
+  assert.equal(captionOf(saleScene(1, 7530)), "The standby has taken over. Split-brain: n1 and n4 are both primary.");
   assert.deepEqual([leading(saleScene(0, featured.until)), leading(saleScene(1, featured.until))], [[[1, 1]], [[1, 1]]], "each system ends with one leader");
 });
 
 test("dual-primary gives two customers a receipt for one seat and keeps only one purchase", () => {
   assert.deepEqual(ticketsOf(1, 9700), [["Ana", "14C", "bad", false], ["Ben", "14C", "bad", false]]);
-  assert.equal(saleScene(1, 9700).caption, "Seat 14C is sold twice: to Ana and Ben.");
+  assert.equal(captionOf(saleScene(1, 9700)), "Seat 14C is sold twice: to Ana and Ben.");
   assert.deepEqual(saleScene(1, 9700).notes.map(({ node, text }) => [node, text]), [[1, "14C: Ana"], [4, "14C: Ben"]]);
-  assert.equal(saleScene(1, featured.until).caption, "The servers keep Ben's purchase. Ana's receipt for 14C is invalid.");
+  assert.equal(captionOf(saleScene(1, featured.until)), "The servers keep Ben's purchase. Ana's receipt for 14C is invalid.");
   assert.deepEqual(ticketsOf(1, featured.until), [["Ana", "14C", "bad", true], ["Ben", "14C", "good", false]]);
-  assert.equal(saleScene(0, 10_200).caption, "Ana has seat 14C. Ben must wait: 2 of 5 servers are not a quorum.");
+  assert.equal(captionOf(saleScene(0, 10_200)), "Ana has a receipt for 14C. Ben must wait: 2 of 5 servers are not a quorum.");
   assert.deepEqual(ticketsOf(0, featured.until), [["Ana", "14C", "good", false], ["Ben", "no reply", "grey", false]]);
   assert.equal(summarizeRuns("", sale), "Raft sold no seat twice. Dual-primary sold seat 14C twice, and 1 other seat too.");
 });
 
 test("a purchase of a sold seat yields no receipt in the ring or the tables", () => {
-  assert.equal(saleScene(0, 5950).caption, "Eva is told: already sold to Finn.");
+  assert.equal(captionOf(saleScene(0, 5950)), "Eva is told: already sold to Finn.");
   assert.deepEqual(ticketsOf(0, 5950).at(-1), ["Eva", "taken", "grey", false]);
   const late = sale[0].operations.find(({ buyer }) => buyer === "Eva");
   assert.ok(searchRuns(sale, "14b").length >= 4 && searchRuns(sale, "eva").some(({ label }) => label.includes("seat 14B: Eva of Eva: already sold to Finn")));

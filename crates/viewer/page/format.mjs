@@ -27,6 +27,9 @@ export function formatResult(run, { request, status, result, found, by, buyer })
   return `${result}${at}`;
 }
 
+/** Formats an acknowledged write as the text of a receipt. */
+export const formatReceipt = ({ op, seat, value }) => (op === "delete" ? `${seat} deleted` : `${seat}\u00a0=\u00a0${value}`);
+
 /** Formats a bit set of nodes. */
 const formatNodeSet = (bits) => Array.from({ length: 53 }, (_, i) => i).filter((i) => Math.floor(bits / 2 ** i) % 2).map((i) => `n${i}`).join(", ");
 
@@ -71,6 +74,9 @@ export const formatCheckName = (check) => check.replaceAll("_", " ");
 
 /** Formats a number followed by a noun, adding `s` for the plural. */
 export const formatCount = (number, noun) => `${number.toLocaleString("en")} ${noun}${number === 1 ? "" : "s"}`;
+
+/** Capitalizes the first letter of a sentence, unless the sentence starts with the name of a node. */
+export const capitalizeSentence = (text) => (/^n\d/.test(text) ? text : text.charAt(0).toUpperCase() + text.slice(1));
 
 /** Joins items as an English list, for example `n1, n4 and n5`. */
 export function formatList(items) {

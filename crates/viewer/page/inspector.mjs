@@ -81,31 +81,50 @@ function diskText({ synced, lost, log }, raft) {
 function storesTable(run, states) {
   const keys = [...new Set(states.flatMap(({ store }) => [...store.keys()]))].sort((a, b) => a - b);
   if (!keys.length) return buildElement("p", { class: "faint" }, "Every store is empty.");
-  const newest = Math.max(...states.map(({ applied }) => applied ?? 0));
-  const behind = `${states.filter((state) => state.up && (state.applied ?? 0) < newest).map(({ node }) => run.name(node)).join(", ")} behind`;
   const rows = keys.map((key) => {
     const values = states.map(({ store }) => store.get(key) ?? null);
     const differ = new Set(values.filter((_, i) => states[i].up)).size > 1;
-    return buildElement("tr", { class: differ && !run.isRaft ? "differ" : null },
+    const behind = run.isRaft ? nodesBehind(states, key) : [];
+    return buildElement("tr", { class: differ && !behind.length ? "differ" : null },
       buildElement("th", { scope: "row" }, run.seat(key)),
       values.map((value, i) => buildElement("td", { class: states[i].up ? null : "faint" }, value === null ? "–" : String(run.buyerOf(value)))),
-      buildElement("td", {}, !differ ? "=" : run.isRaft ? behind : "≠"));
+      buildElement("td", {}, !differ ? "=" : behind.length ? `${behind.map(run.name).join(", ")} behind` : "≠"));
   });
   return captionedTable("Stores: the value of each key at each node", tableHead("key", ...states.map(({ node }) => run.name(node)), ""), rows, "grid");
 }
 
+/** Returns the running nodes whose value of `key` is older than that of the running node that has applied the most. */
+export function nodesBehind(states, key) {
+  const running = states.filter(({ up }) => up).sort((a, b) => (b.applied ?? 0) - (a.applied ?? 0));
+  const [newest] = running;
+  return running.filter(({ applied, store }) => (applied ?? 0) < newest.applied && store.get(key) !== newest.store.get(key)).map(({ node }) => node).sort((a, b) => a - b);
+}
+
+/**
+ * Returns about `count` log indexes in ascending order. They are chosen backwards from the last index of each log
+ * (`ends`), so that a short log, such as that of a stale leader, is shown too.
+ */
+export function chooseLogIndexes(ends, count) {
+  const indexes = new Set();
+  for (let back = 0; indexes.size < count && back < count; back++) {
+    for (const end of ends) if (end >= back && (back === 0 || indexes.size < count)) indexes.add(end - back);
+  }
+  return [...indexes].sort((a, b) => a - b);
+}
+
 /** Returns a table of the last entries of each node's log, coloured by term like the role bars. */
 function logsTable(run, states, view, colours, maxEntries) {
-  const last = Math.max(...states.map(({ log }) => log.length - 1));
-  if (!run.isRaft || last < 0) return null;
-  const first = Math.max(0, last - maxEntries + 1);
-  const indices = Array.from({ length: last - first + 1 }, (_, i) => first + i);
+  // One entry's width is reserved for the last column, and one for the gaps.
+  const indexes = chooseLogIndexes(states.map(({ log }) => log.length - 1), maxEntries - 2);
+  if (!run.isRaft || !indexes.length) return null;
+  const columns = indexes.flatMap((index, at) => (index > (indexes[at - 1] ?? -1) + 1 ? [null, index] : [index]));
+  const uncommitted = ({ log, committed }) => (committed === null ? "–" : String(Math.max(0, log.length - 1 - committed)));
   const rows = states.map((state) => buildElement("tr", { class: view.node === state.node ? "chosen" : null },
     buildElement("th", { scope: "row" }, run.name(state.node)),
-    indices.map((index) => entryCell(run, state, index, colours))));
-  const hidden = first ? `; the ${first.toLocaleString("en")} before them are not shown` : "";
-  return captionedTable(`Logs: entries ${first} to ${last}${hidden}. The colour and the number after T show an entry's term. Underlined entries are committed at that node, • marks applied entries, and (…) marks entries in a snapshot.`,
-    tableHead("log", ...indices), rows, "grid logs");
+    columns.map((index) => (index === null ? buildElement("td") : entryCell(run, state, index, colours))),
+    buildElement("td", {}, uncommitted(state))));
+  return captionedTable("Logs: the last entries of each log. The colour and the number after T show an entry's term. Underlined entries are committed at that node, • marks applied entries, and (…) marks entries in a snapshot.",
+    tableHead("log", ...columns.map((index) => index ?? "…"), "uncommitted"), rows, "grid logs");
 }
 
 function entryCell(run, state, index, colours) {

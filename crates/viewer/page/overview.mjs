@@ -45,8 +45,9 @@ export function createOverview(container, { title, runs, view, seat, onSelect = 
     rings.forEach((ring) => ring.fit());
     paint();
   };
-  // The rings gain room when the question above them is answered.
-  new ResizeObserver(fit).observe(container.lastChild);
+  // The room for a ring changes when the question above it is answered, or when its caption needs another line.
+  const observer = new ResizeObserver(fit);
+  for (const ground of container.querySelectorAll(".ground")) observer.observe(ground);
   return { highlights, endTime: featured?.until ?? Infinity, invalidate, fit };
 }
 
@@ -73,8 +74,8 @@ function createRing(run, view, highlights, onSelect) {
     const timing = { ...animationTimingAt(view.speed ?? playbackSpeedAt(highlights, view.t)), all: view.routine };
     const scene = sceneAt(run, view.t, timing.receiptMs);
     paintRing(context, scene, ring, timing, colours);
-    if (caption.textContent !== scene.caption) caption.textContent = scene.caption;
-    if (caption.dataset.tone !== scene.tone) caption.dataset.tone = scene.tone;
+    const sentences = scene.caption.flatMap(({ text, tone }) => [" ", buildElement("span", { "data-tone": tone }, text)]);
+    if (caption.textContent !== scene.caption.map(({ text }) => text).join(" ")) caption.replaceChildren(...sentences.slice(1));
   };
   if (onSelect) {
     const targetAt = (event) => {

@@ -37,7 +37,7 @@ function saleHighlight({ from, until }) {
  */
 export function findHighlights(runs, featured = null) {
   const faults = runs[0]?.faults ?? [];
-  const overlaps = runs.map((run) => (run.outcome.conflicting_acks ? run.overlaps[0]?.from : undefined));
+  const overlaps = runs.map((run) => run.overlaps.find(({ isSplitBrain }) => isSplitBrain)?.from);
   const end = Math.max(0, ...runs.map((run) => run.end));
   if (featured) {
     const edges = [...faults.map(({ from }) => from), ...overlaps].filter((t) => t !== undefined);

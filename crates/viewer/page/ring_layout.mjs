@@ -3,11 +3,18 @@ import { visibleClients } from "./seat_sale.mjs";
 
 /** Node radius as a fraction of the canvas size, and its limits in pixels. */
 const NODE_RADIUS = { fraction: 0.073, min: 15, max: 42 };
-/** Angle of the first site: on the right in a wide layout, at the top in a tall one. */
-const ANGLE_RIGHT = 0;
+/** Angle of the first site in a tall layout. */
 const ANGLE_TOP = -Math.PI / 2;
+/** Height of a site's name in a column of clients, as a fraction of the height of a client. */
+const NAME_ROWS = 0.5;
 /** Maximum number of customers drawn per site, in the wide and the tall layout. */
 const MAX_CUSTOMERS = { wide: 5, tall: 3 };
+
+/**
+ * Returns the angle of the first site in a wide diagram: on the left if it is the west, and on the right otherwise. The
+ * other sites follow clockwise.
+ */
+export const firstSiteAngle = ([first]) => (first?.name.includes("west") ? Math.PI : 0);
 
 /**
 * Places the nodes of a run on an ellipse, grouped by site. Each site's clients are placed outside the ellipse. In the
@@ -29,28 +36,61 @@ export function layoutRing(run, width, height) {
     x: centre.x + ellipse.x * Math.cos(angle), y: centre.y + ellipse.y * Math.sin(angle),
     out: { x: Math.cos(angle), y: Math.sin(angle) },
   });
-  const [positions, clients] = [new Map(), new Map()];
+  const positions = new Map();
   // A site without nodes also gets a slot.
   const slots = run.sites.map((site) => Math.max(1, site.nodes.length));
   const step = (2 * Math.PI) / Math.max(1, slots.reduce((sum, slot) => sum + slot, 0));
-  let angle = (tall ? ANGLE_TOP : ANGLE_RIGHT) - ((slots[0] - 1) / 2) * step;
+  let angle = (tall ? ANGLE_TOP : firstSiteAngle(run.sites)) - ((slots[0] - 1) / 2) * step;
   const isAlone = run.nodes.length === 1;
   const sites = run.sites.map((site, index) => {
     const from = angle;
     const middle = from + ((slots[index] - 1) / 2) * step;
     site.nodes.forEach((node, number) => positions.set(node, isAlone ? { ...centre, out: { x: 0, y: -1 } } : at(inner, from + number * step)));
-    const shown = visibleClients(run, site, tall ? MAX_CUSTOMERS.tall : MAX_CUSTOMERS.wide);
-    const [rim, count] = [at(outer, middle), shown.length];
-    const spacing = tall ? Math.min(unit * 3, (width - unit) / count) : Math.min(unit * 2.3, (height - unit * 2) / count);
-    shown.forEach((client, number) => {
-      const along = (number - (count - 1) / 2) * spacing;
-      clients.set(client, { x: rim.x - rim.out.y * along, y: rim.y + rim.out.x * along, out: rim.out, spacing });
-    });
-    if (site.client_host !== null) positions.set(site.client_host, rim);
     angle = from + slots[index] * step;
-    return { name: site.name, nodes: site.nodes, clients: shown, from, until: angle - step, middle };
+    const shown = visibleClients(run, site, tall ? MAX_CUSTOMERS.tall : MAX_CUSTOMERS.wide);
+    return { name: site.name, nodes: site.nodes, clients: shown, from, rim: at(outer, middle), centre: at(inner, middle) };
   });
-  return { width, height, tall, unit, centre, inner, outer, step, positions, clients, sites, at };
+  const ring = { width, height, tall, unit, centre, inner, outer, step, positions, clients: new Map(), sites, at };
+  if (tall) sites.forEach((site) => placeClientsInRow(ring, site));
+  else for (const side of [-1, 1]) placeClientsInColumn(ring, sites.filter(({ rim }) => (rim.out.x < -1e-9 ? -1 : 1) === side), side);
+  run.sites.forEach(({ client_host: host }, index) => host !== null && positions.set(host, sites[index].rim));
+  return ring;
+}
+
+/** Places a site's clients along the edge of a tall ring, and its name at the left edge. */
+function placeClientsInRow({ width, unit, clients }, site) {
+  const { rim, clients: { length: count } } = site;
+  const spacing = Math.min(unit * 3, (width - unit) / count);
+  site.clients.forEach((client, number) => {
+    const along = (number - (count - 1) / 2) * spacing;
+    clients.set(client, { x: rim.x - rim.out.y * along, y: rim.y + rim.out.x * along, out: rim.out, spacing });
+  });
+  site.label = { x: 1, y: rim.y - Math.sign(rim.out.y) * unit * 1.35 };
+}
+
+/**
+ * Places the clients of `sites` in one column, to the left (`side` is -1) or right (1) of a wide ring. Each site's name
+ * goes above its clients or, if it has none, beside its nodes.
+ */
+function placeClientsInColumn({ height, unit, centre, outer, clients }, sites, side) {
+  const x = centre.x + side * outer.x;
+  const rows = sites.reduce((sum, site) => sum + (site.clients.length ? site.clients.length + NAME_ROWS : 0), 0);
+  const spacing = Math.min(unit * 2.3, (height - unit) / rows);
+  let y = Math.min(centre.y, height / 2) - (rows * spacing) / 2;
+  for (const site of sites.toSorted((a, b) => a.rim.y - b.rim.y)) {
+    if (!site.clients.length) {
+      site.label = { x: site.centre.x + side * unit * 2.2, y: site.centre.y - unit * 1.2 };
+      continue;
+    }
+    site.label = { x, y: y + (NAME_ROWS * spacing) / 2 };
+    y += NAME_ROWS * spacing;
+    site.rim = { ...site.rim, x, y: y + (site.clients.length * spacing) / 2 };
+    // The clients follow the nodes' clockwise order.
+    for (const client of side < 0 ? site.clients.toReversed() : site.clients) {
+      clients.set(client, { x, y: y + spacing * 0.3, out: site.rim.out, spacing });
+      y += spacing;
+    }
+  }
 }
 
 /**
@@ -70,6 +110,26 @@ export function hitTestRing(run, ring, x, y) {
     if (offset < distance) [nearest, distance] = [link, offset];
   }
   return nearest && { link: nearest };
+}
+
+/**
+ * Returns the line segments, as `[from, to]`, that separate the `sides` of a partition. Each starts just outside the
+ * ring, between two nodes on different sides. Two sides get one straight line if it clears every node. Otherwise, the
+ * segments meet at the centre.
+ */
+export function partitionSegments(ring, sides) {
+  const sideOf = (node) => sides.findIndex((side) => side.includes(node));
+  const order = ring.sites.flatMap(({ nodes, from }) => nodes.map((node, number) => ({ node, angle: from + number * ring.step })));
+  const rim = { x: ring.inner.x + ring.unit * 1.7, y: ring.inner.y + ring.unit * 1.7 };
+  const gaps = order.filter(({ node }, index) => sideOf(node) !== sideOf(order[(index + 1) % order.length].node)).map(({ angle }) => ring.at(rim, angle + ring.step / 2));
+  if (gaps.length === 2) {
+    const [a, b] = gaps;
+    // The distance from the line, which is positive on one side of the line and negative on the other.
+    const offset = ({ x, y }) => ((b.x - a.x) * (y - a.y) - (b.y - a.y) * (x - a.x)) / Math.hypot(b.x - a.x, b.y - a.y);
+    const isClear = (sign) => order.every(({ node }) => offset(ring.positions.get(node)) * (sideOf(node) ? sign : -sign) > ring.unit * 1.2);
+    if (isClear(1) || isClear(-1)) return [gaps];
+  }
+  return gaps.map((gap) => [gap, ring.centre]);
 }
 
 /** Returns every unordered pair of nodes. */

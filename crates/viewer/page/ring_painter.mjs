@@ -2,9 +2,10 @@
 // unavailability. No state is kept between frames.
 import { itemsInRange } from "./timeline_layout.mjs";
 import { strokeCross } from "./messages.mjs";
-import { nodePairs } from "./ring_layout.mjs";
+import { formatReceipt } from "./format.mjs";
+import { nodePairs, partitionSegments } from "./ring_layout.mjs";
 import { carriesReceipt } from "./seat_sale.mjs";
-import { formatReceipt, isShownOnRing } from "./ring_scene.mjs";
+import { isShownOnRing } from "./ring_scene.mjs";
 
 const RING_COLOURS = ["ink", "faint", "line", "well", "paper", "bad", "good", "accent"];
 
@@ -47,6 +48,13 @@ function setFont({ context, colours }, size, weight = 600) {
   context.font = `${weight} ${Math.round(size)}px ${colours.family}`;
 }
 
+/** Paints centred text. Moves the text if part of it would be outside the canvas. */
+function paintLabel({ context, ring }, text, x, y) {
+  const half = context.measureText(text).width / 2 + 2;
+  const margin = Math.max(8, ring.unit * 0.35);
+  context.fillText(text, Math.min(Math.max(x, half), ring.width - half), Math.min(Math.max(y, margin), ring.height - margin));
+}
+
 /** Paints the background of each site around its nodes. */
 function paintSites({ context, ring, scene, colours }) {
   for (const { nodes } of ring.sites) {
@@ -61,18 +69,15 @@ function paintSites({ context, ring, scene, colours }) {
   }
 }
 
-/** Paints each site's name: above its clients in the wide layout, at the left edge in the tall one. */
 function paintSiteNames(paint) {
   const { context, ring, scene, colours } = paint;
   setFont(paint, Math.max(12, ring.unit * 0.5), 600);
   for (const site of ring.sites) {
     const isUnavailable = site.nodes.length > 0 && site.nodes.every((node) => scene.unavailable.has(node));
     context.fillStyle = isUnavailable ? colours.faint : colours.ink;
-    const rim = ring.at(ring.outer, site.middle);
-    const top = Math.min(rim.y, ...site.clients.map((client) => ring.clients.get(client).y));
     context.textAlign = ring.tall ? "left" : "center";
-    if (ring.tall) context.fillText(site.name, 1, rim.y - Math.sign(rim.out.y) * ring.unit * 1.35);
-    else context.fillText(site.name, rim.x, top - ring.unit * 1.15);
+    if (ring.tall) context.fillText(site.name, site.label.x, site.label.y);
+    else paintLabel(paint, site.name, site.label.x, site.label.y);
   }
   context.textAlign = "center";
 }
@@ -92,56 +97,32 @@ function paintLinks({ context, ring, scene, colours, run }) {
   context.globalAlpha = 1;
 }
 
-/**
-* Paints a partition as a line between its sides. If the partition does not split the nodes into separate sides, paints
-* a cross on each blocked link instead.
- */
+/** Paints a partition as a line between its sides, and a cross on each blocked link within a side. */
 function paintPartition(paint) {
-  const { context, ring, scene, colours, run } = paint;
-  if (!scene.blockedLinks.size) return;
-  context.strokeStyle = colours.bad;
+  const { context, ring, scene, colours } = paint;
+  context.strokeStyle = context.fillStyle = colours.bad;
   context.lineWidth = Math.max(2, ring.unit * 0.1);
+  for (const [a, b] of scene.sides.flatMap((nodes) => nodePairs({ nodes }))) {
+    if (!scene.blockedLinks.has(`${a} ${b}`) && !scene.blockedLinks.has(`${b} ${a}`)) continue;
+    const { x, y } = interpolate(ring.positions.get(a), ring.positions.get(b), 0.5);
+    strokeCross(context, x, y, ring.unit * 0.22);
+  }
+  const segments = partitionSegments(ring, scene.sides);
+  if (!segments.length) return;
   context.setLineDash([ring.unit * 0.32, ring.unit * 0.32]);
-  const sideOf = (node) => scene.sides.findIndex((side) => side.includes(node));
-  const order = ring.sites.flatMap(({ nodes }) => nodes);
-  const angles = ring.sites.flatMap(({ nodes, from }) => nodes.map((_, number) => from + number * ring.step));
-  const gaps = order.flatMap((node, index) => {
-    const next = order[(index + 1) % order.length];
-    return order.length > 1 && sideOf(node) !== sideOf(next) ? [ring.at(partitionEllipse(ring), angles[index] + ring.step / 2)] : [];
-  });
   context.beginPath();
-  if (gaps.length === 2) {
-    context.moveTo(gaps[0].x, gaps[0].y);
-    context.lineTo(gaps[1].x, gaps[1].y);
-  } else if (gaps.length > 2) {
-    for (const gap of gaps) {
-      context.moveTo(ring.centre.x, ring.centre.y);
-      context.lineTo(gap.x, gap.y);
-    }
+  for (const [from, to] of segments) {
+    context.moveTo(from.x, from.y);
+    context.lineTo(to.x, to.y);
   }
   context.stroke();
   context.setLineDash([]);
-  if (gaps.length) return paintPartitionLabel(paint, gaps);
-  for (const link of nodePairs(run)) {
-    if (!scene.blockedLinks.has(link.join(" ")) && !scene.blockedLinks.has(`${link[1]} ${link[0]}`)) continue;
-    const [a, b] = link.map((end) => ring.positions.get(end));
-    strokeCross(context, (a.x + b.x) / 2, (a.y + b.y) / 2, ring.unit * 0.22);
-  }
-}
-
-/** Labels the partition line: at its top in the wide layout, at its right end in the tall one. */
-function paintPartitionLabel(paint, gaps) {
-  const { context, ring, colours } = paint;
-  const end = gaps.reduce((best, gap) => ((ring.tall ? gap.x > best.x : gap.y < best.y) ? gap : best));
+  // The label goes at the top end in the wide layout, and at the right end in the tall one.
+  const end = segments.flat().filter((point) => point !== ring.centre).reduce((best, point) => ((ring.tall ? point.x > best.x : point.y < best.y) ? point : best));
+  const isOneWay = scene.links.every(([from, to]) => !scene.blockedLinks.has(`${to} ${from}`));
   setFont(paint, Math.max(12, ring.unit * 0.5), 700);
-  context.fillStyle = colours.bad;
-  const half = context.measureText("partition").width / 2;
-  const x = Math.min(Math.max(end.x, half + 2), ring.width - half - 2);
-  context.fillText("partition", x, Math.max(ring.unit * 0.4, end.y - ring.unit * 0.55));
+  paintLabel(paint, isOneWay ? "one-way partition" : "partition", end.x, end.y + ring.unit * (end.y > ring.centre.y ? 0.55 : -0.55));
 }
-
-/** Returns the ellipse, just outside the nodes, on which a partition line ends. */
-const partitionEllipse = ({ inner, unit }) => ({ x: inner.x + unit * 1.7, y: inner.y + unit * 1.7 });
 
 /**
 * Paints the messages in flight. If a message travels too quickly to be seen, its animation starts before the message
@@ -153,7 +134,7 @@ function paintMessages(paint) {
   const { t } = scene;
   const around = itemsInRange(run.messages, starts, longest, t - view.flightMs, t + view.flightMs, ({ end }) => end + view.flightMs);
   for (const message of around) {
-    if (!view.all && !isShownOnRing(run, message)) continue;
+    if ((!view.all && !isShownOnRing(run, message)) || isCrowded(paint, message)) continue;
     const [from, to] = [endpointPosition(paint, message, message.from), endpointPosition(paint, message, message.to)];
     if (!from || !to) continue;
     const startTime = Math.min(message.sent, message.end - view.flightMs);
@@ -167,6 +148,18 @@ function paintMessages(paint) {
   context.globalAlpha = 1;
 }
 
+/**
+ * Returns whether a message follows another on its route so closely that the two would merge into a line. Time is
+ * divided into intervals at least twice as long as the flight, and only the first message of each is painted. Their
+ * length is a power of two, so that the choice rarely changes with the playback speed.
+ */
+function isCrowded({ run, view }, message) {
+  const previous = run.scene.previousOnRoute.get(message);
+  if (!previous || (run.scene.featured && isShownOnRing(run, message))) return false;
+  const interval = 2 ** Math.ceil(Math.log2(2 * Math.max(view.flightMs, message.delivery === "dropped" ? 0 : message.end - message.sent)));
+  return Math.floor(previous.end / interval) === Math.floor(message.end / interval);
+}
+
 /** Returns the position of a message's sender or receiver, or undefined for a customer who is not drawn. */
 function endpointPosition({ ring, run }, message, host) {
   const client = run.nodes.includes(host) ? undefined : run.scene.clientOf.get(message);
@@ -177,14 +170,14 @@ const interpolate = (from, to, fraction) => ({ x: from.x + (to.x - from.x) * fra
 
 function paintMessage({ context, ring, colours, run: { scene } }, message, from, to, progress) {
   const isVote = message.kind.startsWith("vote");
-  const isReceipt = message.kind === "request_reply" && (!scene.featured || carriesReceipt(scene.sale, message));
-  const size = ring.unit * (message.isRoutine ? 0.085 : scene.featured ? 0.2 : 0.15);
+  const isReceipt = message.kind === "request_reply" && (scene.featured ? carriesReceipt(scene.sale, message) : scene.receiptMessages.has(message));
+  const size = ring.unit * (message.isRoutine ? 0.085 : scene.featured ? 0.2 : 0.13);
   context.globalAlpha = message.isRoutine ? 0.55 : 1;
   context.strokeStyle = context.fillStyle = isVote ? colours.accent : isReceipt ? colours.good : message.isRoutine ? colours.faint : colours.ink;
   const { x, y } = interpolate(from, to, progress);
   if (!message.isRoutine) {
     // The tail shows the direction of travel.
-    const tail = interpolate(from, to, Math.max(0, progress - 0.09));
+    const tail = interpolate(from, to, Math.max(0, progress - (size * 3) / Math.hypot(to.x - from.x, to.y - from.y)));
     context.lineWidth = size * 0.9;
     context.beginPath();
     context.moveTo(tail.x, tail.y);
@@ -257,7 +250,8 @@ function strokeVerticalBar(context, x, y, half) {
 /** Paints a node's name and term. */
 function paintNodeLabel(paint, { node, term: known }, colour) {
   const { context, ring, run } = paint;
-  const term = run.scene.featured ? null : known;
+  // In a sale, terms matter only in elections.
+  const term = run.scene.featured && !run.isRaft ? null : known;
   const { x, y } = ring.positions.get(node);
   context.fillStyle = colour;
   const name = run.name(node);
@@ -346,12 +340,17 @@ function paintReceipts(paint) {
     if (!anchor) continue;
     context.globalAlpha = Math.min(1, 2.4 * (1 - age));
     context.fillStyle = colours.good;
-    setFont(paint, Math.max(11, ring.unit * 0.44), operation.op === "get" ? 500 : 700);
+    // A read or a failed comparison wrote nothing.
+    const isWrite = operation.result === "done" || operation.result === "swapped";
+    setFont(paint, Math.max(11, ring.unit * 0.44), isWrite ? 700 : 500);
     // In the tall layout receipts are adjacent, which leaves no room for the check mark.
-    const text = operation.op === "get" ? "\u2713" : ring.tall ? formatReceipt(operation) : `\u2713 ${formatReceipt(operation)}`;
+    const text = !isWrite ? "\u2713" : ring.tall ? formatReceipt(operation) : `\u2713 ${formatReceipt(operation)}`;
     // Limit the width to the client spacing so that receipts do not overlap.
-    if (ring.tall) context.fillText(text, anchor.x, anchor.y, ring.clients.get(client).spacing - 4);
-    else context.fillText(text, anchor.x, anchor.y);
+    const { x, y, spacing } = ring.clients.get(client);
+    if (ring.tall) context.fillText(text, anchor.x, anchor.y, spacing - 4);
+    // A crowded column has room only for a check mark beside the client.
+    else if (spacing < ring.unit * 1.5) context.fillText("\u2713", x + ring.unit * 0.7, y);
+    else paintLabel(paint, text, anchor.x, anchor.y);
   }
   context.globalAlpha = 1;
 }
@@ -399,7 +398,7 @@ function paintTicket(paint, { client, text, tone, since, isVoid }) {
   context.globalAlpha = 1;
 }
 
-/** Paints the note beside each leader. The note shows either an acknowledgement count or the seat's stored owner. */
+/** Paints the notes below nodes. A note shows a role, an acknowledgement count or the seat's stored owner. */
 function paintNotes(paint) {
   const { context, ring, scene, colours } = paint;
   setFont(paint, Math.max(12, ring.unit * 0.55), 700);
@@ -407,9 +406,10 @@ function paintNotes(paint) {
     const { x, y } = ring.positions.get(node);
     const width = context.measureText(text).width + ring.unit * 0.4;
     context.fillStyle = colours.paper;
-    context.fillRect(x - width / 2, y + ring.unit * 1.15, width, ring.unit * 0.75);
+    const left = Math.min(Math.max(x - width / 2, 0), ring.width - width);
+    context.fillRect(left, y + ring.unit * 1.15, width, ring.unit * 0.75);
     context.fillStyle = toneColour(colours, tone);
-    context.fillText(text, x, y + ring.unit * 1.55);
+    paintLabel(paint, text, left + width / 2, y + ring.unit * 1.55);
   }
 }
 

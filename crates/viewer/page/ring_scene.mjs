@@ -1,8 +1,9 @@
 // Computes the contents of the ring diagram at a given time, as a pure function of the recorded run.
+import { claimsOf, renderClaim } from "./captions.mjs";
 import { lowerBound } from "./decode.mjs";
-import { partitionSides } from "./run_model.mjs";
+import { missingQuorum, partitionSides } from "./run_model.mjs";
 import { indexSale, isSaleMessage, isSold, saleSceneAt } from "./seat_sale.mjs";
-import { formatCount, formatList, formatSeconds } from "./format.mjs";
+import { capitalizeSentence, formatCheckName, formatCount, formatList, formatReceipt } from "./format.mjs";
 
 /** Simulated time in ms after which an operation is shown as waiting. */
 const WAIT_THRESHOLD_MS = 150;
@@ -13,13 +14,12 @@ const MIN_CONFLICT_DISPLAY_MS = 900;
 export function indexScene(run) {
   const rolesOf = (node) => run.roles.filter((span) => span.node === node);
   const receipts = run.operations.filter(({ status }) => status === "ok").sort((a, b) => a.end - b.end);
-  const certificatesOf = (check) => run.outcome.violations.filter((found) => found.check === check).map(({ certificate }) => certificate);
   const ofClient = new Map();
   for (const operation of [...run.operations].sort((a, b) => a.start - b.start)) {
     if (!ofClient.has(operation.client)) ofClient.set(operation.client, []);
     ofClient.get(operation.client).push(operation);
   }
-  const clientOf = mapMessagesToClients(run, ofClient);
+  const { clientOf, receiptMessages } = mapMessagesToClients(run, ofClient);
   return {
     roles: new Map(run.nodes.map((node) => [node, rolesOf(node)])),
     shards: run.scopes.filter((scope) => scope !== "all").length,
@@ -27,9 +27,12 @@ export function indexScene(run) {
     ends: Float64Array.from(receipts, ({ end }) => end),
     ofClient,
     starts: new Map([...ofClient].map(([client, operations]) => [client, Float64Array.from(operations, ({ start }) => start)])),
-    conflicts: conflictingPairs(run, certificatesOf("split_brain")),
-    lost: certificatesOf("lost_write").map(({ at_ns }) => at_ns / 1e6).sort((a, b) => a - b),
+    conflicts: conflictingPairs(run),
     clientOf,
+    receiptMessages,
+    previousOnRoute: findPreviousOnRoute(run.messages),
+    // In dual-primary, the first node of a standby site takes over when the other sites stop responding.
+    standby: (run.system === "dual-primary" ? run.sites.find(({ standby }) => standby)?.nodes[0] : null) ?? null,
     sides: new Map(),
     sale: indexSale(run, clientOf),
     // Set by `assignFeaturedSale` if the runs are a sale.
@@ -43,20 +46,32 @@ export function indexScene(run) {
  */
 export const isShownOnRing = ({ scene }, message) => (scene.featured ? isSaleMessage(scene, message) : !message.isRoutine);
 
+/** Maps each message to the previous message that has the same sender, receiver, kind and appearance. */
+function findPreviousOnRoute(messages) {
+  const [last, previous] = [new Map(), new Map()];
+  for (const message of messages) {
+    const route = `${message.from} ${message.to} ${message.kind} ${message.isRoutine} ${message.delivery}`;
+    previous.set(message, last.get(route));
+    last.set(route, message);
+  }
+  return previous;
+}
+
 /** Returns the pairs of conflicting operations, sorted by the time at which both had been acknowledged. */
-function conflictingPairs(run, certificates) {
-  const pairs = certificates.map(({ operations }) => operations.slice(0, 2).map((id) => run.byId.get(id)));
+function conflictingPairs(run) {
+  const pairs = run.outcome.violations.filter(({ check }) => check === "split_brain").map(({ certificate }) => certificate.operations.slice(0, 2).map((id) => run.byId.get(id)));
   const complete = pairs.filter((pair) => pair.length === 2 && pair.every(Boolean));
   return complete.map((operations) => ({ operations, at: Math.max(...operations.map(({ end }) => end)) })).sort((a, b) => a.at - b.at);
 }
 
 /**
 * Maps messages to clients. A response that completes an operation belongs to that operation's client. Other messages
-* are matched by their send time and site.
+* are matched by their send time and site. `receiptMessages` are the responses that acknowledge an operation.
 */
 function mapMessagesToClients(run, ofClient) {
   const siteOf = new Map(run.sites.filter(({ client_host }) => client_host !== null).map((site) => [site.client_host, site]));
   const [clientOf, lastSent] = [matchResponsesToClients(run, siteOf), new Map()];
+  const receiptMessages = new Set([...clientOf.keys()].filter(({ to }) => siteOf.has(to)));
   for (const message of run.messages) {
     if (siteOf.has(message.to) && message.cause && !clientOf.has(message)) clientOf.set(message, clientOf.get(message.cause));
     const site = siteOf.get(message.from);
@@ -72,7 +87,7 @@ function mapMessagesToClients(run, ofClient) {
     lastSent.set(oldest.id, message.sent);
     clientOf.set(message, oldest.client);
   }
-  return clientOf;
+  return { clientOf, receiptMessages };
 }
 
 /**
@@ -100,7 +115,7 @@ function matchResponsesToClients(run, siteOf) {
   return clientOf;
 }
 
-/** Returns the directed links that are blocked at time `t`, the resulting sides, and the faults responsible. */
+/** Returns the directed links that are blocked at time `t`, and the resulting sides. */
 function partitionAt(run, t) {
   const active = run.faults.filter((fault) => fault.links.length && fault.from <= t && t < fault.until
     && (fault.flaps.findLast(([at]) => at <= t)?.[1] ?? 1));
@@ -110,7 +125,7 @@ function partitionAt(run, t) {
     const links = active.flatMap((fault) => fault.links);
     sides.set(key, { links, blockedLinks: new Set(links.map(([from, to]) => `${from} ${to}`)), sides: partitionSides({ links }, run.nodes) });
   }
-  return { ...sides.get(key), active };
+  return sides.get(key);
 }
 
 /** Returns the role, term and downtime of every node at time `t`. */
@@ -131,11 +146,11 @@ function nodesAt(run, t) {
 }
 
 /** Returns the sides that cannot serve writes because they have no leader or no quorum. */
-function unavailableSides(run, sides, states) {
+function unavailableSides(run, t, sides, states) {
   if (!run.roles.length) return [];
   return sides.filter((side) => {
     const alive = side.filter((node) => states.get(node).stop === null);
-    return !alive.some((node) => states.get(node).leaderFraction > 0) || (run.isRaft && alive.length * 2 <= run.nodes.length);
+    return !alive.some((node) => states.get(node).leaderFraction > 0) || missingQuorum(run, alive, t);
   });
 }
 
@@ -151,107 +166,66 @@ export function placeholderRun(system, sites, end, note) {
   const names = ["", ...Array.from({ length: node }, (_, index) => `n${index + 1}`)];
   return {
     system, note, end, names, sites: numbered, nodes: names.slice(1).map((_, index) => index + 1), name: (host) => names[host],
-    outcome: { violations: [], conflicting_acks: 0 }, safetyChecks: [], minorityOutages: [], overlaps: [], stalls: [], faults: [],
-    messages: [],
+    outcome: { violations: [] }, overlaps: [], faults: [], messages: [],
     operations: [], roles: [], downtimes: [], scopes: [], isRaft: false, byId: new Map(), clientName: () => null,
   };
 }
 
-/** Returns the scene at time `t`. `receiptMs` is the simulated time for which a receipt stays visible. */
+/** Returns the blocked links, the sides and the state of every node at time `t`. */
+export function clusterAt(run, t) {
+  // Spans that were open when the run ended exclude its last instant, which would otherwise show no roles or faults.
+  const at = Math.min(t, run.end - 1e-6);
+  return { run, t: at, ...partitionAt(run, at), states: nodesAt(run, at) };
+}
+
+/**
+ * Returns the scene at time `t`. `receiptMs` is the simulated time for which a receipt stays visible. The scene's
+ * `caption` holds one `{ text, tone }` for each of its `claims`.
+ */
 export function sceneAt(run, t, receiptMs) {
-  const { scene } = run;
-  const { blockedLinks, sides, active } = partitionAt(run, t);
-  const states = nodesAt(run, t);
-  const empty = { run, t, blockedLinks, sides, active, states, unavailable: new Set(), waiting: [], receipts: [], pair: null, tickets: [], notes: [] };
-  if (run.note) return { ...empty, caption: run.note, tone: "grey" };
-  const unavailable = unavailableSides(run, sides, states);
-  if (scene.featured) {
-    const leaders = [...states.values()].filter(({ leaderFraction }) => leaderFraction > 0).map(({ node }) => node);
-    return { ...empty, unavailable: new Set(unavailable.flat()), ...saleSceneAt(run, t, leaders) };
-  }
+  const cluster = clusterAt(run, t);
+  const unavailable = new Set(unavailableSides(run, cluster.t, cluster.sides, cluster.states).flat());
+  const scene = { ...cluster, unavailable, waiting: [], receipts: [], pair: null, tickets: [], notes: [] };
+  if (run.note) return { ...scene, caption: [{ text: run.note, tone: "grey" }] };
+  Object.assign(scene, run.scene.featured ? saleSceneAt(scene) : operationsAt(run, cluster.t, receiptMs));
+  const claims = claimsOf(scene);
+  return { ...scene, notes: [...scene.notes, ...roleNotes(scene)], claims, caption: claims.map((claim) => renderClaim(claim, run)) };
+}
+
+/** Returns the clients that wait at time `t`, the recent receipts, and the pair of conflicting receipts, if any. */
+function operationsAt({ scene }, t, receiptMs) {
   const waiting = [];
   for (const [client, operations] of scene.ofClient) {
     const open = operations[lowerBound(scene.starts.get(client), t + 1e-9) - 1];
     if (open && open.end > t && t - open.start > WAIT_THRESHOLD_MS) waiting.push({ client, fraction: (t - open.start) / (open.end - open.start) });
   }
   const receipts = scene.receipts.slice(lowerBound(scene.ends, t - receiptMs), lowerBound(scene.ends, t + 1e-9));
-  const conflictsSoFar = scene.conflicts.filter(({ at }) => at <= t);
-  const last = conflictsSoFar.at(-1);
+  const last = scene.conflicts.findLast(({ at }) => at <= t);
   const pair = last && t < last.at + Math.max(MIN_CONFLICT_DISPLAY_MS, receiptMs * 2) ? last : null;
-  const now = { ...empty, unavailable: new Set(unavailable.flat()), waiting, receipts, pair, conflicts: conflictsSoFar.length };
   const tickets = (pair?.operations ?? []).map((operation) => ({ client: operation.client, text: formatReceipt(operation), tone: "bad", since: pair.at }));
-  return { ...now, tickets, ...captionOf(run, now) };
+  return { waiting, receipts, pair, tickets };
 }
 
-/** Returns the number of writes known to be lost by time `t`. */
-const lostWritesAt = (run, t) => lowerBound(run.scene.lost, t + 1e-9);
-
-/** Returns a one-line caption for a scene. `tone` is `bad` for a safety violation and `grey` for unavailability. */
-function captionOf(run, { t, sides, active, states, unavailable, pair, conflicts }) {
-  const named = (nodes) => formatList(nodes.map(run.name));
-  const leaders = [...states.values()].filter(({ leaderFraction }) => leaderFraction > 0).map(({ node }) => node);
-  if (pair) {
-    const [a, b] = pair.operations;
-    return { tone: "bad", caption: `Conflicting acknowledgements: ${formatReceipt(a)} and ${formatReceipt(b)}.` };
-  }
-  if (active.length === 0 && lostWritesAt(run, t)) return { tone: "bad", caption: `${formatCount(lostWritesAt(run, t), "acknowledged write")} ${lostWritesAt(run, t) === 1 ? "was" : "were"} lost.` };
-  const overlap = run.overlaps.find(({ from, until }) => from <= t && t < until);
-  if (overlap && !run.areOverlapsHarmless) {
-    const more = conflicts ? ` ${formatCount(conflicts, "pair")} of acknowledged operations in conflict.` : "";
-    return { tone: "bad", caption: `${named(overlap.nodes)} are both leader (split-brain).${more}` };
-  }
-  const oldest = overlap?.nodes.reduce((a, b) => (states.get(b).term < states.get(a).term ? b : a));
-  const stale = overlap && `${run.name(oldest)} is a stale leader.`;
-  const stall = run.stalls.find(({ from, until }) => from <= t && t < until);
-  if (stall) return { tone: "grey", caption: `${named(stall.nodes)} are connected but are not serving any clients.` };
-  if (sides.length > 1 && unavailable.size && leaders.length) {
-    const waiting = sides.filter((nodes) => nodes.every((node) => unavailable.has(node)));
-    const isQuorum = (side) => side.length * 2 > run.nodes.length;
-    const [quorum, minority] = [waiting.find(isQuorum), waiting.findLast((side) => !isQuorum(side))];
-    const reasons = [
-      run.isRaft && minority && `${minority.length} of ${run.nodes.length} votes is not a quorum.`,
-      run.isRaft && quorum && `${capitalize(formatSide(run, quorum))} has no leader yet.`,
-      stale,
-    ];
-    return { tone: "grey", caption: [`${capitalize(formatSide(run, waiting.flat()))} must wait.`, ...reasons.filter(Boolean)].join(" ") };
-  }
-  const candidates = [...states.values()].filter(({ isCandidate }) => isCandidate);
-  if (!leaders.length && run.roles.length) {
-    return { tone: "grey", caption: candidates.length ? `${named(candidates.map(({ node }) => node))} ${candidates.length > 1 ? "request" : "requests"} votes.` : "There is no leader." };
-  }
-  const stopped = [...states.values()].filter(({ stop }) => stop === "down").map(({ node }) => node);
-  const down = stopped.length ? ` ${named(stopped)} ${stopped.length > 1 ? "have" : "has"} crashed.` : "";
-  if (stale) return { tone: "", caption: `${named(leaders.filter((node) => node !== oldest))} is the leader. ${stale}${down}` };
-  const parts = leaders.some((node) => states.get(node).leaderFraction < 1) ? "each lead some shards" : "are leaders";
-  const leading = leaders.length > 1 ? `${named(leaders)} ${parts}.` : leaders.length ? `${named(leaders)} is the leader.` : `${formatSeconds(t)}.`;
-  return { tone: "", caption: leading + down };
+/** Labels the primaries and the standby of a run that has a standby, unless they already have a note. */
+function roleNotes({ run, states, notes }) {
+  if (run.scene.standby === null) return [];
+  const labelled = run.nodes.filter((node) => (states.get(node).leaderFraction > 0 || node === run.scene.standby) && !notes.some((note) => note.node === node));
+  return labelled.map((node) => ({ node, text: states.get(node).leaderFraction > 0 ? run.leaderLabel : "standby", tone: "" }));
 }
-
-/** Formats an acknowledged write as the text of a receipt. */
-export const formatReceipt = ({ op, seat, value }) => (op === "delete" ? `${seat} deleted` : `${seat}\u00a0=\u00a0${value}`);
-
-/** Names a side by its sites if it consists of whole sites, and by its nodes otherwise. */
-function formatSide(run, side) {
-  const sites = run.sites.filter(({ nodes }) => nodes.length && nodes.every((node) => side.includes(node)));
-  const covered = sites.flatMap(({ nodes }) => nodes).length === side.length;
-  return formatList(covered ? sites.map(({ name }) => name) : side.map(run.name));
-}
-
-const capitalize = (text) => text.charAt(0).toUpperCase() + text.slice(1);
 
 /** Returns the name of a run's system for use in a heading. */
-export const systemTitle = ({ system }) => (system === "raft" || system === "dual-primary" ? capitalize(system) : system);
+export const systemTitle = ({ system }) => (system === "raft" || system === "dual-primary" ? capitalizeSentence(system) : system);
 
 /** Returns one sentence that explains to beginners how the system decides a sale, or "" if no explanation applies. */
-export const describeSaleRule = ({ system, sites, scene }) => (!scene.featured ? "" : system === "raft" ? "A majority (quorum) must accept each sale."
-  : system === "dual-primary" && sites.some(({ standby }) => standby) ? "If heartbeats stop, the standby takes over." : "");
+export const describeSaleRule = ({ system, scene }) => (!scene.featured ? "" : system === "raft" ? "A majority (quorum) must accept each sale."
+  : scene.standby !== null ? "If heartbeats stop, the standby takes over." : "");
 
 /** Returns a headline that summarizes the outcome of each run. `title` describes the scenario. */
 export function summarizeRuns(title, runs) {
   if (runs.some(({ note }) => note)) return title.replace(/\.?$/, ".");
   const isSale = runs.every(({ scene }) => scene.sale);
   const clauses = runs.map((run) => `${systemTitle(run).replace(/^Dual\b/, (word) => word.toLowerCase())} ${isSale ? describeSaleOutcome(run) : describeOutcome(run)}`);
-  return isSale ? clauses.map((part) => `${capitalize(part)}.`).join(" ") : `${title.replace(/[.:]?$/, ":")} ${formatList(clauses)}.`;
+  return isSale ? clauses.map((part) => `${capitalizeSentence(part)}.`).join(" ") : `${title.replace(/[.:]?$/, ":")} ${formatList(clauses)}.`;
 }
 
 function describeSaleOutcome({ scene: { sale, featured } }) {
@@ -263,11 +237,12 @@ function describeSaleOutcome({ scene: { sale, featured } }) {
   return sale.purchases.some(isSold) ? "sold no seat twice" : "sold nothing";
 }
 
-function describeOutcome({ outcome, minorityOutages, safetyChecks, stalls }) {
+function describeOutcome({ outcome, minorityOutages, safetyViolations, stalls }) {
   if (outcome.conflicting_acks > 0) return "acknowledged conflicting operations";
   if (outcome.lost_acked_writes > 0) return "lost acknowledged writes";
-  if (safetyChecks.some(Boolean)) return "violated safety";
+  if (safetyViolations.length) return "violated safety";
   if (stalls.length) return "was unavailable despite a connected majority";
-  if (minorityOutages.some(({ acknowledged, planned }) => acknowledged < planned)) return "made one side wait";
-  return outcome.verdict === "inconclusive" ? "was inconclusive" : "passed every check";
+  if (outcome.violations.length) return `failed the ${formatCheckName(outcome.violations[0].check)} check`;
+  if (outcome.verdict === "inconclusive") return "was inconclusive";
+  return minorityOutages.some(({ acknowledged, sent }) => acknowledged < sent) ? "made a minority wait" : "passed every check";
 }

@@ -51,10 +51,13 @@ export function buildRun(page, raw, index) {
   run.byRequestId = new Map(operations.map((operation) => [operation.requestId, operation]));
   run.messages = buildMessages(events, end);
   Object.assign(run, buildNodeTimelines(run));
-  run.faults = buildFaults(page, raw, end);
-  run.overlaps = raw.overlaps.map(({ from_ns, until_ns, nodes }) => ({ from: from_ns / 1e6, until: until_ns / 1e6, nodes }));
-  // Overlapping leaders are harmless if one of the two was always stale and could not acknowledge writes.
-  run.areOverlapsHarmless = run.outcome.two_writers_s === 0 && run.outcome.linearizable === true;
+  run.faults = buildFaults(page, raw, events, end);
+  run.overlaps = raw.overlaps.map(({ from_ns, until_ns, nodes, is_split_brain: isSplitBrain }) => ({ from: from_ns / 1e6, until: until_ns / 1e6, nodes, isSplitBrain }));
+  run.tenures = findTenures(run.roles);
+  run.leaderLabel = run.tenures[0]?.label ?? (run.system.includes("primary") ? "primary" : "leader");
+  run.voterSets = findVoterSets(run);
+  run.safetyViolations = raw.outcome.violations.filter((_, at) => raw.safety_checks[at])
+    .map(({ check, certificate }) => ({ check, at: certificateTime(run, certificate) })).sort((a, b) => a.at - b.at);
   run.stalls = raw.outcome.violations.filter(({ check }) => check === "connected_majority")
     .map(({ certificate: { since_ns, at_ns, nodes, explanation: sentence } }) => ({ from: since_ns / 1e6, until: at_ns / 1e6, nodes, sentence }));
   run.evidence = indexEvidence(run);
@@ -192,18 +195,43 @@ function buildNodeTimelines({ events, nodes, end }) {
   return { roles, beliefs: isRaft ? beliefs : [], downtimes, commits, scopes, isRaft };
 }
 
+/**
+ * Returns the spans in which a node was leader. `staleFrom` is the time from which the node was a stale leader, because
+ * another node had become leader for the same keys in a later term. It is infinite if that did not happen.
+ */
+function findTenures(roles) {
+  const tenures = roles.filter(({ role }) => role === "leader");
+  return tenures.map((tenure) => {
+    const successor = tenures.find(({ scope, term, from, until }) => scope === tenure.scope && term > tenure.term && from < tenure.until && until > tenure.from);
+    return { ...tenure, staleFrom: successor ? Math.max(successor.from, tenure.from) : Infinity };
+  });
+}
+
+/** Returns the time at which a violation occurred, or the end of the run if its certificate gives no time. */
+export function certificateTime(run, { at_ns, operations = [] }) {
+  if (at_ns !== undefined) return at_ns / 1e6;
+  const ends = operations.flatMap((id) => run.byId.get(id)?.end ?? []);
+  return ends.length ? ends.reduce((a, b) => Math.max(a, b)) : run.end;
+}
+
 /** Returns the scope of role event `i`: `all`, or a shard number as a string. */
 export function scopeOf(events, i) {
   const shard = events.field(i, "scope.shard");
   return shard === null ? "all" : String(shard);
 }
 
-function buildFaults(page, raw, end) {
+function buildFaults(page, raw, events, end) {
   const faults = page.faults.map((fault, index) => ({
     ...fault, index, from: fault.from_ns / 1e6, host: null,
     until: fault.until_ns === null ? end : Math.min(end, fault.until_ns / 1e6),
     flaps: fault.flaps.map(([t, isPartitioned]) => [t / 1e6, isPartitioned]),
   }));
+  // A fault takes effect at the simulator's first tick at or after its scheduled time.
+  for (let i = 0; i < events.count; i++) {
+    const edge = { fault_start: "from", fault_end: "until" }[events.name(i)];
+    const fault = edge && faults[events.field(i, "fault")];
+    if (fault) fault[edge] = events.t[i];
+  }
   for (const { fault, host, links } of raw.resolved) if (faults[fault]) Object.assign(faults[fault], { host, links });
   return faults;
 }
@@ -247,42 +275,47 @@ export function partitionSides(fault, nodes) {
   return sides;
 }
 
-/** Returns the voters at time `t` according to the latest membership change, or all nodes if there was none. */
-function votersAt(events, nodes, t) {
-  let voters = nodes;
-  for (let i = 0; i < events.count && events.t[i] <= t; i++) {
+/** Returns the voters of each membership entry, with the time at which a node first recorded the entry. */
+function findVoterSets({ events, nodes }) {
+  const sets = new Map();
+  for (let i = 0; i < events.count; i++) {
     if (events.name(i) !== "members") continue;
-    const bits = events.field(i, "voters");
-    voters = nodes.filter((node) => Math.floor(bits / 2 ** node) % 2);
+    const entry = `${events.field(i, "at.term")} ${events.field(i, "at.index")}`;
+    const voters = nodes.filter((node) => Math.floor(events.field(i, "voters") / 2 ** node) % 2);
+    if (!sets.has(entry)) sets.set(entry, { t: events.t[i], voters });
   }
-  return voters;
+  return [...sets.values()];
 }
 
 /**
-* Returns one outage for each partition that isolates a minority of the voters. An outage lists the minority's nodes
-* and the unacknowledged operations of its clients. It also counts how many of those clients' operations were planned
-* during the partition, and how many were acknowledged.
+ * Returns `{ votes, voters }` if `nodes` are certainly not a quorum at time `t`: how many of the latest voters they
+ * include, and the number of those voters. Returns null if they may be a quorum, or if the system is not Raft.
+ *
+ * A membership change may never complete, so, as in the connected-majority check, any earlier voter set may be in effect.
  */
-function findMinorityOutages({ faults, events, nodes, operations, sites, siteOfClient, isRaft }) {
-  if (!isRaft) return [];
-  return faults.filter((fault) => fault.is_partition && fault.links.length).flatMap((fault) => {
-    const voters = votersAt(events, nodes, fault.from);
-    const votes = (side) => side.filter((node) => voters.includes(node)).length;
-    const sides = partitionSides(fault, nodes);
-    const minorities = sides.filter((side) => votes(side) * 2 <= voters.length);
-    if (sides.length < 2 || !minorities.length) return [];
-    const minority = minorities.flat();
-    const blocked = new Set(fault.links.map(([from, to]) => `${from} ${to}`));
-    const majority = nodes.filter((node) => !minority.includes(node));
-    // Sites whose clients can reach only the minority.
-    const isolatedSites = sites.filter(({ client_host }) =>
-      client_host !== null && majority.every((node) => blocked.has(`${client_host} ${node}`)));
-    const isIsolated = (operation) => isolatedSites.includes(sites[siteOfClient.get(operation.client)]);
-    const during = (t) => fault.from <= t && t < fault.until;
-    const planned = operations.filter((operation) => isIsolated(operation) && during(operation.planned));
-    const unacknowledged = operations.filter((operation) => isIsolated(operation) && operation.status !== "ok"
-      && operation.start < fault.until && operation.end > fault.from);
-    const acknowledged = planned.filter((operation) => operation.status === "ok" && operation.end < fault.until);
-    return [{ fault, minority, voters, votes: votes(minority), sites: isolatedSites.map((site) => site.name), operations: unacknowledged, planned: planned.length, acknowledged: acknowledged.length }];
-  });
+export function missingQuorum(run, nodes, t) {
+  if (!run.isRaft) return null;
+  const known = run.voterSets.filter((set) => set.t <= t).map(({ voters }) => voters);
+  const counts = (known.length ? known : [run.nodes]).map((voters) => ({ votes: voters.filter((node) => nodes.includes(node)).length, voters: voters.length }));
+  return counts.some(({ votes, voters }) => votes * 2 > voters) ? null : counts.at(-1);
+}
+
+/**
+* Returns one outage for each side of a partition that is not a quorum and has clients that can reach no other side. An
+* outage lists the side's nodes and the unacknowledged operations of those clients. It also counts how many operations
+* they sent during the partition, and how many of these were acknowledged before it ended.
+ */
+function findMinorityOutages(run) {
+  const { faults, nodes, operations, sites, siteOfClient } = run;
+  // A flapping link is up for part of the time.
+  return faults.filter((fault) => fault.links.length && !fault.flaps.length).flatMap((fault) => partitionSides(fault, nodes).flatMap((minority) => {
+    const quorum = missingQuorum(run, minority, fault.from);
+    const isBlocked = (host, node) => fault.links.some(([from, to]) => from === host && to === node);
+    const isolatedSites = sites.filter(({ client_host: host }) => host !== null && nodes.every((node) => isBlocked(host, node) !== minority.includes(node)));
+    if (!quorum || !isolatedSites.length) return [];
+    const isolated = operations.filter(({ client, start, end }) => isolatedSites.includes(sites[siteOfClient.get(client)]) && start < fault.until && end > fault.from);
+    const sent = isolated.filter(({ start }) => start >= fault.from);
+    const acknowledged = sent.filter(({ status, end }) => status === "ok" && end < fault.until);
+    return [{ fault, minority, ...quorum, sites: isolatedSites.map(({ name }) => name), operations: isolated.filter(({ status }) => status !== "ok"), sent: sent.length, acknowledged: acknowledged.length }];
+  }));
 }

@@ -1,8 +1,7 @@
 // Derives the seat-sale narrative from the recorded events: which customer requests which seat, the messages involved,
 // the responses, and the owner that each server has stored.
+import { missingQuorumAt } from "./captions.mjs";
 import { requestIdOf } from "./decode.mjs";
-import { partitionSides } from "./run_model.mjs";
-import { formatList } from "./format.mjs";
 
 /** Simulated time in ms after which a customer is shown as waiting. */
 const SALE_WAIT_THRESHOLD_MS = 300;
@@ -128,7 +127,7 @@ function chooseFeaturedSale(runs, seat) {
   const faultEnds = faults.map(({ until }) => until).filter((until) => until < end);
   const resolutions = runs.flatMap(({ scene }) => scene.sale.doubleSales.filter((purchase) => purchase.key === key && purchase.resolution).map((purchase) => purchase.resolution.t));
   const lastEventAt = Math.max(...seatPurchases.map((purchase) => purchase.end), ...faultEnds, ...resolutions);
-  const hasStableLeader = (run, t) => run.roles.some(({ role, from, until }) => role === "leader" && from <= t && t + STABLE_LEADER_MS <= until);
+  const hasStableLeader = (run, t) => run.tenures.some(({ from, until }) => from <= t && t + STABLE_LEADER_MS <= until);
   const changes = runs.flatMap((run) => run.roles.map(({ from }) => from)).filter((t) => t > lastEventAt).sort((a, b) => a - b);
   const stableAt = [lastEventAt, ...changes].find((t) => runs.every((run) => hasStableLeader(run, t))) ?? lastEventAt;
   const first = purchases.filter((purchase) => purchase.key === before?.key && purchase.start === purchases.find((other) => other.key === before.key).start);
@@ -152,57 +151,10 @@ export function visibleClients({ scene }, { clients }, max) {
   return clients.filter((client) => chosen.has(client));
 }
 
-/**
- * Returns the captions of a ring in time order, as `{ t, key, caption, tone }`. `key` is the seat that a caption refers
- * to.
- */
-function buildSaleCaptions(run, featured) {
-  const { purchases, doubleSales } = run.scene.sale;
-  const quorum = Math.floor(run.nodes.length / 2) + 1;
-  const standby = run.sites.find((site) => site.standby);
-  const captions = [{ t: 0, key: null, tone: "", caption: run.isRaft ? `A sale needs a quorum: ${quorum} of ${run.nodes.length} servers.` : standby ? "The primary sells seats. A standby keeps a copy." : "" }];
-  const addCaption = (t, caption, tone = "", key = null) => captions.push({ t, caption, tone, key });
-  for (const purchase of purchases) {
-    const { clientName, seat, key, start, end } = purchase;
-    // Once a seat has been sold twice, later purchases get no caption.
-    if (doubleSales.some((other) => other.key === key && other.at < start)) continue;
-    const owner = purchases.find((other) => other.key === key && isSold(other) && other.end <= start);
-    addCaption(start, `${clientName} wants seat ${seat}${owner ? ", too" : ""}.`, "", key);
-    const site = run.sites[run.siteOfClient.get(purchase.client)].name;
-    const outage = run.minorityOutages.find(({ fault, sites }) => sites.includes(site) && fault.from <= start && start < fault.until);
-    const reason = outage ? `: ${outage.votes} of ${outage.voters.length} servers are not a quorum` : "";
-    if (end - start > SALE_WAIT_THRESHOLD_MS) addCaption(start + SALE_WAIT_THRESHOLD_MS, `${owner ? `${owner.clientName} has seat ${seat}. ` : ""}${clientName} must wait${reason}.`, "grey", key);
-    if (isSold(purchase)) addCaption(end, `${clientName} has a receipt for ${seat}.`, "good", key);
-    else if (purchase.result === "mismatch") addCaption(end, `${clientName} is told: already sold to ${run.buyerOf(purchase.found)}.`, "", key);
-    else addCaption(end, `${owner ? `${owner.clientName} has seat ${seat}. ` : ""}${clientName} has no receipt.`, "grey", key);
-  }
-  for (const { key, operations, at, resolution } of doubleSales) {
-    const [{ seat }] = operations;
-    addCaption(at, `Seat ${seat} is sold twice: to ${formatList(operations.map(({ clientName }) => clientName))}.`, "bad", key);
-    if (resolution) addCaption(resolution.t, `The servers keep ${resolution.winner.clientName}'s purchase. ${resolution.loser.clientName}'s receipt for ${seat} is invalid.`, "bad", key);
-  }
-  for (const fault of run.faults.filter(({ is_partition: isPartition }) => isPartition)) {
-    const isPartitioned = partitionSides(fault, run.nodes).length > 1;
-    addCaption(fault.from, !isPartitioned ? "One link is down." : standby && !run.isRaft ? "The standby receives no more heartbeats." : "The network is partitioned.");
-  }
-  for (const { node, kind, from } of run.downtimes) addCaption(from, `${run.name(node)} ${kind === "down" ? "has crashed" : "is paused"}.`);
-  const leaders = run.roles.filter(({ role }) => role === "leader").slice(1);
-  for (const { node, from } of leaders) {
-    const other = run.overlaps.some((overlap) => overlap.nodes.includes(node) && overlap.from <= from && from < overlap.until);
-    if (other) addCaption(from, `${standby ? "The standby" : run.name(node)} takes over. Split-brain: two servers sell seats.`, "bad");
-  }
-  const [sold] = featured.purchases.map(({ id }) => run.byId.get(id)).filter((purchase) => purchase && isSold(purchase));
-  if (sold && !doubleSales.some(({ key }) => key === featured.key)) addCaption(Math.max(sold.end, featured.until - STABLE_LEADER_MS), `Seat ${sold.seat} is sold once: to ${sold.clientName}.`, "good", featured.key);
-  return captions.sort((a, b) => a.t - b.t);
-}
-
-/**
-* Chooses the featured sale for a set of runs, and stores the sale and its captions in each run's scene. Returns the
-* featured sale, or null if there is no sale.
- */
+/** Chooses the featured sale for a set of runs, and stores it in each run's scene. Returns null if there is no sale. */
 export function assignFeaturedSale(runs, seat) {
   const featured = chooseFeaturedSale(runs, seat);
-  for (const run of runs) Object.assign(run.scene, { featured, captions: featured && buildSaleCaptions(run, featured) });
+  for (const run of runs) run.scene.featured = featured;
   return featured;
 }
 
@@ -239,13 +191,14 @@ export function isSaleMessage({ sale, featured }, message) {
   return purchase !== undefined && isSeatShown(featured, purchase.key, purchase.start);
 }
 
-/** Returns the sale's part of a scene at time `t`: the caption, each customer's ticket, and a note for each leader. */
-export function saleSceneAt(run, t, leaders) {
-  const { sale, captions } = run.scene;
+/** Returns the sale's part of a scene: its claims, each customer's ticket, and a note for each leader. */
+export function saleSceneAt(scene) {
+  const { run, t, states } = scene;
+  const { sale } = run.scene;
   const customers = shownPurchasesAt(run.scene, t);
   const [firstPurchase] = customers;
-  const { caption, tone } = captions.findLast((purchase) => purchase.t <= t && (purchase.key === null || purchase.key === firstPurchase?.key));
-  if (!firstPurchase) return { caption, tone, tickets: [], notes: [], pair: null };
+  if (!firstPurchase) return {};
+  const leaders = run.nodes.filter((node) => states.get(node).leaderFraction > 0);
   const doubleSale = sale.doubleSales.find(({ key, at }) => key === firstPurchase.key && at <= t);
   const isResolved = doubleSale?.resolution && doubleSale.resolution.t <= t;
   // A customer who owns the seat keeps the receipt when requesting it again.
@@ -253,8 +206,33 @@ export function saleSceneAt(run, t, leaders) {
   for (const purchase of customers) if (isSold(purchase) && purchase.end <= t) latest.set(purchase.client, purchase);
   const tickets = [...latest.values()].map((purchase) => ({ client: purchase.client, ...ticketOf(purchase, t, doubleSale, isResolved) }));
   const notes = leaders.map((node) => ({ node, ...leaderNote(run, node, firstPurchase, t) })).filter(({ text }) => text);
-  const differ = new Set(notes.map(({ text }) => text)).size > 1;
-  return { caption, tone, tickets, notes: notes.map((note) => ({ ...note, tone: differ ? "bad" : note.tone })), pair: isResolved ? null : doubleSale ?? null };
+  // Only different owners are a conflict. A count of acknowledgements is not.
+  const differ = new Set(leaders.map((node) => ownerAt(run, node, firstPurchase.key, t)).filter(Boolean)).size > 1;
+  return {
+    saleClaims: seatClaims(scene, customers, doubleSale), tickets,
+    notes: notes.map((note) => ({ ...note, tone: differ ? "bad" : note.tone })), pair: isResolved ? null : doubleSale ?? null,
+  };
+}
+
+/** Returns the claims about a seat, given its `purchases` so far: who holds a receipt, and what happened last. */
+function seatClaims(scene, purchases, doubleSale) {
+  const { run, t } = scene;
+  const sold = purchases.filter((purchase) => isSold(purchase) && purchase.end <= t).sort((a, b) => a.end - b.end);
+  const { winner, t: resolvedAt } = doubleSale?.resolution ?? {};
+  if (resolvedAt <= t && sold.includes(winner)) return [{ kind: "overwritten", winner, losers: sold.filter((purchase) => purchase !== winner) }];
+  if (doubleSale) return [{ kind: "oversold", purchases: sold }];
+  const { key, until } = run.scene.featured;
+  const isOver = purchases[0].key === key && t >= until - STABLE_LEADER_MS && purchases.every(({ end }) => end <= t);
+  if (isOver && sold.length) return [{ kind: "sold_once", purchase: sold[0] }];
+  const receipts = sold.map((purchase) => ({ kind: "receipt", purchase }));
+  const lastChange = ({ start, end }) => [end, start + SALE_WAIT_THRESHOLD_MS, start].find((at) => at <= t);
+  const purchase = purchases.reduce((a, b) => (lastChange(b) >= lastChange(a) ? b : a));
+  if (t < purchase.end) {
+    if (lastChange(purchase) === purchase.start) return [...receipts, { kind: "wants", purchase }];
+    return [...receipts, { kind: "waits", purchase, quorum: missingQuorumAt(scene, run.sites[run.siteOfClient.get(purchase.client)]) }];
+  }
+  if (purchase.result === "mismatch") return [{ kind: "taken", purchase }];
+  return sold[0]?.client === purchase.client ? receipts : [...receipts, { kind: "no_receipt", purchase }];
 }
 
 function ticketOf(purchase, t, doubleSale, isResolved) {

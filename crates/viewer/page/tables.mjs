@@ -26,8 +26,7 @@ function faultsTable(run) {
 }
 
 function rolesTable(run) {
-  const spans = run.roles.filter(({ role }) => role === "leader");
-  return scrollableTable(headRow("node", "keys", "term", "from", "until"), spans.map((span) =>
+  return scrollableTable(headRow("node", "keys", "term", "from", "until"), run.tenures.map((span) =>
     tableRow(run.name(span.node), span.scope === "all" ? "all" : `${run.sites[span.scope]?.name ?? span.scope}'s`, String(span.term), formatSeconds(span.from), formatSeconds(span.until))));
 }
 
@@ -54,12 +53,12 @@ function minorityOutageTable(run, outage, onSelect) {
 
 /** Returns notes that explain which operations a Raft minority could not serve, and why. */
 export function renderMinorityOutageNotes(run, onSelect) {
-  return run.minorityOutages.filter(({ planned }) => planned).map((outage) => {
+  return run.minorityOutages.filter(({ sent }) => sent).map((outage) => {
     const { operations } = outage;
     const shown = operations.slice(0, 8);
     const rest = operations.length - shown.length;
-    return buildElement("details", { class: "refusal", open: run.minorityOutages.filter(({ planned }) => planned).length < 2 },
-      buildElement("summary", {}, `Why ${formatList(outage.sites)} ${outage.sites.length > 1 ? "were" : "was"} not served from ${formatSeconds(outage.fault.from)}: ${outage.votes} of ${outage.voters.length} voters are not a quorum`),
+    return buildElement("details", { class: "refusal", open: run.minorityOutages.filter(({ sent }) => sent).length < 2 },
+      buildElement("summary", {}, `Why ${formatList(outage.sites)} ${outage.sites.length > 1 ? "were" : "was"} not served from ${formatSeconds(outage.fault.from)}: no quorum with ${outage.votes} of ${outage.voters} voters`),
       buildElement("p", {}, explainMinorityOutage(run, outage)),
       operations.length ? buildElement("p", {}, `${formatCount(operations.length, "operation")} in flight on this side received no acknowledgement: `,
         shown.flatMap((operation, i) => [i ? ", " : "", operationButton(operation, onSelect), ` ${formatOperation(operation)}`]),

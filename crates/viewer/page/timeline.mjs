@@ -241,8 +241,10 @@ function drawStripes(context, x, y, width, height, colour) {
 
 /** Marks split-brain in red. Uses ochre for stale leaders and for a majority that is connected but unavailable. */
 function drawOverlaps(context, run, rows, scale, colours) {
-  const [label, colour] = run.areOverlapsHarmless ? ["stale leader", colours.warn] : ["split-brain", colours.bad];
-  for (const span of run.overlaps) drawGroupMarker(context, span, label, colour, rows, scale, colours);
+  for (const span of run.overlaps) {
+    const [label, colour] = span.isSplitBrain ? ["split-brain", colours.bad] : ["stale leader", colours.warn];
+    drawGroupMarker(context, span, label, colour, rows, scale, colours);
+  }
   for (const span of run.stalls) drawGroupMarker(context, span, "connected but unavailable", colours.warn, rows, scale, colours);
 }
 

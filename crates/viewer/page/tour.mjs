@@ -1,12 +1,13 @@
 // The guided tour: a short sequence of stops that explains what happened in the runs.
-import { formatCheckName, formatCount, formatList, formatOperation, formatResult, formatSeconds } from "./format.mjs";
+import { certificateTime } from "./run_model.mjs";
+import { capitalizeSentence, formatCheckName, formatCount, formatList, formatOperation, formatResult, formatSeconds } from "./format.mjs";
 
 /**
  * Returns the stops of the tour as `{ title, text, system, t, from, until, operations, nodes }`. `system` is the index
  * of a run, or null for all runs. `page` is the embedded data from which `runs` were built.
  */
 export function buildTour(page, runs) {
-  const unsafeRun = runs.find((run) => run.outcome.violations.some((_, at) => run.safetyChecks[at]));
+  const unsafeRun = runs.find((run) => run.safetyViolations.length);
   const fault = mainFault(runs);
   const stops = [
     fault && faultStop(runs, fault),
@@ -35,7 +36,9 @@ const withMargin = (from, until, fraction = 0.25) => {
 };
 
 function faultStop(runs, fault) {
-  const host = fault.host === null ? "" : ` (${fault.target} is ${runs[0].name(fault.host)})`;
+  // A role such as `@leader` can refer to a different node in each system.
+  const hosts = runs.flatMap(({ faults, name, system }) => (faults[fault.index].host === null ? [] : `${name(faults[fault.index].host)}${runs.length > 1 ? ` in ${system}` : ""}`));
+  const host = hosts.length ? ` (${fault.target} is ${formatList(hosts)})` : "";
   const more = runs[0].faults.length - 1;
   const others = more ? ` It is the longest of ${runs[0].faults.length} faults.` : "";
   const same = runs.length > 1 ? " Every system gets the same faults and the same clients." : "";
@@ -47,14 +50,13 @@ function faultStop(runs, fault) {
 }
 
 function splitBrainStop(run) {
-  // A deposed leader keeps acting as leader for a while, so two leaders often overlap harmlessly. Add a tour stop only
-  // if their acknowledgements conflict.
-  if (!run.overlaps.length || !run.outcome.conflicting_acks) return null;
-  const overlap = run.overlaps.reduce((best, span) => (span.until - span.from > best.until - best.from ? span : best));
+  const overlaps = run.overlaps.filter(({ isSplitBrain }) => isSplitBrain);
+  if (!overlaps.length) return null;
+  const overlap = overlaps.reduce((best, span) => (span.until - span.from > best.until - best.from ? span : best));
   return {
-    title: "Two leaders",
-    text: `From ${formatSeconds(overlap.from)} to ${formatSeconds(overlap.until)} ${formatList(overlap.nodes.map(run.name))} both act as leader for the `
-      + "same keys (split-brain): each assumed that the other had crashed. A red bar joins their role bars.",
+    title: overlap.nodes.length === 2 ? "Two leaders" : `${overlap.nodes.length} leaders`,
+    text: `From ${formatSeconds(overlap.from)} to ${formatSeconds(overlap.until)} ${formatList(overlap.nodes.map(run.name))} act as ${run.leaderLabel} for `
+      + "overlapping keys (split-brain). A red bar joins their role bars.",
     system: run.index, t: overlap.from, ...withMargin(overlap.from, overlap.until, 0.15), nodes: overlap.nodes,
   };
 }
@@ -72,7 +74,7 @@ function conflictStop(run) {
   return {
     title: split ? "Conflicting operations" : `The violation: ${formatCheckName(check)}`,
     text: `${capitalizeSentence(run.substituteNames(certificate.explanation).replace(/\.$/, ""))}.${split ? " A line joins the two acknowledgements in the clients' rows." : ""}`,
-    system: run.index, t: instantOf(certificate, operations), ...windowOf(certificate, operations), operations: certificate.operations ?? [],
+    system: run.index, ...windowOf(certificateTime(run, certificate), operations), operations: certificate.operations ?? [],
     nodes: certificate.nodes ?? [],
   };
 }
@@ -80,12 +82,12 @@ function conflictStop(run) {
 const CHECK_PRIORITY = ["split_brain", "linearizability"];
 const rankOf = (check) => (CHECK_PRIORITY.includes(check) ? CHECK_PRIORITY.indexOf(check) : CHECK_PRIORITY.length);
 const operationsOf = (run, certificate) => (certificate.operations ?? []).map((id) => run.byId.get(id)).filter(Boolean);
-const instantOf = (certificate, operations) => (certificate.at_ns === undefined ? operations.at(-1)?.end ?? 0 : certificate.at_ns / 1e6);
 
-function windowOf(certificate, operations) {
-  const times = operations.flatMap(({ start, end }) => [start, end]).concat(certificate.at_ns === undefined ? [] : [certificate.at_ns / 1e6]);
+/** Returns the time `t` and a time range that contains it and `operations`. */
+function windowOf(t, operations) {
+  const times = operations.flatMap(({ start, end }) => [start, end]).concat(t);
   const [first, last] = times.reduce(([first, last], t) => [Math.min(first, t), Math.max(last, t)], [Infinity, -Infinity]);
-  return times.length ? withMargin(first, last, 0.35) : { from: 0, until: 1000 };
+  return { t, ...withMargin(first, last, 0.35) };
 }
 
 /** Returns the tour stop for a lost write. If several writes were lost, picks the one whose loss showed up soonest. */
@@ -97,12 +99,11 @@ function lostWriteStop(run) {
     return witness.end - write.start;
   };
   const { certificate } = lost.reduce((best, found) => (span(found) < span(best) ? found : best));
-  const more = lost.length - 1;
   const operations = operationsOf(run, certificate);
   return {
     title: "A lost write",
-    text: `${capitalizeSentence(run.substituteNames(certificate.explanation))}.${more ? ` Another ${more.toLocaleString("en")} acknowledged writes were lost.` : ""}`,
-    system: run.index, t: instantOf(certificate, operations), ...windowOf(certificate, operations), operations: certificate.operations ?? [],
+    text: `${capitalizeSentence(run.substituteNames(certificate.explanation))}.${lost.length > 1 ? ` In total, ${formatCount(lost.length, "acknowledged write")} were lost.` : ""}`,
+    system: run.index, ...windowOf(certificateTime(run, certificate), operations), operations: certificate.operations ?? [],
     nodes: certificate.nodes ?? [],
   };
 }
@@ -116,7 +117,7 @@ function stallStop(run, { from, until, nodes, sentence }) {
 }
 
 function minorityOutageStop(run, runs) {
-  const outage = run.minorityOutages.filter(({ planned }) => planned).reduce((best, found) => (!best || found.planned > best.planned ? found : best), null);
+  const outage = run.minorityOutages.filter(({ sent }) => sent).reduce((best, found) => (!best || found.sent > best.sent ? found : best), null);
   if (!outage) return null;
   const first = outage.operations[0];
   const example = first ? ` For example, #${first.id}, ${formatOperation(first)} of ${first.clientName}: ${formatResult(run, first)}.` : "";
@@ -130,18 +131,16 @@ function minorityOutageStop(run, runs) {
 }
 
 /** Returns an explanation of why the clients of a minority were not served. */
-export function explainMinorityOutage(run, { minority, voters, votes, sites, planned, acknowledged, fault }) {
-  const quorum = Math.floor(voters.length / 2) + 1;
+export function explainMinorityOutage(run, { minority, voters, votes, sites, sent, acknowledged, fault }) {
   return `${formatList(sites.map(capitalizeSentence))} can reach only ${formatList(minority.map(run.name))} during the ${fault.name}. `
-   + `That is ${votes} of ${voters.length} voters, and a commit needs a quorum (a majority) of ${quorum}. `
-   + "This side can therefore neither elect a leader nor commit. "
-   + `Of the ${formatCount(planned, "operation")} planned there, ${acknowledged} were acknowledged before the fault ended. `
-    + "The clients waited, but none received an incorrect response.";
+    + `That is ${votes} of ${voters} voters, and a commit needs a quorum (a majority) of ${Math.floor(voters / 2) + 1}, as does an election. `
+    + `The clients there sent ${formatCount(sent, "operation")} in that time, with ${acknowledged} acknowledged before the fault ended.`
+    + (run.safetyViolations.length ? "" : " The clients waited, but none received an incorrect response.");
 }
 
 /** Returns the stop for the first leader change after the fault starts. */
 function electionStop(run, fault) {
-  const leaders = run.roles.filter((span) => span.role === "leader" && span.scope === "all");
+  const leaders = run.tenures.filter(({ scope }) => scope === "all");
   const change = leaders.find((span, i) => i > 0 && span.node !== leaders[i - 1].node && (!fault || span.from >= fault.from));
   if (!change) return null;
   return {
@@ -160,9 +159,4 @@ function recoveryStop(runs, fault) {
   });
   const last = runs[0].faults.reduce((last, { until }) => Math.max(last, until), fault.until);
   return { title: "After the last fault", text: lines.join(" "), system: null, t: last, ...withMargin(last - 200, last + 800) };
-}
-
-function capitalizeSentence(text) {
-  // Node names stay lower case.
-  return /^n\d/.test(text) ? text : text.charAt(0).toUpperCase() + text.slice(1);
 }

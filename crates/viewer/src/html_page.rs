@@ -28,7 +28,7 @@ pub const WATERFALL_CSS: &str = include_str!("../page/waterfall.css");
 pub const RAFT_CSS: &str = include_str!("../page/raft.css");
 
 /// The viewer's JavaScript modules as (file name, source) pairs, in dependency order. Other pages reuse some of them.
-pub const SCRIPT_MODULES: [(&str, &str); 29] = [
+pub const SCRIPT_MODULES: [(&str, &str); 30] = [
     ("decode.mjs", include_str!("../page/decode.mjs")),
     ("elements.mjs", include_str!("../page/elements.mjs")),
     ("waterfall.mjs", include_str!("../page/waterfall.mjs")),
@@ -42,6 +42,7 @@ pub const SCRIPT_MODULES: [(&str, &str); 29] = [
     ("charts.mjs", include_str!("../page/charts.mjs")),
     ("timeline.mjs", include_str!("../page/timeline.mjs")),
     ("inspector.mjs", include_str!("../page/inspector.mjs")),
+    ("captions.mjs", include_str!("../page/captions.mjs")),
     ("seat_sale.mjs", include_str!("../page/seat_sale.mjs")),
     ("ring_layout.mjs", include_str!("../page/ring_layout.mjs")),
     ("ring_scene.mjs", include_str!("../page/ring_scene.mjs")),

@@ -68,9 +68,10 @@ fn render_card(run: &CompletedRun) -> String {
         "<section class=\"card {verdict}\" data-system=\"{system}\" data-verdict=\"{verdict}\"><h2>{system} \
          <span class=\"badge\">{mark} {verdict}{expected}</span> \
          <span class=\"digest\">digest <code title=\"{digest}\">{short}</code></span></h2>\
-         <p class=\"sentence\">{explanation}</p>{because}{witness}{more}</section>",
+         <p class=\"sentence\">{explanation}</p><p>{availability}</p>{because}{witness}{more}</section>",
         system = escape_html(&outcome.system),
         explanation = escape_html(&summarize(outcome)),
+        availability = escape_html(&describe_availability(outcome)),
         more = render_other_certificates(run),
         digest = outcome.digest,
         short = &outcome.digest.to_string()[..12],
@@ -101,47 +102,43 @@ fn render_other_certificates(run: &CompletedRun) -> String {
     )
 }
 
-/// Summarizes the result of a run in one sentence.
+/// Summarizes the verdict of a run in one sentence.
 fn summarize(outcome: &RunOutcome) -> String {
-    let all = outcome.operation_counts("run");
-    let operations = all.offered;
-    let worst_site = outcome
-        .availability
-        .iter()
-        .filter(|availability| {
-            availability.during == "settled" && availability.served.served_in_time < availability.served.offered
-        })
-        .min_by_key(|availability| availability.served.served_in_time * 1000 / availability.served.offered)
-        .map_or_else(String::new, |availability| {
-            let (in_time, offered) = (availability.served.served_in_time, availability.served.offered);
-            let [from, until] = [availability.from_ms, availability.until_ms].map(|ms| format_seconds(ms * 1_000_000));
-            format!(
-                "; {} completed {in_time} of {offered} during the faults, from {from} to {until}",
-                availability.site
-            )
-        });
     match outcome.verdict {
-        Verdict::Pass => {
-            format!("No violations: {} of {operations} operations completed in time{worst_site}.", all.served_in_time)
-        }
+        Verdict::Pass => "No violations.".into(),
         Verdict::Inconclusive => format!("Inconclusive: {}.", outcome.inconclusive.join("; ")),
         Verdict::Violation if outcome.conflicting_acks + outcome.lost_acked_writes > 0 => {
             let (conflicting, lost) = (outcome.conflicting_acks, outcome.lost_acked_writes);
-            let conflicting = (conflicting > 0).then(|| format!("{conflicting} conflict with each other"));
-            let lost = (lost > 0).then(|| format!("{lost} were for writes that were later lost"));
+            let conflicting = (conflicting > 0).then(|| format!("Conflicting acknowledgements: {conflicting}."));
+            let lost = (lost > 0).then(|| format!("Acknowledged writes lost: {lost}."));
             let problems: Vec<String> = conflicting.into_iter().chain(lost).collect();
-            format!("Safety violated: of {} acknowledgements, {}.", outcome.acked, problems.join(", and "))
+            format!("Safety violated. {}", problems.join(" "))
         }
-        Verdict::Violation => {
-            let checks: Vec<String> = outcome.failed_checks().iter().map(|name| name.replace('_', " ")).collect();
-            format!(
-                "The run failed, with {} of {operations} operations completed in time{worst_site}. Violated \
-                 checks: {}.",
-                all.served_in_time,
-                checks.join(", ")
-            )
-        }
+        Verdict::Violation => format!("Violated checks: {}.", outcome.failed_checks().join(", ").replace('_', " ")),
     }
+}
+
+/// Describes the availability in the whole run and at each site during the fault.
+///
+/// An operation that is acknowledged just after the fault has ended counts in the first figure but not in the second,
+/// so the text states both deadlines.
+fn describe_availability(outcome: &RunOutcome) -> String {
+    let all = outcome.operation_counts("run");
+    let whole_run = format!(
+        "Whole run: {} of {} were acknowledged within the timeout.",
+        all.served_in_time,
+        pluralize(all.offered, "operation")
+    );
+    let rows = || outcome.availability.iter().filter(|row| row.during == "settled" && row.served.offered > 0);
+    let Some(first) = rows().next() else { return whole_run };
+    let [from, until] = [first.from_ms, first.until_ms].map(|ms| format_seconds(ms * 1_000_000));
+    let sites: Vec<String> =
+        rows().map(|row| format!("{} {} of {}", row.site, row.served.served_in_time, row.served.offered)).collect();
+    format!(
+        "{whole_run} Availability during the fault: {} (operations scheduled from {from} to {until}, and acknowledged \
+         both within the timeout and by {until}).",
+        sites.join(", ")
+    )
 }
 
 #[cfg(test)]
@@ -159,7 +156,7 @@ mod tests {
             "data-verdict=\"violation\"",
             "violation, as expected",
             "<b>Witness (split brain).</b> client 0 put k0=1264",
-            "2 conflict with each other, and 31 were for writes that were later lost",
+            "Conflicting acknowledgements: 2. Acknowledged writes lost: 31.",
             "schism run split-brain --seed 7",
             &run.outcome.digest.to_string(),
         ] {
@@ -185,10 +182,10 @@ mod tests {
     }
 
     #[test]
-    fn pass_summary_names_least_available_site() {
+    fn availability_states_what_each_figure_counts() {
         let run = test_fixtures::run(&test_fixtures::scenario(), "raft", 7);
-        let text = summarize(&run.outcome);
-        assert!(text.starts_with("No violations: 786 of 1000") && text.contains("east completed 0 of"), "{text}");
-        assert!(text.contains(" during the faults, from 11.600 s to 20.000 s"), "{text}");
+        let text = describe_availability(&run.outcome);
+        assert!(text.starts_with("Whole run: 786 of 1000 operations") && text.contains("east 0 of"), "{text}");
+        assert!(text.contains("from 11.600 s to 20.000 s") && text.ends_with("and by 20.000 s)."), "{text}");
     }
 }

@@ -3,7 +3,8 @@
 //! The data is columnar JSON (see [`columns`](schism_viewer::columnar_encoding)), compressed with zlib and encoded as base64. A
 //! new kind of event needs only an [`event_template`], which is embedded with it.
 
-use crate::check::leader_tenures::overlaps;
+use crate::check::CheckName;
+use crate::check::leader_tenures::{LeaderOverlap, concurrent_writers_ns, overlaps};
 use crate::fault::active_faults::affected_links;
 use crate::fault::schedule::{Fault, FaultKind};
 use crate::fault::timeline::TransitionKind;
@@ -145,8 +146,22 @@ fn run_to_json(run: &CompletedRun) -> Value {
             "from_ns": overlap.from_ns,
             "until_ns": overlap.until_ns,
             "nodes": overlap.nodes.iter().collect::<Vec<_>>(),
+            "is_split_brain": is_split_brain(run, overlap),
         })).collect::<Vec<_>>(),
     })
+}
+
+/// Returns `true` if a split-brain certificate refers to `overlap`, or if several of its leaders acknowledged writes at
+/// the same time. Certificates alone would miss overlaps, because there is at most one for each key.
+fn is_split_brain(run: &CompletedRun, overlap: &LeaderOverlap) -> bool {
+    let violations = run.outcome.violations.iter().filter(|violation| violation.check == CheckName::SplitBrain);
+    let is_certified = violations.map(|violation| &violation.certificate).any(|certificate| {
+        let cited = || run.history.operations.iter().filter(|operation| certificate.operations.contains(&operation.id));
+        certificate.nodes.iter().all(|node| overlap.nodes.contains(*node))
+            && cited().any(|operation| operation.start_ns < overlap.until_ns)
+            && cited().any(|operation| operation.end_ns >= overlap.from_ns)
+    });
+    is_certified || concurrent_writers_ns(std::slice::from_ref(overlap), &run.history) > 0
 }
 
 /// Encodes all events.

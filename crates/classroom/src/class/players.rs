@@ -17,8 +17,8 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 const REQUEST_BURST: f64 = 20.0;
 const REQUESTS_PER_SECOND: f64 = 10.0;
 
-/// The key, name and side of each player at the teacher's keyboard.
-const KEYBOARD_PLAYERS: [(char, &str, usize); 4] = [('a', "Ana", 0), ('s', "Sam", 0), ('k', "Kim", 1), ('l', "Leo", 1)];
+/// The key, name and side of each player at the teacher's keyboard. The west is on the left, as on the screen.
+const KEYBOARD_PLAYERS: [(char, &str, usize); 4] = [('a', "Ana", 1), ('s', "Sam", 1), ('k', "Kim", 0), ('l', "Leo", 0)];
 /// The names of the bots that fill up a small class.
 const BOT_NAMES: [&str; 20] = [
     "Ada",

@@ -158,6 +158,9 @@ struct RunResponse<'a> {
     toml: String,
     command: String,
     divergences: Vec<Divergence>,
+    /// The faults that the runs executed. Unlike the plan, these include the faults of patterns and the times at which
+    /// triggers fired. A fork must start from them to reproduce the original run.
+    faults: Vec<PlannedFault>,
     html: String,
 }
 
@@ -266,7 +269,13 @@ fn run_systems(
         scenario.simulator(),
         names.join(",")
     );
+    let executed = &comparison.runs[0].plan;
     let response = RunResponse {
+        faults: executed
+            .faults()
+            .iter()
+            .map(|fault| PlannedFault::new(fault.clone(), &executed.spec.topology))
+            .collect(),
         target: build_target(),
         outcomes: comparison.runs.iter().map(|run| &run.outcome).collect(),
         as_expected: comparison.as_expected,

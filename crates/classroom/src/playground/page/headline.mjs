@@ -1,8 +1,9 @@
 // The headline of a sale. It shows a prediction question before playback, the active faults during playback, and the
 // outcome at the end. All text is derived from the displayed runs, so it stays correct after a fork.
+import { networkClaims, renderClaim, stoppedNodeClaims } from "./page/captions.mjs";
+import { capitalizeSentence, formatList } from "./page/format.mjs";
 import { buildElement } from "./page/inspector.mjs";
-import { partitionSides } from "./page/run_model.mjs";
-import { summarizeRuns, systemTitle } from "./page/ring_scene.mjs";
+import { clusterAt, summarizeRuns, systemTitle } from "./page/ring_scene.mjs";
 
 /** Returns whether the prediction question applies: two sales are compared, and a partition starts after `t`. */
 const canAsk = (runs, t) => runs.length === 2 && runs.every(({ scene }) => scene.featured) && runs[0].faults.some(({ is_partition: isPartition, from }) => isPartition && from > t);
@@ -45,7 +46,7 @@ export class Headline {
   follow(t) {
     const isFinished = t >= this.endTime;
     this.setText(this.text, this.isAsking ? "The network is about to be partitioned. Which system will sell a seat twice?"
-      : isFinished || !this.runs.every(({ scene }) => scene.featured) ? summarizeRuns(this.title, this.runs) : describeFaultsAt(this.runs[0], t));
+      : isFinished || !this.runs.every(({ scene }) => scene.featured) ? summarizeRuns(this.title, this.runs) : describeFaultsAt(this.runs, t));
     if (!this.isAsking) this.setText(this.choices, `${this.describeGuess(isFinished)}${isFinished ? "" : this.invitation}`);
   }
 
@@ -68,13 +69,19 @@ function buyingInstructions({ scene, sites }) {
   return scene.featured ? `Want a seat yourself? Click a customer, or press ${letters.join(" or ")}.` : "";
 }
 
-/** Returns a short description of the faults that are active at time `t`. */
-function describeFaultsAt({ faults, nodes, downtimes, sites, scene }, t) {
+/**
+ * Returns a short description of the faults that are active at time `t`. A fault on a role can affect a different node
+ * in each run, so only sentences that hold for all runs are used.
+ */
+function describeFaultsAt(runs, t) {
+  const [first, ...others] = runs.map((run) => clusterAt(run, t))
+    .map((cluster) => [...networkClaims(cluster), ...stoppedNodeClaims(cluster)].map((claim) => renderClaim(claim, cluster.run).text));
+  const common = first.filter((text) => others.every((texts) => texts.includes(text)));
+  if (common.length) return common.join(" ");
+  const [{ faults, sites, scene }] = runs;
   const active = faults.filter(({ from, until }) => from <= t && t < until);
-  const links = active.flatMap((fault) => fault.links);
-  const parts = [partitionSides({ links }, nodes).length > 1 ? "The network is partitioned" : links.length ? "One link is down" : "",
-    downtimes.some(({ from, until }) => from <= t && t < until) ? "a server is down" : ""].filter(Boolean);
-  if (parts.length) return `${parts.join(", and ")}.`.replace(/^a/, "A");
-  if (faults.some(({ until }) => until <= t)) return `All faults have ended. Who has seat ${scene.featured.purchases[0].seat}?`;
-  return `${sites.filter(({ clients }) => clients.length).map(({ name }) => name).join(" and ")} sell the same seats.`.replace(/^./, (letter) => letter.toUpperCase());
+  if (active.length) return `${active.length > 1 ? "Active faults" : "Active fault"}: ${formatList(active.map(({ name }) => name))}.`;
+  if (faults.length && faults.every(({ until }) => until <= t)) return `All faults have ended. Who has seat ${scene.featured.purchases[0].seat}?`;
+  const sellers = sites.filter(({ clients }) => clients.length).map(({ name }) => name);
+  return `${capitalizeSentence(formatList(sellers))} ${sellers.length > 1 ? "sell the same" : "sells"} seats.`;
 }

@@ -10,7 +10,7 @@ import { fromRaftLink, toRaftLink } from "./page/view.mjs";
 import { EXPLORE_RAFT_LINK, raftActions } from "./raft_actions.mjs";
 import {
   buildRunRequest, createConfig, faultsOf, faultTemplates, forkConfig, formatShortSeconds, isBeforeFork, isEdited,
-  sitesOf, stoppingKinds, toEngineConfig, withFault, withoutFault, withPurchase, withSite,
+  sitesOf, stoppingKinds, toEngineConfig, withExecutedFaults, withFault, withoutFault, withPurchase, withSite,
 } from "./run_config.mjs";
 import { commonEventPrefix, createRingPlayer, decodeRunsFromHtml, isMotionAllowed } from "./ring_player.mjs";
 
@@ -74,8 +74,9 @@ function renderForm() {
   const chosen = (menu) => menus[menu].find(({ label }) => label === byId(menu).value).fault;
   const handlers = { onLink: (a, b) => addFault(chosen("link-kind")(a, b)), onNode: (name) => addFault(chosen("node-kind")(name)) };
   const faulty = drawNetwork(byId("network"), config, faultStartMs(), handlers);
-  const count = faulty.links.size + faulty.nodes.size;
-  byId("picture").textContent = `At ${formatShortSeconds(faultStartMs())}: ${count === 0 ? "no active faults" : `${pluralize(faulty.links.size, "link")} and ${pluralize(faulty.nodes.size, "node")} affected`}.`;
+  const drawn = faulty.links.size + faulty.nodes.size ? [`${pluralize(faulty.links.size, "link")} and ${pluralize(faulty.nodes.size, "node")} affected`] : [];
+  const others = faulty.others.map((fault) => `not drawn: ${fault.description ?? fault.fault}`);
+  byId("picture").textContent = `At ${formatShortSeconds(faultStartMs())}: ${[...drawn, ...others].join("; ") || "no active faults"}.`;
   renderFaults();
   updateUrl();
   byId("forking").hidden = !config.fork;
@@ -213,7 +214,9 @@ async function executeRun(runConfig, request, display = {}, isInitial = false) {
 }
 
 /** Stores and shows a completed run. `duration` is in ms, or null for the run recorded at build time. */
-async function addRun(runConfig, response, duration, display) {
+async function addRun(requested, response, duration, display) {
+  const runConfig = withExecutedFaults(requested, response.faults);
+  if (config === requested) loadConfig(runConfig);
   const [url, file] = [createBlobUrl(response.html, "text/html"), createBlobUrl(response.toml, "application/toml")];
   const link = await encodeShareLink(toEngineConfig(runConfig), runConfig.systems);
   runs.push({ config: runConfig, answer: response, url, file, duration, link });

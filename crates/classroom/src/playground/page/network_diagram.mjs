@@ -36,14 +36,19 @@ export function layoutNetwork(sites) {
   const isRing = sites.length > 2;
   const box = isRing ? { width: 2 * radius + 110, height: 2 * radius + 60 } : { width: BOX.width, height: 2 * radius + 2 * BOX.pad + 40 };
   const [radiusX, radiusY] = isRing ? [sites.length * (box.width / 3.2), sites.length * (box.height / 3.2) + 30] : [0, 0];
+  // As in the ring diagram, the first site is on the right unless it is the west, and the others follow clockwise.
+  const isFirstLeft = sites.length < 2 || sites[0].name.includes("west");
+  const angleOf = (index) => (2 * Math.PI * index) / sites.length + (isFirstLeft ? Math.PI : 0);
+  const [left, top] = [Math.cos, Math.sin].map((component) => Math.min(...sites.map((_, index) => component(angleOf(index)))));
   const positions = new Map();
   const boxes = sites.map((site, index) => {
-    const siteAngle = (2 * Math.PI * index) / sites.length - Math.PI / 2;
+    const column = isFirstLeft ? index : 1 - index;
     const middle = isRing
-      ? { x: 10 + box.width / 2 + radiusX * (1 + Math.cos(siteAngle)), y: TOP + box.height / 2 + radiusY * (1 + Math.sin(siteAngle)) }
-      : { x: 10 + index * (box.width + GAP) + box.width / 2, y: TOP + box.height / 2 };
+      ? { x: 10 + box.width / 2 + radiusX * (Math.cos(angleOf(index)) - left), y: TOP + box.height / 2 + radiusY * (Math.sin(angleOf(index)) - top) }
+      : { x: 10 + column * (box.width + GAP) + box.width / 2, y: TOP + box.height / 2 };
+    const rotation = isRing ? angleOf(0) + SITE_ROTATION * (index + 1) : -Math.PI / 2 + SITE_ROTATION * (index + 1) * (isFirstLeft ? 1 : -1);
     site.names.forEach((name, number) => {
-      const angle = (2 * Math.PI * number) / site.names.length - Math.PI / 2 + SITE_ROTATION * (index + 1);
+      const angle = (2 * Math.PI * number) / site.names.length + rotation;
       const distance = site.names.length === 1 ? 0 : radius;
       positions.set(name, { x: middle.x + distance * Math.cos(angle), y: middle.y + distance * Math.sin(angle), site: site.name });
     });

@@ -33,6 +33,12 @@ export function createConfig(plan, seed, toml) {
 /** Returns the faults of a configuration: the edited ones, or else the scenario's. */
 export const faultsOf = (config) => config.faults ?? config.plan.faults;
 
+/**
+ * Returns the configuration with the faults that its run executed, unless its faults were edited. Fault patterns react
+ * to the run, so the plan does not list their faults, and a fork without them would differ before the fork point.
+ */
+export const withExecutedFaults = (config, faults) => (config.faults ? config : { ...config, plan: { ...config.plan, faults } });
+
 /** Returns the sites of a configuration: the edited ones, or else the scenario's. */
 export const sitesOf = (config) => config.sites ?? config.plan.sites;
 
@@ -150,16 +156,16 @@ export const forkConfig = (config, at_ms) => ({ ...config, fork: { at_ms, origin
 export const formatShortSeconds = (ms) => `${(ms / 1000).toFixed(3).replace(/\.?0+$/, "")} s`;
 
 /**
- * Returns the links (keyed by their sorted node names) and nodes that have an active fault at `at_ms`. Faults that the
- * engine has not yet resolved are omitted.
+ * Returns the links (keyed by their sorted node names) and nodes that have an active fault at `at_ms`. `others` are
+ * the active faults that have no known links or nodes, such as a fault on the leader.
  */
 export function activeFaultsAt(config, at_ms) {
   const links = new Map();
   const nodes = new Map();
-  for (const fault of faultsOf(config)) {
-    if (at_ms < fault.at_ms || at_ms >= endOf(fault)) continue;
+  const active = faultsOf(config).filter((fault) => fault.at_ms <= at_ms && at_ms < endOf(fault));
+  for (const fault of active) {
     for (const ends of fault.links ?? []) links.set([...ends].sort().join(" "), fault);
     for (const node of fault.nodes ?? []) nodes.set(node, fault);
   }
-  return { links, nodes };
+  return { links, nodes, others: active.filter((fault) => !fault.links?.length && !fault.nodes?.length) };
 }

@@ -1,0 +1,192 @@
+// The captions of the ring diagrams. A caption is a list of claims. A claim is plain data, `{ kind, ...details }`, which
+// is derived from the trace and the checkers' results and rendered as one sentence. `tests/page/captions.test.mjs`
+// checks every kind of claim against the trace.
+import { missingQuorum } from "./run_model.mjs";
+import { capitalizeSentence, formatCheckName, formatCount, formatList, formatReceipt, formatSeconds } from "./format.mjs";
+
+/** Maximum number of claims in a caption. The first claims are the most important ones. */
+const MAX_CLAIMS = 3;
+/** Simulated time in ms for which a new leader is announced. */
+const NEW_LEADER_MS = 2000;
+
+/** Returns the claims of a scene's caption. */
+export function claimsOf(scene) {
+  const { run, t } = scene;
+  const leadership = leadershipClaims(scene);
+  if (scene.saleClaims?.length) {
+    // The sale is the subject, so only a change of leader is added.
+    const isChange = ({ kind, isNew }) => ["leader_down", "election", "no_leader"].includes(kind) || (isNew && run.isRaft);
+    return [...scene.saleClaims, ...(scene.saleClaims[0].kind === "sold_once" ? [] : leadership.filter(isChange))].slice(0, MAX_CLAIMS);
+  }
+  const isIntroduction = run.scene.featured && (run.isRaft || run.scene.standby !== null) && run.faults.every(({ from }) => t < from);
+  if (isIntroduction) return [run.isRaft ? { kind: "quorum_rule", voters: run.nodes.length } : { kind: "standby_rule" }];
+  const isMentioned = (node) => leadership.some((claim) => claim.kind === "leader_down" && claim.node === node);
+  const claims = [...violationClaims(scene), ...leadership, ...availabilityClaims(scene), ...stoppedNodeClaims(scene, isMentioned)];
+  if (claims.length < 2) claims.push(...networkClaims(scene));
+  return claims.length ? claims.slice(0, MAX_CLAIMS) : [{ kind: "running" }];
+}
+
+/** Returns claims about the safety violations that the checkers found and that have occurred by the scene's time. */
+function violationClaims({ run, t, pair }) {
+  if (pair) return [{ kind: "conflict", operations: pair.operations }];
+  const occurred = run.safetyViolations.filter(({ at }) => at <= t);
+  const count = occurred.filter(({ check }) => check === "lost_write").length;
+  if (count) return [{ kind: "lost_writes", count }];
+  return occurred.slice(0, 1).map(({ check, at }) => ({ kind: "violation", check, at }));
+}
+
+/** Returns claims about the leaders and, if none of them can commit, about the election. */
+function leadershipClaims(scene) {
+  const { run, t } = scene;
+  if (!run.roles.length) return [];
+  const overlap = run.overlaps.find(({ from, until, isSplitBrain }) => isSplitBrain && from <= t && t < until);
+  if (overlap) {
+    const takeover = overlap.nodes.includes(run.scene.standby) ? [{ kind: "takeover", node: run.scene.standby }] : [];
+    return [...takeover, { kind: "split_brain", nodes: overlap.nodes }];
+  }
+  const tenures = run.tenures.filter(({ from, until }) => from <= t && t < until);
+  const stale = tenures.filter(({ staleFrom }) => staleFrom <= t);
+  const current = tenures.filter((tenure) => !stale.includes(tenure));
+  const claims = current.length ? [leaderClaim(scene, current)] : leaderDownClaims(scene);
+  if (!current.length || claims[0].kind === "leader_without_quorum") claims.push(...electionClaims(scene, tenures));
+  return stale.length ? [...claims, staleLeaderClaim(scene, stale)] : claims;
+}
+
+/** Returns the claim about the leaders that have not been replaced. */
+function leaderClaim({ run, t, states, blockedLinks }, tenures) {
+  const nodes = [...new Set(tenures.map(({ node }) => node))].sort((a, b) => a - b);
+  if (nodes.length > 1 || tenures.length < run.scene.shards) return { kind: "leaders", nodes };
+  const [{ node, term, from }] = tenures;
+  const isReachable = (peer) => peer === node || (states.get(peer).stop === null && isLinked(blockedLinks, node, peer));
+  const quorum = missingQuorum(run, run.nodes.filter(isReachable), t);
+  if (quorum) return { kind: "leader_without_quorum", node, term, ...quorum };
+  return { kind: "leader", node, term, isNew: t < from + NEW_LEADER_MS && run.tenures.some((other) => other.from < from) };
+}
+
+const isLinked = (blockedLinks, a, b) => !blockedLinks.has(`${a} ${b}`) && !blockedLinks.has(`${b} ${a}`);
+
+/** Returns a claim if the latest leader crashed while it was leader, and is still down. */
+function leaderDownClaims({ run, t }) {
+  const { node, term, until } = run.tenures.findLast(({ from }) => from <= t) ?? {};
+  const isDown = run.downtimes.some((span) => span.node === node && span.kind === "down" && span.from === until && until <= t && t < span.until);
+  return isDown ? [{ kind: "leader_down", node, term }] : [];
+}
+
+/** Returns the candidates that can win an election or, if there are none, which nodes lack a leader. */
+function electionClaims({ run, t, sides, states }, tenures) {
+  const running = sides.map((side) => side.filter((node) => states.get(node).stop === null));
+  const majority = run.isRaft ? running.find((side) => !missingQuorum(run, side, t)) : undefined;
+  const candidates = (majority ?? []).map((node) => states.get(node)).filter(({ isCandidate }) => isCandidate);
+  const term = Math.max(...candidates.map((state) => state.term));
+  if (candidates.length) return [{ kind: "election", term, nodes: candidates.filter((state) => state.term === term).map(({ node }) => node) }];
+  if (!tenures.length) return [{ kind: "no_leader" }];
+  return majority && !tenures.some(({ node }) => majority.includes(node)) ? [{ kind: "leaderless_majority", nodes: majority }] : [];
+}
+
+/**
+ * Returns the claim about leaders that another node has replaced. `acknowledged` counts the operations that were
+ * invoked since then and that they acknowledged. It is null if there are several shards, because the history does not
+ * record an operation's shard.
+ */
+function staleLeaderClaim({ run, t }, tenures) {
+  const byStaleLeader = ({ by, start, end }) => end <= t && tenures.some(({ node, staleFrom }) => by === node && start > staleFrom);
+  const nodes = [...new Set(tenures.map(({ node }) => node))].sort((a, b) => a - b);
+  return { kind: "stale_leaders", nodes, term: tenures[0].term, acknowledged: run.scene.shards > 1 ? null : run.scene.receipts.filter(byStaleLeader).length };
+}
+
+/** Returns claims about the clients that are not served. */
+function availabilityClaims(scene) {
+  const { run, t, blockedLinks, states } = scene;
+  const stall = run.stalls.find(({ from, until }) => from < t && t < until);
+  if (stall) return [{ kind: "stall", nodes: stall.nodes }];
+  const { standby } = run.scene;
+  const primaries = [...states.values()].filter(({ leaderFraction }) => leaderFraction > 0);
+  if (primaries.length && primaries.every(({ node }) => blockedLinks.has(`${node} ${standby}`))) return [{ kind: "standby_isolated", node: standby }];
+  const sites = run.sites.filter(({ clients }) => clients.length).map((site) => ({ name: site.name, ...missingQuorumAt(scene, site) })).filter(({ voters }) => voters);
+  return sites.length ? [{ kind: "no_quorum", sites: sites.map(({ name }) => name), votes: Math.max(...sites.map(({ votes }) => votes)), voters: sites[0].voters }] : [];
+}
+
+/**
+ * Returns `{ votes, voters }` for the largest side that a site's clients can reach if no such side is a quorum, and
+ * null otherwise. Also returns null for a run that violated safety, because its system may commit without a quorum.
+ */
+export function missingQuorumAt({ run, t, sides, states, blockedLinks }, { client_host: host }) {
+  if (run.safetyViolations.length) return null;
+  const running = sides.map((side) => side.filter((node) => states.get(node).stop === null));
+  const reachable = running.filter((side) => side.some((node) => isLinked(blockedLinks, host, node)));
+  const missing = [[], ...reachable].map((side) => missingQuorum(run, side, t));
+  return missing.includes(null) ? null : missing.reduce((a, b) => (b.votes > a.votes ? b : a));
+}
+
+/** Returns claims about the crashed and the paused nodes, except those for which `isOmitted` is true. */
+export function stoppedNodeClaims({ run, states }, isOmitted = () => false) {
+  const claims = ["down", "paused"].map((kind) => ({ kind, nodes: run.nodes.filter((node) => states.get(node).stop === kind && !isOmitted(node)) }));
+  return claims.filter(({ nodes }) => nodes.length);
+}
+
+/** Returns a claim about the blocked links, if there are any. A link counts if either direction is blocked. */
+export function networkClaims({ run, sides, blockedLinks }) {
+  if (sides.length > 1) return [{ kind: "partition" }];
+  const count = run.nodes.flatMap((a) => run.nodes.filter((b) => a < b && !isLinked(blockedLinks, a, b))).length;
+  if (count) return [{ kind: "links_down", count }];
+  return blockedLinks.size ? [{ kind: "client_links_down" }] : [];
+}
+
+const choose = (count, singular, plural) => (count === 1 ? singular : plural);
+const formatNodes = (run, nodes) => formatList(nodes.map(run.name));
+const formatBuyers = (purchases) => formatList(purchases.map(({ clientName }) => clientName));
+const formatVotes = ({ votes, voters }, run) => `${votes} of ${formatCount(voters, run.scene.featured ? "server" : "voter")}`;
+const formatNoQuorum = (quorum, run) => (quorum.votes ? `${formatVotes(quorum, run)} ${choose(quorum.votes, "is", "are")} not a quorum` : "no quorum is reachable");
+/** Returns a term in parentheses. Terms are omitted for systems other than Raft, in which they decide no election. */
+const formatTerm = (term, run) => (run.isRaft ? ` (term ${term})` : "");
+
+/**
+ * The tone and the sentence of each kind of claim. The tone is `bad` for a safety violation, `good` for a receipt and
+ * `grey` for unavailability.
+ */
+const CLAIM_SENTENCES = {
+  conflict: ["bad", ({ operations }) => `Conflicting acknowledgements: ${formatList(operations.map(formatReceipt))}.`],
+  lost_writes: ["bad", ({ count }) => `${formatCount(count, "acknowledged write")} ${choose(count, "was", "were")} lost.`],
+  violation: ["bad", ({ check, at }) => `The ${formatCheckName(check)} check failed at ${formatSeconds(at)}.`],
+  takeover: ["bad", () => "The standby has taken over."],
+  split_brain: ["bad", ({ nodes }, run) => `Split-brain: ${formatNodes(run, nodes)} are ${nodes.length === 2 ? `both ${run.leaderLabel}` : `each ${run.leaderLabel} for overlapping keys`}.`],
+  leader: ["", ({ node, term, isNew }, run) => (isNew && run.isRaft ? `${run.name(node)} has won the election for term ${term}.`
+    : `${run.name(node)} is the ${isNew ? "new " : ""}${run.leaderLabel}${formatTerm(term, run)}.`)],
+  leaders: ["", ({ nodes }, run) => `${formatNodes(run, nodes)} ${choose(nodes.length, "is", "are each")} ${run.leaderLabel}${run.scene.shards > 1 ? " for some keys" : ""}.`],
+  leader_without_quorum: ["grey", (claim, run) => `The leader, ${run.name(claim.node)}${formatTerm(claim.term, run)}, reaches only ${formatVotes(claim, run)}.`],
+  leader_down: ["", ({ node, term }, run) => `The ${run.leaderLabel}, ${run.name(node)}${formatTerm(term, run)}, has crashed.`],
+  election: ["", ({ nodes, term }, run) => `Election: ${formatNodes(run, nodes)} ${choose(nodes.length, "requests", "request")} votes for term ${term}.`],
+  no_leader: ["grey", (_, run) => `There is no ${run.leaderLabel}${run.isRaft ? " until a node wins an election" : ""}.`],
+  leaderless_majority: ["grey", () => "The majority has not elected a leader yet."],
+  stale_leaders: ["grey", ({ nodes, term, acknowledged }, run) => {
+    const subject = nodes.length === 1 ? `${formatNodes(run, nodes)}${formatTerm(term, run)} is a stale ${run.leaderLabel}` : `${formatNodes(run, nodes)} are stale leaders`;
+    if (acknowledged === null) return `${subject} for some keys.`;
+    return `${subject} and ${acknowledged ? `${choose(nodes.length, "has", "have")} acknowledged ${formatCount(acknowledged, "operation")}` : `${choose(nodes.length, "acknowledges", "acknowledge")} nothing`}.`;
+  }],
+  stall: ["grey", ({ nodes }, run) => `A connected majority (${formatNodes(run, nodes)}) is not serving its clients.`],
+  standby_isolated: ["", () => "The standby receives no heartbeats from the primary."],
+  no_quorum: ["grey", (claim, run) => `${formatList(claim.sites.map(capitalizeSentence))} cannot ${run.scene.featured ? "sell" : "write"}: ${formatNoQuorum(claim, run)}.`],
+  down: ["", ({ nodes }, run) => `${formatNodes(run, nodes)} ${choose(nodes.length, "has", "have")} crashed.`],
+  paused: ["", ({ nodes }, run) => `${formatNodes(run, nodes)} ${choose(nodes.length, "is", "are")} paused.`],
+  partition: ["", () => "The network is partitioned."],
+  links_down: ["", ({ count }) => `${formatCount(count, "link")} between nodes ${choose(count, "is", "are")} down.`],
+  client_links_down: ["", () => "Some clients are disconnected from some nodes."],
+  running: ["", () => "All nodes are running."],
+  quorum_rule: ["", ({ voters }, run) => `A sale needs a quorum: ${formatVotes({ votes: Math.floor(voters / 2) + 1, voters }, run)}.`],
+  standby_rule: ["", () => "The primary sells seats. A standby keeps a copy."],
+  wants: ["", ({ purchase }) => `${purchase.clientName} wants seat ${purchase.seat}.`],
+  waits: ["grey", ({ purchase, quorum }, run) => `${purchase.clientName} must wait${quorum ? `: ${formatNoQuorum(quorum, run)}` : ""}.`],
+  receipt: ["good", ({ purchase }) => `${purchase.clientName} has a receipt for ${purchase.seat}.`],
+  no_receipt: ["grey", ({ purchase }) => `${purchase.clientName} has no receipt.`],
+  taken: ["", ({ purchase }, run) => `${purchase.clientName} is told: already sold to ${run.buyerOf(purchase.found)}.`],
+  sold_once: ["good", ({ purchase }) => `Seat ${purchase.seat} is sold once: to ${purchase.clientName}.`],
+  oversold: ["bad", ({ purchases }) => `Seat ${purchases[0].seat} is sold ${purchases.length === 2 ? "twice" : `${purchases.length} times`}: to ${formatBuyers(purchases)}.`],
+  overwritten: ["bad", ({ winner, losers }) => `The servers keep ${winner.clientName}'s purchase. `
+    + `${formatList(losers.map(({ clientName }) => `${clientName}'s`))} ${choose(losers.length, "receipt", "receipts")} for ${winner.seat} ${choose(losers.length, "is", "are")} invalid.`],
+};
+
+/** Renders a claim about `run` as `{ text, tone }`. */
+export function renderClaim(claim, run) {
+  const [tone, render] = CLAIM_SENTENCES[claim.kind];
+  return { text: render(claim, run), tone };
+}
