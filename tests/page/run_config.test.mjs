@@ -93,8 +93,9 @@ test("milliseconds are formatted as seconds", () => {
 });
 
 test("no node lies on a link between two others, for any cluster shape", () => {
-  for (const shape of [[1, 1, 1, 1, 1], [3, 2], [2, 2, 1], [1, 1, 1], [5], [4, 3], [2, 1], [3, 3], [3, 2, 2]]) {
-    const sites = shape.map((nodes, index) => ({ name: `s${index}`, nodes, clients: 1 }));
+  const shapes = [[1, 1, 1, 1, 1], [3, 2], [2, 3], [2, 2, 1], [1, 1, 1], [5], [4, 3], [2, 1], [3, 3], [3, 2, 2]];
+  for (const [shape, firstName] of shapes.flatMap((shape) => [[shape, "east"], [shape, "west"]])) {
+    const sites = shape.map((nodes, index) => ({ name: index ? `s${index}` : firstName, nodes, clients: 1 }));
     const config = createConfig({ scenario: "x", systems: [], sites, faults: [] }, "1");
     const positions = [...layoutNetwork(sitesWithNodeNames(config)).positions.values()];
     const distance = (a, b) => Math.hypot(a.x - b.x, a.y - b.y);

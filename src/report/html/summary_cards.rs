@@ -129,7 +129,7 @@ fn describe_availability(outcome: &RunOutcome) -> String {
         all.served_in_time,
         pluralize(all.offered, "operation")
     );
-    let rows = || outcome.availability.iter().filter(|row| row.during == "settled" && row.served.offered > 0);
+    let rows = || outcome.availability.iter().filter(|row| row.during == "faults" && row.served.offered > 0);
     let Some(first) = rows().next() else { return whole_run };
     let [from, until] = [first.from_ms, first.until_ms].map(|ms| format_seconds(ms * 1_000_000));
     let sites: Vec<String> =
@@ -186,6 +186,6 @@ mod tests {
         let run = test_fixtures::run(&test_fixtures::scenario(), "raft", 7);
         let text = describe_availability(&run.outcome);
         assert!(text.starts_with("Whole run: 786 of 1000 operations") && text.contains("east 0 of"), "{text}");
-        assert!(text.contains("from 11.600 s to 20.000 s") && text.ends_with("and by 20.000 s)."), "{text}");
+        assert!(text.contains("from 8.000 s to 20.000 s") && text.ends_with("and by 20.000 s)."), "{text}");
     }
 }

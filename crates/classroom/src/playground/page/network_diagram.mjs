@@ -3,8 +3,8 @@ import { activeFaultsAt, sitesWithNodeNames } from "./run_config.mjs";
 
 const SVG_NAMESPACE = "http://www.w3.org/2000/svg";
 const [BOX, GAP, TOP] = [{ width: 210, pad: 24 }, 150, 34];
-/** The angle by which each site's ring is rotated from the previous one, in radians. Keeps nodes clear of links. */
-const SITE_ROTATION = 0.35;
+/** The angle by which each site's ring is rotated from the previous one, in radians, by layout. Keeps nodes clear of links. */
+const SITE_ROTATION = { row: 0.35, ring: -1.45 };
 
 function svgElement(name, attributes = {}, text = "") {
   const element = document.createElementNS(SVG_NAMESPACE, name);
@@ -46,7 +46,7 @@ export function layoutNetwork(sites) {
     const middle = isRing
       ? { x: 10 + box.width / 2 + radiusX * (Math.cos(angleOf(index)) - left), y: TOP + box.height / 2 + radiusY * (Math.sin(angleOf(index)) - top) }
       : { x: 10 + column * (box.width + GAP) + box.width / 2, y: TOP + box.height / 2 };
-    const rotation = isRing ? angleOf(0) + SITE_ROTATION * (index + 1) : -Math.PI / 2 + SITE_ROTATION * (index + 1) * (isFirstLeft ? 1 : -1);
+    const rotation = isRing ? angleOf(0) + SITE_ROTATION.ring * (index + 1) : -Math.PI / 2 + SITE_ROTATION.row * (index + 1) * (isFirstLeft ? 1 : -1);
     site.names.forEach((name, number) => {
       const angle = (2 * Math.PI * number) / site.names.length + rotation;
       const distance = site.names.length === 1 ? 0 : radius;
@@ -120,7 +120,7 @@ export function drawNetwork(svg, config, at_ms, { onLink, onNode }) {
   svg.replaceChildren();
   for (const box of boxes) {
     const clients = box.clients ? `, ${box.clients} client${box.clients > 1 ? "s" : ""}` : "";
-    svg.append(...siteShapes(box, `${box.name}${clients}`));
+    svg.append(...siteShapes(box, `${box.name}${box.standby ? " (standby)" : ""}${clients}`));
   }
   // Add one button per pair of sites, for all links between them.
   for (const [index, [a, b]] of between.entries()) {
