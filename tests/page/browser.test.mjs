@@ -45,7 +45,7 @@ test("the verdicts match the command's output", async () => {
 
 test("the tour visits the partition, the split-brain, the conflict, the lost write and the minority outage", async () => {
   const { page, context } = await openSplitBrain();
-  const expected = [/Partition east \| west/, /n1 and n3 both act as leader/, /neither knew of the other's operation/, /was lost/, /2 of 5 voters, and a commit needs a quorum \(a majority\) of 3/];
+  const expected = [/Partition east \| west/, /n1 and n3 act as primary for overlapping keys/, /neither knew of the other's operation/, /was lost/, /2 of 5 voters, and a commit needs a quorum \(a majority\) of 3/];
   for (const [index, pattern] of expected.entries()) {
     await page.keyboard.press("n");
     assert.match(await page.locator("#stop-text").textContent(), pattern);

@@ -219,7 +219,8 @@ test("the playground meets WCAG AA in both themes and at both widths", async () 
 });
 
 test("the compressed engine is smaller than 3 MiB", () => {
-  const { stdout } = spawnSync("gzip", ["-9c", path.join(staticSiteDir, "schism-engine.wasm")], { maxBuffer: 1 << 26 });
+  const { status, stdout } = spawnSync("gzip", ["-9c", path.join(staticSiteDir, "schism-engine.wasm")], { maxBuffer: 1 << 26 });
+  assert.equal(status, 0, "the engine exists");
   // 3 MiB takes about three seconds to download at 8 Mbit/s. The engine includes every lesson and its protocol stacks,
   // but the first screen does not wait for it.
   assert.ok(stdout.length < 3 << 20, `${stdout.length} bytes`);

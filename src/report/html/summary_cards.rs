@@ -57,6 +57,12 @@ fn render_card(run: &CompletedRun) -> String {
     };
     let because = run.scenario.expect.get(&outcome.system).map_or("", |expectation| expectation.because.as_str());
     let because = if because.is_empty() { String::new() } else { format!("<p>{}</p>", escape_html(because)) };
+    // A card with a safety violation needs the room for its witness.
+    let availability = if outcome.violations.iter().any(|violation| violation.check.is_safety()) {
+        String::new()
+    } else {
+        format!("<p>{}</p>", escape_html(&describe_availability(outcome)))
+    };
     let witness = most_specific_violation(outcome).map_or_else(String::new, |violation| {
         format!(
             "<blockquote><b>Witness ({}).</b> {}.</blockquote>",
@@ -68,10 +74,9 @@ fn render_card(run: &CompletedRun) -> String {
         "<section class=\"card {verdict}\" data-system=\"{system}\" data-verdict=\"{verdict}\"><h2>{system} \
          <span class=\"badge\">{mark} {verdict}{expected}</span> \
          <span class=\"digest\">digest <code title=\"{digest}\">{short}</code></span></h2>\
-         <p class=\"sentence\">{explanation}</p><p>{availability}</p>{because}{witness}{more}</section>",
+         <p class=\"sentence\">{explanation}</p>{availability}{because}{witness}{more}</section>",
         system = escape_html(&outcome.system),
         explanation = escape_html(&summarize(outcome)),
-        availability = escape_html(&describe_availability(outcome)),
         more = render_other_certificates(run),
         digest = outcome.digest,
         short = &outcome.digest.to_string()[..12],
@@ -112,7 +117,7 @@ fn summarize(outcome: &RunOutcome) -> String {
             let conflicting = (conflicting > 0).then(|| format!("Conflicting acknowledgements: {conflicting}."));
             let lost = (lost > 0).then(|| format!("Acknowledged writes lost: {lost}."));
             let problems: Vec<String> = conflicting.into_iter().chain(lost).collect();
-            format!("Safety violated. {}", problems.join(" "))
+            problems.join(" ")
         }
         Verdict::Violation => format!("Violated checks: {}.", outcome.failed_checks().join(", ").replace('_', " ")),
     }
