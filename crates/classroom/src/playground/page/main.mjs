@@ -216,7 +216,10 @@ async function executeRun(runConfig, request, display = {}, isInitial = false) {
 /** Stores and shows a completed run. `duration` is in ms, or null for the run recorded at build time. */
 async function addRun(requested, response, duration, display) {
   const runConfig = withExecutedFaults(requested, response.faults);
-  if (config === requested) loadConfig(runConfig);
+  if (config === requested) {
+    config = runConfig;
+    renderForm();
+  }
   const [url, file] = [createBlobUrl(response.html, "text/html"), createBlobUrl(response.toml, "application/toml")];
   const link = await encodeShareLink(toEngineConfig(runConfig), runConfig.systems);
   runs.push({ config: runConfig, answer: response, url, file, duration, link });
