@@ -33,6 +33,8 @@ pub enum FaultPattern {
     PowerLossAfterAck,
     /// Nodes lose power between a write and its sync, and then the others lose power too.
     PowerLossDuringWrite,
+    /// All messages are delayed until two nodes are candidates.
+    RivalCandidates,
     /// The votes for a candidate are delayed until it campaigns again.
     StaleVotes,
     /// A candidate reaches only one voter, whose response is duplicated.

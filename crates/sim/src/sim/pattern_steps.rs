@@ -39,6 +39,7 @@ pub(super) async fn run(
         FaultPattern::CrashDuringRequest => steps.crash_during_request().await,
         FaultPattern::PowerLossAfterAck => steps.power_loss_after_ack().await,
         FaultPattern::PowerLossDuringWrite => steps.power_loss_during_write().await,
+        FaultPattern::RivalCandidates => steps.rival_candidates().await,
         FaultPattern::StaleVotes => steps.stale_votes().await,
         FaultPattern::DuplicateVotes => steps.duplicate_votes().await,
         FaultPattern::StaleVoteRequest => steps.stale_vote_request().await,

@@ -34,14 +34,21 @@ const REPORT_STATE: Rule = Rule(
     CheckName::ReportedState,
     "this scenario requires nodes to report their Raft state from `init` onwards (`report_raft` in the Python library)",
 );
+const RECOVER_LOG: Rule = Rule(
+    CheckName::LogDurability,
+    "the log on disk follows the log in memory, including its deletions (Raft paper, figure 2)",
+);
 const COMMIT_BEFORE_RESPONDING: Rule = Rule(
     CheckName::ReportedState,
     "respond to a write only after its entry is committed (Raft paper, section 5.3), and report the real `log` and \
      `commit_index`",
 );
 
-/// Returns the invariants that also hold for state in memory, each with the rule that preserves it.
-fn invariants() -> [(Box<dyn Property>, &'static str); 3] {
+/// An invariant, and the rule that preserves it.
+type Invariant = (Box<dyn Property>, &'static str);
+
+/// Returns the invariants that also hold for state in memory.
+fn invariants() -> [Invariant; 3] {
     [
         (
             Box::new(log_matching::LogMatching::default()),
@@ -75,17 +82,7 @@ pub fn check_reported(trace: &Trace, history: Option<&History>, is_required: boo
         let violation = check_completeness(event, &seen, &writes, is_required)
             .or_else(|| elections::check(event, &cluster, &seen))
             .or_else(|| replication::check(event, &cluster, &seen))
-            .or_else(|| {
-                invariants.iter_mut().find_map(|(invariant, rule)| {
-                    let mut violation = invariant.observe(event, &cluster)?;
-                    violation.certificate.explanation.push_str(&format!(". Rule: {rule}"));
-                    // Put the node that broke the rule first.
-                    let certificate = &mut violation.certificate;
-                    certificate.nodes.sort_by_key(|node| *node != event.host);
-                    certificate.terms.clear();
-                    Some(violation)
-                })
-            });
+            .or_else(|| invariants.iter_mut().find_map(|invariant| check_invariant(invariant, event, &cluster, &seen)));
         if violation.is_some() {
             return violation;
         }
@@ -96,6 +93,25 @@ pub fn check_reported(trace: &Trace, history: Option<&History>, is_required: boo
         }
     }
     None
+}
+
+fn check_invariant(
+    (property, rule): &mut Invariant,
+    event: &Event,
+    before: &ClusterState,
+    seen: &Observations,
+) -> Option<Violation> {
+    let mut violation = property.observe(event, before)?;
+    let certificate = &mut violation.certificate;
+    if !seen.node(event.host).has_reported {
+        let action = format!("restarted with a log that it never had: {}", certificate.explanation);
+        return RECOVER_LOG.broken(event, &[], action);
+    }
+    certificate.explanation.push_str(&format!(". Rule: {rule}"));
+    // As in the other rules, the node that is at fault comes first.
+    certificate.nodes.sort_by_key(|node| *node != event.host);
+    certificate.terms.clear();
+    Some(violation)
 }
 
 /// Checks that the reports account for what a node does. `writes` holds the time at which each write was invoked.

@@ -6,7 +6,7 @@
 use super::{FaultGuard, RESTART_MS, ROUND_TRIPS_MS, Steps};
 use crate::fault::kinds::{Hold, Messages, OneWay, Partition, Pause};
 use crate::fault::schedule::MessageChaos;
-use schism_trace::{Event, EventKind, HostId};
+use schism_trace::{Event, EventKind, HostId, Role};
 
 /// The number of requests in a backlog. Implementations commonly send at most 64 or 100 entries in one message.
 const BACKLOG_REQUESTS: usize = 110;
@@ -14,6 +14,20 @@ const BACKLOG_REQUESTS: usize = 110;
 const UNACKNOWLEDGED_REQUESTS: usize = 12;
 
 impl<'a> Steps<'a, '_> {
+    /// Exposes a second vote in one term, and a candidate that does not follow the winner. Needs five nodes.
+    pub(super) async fn rival_candidates(&mut self) -> Option<()> {
+        let holds: Vec<_> = self.context.peers(self.leader).into_iter().map(|node| self.hold(node)).collect();
+        let mut first = None;
+        // Unlike a vote for itself, the role also shows a candidate in a pre-vote.
+        let is_rival = |event: &Event| {
+            let is_candidate = matches!(event.kind, EventKind::Role { role: Role::Candidate, .. });
+            (is_candidate && *first.get_or_insert(event.host) != event.host).then_some(())
+        };
+        self.context.event(self.context.election_wait_ms() / 2, is_rival).await?;
+        drop(holds);
+        self.context.election(|_| true).await.map(drop)
+    }
+
     /// Exposes a candidate that counts votes from an earlier term.
     pub(super) async fn stale_votes(&mut self) -> Option<()> {
         let _isolation = self.isolate(self.leader);
