@@ -225,7 +225,7 @@ fn solutions_get_full_marks_under_every_salt() {
 
 /// The practice seeds are left out, because they would give the same result under every salt.
 #[test]
-#[ignore = "takes a minute per salt"]
+#[ignore = "takes a minute or two per salt"]
 fn incorrect_programs_lose_points_under_every_salt() {
     let (salts, trials) = selected_salts_and_trials();
     let mut missed = Vec::new();
