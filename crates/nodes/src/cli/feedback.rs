@@ -67,7 +67,7 @@ impl Feedback {
     /// Returns the link and the command, each with its label.
     fn pasteable_lines(&self) -> impl Iterator<Item = (&str, &String)> {
         let is_violation = matches!(self.reason, Some(FailureReason::Check(_)));
-        let command_label = if is_violation { "Minimize the run:" } else { "Repeat the run:" };
+        let command_label = if is_violation { "Minimize the run:" } else { "Repeat and view the run:" };
         let lines = [("View the run:", &self.report), (command_label, &self.reproduce)];
         lines.into_iter().filter_map(|(label, line)| Some((label, line.as_ref()?)))
     }

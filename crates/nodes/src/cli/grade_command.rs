@@ -2,7 +2,8 @@
 
 use super::course_dir::{COURSE_FILE, CourseDirArg};
 use super::feedback::{Feedback, format_debug_command};
-use super::grade_report::{GradeOutputArgs, GradeRow, Gradebook, GradebookSettings};
+use super::grade_report::{GradeOutputArgs, Gradebook, GradebookSettings};
+use super::grade_row::GradeRow;
 use super::grader_process::{Grader, GraderArgs, GraderFailure, GraderSetup, TrialSpec};
 use super::grading_salt::load_salt;
 use super::report_files::write_report;

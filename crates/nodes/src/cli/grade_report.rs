@@ -2,9 +2,9 @@
 
 use super::course_dir::STARTER_COURSE_DIR;
 use super::feedback::Feedback;
-use super::student_submission::Submission;
+use super::grade_row::{COLUMNS, GradeRow};
 use crate::course::diagnosis::FailureReason;
-use crate::course::{CourseStep, LoadedStep, SeedSet, Trial};
+use crate::course::{LoadedStep, SeedSet};
 use clap::Args;
 use indicatif::ProgressBar;
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
@@ -15,7 +15,7 @@ use schism_cli::output_file_errors::DeferredWriteErrors;
 use schism_cli::overwrite_guard::ensure_no_overwrite;
 use schism_cli::{CliError, CommandStatus, Terminal};
 use schism_viewer::Program;
-use schism_viewer::terminal_style::{Highlight, wrap_with_prefix};
+use schism_viewer::terminal_style::{Highlight, pluralize, wrap_with_prefix};
 use serde::Serialize;
 use serde_json::{Value, json};
 use std::path::PathBuf;
@@ -32,29 +32,6 @@ pub(crate) struct GradeOutputArgs {
     /// Write a JUnit XML report to FILE, with one test suite per student.
     #[arg(long, value_name = "FILE")]
     junit: Option<PathBuf>,
-}
-
-/// The grade for one seed set of a trial.
-#[derive(Debug, Clone, Serialize)]
-pub(crate) struct GradeRow {
-    student: String,
-    step: String,
-    trial: String,
-    part: SeedSet,
-    /// `passed`, `failed`, `no_response`, `too_slow`, `not_run`, or a problem with the submission.
-    state: &'static str,
-    points: u32,
-    max_points: u32,
-    seeds: u64,
-    run: usize,
-    /// The number of seeds that were drawn to replace inconclusive ones.
-    redrawn: u64,
-    /// The number of failed runs: 0 or 1, because the first failure ends the seed set.
-    failed: usize,
-    #[serde(flatten)]
-    feedback: Feedback,
-    /// Whether the program ran in a sandbox.
-    sandboxed: bool,
 }
 
 #[derive(Serialize)]
@@ -79,99 +56,6 @@ struct CourseSummary {
     sandboxed: bool,
 }
 
-impl GradeRow {
-    /// Creates a row without points, for a seed set that has not been run.
-    pub(crate) fn new(submission: &Submission, step: &CourseStep, trial: &Trial, seed_set: SeedSet) -> GradeRow {
-        let seeds = match seed_set {
-            SeedSet::Practice => trial.practice_seeds().map_or(0, |seeds| seeds.len() as u64),
-            SeedSet::HeldOut => trial.held_out,
-        };
-        GradeRow {
-            student: submission.student.clone(),
-            step: step.name.clone(),
-            trial: trial.name.clone(),
-            part: seed_set,
-            state: "not_run",
-            points: 0,
-            max_points: trial.points,
-            seeds,
-            run: 0,
-            redrawn: 0,
-            failed: 0,
-            feedback: Feedback::default(),
-            sandboxed: true,
-        }
-    }
-
-    /// Fills in the reason why the program could not be run.
-    pub(crate) fn with_problem(self, state: &'static str, message: &str) -> GradeRow {
-        GradeRow { state, feedback: Feedback { message: Some(message.to_owned()), ..Feedback::default() }, ..self }
-    }
-
-    /// Fills in the result of the runs. `feedback` is empty unless one failed. Points are awarded only if every seed
-    /// passed.
-    pub(crate) fn with_result(self, run: usize, redrawn: u64, feedback: Feedback) -> GradeRow {
-        let (state, points) = match feedback.reason {
-            Some(reason) if reason.is_timeout() => (reason.name(), 0),
-            Some(_) => ("failed", 0),
-            None if run as u64 == self.seeds => ("passed", self.max_points),
-            None => ("not_run", 0),
-        };
-        GradeRow { state, points, run, redrawn, failed: feedback.reason.iter().len(), feedback, ..self }
-    }
-
-    /// Returns `true` if the feedback of `earlier` already tells the student what to do about this row. A program that
-    /// crashes or serves nothing does so in every step, whereas a mistake in the algorithm has a hint for each step.
-    fn repeats(&self, earlier: &GradeRow) -> bool {
-        let kind = |row: &GradeRow| (row.state, row.feedback.reason.map(FailureReason::name));
-        let is_redacted = |row: &GradeRow| row.feedback.message.is_none();
-        let is_same_scope = !self.feedback.reason.is_some_and(FailureReason::concerns_algorithm)
-            || self.step == earlier.step && (self.part == earlier.part || is_redacted(self));
-        kind(self) == kind(earlier) && is_same_scope && (is_redacted(self) || !is_redacted(earlier))
-    }
-
-    fn seed_set_label(&self) -> &'static str {
-        match self.part {
-            SeedSet::Practice => "practice",
-            SeedSet::HeldOut => "held out",
-        }
-    }
-
-    /// Returns a one-line summary of the result.
-    fn summary(&self) -> String {
-        match self.state {
-            "passed" => format!("all {} seeds passed", self.seeds),
-            "failed" => format!("failed in run {} of {}", self.run, self.seeds),
-            "no_response" => "a node did not respond in time".to_owned(),
-            "too_slow" => "a run exceeded the time limit".to_owned(),
-            "not_run" => "skipped after an earlier timeout".to_owned(),
-            "not_handed_in" => "no program for this step".to_owned(),
-            "grader_ended" => "the grader process exited".to_owned(),
-            "does_not_start" => "the program does not start".to_owned(),
-            other => format!("not graded: {}", other.replace('_', " ")),
-        }
-    }
-
-    /// Returns the cells of the row's CSV record.
-    fn cells(&self) -> [String; COLUMNS.len()] {
-        [
-            self.student.clone(),
-            self.step.clone(),
-            self.trial.clone(),
-            self.seed_set_label().replace(' ', "_"),
-            self.state.to_owned(),
-            self.points.to_string(),
-            self.max_points.to_string(),
-            self.seeds.to_string(),
-            self.failed.to_string(),
-            self.feedback.reason.map_or("", FailureReason::name).to_owned(),
-            self.feedback.seed.map_or(String::new(), |seed| seed.to_string()),
-            self.feedback.message.clone().unwrap_or_default(),
-            self.sandboxed.to_string(),
-        ]
-    }
-}
-
 /// The settings that apply to all rows.
 pub(crate) struct GradebookSettings {
     /// Whether the held-out seeds are run.
@@ -189,6 +73,8 @@ pub(crate) struct Gradebook<'a> {
     /// The widths of the columns for steps and trials.
     widths: (usize, usize),
     students: Vec<(String, Vec<GradeRow>)>,
+    /// The number of rows that the table has omitted since its last line.
+    omitted_rows: u64,
     write_errors: DeferredWriteErrors,
 }
 
@@ -212,6 +98,7 @@ impl<'a> Gradebook<'a> {
             terminal,
             widths,
             students: Vec::new(),
+            omitted_rows: 0,
             write_errors: DeferredWriteErrors::default(),
         })
     }
@@ -229,43 +116,56 @@ impl<'a> Gradebook<'a> {
     /// Records and prints a row for the current student.
     pub(crate) fn add_row(&mut self, mut row: GradeRow) -> Result<(), CliError> {
         row.sandboxed = self.settings.is_sandboxed;
-        let (student, rows) = self.students.last_mut().expect("`start_student` is called first");
         if self.outputs.csv {
             self.terminal.print(&csv_record(row.cells())?)?;
         } else if self.terminal.json {
             self.terminal.line(&json_lines::to_json_line("trial", &row))?;
         } else {
-            let style = self.terminal.style;
-            let mut text = String::new();
-            if rows.is_empty() {
-                text.push_str(&format!("{}\n", style.paint(Highlight::Strong, &escape_control_chars(student))));
-            }
-            let highlight = if row.points == row.max_points { Highlight::Good } else { Highlight::Bad };
-            let is_repeated = rows.iter().any(|earlier| row.repeats(earlier));
-            let summary = match row.feedback.reason {
-                Some(reason) if is_repeated => format!("{} again", reason.name()),
-                _ => row.summary(),
-            };
-            let (summary, points) =
-                (style.paint(highlight, &summary), format!("{:>2} of {:<2}", row.points, row.max_points));
-            let (step, trial) = self.widths;
-            text.push_str(&format!(
-                "  {:step$}  {:trial$}  {:8}  {points}  {summary}\n",
-                row.step,
-                row.trial,
-                row.seed_set_label()
-            ));
-            self.terminal.print(&style.replace_unsupported_chars(&text))?;
-            if !is_repeated {
-                self.terminal.print(&row.feedback.to_terminal_text(style, 6))?;
-            }
+            self.print_table_row(&row)?;
         }
-        rows.push(row);
+        self.students.last_mut().expect("`start_student` is called first").1.push(row);
         self.terminal.flush()
+    }
+
+    /// Prints a row, and its feedback if that is new. Consecutive rows in which a broken program fails in the same way
+    /// are only counted.
+    fn print_table_row(&mut self, row: &GradeRow) -> Result<(), CliError> {
+        let (student, rows) = self.students.last().expect("`start_student` is called first");
+        let is_repeated = rows.iter().any(|earlier| row.repeats(earlier));
+        if is_repeated && !row.concerns_algorithm() && rows.last().is_some_and(|last| last.has_same_result(row)) {
+            self.omitted_rows += 1;
+            return Ok(());
+        }
+        let style = self.terminal.style;
+        let mut text = match rows.is_empty() {
+            true => format!("{}\n", style.paint(Highlight::Strong, &escape_control_chars(student))),
+            false => self.take_omitted_rows(),
+        };
+        let highlight = if row.points == row.max_points { Highlight::Good } else { Highlight::Bad };
+        let summary = match row.feedback.reason {
+            Some(reason) if is_repeated => format!("{} again", reason.name()),
+            _ => row.summary(),
+        };
+        let (summary, points) =
+            (style.paint(highlight, &summary), format!("{:>2} of {:<2}", row.points, row.max_points));
+        let ((step, trial), seed_set) = (self.widths, row.seed_set_label());
+        text += &format!("  {:step$}  {:trial$}  {seed_set:8}  {points}  {summary}\n", row.step, row.trial);
+        self.terminal.print(&style.replace_unsupported_chars(&text))?;
+        if is_repeated { Ok(()) } else { self.terminal.print(&row.feedback.to_terminal_text(style, 6)) }
+    }
+
+    /// Returns the line that stands for the omitted rows, if there are any, and resets their count.
+    fn take_omitted_rows(&mut self) -> String {
+        match std::mem::take(&mut self.omitted_rows) {
+            0 => String::new(),
+            count => format!("  ... and {} with the same result\n", pluralize(count, "more row")),
+        }
     }
 
     /// Prints the current student's total and rewrites the report files.
     pub(crate) fn finish_student(&mut self) -> Result<(), CliError> {
+        let omitted_rows = self.take_omitted_rows();
+        self.terminal.print(&omitted_rows)?;
         let (student, rows) = self.students.last().expect("`start_student` is called first");
         let total = StudentTotal::from_rows(student, rows);
         if self.terminal.json && !self.outputs.csv {
@@ -328,23 +228,6 @@ impl GradeOutputArgs {
         self.gradescope.is_some()
     }
 }
-
-/// The CSV columns.
-const COLUMNS: [&str; 13] = [
-    "student",
-    "step",
-    "trial",
-    "part",
-    "state",
-    "points",
-    "max_points",
-    "seeds",
-    "failed",
-    "reason",
-    "seed",
-    "message",
-    "sandboxed",
-];
 
 /// Formats one CSV record.
 fn csv_record(cells: [String; COLUMNS.len()]) -> Result<String, CliError> {

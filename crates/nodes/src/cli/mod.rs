@@ -6,6 +6,7 @@ mod debug_command;
 mod feedback;
 mod grade_command;
 mod grade_report;
+mod grade_row;
 pub(crate) mod grader_process;
 mod grading_salt;
 mod init_command;

@@ -148,6 +148,7 @@ fn broken_program_is_explained_once() {
         let text = stdout(&command.env("SCHISM_COURSE_SALT", "a salt for tests").output().unwrap());
         let unwrapped = text.split_whitespace().collect::<Vec<_>>().join(" ");
         assert!(unwrapped.matches(remedy).count() == 1 && text.lines().count() <= 20, "{text}");
+        assert!(text.contains("3 more rows with the same result"), "{text}");
     }
 }
 

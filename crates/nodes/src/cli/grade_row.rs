@@ -1,0 +1,153 @@
+//! One row of a student's grades.
+
+use super::feedback::Feedback;
+use super::student_submission::Submission;
+use crate::course::diagnosis::FailureReason;
+use crate::course::{CourseStep, SeedSet, Trial};
+use serde::Serialize;
+
+/// The CSV columns.
+pub(crate) const COLUMNS: [&str; 13] = [
+    "student",
+    "step",
+    "trial",
+    "part",
+    "state",
+    "points",
+    "max_points",
+    "seeds",
+    "failed",
+    "reason",
+    "seed",
+    "message",
+    "sandboxed",
+];
+
+/// The grade for one seed set of a trial.
+#[derive(Debug, Clone, Serialize)]
+pub(crate) struct GradeRow {
+    student: String,
+    pub step: String,
+    pub trial: String,
+    pub part: SeedSet,
+    /// `passed`, `failed`, `no_response`, `too_slow`, `not_run`, or a problem with the submission.
+    pub state: &'static str,
+    pub points: u32,
+    pub max_points: u32,
+    seeds: u64,
+    run: usize,
+    /// The number of seeds that were drawn to replace inconclusive ones.
+    redrawn: u64,
+    /// The number of failed runs: 0 or 1, because the first failure ends the seed set.
+    failed: usize,
+    #[serde(flatten)]
+    pub feedback: Feedback,
+    /// Whether the program ran in a sandbox.
+    pub sandboxed: bool,
+}
+
+impl GradeRow {
+    /// Creates a row without points, for a seed set that has not been run.
+    pub(crate) fn new(submission: &Submission, step: &CourseStep, trial: &Trial, seed_set: SeedSet) -> GradeRow {
+        let seeds = match seed_set {
+            SeedSet::Practice => trial.practice_seeds().map_or(0, |seeds| seeds.len() as u64),
+            SeedSet::HeldOut => trial.held_out,
+        };
+        GradeRow {
+            student: submission.student.clone(),
+            step: step.name.clone(),
+            trial: trial.name.clone(),
+            part: seed_set,
+            state: "not_run",
+            points: 0,
+            max_points: trial.points,
+            seeds,
+            run: 0,
+            redrawn: 0,
+            failed: 0,
+            feedback: Feedback::default(),
+            sandboxed: true,
+        }
+    }
+
+    /// Fills in the reason why the program could not be run.
+    pub(crate) fn with_problem(self, state: &'static str, message: &str) -> GradeRow {
+        GradeRow { state, feedback: Feedback { message: Some(message.to_owned()), ..Feedback::default() }, ..self }
+    }
+
+    /// Fills in the result of the runs. `feedback` is empty unless one failed. Points are awarded only if every seed
+    /// passed.
+    pub(crate) fn with_result(self, run: usize, redrawn: u64, feedback: Feedback) -> GradeRow {
+        let (state, points) = match feedback.reason {
+            Some(reason) if reason.is_timeout() => (reason.name(), 0),
+            Some(_) => ("failed", 0),
+            None if run as u64 == self.seeds => ("passed", self.max_points),
+            None => ("not_run", 0),
+        };
+        GradeRow { state, points, run, redrawn, failed: feedback.reason.iter().len(), feedback, ..self }
+    }
+
+    /// Returns `true` if both rows have the same state and reason.
+    pub(crate) fn has_same_result(&self, other: &GradeRow) -> bool {
+        let reason = |row: &GradeRow| row.feedback.reason.map(FailureReason::name);
+        self.state == other.state && reason(self) == reason(other)
+    }
+
+    /// Returns `true` if the row passed, or failed for a reason that [concerns the
+    /// algorithm](FailureReason::concerns_algorithm).
+    pub(crate) fn concerns_algorithm(&self) -> bool {
+        self.feedback.reason.map_or(self.state == "passed", FailureReason::concerns_algorithm)
+    }
+
+    /// Returns `true` if the feedback of `earlier` already tells the student what to do about this row. A program that
+    /// crashes or serves nothing does so in every step, whereas a mistake in the algorithm has a hint for each step.
+    pub(crate) fn repeats(&self, earlier: &GradeRow) -> bool {
+        let is_redacted = |row: &GradeRow| row.feedback.message.is_none();
+        let is_same_scope =
+            !self.concerns_algorithm() || self.step == earlier.step && (self.part == earlier.part || is_redacted(self));
+        self.has_same_result(earlier) && is_same_scope && (is_redacted(self) || !is_redacted(earlier))
+    }
+
+    /// Returns the name of the seed set, for people.
+    pub(crate) fn seed_set_label(&self) -> &'static str {
+        match self.part {
+            SeedSet::Practice => "practice",
+            SeedSet::HeldOut => "held out",
+        }
+    }
+
+    /// Returns a one-line summary of the result.
+    pub(crate) fn summary(&self) -> String {
+        match self.state {
+            "passed" if self.seeds == 1 => "the seed passed".to_owned(),
+            "passed" => format!("all {} seeds passed", self.seeds),
+            "failed" => format!("failed in run {} of {}", self.run, self.seeds),
+            "no_response" => "a node did not respond in time".to_owned(),
+            "too_slow" => "a run exceeded the time limit".to_owned(),
+            "not_run" => "skipped after an earlier timeout".to_owned(),
+            "not_handed_in" => "no program for this step".to_owned(),
+            "grader_ended" => "the grader process exited".to_owned(),
+            "does_not_start" => "the program does not start".to_owned(),
+            other => format!("not graded: {}", other.replace('_', " ")),
+        }
+    }
+
+    /// Returns the cells of the row's CSV record.
+    pub(crate) fn cells(&self) -> [String; COLUMNS.len()] {
+        [
+            self.student.clone(),
+            self.step.clone(),
+            self.trial.clone(),
+            self.seed_set_label().replace(' ', "_"),
+            self.state.to_owned(),
+            self.points.to_string(),
+            self.max_points.to_string(),
+            self.seeds.to_string(),
+            self.failed.to_string(),
+            self.feedback.reason.map_or("", FailureReason::name).to_owned(),
+            self.feedback.seed.map_or(String::new(), |seed| seed.to_string()),
+            self.feedback.message.clone().unwrap_or_default(),
+            self.sandboxed.to_string(),
+        ]
+    }
+}
