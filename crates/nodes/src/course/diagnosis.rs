@@ -46,11 +46,13 @@ impl FailureReason {
         matches!(self, FailureReason::NoResponse | FailureReason::TooSlow)
     }
 
-    /// Returns `true` if the failure concerns the order of events in a run, as opposed to a program that crashes, hangs
-    /// or serves nothing.
+    /// Returns `true` if the failure concerns the order of events in a run, as opposed to a program that crashes,
+    /// hangs, serves nothing or does not report its state.
     pub(crate) fn concerns_algorithm(self) -> bool {
-        matches!(self, FailureReason::Check(_) | FailureReason::Inconclusive(_))
-            && self != FailureReason::Check(CheckName::Panic)
+        match self {
+            FailureReason::Check(check) => !matches!(check, CheckName::Panic | CheckName::ReportedState),
+            reason => matches!(reason, FailureReason::Inconclusive(_)),
+        }
     }
 }
 

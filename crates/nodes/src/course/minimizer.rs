@@ -2,6 +2,7 @@
 
 use super::diagnosis::{Diagnosis, FailureReason};
 use super::trial_runner::{FailedRun, TrialRunner};
+use schism::check::CheckName;
 use schism::run::{CompletedRun, RunError};
 use schism::scenario::Scenario;
 use schism::shrink::{ScenarioSize, ShrinkLimits, ShrinkOracle, TrialResult, shrink};
@@ -71,7 +72,8 @@ fn reduce(
     let FailureReason::Check(check) = reason else { return None };
     let (recording, seed) = (run.to_recording(), run.outcome.seed);
     let nodes = ScenarioSize::from_scenario(&recording).nodes;
-    let oracle = SameCauseOracle { runner, seed, reason, nodes, has_timed_out: AtomicBool::new(false) };
+    let max_events = count_events_until(run, check);
+    let oracle = SameCauseOracle { runner, seed, check, nodes, max_events, has_timed_out: AtomicBool::new(false) };
     let limits = ShrinkLimits { jobs: runner.jobs, simulated_ms: budget_ms };
     let shrunk = shrink(&recording, check.name(), &oracle, &limits).ok()?;
     let run = runner.run(&shrunk.scenario, seed, &|| true).ok()?;
@@ -81,13 +83,23 @@ fn reduce(
     Some((diagnosis, run, Reduction { before, after, faults, finished: shrunk.finished }))
 }
 
-/// An oracle under which a candidate fails only if its diagnosis has the original reason.
+/// Returns the number of events up to the first violation of `check`, or in the whole run if that has no time.
+fn count_events_until(run: &CompletedRun, check: CheckName) -> usize {
+    let violations = run.outcome.violations.iter().filter(|violation| violation.check == check);
+    let at_ns = violations.filter_map(|violation| violation.certificate.at_ns).min().unwrap_or(u64::MAX);
+    run.trace.events.partition_point(|event| event.t_ns <= at_ns)
+}
+
+/// An oracle under which a candidate fails only if its diagnosis names the original check.
 struct SameCauseOracle<'a> {
     runner: &'a TrialRunner<'a>,
     seed: u64,
-    reason: FailureReason,
+    check: CheckName,
     /// The size of the cluster, which is kept: a program may fail for another reason in a cluster that no trial has.
     nodes: usize,
+    /// The number of events up to the original violation. A run with fewer faults can need more, and is then harder to
+    /// read.
+    max_events: usize,
     /// Whether a candidate timed out. That ends the search, because each further timeout would take minutes.
     has_timed_out: AtomicBool,
 }
@@ -104,13 +116,19 @@ impl ShrinkOracle for SameCauseOracle<'_> {
                 return TrialResult::default();
             }
         };
-        let has_same_cause = Diagnosis::from_run(&run).is_some_and(|diagnosis| diagnosis.reason == self.reason);
+        let reason = Diagnosis::from_run(&run).map(|diagnosis| diagnosis.reason);
+        let is_accepted =
+            reason == Some(FailureReason::Check(self.check)) && count_events_until(&run, self.check) <= self.max_events;
         let mut result = TrialResult::from(run);
         result.simulated_ms += STARTUP_COST_MS;
-        if !has_same_cause {
+        if !is_accepted {
             result.failed.clear();
         }
         result
+    }
+
+    fn is_slow(&self) -> bool {
+        true
     }
 
     fn is_cancelled(&self) -> bool {

@@ -94,6 +94,11 @@ impl<'a> ShrinkSearch<'a> {
         self.oracle.is_cancelled()
     }
 
+    /// Returns [`ShrinkOracle::is_slow`].
+    pub(super) fn is_slow(&self) -> bool {
+        self.oracle.is_slow()
+    }
+
     /// Allows the failure to be exposed by the unscripted operations that end every run. Returns `true` if this was not
     /// allowed before.
     pub(super) fn allow_unscripted_evidence(&mut self) -> bool {

@@ -258,7 +258,8 @@ fn reduce_once(search: &mut ShrinkSearch<'_>, granularity: usize) {
     let selections = list_reductions::related_operations(search.best(), &search.best_trial().certificate_operations());
     search.try_candidates(selections.into_iter().map(Some));
     // A scenario that is still large either depends on a race or is slow to shrink.
-    for restart in 0..RESTARTS_PER_ROUND {
+    let restarts = if search.is_slow() { 0 } else { RESTARTS_PER_ROUND };
+    for restart in 0..restarts {
         if size(search).operations > MAX_READABLE_ITEMS || size(search).message_faults > MAX_READABLE_ITEMS {
             let base = search.best().clone();
             search.try_candidates(random_restart::candidates(&base, rng::hash(granularity as u64, &[restart])));

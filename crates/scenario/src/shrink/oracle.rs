@@ -13,6 +13,12 @@ pub trait ShrinkOracle: Sync {
     fn is_cancelled(&self) -> bool {
         false
     }
+
+    /// Returns `true` if runs are so slow that the budget allows only a few hundred. The shrinker then skips random
+    /// restarts, which would use all of them.
+    fn is_slow(&self) -> bool {
+        false
+    }
 }
 
 /// The result of running one shrink candidate.
