@@ -30,7 +30,7 @@ enum CourseCommand {
     #[command(after_help = example("course grade submissions --step elections"))]
     Grade(GradeArgs),
     /// Minimize one failing seed of a submission, and write its HTML report.
-    #[command(after_help = example("course debug submissions/ada --step log --trial cuts --seed 0"))]
+    #[command(after_help = example("course debug submissions/ada --step log --trial figure-8 --seed 0"))]
     Debug(DebugArgs),
 }
 
