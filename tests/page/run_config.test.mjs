@@ -6,6 +6,7 @@ import {
   sitesWithNodeNames, stoppingKinds, toEngineConfig, withFault, withoutFault, withSite,
 } from "../../crates/classroom/src/playground/page/run_config.mjs";
 import { layoutNetwork } from "../../crates/classroom/src/playground/page/network_diagram.mjs";
+import { raftActions } from "../../crates/classroom/src/playground/page/raft_actions.mjs";
 import { readJsonLines } from "./pages.mjs";
 
 const kinds = readJsonLines("faults").filter(({ kind }) => kind === "fault_kind");
@@ -59,6 +60,13 @@ test("overlapping faults with the same effect are rejected", () => {
   assert.equal(faultsOf(stop("fill disk", 5000, 10)(crashed)).length, 3);
   assert.equal(faultsOf(add(crashed, { at_ms: 5000, for_ms: 10, ...onNode("crash node", "n3") })).length, 3);
   assert.throws(() => add(defaultConfig(), { at_ms: 7000, for_ms: 10, ...onLink("partition link", "east", "west") }), /the same fault is already active from 6 s to 18 s/);
+});
+
+test("a node can be made to time out more than once", () => {
+  const [run, state] = [{ name: (node) => `n${node}` }, { node: 2, up: true, roles: new Map() }];
+  const timeOut = (config, until) => raftActions(config, run, { until }, { state }, kinds).find(({ label }) => label === "Time out n2").edit(config);
+  const config = [2000, 3000, 1000].reduce(timeOut, defaultConfig());
+  assert.deepEqual(faultsOf(config).filter(({ fault }) => fault === "election_timeout").map(({ at_ms }) => at_ms), [1001, 2001, 3001]);
 });
 
 test("faults before the fork point cannot be changed", () => {

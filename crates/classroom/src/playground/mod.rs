@@ -141,7 +141,9 @@ impl PlannedFault {
         let links = effect.links().into_iter().filter(|(from, to)| is_node(*from) && is_node(*to));
         let links = links.map(|(from, to)| [name(from.min(to)), name(from.max(to))]).collect();
         let nodes = effect.nodes().iter().map(name).collect();
-        PlannedFault { description: fault.to_string(), fault, links, nodes }
+        // To the page, a fault without a duration lasts until the end of the run.
+        let for_ms = fault.for_ms.or(fault.kind.default_duration_ms());
+        PlannedFault { description: fault.to_string(), fault: Fault { for_ms, ..fault }, links, nodes }
     }
 }
 

@@ -1,7 +1,7 @@
 // The actions of the Raft view. Each edits the run configuration, so that the run forks at the current step. Does not
 // touch the DOM.
 import { activeFaultsOn } from "./fault_actions.mjs";
-import { formatShortSeconds, stoppingKinds, withFault, withFaultEnd, withWrite } from "./run_config.mjs";
+import { faultTemplates, formatShortSeconds, stoppingKinds, withFault, withFaultEnd, withWrite } from "./run_config.mjs";
 
 /** The run that `#raft` opens. */
 export const EXPLORE_RAFT_LINK = "#run=raft-basics&seed=1&systems=raft-paper&view=raft";
@@ -25,7 +25,8 @@ function nodeActions(config, run, { node, up, paused, roles }, ms, kinds) {
   const stops = activeFaultsOn(config, run, { node }, ms).filter(({ fault }) => stopping.has(fault.fault));
   const restart = (current) => stops.reduce((edited, { index }) => withFaultEnd(edited, index, ms), current);
   if (!up) return stops.length ? [{ label: `Restart ${target}`, outcome: `${target} restarts`, edit: restart }] : [];
-  const inject = (fault) => (current) => withFault(current, { at_ms: ms, fault, target }, stopping);
+  const faults = faultTemplates(kinds, "node").map((template) => template.fault(target));
+  const inject = (kind) => (current) => withFault(current, { at_ms: ms, ...faults.find(({ fault }) => fault === kind) }, stopping);
   const hasTimer = !paused && roles.get("all")?.role !== "leader";
   return [
     ...(hasTimer ? [{ label: `Time out ${target}`, outcome: `${target} times out`, edit: inject("election_timeout") }] : []),
