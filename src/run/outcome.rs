@@ -248,7 +248,7 @@ pub struct RunOutcome {
     pub acks_by_node: BTreeMap<String, u64>,
     /// Availability per site and period.
     pub availability: Vec<SiteAvailability>,
-    /// Milliseconds from the end of the last fault until every site was served again.
+    /// Milliseconds from the end of the workload and the faults until every client's final requests were served.
     pub recovered_ms: Option<u64>,
     /// The write outage for each fault.
     #[serde(default)]

@@ -153,7 +153,7 @@ function electionStop(run, fault) {
 
 function recoveryStop(runs, fault) {
   const lines = runs.map(({ system, outcome }) => {
-    const recovery = outcome.recovered_ms === null ? "did not recover at every site in time" : `recovered at every site after ${formatSeconds(outcome.recovered_ms)}`;
+    const recovery = outcome.recovered_ms === null ? "did not recover at every site in time" : "served every client at the end of the run";
     const lost = outcome.lost_acked_writes ? `, and ${formatCount(outcome.lost_acked_writes, "acknowledged write")} had been lost` : ", and no acknowledged write was lost";
     return `${system} ${recovery}${lost}.`;
   });
