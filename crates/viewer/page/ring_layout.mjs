@@ -14,7 +14,7 @@ const MAX_CUSTOMERS = { wide: 5, tall: 3 };
  * Returns the angle of the first site in a wide diagram: on the left if it is the west, and on the right otherwise. The
  * other sites follow clockwise.
  */
-export const firstSiteAngle = ([first]) => (first?.name.includes("west") ? Math.PI : 0);
+const firstSiteAngle = ([first]) => (first?.name.includes("west") ? Math.PI : 0);
 
 /**
 * Places the nodes of a run on an ellipse, grouped by site. Each site's clients are placed outside the ellipse. In the

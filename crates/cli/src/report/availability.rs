@@ -24,7 +24,7 @@ pub(super) fn describe_period(run: &CompletedRun, period: &str) -> String {
         // The period includes any gaps between the faults.
         _ => "from the first fault to the last",
     };
-    format!("{name} ({} to {})", format_ms(window.from_ms), format_ms(window.until_ms))
+    format!("{name} ({} to {})", format_short_seconds(window.from_ms), format_short_seconds(window.until_ms))
 }
 
 /// Returns the sentence that defines availability. The condition on the end of the period explains why a request can
@@ -36,7 +36,7 @@ pub(super) fn definition(run: &CompletedRun) -> String {
 
 /// Formats the time within which a request must be served.
 pub(super) fn deadline(run: &CompletedRun) -> String {
-    format_ms(run.scenario.timing.operation_timeout_ms)
+    format_short_seconds(run.scenario.timing.operation_timeout_ms)
 }
 
 /// Describes a site with its share of the nodes, which shows whether the site has a majority.
@@ -58,6 +58,6 @@ pub(super) fn format_served(OperationCounts { offered, served_in_time, .. }: Ope
 }
 
 /// Formats milliseconds as seconds without trailing zeros: `6 s`, `0.9 s`.
-pub(super) fn format_ms(ms: u64) -> String {
+pub(super) fn format_short_seconds(ms: u64) -> String {
     format!("{} s", ms as f64 / 1e3)
 }

@@ -1,6 +1,6 @@
 //! The table of a comparison, with one row per metric and one column per system.
 
-use super::availability::{self, describe_period, describe_site, format_ms, format_served, main_period};
+use super::availability::{self, describe_period, describe_site, format_served, format_short_seconds, main_period};
 use schism::check::CheckName;
 use schism::check::leader_tenures::{acks_during_overlaps, overlaps};
 use schism::run::compare::unmet_expectations;
@@ -142,7 +142,7 @@ impl Table<'_> {
                 let same = run.outcome.outages.get(index).filter(|found| found.fault == outage.fault);
                 Cell::plain(same.map_or("-".into(), |outage| format_seconds(ms(outage) * 1_000_000)))
             };
-            let label = format!("  during {} at {}", outage.fault, format_ms(outage.from_ms));
+            let label = format!("  during {} at {}", outage.fault, format_short_seconds(outage.from_ms));
             self.add_row(&label, |run| stall(run, |outage| outage.during_ms));
             self.add_row("    after it ended", |run| stall(run, |outage| outage.after_ms));
         }

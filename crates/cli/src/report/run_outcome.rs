@@ -1,6 +1,6 @@
 //! The report of one run: its verdict and metrics.
 
-use super::availability::{self, describe_period, describe_site, format_ms, format_served, main_period};
+use super::availability::{self, describe_period, describe_site, format_served, format_short_seconds, main_period};
 use super::comparison_rows::{describe_occurrence, describe_two_writers};
 use super::report_trait::{Report, TextBuilder, simulator_suffix};
 use schism::check::{CheckName, Violation};
@@ -105,7 +105,7 @@ fn longest_outages(outages: &[WriteOutage]) -> Vec<&WriteOutage> {
 fn describe_outage(outage: &WriteOutage) -> String {
     let WriteOutage { fault, from_ms, during_ms, after_ms } = outage;
     let [during, after] = [during_ms, after_ms].map(|ms| format_seconds(ms * 1_000_000));
-    format!("{during} during {fault} at {}, {after} after it ended", format_ms(*from_ms))
+    format!("{during} during {fault} at {}, {after} after it ended", format_short_seconds(*from_ms))
 }
 
 fn describe_requests(run: &CompletedRun) -> String {
