@@ -31,8 +31,8 @@ pub struct LivenessReport {
     pub live: bool,
     /// The violation, if liveness is required and does not hold.
     pub violation: Option<Violation>,
-    /// The time from the end of the last fault until every client had both a write and a get acknowledged, in
-    /// nanoseconds. `None` if some client was never served.
+    /// The time from the end of the workload and the faults until every client had both a write and a get
+    /// acknowledged, in nanoseconds. `None` if some client was never served.
     pub recovered_ns: Option<u64>,
 }
 

@@ -30,7 +30,7 @@ pub(crate) struct FidelitySummary {
     pub latency_ms: (f64, f64),
     /// The Kolmogorov-Smirnov distance between the latency distributions, from 0 (identical) to 1 (disjoint).
     pub latency_distance: f64,
-    /// The time from the end of the last fault until every site was served again, as (simulated, real).
+    /// The time from the end of the workload and the faults until every site was served again, as (simulated, real).
     pub recovered: (RecoveryStats, RecoveryStats),
     /// The Kolmogorov-Smirnov distance between the simulated and the real recovery times. A run that never recovered
     /// counts as having the longest recovery time.

@@ -53,8 +53,8 @@ impl Metric {
             ),
             Metric::RecoveryTime => (
                 "recovery time",
-                "the time from the end of the last fault until every site was served again, in ms (median / \
-                 maximum); \"never\" counts the seeds that did not recover",
+                "the time from the end of the workload and the faults until every site was served again, in ms \
+                 (median / maximum); \"never\" counts the seeds that did not recover",
             ),
             Metric::LostWrites => ("lost writes", "lost or conflicting acknowledged writes, summed over all seeds"),
             Metric::Messages => {
