@@ -23,14 +23,6 @@ jobs:
       NAME: schism-${{ github.ref_name }}-${{ matrix.target }}
     steps:
       - uses: actions/checkout@v4
-      # raft-rs includes no protoc for Apple silicon. Release 21.12 is the last that reports the required version 3.
-      - name: Install protoc
-        if: runner.os == 'macOS'
-        run: |
-          curl -fsSL -o "$RUNNER_TEMP/protoc.zip" \
-            https://github.com/protocolbuffers/protobuf/releases/download/v21.12/protoc-21.12-osx-aarch_64.zip
-          unzip -q "$RUNNER_TEMP/protoc.zip" -d "$RUNNER_TEMP/protoc"
-          echo "PROTOC=$RUNNER_TEMP/protoc/bin/protoc" >> "$GITHUB_ENV"
       - name: Build
         run: |
           for crate in $CRATES; do
