@@ -32,7 +32,8 @@ pub(crate) struct DebugArgs {
     #[arg(long, value_parser = parse_seed)]
     seed: u64,
     /// Budget for minimizing, in simulated seconds. With 0, the seed runs only once.
-    #[arg(long, value_name = "SECONDS", default_value_t = 800, value_parser = clap::value_parser!(u64).range(..=MAX_SECONDS))]
+    #[arg(long, value_name = "SECONDS", default_value_t = 800)]
+    #[arg(value_parser = clap::value_parser!(u64).range(..=MAX_SECONDS))]
     budget: u64,
     #[command(flatten)]
     grader: GraderArgs,

@@ -43,7 +43,8 @@ const ALLOWED_ENV_VARS: [&str; 8] =
 #[derive(Args)]
 pub(crate) struct GraderArgs {
     /// Wall-clock time limit per run, in seconds.
-    #[arg(long, value_name = "SECONDS", default_value_t = 300, value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    #[arg(long, value_name = "SECONDS", default_value_t = 300)]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..=86_400))]
     limit: u64,
     #[command(flatten)]
     jobs: JobsArg,

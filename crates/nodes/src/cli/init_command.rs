@@ -50,7 +50,8 @@ impl InitArgs {
         let grade = CourseDirArg { course: self.dir.join(STARTER_COURSE_DIR) }
             .format_command(&format!("grade {dir} --step {}", course.steps[0].name));
         terminal.print_note(&format!(
-            "Created {dir}.\nIts README.md has the assignments and the messages. To grade the first step:\n{build}  {grade}"
+            "Created {dir}.\nIts README.md has the assignments and the messages. To grade the first step:\n\
+             {build}  {grade}"
         ))?;
         Ok(CommandStatus::Expected)
     }

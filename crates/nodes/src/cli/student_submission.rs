@@ -130,8 +130,8 @@ fn read_manifest(path: &Path) -> Result<SubmissionManifest, SubmissionProblem> {
         return Err((
             "missing",
             format!(
-                "{MANIFEST_FILE} not found in the directory or one level below it; it must specify how to start a node, \
-                 for example node = \"python3 main.py\""
+                "{MANIFEST_FILE} not found in the directory or one level below it; it must specify how to start a \
+                 node, for example node = \"python3 main.py\""
             ),
         ));
     };
