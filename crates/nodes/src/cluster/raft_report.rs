@@ -243,7 +243,8 @@ fn update_log(
     }
     if index < default.0 {
         return Err(format!(
-            "`snapshot_index` went from {} back to {index}; a node must ignore an older snapshot (Raft paper, figure 13)",
+            "`snapshot_index` went from {} back to {index}; a node must ignore an older snapshot (Raft paper, \
+             figure 13)",
             default.0
         ));
     }

@@ -8,7 +8,8 @@ use schism_trace::{Event, EventKind, HostId, HostSet, Role};
 const TERM_INCREASES: Rule = Rule(CheckName::Monotonic, "currentTerm never decreases (Raft paper, section 5.1)");
 const STEP_DOWN: Rule = Rule(
     CheckName::ElectionSafety,
-    "a node that sees a higher term in a request or response adopts it and becomes a follower (Raft paper, section 5.1)",
+    "a node that sees a higher term in a request or response adopts it and becomes a follower (Raft paper, \
+     section 5.1)",
 );
 const ONE_VOTE: Rule =
     Rule(CheckName::ElectionSafety, "a node votes for at most one candidate per term (Raft paper, section 5.2)");
@@ -28,7 +29,8 @@ const UP_TO_DATE: Rule = Rule(
 );
 const PERSIST_VOTE: Rule = Rule(
     CheckName::Monotonic,
-    "currentTerm and votedFor are saved and synced before a message that depends on them is sent (Raft paper, figure 2)",
+    "currentTerm and votedFor are saved and synced before a message that depends on them is sent (Raft paper, \
+     figure 2)",
 );
 
 /// The number of successive round trips after which a leader must have noticed a higher term. It may have discarded a

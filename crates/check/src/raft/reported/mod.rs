@@ -61,8 +61,8 @@ fn invariants() -> [Invariant; 3] {
         ),
         (
             Box::new(committed_immutable::CommittedImmutable::default()),
-            "a committed entry never changes, so a follower commits only entries that it has matched with the leader's: \
-             min(leaderCommit, index of last new entry) (Raft paper, figure 2 and section 5.3)",
+            "a committed entry never changes, so a follower commits only entries that it has matched with the \
+             leader's: min(leaderCommit, index of last new entry) (Raft paper, figure 2 and section 5.3)",
         ),
     ]
 }
@@ -129,7 +129,8 @@ fn check_completeness(
         EventKind::Acknowledge { request_id, .. } if is_required || !seen.created_ns.is_empty() => {
             let invoked_ns = *writes.get(&request_id).filter(|invoked_ns| seen.newest_committed_ns < **invoked_ns)?;
             let action = format!(
-                "acknowledged a write that was invoked at {}, but no entry appended since then is reported as committed",
+                "acknowledged a write that was invoked at {}, but no entry appended since then is reported as \
+                 committed",
                 format_seconds(invoked_ns)
             );
             COMMIT_BEFORE_RESPONDING.broken(event, &[], action)

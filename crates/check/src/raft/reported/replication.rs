@@ -17,8 +17,8 @@ const CURRENT_LEADER: Rule = Rule(
 );
 const SAME_INDEX: Rule = Rule(
     CheckName::LogMatching,
-    "a follower accepts entries only if it has the entry at prevLogIndex, and stores each of them once, at the index that \
-     it has in the leader's log (Raft paper, section 5.3)",
+    "a follower accepts entries only if it has the entry at prevLogIndex, and stores each of them once, at the \
+     index that it has in the leader's log (Raft paper, section 5.3)",
 );
 const DELETE_ONLY_CONFLICTS: Rule = Rule(
     CheckName::LogMatching,
@@ -27,13 +27,13 @@ const DELETE_ONLY_CONFLICTS: Rule = Rule(
 );
 const MATCH_INDEX: Rule = Rule(
     CheckName::CommitQuorum,
-    "matchIndex starts at 0 in each term, and covers only entries that the follower has stored and acknowledged in that \
-     term (Raft paper, figure 2 and section 5.3)",
+    "matchIndex starts at 0 in each term, and covers only entries that the follower has stored and acknowledged \
+     in that term (Raft paper, figure 2 and section 5.3)",
 );
 const COMMIT_ON_MAJORITY: Rule = Rule(
     CheckName::CommitQuorum,
-    "a leader commits an entry once a majority has stored and acknowledged it in the leader's current term (Raft paper, \
-     section 5.3)",
+    "a leader commits an entry once a majority has stored and acknowledged it in the leader's current term \
+     (Raft paper, section 5.3)",
 );
 const CURRENT_TERM: Rule = Rule(CheckName::CommitQuorum, CURRENT_TERM_RULE);
 const FOLLOW_COMMIT: Rule = Rule(
@@ -44,8 +44,8 @@ const COMMIT_INCREASES: Rule =
     Rule(CheckName::Monotonic, "commitIndex changes only if leaderCommit is higher (Raft paper, figure 2)");
 const PERSIST_LOG: Rule = Rule(
     CheckName::LogDurability,
-    "a node saves and syncs entries, and currentTerm, before it acknowledges them or counts itself for them (Raft paper, \
-     figure 2)",
+    "a node saves and syncs entries, and currentTerm, before it acknowledges them or counts itself for them \
+     (Raft paper, figure 2)",
 );
 
 /// Returns the rule that `event` breaks, if any.

@@ -106,7 +106,10 @@ impl<'a> Steps<'a, '_> {
     pub(super) async fn divergent_logs(&mut self) -> Option<()> {
         let old = self.leader;
         let loss = self.context.inject(OneWay { from: self.peer_targets(old), to: vec![self.target(old)] });
-        let is_request = |event: &Event| matches!(event.kind, EventKind::Deliver { from, .. } if event.host == old && self.is_client(from));
+        let is_request = |event: &Event| match event.kind {
+            EventKind::Deliver { from, .. } => event.host == old && self.is_client(from),
+            _ => false,
+        };
         self.count(UNACKNOWLEDGED_REQUESTS, is_request).await;
         let hold = self.hold(old);
         let new = self.context.new_leader(old).await?;
@@ -120,8 +123,8 @@ impl<'a> Steps<'a, '_> {
         Some(())
     }
 
-    /// Exposes a leader that commits entries of an earlier term by counting their replicas. The backlog exceeds a batch,
-    /// so that the voter acknowledges old entries before it receives one of the current term.
+    /// Exposes a leader that commits entries of an earlier term by counting their replicas. The backlog exceeds a
+    /// batch, so that the voter acknowledges old entries before it receives one of the current term.
     pub(super) async fn old_term_backlog(&mut self) -> Option<()> {
         let first = self.leader;
         // Collecting the requests beforehand works even if an isolated leader steps down.
