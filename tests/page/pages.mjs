@@ -12,8 +12,10 @@ export const viewerSourceDir = path.resolve(import.meta.dirname, "../../crates/v
 export const pagePath = (name) => path.join(pagesDir, `${name}.html`);
 
 /** Returns the data embedded in a generated page. */
-export function readPageData(name) {
-  const html = fs.readFileSync(pagePath(name), "utf8");
+export const readPageData = (name) => decodePageData(fs.readFileSync(pagePath(name), "utf8"));
+
+/** Returns the data embedded in the HTML of a page. */
+export function decodePageData(html) {
   const packed = /<script type="text\/plain" id="data">([^<]*)</.exec(html)[1];
   return JSON.parse(zlib.inflateSync(Buffer.from(packed, "base64")).toString());
 }

@@ -37,7 +37,7 @@ const CLAIMS = {
   election: [/starts an election for term (\d+)/, ({ before, after }, term) => after.role === "candidate" && after.term === term && term > before.term],
   timeout: [/times out/, ({ step }) => step.received.length === 0],
   victory: [/becomes the leader of term (\d+)/, ({ after }, term) => after.role === "leader" && after.term === term],
-  supporters: [/(\d+) of \d+ nodes voted for it/, ({ nodes, after, step }, count) => nodes.filter((node) => hasVoted(node, after.term, step.node)).length >= count],
+  supporters: [/(\d+) of \d+ nodes (?:voted for it|\(n)/, ({ nodes, after, step }, count) => nodes.filter((node) => hasVoted(node, after.term, step.node)).length >= count],
   vote: [/votes for n(\d) in term (\d+)/, ({ after }, candidate, term) => hasVoted(after, term, candidate)],
   firstVote: [/in term (\d+): it has not voted in this term/, ({ before }, term) => !before.votes.some((vote) => vote.startsWith(`${term} `))],
   upToDate: [/n(\d)'s log is at least as up-to-date/, ({ before, step }, candidate) => step.received.some(({ from, lastLog }) => from === candidate && (lastLog.term - lastOf(before)[0] || lastLog.index - lastOf(before)[1]) >= 0)],

@@ -103,6 +103,38 @@ test("a rejection has a reason only if the state supports one", () => {
   assert.equal(denies([1, append(1, 2)], [3, append(1, 1)]), "n3 rejects n1's vote request.");
 });
 
+test("an entry of an earlier term may be committed once it is known to be on every node", () => {
+  const progress = (follower) => ["progress", { follower, next_index: 2, match_index: 1 }];
+  const isWarning = (...followers) => stepsOf(...[1, 2, 3].map((node) => [node, append(1, 1)]), [1, role("leader", 2)], [1, ...followers.map(progress), commit(1)]).steps.at(-1).isWarning;
+  assert.deepEqual([isWarning(2), isWarning(2, 3)], [true, false]);
+});
+
+test("a pre-vote with an unknown outcome is not described as refused", () => {
+  const request = ["send", { ...messageId(1, 1), to: 2, class: "vote" }];
+  const { steps } = stepsOf([1, vote(1, 3), role("follower", 1)], [1, request], [2, deliver(1, 1)]);
+  assert.equal(steps.at(-1).sentence, "n2 receives n1's pre-vote request.");
+});
+
+test("a run opens with every node running, and with the whole first election step", () => {
+  const opening = chaos.find({ t: 0 });
+  assert.match(opening.sentence, /^n1 starts an election for term 1, voting for itself/);
+  assert.ok([...chaos.statesAt(opening.index).values()].every(({ up }) => up));
+  const delayed = stepsOf([1, ["start"], role("candidate", 1)], [1, vote(1, 1), send(1, 1, 2)]);
+  assert.deepEqual(delayed.steps.map(({ sentence }) => sentence), ["n1 starts an election for term 1, voting for itself."]);
+});
+
+test("an entry stays committed in the grid, and stands out if it conflicts with a later leader", () => {
+  const firstColumn = (model, index) => layoutLogColumns(model, model.steps[index], model.statesAt(index))[0].cells
+    .map(({ classes }) => classes.filter((name) => name !== "entry" && name !== "new").join(" "));
+  const history = [[3, append(1, 2)], [2, append(1, 3)], [1, role("leader", 3), append(1, 3)], [1, commit(1)], [1, ["crash"]]];
+  const lost = stepsOf(...history, [3, role("leader", 4)]);
+  assert.deepEqual(firstColumn(lost, 2), ["uncommitted", "uncommitted", "uncommitted divergent"]);
+  assert.deepEqual(firstColumn(lost, 3), ["committed", "above-commit-index", "uncommitted divergent"]);
+  assert.deepEqual(firstColumn(lost, 5), ["committed-divergent", "committed-divergent", "uncommitted"]);
+  // A deposed leader cannot overwrite anything.
+  assert.deepEqual(firstColumn(stepsOf(...history, [3, role("leader", 2)]), 5), ["above-commit-index", "above-commit-index", "uncommitted divergent"]);
+});
+
 test("knowing the leader is not a vote", () => {
   const model = stepsOf([2, role("follower", 1), ["vote", { term: 1, candidate: 1, committed: 1 }]]);
   assert.deepEqual([model.steps[0].sentence, model.statesAt(0).get(2).ballot], ["n2 learns that n1 is the leader of term 1.", null]);
@@ -117,7 +149,7 @@ test("the grid covers every index, and marks the entries that conflict with the 
   let [divergent, snapshots] = [0, 0];
   for (const step of chaos.steps.filter(({ index }) => index % 200 === 0)) {
     const states = chaos.statesAt(step.index);
-    const columns = layoutLogColumns(states, 0);
+    const columns = layoutLogColumns(chaos, step, states);
     assert.ok(columns.every(({ first, last }, i) => first <= last && first === (columns[i - 1]?.last ?? -1) + 1));
     const leader = [...states.values()].find(({ roles }) => roles.get("all")?.role === "leader" && roles.get("all").term === step.leaderTerm);
     [...states.values()].forEach(({ log, purged }, row) => {
@@ -125,6 +157,7 @@ test("the grid covers every index, and marks the entries that conflict with the 
       for (const { first, last, cells: { [row]: { term, classes } } } of columns) {
         snapshots += classes.includes("snapshot");
         divergent += classes.includes("divergent");
+        assert.ok(!classes.includes("committed-divergent"));
         for (const index of [first, last].filter((at) => at > purged)) {
           assert.equal(term, log[index]?.term ?? null);
           if (term !== null && leader?.log[index] && index > leader.purged) assert.equal(classes.includes("divergent"), leader.log[index].payload !== log[index].payload);

@@ -3,10 +3,10 @@ import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import path from "node:path";
 import { test } from "node:test";
-import { RaftSteps } from "../../crates/viewer/page/raft_steps.mjs";
+import { hasRaftState, RaftSteps } from "../../crates/viewer/page/raft_steps.mjs";
 import { buildRun } from "../../crates/viewer/page/run_model.mjs";
 import { accessibilityViolations, classroomBinary, openFile, setUpPlayground, testWithEngine, waitUntil } from "./browser.mjs";
-import { pagePath, pagesDir, readPageData } from "./pages.mjs";
+import { decodePageData, pagePath, pagesDir, readPageData } from "./pages.mjs";
 import { assertSentencesAgreeWithTrace } from "./raft_claims.mjs";
 
 const fixture = setUpPlayground();
@@ -54,7 +54,7 @@ testWithEngine("native", "each action forks the run at the current step, and the
   await stepUntil(page, /^n\d appends index/);
   await page.click('[data-key="node 2"]');
   await fork(page, "Time out n2");
-  await stepUntil(page, /^n2 is made to time out and starts an election for term 2/);
+  await stepUntil(page, /^n2 times out early and starts an election for term 2/);
   await stepUntil(page, /^n2 becomes the leader of term 2/);
   await page.click('[data-key="node 1"]');
   const [screen, digestBeforeRestart] = [await screenOf(page), await digestOf(page)];
@@ -89,9 +89,23 @@ testWithEngine("wasm", "the actions work in the Raft view of another run", async
   await page.getByRole("button", { name: "Time out n5" }).click();
   await page.getByText(/^Forked: n5 times out/).waitFor();
   await page.keyboard.press("e");
-  assert.match(await sentenceOf(page), /^n5 is made to time out/);
+  assert.match(await sentenceOf(page), /^n5 times out early/);
   assert.deepEqual(errors, []);
   await context.close();
+});
+
+test("every system of the playground that has a Raft view supports the action Time out", async () => {
+  const ask = async (request) => (await fetch(`${fixture.addressOf("native")}ask`, { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(request) })).json();
+  const config = { scenario: "raft-basics", seed: 1, faults: [{ at_ms: 2000, fault: "election_timeout", target: "n3" }] };
+  const supported = [];
+  for (const system of (await ask({ request: "catalogue" })).systems) {
+    const data = decodePageData((await ask({ request: "run", config, systems: [system] })).html);
+    const run = buildRun(data, data.systems[0], 0);
+    if (!hasRaftState(run)) continue;
+    assert.match(new RaftSteps(run).steps.find(({ isForced }) => isForced)?.sentence ?? "", /^n3 times out early/, system);
+    supported.push(system);
+  }
+  assert.ok(supported.includes("raft") && supported.includes("raft-paper"), String(supported));
 });
 
 test("the sentences tell the commit rule of figure 8 from its violation", () => {
@@ -106,6 +120,11 @@ test("the violation of figure 8 leads to the commit that caused it", async () =>
   const { page, context, errors } = await openFile(fixture.browser, pagePath("figure-8"), { hash: "#view=raft&system=raft-paper-figure-8", viewport });
   await page.getByRole("button", { name: "Violation" }).click();
   assert.match(await page.locator(".raft-panel").textContent(), /^Violation/);
+  assert.match(await page.locator(".raft-badge").textContent(), /Violation$/);
+  assert.match(await page.locator(".raft-marks").textContent(), /^▼✖/);
+  assert.deepEqual(await page.locator("tr:has(td.committed-divergent) th").allTextContents(), ["n1", "n2", "n3"]);
+  assert.deepEqual(await page.locator("td.raft-commit").allTextContents(), ["–", "0", "0", "0", "0"]);
+  assert.deepEqual(await accessibilityViolations(page, "#raft"), []);
   assert.match(await page.locator("#raft").textContent(), /commits index \d+, which is .*, although it is from term \d+, not from n\d's current term \d+ \(section 5\.4\.2\)/);
   assert.deepEqual(errors, []);
   await context.close();

@@ -40,10 +40,20 @@ test("a button opens the view, the keys step through it, and the link restores t
 test("a message opens its fields, and state that was not reported is not shown", async () => {
   const { page, context } = await open("raft-nine-nodes", "#view=raft&t=0");
   await page.getByRole("button", { name: /^RequestVote from n1 to n4/ }).press("Enter");
-  assert.match(await page.locator(".raft-panel").innerText(), /RequestVote n1 → n4, in flight\s+term\s+1\s+candidate_id\s+n1/);
+  assert.match(await page.locator(".raft-panel").innerText(), /RequestVote n1 → n4, in flight\s+term\s+1\s+candidateId\s+n1/);
   assert.equal(await page.evaluate(() => document.activeElement.dataset.key), "link 1 4");
   assert.equal(await page.getByText("timer not reported").count(), 9);
   assert.match(await page.locator(".raft-key").textContent(), /Not reported: election timers, nextIndex and matchIndex.*vote twice in one term/);
+  await context.close();
+});
+
+test("the legend explains only what is shown, and a selection does not hide the active fault", async () => {
+  const { page, context } = await open("raft-nine-nodes", "#view=raft&t=0");
+  assert.doesNotMatch(await page.locator(".raft-legend").textContent(), /conflicts/);
+  await page.evaluate(() => schism.raftView.open({ t: 5900 }));
+  assert.match(await page.locator(".raft-legend").textContent(), /conflicts with n\d, the leader/);
+  await page.click('[data-key="node 2"]');
+  assert.match(await page.locator(".raft-panel").textContent(), /^Active fault: isolation of n1.*known leader/);
   await context.close();
 });
 

@@ -75,6 +75,9 @@ export function requestIdOf(events, i, field) {
   return session === null ? null : `p${session}#${events.field(i, `${field}.sequence`)}`;
 }
 
+/** Returns the nodes in a bit set. */
+export const decodeNodeSet = (bits) => Array.from({ length: 53 }, (_, i) => i).filter((i) => Math.floor(bits / 2 ** i) % 2);
+
 /** Decodes the operations of a history, in invocation order. */
 export function decodeOperations(raw) {
   const { rows, get } = decodeTable(raw);

@@ -1,5 +1,5 @@
 // Formats events, operations and times as text. Event templates come from Rust and are embedded in the page.
-import { requestIdOf } from "./decode.mjs";
+import { decodeNodeSet, requestIdOf } from "./decode.mjs";
 
 /** Formats milliseconds as seconds, for example `4.210 s`. */
 export const formatSeconds = (t) => `${(t / 1000).toFixed(3)} s`;
@@ -31,7 +31,7 @@ export function formatResult(run, { request, status, result, found, by, buyer })
 export const formatReceipt = ({ op, seat, value }) => (op === "delete" ? `${seat} deleted` : `${seat}\u00a0=\u00a0${value}`);
 
 /** Formats a bit set of nodes. */
-const formatNodeSet = (bits) => Array.from({ length: 53 }, (_, i) => i).filter((i) => Math.floor(bits / 2 ** i) % 2).map((i) => `n${i}`).join(", ");
+const formatNodeSet = (bits) => decodeNodeSet(bits).map((node) => `n${node}`).join(", ");
 
 /** Formatters for the `{field:format}` placeholders of event templates. */
 const FIELD_FORMATTERS = {

@@ -10,7 +10,6 @@ import { indexMessages } from "./messages.mjs";
 import { buildRun } from "./run_model.mjs";
 import { createOverview, withRingIndexes } from "./overview.mjs";
 import { playbackStartTime, stillFrameTime } from "./playback_speed.mjs";
-import { hasRaftState } from "./raft_steps.mjs";
 import { RaftView } from "./raft_view.mjs";
 import { StateReplay } from "./node_state.mjs";
 import { renderMinorityOutageNotes, renderTables } from "./tables.mjs";
@@ -401,7 +400,7 @@ function setUpRaftView(title, view, runs, player) {
     },
   });
   raftView.load(title, runs);
-  button.hidden = !runs.some(hasRaftState);
+  button.hidden = !raftView.runs.length;
   button.addEventListener("click", () => raftView.open({ t: view.t }));
   return raftView;
 }

@@ -5,12 +5,15 @@ import { buildElement } from "./inspector.mjs";
 import { raftTermColour } from "./raft_log_grid.mjs";
 import { raftRoleOf, rpcLabel } from "./raft_messages.mjs";
 import { currentVoteOf } from "./raft_sentences.mjs";
+import { isBlockingAt } from "./run_model.mjs";
 
 /** The size of the diagram and of a node's card, as in raft.css. */
 const CLUSTER_SIZE = { width: 35, height: 30 };
 const CARD_SIZE = { width: 9, height: 5.3 };
 /** Messages keep to the right-hand side of their link by this distance, so that the two directions do not coincide. */
 const LANE_OFFSET = 0.5;
+/** The space that a label leaves around a card, so that the heads of arrows stay visible, and around another label. */
+const [CARD_MARGIN, LABEL_MARGIN] = [1.2, 0.3];
 /** The number of characters after which the label of a message is cut off. */
 const MAX_LABEL_LENGTH = 22;
 
@@ -30,8 +33,7 @@ function layoutCards(nodes) {
 
 /** Returns the directed links that are partitioned at a step, as `"from to"`. */
 function partitionedLinksAt({ faults, t }) {
-  const isDown = ({ flaps }) => flaps.findLast(([at]) => at <= t)?.[1] ?? true;
-  return new Set(faults.filter(isDown).flatMap(({ links }) => links.map((link) => link.join(" "))));
+  return new Set(faults.filter((fault) => isBlockingAt(fault, t)).flatMap(({ links }) => links.map((link) => link.join(" "))));
 }
 
 /** Returns whether a message is lost at a step, or is waiting at a partition and will be lost. */
@@ -54,21 +56,28 @@ export function buildClusterDiagram(model, step, states, rpcs, selection, onSele
       if (from !== to) svg.append(createSvgElement("path", { class: blocked.has(`${from} ${to}`) ? "link cut" : "link", d: `M${a.x} ${a.y}L${(a.x + b.x) / 2} ${(a.y + b.y) / 2}` }));
     }
   }
-  const occupied = [...cards.values()];
-  const labels = [...groupRpcsByLink(rpcs, step)].map(([link, group]) => {
-    const [rpc] = group;
+  const routes = [...groupRpcsByLink(rpcs, step)].map(([link, [rpc, ...others]]) => {
     const isDropped = isDroppedAt(rpc, step);
-    const text = `${isDropped ? "\u2715 " : ""}${rpcLabel(rpc).slice(0, MAX_LABEL_LENGTH)}${group.length > 1 ? ` +${group.length - 1}` : ""}`;
+    const text = `${isDropped ? "\u2715 " : ""}${rpcLabel(rpc).slice(0, MAX_LABEL_LENGTH)}${others.length ? ` +${others.length}` : ""}`;
     const status = isDropped ? "dropped" : step.received.includes(rpc) ? "received" : step.sent.includes(rpc) ? "sent" : "in-flight";
-    const box = placeRpcLabel(cards.get(rpc.from), cards.get(rpc.to), { received: 0.68, sent: 0.4 }[status] ?? 0.5, text, occupied);
+    return { link, rpc, text, status, from: cards.get(rpc.from), to: cards.get(rpc.to), box: null };
+  });
+  // In the second pass, each label also avoids those that were placed after it.
+  for (const route of [...routes, ...routes]) route.box = placeRpcLabel(route, routes.filter((other) => other !== route && other.box), [...cards.values()]);
+  const labels = routes.map(({ link, rpc, text, status, from, to, box }) => {
     const classes = `${status} ${rpc.purpose?.startsWith("vote") ? "vote" : "append"} ${rpc.isAccepted === false ? "refused" : ""}`;
-    svg.append(buildRpcArrow(cards.get(rpc.from), box, cards.get(rpc.to), classes));
+    svg.append(buildRpcArrow(from, box, to, classes));
     return buildElement("button", {
-      type: "button", class: `raft-rpc ${classes}`, "data-key": `link ${link}`, "data-message": rpc.message.id, style: `left: ${box.x}em; top: ${box.y}em; scale: ${cards.get(rpc.from).scale}`,
+      type: "button", class: `raft-rpc ${classes}`, "data-key": `link ${link}`, "data-message": rpc.message.id, style: `left: ${box.x}em; top: ${box.y}em; scale: ${from.scale}`,
       "aria-label": `${text} from ${name(rpc.from)} to ${name(rpc.to)}, ${status}`, "aria-pressed": String(selection?.link === link), onclick: () => onSelect({ link }),
     }, buildElement("span", {}, text));
   });
   return [svg, ...nodes.map((node) => buildNodeCard(model, step, states.get(node), cards.get(node), selection, onSelect)), ...labels];
+}
+
+/** Builds the items of the legend for the labels of messages. */
+export function buildRpcKeys() {
+  return [["received", "message received in this step"], ["in-flight", "in flight"]].map(([status, meaning]) => buildElement("li", {}, buildElement("i", { class: `raft-rpc-key ${status}` }), meaning));
 }
 
 /** Groups messages by directed link. The messages of the step itself come first. */
@@ -83,23 +92,44 @@ export function groupRpcsByLink(rpcs, step) {
   return links;
 }
 
-/** Finds the free place that is nearest to a `fraction` of the way along a link, and adds it to `occupied`. */
-function placeRpcLabel(from, to, fraction, text, occupied) {
+/** Returns the area by which two boxes overlap if one is enlarged by `margin`. */
+function overlapArea(a, b, margin) {
+  return Math.max(0, (a.width + b.width) / 2 + margin - Math.abs(a.x - b.x)) * Math.max(0, (a.height + b.height) / 2 + margin - Math.abs(a.y - b.y));
+}
+
+/** Returns the line segments that stand for a message: the two halves of its arrow, and the diagonals of its label. */
+function segmentsOf({ from, to }, box) {
+  const corner = (dx, dy) => ({ x: box.x + (dx * box.width) / 2, y: box.y + (dy * box.height) / 2 });
+  return [[from, box], [box, to], [corner(-1, -1), corner(1, 1)], [corner(-1, 1), corner(1, -1)]];
+}
+
+function segmentsCross([a, b], [c, d]) {
+  const side = (p, q, r) => (q.x - p.x) * (r.y - p.y) - (q.y - p.y) * (r.x - p.x);
+  return side(a, b, c) * side(a, b, d) < 0 && side(c, d, a) * side(c, d, b) < 0;
+}
+
+/** Returns the box for the label of a route: near its link, off the `cards`, and clear of the `others` and their arrows. */
+function placeRpcLabel(route, others, cards) {
+  const { from, to, text, status } = route;
   const [width, height] = [(text.length * 0.5 + 1.2) * from.scale, 1.7 * from.scale];
   const [dx, dy] = [to.x - from.x, to.y - from.y];
   const length = Math.hypot(dx, dy);
+  const fraction = { received: 0.6, sent: 0.44 }[status] ?? 0.5;
+  const obstacles = others.flatMap((other) => segmentsOf(other, other.box));
   const clamp = (value, size, limit) => Math.min(Math.max(value, size / 2), limit - size / 2);
   let best = { cost: Infinity };
   for (let along = 0.2; along <= 0.8; along += 0.04) {
     for (let aside = -7; aside <= 7; aside += 0.5) {
       const x = clamp(from.x + dx * along - (dy / length) * aside, width, CLUSTER_SIZE.width);
       const y = clamp(from.y + dy * along + (dx / length) * aside, height, CLUSTER_SIZE.height);
-      const overlap = (box) => Math.max(0, (box.width + width) / 2 + 0.3 - Math.abs(box.x - x)) * Math.max(0, (box.height + height) / 2 + 0.3 - Math.abs(box.y - y));
-      const cost = Math.abs(along - fraction) * 8 + Math.abs(aside - LANE_OFFSET) + 20 * occupied.reduce((sum, box) => sum + overlap(box), 0);
-      if (cost < best.cost) best = { cost, x, y, width, height };
+      const box = { x, y, width, height, cost: Math.abs(along - fraction) * 8 + Math.abs(aside - LANE_OFFSET) };
+      for (const card of cards) box.cost += 20 * overlapArea(box, card, LABEL_MARGIN) + 2 * overlapArea(box, card, CARD_MARGIN);
+      for (const other of others) box.cost += 20 * overlapArea(box, other.box, LABEL_MARGIN);
+      if (box.cost >= best.cost) continue;
+      for (const segment of segmentsOf(route, box)) box.cost += 2 * obstacles.filter((obstacle) => segmentsCross(segment, obstacle)).length;
+      if (box.cost < best.cost) best = box;
     }
   }
-  occupied.push(best);
   return best;
 }
 
@@ -119,7 +149,8 @@ function buildRpcArrow(from, label, to, classes) {
 }
 
 function buildNodeCard({ run, narrator }, step, state, { x, y, scale }, selection, onSelect) {
-  const role = !state.up ? "crashed" : raftRoleOf(state) ?? "no role";
+  const hasStarted = narrator.firstStarts.get(state.node)?.index <= step.index;
+  const role = state.up ? raftRoleOf(state) ?? "no role" : hasStarted ? "crashed" : "not started";
   const candidate = currentVoteOf(state);
   const vote = !narrator.hasVotes ? "vote ?" : candidate ? `voted ${run.name(candidate)}` : "no vote";
   const style = `left: ${x}em; top: ${y}em; scale: ${scale}; --term: ${state.term === null ? "var(--well)" : raftTermColour(state.term)}`;

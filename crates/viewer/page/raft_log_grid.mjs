@@ -2,7 +2,7 @@
 import { formatOperation } from "./format.mjs";
 import { buildElement } from "./inspector.mjs";
 import { isSameEntry } from "./node_state.mjs";
-import { lastLogPosition } from "./raft_messages.mjs";
+import { lastLogPosition, raftRoleOf } from "./raft_messages.mjs";
 import { newestLeader } from "./raft_steps.mjs";
 
 /** The number of columns that fit without scrolling. */
@@ -13,38 +13,54 @@ const TERM_COLOURS = 8;
 /** Returns the CSS colour of a term. */
 export const raftTermColour = (term) => `var(--raft-term${term % TERM_COLOURS})`;
 
-/** Returns the state whose log the others are compared with: the newest leader's, or else the most up-to-date. */
-export function referenceLogOf(states) {
-  const byRecency = (a, b) => lastLogPosition(b).term - lastLogPosition(a).term || b.log.length - a.log.length;
-  return newestLeader(states) ?? [...states.values()].sort(byRecency)[0];
+/**
+ * Returns the state whose log the others are compared with: the newest leader's, or the most up-to-date one if there is
+ * no leader or a log holds an entry of a later leader. Unless a rule was broken, this log has every committed entry.
+ */
+function referenceStateOf(states) {
+  const compare = (a, b) => a.term - b.term || (a.leader ?? 0) - (b.leader ?? 0);
+  const [latest] = [...states.values()].sort((a, b) => compare(lastLogPosition(b), lastLogPosition(a)) || b.log.length - a.log.length);
+  const leader = newestLeader(states);
+  return leader && compare({ term: leader.term, leader: leader.node }, lastLogPosition(latest)) >= 0 ? leader : latest;
 }
 
-/** Returns the term of a node's cell, and the CSS classes that give its status. */
-function logCellAt(state, index, reference, leader, appended) {
+/** Returns the leader's `{ next, match }` for a follower, if it has reported them. */
+const progressOf = (leader, state) => (state === leader ? undefined : leader?.progress.get(state.node));
+
+/** Returns the CSS classes of the entry that a node has at `index`. */
+function classifyEntry(state, index, reference, wasCommitted) {
   const [entry, other] = [state.log[index], reference.log[index]];
-  const progress = state === leader ? null : leader?.progress.get(state.node);
-  const marks = [progress?.next === index && "next", index > 0 && progress?.match === index && "match"];
-  const cell = (term, ...classes) => ({ term, classes: [...classes, ...marks].filter(Boolean).join(" ") });
-  if (state.purged > 0 && index <= state.purged) return cell(null, "snapshot");
-  if (!entry) return cell(null, index < state.log.length && "unknown");
   // A leader may send an entry before its own copy is durable, so only older entries beyond its log are extraneous.
-  const isDivergent = other ? !isSameEntry(entry, other) : index >= reference.log.length && entry.term < (leader?.term ?? lastLogPosition(reference).term);
-  return cell(entry.term, "entry", index <= (state.committed ?? -1) && "committed", isDivergent && "divergent", appended.has(`${state.node} ${index}`) && "new");
+  const referenceTerm = raftRoleOf(reference) === "leader" ? reference.term : lastLogPosition(reference).term;
+  const isDivergent = other ? !isSameEntry(entry, other) : index >= reference.log.length && entry.term < referenceTerm;
+  const status = index <= (state.committed ?? -1) ? "committed" : wasCommitted ? "above-commit-index" : "uncommitted";
+  if (!isDivergent) return ["entry", status];
+  return status === "uncommitted" ? ["entry", status, "divergent"] : ["entry", "committed-divergent"];
 }
 
 /**
- * Returns the columns of the grid as `{ first, last, cells }`, which together cover every index. If the logs are too
- * long, consecutive indexes whose cells look the same share a column, starting with the oldest. `appended` holds
- * `"node index"` for each entry to highlight.
+ * Returns the columns of the grid after `step` as `{ first, last, cells }`, which together cover every index. A cell is
+ * `{ term, classes }`. If the logs are too long, consecutive indexes whose cells look the same share a column, starting
+ * with the oldest.
  */
-export function layoutLogColumns(states, firstIndex, appended = new Set()) {
-  const [rows, reference, leader] = [[...states.values()], referenceLogOf(states), newestLeader(states)];
+export function layoutLogColumns({ run: { events }, narrator }, step, states) {
+  const [rows, reference, leader] = [[...states.values()], referenceStateOf(states), newestLeader(states)];
+  const appended = new Set(step.events.filter((i) => events.name(i) === "append").map((i) => events.field(i, "at.index")));
+  const cellAt = (state, index) => {
+    const [entry, progress] = [state.log[index], progressOf(leader, state)];
+    const marks = [progress?.next === index && "next", index > 0 && progress?.match === index && "match"];
+    const cell = (term, ...classes) => ({ term, classes: [...classes, ...marks].filter(Boolean) });
+    if (state.purged > 0 && index <= state.purged) return cell(null, "snapshot");
+    if (!entry) return cell(null, index < state.log.length && "unknown");
+    return cell(entry.term, ...classifyEntry(state, index, reference, narrator.wasCommitted(index, entry, step)), state.node === step.node && appended.has(index) && "new");
+  };
+  const firstIndex = narrator.isOpenraft ? 0 : 1;
   const end = Math.max(firstIndex + LOG_GRID_COLUMNS - 1, ...rows.map(({ log }) => log.length));
   const groups = [];
   for (let index = firstIndex; index <= end; index++) {
-    const cells = rows.map((state) => logCellAt(state, index, reference, leader, appended));
+    const cells = rows.map((state) => cellAt(state, index));
     const group = groups.at(-1);
-    if (group?.cells.every(({ term, classes }, row) => term === cells[row].term && classes === cells[row].classes)) group.last = index;
+    if (group?.cells.every(({ term, classes }, row) => term === cells[row].term && classes.join() === cells[row].classes.join())) group.last = index;
     else groups.push({ first: index, last: index, cells });
   }
   let spare = Math.max(0, LOG_GRID_COLUMNS - groups.length);
@@ -55,20 +71,36 @@ export function layoutLogColumns(states, firstIndex, appended = new Set()) {
   }).reverse();
 }
 
-/** Builds the grid for the states after `step`. */
-export function buildLogGrid({ run, narrator }, step, states) {
-  if (!narrator.hasLog) return buildElement("p", { class: "raft-absent" }, "Log: not reported.");
-  const { events } = run;
-  const appended = new Set(step.events.filter((i) => events.name(i) === "append").map((i) => `${step.node} ${events.field(i, "at.index")}`));
-  const columns = layoutLogColumns(states, narrator.isOpenraft ? 0 : 1, appended);
+/** Returns what the classes of the cells mean, in the order of the legend. */
+function describeCellClasses(run, states) {
+  const [reference, leader] = [referenceStateOf(states), newestLeader(states)];
+  const conflict = `conflicts with ${run.name(reference.node)}, ${reference === leader ? "the leader" : "the most up-to-date log"}`;
+  return {
+    "committed-divergent": `was committed, but ${conflict}`,
+    committed: "committed",
+    "above-commit-index": "committed, but above this node's commitIndex",
+    uncommitted: "not committed",
+    divergent: conflict,
+    snapshot: "in a snapshot",
+    next: `${run.name(leader?.node)}'s nextIndex`,
+    match: `${run.name(leader?.node)}'s matchIndex`,
+  };
+}
+
+/** Builds the grid from the `columns` and `states` after `step`. */
+export function buildLogGrid({ run, narrator }, step, states, columns) {
+  if (!narrator.hasLog) return buildElement("p", { class: "raft-hint" }, "No log entries were reported.");
+  const meanings = describeCellClasses(run, states);
   const leader = newestLeader(states);
   const heading = (text, name = "") => buildElement("th", { scope: "col", class: name }, text);
   const rows = [...states.values()].map((state, row) => {
-    const progress = state === leader ? null : leader?.progress.get(state.node);
+    const progress = progressOf(leader, state);
+    // commitIndex starts at 0, except in openraft, which has an entry at that index.
+    const commitIndex = state.committed ?? (state.up && !narrator.isOpenraft ? 0 : null);
     return buildElement("tr", { class: `${state.node === step.node ? "acting" : ""} ${state.up ? "" : "down"}` },
       buildElement("th", { scope: "row" }, run.name(state.node)),
-      columns.map((column) => buildLogCell(run, state, column, column.cells[row])),
-      [["commit", state.committed], ["next", progress?.next], ["match", progress?.match]].map(([name, index]) => buildElement("td", { class: `raft-${name}` }, String(index ?? "\u2013"))));
+      columns.map((column) => buildLogCell(run, state, column, column.cells[row], meanings)),
+      [["commit", commitIndex], ["next", progress?.next], ["match", progress?.match]].map(([name, index]) => buildElement("td", { class: `raft-${name}` }, String(index ?? "\u2013"))));
   });
   const indexes = columns.map(({ first, last }) => (first === last ? heading(String(first), last > 999 ? "range" : "") : heading(`${first}\u2013\n${last}`, "range")));
   return buildElement("table", {},
@@ -76,26 +108,23 @@ export function buildLogGrid({ run, narrator }, step, states) {
     buildElement("tbody", {}, rows));
 }
 
-function buildLogCell(run, state, { first, last }, { term, classes }) {
+function buildLogCell(run, state, { first, last }, { term, classes }, meanings) {
   const operation = first === last && run.byRequestId.get(state.log[first]?.requestId);
-  const status = classes.split(" ").filter((name) => ["committed", "divergent", "snapshot"].includes(name));
-  const title = [...(term === null ? [] : [`term ${term}`]), ...status, ...(operation && term !== null ? [formatOperation(operation)] : [])].join(", ");
+  const title = [term !== null && `term ${term}`, ...classes.map((name) => meanings[name]), term !== null && operation && formatOperation(operation)].filter(Boolean).join("; ");
   const text = term ?? (classes.includes("unknown") ? "?" : "");
-  return buildElement("td", { class: `raft-cell ${classes} ${first === last ? "" : "range"}`, title: title || null, style: term === null ? "" : `--term: ${raftTermColour(term)}` },
+  return buildElement("td", { class: `raft-cell ${classes.join(" ")} ${first === last ? "" : "range"}`, title: title || null, style: term === null ? "" : `--term: ${raftTermColour(term)}` },
     buildElement("span", {}, String(text)));
 }
 
-/** Builds the legend of the grid. */
-export function buildLogLegend({ run, narrator }, states) {
-  const key = (classes, text, content = "") => buildElement("li", {}, buildElement("i", { class: `raft-cell ${classes}`, "aria-hidden": "true" }, buildElement("span", {}, content)), text);
-  const [reference, leader] = [run.name(referenceLogOf(states).node), newestLeader(states)];
-  const absent = [["vote", "votes"], ["election_timer", "election timers"], ["progress", "nextIndex and matchIndex"], ["commit", "commit indexes"]]
-    .filter(([name]) => !run.events.names.includes(name) && (narrator.hasLog || name === "vote" || name === "election_timer")).map(([, text]) => text);
-  const logKeys = [
-    key("entry committed", "committed, term 1", "1"), key("entry", "not known to be committed", "1"),
-    key("entry divergent", `conflicts with ${reference}, ${leader ? "the leader" : "the most up-to-date log"}`, "1"),
-    [...states.values()].some(({ purged }) => purged) ? key("snapshot", "in a snapshot") : null,
-    ...(leader?.progress.size ? [key("next", `${reference}'s nextIndex`), key("match", "matchIndex")] : []),
-  ];
-  return buildElement("ul", { class: "raft-legend", "aria-label": "Legend" }, narrator.hasLog ? logKeys : [], absent.length ? buildElement("li", {}, `Not reported: ${absent.join(", ")}.`) : null);
+/** Builds the items of the legend for the kinds of cell that occur in `columns`. */
+export function buildLogKeys(run, states, columns) {
+  const cells = columns.flatMap((column) => column.cells);
+  const keys = Object.entries(describeCellClasses(run, states)).flatMap(([name, meaning]) => {
+    const example = cells.find(({ classes }) => classes.includes(name));
+    if (!example) return [];
+    const isEntry = !["snapshot", "next", "match"].includes(name);
+    const attributes = { class: `raft-cell ${name} ${isEntry ? "entry" : ""}`, style: isEntry ? `--term: ${raftTermColour(example.term)}` : "", "aria-hidden": "true" };
+    return buildElement("li", {}, buildElement("i", attributes, buildElement("span", {}, isEntry ? String(example.term) : "")), meaning);
+  });
+  return cells.some(({ term }) => term !== null) ? [buildElement("li", {}, "Entries show their term."), ...keys] : keys;
 }

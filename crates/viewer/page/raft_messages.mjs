@@ -39,9 +39,12 @@ function parseRpcFields(json) {
   }
 }
 
+/** Converts a field name from snake case to the spelling of the paper. */
+export const toCamelCase = (name) => name.replace(/(?<=[a-z])_([a-z])/g, (_, letter) => letter.toUpperCase());
+
 /** Returns the field `name` of figure 2, in snake case or camel case, or null unless it is present with this `type`. */
 export function rpcField(rpc, name, type = "number") {
-  const value = rpc?.fields?.[name] ?? rpc?.fields?.[name.replace(/_(.)/g, (_, letter) => letter.toUpperCase())];
+  const value = rpc?.fields?.[name] ?? rpc?.fields?.[toCamelCase(name)];
   return typeof value === type ? value : null;
 }
 
@@ -66,7 +69,7 @@ export function interpretRpcs({ step, before, after, votes, isLogChanged }) {
     // A vote request that is sent later may be a pre-vote, which asks about a term that its sender has not entered.
     const hasOwnTerm = rpc.purpose !== "vote request" || votes.includes(step.node);
     rpc.term = rpcField(rpc, "term") ?? (hasOwnTerm && rpc.purpose ? after.term : null);
-    rpc.isPreVote = rpc.purpose === "vote request" ? after.term !== null && rpc.term > after.term : Boolean(request?.isPreVote);
+    rpc.isPreVote = rpc.purpose === "vote request" ? role === "follower" || rpc.term > (after.term ?? Infinity) : Boolean(request?.isPreVote);
     rpc.lastLog = lastLogPosition(after);
     rpc.isAccepted = null;
     if (rpc.purpose === "vote reply") rpc.isAccepted = rpcField(rpc, "vote_granted", "boolean") ?? (votes.includes(rpc.to) || null);
@@ -88,5 +91,5 @@ function purposeOfRpc({ kind }, request, role, isNewCandidate) {
 export function rpcLabel({ name, purpose, isAccepted, isPreVote }) {
   if (isAccepted === null) return isPreVote && purpose === "vote request" ? "PreVote" : name;
   if (purpose === "vote reply") return `${isPreVote ? "pre-vote" : "vote"} ${isAccepted ? "granted" : "denied"}`;
-  return isAccepted ? "success" : "rejected";
+  return `append ${isAccepted ? "OK" : "rejected"}`;
 }

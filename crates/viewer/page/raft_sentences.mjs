@@ -3,7 +3,8 @@
 // A reason is given only if the state supports it. If a node acts against a rule, the sentence states the facts after
 // "although" and is marked as a warning. Sections are those of Ongaro and Ousterhout, "In Search of an Understandable
 // Consensus Algorithm" (extended version, 2014).
-import { formatList, formatOperation } from "./format.mjs";
+import { decodeNodeSet } from "./decode.mjs";
+import { formatCount, formatList, formatOperation } from "./format.mjs";
 import { isSameEntry } from "./node_state.mjs";
 import { DROP_REASONS, interpretRpcs, lastLogPosition, raftRoleOf, rpcField, rpcLabel } from "./raft_messages.mjs";
 
@@ -29,20 +30,21 @@ export class RaftNarrator {
     const { names, tables } = run.events;
     const [voters, joint] = ["voters", "joint"].map((column) => new Set(tables.members?.columns[column]));
     const [bits] = voters;
-    Object.assign(this, { run, hasCommands, hasLog: names.includes("append"), hasVotes: names.includes("vote") });
+    Object.assign(this, { run, hasCommands, hasLog: names.includes("append") || names.includes("members"), hasVotes: names.includes("vote") });
     /** Only openraft has an entry at index 0, which holds its first configuration. */
     this.isOpenraft = names.includes("members") && Boolean(tables.append?.columns["at.index"].includes(0));
     /** The voters, or null if the membership changes, in which case no sentence refers to a majority. */
-    this.voters = voters.size > 1 || [...joint].some(Boolean) ? null : run.nodes.filter((node) => !bits || Math.floor(bits / 2 ** node) % 2);
+    this.voters = voters.size > 1 || [...joint].some(Boolean) ? null : bits ? decodeNodeSet(bits) : run.nodes;
     /** The first candidate of each voter in each term, and every vote cast or received. These outlast a restart. */
     [this.firstVotes, this.castVotes, this.receivedVotes] = [new Map(), new Set(), new Set()];
     /** The last index that each follower has acknowledged to each leader, for programs that report no matchIndex. */
     this.acknowledged = new Map();
-    /** The entry that was first committed at each index, and the node that committed it. */
+    /** The entry that was first committed at each index, and the step that committed it. */
     this.committed = [];
     /** The term and vote of each node when it last sent a message. Until then, it need not have saved them. */
     this.promises = new Map();
-    this.started = new Set();
+    /** The step in which each node first started. */
+    this.firstStarts = new Map();
   }
 
   /**
@@ -66,6 +68,7 @@ export class RaftNarrator {
     this.noteReplies(context);
     const clauses = STEP_DESCRIBERS.flatMap((describer) => describer(context) ?? []).sort((a, b) => Boolean(b.isWarning) - Boolean(a.isWarning));
     for (const candidate of context.votes) this.noteVote(step.node, after.ballot.term, candidate);
+    for (let index = this.committed.length; index <= (after.committed ?? -1); index++) this.committed.push({ index, entry: after.log[index], step });
     if (step.sent.length) this.promises.set(step.node, { term: after.term, vote: currentVoteOf(after) });
     const [sentence = `${context.self} reports its state.`, ...details] = clauses.map(({ text }) => `${text}.`);
     const any = (flag) => clauses.some((clause) => clause[flag]);
@@ -82,6 +85,11 @@ export class RaftNarrator {
       if (purpose === "vote reply" && isAccepted && !isPreVote) this.receivedVotes.add(`${from} ${term} ${to}`);
       if (isInformative && isAccepted !== false) this.acknowledged.set(`${from} ${term} ${to}`, lastLog.index);
     }
+  }
+
+  /** Returns whether any node has committed `entry` at `index`, in `step` or earlier. */
+  wasCommitted(index, entry, step) {
+    return this.committed[index]?.step.index <= step.index && isSameEntry(this.committed[index].entry, entry);
   }
 
   /** Returns a candidate and the nodes whose vote for it in its current term is in `votes`. */
@@ -126,9 +134,9 @@ function describeProcess({ narrator, step, self, has, before, after }) {
   if (has("pause")) return effectClause(`${self} is paused`);
   if (has("resume")) return effectClause(`${self} resumes`);
   if (!has("start") && !has("found_log")) return null;
-  if (!narrator.started.has(step.node)) {
-    narrator.started.add(step.node);
-    return { text: `${self} starts`, hasEffect: narrator.started.size === narrator.run.nodes.length };
+  if (!narrator.firstStarts.has(step.node)) {
+    const isLast = narrator.firstStarts.set(step.node, step).size === narrator.run.nodes.length;
+    return { text: isLast && step.t === 0 ? `The cluster starts with ${formatCount(narrator.run.nodes.length, "node")}` : `${self} starts`, hasEffect: isLast };
   }
   const [text, last] = [`${self} restarts`, lastLogPosition(after).index];
   const { term = 0, vote = 0 } = narrator.promises.get(step.node) ?? {};
@@ -149,10 +157,11 @@ function describeVictory({ narrator, self, name, has, before, after }) {
   if (has("start")) return effectClause(`${self} resumes as the leader of term ${after.term}, without an election`);
   const text = `${self} becomes the leader of term ${after.term}`;
   if (!narrator.hasVotes || !narrator.voters) return effectClause(text);
-  const candidates = [narrator.receivedVotes, narrator.castVotes].map((votes) => narrator.supportersOf(after, votes));
-  const supporters = candidates.find((nodes) => narrator.isMajority(nodes)) ?? candidates[1];
-  const votes = `${narrator.formatShare(supporters)} voted for it in this term (${formatList(supporters.map(name))})`;
-  return narrator.isMajority(supporters) ? withReason(text, votes) : warningClause(text, `only ${votes}`, "5.2");
+  const [received, cast] = [narrator.receivedVotes, narrator.castVotes].map((votes) => narrator.supportersOf(after, votes));
+  if (narrator.isMajority(received)) return withReason(text, `it has the votes of ${narrator.formatShare(received)} (${formatList(received.map(name))})`);
+  // The replies of a program may not reveal whether they grant a vote.
+  const votes = `${narrator.formatShare(cast)} voted for it in this term (${formatList(cast.map(name))})`;
+  return narrator.isMajority(cast) ? withReason(text, votes) : warningClause(text, `only ${votes}`, "5.2");
 }
 
 function describeCandidacy({ step, self, has, before, after, votes }) {
@@ -161,11 +170,12 @@ function describeCandidacy({ step, self, has, before, after, votes }) {
   if (has("start") && after.term === before.term) return null;
   if (!isNewCandidate) return hasVoted && raftRoleOf(after) === "candidate" ? effectClause(`${self} votes for itself in term ${after.term}`) : null;
   const isSpontaneous = !step.received.length && !has("start") && before.term !== null;
-  const subject = step.isForced ? `${self} is made to time out and` : isSpontaneous ? `${self} times out and` : self;
+  const subject = step.isForced ? `${self} times out early and` : isSpontaneous ? `${self} times out and` : self;
   const isNewTerm = hasVoted || after.term > (before.term ?? 0);
   const action = isNewTerm ? `starts an election for term ${after.term}${hasVoted ? ", voting for itself" : ""}` : `becomes a candidate without leaving term ${after.term}`;
   const reason = raftRoleOf(before) === "candidate" && isNewTerm && isSpontaneous && before.term > 0 ? `it has not won term ${before.term}` : null;
-  return { ...withReason(`${subject} ${action}`, reason), isElection: true };
+  const cause = step.isForced ? `The scenario makes ${self}'s election timer expire ahead of time` : step.t === 0 && `${self} does not wait for a timeout before the first election`;
+  return [{ ...withReason(`${subject} ${action}`, reason), isElection: true }, ...(cause ? [routineClause(cause)] : [])];
 }
 
 function describeVoteRequests(context) {
@@ -209,8 +219,10 @@ function describeGrant(context, request) {
 function describeDenial(context, request) {
   const { narrator, self, name, after } = context;
   const [candidate, vote, isDenied] = [name(request.from), currentVoteOf(after), request.reply?.isAccepted === false];
-  if (!isDenied && (!narrator.hasVotes || vote === request.from)) return effectClause(`${self} receives ${candidate}'s vote request`);
-  const text = isDenied ? `${self} rejects ${candidate}'s ${request.isPreVote ? "pre-vote" : "vote"} request` : `${self} does not vote for ${candidate}`;
+  const object = `${candidate}'s ${request.isPreVote ? "pre-vote" : "vote"} request`;
+  // A pre-vote changes no state, so only the reply can show whether it was granted.
+  if (!isDenied && (!narrator.hasVotes || request.isPreVote || vote === request.from)) return effectClause(`${self} receives ${object}`);
+  const text = isDenied ? `${self} rejects ${object}` : `${self} does not vote for ${candidate}`;
   if (request.term !== null && request.term < after.term) return withReason(text, `it is for term ${request.term}, and ${self} is in term ${after.term}`);
   // In openraft, a vote excludes only the candidates with a lower ID.
   if (request.term === after.term && vote && (narrator.isOpenraft ? request.from < vote : request.from !== vote)) {
@@ -219,12 +231,9 @@ function describeDenial(context, request) {
   return withReason(text, compareCandidateLog(context, request));
 }
 
-function describeLeaderCommit({ narrator, self, has, before, after, states }) {
+function describeLeaderCommit({ narrator, step, self, has, before, after, states }) {
   const index = after.committed;
-  if (index === null || index <= (before.committed ?? 0)) return null;
-  const earlier = narrator.committed[index];
-  for (let i = narrator.committed.length; i <= index; i++) narrator.committed[i] = { index: i, entry: after.log[i], by: after.node };
-  if (raftRoleOf(after) !== "leader" || has("start")) return null;
+  if (index === null || index <= (before.committed ?? 0) || raftRoleOf(after) !== "leader" || has("start")) return null;
   const text = `${self} commits ${index > (before.committed ?? 0) + 1 ? "up to " : ""}index ${index}`;
   const [entry, holders] = [after.log[index], narrator.holdersOf(after, index, states)];
   if (!entry) return effectClause(text);
@@ -232,8 +241,10 @@ function describeLeaderCommit({ narrator, self, has, before, after, states }) {
   const known = narrator.knownHoldersOf(after, index, states);
   const share = narrator.isMajority(known) ? `known to be on ${narrator.formatShare(known)}` : `on ${narrator.formatShare(holders)}`;
   if (entry.term === after.term) return withReason(text, `it is ${share} and is from ${self}'s current term`);
-  // A leader may know that an earlier leader has committed the entry.
-  if (earlier && isSameEntry(earlier.entry ?? entry, entry)) return effectClause(text);
+  // An older entry is safe if it is already committed, is on every node, or precedes a current entry that is on a majority.
+  const current = after.log.findIndex((other) => other?.term === after.term);
+  const isCovered = current > index && narrator.isMajority(narrator.knownHoldersOf(after, current, states));
+  if (narrator.wasCommitted(index, entry, step) || known.length === narrator.voters?.length || isCovered) return effectClause(text);
   return warningClause(`${text}, which is ${share}`, `it is from term ${entry.term}, not from ${self}'s current term ${after.term}`, "5.4.2");
 }
 
@@ -273,11 +284,14 @@ function describeLogChange(context) {
   if (!actions.length) return null;
   const text = `${self} ${actions.join(" and ")}`;
   const lost = narrator.committed.slice(firstDeleted, before.log.length).find(({ index, entry }) => isSameEntry(entry, before.log[index]) && !isSameEntry(entry, after.log[index]));
-  if (lost) return warningClause(text, `${narrator.run.name(lost.by)} had committed the deleted entry at index ${lost.index}`, "5.4");
+  if (lost) return warningClause(text, `${narrator.run.name(lost.step.node)} had committed the deleted entry at index ${lost.index}`, "5.4");
   if (raftRoleOf(after) !== "leader") return describeReplication(context, text, firstDeleted);
   const operation = narrator.run.byRequestId.get(after.log.at(-1)?.requestId);
   if (appended.length === 1 && operation) return effectClause(`${text}, which holds a client's command: ${formatOperation(operation)}`);
-  if (appended.length === 1 && narrator.hasCommands) return effectClause(`${text}, which holds no client command`);
+  if (appended.length === 1 && narrator.hasCommands) {
+    const isNewLeader = raftRoleOf(before) !== "leader";
+    return effectClause(`${text}, ${isNewLeader ? "a no-op: a new leader begins its term with an entry that holds no command (section 8)" : "which holds no client command"}`);
+  }
   return effectClause(context.step.hasClientRequest ? `${text} after a client's request` : text);
 }
 
@@ -376,7 +390,7 @@ function describeTraffic({ step, self, name, has, after }) {
   const dropped = step.sent.filter(({ message }) => message.delivery === "dropped" && message.end <= step.until);
   const drops = [...new Set(dropped.map(({ message }) => message.reason))].map((reason) => {
     const peers = [...new Set(dropped.filter(({ message }) => message.reason === reason).map(({ to }) => name(to)))].sort();
-    return routineClause(`The message to ${formatList(peers)} is dropped: ${DROP_REASONS[reason]}`);
+    return routineClause(`The ${peers.length > 1 ? "messages" : "message"} to ${formatList(peers)} ${peers.length > 1 ? "are" : "is"} dropped: ${DROP_REASONS[reason]}`);
   });
   const hasEffect = sent.some(({ purpose }) => purpose === "vote request");
   return [...(actions.length ? [{ text: `${self} ${formatList(actions)}`, hasEffect }] : []), ...drops];

@@ -29,9 +29,9 @@ export function hasRaftState({ events, messages }) {
   return has("role") && !has("apply_entry") && (has("vote") || messages.some(({ kind, event }) => kind === "vote" && events.field(event, "label")));
 }
 
-/** Returns the running leader with the highest term, or undefined. */
+/** Returns the running leader with the highest term, or undefined. Within a term, openraft orders leaders by ID. */
 export function newestLeader(states) {
-  return [...states.values()].filter((state) => raftRoleOf(state) === "leader").sort((a, b) => b.term - a.term)[0];
+  return [...states.values()].filter((state) => raftRoleOf(state) === "leader").sort((a, b) => b.term - a.term || b.node - a.node)[0];
 }
 
 /**
@@ -169,7 +169,9 @@ function groupIntoSteps({ events, nodes, faults }, rpcs) {
     else if (rpc) Object.assign(step, { cause: i, t }).received.push(rpc);
     else step.hasClientRequest = true;
   }
-  return steps.filter((step) => step.fault || step.events.length + step.sent.length + step.received.length).sort((a, b) => a.cause - b.cause);
+  // A node that starts an election at time 0 follows the other nodes, so that the run opens with a complete cluster.
+  const rank = (step) => (step.t === 0 && !step.sent.length && events.name(step.cause) === "start" ? step.cause - events.count : step.cause);
+  return steps.filter((step) => step.fault || step.events.length + step.sent.length + step.received.length).sort((a, b) => rank(a) - rank(b));
 }
 
 /** Returns whether event `i` belongs to the node's current step, which has yet to reply to the `unanswered` requests. */
@@ -181,7 +183,9 @@ function continuesStep(events, i, step, unanswered) {
   if (name === "deliver") return !step.sent.length && (unanswered.length > 0 || (isSimultaneous && !step.events.length));
   // What follows a reply is a consequence of the requests that are still waiting.
   if (unanswered.length) return name === "send" || !step.received.some(({ reply }) => step.sent.includes(reply));
-  return isSimultaneous;
+  // A node that starts as a candidate may save its vote and send its requests only at its first tick.
+  const isOpeningVote = name === "vote" && step.t === 0 && !step.sent.length && step.events.some((other) => events.field(other, "role") === "candidate");
+  return isSimultaneous || isOpeningVote;
 }
 
 /** Removes the step of each fault that acts directly on a node, because the node's own step shows it. */

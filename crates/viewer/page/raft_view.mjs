@@ -2,11 +2,11 @@
 import { formatCheckName, formatSeconds } from "./format.mjs";
 import { buildElement } from "./inspector.mjs";
 import { isMotionAllowed } from "./playback.mjs";
-import { buildClusterDiagram, groupRpcsByLink, isDroppedAt } from "./raft_cluster.mjs";
-import { buildLogGrid, buildLogLegend, raftTermColour } from "./raft_log_grid.mjs";
-import { DROP_REASONS } from "./raft_messages.mjs";
+import { buildClusterDiagram, buildRpcKeys, groupRpcsByLink, isDroppedAt } from "./raft_cluster.mjs";
+import { buildLogGrid, buildLogKeys, layoutLogColumns, raftTermColour } from "./raft_log_grid.mjs";
+import { DROP_REASONS, rpcLabel, toCamelCase } from "./raft_messages.mjs";
 import { formatFault } from "./raft_sentences.mjs";
-import { hasRaftState, RaftSteps } from "./raft_steps.mjs";
+import { hasRaftState, newestLeader, RaftSteps } from "./raft_steps.mjs";
 
 /** How long playback shows each step, in wall-clock ms. */
 const PLAYBACK_STEP_MS = 1200;
@@ -16,6 +16,13 @@ const MOVE_REPORT_DELAY_MS = 150;
 const MAX_LISTED = 3;
 
 const OPENRAFT_NOTE = "openraft differs from the paper: a node may vote twice in one term, a log may hold entries of two leaders of one term, and logs start at index 0.";
+const NEXT_INDEX_NOTE = "nextIndex can exceed matchIndex + 1: it starts as a guess, and a leader may advance it as it sends entries, before the reply (pipelining).";
+const SLIDER_KEY = "Colour: the leader's term. Grey: no leader.";
+/** The symbols that mark steps on the slider. */
+const STEP_MARKS = { "Broken rule": "\u25bc", Violation: "\u2716" };
+
+/** Returns the key of `STEP_MARKS` that applies to a step, or null. */
+const markOf = ({ violations, isWarning }) => (violations.length ? "Violation" : isWarning ? "Broken rule" : null);
 
 /**
  * The Raft view, which covers the page while it is open. A position in it is `{ system, t, node, step }`, with `t` in ms.
@@ -38,7 +45,8 @@ export class RaftView {
         part("panel", "div", { role: "region", "aria-label": "Details", tabindex: "0" })),
       buildElement("div", { class: "raft-controls" },
         button("back", "\u2190 Previous", () => this.move(-1)), button("play", "Play", () => this.togglePlayback()), button("forward", "Next \u2192", () => this.move(1)),
-        part("slider", "input", { type: "range", min: 0, "aria-label": "Step", oninput: () => this.go(this.visible[this.parts.slider.value]) }),
+        buildElement("div", { class: "raft-track" }, part("marks", "div", { "aria-hidden": "true" }),
+          part("slider", "input", { type: "range", min: 0, "aria-label": "Step", oninput: () => this.go(this.visible[this.parts.slider.value]) }), part("caption", "p")),
         part("time", "output"),
         buildElement("label", {}, part("idle", "input", { type: "checkbox", onchange: () => this.selectRun(this.model.run, this.position) }), " Heartbeats"),
         button("election", "Next election", () => this.go(this.nextElection()), { "aria-keyshortcuts": "e" }),
@@ -94,8 +102,7 @@ export class RaftView {
     // The steps of a long run take a moment to compute, so they are computed on first use.
     this.model = run.raftSteps ??= new RaftSteps(run);
     this.visible = this.model.steps.filter(({ isIdle }) => this.parts.idle.checked || !isIdle);
-    this.parts.slider.max = this.visible.length - 1;
-    this.parts.slider.style.setProperty("--terms", termGradient(this.visible));
+    this.renderSlider();
     this.parts.violation.hidden = !run.outcome.violations.length;
     this.go(this.model.find(position));
   }
@@ -177,20 +184,38 @@ export class RaftView {
       type: "button", "data-key": `system ${run.index}`, "aria-pressed": String(run === model.run), title: run.system, onclick: () => this.selectRun(run, { t: step.t }),
     }, run.system)));
     parts.actions.replaceChildren(...this.buildActions({}));
-    parts.story.classList.toggle("warning", Boolean(step.isWarning));
-    parts.story.replaceChildren(buildElement("p", { class: "raft-sentence" }, step.sentence), buildElement("p", { class: "raft-details" }, step.details));
+    this.renderStory();
     replaceWithMotion(parts.cluster, buildClusterDiagram(model, step, states, rpcs, this.selection, (target) => this.select(target)));
-    parts.logs.replaceChildren(buildLogGrid(model, step, states));
+    const columns = layoutLogColumns(model, step, states);
+    parts.logs.replaceChildren(buildLogGrid(model, step, states, columns));
     // Keep the newest entries in view, to the left of the three columns of indexes.
     parts.logs.scrollLeft = Math.max(...[...parts.logs.querySelectorAll(".entry")].map(({ offsetLeft }) => offsetLeft)) - 0.6 * parts.logs.clientWidth;
-    parts.key.replaceChildren(buildLogLegend(model, states), ...(model.narrator.isOpenraft ? [buildElement("p", { class: "raft-note" }, OPENRAFT_NOTE)] : []));
+    const keys = [...buildLogKeys(model.run, states, columns), ...(rpcs.length ? buildRpcKeys() : []), buildUnreportedKey(model)];
+    parts.key.replaceChildren(buildElement("ul", { class: "raft-legend", "aria-label": "Legend" }, keys), model.narrator.isOpenraft ? buildElement("p", { class: "raft-note" }, OPENRAFT_NOTE) : "");
     const selected = selectedRpcs ? this.buildRpcDetails(selectedRpcs) : this.selection ? [this.buildNodeDetails(states.get(this.selection.node))] : [];
-    parts.panel.replaceChildren(...selected, ...this.buildViolations(), ...(selected.length || step.violations.length ? [] : this.buildHints()));
+    parts.panel.replaceChildren(...this.buildFaults(), ...selected, ...this.buildViolations(), ...(selected.length || step.violations.length ? [] : this.buildHints(states)));
     this.renderControls();
     // Rebuilding removes the focused element, so move the focus to its replacement.
     if (hadFocus && (!this.container.contains(document.activeElement) || document.activeElement.disabled)) {
       (this.container.querySelector(`[data-key="${focusKey}"]`) ?? this.container).focus({ preventScroll: true });
     }
+  }
+
+  renderStory() {
+    const { parts: { story }, step } = this;
+    const mark = markOf(step);
+    story.classList.toggle("warning", mark !== null);
+    story.replaceChildren(mark ? buildElement("b", { class: "raft-badge" }, `${STEP_MARKS[mark]} ${mark}`) : "",
+      buildElement("div", {}, buildElement("p", { class: "raft-sentence" }, step.sentence), buildElement("p", { class: "raft-details" }, step.details)));
+  }
+
+  renderSlider() {
+    const { parts, visible } = this;
+    const marks = visible.map(markOf);
+    parts.slider.max = visible.length - 1;
+    parts.slider.style.setProperty("--terms", termGradient(visible));
+    parts.marks.replaceChildren(...marks.flatMap((mark, i) => (mark ? buildElement("i", { style: `left: ${(100 * i) / parts.slider.max}%` }, STEP_MARKS[mark]) : [])));
+    parts.caption.replaceChildren(SLIDER_KEY, ...Object.entries(STEP_MARKS).filter(([mark]) => marks.includes(mark)).map(([mark, symbol]) => buildElement("b", {}, ` ${symbol} ${mark}`)));
   }
 
   renderControls() {
@@ -209,9 +234,15 @@ export class RaftView {
     } }, label));
   }
 
-  buildHints() {
-    const faults = this.step.faults.filter(({ kind }) => kind !== "election_timeout").map((fault) => buildElement("p", { class: "raft-fault" }, buildElement("b", {}, "Active fault: "), formatFault(this.model.run, fault)));
-    return [...faults, buildElement("p", { class: "raft-hint" }, `Click a node or a message${this.getActions ? " to inspect it or to change the run" : " for details"}. \u2190 and \u2192 step, and the space bar plays.`)];
+  buildFaults() {
+    const faults = this.step.faults.filter(({ kind }) => kind !== "election_timeout").map((fault) => formatFault(this.model.run, fault));
+    return faults.length ? [buildElement("p", { class: "raft-fault" }, buildElement("b", {}, `Active fault${faults.length > 1 ? "s" : ""}: `), faults.join("; "))] : [];
+  }
+
+  buildHints(states) {
+    const isAhead = [...newestLeader(states)?.progress.values() ?? []].some(({ next, match }) => next > match + 1);
+    const usage = `Click a node or a message${this.getActions ? " to inspect it or to change the run" : " for details"}. \u2190 and \u2192 step, and the space bar plays.`;
+    return [...(isAhead ? [NEXT_INDEX_NOTE] : []), usage].map((text) => buildElement("p", { class: "raft-hint" }, text));
   }
 
   buildRpcDetails(rpcs) {
@@ -220,9 +251,10 @@ export class RaftView {
       const isReceived = this.step.received.includes(rpc);
       const isDropped = isDroppedAt(rpc, this.step);
       const status = isDropped ? `dropped: ${DROP_REASONS[rpc.message.reason]}` : isReceived ? "received" : "in flight";
-      const heading = [buildElement("b", {}, rpc.name), ` ${run.name(rpc.from)} \u2192 ${run.name(rpc.to)}, ${status}`];
-      const fields = Object.entries(rpc.fields ?? {}).map(([name, value]) => [name, typeof value === "string" ? value : JSON.stringify(value, null, 1).replace(/"(\w+)":/g, "$1:")]);
-      return buildDetailBox(heading, rpc.fields ? fields : [["fields", "not reported"]], isDropped ? [] : this.buildActions({ rpc }));
+      const heading = [buildElement("b", {}, rpcLabel(rpc)), ` ${run.name(rpc.from)} \u2192 ${run.name(rpc.to)}, ${status}`];
+      const format = (value) => (typeof value === "string" ? value : JSON.stringify(value, null, 1).replace(/"(\w+)":/g, "$1:"));
+      const fields = Object.entries(rpc.fields ?? { fields: "not reported" }).map(([name, value]) => [toCamelCase(name), format(value)]);
+      return buildDetailBox(heading, fields, isDropped ? [] : this.buildActions({ rpc }));
     });
     return rpcs.length > MAX_LISTED ? [...boxes, buildElement("p", { class: "raft-hint" }, `${rpcs.length - MAX_LISTED} more on this link.`)] : boxes;
   }
@@ -245,6 +277,14 @@ export class RaftView {
       step.violations.map(({ check, certificate }) => buildElement("p", {}, buildElement("b", {}, `Violation (${formatCheckName(check)}): `), run.substituteNames(certificate.explanation))),
       warnings.map((warning) => buildElement("p", {}, buildElement("button", { type: "button", class: "link", onclick: () => this.go(warning) }, `Earlier, at ${formatSeconds(warning.t)}`), `: ${warning.sentence}`)))];
   }
+}
+
+/** Builds the item of the legend that lists the state which the nodes do not report, or returns null if there is none. */
+function buildUnreportedKey({ run, narrator, steps }) {
+  const canHaveProgress = narrator.hasLog && steps.some(({ leaderTerm }) => leaderTerm !== null);
+  const expected = { vote: "votes", election_timer: "election timers", ...(canHaveProgress && { progress: "nextIndex and matchIndex" }) };
+  const absent = Object.keys(expected).filter((name) => !run.events.names.includes(name)).map((name) => expected[name]);
+  return absent.length ? buildElement("li", {}, `Not reported: ${absent.join(", ")}.`) : null;
 }
 
 function buildDetailBox(heading, fields, actions) {

@@ -1,7 +1,7 @@
 // Computes the contents of the ring diagram at a given time, as a pure function of the recorded run.
 import { claimsOf, renderClaim } from "./captions.mjs";
 import { lowerBound } from "./decode.mjs";
-import { missingQuorum, partitionSides } from "./run_model.mjs";
+import { isBlockingAt, missingQuorum, partitionSides } from "./run_model.mjs";
 import { indexSale, isSaleMessage, isSold, saleSceneAt } from "./seat_sale.mjs";
 import { capitalizeSentence, formatCheckName, formatCount, formatList, formatReceipt } from "./format.mjs";
 
@@ -117,8 +117,7 @@ function matchResponsesToClients(run, siteOf) {
 
 /** Returns the directed links that are blocked at time `t`, and the resulting sides. */
 function partitionAt(run, t) {
-  const active = run.faults.filter((fault) => fault.links.length && fault.from <= t && t < fault.until
-    && (fault.flaps.findLast(([at]) => at <= t)?.[1] ?? 1));
+  const active = run.faults.filter((fault) => fault.links.length && fault.from <= t && t < fault.until && isBlockingAt(fault, t));
   const key = active.map(({ index }) => index).join();
   const { sides } = run.scene;
   if (!sides.has(key)) {

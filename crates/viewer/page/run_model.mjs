@@ -1,5 +1,5 @@
 // Derives the viewer's model of a run from its events: messages, roles, known leaders, commits and operations.
-import { decodeEvents, decodeOperations } from "./decode.mjs";
+import { decodeEvents, decodeNodeSet, decodeOperations } from "./decode.mjs";
 
 const REPLY_SUFFIX = "_reply";
 /** Message kinds that are hidden by default when they have no effect. */
@@ -220,6 +220,9 @@ export function scopeOf(events, i) {
   return shard === null ? "all" : String(shard);
 }
 
+/** Returns whether an active fault blocks its links at time `t`. A flapping partition does so only part of the time. */
+export const isBlockingAt = ({ flaps }, t) => Boolean(flaps.findLast(([at]) => at <= t)?.[1] ?? true);
+
 function buildFaults(page, raw, events, end) {
   const faults = page.faults.map((fault, index) => ({
     ...fault, index, from: fault.from_ns / 1e6, host: null,
@@ -281,7 +284,7 @@ function findVoterSets({ events, nodes }) {
   for (let i = 0; i < events.count; i++) {
     if (events.name(i) !== "members") continue;
     const entry = `${events.field(i, "at.term")} ${events.field(i, "at.index")}`;
-    const voters = nodes.filter((node) => Math.floor(events.field(i, "voters") / 2 ** node) % 2);
+    const voters = decodeNodeSet(events.field(i, "voters"));
     if (!sets.has(entry)) sets.set(entry, { t: events.t[i], voters });
   }
   return [...sets.values()];

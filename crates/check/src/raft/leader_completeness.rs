@@ -35,9 +35,11 @@ impl Property for LeaderCompleteness {
         });
         let (index, entry) = missing?;
         let message = format!(
-            "{leader} was elected at {} without index {index} from {}, which {} knew to be committed at {}",
+            "{leader} was elected at {} without {}'s entry of term {} at index {index}, which {} knew to be \
+             committed at {}",
             format_seconds(event.t_ns),
-            entry.leader,
+            entry.leader.node,
+            entry.leader.term,
             entry.reported_by,
             format_seconds(entry.at_ns)
         );
