@@ -121,10 +121,12 @@ fn check_removal(event: &Event, before: &ClusterState, from: u64, action: &str) 
     let (index, known) = removed.next()?;
     let last = removed.next_back().map_or(index, |(last, _)| last);
     let message = format!(
-        "{} {action} index {index} from {} at {}, although {} knew that this entry was committed as of {}",
-        event.host,
-        known.leader,
+        "at {}, {} {action} {}'s entry of term {} at index {index}, although {} knew that this entry was committed \
+         as of {}",
         format_seconds(event.t_ns),
+        event.host,
+        known.leader.node,
+        known.leader.term,
         known.reported_by,
         format_seconds(known.at_ns)
     );
