@@ -1,6 +1,6 @@
 """A library for nodes that run in lockstep with schism. Copy it next to your program.
 
-See docs/reference/node-protocol.md for the protocol.
+For the protocol, see schism's docs/reference/node-protocol.md, or the README of a course's starter directory.
 
     from node import Node
 

@@ -4,8 +4,8 @@ import java.util.*;
 import java.util.function.*;
 
 /**
- * A library for nodes that run in lockstep with schism. Copy it next to your program. See
- * docs/reference/node-protocol.md for the protocol and Echo.java for a minimal node. A node must be idle between events:
+ * A library for nodes that run in lockstep with schism. Copy it next to your program. For the protocol, see schism's
+ * docs/reference/node-protocol.md, or the README of a course's starter directory. A node must be idle between events:
  * do not use threads, the system clock or randomness other than {@link #random}. A body is a Map whose values are Map,
  * List, String, Long, Double, Boolean or null.
  */

@@ -61,7 +61,7 @@ pub enum UnmetRequirement {
 
 impl UnmetRequirement {
     /// Returns `true` if a run can miss this requirement by chance, so that another seed may meet it.
-    pub(super) fn depends_on_seed(self) -> bool {
+    pub fn depends_on_seed(self) -> bool {
         matches!(
             self,
             UnmetRequirement::SecondLeader

@@ -5,6 +5,7 @@ use super::feedback::{Feedback, format_debug_command};
 use super::grader_process::{Grader, GraderArgs, TrialSpec};
 use super::report_files::write_report;
 use super::student_submission::find_single_submission;
+use crate::course::SeedSet;
 use crate::course::diagnosis::FailureReason;
 use crate::course::minimizer::{Reduction, RunSize};
 use clap::Args;
@@ -72,8 +73,11 @@ impl DebugArgs {
             terminal.print_report(&DebugReport::default())?;
             return Ok(CommandStatus::Expected);
         };
-        // The seed may be held out. Naming it keeps its report from replacing one that the student receives.
-        let report = write_report(&failed, &format!("{}-{}-{}", step.name, trial.name, self.seed), &submission, &[]);
+        // Without the salt, any other seed may be a held-out one.
+        let is_practice = trial.practice_seeds().is_ok_and(|seeds| seeds.contains(&self.seed));
+        let set = if is_practice { SeedSet::Practice } else { SeedSet::HeldOut };
+        let report =
+            write_report(&failed, &format!("{}-{}-{}", step.name, trial.name, self.seed), set, &submission, &[]);
         let feedback = Feedback { report, ..Feedback::new(&failed, &course, step) };
         terminal.print_report(&DebugReport { feedback, minimized })?;
         Ok(match failed.diagnosis.reason {

@@ -94,7 +94,7 @@ impl StudentGrading<'_> {
                 Ok(system) => self.grade_step(loaded, system, salt, gradebook)?,
                 Err((state, reason)) => {
                     for (trial, _) in &loaded.trials {
-                        for seed_set in seed_sets(salt) {
+                        for seed_set in seed_sets(trial, salt) {
                             let row = GradeRow::new(self.submission, step, trial, seed_set);
                             gradebook.add_row(row.with_problem(state, &reason))?;
                         }
@@ -137,7 +137,7 @@ impl StudentGrading<'_> {
     ) -> Result<(), CliError> {
         let (step, mut is_aborted) = (loaded_step.step, false);
         for (trial, scenario) in &loaded_step.trials {
-            for seed_set in seed_sets(salt) {
+            for seed_set in seed_sets(trial, salt) {
                 let seeds = match (seed_set, salt) {
                     (SeedSet::HeldOut, Some(salt)) => trial.held_out_seeds(step, salt),
                     _ => trial.practice_seeds().map_err(CliError::input)?,
@@ -181,12 +181,13 @@ impl StudentGrading<'_> {
         if set == SeedSet::HeldOut && !self.args.reveal {
             return feedback.redact();
         }
-        let report = write_report(failed, &format!("{}-{}", step.name, trial.name), self.submission, self.class);
+        let report = write_report(failed, &format!("{}-{}", step.name, trial.name), set, self.submission, self.class);
         Feedback { report, reproduce: Some(format!("{command} {}", failed.seed)), ..feedback }
     }
 }
 
-/// Returns the seed sets to run. The held-out set requires a salt.
-fn seed_sets(salt: Option<&str>) -> impl Iterator<Item = SeedSet> + use<> {
-    std::iter::once(SeedSet::Practice).chain(salt.map(|_| SeedSet::HeldOut))
+/// Returns the seed sets to run. An empty set would earn points for nothing, and the held-out set requires a salt.
+fn seed_sets(trial: &Trial, salt: Option<&str>) -> impl Iterator<Item = SeedSet> + use<> {
+    let practice = (!trial.practice.is_empty()).then_some(SeedSet::Practice);
+    practice.into_iter().chain((salt.is_some() && trial.held_out > 0).then_some(SeedSet::HeldOut))
 }

@@ -2,7 +2,7 @@
 
 use super::feedback::Feedback;
 use super::student_submission::Submission;
-use crate::course::diagnosis::FailureReason;
+use crate::course::diagnosis::{FailureReason, find_rule};
 use crate::course::{CourseStep, SeedSet, Trial};
 use serde::Serialize;
 
@@ -102,10 +102,11 @@ impl GradeRow {
     /// Returns `true` if the feedback of `earlier` already tells the student what to do about this row. A program that
     /// crashes or serves nothing does so in every step, whereas a mistake in the algorithm has a hint for each step.
     pub(crate) fn repeats(&self, earlier: &GradeRow) -> bool {
-        let is_redacted = |row: &GradeRow| row.feedback.message.is_none();
+        let is_redacted = self.feedback.message.is_none();
         let is_same_scope =
-            !self.concerns_algorithm() || self.step == earlier.step && (self.part == earlier.part || is_redacted(self));
-        self.has_same_result(earlier) && is_same_scope && (is_redacted(self) || !is_redacted(earlier))
+            !self.concerns_algorithm() || self.step == earlier.step && (self.part == earlier.part || is_redacted);
+        let [rule, earlier_rule] = [self, earlier].map(|row| row.feedback.message.as_deref().map(find_rule));
+        self.has_same_result(earlier) && is_same_scope && (is_redacted || rule == earlier_rule)
     }
 
     /// Returns the name of the seed set, for people.
@@ -123,7 +124,7 @@ impl GradeRow {
             "passed" => format!("all {} seeds passed", self.seeds),
             "failed" => format!("failed in run {} of {}", self.run, self.seeds),
             "no_response" => "a node did not respond in time".to_owned(),
-            "too_slow" => "a run exceeded the time limit".to_owned(),
+            "too_slow" => "a run exceeded the limit on time or events".to_owned(),
             "not_run" => "skipped after an earlier timeout".to_owned(),
             "not_handed_in" => "no program for this step".to_owned(),
             "grader_ended" => "the grader process exited".to_owned(),

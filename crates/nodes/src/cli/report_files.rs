@@ -1,6 +1,7 @@
 //! Writes the HTML reports of failing runs, and links to them.
 
 use super::student_submission::{MANIFEST_FILE, Submission};
+use crate::course::SeedSet;
 use crate::course::trial_runner::FailedRun;
 use schism::report::atomic_file::write_atomic;
 use schism_cli::recording_files::RECORDINGS_DIR;
@@ -9,18 +10,21 @@ use std::io;
 use std::path::Path;
 
 /// Writes the report of `failed`, if it has one, below the current directory. Returns the URL that opens it at the
-/// violation. `class` holds all submissions that are being graded.
+/// violation. `class` holds all submissions that are being graded. Reports of the held-out `set` have their own
+/// directory, so that they are not handed out with the others.
 ///
 /// A write error is only a warning, because the result does not depend on the report.
 pub(crate) fn write_report(
     failed: &FailedRun,
     name: &str,
+    set: SeedSet,
     submission: &Submission,
     class: &[Submission],
 ) -> Option<String> {
     let html = failed.html.as_ref()?;
+    let subdir = if set == SeedSet::Practice { "course" } else { "course-private" };
     let write = || -> io::Result<String> {
-        let dir = std::env::current_dir()?.join(RECORDINGS_DIR).join("course").join(&submission.student);
+        let dir = std::env::current_dir()?.join(RECORDINGS_DIR).join(subdir).join(&submission.student);
         let path = dir.join(format!("{name}.html"));
         check_destination(&path, submission, class)?;
         write_atomic(&path, html)?;

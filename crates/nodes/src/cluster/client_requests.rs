@@ -2,7 +2,7 @@
 //! follow Maelstrom's `doc/protocol.md`.
 
 use super::ClusterState;
-use super::lockstep_process::abbreviate;
+use super::abbreviation::abbreviate;
 use super::message_router::{NodeResponse, OutgoingEnvelope, PendingRequest};
 use super::node_program::ClockMode;
 use super::output_parser::{BodyHeader, Envelope};

@@ -1,6 +1,7 @@
 //! The determinism check: replays the events of one node in a fresh process and compares the output.
 
-use super::lockstep_process::{LockstepChild, abbreviate};
+use super::abbreviation::abbreviate;
+use super::lockstep_process::LockstepChild;
 use super::output_parser::NodeOutput;
 use super::{EnvironmentError, NodeError};
 use schism::host::Host;

@@ -212,12 +212,15 @@ impl RunningNode<'_> {
     async fn handle(&mut self, event: &str, meta: Option<&MessageMeta>) -> Result<(), StopReason> {
         let NodeOutput { actions, reports, .. } = self.cluster.send_event(self.host, &mut self.child, event)?;
         // The program changed its state before any of the actions took place.
+        let mut commit = Vec::new();
         for report in reports {
-            self.record_report(report).map_err(|reason| format!("reported invalid Raft state: {reason}"))?;
+            self.record_all(&mut commit);
+            commit = self.record_report(report).map_err(|reason| format!("reported invalid Raft state: {reason}"))?;
         }
         for action in actions {
             match action {
                 NodeAction::Send(message) => {
+                    self.record_all(&mut commit);
                     let RunningNode { cluster, host, mailbox, term, .. } = *self;
                     Outbox { cluster, host, mailbox, term, bypasses_network: false }.send(message, meta)?;
                 }
@@ -236,7 +239,12 @@ impl RunningNode<'_> {
                 }
             }
         }
+        self.record_all(&mut commit);
         Ok(())
+    }
+
+    fn record_all(&self, events: &mut Vec<EventKind>) {
+        events.drain(..).for_each(|event| self.host.record(event));
     }
 
     fn record_role(&mut self, name: &str, term: u64) {
@@ -249,7 +257,9 @@ impl RunningNode<'_> {
         self.host.sim_state().recorder().label_last_event(self.host.id(), name);
     }
 
-    fn record_report(&mut self, report: RaftReport) -> Result<(), String> {
+    /// Records a report, except for its commit and compaction, which it returns. Those must wait for the syncs that
+    /// precede the output's first message, because a leader may sync its own copy of an entry as it commits it.
+    fn record_report(&mut self, report: RaftReport) -> Result<Vec<EventKind>, String> {
         let (cluster, node) = (self.cluster, self.host.id());
         let context = ReportContext {
             node,
@@ -257,13 +267,15 @@ impl RunningNode<'_> {
             leader_of: &|term| lock(&cluster.leaders).get(&term)?.first().copied(),
         };
         let events = self.raft.apply(report, lock(&cluster.raft_logs).entry(node).or_default(), &context)?;
+        let mut commit = Vec::new();
         for event in events {
             match event {
+                EventKind::Commit { .. } | EventKind::Purge { .. } => commit.push(event),
                 EventKind::Role { term, .. } => self.record_role(&self.raft.role.clone().unwrap_or_default(), term),
                 _ => self.host.record(event),
             }
         }
-        Ok(())
+        Ok(commit)
     }
 
     fn save(&mut self, key: String, value: Option<String>) -> Result<(), StopReason> {

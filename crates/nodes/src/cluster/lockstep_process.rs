@@ -3,6 +3,7 @@
 //! Simulated time is frozen while the simulator waits for the response. A watchdog thread kills the process after a
 //! wall-clock timeout. Because a timeout depends on the machine, it aborts the run instead of producing a verdict.
 
+use super::abbreviation::abbreviate;
 use super::interruptible_pipe::InterruptiblePipe;
 use super::output_parser::{self, NodeOutput};
 use super::process_group::ProcessGroup;
@@ -221,15 +222,5 @@ pub(crate) fn check_startup(argv: &[String], event: &str) -> Result<(), Environm
             argv.join(" "),
             stderr.describe_exit(status, "its first event", STARTUP_TIMEOUT)
         ))),
-    }
-}
-
-/// Truncates a line for use in an error message.
-pub(crate) fn abbreviate(line: &str) -> String {
-    const MAX_CHARS: usize = 160;
-    let line = line.trim();
-    match line.char_indices().nth(MAX_CHARS) {
-        Some((offset, _)) => format!("{}...", &line[..offset]),
-        None => line.to_owned(),
     }
 }

@@ -171,7 +171,9 @@ impl MessageRouter {
         let payload = envelope.body.get().as_bytes();
         let sent = sim_state.record_send(OutgoingMessage { from, to, class, cause, payload, attempt_number });
         sim_state.recorder().label_last_event(from, &envelope.header.kind);
-        sim_state.recorder().describe_message(payload, || describe_body(envelope.body.get()));
+        if sim_state.describes_messages() {
+            sim_state.recorder().describe_message(payload, || describe_body(envelope.body.get()));
+        }
         let message = InFlightMessage { router: Arc::downgrade(self), envelope: Arc::new(envelope), term };
         // No process runs on `HostId::WORLD` to receive a datagram.
         let policy = if to == HostId::WORLD { DeliveryPolicy::AwaitedDatagram } else { DeliveryPolicy::Datagram };

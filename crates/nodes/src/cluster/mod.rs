@@ -4,6 +4,7 @@
 //! * `lockstep_node`, `lockstep_process`: the event loop and the process of a node that runs in simulated time.
 //! * `real_time_node`, `real_time_setup`, `real_time_pacer`: nodes written for Maelstrom, which run in real time.
 //! * `output_parser`, `stderr_capture`: the standard output and standard error of a node process.
+//! * `abbreviation`: excerpts of that output for error messages.
 //! * `raft_report`: the Raft state that a node reports.
 //! * `process_group`, `orphan_guard`, `interruptible_pipe`: ensure that no process outlives a run, and that an escaped
 //!   process cannot block the simulator.
@@ -14,6 +15,7 @@
 //! * `maelstrom_services`: Maelstrom's built-in services.
 //! * `determinism_check`: checks that a node responds identically to the same events.
 
+pub(crate) mod abbreviation;
 mod client_requests;
 mod determinism_check;
 mod interruptible_pipe;

@@ -1,7 +1,7 @@
 //! Routes the messages that a node sends to other nodes, clients, services or itself.
 
 use super::ClusterState;
-use super::lockstep_process::abbreviate;
+use super::abbreviation::abbreviate;
 use super::maelstrom_services::is_service;
 use super::message_router::{Mailbox, OutgoingEnvelope};
 use super::output_parser::{BodyHeader, Envelope, RawMessage};

@@ -2,11 +2,14 @@
 //! their order: term and role come before the log, except in the first report of a process, which starts with the log
 //! that the process recovered.
 
-use super::lockstep_process::abbreviate;
+use super::abbreviation::abbreviate;
 use schism::trace::{EventKind, HostId, KeyScope, LogPosition, Role};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 use std::collections::BTreeMap;
+
+/// The maximum number of entries after the snapshot.
+const MAX_LOG_ENTRIES: usize = 100_000;
 
 /// The body of a `raft` action. A missing field is unchanged.
 #[derive(Debug, Deserialize)]
@@ -20,7 +23,7 @@ pub(crate) struct RaftReport {
     snapshot_term: Option<u64>,
     /// The index of the first entry in `log`. By default, it follows the snapshot.
     log_from: Option<u64>,
-    log: Option<Vec<Value>>,
+    log: Option<Vec<Entry>>,
     commit_index: Option<u64>,
     next_index: Option<BTreeMap<String, u64>>,
     match_index: Option<BTreeMap<String, u64>>,
@@ -62,8 +65,8 @@ impl ReportContext<'_> {
 pub(crate) struct ReportedLog {
     snapshot_index: u64,
     snapshot_term: u64,
-    /// The term and hash of each entry after the snapshot.
-    entries: Vec<(u64, u64)>,
+    /// The entries after the snapshot.
+    entries: Vec<Entry>,
 }
 
 impl ReportedLog {
@@ -71,12 +74,12 @@ impl ReportedLog {
         self.snapshot_index + self.entries.len() as u64
     }
 
-    fn entry(&self, index: u64) -> Option<(u64, u64)> {
+    fn entry(&self, index: u64) -> Option<Entry> {
         self.entries.get(index.checked_sub(self.snapshot_index + 1)? as usize).copied()
     }
 
     fn term_at(&self, index: u64) -> Option<u64> {
-        if index == self.snapshot_index { Some(self.snapshot_term) } else { self.entry(index).map(|(term, _)| term) }
+        if index == self.snapshot_index { Some(self.snapshot_term) } else { self.entry(index).map(|entry| entry.term) }
     }
 
     fn position(&self, index: u64, context: &ReportContext) -> Option<LogPosition> {
@@ -93,30 +96,44 @@ impl ReportedLog {
     }
 
     /// Replaces the entries from index `from` onwards. Returns the last index that is unchanged.
-    fn replace_entries(&mut self, from: u64, entries: &[Value]) -> Result<u64, String> {
+    fn replace_entries(&mut self, from: u64, entries: &[Entry]) -> Result<u64, String> {
         let allowed = self.snapshot_index + 1..=self.last_index() + 1;
         if !allowed.contains(&from) {
             return Err(format!("`log_from` is {from}, but must be from {} to {}", allowed.start(), allowed.end()));
         }
-        let entries: Vec<_> = entries.iter().map(parse_entry).collect::<Result<_, _>>()?;
-        let unchanged = (from..).zip(&entries).take_while(|(index, entry)| self.entry(*index) == Some(**entry)).count();
-        self.entries.truncate((from - allowed.start()) as usize);
+        let kept = (from - allowed.start()) as usize;
+        if kept + entries.len() > MAX_LOG_ENTRIES {
+            return Err(format!("the log has more than {MAX_LOG_ENTRIES} entries after the snapshot"));
+        }
+        let unchanged = (from..).zip(entries).take_while(|(index, entry)| self.entry(*index) == Some(**entry)).count();
+        self.entries.truncate(kept);
         self.entries.extend(entries);
         Ok(from - 1 + unchanged as u64)
     }
 }
 
-/// Returns the term and hash of an entry.
-fn parse_entry(entry: &Value) -> Result<(u64, u64), String> {
-    let term = entry.get(0).or_else(|| entry.get("term")).or_else(|| entry.get("Term")).and_then(Value::as_u64);
-    let text = entry.to_string();
-    match term {
-        Some(term @ 1..) => Ok((term, schism::rng::hash_bytes(0, text.as_bytes()))),
-        Some(0) => Err("`log` has an entry of term 0; leave out the placeholder at index 0".to_owned()),
-        None => Err(format!(
-            "the entry `{}` is neither a list that starts with its term nor an object with a `term`",
-            abbreviate(&text)
-        )),
+/// A log entry, reduced while it is parsed so that a large report takes little memory.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(try_from = "Value")]
+struct Entry {
+    term: u64,
+    hash: u64,
+}
+
+impl TryFrom<Value> for Entry {
+    type Error = String;
+
+    fn try_from(entry: Value) -> Result<Entry, String> {
+        let term = entry.get(0).or_else(|| entry.get("term")).or_else(|| entry.get("Term")).and_then(Value::as_u64);
+        let text = entry.to_string();
+        match term {
+            Some(term @ 1..) => Ok(Entry { term, hash: schism::rng::hash_bytes(0, text.as_bytes()) }),
+            Some(0) => Err("`log` has an entry of term 0; leave out the placeholder at index 0".to_owned()),
+            None => Err(format!(
+                "the entry `{}` is neither a list that starts with its term nor an object with a `term`",
+                abbreviate(&text)
+            )),
+        }
     }
 }
 
@@ -248,6 +265,9 @@ fn update_log(
             default.0
         ));
     }
+    if is_first && report.log_from.is_some_and(|from| from != index + 1) {
+        return Err("the first report of a process must have the whole log; leave out `log_from`".to_owned());
+    }
     let (mut events, mut purge) = (Vec::new(), None);
     if (index, term) != old_snapshot || is_first && index > 0 {
         let is_compaction = log.replace_snapshot(index, term);
@@ -268,7 +288,7 @@ fn update_log(
         events.push(EventKind::Truncate { from: unchanged + 1 });
     }
     let appended = (unchanged + 1..).zip(&log.entries[(unchanged - index) as usize..]);
-    events.extend(appended.map(|(index, &(term, payload))| EventKind::Append {
+    events.extend(appended.map(|(index, &Entry { term, hash: payload })| EventKind::Append {
         at: context.position(term, index),
         payload,
         command: None,
@@ -299,7 +319,8 @@ mod tests {
         for reports in processes {
             let mut state = ReportedState::default();
             for report in *reports {
-                events = state.apply(serde_json::from_str(report).unwrap(), &mut log, &context)?;
+                let report = serde_json::from_str(report).map_err(|error| error.to_string())?;
+                events = state.apply(report, &mut log, &context)?;
             }
         }
         let summarize = |event: &EventKind| match *event {
@@ -339,11 +360,15 @@ mod tests {
         assert_eq!(last_events(&[&[START], &[empty]]).unwrap(), "found 0, vote 0/0, Follower");
         let replaced = r#"{"log_from":3,"log":[[3,"d"]]}"#;
         assert_eq!(last_events(&[&[START, replaced], &[START]]).unwrap(), "found 2, append 3, vote 2/0, Follower");
+        let inherited = r#"{"role":"follower","term":2,"voted_for":null,"log_from":4,"log":[]}"#;
+        assert!(last_events(&[&[START], &[inherited]]).unwrap_err().contains("the whole log"));
     }
 
     #[test]
     fn invalid_reports_are_rejected_with_a_reason() {
         assert!(last_events(&[&[r#"{"role":"follower","term":0}"#]]).unwrap_err().contains("`voted_for`"));
+        let long = serde_json::json!({ "log_from": 2, "log": vec![[1]; MAX_LOG_ENTRIES] }).to_string();
+        assert!(last_events(&[&[START, &long]]).unwrap_err().contains("more than 100000 entries"));
         for (report, expected) in [
             (r#"{"voted_for":"me"}"#, "`me`, which is not a node"),
             (r#"{"log":[[0,null]]}"#, "placeholder"),

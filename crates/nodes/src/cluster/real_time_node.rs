@@ -4,8 +4,9 @@
 //!
 //! These runs are not deterministic, because the timing of a node's messages depends on the machine.
 
+use super::abbreviation::abbreviate;
 use super::lockstep_process::response_timeout;
-use super::lockstep_process::{MAX_LINE_BYTES, MAX_LINES_PER_EVENT, abbreviate};
+use super::lockstep_process::{MAX_LINE_BYTES, MAX_LINES_PER_EVENT};
 use super::message_router::Mailbox;
 use super::outbox::{Outbox, json_members};
 use super::output_parser::{BodyHeader, RawMessage};

@@ -5,7 +5,7 @@
 //! restarted process repeats the setup on its own, while time advances.
 
 use super::ClusterState;
-use super::lockstep_process::abbreviate;
+use super::abbreviation::abbreviate;
 use super::node_program::NodeService;
 use super::output_parser::RawMessage;
 use schism::host::{Host, lock};

@@ -1,6 +1,6 @@
 //! Explains why a run did not pass, and decides whether the program is responsible.
 
-use crate::cluster::lockstep_process::abbreviate;
+use crate::cluster::abbreviation::abbreviate;
 use schism::check::{Certificate, CheckName, Violation};
 use schism::run::{CompletedRun, RunError, UnmetRequirement};
 use schism::sim::SimulationError;
@@ -20,7 +20,7 @@ pub(crate) enum FailureReason {
     Nondeterministic,
     /// A process did not respond to an event within the timeout.
     NoResponse,
-    /// The run exceeded its time limit.
+    /// The run exceeded its limit on time or events.
     TooSlow,
 }
 
@@ -73,7 +73,7 @@ impl Responsibility {
         use UnmetRequirement::*;
         match requirement {
             // A program that never changes its leader misses `SecondLeader` under every seed, and so runs out of seeds.
-            FaultExercised | Coverage(_) | RequiredLeader | SecondLeader => Responsibility::Grader,
+            _ if requirement.depends_on_seed() => Responsibility::Grader,
             CheckerBudget | MachineLoad => Responsibility::Grader,
             // `FaultEffective` means that a fault cannot affect this program at all, not that one missed by chance.
             RoleReported | FaultEffective | Determinism | NodeRestarted => Responsibility::Program,
@@ -108,8 +108,17 @@ impl Diagnosis {
             RunError::Simulation(SimulationError::Stopped) => {
                 Some(Diagnosis::new(FailureReason::TooSlow, "the run exceeded its time limit".to_owned()))
             }
+            RunError::Simulation(SimulationError::TooManyEvents { after_s, .. }) => {
+                let message = format!("the run exceeded the limit on events after {after_s} simulated seconds");
+                Some(Diagnosis::new(FailureReason::TooSlow, message))
+            }
             _ => None,
         }
+    }
+
+    /// Returns `true` if both failures have the same reason and, if they name one, the same Raft rule.
+    pub(crate) fn has_same_cause(&self, other: &Diagnosis) -> bool {
+        self.reason == other.reason && find_rule(&self.message) == find_rule(&other.message)
     }
 
     /// Returns the diagnosis of `run`, or `None` if it passed.
@@ -131,6 +140,11 @@ impl Diagnosis {
             fragment: format_fragment(run, certificate).unwrap_or_default(),
         })
     }
+}
+
+/// Returns the Raft rule with which a failure's message ends, if any. Several rules share one check.
+pub(crate) fn find_rule(message: &str) -> Option<&str> {
+    message.rsplit_once(". Rule: ").map(|(_, rule)| rule)
 }
 
 /// Returns the earliest violation inside the nodes, such as a broken Raft rule or a panic, and the first violation that
@@ -175,6 +189,19 @@ mod tests {
         let violations: Vec<Violation> = violations.iter().map(violation).collect();
         let (cause, symptom) = find_cause_and_symptom(&violations);
         (cause.map(|cause| cause.check), symptom.map(|symptom| symptom.check))
+    }
+
+    #[test]
+    fn exceeding_the_event_limit_fails_only_the_run() {
+        let error = SimulationError::TooManyEvents { after_s: 1, duration_s: 4 }.into();
+        assert_eq!(Diagnosis::from_timeout(&error).map(|diagnosis| diagnosis.reason), Some(FailureReason::TooSlow));
+    }
+
+    #[test]
+    fn rules_of_one_check_are_different_causes() {
+        let broke = |message: &str| Diagnosis::new(FailureReason::Check(ElectionSafety), message.to_owned());
+        assert!(broke("n1 voted. Rule: a").has_same_cause(&broke("n2 voted. Rule: a")));
+        assert!(!broke("n1 voted. Rule: a").has_same_cause(&broke("n1 voted. Rule: b")));
     }
 
     #[test]

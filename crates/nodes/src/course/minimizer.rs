@@ -66,18 +66,19 @@ pub(crate) fn minimize(runner: &TrialRunner, seed: u64, budget_ms: u64) -> Resul
 fn reduce(
     runner: &TrialRunner,
     run: &CompletedRun,
-    &Diagnosis { reason, .. }: &Diagnosis,
+    original: &Diagnosis,
     budget_ms: u64,
 ) -> Option<(Diagnosis, CompletedRun, Reduction)> {
-    let FailureReason::Check(check) = reason else { return None };
+    let FailureReason::Check(check) = original.reason else { return None };
     let (recording, seed) = (run.to_recording(), run.outcome.seed);
     let nodes = ScenarioSize::from_scenario(&recording).nodes;
     let max_events = count_events_until(run, check);
-    let oracle = SameCauseOracle { runner, seed, check, nodes, max_events, has_timed_out: AtomicBool::new(false) };
+    let oracle =
+        SameCauseOracle { runner, seed, original, check, nodes, max_events, has_timed_out: AtomicBool::new(false) };
     let limits = ShrinkLimits { jobs: runner.jobs, simulated_ms: budget_ms };
     let shrunk = shrink(&recording, check.name(), &oracle, &limits).ok()?;
     let run = runner.run(&shrunk.scenario, seed, &|| true).ok()?;
-    let diagnosis = Diagnosis::from_run(&run).filter(|diagnosis| diagnosis.reason == reason)?;
+    let diagnosis = Diagnosis::from_run(&run).filter(|diagnosis| diagnosis.has_same_cause(original))?;
     let faults = run.plan.faults().iter().map(ToString::to_string).collect();
     let (before, after) = (shrunk.before.into(), shrunk.after.into());
     Some((diagnosis, run, Reduction { before, after, faults, finished: shrunk.finished }))
@@ -90,10 +91,11 @@ fn count_events_until(run: &CompletedRun, check: CheckName) -> usize {
     run.trace.events.partition_point(|event| event.t_ns <= at_ns)
 }
 
-/// An oracle under which a candidate fails only if its diagnosis names the original check.
+/// An oracle under which a candidate fails only if its diagnosis has the original cause.
 struct SameCauseOracle<'a> {
     runner: &'a TrialRunner<'a>,
     seed: u64,
+    original: &'a Diagnosis,
     check: CheckName,
     /// The size of the cluster, which is kept: a program may fail for another reason in a cluster that no trial has.
     nodes: usize,
@@ -116,9 +118,8 @@ impl ShrinkOracle for SameCauseOracle<'_> {
                 return TrialResult::default();
             }
         };
-        let reason = Diagnosis::from_run(&run).map(|diagnosis| diagnosis.reason);
-        let is_accepted =
-            reason == Some(FailureReason::Check(self.check)) && count_events_until(&run, self.check) <= self.max_events;
+        let is_same = Diagnosis::from_run(&run).is_some_and(|diagnosis| diagnosis.has_same_cause(self.original));
+        let is_accepted = is_same && count_events_until(&run, self.check) <= self.max_events;
         let mut result = TrialResult::from(run);
         result.simulated_ms += STARTUP_COST_MS;
         if !is_accepted {

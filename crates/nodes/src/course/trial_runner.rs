@@ -146,7 +146,8 @@ impl TrialRunner<'_> {
     ) -> Result<CompletedRun, RunError> {
         let started = Instant::now();
         let should_continue = || started.elapsed() < self.limit && is_needed();
-        let result = run_while(scenario, self.system, seed, &RunOptions::default(), &should_continue);
+        let options = RunOptions::default().with_message_descriptions(self.debug_command.is_some());
+        let result = run_while(scenario, self.system, seed, &options, &should_continue);
         (self.on_run)();
         result
     }

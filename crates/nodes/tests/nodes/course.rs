@@ -209,15 +209,44 @@ fn selected_salts_and_trials() -> (Range<u32>, Vec<Trial>) {
 }
 
 #[test]
+fn leader_may_sync_in_the_output_in_which_it_commits() {
+    let submission = incorrect_submission(&example_course().join("wrong/persistence/leader_does_not_sync.py"));
+    let trials = example_trials();
+    let power = trials.iter().find(|trial| trial.step == "persistence" && trial.name == "power").unwrap();
+    assert!(power.failure(submission.path(), 0).is_some_and(|failure| failure.contains("log_durability")));
+    let main = submission.path().join("main.py");
+    let late_sync = "    def advance_commit(self):\n        super().sync()\n        super().advance_commit()\n\nrun(";
+    std::fs::write(&main, std::fs::read_to_string(&main).unwrap().replace("run(", late_sync)).unwrap();
+    assert_eq!(power.failure(submission.path(), 0), None);
+}
+
+#[test]
 #[ignore = "takes half a minute per salt"]
 fn solutions_get_full_marks_under_every_salt() {
-    let ((salts, trials), solutions) = (selected_salts_and_trials(), example_course().join("solutions"));
+    assert_full_marks(&example_course().join("solutions"));
+}
+
+/// This program was written from the starter directory alone, and differs from the solutions in most design choices.
+#[test]
+#[ignore = "takes a minute per salt"]
+fn independent_solution_gets_full_marks_under_every_salt() {
+    let (source, dir) =
+        (Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/nodes/independent"), TempDir::new().unwrap());
+    let files = std::fs::read_dir(source).unwrap().map(|entry| entry.unwrap().path());
+    for file in files.chain([example_course().join("../nodes/javascript/node.mjs")]) {
+        std::fs::copy(&file, dir.path().join(file.file_name().unwrap())).expect("cannot write the file");
+    }
+    assert_full_marks(dir.path());
+}
+
+fn assert_full_marks(solutions: &Path) {
+    let (salts, trials) = selected_salts_and_trials();
     let steps: BTreeSet<&str> = trials.iter().map(|trial| trial.step.as_str()).collect();
     let arguments: Vec<&str> = steps.into_iter().flat_map(|step| ["--step", step]).collect();
-    let (practice, _) = grade_records(&example_course(), &solutions, &arguments);
+    let (practice, _) = grade_records(&example_course(), solutions, &arguments);
     let mut failures: Vec<_> = practice.iter().filter(|row| row["state"] != "passed").map(Value::to_string).collect();
     for (salt, trial) in salts.flat_map(|salt| trials.iter().map(move |trial| (salt, trial))) {
-        let failure = trial.failure(&solutions, salt);
+        let failure = trial.failure(solutions, salt);
         failures.extend(failure.map(|failure| format!("salt {salt}, {} {}: {failure}", trial.step, trial.name)));
     }
     assert!(failures.is_empty(), "{failures:#?}");

@@ -87,6 +87,17 @@ fn redrawing_earns_no_points_without_a_conclusive_pass() {
     assert_eq!(grade("fault = \"pause\"\ntarget = \"@leader\"", ECHO), json!(["inconclusive", 0]));
 }
 
+#[test]
+fn empty_seed_set_earns_no_points() {
+    let (course, class) = (one_step_course(), class_of(&[("ada", &wrong_echo())]));
+    for (seeds, none) in [("\"0..2\"", "\"\""), ("held_out = 2", "held_out = 0")] {
+        fs::write(course.path().join("course.toml"), ONE_STEP.replace(seeds, none)).unwrap();
+        let mut command = grade_command(course.path(), class.path());
+        let text = stdout(&command.env("SCHISM_COURSE_SALT", "a salt for tests").output().unwrap());
+        assert!(text.contains("ada: 0 of 3 points"), "{text}");
+    }
+}
+
 /// A program that lowers its reported term at 500 ms, and responds incorrectly from then on.
 fn forgets_its_term() -> String {
     let report = "is_late = event['now_ms'] > 500\n    \
@@ -120,6 +131,9 @@ fn feedback_names_the_rule_and_its_command_minimizes_the_run() {
     assert!(minimized.contains("seed 0, monotonic: "), "{minimized}");
     assert_links_to(&minimized, "echo-second-0.html");
     assert_eq!(stdout(&command.output().unwrap()), feedback, "the reports must not count as a submission");
+
+    let held_out = line_after(&feedback, "Minimize the run:").replace("--seed 0", "--seed 77 --budget 0");
+    assert!(line_after(&stdout(&paste(&held_out, class.path())), "View the run:").contains("/course-private/"));
 
     fs::write(class.path().join(student).join("node.py"), ECHO).unwrap();
     let fixed = paste(line_after(&feedback, "Minimize the run:"), class.path());
