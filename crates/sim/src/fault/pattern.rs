@@ -47,6 +47,8 @@ pub enum FaultPattern {
     LaggingCandidate,
     /// A deposed leader with a long uncommitted log can reach only a follower of its successor, and then rejoins.
     DivergentLogs,
+    /// A deposed leader with a long uncommitted log campaigns while its successor is isolated.
+    LongLogCandidate,
     /// A leader with a backlog from its earlier term is elected again, while a rival has a newer entry (Raft paper,
     /// figure 8).
     OldTermBacklog,

@@ -46,6 +46,7 @@ pub(super) async fn run(
         FaultPattern::StaleAcks => steps.stale_acks().await,
         FaultPattern::LaggingCandidate => steps.lagging_candidate().await,
         FaultPattern::DivergentLogs => steps.divergent_logs().await,
+        FaultPattern::LongLogCandidate => steps.long_log_candidate().await,
         FaultPattern::OldTermBacklog => steps.old_term_backlog().await,
         FaultPattern::PowerLossAfterCommit => steps.power_loss_after_commit().await,
         FaultPattern::PowerLossAfterTruncation => steps.power_loss_after_truncation().await,

@@ -104,7 +104,7 @@ fn check_invariant(
     let mut violation = property.observe(event, before)?;
     let certificate = &mut violation.certificate;
     if !seen.node(event.host).has_reported {
-        let action = format!("restarted with a log that it never had: {}", certificate.explanation);
+        let action = "restarted with a log that it never had".to_owned();
         return RECOVER_LOG.broken(event, &[], action);
     }
     certificate.explanation.push_str(&format!(". Rule: {rule}"));

@@ -105,22 +105,32 @@ impl<'a> Steps<'a, '_> {
     /// Exposes mistakes in rejecting a deposed leader, in stepping down, in comparing logs, and in repairing them.
     pub(super) async fn divergent_logs(&mut self) -> Option<()> {
         let old = self.leader;
-        let loss = self.context.inject(OneWay { from: self.peer_targets(old), to: vec![self.target(old)] });
-        let is_request = |event: &Event| match event.kind {
-            EventKind::Deliver { from, .. } => event.host == old && self.is_client(from),
-            _ => false,
-        };
-        self.count(UNACKNOWLEDGED_REQUESTS, is_request).await;
-        let hold = self.hold(old);
-        let new = self.context.new_leader(old).await?;
-        self.commit_by(new).await;
+        let (new, faults) = self.depose_with_long_log().await?;
         let _cut = self.cut(old, new);
         self.context.sleep(1).await;
         // The old leader's entries reach a follower, from which it learns of the new term and then asks for a vote.
-        drop((loss, hold));
+        drop(faults);
         self.campaign(|node| node == old).await?;
         self.context.sleep(ROUND_TRIPS_MS[1]).await;
         Some(())
+    }
+
+    /// Exposes a vote for a longer log with an older last term, even if voters ignore requests while they have a leader.
+    pub(super) async fn long_log_candidate(&mut self) -> Option<()> {
+        let old = self.leader;
+        let (new, faults) = self.depose_with_long_log().await?;
+        let (voter, _isolation) = (self.other_than([old, new]), self.isolate(new));
+        self.context.sleep(1).await;
+        drop(faults);
+        // The old leader learns of the new term.
+        self.context.sleep(ROUND_TRIPS_MS[1]).await;
+        // A voter that has just campaigned in vain has no leader, and is unlikely to be the next to time out.
+        let cut = self.cut(old, voter);
+        let is_campaign =
+            |event: &Event| event.host == voter && matches!(event.kind, EventKind::Send { to, .. } if to == new);
+        self.context.event(self.context.election_wait_ms(), |event| is_campaign(event).then_some(())).await?;
+        drop(cut);
+        self.context.new_leader(new).await.map(drop)
     }
 
     /// Exposes a leader that commits entries of an earlier term by counting their replicas. The backlog exceeds a
@@ -177,6 +187,22 @@ impl<'a> Steps<'a, '_> {
         let _loss = self.power_off(old, None);
         self.sleep(RESTART_MS).await;
         Some(())
+    }
+
+    /// Lets the leader collect entries that it cannot commit, and waits until a successor has committed an entry. Returns
+    /// the successor, and the faults that keep the old leader from learning of it.
+    async fn depose_with_long_log(&self) -> Option<(HostId, [FaultGuard<'a>; 2])> {
+        let old = self.leader;
+        let loss = self.context.inject(OneWay { from: self.peer_targets(old), to: vec![self.target(old)] });
+        let is_request = |event: &Event| match event.kind {
+            EventKind::Deliver { from, .. } => event.host == old && self.is_client(from),
+            _ => false,
+        };
+        self.count(UNACKNOWLEDGED_REQUESTS, is_request).await;
+        let hold = self.hold(old);
+        let new = self.context.new_leader(old).await?;
+        self.commit_by(new).await;
+        Some((new, [loss, hold]))
     }
 
     /// Waits until a node for which `is_wanted` holds has voted for itself and sent its first request.
