@@ -116,16 +116,17 @@ test("the sentences tell the commit rule of figure 8 from its violation", () => 
   assert.ok(buggyClaims.has("oldTermCommit") && !buggyClaims.has("withheldCommit"));
 });
 
-test("the violation of figure 8 leads to the commit that caused it", async () => {
+test("the violations of figure 8 are the early commit, and then a leader that lacks the entry", async () => {
   const { page, context, errors } = await openFile(fixture.browser, pagePath("figure-8"), { hash: "#view=raft&system=raft-paper-figure-8", viewport });
   await page.getByRole("button", { name: "Violation" }).click();
-  assert.match(await page.locator(".raft-panel").textContent(), /^Violation/);
+  assert.match(await page.locator("#raft").textContent(), /commits index \d+, which is .*, although it is from term \d+, not from n\d's current term \d+ \(section 5\.4\.2\)/);
   assert.match(await page.locator(".raft-badge").textContent(), /Violation$/);
-  assert.match(await page.locator(".raft-marks").textContent(), /^▼✖/);
+  assert.match(await page.locator(".raft-marks").textContent(), /✖/);
+  await page.getByRole("button", { name: "Violation" }).click();
+  assert.match(await page.locator(".raft-panel").textContent(), /Violation \(leader completeness\)/);
   assert.deepEqual(await page.locator("tr:has(td.committed-divergent) th").allTextContents(), ["n1", "n2", "n3"]);
   assert.deepEqual(await page.locator("td.raft-commit").allTextContents(), ["–", "0", "0", "0", "0"]);
   assert.deepEqual(await accessibilityViolations(page, "#raft"), []);
-  assert.match(await page.locator("#raft").textContent(), /commits index \d+, which is .*, although it is from term \d+, not from n\d's current term \d+ \(section 5\.4\.2\)/);
   assert.deepEqual(errors, []);
   await context.close();
 });
