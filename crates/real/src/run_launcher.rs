@@ -75,6 +75,7 @@ pub(crate) fn run_on_real_processes(
     let message_faults: Vec<MessageFault> =
         serde_json::from_str(&output.message_faults).map_err(|error| RealRunError::Harness(error.to_string()))?;
     let sim_output = SimOutput {
+        programs: Default::default(),
         simulator: None,
         trace,
         schedule: plan.spec.schedule.clone(),

@@ -9,9 +9,9 @@
 //! `unshare --user --map-root-user --mount`. The kernel unmounts any remaining disks when the last process in the
 //! namespace exits.
 //!
-//! A disk's [`DiskClient`] is either a set of OS processes or a simulation on one thread of this process. A
-//! simulation's operations are applied in order, because its thread blocks in each system call until the serving thread
-//! responds. The exception is unsynced writes to shared mappings, which the kernel writes back on its own after about
+//! A disk's [`DiskClient`] is either a set of OS processes or a simulation. A simulation's operations are applied in
+//! order, because it runs one thread at a time, which blocks in each system call until the serving thread responds.
+//! The exception is unsynced writes to shared mappings, which the kernel writes back on its own after about
 //! 30 seconds of real time.
 
 mod fuse_protocol;
@@ -33,7 +33,6 @@ use std::fs::File;
 use std::io::{self, Read, Write};
 use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 
@@ -50,6 +49,9 @@ pub enum DiskClient {
     /// operations take no time. While the power is off, requests fail instead of blocking, because the simulated host's
     /// destructors still have to run.
     Thread(u32),
+    /// Like [`DiskClient::Thread`], but the simulation traces other processes. It mounts the disk in their namespace, and
+    /// passes the device to [`MountedDisk::serve_device`].
+    TracedProcesses,
 }
 
 impl DiskClient {
@@ -70,8 +72,6 @@ pub struct MountedDisk {
 struct SharedDiskState {
     files: Mutex<SimFileSystem>,
     client: DiskClient,
-    /// Whether threads other than the simulation's have pending requests.
-    has_waiters: AtomicBool,
     /// The names of all other threads that have used the disk.
     other_threads: Mutex<BTreeSet<String>>,
 }
@@ -83,12 +83,7 @@ impl MountedDisk {
     /// Returns an error if `/dev/fuse` cannot be opened or this process is not allowed to mount.
     pub fn new(mount_point: &Path, crash_model: CrashModel, bytes: u64, client: DiskClient) -> io::Result<MountedDisk> {
         let files = Mutex::new(SimFileSystem::new(crash_model, bytes));
-        let shared = Arc::new(SharedDiskState {
-            files,
-            client,
-            has_waiters: AtomicBool::default(),
-            other_threads: Mutex::default(),
-        });
+        let shared = Arc::new(SharedDiskState { files, client, other_threads: Mutex::default() });
         let mut disk = MountedDisk { mount_point: mount_point.to_owned(), shared, threads: Vec::new() };
         disk.power_on()?;
         Ok(disk)
@@ -115,21 +110,19 @@ impl MountedDisk {
         self.threads = match self.shared.client {
             DiskClient::Processes => serve_processes::serve(&self.shared, mount_fuse(&self.mount_point)?),
             DiskClient::Thread(thread_id) => vec![serve_simulation::serve(&self.shared, &self.mount_point, thread_id)?],
+            DiskClient::TracedProcesses => Vec::new(),
         };
         Ok(())
     }
 
-    /// Serves the pending requests of threads other than the simulation's.
-    ///
-    /// If `wait_for_running` is set, also waits for threads that are still running and may not have issued a request
-    /// yet.
-    pub fn serve_pending_requests(&self, wait_for_running: bool) {
-        if wait_for_running && !serve_simulation::all_threads_asleep(true)
-            || self.shared.has_waiters.load(Ordering::Relaxed)
-        {
-            // Ignore errors, because an unmounted disk has no pending requests.
-            let _ = statfs(&self.mount_point);
-        }
+    /// Serves the requests of a mount for [`DiskClient::TracedProcesses`], until that mount is removed.
+    pub fn serve_device(&self, device: File) {
+        serve_simulation::serve_device(&self.shared, device);
+    }
+
+    /// Returns the kind of client that uses the disk.
+    pub fn client(&self) -> DiskClient {
+        self.shared.client
     }
 
     /// Flushes writes to shared memory mappings into the files, even if the writing processes have exited.

@@ -1,11 +1,5 @@
-//! Serves FUSE requests from a simulation whose hosts all run on one thread. Requests from that thread are handled
-//! immediately and in order.
-//!
-//! Requests from other threads of the process are deferred until all threads are asleep. This happens when the
-//! simulation waits for those threads, or when it calls `statfs` in
-//! [`MountedDisk::serve_pending_requests`](super::MountedDisk::serve_pending_requests). In the second case, the
-//! deferred requests are handled before the `statfs` request. A database's background threads therefore run one at a
-//! time, and always at the same point in a run.
+//! Serves FUSE requests from a simulation, in which one thread runs at a time. Requests are handled immediately and in
+//! order.
 //!
 //! Asynchronous requests, such as `Release` and `Forget`, race with the simulation. They only free memory: they do not
 //! advance the time, and change nothing that a program or the simulator can observe.
@@ -15,24 +9,15 @@ use super::fuse_server::{FuseServer, RequestDisposition};
 use super::{SharedDiskState, lock, mount_fuse, read_request, request_buffer, send_reply};
 use nix::sched::{CloneFlags, unshare};
 use nix::unistd::close;
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::thread::gettid;
-use std::collections::{BTreeMap, VecDeque};
 use std::fs::{self, File};
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::sync::mpsc::channel;
 use std::thread::{Builder, JoinHandle};
-use std::time::{Duration, Instant};
 
 /// The name of the serving threads.
 const THREAD_NAME: &str = "schism disk";
-/// The time without requests after which to check whether all threads are asleep.
-const QUIET_PERIOD: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000 };
-/// The maximum time to wait for a thread that never sleeps.
-const SLEEP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Mounts a disk and starts the thread that serves it until it is unmounted.
 pub(crate) fn serve(shared: &Arc<SharedDiskState>, dir: &Path, simulation_thread: u32) -> io::Result<JoinHandle<()>> {
@@ -42,15 +27,19 @@ pub(crate) fn serve(shared: &Arc<SharedDiskState>, dir: &Path, simulation_thread
             Ok(device) => device,
             Err(error) => return drop(ready_sender.send(Err(error))),
         };
-        let (server, reply_buffer, mut deferred) =
-            (FuseServer::synchronous(), FuseReply(Vec::with_capacity(4096)), request_buffer());
-        deferred.clear();
+        let server = SimulationServer::new(&shared, &device);
         let _ = ready_sender.send(Ok(()));
-        SimulationServer { shared: &shared, device: &device, server, reply_buffer, deferred }.serve(simulation_thread);
+        server.serve(Some(simulation_thread));
     };
     let thread = Builder::new().name(THREAD_NAME.into()).spawn(run)?;
     ready.recv().expect("the serving thread should report whether mounting succeeded")?;
     Ok(thread)
+}
+
+/// Starts a thread that serves a disk that another process has mounted, until it is unmounted.
+pub(crate) fn serve_device(shared: &Arc<SharedDiskState>, device: File) {
+    let shared = shared.clone();
+    std::thread::spawn(move || SimulationServer::new(&shared, &device).serve(None));
 }
 
 /// Gives this thread a private file descriptor table and closes all but the standard streams.
@@ -76,34 +65,21 @@ struct SimulationServer<'a> {
     deferred: Vec<u8>,
 }
 
-impl SimulationServer<'_> {
-    fn serve(mut self, simulation_thread: u32) {
+impl<'a> SimulationServer<'a> {
+    fn new(shared: &'a SharedDiskState, device: &'a File) -> SimulationServer<'a> {
+        let (reply_buffer, mut deferred) = (FuseReply(Vec::with_capacity(4096)), request_buffer());
+        deferred.clear();
+        SimulationServer { shared, device, server: FuseServer::synchronous(), reply_buffer, deferred }
+    }
+
+    /// Serves requests until the disk is unmounted. `simulation_thread` is set if the simulation is in this process.
+    fn serve(mut self, simulation_thread: Option<u32>) {
         let mut bytes = request_buffer();
-        // The pending requests of each thread, with the simulation's sorted last.
-        let mut waiting: BTreeMap<(bool, u32), VecDeque<Vec<u8>>> = BTreeMap::new();
-        let mut waiting_since = Instant::now();
         loop {
-            if let Some(mut first) = waiting.first_entry()
-                && self.is_quiet_for(QUIET_PERIOD)
-            {
-                // Check for requests again, because a thread may have sent one and gone to sleep since the previous
-                // check.
-                if all_threads_asleep(false) && self.is_quiet_for(Timespec::default())
-                    || waiting_since.elapsed() > SLEEP_TIMEOUT
-                {
-                    let request = first.get_mut().pop_front().expect("a waiting thread should have a request");
-                    if first.get().is_empty() {
-                        first.remove();
-                    }
-                    self.shared.has_waiters.store(!waiting.is_empty(), Ordering::Relaxed);
-                    self.handle(&request);
-                    waiting_since = Instant::now();
-                }
-                continue;
-            }
             let Some(length) = read_request(self.device, &mut bytes) else { return };
             let request = FuseRequest::new(&bytes[..length]);
-            if request.is_write_back() && self.deferred.len() + length <= self.deferred.capacity() {
+            let is_in_process = simulation_thread.is_some();
+            if is_in_process && request.is_write_back() && self.deferred.len() + length <= self.deferred.capacity() {
                 self.defer_write_back(&bytes[..length]);
                 continue;
             }
@@ -116,14 +92,9 @@ impl SimulationServer<'_> {
                 continue;
             }
             self.apply_deferred();
-            let is_simulation = request.thread == simulation_thread;
-            let must_wait = match is_simulation {
-                true => request.operation == Operation::StatFs,
-                false => match thread_name(request.thread) {
-                    Some(name) if name != THREAD_NAME => {
-                        lock(&self.shared.other_threads).insert(name);
-                        true
-                    }
+            if simulation_thread.is_some_and(|thread| thread != request.thread) {
+                match thread_name(request.thread) {
+                    Some(name) if name != THREAD_NAME => drop(lock(&self.shared.other_threads).insert(name)),
                     // A serving thread or a child process closes its copy of a descriptor, so the file is still open.
                     _ if request.operation == Operation::Flush => {
                         self.reply_buffer.reset();
@@ -131,24 +102,11 @@ impl SimulationServer<'_> {
                         continue;
                     }
                     // The request comes from the kernel or another process.
-                    _ => false,
-                },
-            };
-            if !must_wait {
-                self.handle(&bytes[..length]);
-                continue;
+                    _ => {}
+                }
             }
-            if waiting.is_empty() {
-                waiting_since = Instant::now();
-            }
-            waiting.entry((is_simulation, request.thread)).or_default().push_back(bytes[..length].to_vec());
-            self.shared.has_waiters.store(true, Ordering::Relaxed);
+            self.handle(&bytes[..length]);
         }
-    }
-
-    /// Returns `true` if no request arrives within `timeout`.
-    fn is_quiet_for(&self, timeout: Timespec) -> bool {
-        poll(&mut [PollFd::new(self.device, PollFlags::IN)], Some(&timeout)) == Ok(0)
     }
 
     /// Acknowledges a write-back of a shared mapping, and defers applying the write.
@@ -201,34 +159,4 @@ impl SimulationServer<'_> {
 /// Returns the name of a thread of this process.
 fn thread_name(thread: u32) -> Option<String> {
     fs::read_to_string(format!("/proc/self/task/{thread}/comm")).ok().map(|name| name.trim().to_owned())
-}
-
-/// Returns `true` if all other threads of this process were asleep throughout the check. Threads that serve disks are
-/// ignored unless `include_servers` is set.
-pub(crate) fn all_threads_asleep(include_servers: bool) -> bool {
-    let own = gettid().as_raw_nonzero().to_string();
-    let sample = || -> Option<Vec<String>> {
-        let mut switch_counts = Vec::new();
-        for thread in fs::read_dir("/proc/self/task").ok()? {
-            let thread = thread.ok()?;
-            if thread.file_name() == *own {
-                continue;
-            }
-            let status = fs::read_to_string(thread.path().join("status")).ok()?;
-            let field = |name: &str| status.lines().find_map(|line| line.strip_prefix(name)).unwrap_or_default().trim();
-            if !include_servers && field("Name:") == THREAD_NAME {
-                continue;
-            }
-            // State `D` also counts as asleep. A thread is in this state while it waits for a file lock whose holder is
-            // waiting for a FUSE reply.
-            if !field("State:").starts_with(['S', 'D']) {
-                return None;
-            }
-            // The number of times that the thread has gone to sleep.
-            switch_counts.push(field("voluntary_ctxt_switches:").to_owned());
-        }
-        Some(switch_counts)
-    };
-    let before = sample();
-    before.is_some() && before == sample()
 }

@@ -19,6 +19,7 @@
 //! * `local_clock`: a node's local time.
 //! * [`host_task`] and `task_reordering`: pausable tasks and their seeded scheduling order.
 //! * [`process_table`]: the paused, halted and panicked processes.
+//! * `run_local`: state that outlives a host's processes, such as the sandbox of its programs.
 //! * `election_timers`: delivery of `election_timeout` faults.
 //! * [`manual_faults`]: faults injected by test code.
 //! * [`instrumentation`] and [`fault_points`]: `sometimes!` and `buggify!` in the code of a service.
@@ -59,6 +60,7 @@ pub mod process_table;
 pub mod real_io;
 pub mod rpc_transport;
 mod rpc_types;
+pub(crate) mod run_local;
 pub mod sim_disk;
 pub mod sim_network;
 pub mod sim_state;

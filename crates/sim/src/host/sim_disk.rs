@@ -362,7 +362,7 @@ impl Host {
     }
 
     /// Records the data directory's activity in the last step, and returns the latency that this activity incurred.
-    pub(crate) fn end_step(&self) -> Duration {
+    pub fn end_step(&self) -> Duration {
         let disk = self.disk_device();
         let (latency, power_loss_fault) = disk.data_dir.end_step();
         if let Some(fault) = power_loss_fault {

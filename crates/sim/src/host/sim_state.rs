@@ -25,8 +25,9 @@ use crate::fault::schedule::IneffectiveFault;
 use schism_trace::rng;
 use schism_trace::{EventKind, HostId, MessageId, MessageKind};
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 /// The configuration of a [`SimState`].
@@ -69,6 +70,10 @@ pub struct SimState {
     /// Whether requests and replies travel on an external network.
     has_external_network: bool,
     describes_messages: bool,
+    expects_disk_faults: AtomicBool,
+    /// The files of the external programs that have run.
+    programs: Mutex<BTreeSet<PathBuf>>,
+    abort_reason: OnceLock<String>,
 }
 
 /// A message that is about to be sent.
@@ -121,6 +126,9 @@ impl SimState {
             real_io: None,
             has_external_network: false,
             describes_messages: false,
+            expects_disk_faults: AtomicBool::new(false),
+            programs: Mutex::default(),
+            abort_reason: OnceLock::new(),
         }
     }
 
@@ -244,6 +252,36 @@ impl SimState {
         }
         self.recorder.record(host, EventKind::Panic);
         self.processes.report_panic(NodePanic { host, t_ns: self.recorder.now_ns(), message });
+    }
+
+    /// Ends the run without a verdict, because the simulator cannot continue. Only the first reason is kept.
+    pub fn abort(&self, reason: String) {
+        self.abort_reason.get_or_init(|| reason);
+    }
+
+    /// Returns the reason why the run was aborted, if it was.
+    pub(crate) fn abort_reason(&self) -> Option<&String> {
+        self.abort_reason.get()
+    }
+
+    /// Declares that faults may affect the disks in this run. Call this before the first external program starts.
+    pub fn expect_disk_faults(&self) {
+        self.expects_disk_faults.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns whether faults may affect the disks in this run.
+    pub fn expects_disk_faults(&self) -> bool {
+        self.expects_disk_faults.load(Ordering::Relaxed)
+    }
+
+    /// Records that the run depends on this executable or script.
+    pub fn record_program(&self, path: &Path) {
+        lock(&self.programs).insert(path.to_owned());
+    }
+
+    /// Takes the recorded executables and scripts.
+    pub(crate) fn take_programs(&self) -> BTreeSet<PathBuf> {
+        std::mem::take(&mut lock(&self.programs))
     }
 
     /// Records that a fault could not take effect. The run then does not show whether the system tolerates that fault.

@@ -86,6 +86,8 @@ pub struct Stream {
     outgoing: Arc<Mutex<Pipe>>,
     is_loopback: bool,
     is_shut_down: bool,
+    /// Whether closing the stream resets the connection, even if all data has been read.
+    pub(crate) resets_on_close: bool,
     /// Randomizes the scheduling order of readers that were not started with [`Host::spawn`].
     yielder: RandomYield,
 }
@@ -109,6 +111,7 @@ impl Stream {
             outgoing,
             is_loopback,
             is_shut_down: false,
+            resets_on_close: false,
             yielder: RandomYield::default(),
         }
     }
@@ -254,10 +257,10 @@ impl Drop for Stream {
             (pipe.unread > 0, pipe.arrived.values().any(|segment| !segment.bytes.is_empty()))
         };
         // Data that is still in flight also causes a reset, but the peer reads the end of the stream first.
-        if has_unread_arrivals && !self.is_shut_down {
+        if (has_unread_arrivals || self.resets_on_close) && !self.is_shut_down {
             lock(&self.outgoing).ends_with_reset = true;
         }
-        if has_unread {
+        if has_unread || self.resets_on_close {
             self.send_reset((self.local, self.peer), &self.incoming);
         }
         self.shutdown_write();
@@ -417,6 +420,7 @@ impl Host {
             outgoing,
             is_loopback,
             is_shut_down: false,
+            resets_on_close: false,
             yielder,
         })
     }

@@ -113,6 +113,15 @@ impl TcpStream {
         Ok(())
     }
 
+    /// Makes closing the stream reset the connection.
+    ///
+    /// # Errors
+    /// Never fails. The `Result` matches tokio's signature.
+    pub fn set_zero_linger(&self) -> io::Result<()> {
+        lock(&self.ends.stream).resets_on_close = true;
+        Ok(())
+    }
+
     /// Splits the stream into borrowed read and write halves.
     pub fn split(&mut self) -> (ReadHalf<'_>, WriteHalf<'_>) {
         (ReadHalf(&self.ends), WriteHalf(&self.ends))

@@ -32,10 +32,13 @@ use crate::fault::message_chaos::MessageFault;
 use crate::fault::schedule::{FaultSchedule, IneffectiveFault};
 use crate::host::event_recorder::EventRecorder;
 use crate::host::process_table::{NodeExit, NodePanic};
+use crate::host::run_local::RunLocals;
 use crate::host::sim_state::{SimState, SimStateConfig};
 use crate::host::{Host, interpose};
 use run_controller::RunController;
 use schism_trace::{EventKind, HostId, MAX_EVENTS, Trace};
+use std::collections::BTreeSet;
+use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -84,6 +87,8 @@ pub struct SimOutput {
     pub ended_ns: u64,
     /// The number of bytes sent between nodes. The digest excludes this count, but includes the hash of each message.
     pub bytes_between_nodes: u64,
+    /// The executables and scripts that ran as simulated processes. A replay needs the same ones.
+    pub programs: BTreeSet<PathBuf>,
 }
 
 /// An error that prevents a simulation from completing.
@@ -115,6 +120,9 @@ pub enum SimulationError {
     /// The caller cancelled the run.
     #[error("the run was stopped")]
     Stopped,
+    /// An external program cannot be simulated.
+    #[error("{0}")]
+    Aborted(String),
     /// A host returned an error.
     #[error("the simulation failed: {0}")]
     Host(String),
@@ -168,11 +176,16 @@ pub fn simulate_while<W: SimWorkload + 'static>(
         .with_external_network(simulator == Some(SimulatorKind::Turmoil))
         .with_message_descriptions(workload.describes_messages());
     sim_state.fault_points().allow_until(spec.quiet_period_start_ns());
-    let sim_state = Arc::new(sim_state);
+    if spec.may_have_disk_faults() {
+        sim_state.expect_disk_faults();
+    }
+    let (sim_state, _run_locals) = (Arc::new(sim_state), RunLocals);
     let hosts: Vec<Host> =
         (0..spec.topology.host_count() as u16).map(|id| Host::new(HostId(id), sim_state.clone())).collect();
     let progress = StepCounter::current();
+    let check_aborted = || sim_state.abort_reason().cloned().map(SimulationError::Aborted).map_or(Ok(()), Err);
     let check_continue = || {
+        check_aborted()?;
         if !should_continue() {
             return Err(SimulationError::Stopped);
         }
@@ -189,7 +202,7 @@ pub fn simulate_while<W: SimWorkload + 'static>(
         Some(SimulatorKind::Fast) => fast_simulator::run(spec, hosts, workload, controller, &check_continue),
         None => per_host_runtime::run(spec, &hosts, workload, controller, &check_continue),
     };
-    let output = result.map(|controller| finish(controller, workload, simulator));
+    let output = check_aborted().and(result).map(|controller| finish(controller, workload, simulator));
     progress.end();
     output
 }
@@ -242,6 +255,7 @@ fn finish<W: SimWorkload>(
         exits: sim_state.processes().take_exits(),
         ended_ns: ended_at.as_nanos() as u64,
         bytes_between_nodes: sim_state.bytes_between_nodes(),
+        programs: sim_state.take_programs(),
     };
     (output, record)
 }

@@ -59,6 +59,11 @@ impl SimulationSpec {
         FaultTimeline::from_schedule(&self.schedule, self.duration_ms)
     }
 
+    /// Returns `true` if a fault of the schedule or of a pattern may affect a disk.
+    pub fn may_have_disk_faults(&self) -> bool {
+        !self.patterns.patterns.is_empty() || self.schedule.faults.iter().any(|fault| fault.kind.is_disk_fault())
+    }
+
     /// Returns the initial fault state, in which no fault is active.
     ///
     /// # Errors

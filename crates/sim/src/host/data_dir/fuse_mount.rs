@@ -7,6 +7,9 @@
 //!
 //! The destructors of a crashed process cannot write. The next process gets a new mount, so leftover handles cannot
 //! reach its files and the kernel retains no cached state.
+//!
+//! If the node runs external programs, `schism_process` mounts the file system for them, and simulates the latency of
+//! each sync.
 
 use super::{DataDirDiagnostics, NEEDS_PROCESS_ISOLATION};
 use crate::host::linux_namespaces::CONTAINER_HINT;
@@ -17,7 +20,8 @@ use schism_files::faults::DiskFaults;
 use schism_files::mount::{DiskClient, MountedDisk};
 use schism_trace::rng;
 use schism_trace::{EventKind, HostId};
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
+use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -30,8 +34,6 @@ thread_local! {
     /// The state of this thread's run: the root under which data directories are mounted (`None` if they are disabled),
     /// and their diagnostics.
     static RUN_STATE: RefCell<(Option<PathBuf>, DataDirDiagnostics)> = RefCell::default();
-    /// Whether any host has run since the last check for activity by other threads.
-    static HOSTS_HAVE_RUN: Cell<bool> = const { Cell::new(false) };
 }
 
 /// Initializes a run on this thread. The data directories are mounted under `root`, or are unavailable if it is `None`.
@@ -62,6 +64,10 @@ struct Mount {
 }
 
 impl Mount {
+    fn is_external(&self) -> bool {
+        self.disk.client() == DiskClient::TracedProcesses
+    }
+
     fn counts(&self) -> [u64; 3] {
         let files = self.disk.file_system();
         let (syncs, failures) = files.sync_and_failure_counts();
@@ -111,6 +117,11 @@ impl DataDir {
                 })
             })
             .map_err(|error| mount_error_message(&error))?;
+        self.attach(disk);
+        Ok(path)
+    }
+
+    fn attach(&self, disk: MountedDisk) {
         self.update_file_system(&disk, Duration::from_nanos(self.sim_state.recorder().now_ns()));
         let (sim_state, host) = (self.sim_state.clone(), self.host);
         disk.file_system().on_power_loss(move || sim_state.processes().set_halted(host, true));
@@ -118,15 +129,11 @@ impl DataDir {
         let is_detached = self.sim_state.processes().is_halted(host);
         disk.file_system().set_power(!is_detached);
         *lock(&self.mount) = Some(Mount { disk, is_detached, last_counts: [0; 3] });
-        // The current step may also start threads, so the next check must run.
-        HOSTS_HAVE_RUN.set(true);
-        Ok(path)
     }
 
     /// Prepares the file system for a step of its host.
     pub(crate) fn begin_step(&self, now: Duration) {
         if let Some(mount) = &*lock(&self.mount) {
-            HOSTS_HAVE_RUN.set(true);
             self.update_file_system(&mount.disk, now);
         }
     }
@@ -136,13 +143,10 @@ impl DataDir {
     pub(crate) fn end_step(&self) -> (Duration, Option<u32>) {
         let mut mount = lock(&self.mount);
         let Some(mount) = mount.as_mut().filter(|mount| !mount.is_detached) else { return (Duration::ZERO, None) };
-        if interpose::spawned_thread_count() > 0 {
-            // The check is slow, so run it only once for all hosts.
-            mount.disk.serve_pending_requests(HOSTS_HAVE_RUN.replace(false));
-        }
         let counts = mount.counts();
         let [syncs, synced, failures] = [0, 1, 2].map(|index| counts[index] - mount.last_counts[index]);
         mount.last_counts = counts;
+        let syncs = if mount.is_external() { 0 } else { syncs };
         if syncs > 0 {
             self.sim_state.recorder().record(self.host, EventKind::Sync { writes: synced as u32 });
         }
@@ -186,8 +190,11 @@ impl DataDir {
     pub(crate) fn detach(&self) {
         if let Some(mount) = lock(&self.mount).as_mut().filter(|mount| !mount.is_detached) {
             mount.is_detached = true;
-            mount.disk.flush();
-            mount.disk.file_system().set_power(false);
+            // A killed process runs no destructors, and the kernel still writes back its shared mappings.
+            if !mount.is_external() {
+                mount.disk.flush();
+                mount.disk.file_system().set_power(false);
+            }
         }
     }
 
@@ -248,5 +255,34 @@ impl Host {
                 panic!("{reason}")
             }
         }
+    }
+
+    /// Serves the data directory to external programs, through the FUSE device of a new mount in their namespace.
+    #[doc(hidden)]
+    pub fn serve_data_dir(&self, device: File) {
+        let data_dir = &self.disk_device().data_dir;
+        if lock(&data_dir.mount).is_none() {
+            let disk =
+                MountedDisk::new(Path::new(""), CrashModel::default(), CAPACITY_BYTES, DiskClient::TracedProcesses);
+            data_dir.attach(disk.expect("creating a disk should not fail unless it is mounted"));
+        }
+        let mount = lock(&data_dir.mount);
+        interpose::without_interposition(|| mount.as_ref().map(|mount| mount.disk.serve_device(device)));
+    }
+
+    /// Calls `install` while the data directory has no faults, and then makes the directory durable.
+    #[doc(hidden)]
+    pub fn install_in_data_dir<T>(&self, install: impl FnOnce() -> T) -> T {
+        let mount = &self.disk_device().data_dir.mount;
+        lock(mount).iter().for_each(|mount| mount.disk.file_system().set_faults(DiskFaults::default()));
+        let result = install();
+        self.sync_data_dir();
+        result
+    }
+
+    /// Makes everything in the data directory durable.
+    #[doc(hidden)]
+    pub fn sync_data_dir(&self) {
+        lock(&self.disk_device().data_dir.mount).iter().for_each(|mount| mount.disk.file_system().sync_all());
     }
 }

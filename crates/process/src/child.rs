@@ -1,0 +1,78 @@
+//! The handle of a running program.
+
+use crate::output::Output;
+use crate::pipe::{PipeReader, PipeWriter, pipe};
+use schism_sim::host::Host;
+use std::process::ExitStatus;
+use std::rc::Rc;
+use tokio::sync::watch;
+
+/// The exit code of a Rust program whose main thread has panicked.
+const PANIC_EXIT_CODE: i32 = 101;
+/// The number of output lines in the description of an exit.
+const REPORTED_LINES: usize = 8;
+
+/// A program that runs on a simulated host.
+pub struct Child {
+    /// The program's standard input, if the command is [piped](crate::Command::piped).
+    pub stdin: Option<PipeWriter>,
+    /// The program's standard output, if the command is [piped](crate::Command::piped).
+    pub stdout: Option<PipeReader>,
+    host: Host,
+    program: String,
+    output: Rc<Output>,
+    status: watch::Receiver<Option<ExitStatus>>,
+}
+
+/// The counterparts of a [`Child`] that belong to the process.
+pub(crate) struct ChildEnds {
+    pub stdin: PipeReader,
+    pub stdout: Option<PipeWriter>,
+    pub output: Rc<Output>,
+    pub status: watch::Sender<Option<ExitStatus>>,
+}
+
+impl Child {
+    pub(crate) fn new(host: &Host, program: &str, is_piped: bool) -> (Child, ChildEnds) {
+        let ((stdin_reader, stdin_writer), (stdout_reader, stdout_writer)) = (pipe(), pipe());
+        let (output, (sender, status)) = (Rc::new(Output::new(host)), watch::channel(None));
+        let stdout = is_piped.then_some(stdout_writer);
+        let ends = ChildEnds { stdin: stdin_reader, stdout, output: output.clone(), status: sender };
+        let (stdin, stdout) = (is_piped.then_some(stdin_writer), is_piped.then_some(stdout_reader));
+        (Child { stdin, stdout, host: host.clone(), program: program.to_owned(), output, status }, ends)
+    }
+
+    /// Waits for the program to exit. This never completes if the program could not be simulated.
+    pub async fn wait(&self) -> ExitStatus {
+        let status = self.status.clone().wait_for(Option::is_some).await.ok().and_then(|status| *status);
+        match status {
+            Some(status) => status,
+            None => std::future::pending().await,
+        }
+    }
+
+    /// Returns the last 64 KiB of the program's standard error and, unless it is piped, its standard output.
+    pub fn output(&self) -> String {
+        self.output.tail()
+    }
+
+    /// Waits for the program to exit, and then ends the node's other processes, as a service manager would. The node
+    /// restarts one second later.
+    ///
+    /// A fatal signal or a Rust panic fails the run. Any other exit is treated like [`Host::exit`].
+    ///
+    /// # Panics
+    /// Panics if the host is not a node.
+    pub async fn supervise(&self) -> ! {
+        let status = self.wait().await;
+        let output = self.output();
+        let lines: Vec<&str> = output.lines().collect();
+        let last_lines = lines[lines.len().saturating_sub(REPORTED_LINES)..].join("\n");
+        let reason = format!("`{}` ended with {status}; its last output:\n{last_lines}", self.program);
+        if status.code().is_some_and(|code| code != PANIC_EXIT_CODE) {
+            self.host.exit(reason)
+        }
+        self.host.sim_state().report_panic(self.host.id(), reason);
+        std::future::pending().await
+    }
+}

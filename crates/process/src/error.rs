@@ -1,0 +1,59 @@
+//! The reasons why a program cannot be simulated.
+
+use schism_sim::host::Host;
+use std::io;
+
+/// A problem with the machine or a limit of the simulator. It ends the run without a verdict on the program.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum ProcessError {
+    /// The operating system or the processor is not supported.
+    #[error("unmodified programs can be simulated only on x86-64 Linux")]
+    UnsupportedPlatform,
+    /// The program does not exist or is not executable.
+    #[error("no such executable file; install the program, or give its path")]
+    NotFound,
+    /// This user may not create namespaces.
+    #[error("{0}")]
+    NamespacesForbidden(String),
+    /// The simulated disk cannot be mounted.
+    #[error(
+        "disk faults need a FUSE file system, which cannot be mounted ({0}); run `sudo modprobe fuse` and \
+         `sudo chmod 666 /dev/fuse`, or start the container with `--device /dev/fuse`"
+    )]
+    NoFuse(io::Error),
+    /// An operation of the simulator on a process failed.
+    #[error("cannot {action}: {source}")]
+    Os {
+        /// The operation, as a verb phrase.
+        action: &'static str,
+        /// The error of the operating system.
+        source: io::Error,
+    },
+    /// The program uses a feature of the kernel that is not simulated.
+    #[error("the simulator does not support {0}")]
+    Unsupported(String),
+    /// A thread ran for this many seconds of CPU time without a system call that the simulator handles.
+    #[error(
+        "a thread ran for {0} s without waiting; threads switch only at system calls, so a thread that spins until \
+         another one acts cannot be simulated"
+    )]
+    Spinning(u64),
+    /// A thread waited in the kernel for this many seconds.
+    #[error("a thread waited in the kernel for {0} s, on a file that is not simulated, such as a named pipe")]
+    Blocked(u64),
+    /// Something outside the simulation killed a process.
+    #[error("the process was killed from outside the simulation; the machine may be out of memory")]
+    Killed,
+}
+
+/// Returns a function that converts an error of the operating system that occurred during `action`.
+pub(crate) fn cannot<E: Into<io::Error>>(action: &'static str) -> impl FnOnce(E) -> ProcessError {
+    move |source| ProcessError::Os { action, source: source.into() }
+}
+
+/// Ends the run because `program` cannot be simulated.
+pub(crate) fn abort_run(host: &Host, program: &str, error: &ProcessError) {
+    let (name, seconds) = (host.name(), host.now_ns() as f64 / 1e9);
+    host.sim_state().abort(format!("cannot simulate `{program}` on {name} at {seconds:.3} s: {error}"));
+}

@@ -1,0 +1,53 @@
+//! Runs unmodified Linux programs on simulated hosts, in virtual time.
+//!
+//! A program that a [`Command`] starts is an ordinary process, which the simulator traces. One thread runs at a time,
+//! in an order that the seed determines. The simulator implements the system calls for time, randomness, sockets and
+//! waiting, and leaves the others to the kernel. The links, clocks, disks and faults of the [`Host`] therefore apply to
+//! the program, and a run is reproducible.
+//!
+//! ```no_run
+//! use schism_process::Command;
+//! use schism_sim::host::Host;
+//!
+//! async fn run_node(host: Host) {
+//!     let server = Command::new("redis-server").args(["--protected-mode", "no"]).spawn(&host);
+//!     server.supervise().await
+//! }
+//! ```
+//!
+//! This requires Linux 5.12 or later on x86-64, and unprivileged user namespaces. It is not a security sandbox.
+//! `docs/design/processes.md` describes the design and its limits.
+//!
+//! [`Host`]: schism_sim::host::Host
+#![cfg_attr(not(all(target_os = "linux", target_arch = "x86_64")), allow(dead_code))]
+
+mod child;
+mod command;
+mod error;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod linux;
+mod output;
+mod pipe;
+mod spawn;
+mod wait_queue;
+
+pub use child::Child;
+pub use command::{Command, DATA_DIR};
+pub use error::ProcessError;
+pub use pipe::{PipeReader, PipeWriter};
+
+#[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
+mod linux {
+    use crate::ProcessError;
+    use crate::child::ChildEnds;
+    use crate::command::ResolvedCommand;
+    use schism_sim::host::Host;
+
+    pub(crate) fn check_support() -> Result<(), ProcessError> {
+        Err(ProcessError::UnsupportedPlatform)
+    }
+
+    pub(crate) fn spawn(_: &Host, _: &ResolvedCommand, _: ChildEnds) -> Result<(), ProcessError> {
+        Err(ProcessError::UnsupportedPlatform)
+    }
+}

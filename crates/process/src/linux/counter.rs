@@ -1,0 +1,48 @@
+//! The counter behind eventfd(2) and timerfd_create(2).
+
+use super::channel::{READABLE, Readiness, WRITABLE};
+use crate::wait_queue::WaitQueue;
+use nix::errno::Errno;
+use std::cell::Cell;
+use std::task::Waker;
+
+/// A number that is readable while it is not zero.
+#[derive(Default)]
+pub(super) struct Counter {
+    value: Cell<u64>,
+    /// Whether a read takes 1 instead of the whole value.
+    is_semaphore: bool,
+    waiters: WaitQueue,
+}
+
+impl Counter {
+    pub(super) fn new(value: u64, is_semaphore: bool) -> Counter {
+        Counter { value: Cell::new(value), is_semaphore, waiters: WaitQueue::default() }
+    }
+
+    pub(super) fn add(&self, amount: u64) {
+        self.value.set(self.value.get().saturating_add(amount));
+        self.waiters.notify();
+    }
+
+    pub(super) fn clear(&self) {
+        self.value.set(0);
+    }
+
+    pub(super) fn read(&self, max_bytes: usize) -> Result<Vec<u8>, Errno> {
+        let amount = match self.value.get() {
+            _ if max_bytes < size_of::<u64>() => return Err(Errno::EINVAL),
+            0 => return Err(Errno::EAGAIN),
+            _ if self.is_semaphore => 1,
+            value => value,
+        };
+        self.value.set(self.value.get() - amount);
+        Ok(amount.to_ne_bytes().to_vec())
+    }
+
+    /// Returns the current events, and wakes `waker` when they may have changed.
+    pub(super) fn poll(&self, waker: &Waker) -> Readiness {
+        let events = if self.value.get() > 0 { READABLE | WRITABLE } else { WRITABLE };
+        Readiness { events, edges: self.waiters.register(waker) }
+    }
+}

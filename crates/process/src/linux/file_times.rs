@@ -1,0 +1,77 @@
+//! Replaces the parts of a file's status that differ between runs.
+
+use super::clock::NANOS_PER_SECOND;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::fs::Metadata;
+use std::os::unix::fs::MetadataExt;
+
+/// A `struct stat`, and the indices of its words. Each time is followed by its nanoseconds.
+pub(super) type Stat = [u64; 18];
+const DEVICE: usize = 0;
+const INODE: usize = 1;
+const LINKS: usize = 2;
+const MODE: usize = 3;
+const BLOCK_SIZE: usize = 7;
+const ACCESSED: usize = 9;
+const MODIFIED: usize = 11;
+
+/// Returns the status of a pipe or socket with this file type.
+pub(super) fn special_file(file_type: u32) -> Stat {
+    let mut stat = Stat::default();
+    (stat[LINKS], stat[MODE], stat[BLOCK_SIZE]) = (1, u64::from(file_type | 0o600), 4096);
+    stat
+}
+
+/// The simulated times of the files that the kernel stamps with the real clock: those in the sandbox's memory and in
+/// `/proc`. The simulated disk keeps its own times.
+pub(super) struct FileTimes {
+    /// The device number of the sandbox's memory.
+    device: u64,
+    /// The real time at which the sandbox was created, in seconds and nanoseconds. Simulated times are years earlier.
+    real_start: [u64; 2],
+    /// The time of directories and of files that no program has written, in nanoseconds.
+    initial_ns: u64,
+    /// The times of the other files, by inode number.
+    modified_ns: RefCell<BTreeMap<u64, u64>>,
+    /// The device numbers that programs have seen, in order. The kernel assigns new ones to each sandbox.
+    devices: RefCell<Vec<u64>>,
+}
+
+impl FileTimes {
+    /// Creates the table from the metadata of the sandbox's writable directory.
+    pub(super) fn new(root: &Metadata, initial_ns: u64) -> FileTimes {
+        let (modified_ns, devices) = Default::default();
+        let real_start = [root.atime() as u64, root.atime_nsec() as u64];
+        FileTimes { device: root.dev(), real_start, initial_ns, modified_ns, devices }
+    }
+
+    pub(super) fn is_in_memory(&self, file: &Metadata) -> bool {
+        file.dev() == self.device
+    }
+
+    pub(super) fn set_modified(&self, inode: u64, wall_ns: u64) {
+        self.modified_ns.borrow_mut().insert(inode, wall_ns);
+    }
+
+    /// Forgets the device numbers, because a new mount may or may not reuse the number of the one that it replaces.
+    pub(super) fn forget_devices(&self) {
+        self.devices.take();
+    }
+
+    /// Makes a status the same in every run. The times of access and of the last change become that of modification.
+    pub(super) fn normalize(&self, stat: &mut Stat) {
+        let mut modified = [stat[MODIFIED], stat[MODIFIED + 1]];
+        if modified >= self.real_start {
+            let written = self.modified_ns.borrow().get(&stat[INODE]).copied().filter(|_| stat[DEVICE] == self.device);
+            let wall_ns = written.unwrap_or(self.initial_ns);
+            modified = [wall_ns / NANOS_PER_SECOND, wall_ns % NANOS_PER_SECOND];
+        }
+        stat[ACCESSED..][..6].copy_from_slice([modified; 3].as_flattened());
+        let mut devices = self.devices.borrow_mut();
+        if !devices.contains(&stat[DEVICE]) {
+            devices.push(stat[DEVICE]);
+        }
+        stat[DEVICE] = 1 + devices.iter().take_while(|device| **device != stat[DEVICE]).count() as u64;
+    }
+}

@@ -1,0 +1,57 @@
+//! Adapts the asynchronous sockets of the simulated network to system calls.
+
+use super::channel::{READABLE, Readiness, to_errno};
+use crate::wait_queue::WaitQueue;
+use nix::errno::Errno;
+use nix::poll::PollFlags;
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
+
+/// The address of a socket that is not bound.
+pub(super) const UNBOUND: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0);
+
+/// The future of the next connection or datagram.
+pub(super) type Arrival<T> = Pin<Box<dyn Future<Output = io::Result<T>>>>;
+
+/// Returns the result of an operation that is asynchronous only to match tokio's signature, such as `bind`.
+pub(super) fn complete<T>(operation: impl Future<Output = io::Result<T>>) -> Result<T, Errno> {
+    match pin!(operation).poll(&mut Context::from_waker(Waker::noop())) {
+        Poll::Ready(result) => result.map_err(|error| to_errno(error.kind())),
+        Poll::Pending => unreachable!("the operation should not wait"),
+    }
+}
+
+/// The connections or datagrams that arrive at a port. It has no task, so that dropping it frees the port at once.
+pub(super) struct Incoming<T> {
+    receive: Box<dyn Fn() -> Arrival<T>>,
+    arrival: Arrival<T>,
+    first: Option<T>,
+    waiters: Arc<WaitQueue>,
+}
+
+impl<T> Incoming<T> {
+    pub(super) fn new(receive: impl Fn() -> Arrival<T> + 'static) -> Incoming<T> {
+        Incoming { arrival: receive(), receive: Box::new(receive), first: None, waiters: Arc::default() }
+    }
+
+    /// Returns the first item, which the caller may take.
+    pub(super) fn first(&mut self) -> &mut Option<T> {
+        if self.first.is_none() {
+            let waker = Waker::from(self.waiters.clone());
+            if let Poll::Ready(item) = self.arrival.as_mut().poll(&mut Context::from_waker(&waker)) {
+                (self.first, self.arrival) = (item.ok(), (self.receive)());
+                self.waiters.notify();
+            }
+        }
+        &mut self.first
+    }
+
+    /// Returns whether an item has arrived, and wakes `waker` when that may have changed.
+    pub(super) fn poll(&mut self, waker: &Waker) -> Readiness {
+        let events = if self.first().is_some() { READABLE } else { PollFlags::empty() };
+        Readiness { events, edges: self.waiters.register(waker) }
+    }
+}

@@ -1,0 +1,176 @@
+//! The state that the processes of a host share. It outlives crashes, and ends with the run.
+
+use super::clock::{CLOCK_FILE, Clock};
+use super::descriptor::{Descriptor, Object};
+use super::file_times::FileTimes;
+use super::futex::Futexes;
+use super::image;
+use super::process::Process;
+use super::sandbox::{Sandbox, WRITABLE_ROOT};
+use super::tracee::signal_bit;
+use crate::child::ChildEnds;
+use crate::command::ResolvedCommand;
+use crate::error::cannot;
+use crate::wait_queue::WaitQueue;
+use crate::{DATA_DIR, ProcessError};
+use nix::libc::{CLOCK_REALTIME, SIGKILL};
+use nix::sys::signal::Signal;
+use rand::Rng;
+use schism_sim::host::Host;
+use schism_sim::host::ip_address::host_address;
+use schism_trace::HostId;
+use schism_trace::rng::{self, RngStream};
+use std::cell::{Cell, RefCell};
+use std::os::unix::process::ExitStatusExt;
+use std::path::Path;
+use std::process::ExitStatus;
+use std::rc::Rc;
+
+/// The simulated kernel of a host.
+pub(super) struct Machine {
+    pub host: Host,
+    pub clock: Rc<Clock>,
+    pub futexes: Futexes,
+    pub file_times: FileTimes,
+    /// Whether the data directory is on the host's simulated disk. It is in memory if no fault can affect it, which is
+    /// faster and does not need FUSE.
+    pub has_simulated_disk: bool,
+    /// Notified when a signal has been sent, or a process has loaded a program or has ended.
+    pub process_events: WaitQueue,
+    /// The number of processes that have ended.
+    pub exit_count: Cell<u64>,
+    /// The processes, oldest first.
+    processes: RefCell<Vec<Rc<Process>>>,
+    scheduling: RefCell<RngStream>,
+    entropy: RefCell<RngStream>,
+    sandbox: Sandbox,
+}
+
+impl Machine {
+    pub(super) fn new(host: &Host) -> Result<Machine, ProcessError> {
+        let sim_state = host.sim_state();
+        let ids = (1..).map(HostId).take_while(|id| sim_state.has_host(*id));
+        let hosts: String = ids.map(|id| format!("{} {}\n", host_address(id), sim_state.host_name(id))).collect();
+        let sandbox = Sandbox::new(host.name(), &format!("127.0.0.1 localhost\n{hosts}"))?;
+        let clock = Clock::new(host, &sandbox.outside_path(CLOCK_FILE)).map_err(cannot("create the clock"))?;
+        let root = sandbox.outside_path(WRITABLE_ROOT).metadata().map_err(cannot("access a sandbox"))?;
+        let file_times = FileTimes::new(&root, clock.read(CLOCK_REALTIME as u64));
+        let stream = |purpose: &str| RefCell::new(rng::stream(sim_state.seed(), &format!("{purpose} {}", host.id().0)));
+        Ok(Machine {
+            host: host.clone(),
+            clock: Rc::new(clock),
+            futexes: Futexes::default(),
+            file_times,
+            has_simulated_disk: sim_state.is_node(host.id()) && sim_state.expects_disk_faults(),
+            process_events: WaitQueue::default(),
+            exit_count: Cell::new(0),
+            processes: RefCell::default(),
+            scheduling: stream("threads"),
+            entropy: stream("entropy"),
+            sandbox,
+        })
+    }
+
+    /// Returns a random number below `bound` for a scheduling decision.
+    pub(super) fn random_below(&self, bound: u64) -> u64 {
+        rng::scale_below(self.scheduling.borrow_mut().next_u64(), bound)
+    }
+
+    /// Fills `bytes` with random numbers for a program.
+    pub(super) fn fill_random(&self, bytes: &mut [u8]) {
+        self.entropy.borrow_mut().fill_bytes(bytes);
+    }
+
+    /// Creates the process of a command. It is stopped before its first instruction.
+    pub(super) fn start_program(
+        &self,
+        command: &ResolvedCommand,
+        ends: ChildEnds,
+    ) -> Result<Rc<Process>, ProcessError> {
+        // A new mount has none of the pages that the kernel cached before a power loss.
+        if self.has_simulated_disk && self.processes.borrow().is_empty() {
+            self.host.serve_data_dir(self.sandbox.mount_fuse().map_err(ProcessError::NoFuse)?);
+            self.file_times.forget_devices();
+        }
+        for (name, contents) in command.files {
+            let path = format!("{DATA_DIR}/{name}");
+            if !self.sandbox.has_file(&path) {
+                self.host.install_in_data_dir(|| self.sandbox.create_file(&path, contents.as_bytes()))?;
+            }
+        }
+        // An argument that names a file is usually a script.
+        let scripts = command.args.iter().map(|arg| command.current_dir.join(arg));
+        scripts.filter(|path| path.is_file()).for_each(|path| self.record_program(&path));
+        let ChildEnds { stdin, stdout, output, status } = ends;
+        let stdout = stdout.map_or_else(|| Object::Output(output.clone()), |writer| Object::Pipe(writer.into()));
+        let streams = [Object::Pipe(stdin.into()), stdout, Object::Output(output)];
+        let descriptors = (0..).zip(streams.map(|object| Descriptor::new(object, false))).collect();
+        let process = Process { status: Some(status), ..Process::new(self.sandbox.exec(command)?, descriptors) };
+        let process = self.add_process(process);
+        self.on_exec(&process).inspect_err(|_| self.end_process(&process, None))?;
+        Ok(process)
+    }
+
+    fn record_program(&self, path: &Path) {
+        if !path.starts_with(WRITABLE_ROOT) {
+            self.host.sim_state().record_program(path);
+        }
+    }
+
+    pub(super) fn add_process(&self, process: Process) -> Rc<Process> {
+        let process = Rc::new(process);
+        self.processes.borrow_mut().push(process.clone());
+        process
+    }
+
+    /// Prepares a process that has loaded a new program.
+    pub(super) fn on_exec(&self, process: &Process) -> Result<(), ProcessError> {
+        let tracee = process.leader;
+        let program = tracee.proc_path("exe").read_link().map_err(cannot("identify a program"))?;
+        self.record_program(&program);
+        process.program.replace(program.display().to_string());
+        process.descriptors.borrow_mut().retain(|fd, _| tracee.proc_path(&format!("fd/{fd}")).is_symlink());
+        process.is_independent.set(true);
+        self.process_events.notify();
+        let mut random_bytes = [0; 16];
+        self.fill_random(&mut random_bytes);
+        image::prepare(tracee, random_bytes)
+    }
+
+    /// Kills a process unless it has ended, and waits until it is gone. `wait_status` is `None` if the simulator ends
+    /// the process, which its [`Child`](crate::Child) then does not learn.
+    pub(super) fn end_process(&self, process: &Rc<Process>, wait_status: Option<i32>) {
+        let Some(index) = self.processes.borrow().iter().position(|known| Rc::ptr_eq(known, process)) else { return };
+        self.processes.borrow_mut().remove(index);
+        process.leader.kill(Signal::SIGKILL);
+        // The kernel reports the death of the first thread only after those of the others.
+        for (thread, task) in process.threads.take() {
+            task.abort();
+            if thread != process.leader {
+                thread.reap();
+            }
+        }
+        process.leader.reap();
+        self.sandbox.reap_orphans();
+        process.descriptors.take();
+        process.alarm.take();
+        process.is_independent.set(true);
+        if let Some(sender) = &process.status {
+            sender.send_replace(wait_status.map(ExitStatus::from_raw));
+        }
+        self.exit_count.set(self.exit_count.get() + 1);
+        self.futexes.wake_shared();
+        self.on_signal_sent();
+    }
+
+    /// Lets waiting threads check for signals. `SIGKILL` takes effect without a stop, so this also ends its targets.
+    pub(super) fn on_signal_sent(&self) {
+        self.process_events.notify();
+        let processes = self.processes.borrow().clone();
+        for process in processes {
+            if process.leader.signals().is_ok_and(|signals| signals.pending & signal_bit(SIGKILL) != 0) {
+                self.end_process(&process, Some(SIGKILL));
+            }
+        }
+    }
+}

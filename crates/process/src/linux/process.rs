@@ -1,0 +1,63 @@
+//! The state that the simulator keeps for a process.
+
+use super::clock::Timer;
+use super::descriptor::{Descriptor, OpenFile};
+use super::tracee::Tracee;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::process::ExitStatus;
+use std::rc::Rc;
+use tokio::sync::watch;
+use tokio::task::AbortHandle;
+
+/// A process of a host.
+pub(super) struct Process {
+    /// The first thread, whose ID is that of the process.
+    pub leader: Tracee,
+    /// The path of the executable, for errors.
+    pub program: RefCell<String>,
+    /// The threads that have not exited, with their tasks, oldest first.
+    pub threads: RefCell<Vec<(Tracee, AbortHandle)>>,
+    pub descriptors: RefCell<BTreeMap<i32, Descriptor>>,
+    /// The timer that sends `SIGALRM`.
+    pub alarm: RefCell<Option<Timer>>,
+    /// Whether the process has loaded a program or has ended. After `vfork`, its parent waits for this.
+    pub is_independent: Cell<bool>,
+    /// The sender of the exit status, if a [`Command`](crate::Command) started the process.
+    pub status: Option<watch::Sender<Option<ExitStatus>>>,
+}
+
+impl Process {
+    pub(super) fn new(leader: Tracee, descriptors: BTreeMap<i32, Descriptor>) -> Process {
+        Process {
+            leader,
+            program: RefCell::default(),
+            threads: RefCell::default(),
+            descriptors: RefCell::new(descriptors),
+            alarm: RefCell::default(),
+            is_independent: Cell::new(false),
+            status: None,
+        }
+    }
+
+    /// Returns the state of a new child process.
+    pub(super) fn fork(&self, child: Tracee) -> Process {
+        Process { program: self.program.clone(), ..Process::new(child, self.descriptors.borrow().clone()) }
+    }
+
+    pub(super) fn descriptor(&self, fd: u64) -> Option<Descriptor> {
+        self.descriptors.borrow().get(&(fd as i32)).cloned()
+    }
+
+    /// Returns the file of `fd` if the simulator implements it.
+    pub(super) fn file(&self, fd: u64) -> Option<Rc<OpenFile>> {
+        if let Descriptor::Simulated(file) = self.descriptor(fd)? { Some(file) } else { None }
+    }
+
+    /// Records what `fd` refers to. `None` means that it is closed, or that the kernel handles it alone.
+    pub(super) fn set_descriptor(&self, fd: u64, descriptor: Option<Descriptor>) {
+        let mut descriptors = self.descriptors.borrow_mut();
+        descriptors.remove(&(fd as i32));
+        descriptors.extend(descriptor.map(|descriptor| (fd as i32, descriptor)));
+    }
+}

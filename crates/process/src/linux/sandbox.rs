@@ -1,0 +1,250 @@
+//! The namespaces and mounts of a host.
+//!
+//! A sandbox gives programs the same process IDs, paths and limits in every run, a read-only view of the machine's
+//! files, and no network. Its first process never runs code of its own: the simulator injects system calls into it to
+//! mount file systems and to start programs. When that process dies, the kernel kills the others and removes the
+//! mounts. It dies with the simulator's thread (`PTRACE_O_EXITKILL`).
+
+use super::injector::Arg::{Bytes, Int, Str, Strings};
+use super::injector::{Arg, Injector};
+use super::tracee::{Tracee, signal_bit};
+use super::{raw, seccomp};
+use crate::command::{ResolvedCommand, TEMP_DIR};
+use crate::error::cannot;
+use crate::{DATA_DIR, ProcessError};
+use nix::libc::{self, c_ulong};
+use nix::sched::{CpuSet, sched_getaffinity, sched_getcpu, sched_setaffinity};
+use nix::sys::ptrace::{self, Options};
+use nix::sys::signal::Signal;
+use nix::unistd::Pid;
+use rustix::process::{PidfdFlags, PidfdGetfdFlags, getegid, geteuid, pidfd_getfd, pidfd_open};
+use schism_sim::host::linux_namespaces::format_namespace_error;
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use syscalls::Sysno;
+
+/// The mount point of the sandbox's writable file system.
+pub(super) const WRITABLE_ROOT: &str = "/dev/shm";
+/// The memory for the arguments of injected calls, in bytes. It exceeds the kernel's limit on a command line.
+const SCRATCH_BYTES: i64 = 64 << 20;
+/// The resource limits of all programs, as (resource, soft limit, hard limit).
+const RESOURCE_LIMITS: [(i64, u64, u64); 3] = [
+    (libc::RLIMIT_NOFILE as i64, 4096, 4096),
+    (libc::RLIMIT_STACK as i64, 8 << 20, 8 << 20),
+    // Unlike 0, a limit of 1 also disables core dumps to a handler such as systemd-coredump.
+    (libc::RLIMIT_CORE as i64, 1, 1),
+];
+
+/// The namespaces of a host. All other processes in them must have been reaped before this is dropped.
+pub(super) struct Sandbox {
+    init: Injector,
+    _cpu: CpuPin,
+}
+
+impl Sandbox {
+    /// Creates a sandbox with this host name and these contents of `/etc/hosts`.
+    pub(super) fn new(host_name: &str, hosts: &str) -> Result<Sandbox, ProcessError> {
+        let cpu = CpuPin::new();
+        let mut sandbox = Sandbox { init: start_init()?, _cpu: cpu };
+        let (protection, flags) = (libc::PROT_READ | libc::PROT_WRITE, libc::MAP_PRIVATE | libc::MAP_ANONYMOUS);
+        let args = [0, SCRATCH_BYTES, protection.into(), flags.into(), -1].map(Int);
+        sandbox.init.scratch_end = (sandbox.init.call("allocate memory", Sysno::mmap, &args)? + SCRATCH_BYTES) as u64;
+        sandbox.map_user().map_err(forbidden)?;
+        sandbox.mount_file_systems(hosts)?;
+        sandbox.reset_inherited_state(host_name)?;
+        sandbox.install_filter()?;
+        Ok(sandbox)
+    }
+
+    /// Returns the path by which the simulator can access a file on the sandbox's writable file system.
+    pub(super) fn outside_path(&self, path: &str) -> PathBuf {
+        self.init.tracee.proc_path(&format!("root{path}"))
+    }
+
+    /// Makes the current user root in the sandbox.
+    fn map_user(&self) -> io::Result<()> {
+        let write = |name: &str, contents: &str| fs::write(self.init.tracee.proc_path(name), contents);
+        write("setgroups", "deny")?;
+        write("uid_map", &format!("0 {} 1", geteuid().as_raw()))?;
+        write("gid_map", &format!("0 {} 1", getegid().as_raw()))
+    }
+
+    fn mount(&self, source: &str, target: &str, flags: c_ulong, options: &str) -> io::Result<()> {
+        // Each file system that is mounted here has its type as its source.
+        let args = [Str(source), Str(target), Str(source), Int(flags as i64), Str(options)];
+        self.init.run(Sysno::mount, &args).map(drop)
+    }
+
+    fn mount_file_systems(&self, hosts: &str) -> Result<(), ProcessError> {
+        self.mount("", "/", libc::MS_REC | libc::MS_PRIVATE, "").map_err(forbidden)?;
+        // A program that wrote outside the sandbox, as Python does with its bytecode cache, would change the next run.
+        let read_only = [libc::MOUNT_ATTR_RDONLY, 0, 0, 0];
+        let attributes = Bytes(bytemuck::cast_slice(&read_only));
+        let args = [Int(libc::AT_FDCWD.into()), Str("/"), Int(libc::AT_RECURSIVE.into()), attributes, Int(32)];
+        self.init.call("make files read-only, which needs Linux 5.12", Sysno::mount_setattr, &args)?;
+        let mount_all = || {
+            self.mount("tmpfs", WRITABLE_ROOT, 0, "size=4g,nr_inodes=1m")?;
+            self.mount("tmpfs", "/sys", libc::MS_RDONLY, "size=4k")?;
+            self.mount("proc", "/proc", libc::MS_NOSUID | libc::MS_NODEV | libc::MS_NOEXEC, "subset=pid")?;
+            [DATA_DIR, TEMP_DIR].into_iter().try_for_each(|dir| fs::create_dir(self.outside_path(dir)))?;
+            for (name, contents) in [("hosts", hosts), ("nsswitch.conf", "hosts: files\n")] {
+                let (source, target) = (format!("{WRITABLE_ROOT}/.{name}"), format!("/etc/{name}"));
+                if Path::new(&target).exists() {
+                    fs::write(self.outside_path(&source), contents)?;
+                    self.mount(&source, &target, libc::MS_BIND, "")?;
+                }
+            }
+            Ok::<_, io::Error>(())
+        };
+        mount_all().map_err(cannot("mount the file systems of a host"))
+    }
+
+    /// Replaces everything that a program would otherwise inherit from the simulator's process.
+    fn reset_inherited_state(&self, host_name: &str) -> Result<(), ProcessError> {
+        let call = |syscall, args: &[Arg]| self.init.call("prepare a sandbox", syscall, args);
+        call(Sysno::sethostname, &[Str(host_name), Int(host_name.len() as i64)])?;
+        call(Sysno::setsid, &[])?;
+        call(Sysno::chdir, &[Str("/")])?;
+        call(Sysno::umask, &[Int(0o022)])?;
+        call(Sysno::personality, &[Int(libc::ADDR_NO_RANDOMIZE.into())])?;
+        call(Sysno::prctl, &[Int(libc::PR_SET_TSC.into()), Int(libc::PR_TSC_SIGSEGV.into())])?;
+        // Clearing huge pages would take much of a short run's time.
+        call(Sysno::prctl, &[Int(libc::PR_SET_THP_DISABLE.into()), Int(1)])?;
+        call(Sysno::rt_sigprocmask, &[Int(libc::SIG_SETMASK.into()), Bytes(&[0; 8]), Int(0), Int(8)])?;
+        let ignored = self.init.tracee.signals()?.ignored;
+        for signal in (1..=64).filter(|signal| ignored & signal_bit(*signal) != 0) {
+            call(Sysno::rt_sigaction, &[Int(signal.into()), Bytes(&[0; 32]), Int(0), Int(8)])?;
+        }
+        call(Sysno::close_range, &[Int(0), Int(i32::MAX.into())])?;
+        for _placeholder_of_standard_stream in 0..3 {
+            call(Sysno::socket, &[Int(libc::AF_UNIX.into()), Int(libc::SOCK_STREAM.into())])?;
+        }
+        for (resource, soft, hard) in RESOURCE_LIMITS {
+            // This fails if the user's hard limit is lower, which then applies.
+            let _ = call(Sysno::setrlimit, &[Int(resource), Bytes(bytemuck::cast_slice(&[soft, hard]))]);
+        }
+        Ok(())
+    }
+
+    fn install_filter(&self) -> Result<(), ProcessError> {
+        let (filter, address) = (seccomp::filter(), self.init.scratch_end - SCRATCH_BYTES as u64);
+        self.init.tracee.write_slice(address, &filter).map_err(cannot("copy the seccomp filter"))?;
+        let program = [filter.len() as u64, address];
+        let (mode, flags) = (libc::SECCOMP_SET_MODE_FILTER.into(), libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW as i64);
+        let args = [Int(mode), Int(flags), Bytes(bytemuck::cast_slice(&program))];
+        self.init.call("install a seccomp filter", Sysno::seccomp, &args).map(drop)
+    }
+
+    /// Mounts a new FUSE file system on the data directory, and returns the device from which to read its requests.
+    pub(super) fn mount_fuse(&self) -> io::Result<File> {
+        // Nothing is mounted yet on the first call.
+        let _ = self.init.run(Sysno::umount2, &[Str(DATA_DIR), Int((libc::MNT_FORCE | libc::MNT_DETACH).into())]);
+        // The kernel accepts only a device that was opened in the user namespace of the mount.
+        let (fd, _) = self.init.run(Sysno::open, &[Str("/dev/fuse"), Int(libc::O_RDWR.into())])?;
+        let options = format!("fd={fd},rootmode=40000,user_id=0,group_id=0,default_permissions,allow_other");
+        self.mount("fuse", DATA_DIR, libc::MS_NOSUID | libc::MS_NODEV | libc::MS_NOATIME, &options)?;
+        let pid = rustix::process::Pid::from_raw(self.init.tracee.0.as_raw()).ok_or(io::ErrorKind::NotFound)?;
+        let device = pidfd_getfd(pidfd_open(pid, PidfdFlags::empty())?, fd as i32, PidfdGetfdFlags::empty())?;
+        self.init.run(Sysno::close, &[Int(fd as i64)])?;
+        Ok(device.into())
+    }
+
+    pub(super) fn has_file(&self, path: &str) -> bool {
+        self.init.run(Sysno::access, &[Str(path), Int(libc::F_OK.into())]).is_ok()
+    }
+
+    pub(super) fn create_file(&self, path: &str, contents: &[u8]) -> Result<(), ProcessError> {
+        let call = |syscall, args: &[Arg]| self.init.call("create a file in the data directory", syscall, args);
+        let fd = call(Sysno::creat, &[Str(path), Int(0o755)])?;
+        call(Sysno::write, &[Int(fd), Bytes(contents), Int(contents.len() as i64)])?;
+        call(Sysno::close, &[Int(fd)]).map(drop)
+    }
+
+    /// Starts a program, and returns its process at [`Stop::Exec`](super::tracee::Stop::Exec).
+    pub(super) fn exec(&self, command: &ResolvedCommand) -> Result<Tracee, ProcessError> {
+        let child = self.init.clone_process(libc::SIGCHLD).map_err(cannot("create a process"))?;
+        let exec = || {
+            child.call("enter the working directory", Sysno::chdir, &[Str(&command.current_dir.to_string_lossy())])?;
+            child.call("create a process group", Sysno::setsid, &[])?;
+            let args = [Str(&command.args[0]), Strings(&command.args), Strings(&command.env)];
+            child.call("execute the program", Sysno::execve, &args)
+        };
+        exec().map(|_| child.tracee).inspect_err(|_| kill_and_reap(child.tracee))
+    }
+
+    /// Removes the zombies whose parent is the sandbox's first process.
+    pub(super) fn reap_orphans(&self) {
+        let args = [Int(-1), Int(0), Int((libc::WNOHANG | libc::__WALL).into())];
+        while self.init.run(Sysno::wait4, &args).is_ok_and(|(pid, _)| pid > 0) {}
+    }
+}
+
+impl Drop for Sandbox {
+    fn drop(&mut self) {
+        kill_and_reap(self.init.tracee);
+        raw::remove_traps();
+    }
+}
+
+fn kill_and_reap(process: Tracee) {
+    process.kill(Signal::SIGKILL);
+    process.reap();
+}
+
+fn forbidden(error: io::Error) -> ProcessError {
+    ProcessError::NamespacesForbidden(format_namespace_error(&error.to_string()))
+}
+
+/// Starts the first process of new namespaces, as a traced child of this thread.
+fn start_init() -> Result<Injector, ProcessError> {
+    // Any executable will do, because none of its code runs.
+    let mut command = Command::new("/proc/self/exe");
+    command.env_clear().stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).process_group(0);
+    raw::trace_from_start(&mut command);
+    let parent = command.spawn().map_err(cannot("start a traced process; check `kernel.yama.ptrace_scope`"))?;
+    let parent = Tracee(Pid::from_raw(parent.id() as i32));
+    let clone_init = || {
+        parent.wait()?;
+        let children = Options::PTRACE_O_TRACECLONE | Options::PTRACE_O_TRACEFORK | Options::PTRACE_O_TRACEVFORK;
+        let events = Options::PTRACE_O_TRACEEXEC | Options::PTRACE_O_TRACEEXIT | Options::PTRACE_O_TRACESECCOMP;
+        let options = children | events | Options::PTRACE_O_TRACESYSGOOD | Options::PTRACE_O_EXITKILL;
+        ptrace::setoptions(parent.0, options).map_err(cannot("trace a process"))?;
+        let namespaces = libc::CLONE_NEWUSER | libc::CLONE_NEWPID | libc::CLONE_NEWNS | libc::CLONE_NEWNET;
+        let flags = namespaces | libc::CLONE_NEWUTS | libc::CLONE_NEWIPC | libc::CLONE_PARENT | libc::SIGCHLD;
+        Injector::new(parent)?.clone_process(flags).map_err(forbidden)
+    };
+    let init = clone_init();
+    kill_and_reap(parent);
+    init
+}
+
+/// A guard that keeps this thread, and the processes that it starts, on one CPU. Only one of them runs at a time, and a
+/// switch is several times faster on the same CPU.
+struct CpuPin {
+    /// The CPUs to restore, unless the thread was already pinned.
+    previous: Option<CpuSet>,
+}
+
+impl CpuPin {
+    fn new() -> CpuPin {
+        let pin = || {
+            let (previous, mut current) = (sched_getaffinity(Pid::from_raw(0)).ok()?, CpuSet::new());
+            current.set(sched_getcpu().ok()?).ok()?;
+            sched_setaffinity(Pid::from_raw(0), &current).ok()?;
+            (previous != current).then_some(previous)
+        };
+        CpuPin { previous: pin() }
+    }
+}
+
+impl Drop for CpuPin {
+    fn drop(&mut self) {
+        if let Some(previous) = &self.previous {
+            // The affinity affects only the speed.
+            let _ = sched_setaffinity(Pid::from_raw(0), previous);
+        }
+    }
+}

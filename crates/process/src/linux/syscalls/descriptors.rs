@@ -1,0 +1,110 @@
+//! Creating, duplicating and closing descriptors.
+
+use super::{Outcome, SUCCESS, SyscallResult};
+use crate::linux::channel::Channel;
+use crate::linux::counter::Counter;
+use crate::linux::descriptor::{Descriptor, Object};
+use crate::linux::epoll::Epoll;
+use crate::linux::thread::Thread;
+use crate::pipe::{CAPACITY_BYTES, pipe};
+use nix::libc;
+use std::cell::RefCell;
+use std::rc::Rc;
+use syscalls::Sysno;
+
+/// Returns the arguments of `socket` for a placeholder. All calls that create descriptors use the bits of `O_CLOEXEC`
+/// and `O_NONBLOCK` for their flags.
+fn placeholder_args(flags: u64) -> [u64; 3] {
+    [libc::AF_UNIX as u64, (libc::SOCK_STREAM | flags as i32 & libc::O_CLOEXEC) as u64, 0]
+}
+
+fn descriptor(object: Object, flags: u64) -> Option<Descriptor> {
+    Some(Descriptor::new(object, flags as i32 & libc::O_NONBLOCK != 0))
+}
+
+impl Thread {
+    /// Ends the current call by returning a new descriptor for `object`.
+    pub(super) fn open_object(&self, object: Object, flags: u64) -> SyscallResult {
+        let fd = self.execute(Sysno::socket, &placeholder_args(flags))?;
+        self.process.set_descriptor(fd, descriptor(object, flags));
+        Ok(Outcome::Return(fd))
+    }
+
+    /// Ends the current call by writing new descriptors for two objects to `array`.
+    pub(super) fn open_pair(&self, objects: [Object; 2], array: u64, flags: u64) -> SyscallResult {
+        self.execute(Sysno::socketpair, &[&placeholder_args(flags)[..], &[array]].concat())?;
+        for (fd, object) in self.tracee.read::<[u32; 2]>(array)?.into_iter().zip(objects) {
+            self.process.set_descriptor(fd.into(), descriptor(object, flags));
+        }
+        SUCCESS
+    }
+
+    pub(super) fn pipe(&self, array: u64, flags: u64) -> SyscallResult {
+        let (reader, writer) = pipe();
+        self.open_pair([Object::Pipe(reader.into()), Object::Pipe(writer.into())], array, flags)
+    }
+
+    pub(super) fn create_event_file(&self, syscall: Sysno, a: u64, b: u64) -> SyscallResult {
+        let counter = |flags: u64| Counter::new((a as u32).into(), flags as i32 & libc::EFD_SEMAPHORE != 0);
+        match syscall {
+            Sysno::epoll_create => self.open_object(Object::Epoll(Epoll::default()), 0),
+            Sysno::epoll_create1 => self.open_object(Object::Epoll(Epoll::default()), a),
+            Sysno::eventfd => self.open_object(Object::EventFd(counter(0)), 0),
+            Sysno::eventfd2 => self.open_object(Object::EventFd(counter(b)), b),
+            _ => {
+                self.open_object(Object::TimerFd { clock_id: a, expiries: Rc::default(), timer: RefCell::default() }, b)
+            }
+        }
+    }
+
+    pub(super) fn close(&self, syscall: Sysno, [first, last, flags, ..]: [u64; 6]) -> SyscallResult {
+        if syscall == Sysno::close {
+            self.process.set_descriptor(first, None);
+        } else if flags as u32 & libc::CLOSE_RANGE_CLOEXEC == 0 {
+            let closed = first as u32..=last as u32;
+            self.process.descriptors.borrow_mut().retain(|fd, _| !closed.contains(&(*fd as u32)));
+        }
+        Ok(Outcome::Passthrough)
+    }
+
+    pub(super) fn duplicate(&self, syscall: Sysno, args: [u64; 6]) -> SyscallResult {
+        let fd = self.execute(syscall, &args)?;
+        self.process.set_descriptor(fd, self.process.descriptor(args[0]));
+        Ok(Outcome::Return(fd))
+    }
+
+    pub(super) async fn fcntl(&mut self, args @ [fd, command, value, ..]: [u64; 6]) -> SyscallResult {
+        match (command as i32, self.process.file(fd)) {
+            (libc::F_DUPFD | libc::F_DUPFD_CLOEXEC, _) => self.duplicate(Sysno::fcntl, args),
+            (libc::F_SETLKW, _) => self.lock_file(Sysno::fcntl, args, [fd, libc::F_SETLK as u64, value]).await,
+            (libc::F_OFD_SETLKW, _) => self.lock_file(Sysno::fcntl, args, [fd, libc::F_OFD_SETLK as u64, value]).await,
+            (libc::F_GETFL, Some(file)) => {
+                let nonblocking = if file.is_nonblocking.get() { libc::O_NONBLOCK } else { 0 };
+                Ok(Outcome::Return((libc::O_RDWR | nonblocking) as u64))
+            }
+            (libc::F_SETFL, Some(file)) => {
+                file.is_nonblocking.set(value as i32 & libc::O_NONBLOCK != 0);
+                SUCCESS
+            }
+            (libc::F_GETPIPE_SZ | libc::F_SETPIPE_SZ, Some(_)) => Ok(Outcome::Return(CAPACITY_BYTES as u64)),
+            _ => Ok(Outcome::Passthrough),
+        }
+    }
+
+    pub(super) fn ioctl(&self, fd: u64, request: u64, value: u64) -> SyscallResult {
+        const FIONBIO: u32 = libc::FIONBIO as u32;
+        const FIONREAD: u32 = libc::FIONREAD as u32;
+        match (request as u32, self.process.file(fd)) {
+            (FIONBIO, Some(file)) => file.is_nonblocking.set(self.tracee.read::<i32>(value)? != 0),
+            (FIONREAD, Some(file)) => {
+                let next_datagram = |_| file.object.read(0, true).map_or(0, |(bytes, _)| bytes.len());
+                self.tracee.write(
+                    value,
+                    file.object.with_channel(Channel::unread_bytes).unwrap_or_else(next_datagram) as u32,
+                )?;
+            }
+            _ => return Ok(Outcome::Passthrough),
+        }
+        SUCCESS
+    }
+}

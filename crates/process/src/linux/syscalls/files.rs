@@ -1,0 +1,140 @@
+//! Files. The kernel implements them, and the simulator replaces what would differ between runs.
+
+use super::{Outcome, SUCCESS, SyscallResult};
+use crate::linux::descriptor::Descriptor;
+use crate::linux::file_times::special_file;
+use crate::linux::thread::{SyscallError, Thread, Wait};
+use nix::errno::Errno;
+use nix::libc;
+use schism_trace::EventKind;
+use std::os::unix::fs::MetadataExt;
+use syscalls::Sysno;
+
+/// The entries of a process's directory in `/proc` that do not depend on the load of the machine.
+const STABLE_PROC_ENTRIES: [&str; 9] =
+    ["maps", "exe", "fd", "cmdline", "comm", "environ", "uid_map", "gid_map", "setgroups"];
+/// The interval between attempts to lock a file, in nanoseconds.
+const LOCK_RETRY_NS: u64 = 10_000_000;
+
+impl Thread {
+    pub(super) fn open(&self, syscall: Sysno, args @ [a, b, c, ..]: [u64; 6]) -> SyscallResult {
+        let (path, flags) = match syscall {
+            Sysno::open => (a, b as i32),
+            Sysno::openat => (b, c as i32),
+            _ => (a, libc::O_WRONLY),
+        };
+        let path = self.tracee.read_path(path)?;
+        if path.starts_with("/proc/") && !path.split('/').any(|part| STABLE_PROC_ENTRIES.contains(&part)) {
+            return Err(Errno::ENOENT.into());
+        }
+        let own_fd = match path.as_str() {
+            "/dev/stdin" => Some(0),
+            "/dev/stdout" => Some(1),
+            "/dev/stderr" => Some(2),
+            path => ["/dev/fd/", "/proc/self/fd/"].iter().find_map(|dir| path.strip_prefix(dir)?.parse().ok()),
+        };
+        if let Some(fd) = own_fd.filter(|fd| self.process.file(*fd).is_some()) {
+            let command = if flags & libc::O_CLOEXEC != 0 { libc::F_DUPFD_CLOEXEC } else { libc::F_DUPFD };
+            return self.duplicate(Sysno::fcntl, [fd, command as u64, 0, 0, 0, 0]);
+        }
+        let is_random = matches!(path.as_str(), "/dev/random" | "/dev/urandom");
+        if !is_random && flags & libc::O_ACCMODE == libc::O_RDONLY {
+            return Ok(Outcome::Passthrough);
+        }
+        let fd = self.execute(syscall, &args)?;
+        let descriptor = if is_random { Descriptor::Random } else { self.describe_writable(fd, flags) };
+        self.process.set_descriptor(fd, Some(descriptor));
+        if syscall == Sysno::creat || flags & libc::O_TRUNC != 0 || flags & libc::O_EXCL != 0 {
+            self.touch(fd);
+        }
+        Ok(Outcome::Return(fd))
+    }
+
+    /// Returns the metadata of an open file, if it is in the sandbox's memory.
+    fn memory_file(&self, fd: u64) -> Option<std::fs::Metadata> {
+        let metadata = self.tracee.proc_path(&format!("fd/{}", fd as i32)).metadata().ok()?;
+        self.machine.file_times.is_in_memory(&metadata).then_some(metadata)
+    }
+
+    fn describe_writable(&self, fd: u64, flags: i32) -> Descriptor {
+        let inode = self.memory_file(fd).map(|metadata| metadata.ino());
+        Descriptor::Writable { inode, is_synced: flags & libc::O_DSYNC != 0 }
+    }
+
+    /// Sets the modification time of a file in memory. The simulated disk keeps its own times.
+    fn touch(&self, fd: u64) {
+        if let Some(Descriptor::Writable { inode: Some(inode), .. }) = self.process.descriptor(fd) {
+            self.machine.file_times.set_modified(inode, self.machine.clock.read(libc::CLOCK_REALTIME as u64));
+        }
+    }
+
+    pub(super) async fn write_file(&mut self, syscall: Sysno, args: [u64; 6]) -> SyscallResult {
+        self.touch(args[0]);
+        match self.process.descriptor(args[0]) {
+            Some(Descriptor::Writable { is_synced: true, .. }) => self.sync(syscall, args).await,
+            _ => Ok(Outcome::Passthrough),
+        }
+    }
+
+    pub(super) fn resize(&self, syscall: Sysno, [fd, mode, offset, length, ..]: [u64; 6]) -> SyscallResult {
+        self.touch(fd);
+        // Databases preallocate far more than they use, so a file in memory only gets its new length.
+        let is_preallocation = syscall == Sysno::fallocate && mode as i32 & !libc::FALLOC_FL_KEEP_SIZE == 0;
+        let Some(metadata) = is_preallocation.then(|| self.memory_file(fd)).flatten() else {
+            return Ok(Outcome::Passthrough);
+        };
+        match offset.saturating_add(length) {
+            end if mode as i32 == 0 && end > metadata.len() => self.execute(Sysno::ftruncate, &[fd, end]).and(SUCCESS),
+            _ => SUCCESS,
+        }
+    }
+
+    /// Performs a call that makes data durable. The thread waits first, so that the power can fail before the sync.
+    pub(super) async fn sync(&mut self, syscall: Sysno, args: [u64; 6]) -> SyscallResult {
+        if syscall == Sysno::msync && args[2] as i32 & libc::MS_SYNC == 0 {
+            return Ok(Outcome::Passthrough);
+        }
+        let host = &self.machine.host;
+        tokio::time::sleep(host.disk_latency()).await;
+        let result = match syscall {
+            // The kernel would sync the real disks instead.
+            Sysno::sync | Sysno::syncfs => {
+                host.sync_data_dir();
+                0
+            }
+            _ => self.execute(syscall, &args)?,
+        };
+        host.record(EventKind::Sync { writes: 1 });
+        Ok(Outcome::Return(result))
+    }
+
+    /// Performs a call that locks a file, given its arguments and those of its variant that does not wait.
+    pub(super) async fn lock_file(&mut self, syscall: Sysno, args: [u64; 6], attempt: [u64; 3]) -> SyscallResult {
+        match self.execute(syscall, &attempt) {
+            Err(SyscallError::Errno(Errno::EAGAIN | Errno::EACCES)) if args[1] != attempt[1] => {
+                let wait = Wait { is_restartable: true, ..Wait::until(self.deadline_after(Some(LOCK_RETRY_NS))) };
+                self.block(wait, |_| None::<()>).await.and(Ok(Outcome::Retry))
+            }
+            result => result.map(Outcome::Return),
+        }
+    }
+
+    pub(super) fn stat(&self, syscall: Sysno, args @ [a, b, c, ..]: [u64; 6]) -> SyscallResult {
+        let is_by_descriptor = match syscall {
+            Sysno::newfstatat => self.tracee.read_optional::<u8>(b)?.is_none_or(|first_byte| first_byte == 0),
+            _ => syscall == Sysno::fstat,
+        };
+        let address = if syscall == Sysno::newfstatat { c } else { b };
+        let stat = match self.process.file(a).filter(|_| is_by_descriptor) {
+            Some(file) => special_file(if file.object.is_socket() { libc::S_IFSOCK } else { libc::S_IFIFO }),
+            None => {
+                self.execute(syscall, &args)?;
+                let mut stat = self.tracee.read(address)?;
+                self.machine.file_times.normalize(&mut stat);
+                stat
+            }
+        };
+        self.tracee.write(address, stat)?;
+        SUCCESS
+    }
+}

@@ -1,0 +1,121 @@
+//! Threads, processes and signals.
+
+use super::time::Unit;
+use super::{Outcome, SUCCESS, SyscallResult, start_thread};
+use crate::linux::clock::NANOS_PER_SECOND;
+use crate::linux::thread::{SyscallError, Thread, Wait, unsupported};
+use crate::linux::tracee::Tracee;
+use nix::errno::Errno;
+use nix::libc;
+use syscalls::Sysno;
+
+/// The CPUs that programs see, as a bit set. With two, thread pools have several threads, but not many.
+const CPU_SET: u64 = 0b11;
+/// The memory that programs see, in bytes.
+const MEMORY_BYTES: u64 = 8 << 30;
+/// A `struct rusage` that reports no usage, because the real figures vary.
+const NO_USAGE: [u64; 18] = [0; 18];
+
+impl Thread {
+    /// Starts the task of a thread or process that this thread has created.
+    pub(super) async fn on_clone(&mut self, child: Tracee) -> Result<(), SyscallError> {
+        let registers = self.registers.expect("the thread should be in a system call");
+        let flags = match registers.orig_rax as i64 {
+            libc::SYS_clone => registers.rdi as i32,
+            libc::SYS_vfork => libc::CLONE_VFORK,
+            _ => 0,
+        };
+        let process = match flags & libc::CLONE_THREAD {
+            0 => self.machine.add_process(self.process.fork(child)),
+            _ => self.process.clone(),
+        };
+        start_thread(&self.machine, &process, child);
+        if flags & libc::CLONE_VFORK != 0 {
+            // The kernel would block this thread until then, regardless of signals.
+            let events = &self.machine.process_events;
+            std::future::poll_fn(|context| {
+                events.register(context.waker());
+                if process.is_independent.get() { std::task::Poll::Ready(()) } else { std::task::Poll::Pending }
+            })
+            .await;
+        }
+        self.schedule().await;
+        Ok(())
+    }
+
+    pub(super) fn exec(&self) -> SyscallResult {
+        match &self.process.threads.borrow()[..] {
+            [(thread, _)] if *thread == self.process.leader => Ok(Outcome::Passthrough),
+            _ => Err(unsupported("`execve` in a process with several threads")),
+        }
+    }
+
+    pub(super) fn exit(&self, code: u64) -> SyscallResult {
+        if self.process.threads.borrow().len() == 1 {
+            return self.execute(Sysno::exit_group, &[code]).map(Outcome::Return);
+        }
+        self.process.threads.borrow_mut().retain(|(thread, _)| *thread != self.tracee);
+        // The first thread cannot be reaped before the others, so it stays stopped instead.
+        if self.tracee != self.process.leader {
+            self.tracee.reap();
+            self.machine.futexes.wake_shared();
+        }
+        Ok(Outcome::ThreadExited)
+    }
+
+    pub(super) async fn wait_for_child(&mut self, syscall: Sysno, [a, b, c, d, e, _]: [u64; 6]) -> SyscallResult {
+        const PID_OFFSET_IN_SIGINFO: u64 = 16;
+        let no_hang = libc::WNOHANG as u64;
+        let (result, has_child, options, usage) = if syscall == Sysno::wait4 {
+            let pid = self.execute(syscall, &[a, b, c | no_hang])?;
+            (pid, pid != 0, c, d)
+        } else {
+            self.execute(syscall, &[a, b, c, d | no_hang])?;
+            (0, self.tracee.read::<i32>(c + PID_OFFSET_IN_SIGINFO)? != 0, d, e)
+        };
+        if has_child || options & no_hang != 0 {
+            self.tracee.write_optional(usage, NO_USAGE)?;
+            return Ok(Outcome::Return(result));
+        }
+        // Each exit is also a process event, which wakes all blocked threads.
+        let (machine, exits) = (self.machine.clone(), self.machine.exit_count.get());
+        self.block(Wait::restartable(None), |_| (machine.exit_count.get() > exits).then_some(())).await?;
+        Ok(Outcome::Retry)
+    }
+
+    pub(super) fn send_signal(&self, syscall: Sysno, args: [u64; 6]) -> SyscallResult {
+        let result = self.execute(syscall, &args)?;
+        self.machine.on_signal_sent();
+        Ok(Outcome::Return(result))
+    }
+
+    pub(super) async fn wait_for_signal(&mut self, set: u64, timeout: u64) -> SyscallResult {
+        let (tracee, set) = (self.tracee, self.tracee.read::<u64>(set)?);
+        let wait = Wait::until(self.read_timeout(timeout, Unit::Nanos)?);
+        let is_pending = |_: &_| tracee.signals().is_ok_and(|signals| signals.pending & set != 0).then_some(());
+        self.block(wait, is_pending).await?.map_or(Err(Errno::EAGAIN.into()), |()| Ok(Outcome::Passthrough))
+    }
+
+    /// Handles the calls that would reveal the real machine or its load.
+    pub(super) fn describe_machine(&self, syscall: Sysno, [a, b, c, ..]: [u64; 6]) -> SyscallResult {
+        match syscall {
+            Sysno::sched_getaffinity => {
+                self.tracee.write(c, CPU_SET)?;
+                return Ok(Outcome::Return(size_of::<u64>() as u64));
+            }
+            // The kernel returns 20 minus the nice value.
+            Sysno::getpriority => return Ok(Outcome::Return(20)),
+            Sysno::sched_getparam => self.tracee.write(b, 0u32)?,
+            Sysno::getcpu => [a, b].into_iter().try_for_each(|address| self.tracee.write_optional(address, 0u32))?,
+            Sysno::getrusage => self.tracee.write(b, NO_USAGE)?,
+            _ => {
+                // These words of `struct sysinfo` are `uptime`, `totalram`, `freeram` and `mem_unit`.
+                let mut info = [0u64; 14];
+                (info[0], info[13]) = (self.machine.clock.now() / NANOS_PER_SECOND, 1);
+                (info[4], info[5]) = (MEMORY_BYTES, MEMORY_BYTES / 2);
+                self.tracee.write(a, info)?;
+            }
+        }
+        SUCCESS
+    }
+}

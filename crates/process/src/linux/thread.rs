@@ -1,0 +1,209 @@
+//! A thread of a simulated process: its scheduling, its waits, and the system calls that it leaves to the kernel.
+
+use super::machine::Machine;
+use super::process::Process;
+use super::raw;
+use super::tracee::{Stop, Tracee, signal_bit, syscall_result, with_syscall};
+use crate::ProcessError;
+use nix::errno::Errno;
+use nix::libc::{SIGCHLD, SIGCONT, SIGURG, SIGWINCH, user_regs_struct};
+use std::future::{pending, poll_fn};
+use std::pin::pin;
+use std::rc::Rc;
+use std::task::{Poll, Waker};
+use std::time::Duration;
+use syscalls::Sysno;
+
+/// The range of simulated time that a stop takes, in nanoseconds. It varies because some libraries derive entropy from
+/// timing jitter, and fail if there is none.
+const STOP_NS: std::ops::Range<u64> = 1000..5000;
+/// On average, one stop in this many lets other threads run.
+const STOPS_PER_SWITCH: u64 = 8;
+/// On average, one stop in this many delays the thread by a millisecond. This exposes races in which other threads must
+/// make many system calls meanwhile.
+const STOPS_PER_DELAY: u64 = 1024;
+/// The signals that have no effect unless they have a handler.
+const IGNORED_BY_DEFAULT: u64 = signal_bit(SIGCHLD) | signal_bit(SIGCONT) | signal_bit(SIGURG) | signal_bit(SIGWINCH);
+
+/// The reason why a system call does not return a value.
+pub(super) enum SyscallError {
+    /// The call returns this error.
+    Errno(Errno),
+    /// A signal interrupted the call, which restarts if the handler has `SA_RESTART`.
+    Restartable,
+    /// The process is exiting with this wait status.
+    Exit(i32),
+    /// The run cannot continue.
+    Fatal(ProcessError),
+}
+
+impl From<Errno> for SyscallError {
+    fn from(errno: Errno) -> SyscallError {
+        SyscallError::Errno(errno)
+    }
+}
+
+impl From<ProcessError> for SyscallError {
+    fn from(error: ProcessError) -> SyscallError {
+        SyscallError::Fatal(error)
+    }
+}
+
+/// Returns the error for a feature that is not simulated.
+pub(super) fn unsupported(feature: impl Into<String>) -> SyscallError {
+    ProcessError::Unsupported(feature.into()).into()
+}
+
+/// When a blocking system call gives up.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Wait {
+    /// The monotonic time of the timeout, in nanoseconds.
+    pub deadline: Option<u64>,
+    /// The address of the signal mask that applies during the call, or 0 for the thread's own.
+    pub mask_address: u64,
+    /// Whether `SA_RESTART` applies to the call. See signal(7).
+    pub is_restartable: bool,
+}
+
+impl Wait {
+    pub(super) fn until(deadline: Option<u64>) -> Wait {
+        Wait { deadline, ..Wait::default() }
+    }
+
+    /// Returns a wait that is restartable unless it has a timeout.
+    pub(super) fn restartable(deadline: Option<u64>) -> Wait {
+        Wait { deadline, mask_address: 0, is_restartable: deadline.is_none() }
+    }
+}
+
+/// A thread. Dropping it ends its process, unless the thread has exited.
+pub(super) struct Thread {
+    pub machine: Rc<Machine>,
+    pub process: Rc<Process>,
+    pub tracee: Tracee,
+    /// The registers at the start of the current system call.
+    pub registers: Option<user_regs_struct>,
+    /// The number of process events when the thread last had no signal to handle.
+    seen_events: u64,
+}
+
+impl Thread {
+    pub(super) fn new(machine: &Rc<Machine>, process: &Rc<Process>, tracee: Tracee) -> Thread {
+        Thread { machine: machine.clone(), process: process.clone(), tracee, registers: None, seen_events: 0 }
+    }
+
+    /// Runs the thread until it stops. A `signal` other than 0 is delivered.
+    pub(super) async fn resume(&mut self, signal: i32) -> Result<Stop, ProcessError> {
+        self.machine.clock.publish();
+        raw::match_tracee_traps();
+        self.seen_events = self.machine.process_events.notifications();
+        let stop = self.with_disk(|| self.tracee.resume(signal));
+        // The power has failed during a disk operation.
+        if self.machine.host.is_halted() {
+            return pending().await;
+        }
+        stop
+    }
+
+    /// Calls `run` with the simulated disk up to date, and then records the effects of its faults.
+    fn with_disk<T>(&self, run: impl FnOnce() -> T) -> T {
+        let Machine { host, has_simulated_disk: true, .. } = &*self.machine else { return run() };
+        host.begin_step(Duration::from_nanos(host.now_ns()));
+        let result = run();
+        host.end_step();
+        result
+    }
+
+    /// Accounts for the time of a stop, and sometimes lets other threads run.
+    pub(super) async fn schedule(&self) {
+        let machine = &self.machine;
+        machine.clock.spend(STOP_NS.start + machine.random_below(STOP_NS.end - STOP_NS.start)).await;
+        match machine.random_below(STOPS_PER_DELAY) {
+            0 => machine.host.sleep(Duration::from_millis(1)).await,
+            choice if choice % STOPS_PER_SWITCH == 0 => yield_now().await,
+            _ => {}
+        }
+    }
+
+    /// Has the kernel execute a system call that does not block, in place of the current one. This is possible once per
+    /// stop.
+    pub(super) fn execute(&self, syscall: Sysno, args: &[u64]) -> Result<u64, SyscallError> {
+        let registers = self.registers.expect("the thread should be in a system call");
+        self.tracee.set_registers(with_syscall(registers, syscall, args))?;
+        match self.with_disk(|| self.tracee.finish_syscall())? {
+            Stop::Exit(status) => Err(SyscallError::Exit(status)),
+            _ => Ok(syscall_result(self.tracee.registers()?.rax)?),
+        }
+    }
+
+    /// Waits until `poll` returns a value, or returns `None` at the deadline. `poll` must arrange for its waker to be
+    /// woken.
+    ///
+    /// If a signal interrupts the wait, the caller must return the error at once. Otherwise, another thread could take
+    /// the signal.
+    pub(super) async fn block<T>(
+        &mut self,
+        wait: Wait,
+        mut poll: impl FnMut(&Waker) -> Option<T>,
+    ) -> Result<Option<T>, SyscallError> {
+        let (machine, mut has_waited) = (self.machine.clone(), false);
+        let mut timeout = pin!(machine.clock.sleep_until(wait.deadline.unwrap_or(0)));
+        poll_fn(|context| {
+            // Threads that are woken together run in a random order.
+            if std::mem::replace(&mut has_waited, true) && machine.random_below(2) == 0 {
+                context.waker().wake_by_ref();
+                return Poll::Pending;
+            }
+            if let Some(value) = poll(context.waker()) {
+                return Poll::Ready(Ok(Some(value)));
+            }
+            self.check_signals(wait, context.waker())?;
+            if wait.deadline.is_none() { Poll::Pending } else { timeout.as_mut().poll(context).map(|()| Ok(None)) }
+        })
+        .await
+    }
+
+    /// Returns an error if a pending signal interrupts `wait`.
+    fn check_signals(&mut self, wait: Wait, waker: &Waker) -> Result<(), SyscallError> {
+        let events = self.machine.process_events.register(waker);
+        if std::mem::replace(&mut self.seen_events, events) == events && wait.mask_address == 0 {
+            return Ok(());
+        }
+        let signals = self.tracee.signals()?;
+        let blocked = self.tracee.read_optional(wait.mask_address)?.unwrap_or(signals.blocked);
+        if signals.pending & !blocked & !signals.ignored & (signals.caught | !IGNORED_BY_DEFAULT) == 0 {
+            return Ok(());
+        }
+        if wait.mask_address != 0 {
+            // This returns at once, and makes the kernel run the handler with the mask and then restore the old one.
+            if let Err(error @ (SyscallError::Exit(_) | SyscallError::Fatal(_))) =
+                self.execute(Sysno::rt_sigsuspend, &[wait.mask_address, 8])
+            {
+                return Err(error);
+            }
+        }
+        Err(if wait.is_restartable { SyscallError::Restartable } else { Errno::EINTR.into() })
+    }
+}
+
+impl Drop for Thread {
+    fn drop(&mut self) {
+        let is_running = self.process.threads.borrow().iter().any(|(thread, _)| *thread == self.tracee);
+        if is_running {
+            self.machine.end_process(&self.process, None);
+        }
+    }
+}
+
+/// Lets the host's other tasks run. tokio's function would also wait for those of all other hosts.
+pub(super) async fn yield_now() {
+    let mut has_yielded = false;
+    poll_fn(|context| {
+        if std::mem::replace(&mut has_yielded, true) {
+            return Poll::Ready(());
+        }
+        context.waker().wake_by_ref();
+        Poll::Pending
+    })
+    .await;
+}

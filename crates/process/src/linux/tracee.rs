@@ -1,0 +1,236 @@
+//! A thread that the simulator traces. See ptrace(2).
+//!
+//! A tracee is stopped at all times, except during a call of [`Tracee::resume`] or [`Tracee::finish_syscall`].
+
+use super::{raw, watchdog};
+use crate::ProcessError;
+use crate::error::cannot;
+use bytemuck::Pod;
+use nix::errno::Errno;
+use nix::libc::{self, user_regs_struct};
+use nix::sys::ptrace;
+use nix::sys::uio::{RemoteIoVec, process_vm_readv, process_vm_writev};
+use nix::unistd::Pid;
+use rustix::process::{WaitOptions, waitpid};
+use std::io::{IoSlice, IoSliceMut};
+use std::path::PathBuf;
+use syscalls::Sysno;
+
+/// The value of `orig_rax` that makes the kernel neither execute nor restart a system call.
+pub(super) const NO_SYSCALL: u64 = u64::MAX;
+/// The length of the `syscall` instruction, in bytes.
+pub(super) const SYSCALL_BYTES: u64 = 2;
+
+/// The reason why a tracee stopped.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Stop {
+    /// It is about to make a system call that the seccomp filter selects.
+    Syscall,
+    /// A system call has finished.
+    SyscallExit,
+    /// This signal is about to be delivered.
+    Signal(i32),
+    /// It has created this thread or process, which is stopped too.
+    Cloned(Tracee),
+    /// It has loaded a new program.
+    Exec,
+    /// It is exiting or has exited, with this wait status.
+    Exit(i32),
+}
+
+/// The signals of a thread, as bit sets.
+pub(super) struct Signals {
+    pub pending: u64,
+    pub blocked: u64,
+    /// The signals that the thread has set to be ignored.
+    pub ignored: u64,
+    pub caught: u64,
+}
+
+/// Returns the bit of `signal` in a signal set.
+pub(super) const fn signal_bit(signal: i32) -> u64 {
+    1 << (signal - 1)
+}
+
+/// A traced thread, identified by its ID outside the sandbox.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Tracee(pub Pid);
+
+/// Converts an error of `ptrace`, which fails with `ESRCH` if the tracee has been killed.
+fn trace_error(error: Errno) -> ProcessError {
+    if error == Errno::ESRCH { ProcessError::Killed } else { cannot("trace a process")(error) }
+}
+
+impl Tracee {
+    /// Runs the thread until it stops. A `signal` other than 0 is delivered.
+    pub(super) fn resume(self, signal: i32) -> Result<Stop, ProcessError> {
+        raw::resume(self.0, false, signal).map_err(trace_error)?;
+        self.wait()
+    }
+
+    /// Runs the thread until its current system call has finished.
+    pub(super) fn finish_syscall(self) -> Result<Stop, ProcessError> {
+        raw::resume(self.0, true, 0).map_err(trace_error)?;
+        self.wait()
+    }
+
+    /// Waits for the next stop.
+    pub(super) fn wait(self) -> Result<Stop, ProcessError> {
+        let status = watchdog::watch(self.0, || self.wait_status())?.map_err(cannot("wait for a process"))?;
+        if !libc::WIFSTOPPED(status) {
+            return Ok(Stop::Exit(status));
+        }
+        let message = || ptrace::getevent(self.0).map(|message| message as i32).map_err(trace_error);
+        Ok(match status >> 16 {
+            libc::PTRACE_EVENT_SECCOMP => Stop::Syscall,
+            libc::PTRACE_EVENT_CLONE | libc::PTRACE_EVENT_FORK | libc::PTRACE_EVENT_VFORK => {
+                let child = Tracee(Pid::from_raw(message()?));
+                child.wait()?;
+                Stop::Cloned(child)
+            }
+            libc::PTRACE_EVENT_EXEC => Stop::Exec,
+            libc::PTRACE_EVENT_EXIT => Stop::Exit(message()?),
+            _ if libc::WSTOPSIG(status) == libc::SIGTRAP | 0x80 => Stop::SyscallExit,
+            _ => Stop::Signal(libc::WSTOPSIG(status)),
+        })
+    }
+
+    fn wait_status(self) -> rustix::io::Result<i32> {
+        let pid = rustix::process::Pid::from_raw(self.0.as_raw());
+        let options = WaitOptions::from_bits_retain(libc::__WALL as u32);
+        let status = rustix::io::retry_on_intr(|| waitpid(pid, options))?;
+        Ok(status.map_or(0, |(_, status)| status.as_raw()))
+    }
+
+    /// Sends a signal to the thread's process.
+    pub(super) fn kill(self, signal: nix::sys::signal::Signal) {
+        // This fails only if the process no longer exists.
+        let _ = nix::sys::signal::kill(self.0, signal);
+    }
+
+    /// Waits until a thread that is exiting, or has been killed, no longer exists.
+    pub(super) fn reap(self) {
+        loop {
+            // This fails if the thread is still on its way to its last stop.
+            let _ = raw::resume(self.0, false, 0);
+            if !self.wait_status().is_ok_and(|status| libc::WIFSTOPPED(status)) {
+                return;
+            }
+        }
+    }
+
+    pub(super) fn registers(self) -> Result<user_regs_struct, ProcessError> {
+        ptrace::getregs(self.0).map_err(trace_error)
+    }
+
+    pub(super) fn set_registers(self, registers: user_regs_struct) -> Result<(), ProcessError> {
+        ptrace::setregs(self.0, registers).map_err(trace_error)
+    }
+
+    /// Returns the `si_code` of the signal that is about to be delivered.
+    pub(super) fn signal_code(self) -> Result<i32, ProcessError> {
+        Ok(ptrace::getsiginfo(self.0).map_err(trace_error)?.si_code)
+    }
+
+    /// Returns the path of an entry of the thread's directory in `/proc`.
+    pub(super) fn proc_path(self, entry: &str) -> PathBuf {
+        format!("/proc/{}/{entry}", self.0).into()
+    }
+
+    pub(super) fn signals(self) -> Result<Signals, ProcessError> {
+        let status = std::fs::read(self.proc_path("status")).map_err(cannot("read the status of a process"))?;
+        let status = String::from_utf8_lossy(&status);
+        let set = |name: &str| {
+            let value = status.lines().find_map(|line| line.strip_prefix(name));
+            value.and_then(|value| u64::from_str_radix(value.trim(), 16).ok()).unwrap_or(0)
+        };
+        let pending = set("SigPnd:") | set("ShdPnd:");
+        Ok(Signals { pending, blocked: set("SigBlk:"), ignored: set("SigIgn:"), caught: set("SigCgt:") })
+    }
+
+    /// Reads a word of code, which may be write-protected or unreadable.
+    pub(super) fn read_code(self, address: u64) -> Result<u64, ProcessError> {
+        Ok(ptrace::read(self.0, address as _).map_err(trace_error)? as u64)
+    }
+
+    /// Overwrites a word of code in the process's private copy of its page.
+    pub(super) fn write_code(self, address: u64, word: u64) -> Result<(), ProcessError> {
+        ptrace::write(self.0, address as _, word as i64).map_err(trace_error)
+    }
+
+    /// Fills `bytes` from the concatenation of `buffers`.
+    pub(super) fn gather(self, buffers: &[RemoteIoVec], bytes: &mut [u8]) -> Result<(), Errno> {
+        let length = bytes.len();
+        let is_read = length == 0 || process_vm_readv(self.0, &mut [IoSliceMut::new(bytes)], buffers) == Ok(length);
+        if is_read { Ok(()) } else { Err(Errno::EFAULT) }
+    }
+
+    /// Writes `bytes` to the concatenation of `buffers`.
+    pub(super) fn scatter(self, buffers: &[RemoteIoVec], bytes: &[u8]) -> Result<(), Errno> {
+        let is_written =
+            bytes.is_empty() || process_vm_writev(self.0, &[IoSlice::new(bytes)], buffers) == Ok(bytes.len());
+        if is_written { Ok(()) } else { Err(Errno::EFAULT) }
+    }
+
+    pub(super) fn read_slice<T: Pod>(self, address: u64, count: usize) -> Result<Vec<T>, Errno> {
+        let mut values = vec![T::zeroed(); count];
+        let bytes = bytemuck::cast_slice_mut(&mut values);
+        self.gather(&[RemoteIoVec { base: address as usize, len: bytes.len() }], bytes)?;
+        Ok(values)
+    }
+
+    pub(super) fn write_slice<T: Pod>(self, address: u64, values: &[T]) -> Result<(), Errno> {
+        let bytes = bytemuck::cast_slice(values);
+        self.scatter(&[RemoteIoVec { base: address as usize, len: bytes.len() }], bytes)
+    }
+
+    pub(super) fn read<T: Pod>(self, address: u64) -> Result<T, Errno> {
+        Ok(self.read_slice(address, 1)?[0])
+    }
+
+    pub(super) fn write<T: Pod>(self, address: u64, value: T) -> Result<(), Errno> {
+        self.write_slice(address, &[value])
+    }
+
+    /// Reads an optional argument, which is absent if `address` is null.
+    pub(super) fn read_optional<T: Pod>(self, address: u64) -> Result<Option<T>, Errno> {
+        (address != 0).then(|| self.read(address)).transpose()
+    }
+
+    /// Writes an optional result, unless `address` is null.
+    pub(super) fn write_optional<T: Pod>(self, address: u64, value: T) -> Result<(), Errno> {
+        if address == 0 { Ok(()) } else { self.write(address, value) }
+    }
+
+    /// Reads a null-terminated path.
+    pub(super) fn read_path(self, address: u64) -> Result<String, Errno> {
+        // An aligned chunk does not extend into the next page, which may be unmapped.
+        const CHUNK_BYTES: usize = 256;
+        let mut bytes = Vec::new();
+        while bytes.len() < libc::PATH_MAX as usize {
+            let next = address + bytes.len() as u64;
+            bytes.extend(self.read_slice::<u8>(next, CHUNK_BYTES - next as usize % CHUNK_BYTES)?);
+            if let Some(end) = bytes.iter().position(|byte| *byte == 0) {
+                return Ok(String::from_utf8_lossy(&bytes[..end]).into_owned());
+            }
+        }
+        Err(Errno::ENAMETOOLONG)
+    }
+}
+
+/// Returns the arguments of a system call.
+pub(super) fn syscall_args(registers: &user_regs_struct) -> [u64; 6] {
+    [registers.rdi, registers.rsi, registers.rdx, registers.r10, registers.r8, registers.r9]
+}
+
+/// Returns `registers` with another system call. Missing arguments are zero.
+pub(super) fn with_syscall(registers: user_regs_struct, syscall: Sysno, args: &[u64]) -> user_regs_struct {
+    let [rdi, rsi, rdx, r10, r8, r9] = std::array::from_fn(|index| args.get(index).copied().unwrap_or(0));
+    user_regs_struct { rax: syscall as u64, orig_rax: syscall as u64, rdi, rsi, rdx, r10, r8, r9, ..registers }
+}
+
+/// Converts the value that a system call returned in `rax`.
+pub(super) fn syscall_result(rax: u64) -> Result<u64, Errno> {
+    const MAX_ERRNO: i64 = 4095;
+    if (-MAX_ERRNO..0).contains(&(rax as i64)) { Err(Errno::from_raw(-(rax as i32))) } else { Ok(rax) }
+}

@@ -1,0 +1,85 @@
+//! A UDP socket of a process.
+
+use super::channel::{Readiness, WRITABLE};
+use super::incoming::{Incoming, UNBOUND, complete};
+use nix::errno::Errno;
+use schism_sim::net;
+use std::net::SocketAddr;
+use std::rc::Rc;
+use std::task::Waker;
+
+/// The largest payload of a UDP datagram over IPv4.
+const MAX_PAYLOAD_BYTES: usize = 65_507;
+
+/// A datagram and its sender.
+type Datagram = (Vec<u8>, SocketAddr);
+
+/// A UDP socket, which is bound on first use.
+#[derive(Default)]
+pub(super) struct UdpSocket(Option<BoundSocket>);
+
+struct BoundSocket {
+    socket: Rc<net::UdpSocket>,
+    incoming: Incoming<Datagram>,
+}
+
+impl UdpSocket {
+    pub(super) fn bind(&mut self, address: SocketAddr) -> Result<(), Errno> {
+        if self.0.is_some() {
+            return Err(Errno::EINVAL);
+        }
+        let socket = Rc::new(complete(net::UdpSocket::bind(address))?);
+        let receiver = socket.clone();
+        let incoming = Incoming::new(move || {
+            let receiver = receiver.clone();
+            Box::pin(async move {
+                let mut bytes = vec![0; MAX_PAYLOAD_BYTES];
+                let (length, from) = receiver.recv_from(&mut bytes).await?;
+                bytes.truncate(length);
+                Ok((bytes, from))
+            })
+        });
+        self.0 = Some(BoundSocket { socket, incoming });
+        Ok(())
+    }
+
+    fn bound(&mut self) -> Result<&net::UdpSocket, Errno> {
+        if self.0.is_none() {
+            self.bind(UNBOUND)?;
+        }
+        Ok(&self.0.as_ref().ok_or(Errno::EINVAL)?.socket)
+    }
+
+    pub(super) fn connect(&mut self, peer: SocketAddr) -> Result<(), Errno> {
+        complete(self.bound()?.connect(peer))
+    }
+
+    /// Sends a datagram to `to`, or else to the connected peer.
+    pub(super) fn send(&mut self, bytes: &[u8], to: Option<SocketAddr>) -> Result<usize, Errno> {
+        if bytes.len() > MAX_PAYLOAD_BYTES {
+            return Err(Errno::EMSGSIZE);
+        }
+        let to = to.or(self.peer_address().ok()).ok_or(Errno::EDESTADDRREQ)?;
+        complete(self.bound()?.send_to(bytes, to))
+    }
+
+    pub(super) fn receive(&mut self, peeks: bool) -> Result<Datagram, Errno> {
+        let first = self.0.as_mut().ok_or(Errno::EAGAIN)?.incoming.first();
+        if peeks { first.clone() } else { first.take() }.ok_or(Errno::EAGAIN)
+    }
+
+    pub(super) fn local_address(&self) -> SocketAddr {
+        self.0.as_ref().and_then(|bound| bound.socket.local_addr().ok()).unwrap_or(UNBOUND)
+    }
+
+    pub(super) fn peer_address(&self) -> Result<SocketAddr, Errno> {
+        self.0.as_ref().and_then(|bound| bound.socket.peer_addr().ok()).ok_or(Errno::ENOTCONN)
+    }
+
+    /// Returns the current events, and wakes `waker` when they may have changed.
+    pub(super) fn poll(&mut self, waker: &Waker) -> Readiness {
+        let Some(bound) = &mut self.0 else { return Readiness { events: WRITABLE, edges: 0 } };
+        let readiness = bound.incoming.poll(waker);
+        Readiness { events: readiness.events | WRITABLE, ..readiness }
+    }
+}

@@ -1,0 +1,84 @@
+//! Detects a traced thread that does not stop, and kills it so that the simulator's wait ends.
+//!
+//! The watchdog counts the thread's own CPU time and the polls that find it asleep, so a busy machine does not trigger
+//! it.
+
+use crate::ProcessError;
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use schism_sim::host::{interpose, lock};
+use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// The CPU time that a thread may use between two stops, in seconds.
+const MAX_CPU_S: u64 = 10;
+/// The time that a thread may sleep in the kernel between two stops, in seconds.
+const MAX_SLEEP_S: u64 = 10;
+/// The unit of CPU time in `/proc` (`USER_HZ`).
+const TICKS_PER_SECOND: u64 = 100;
+
+/// What the simulator's thread is waiting for.
+#[derive(Default)]
+struct Activity {
+    /// The number of waits so far.
+    waits: u64,
+    running: Option<Pid>,
+    /// The reason why the watchdog killed the running thread.
+    error: Option<ProcessError>,
+}
+
+thread_local! {
+    static ACTIVITY: Arc<Mutex<Activity>> = start();
+}
+
+/// Calls `wait`, which blocks until `thread` stops.
+pub(super) fn watch<T>(thread: Pid, wait: impl FnOnce() -> T) -> Result<T, ProcessError> {
+    ACTIVITY.with(|shared| {
+        let mut activity = lock(shared);
+        (activity.waits, activity.running) = (activity.waits + 1, Some(thread));
+        drop(activity);
+        let result = wait();
+        let mut activity = lock(shared);
+        activity.running = None;
+        activity.error.take().map_or(Ok(result), Err)
+    })
+}
+
+/// Starts a watchdog that ends with the calling thread.
+fn start() -> Arc<Mutex<Activity>> {
+    let activity = Arc::default();
+    let watched = Arc::downgrade(&activity);
+    interpose::without_interposition(|| std::thread::spawn(move || poll(&watched)));
+    activity
+}
+
+fn poll(watched: &Weak<Mutex<Activity>>) {
+    let (mut last_wait, mut first_ticks, mut slept) = (0, 0, Duration::ZERO);
+    loop {
+        std::thread::sleep(POLL_INTERVAL);
+        let Some(shared) = watched.upgrade() else { return };
+        let mut activity = lock(&shared);
+        let Some(thread) = activity.running else { continue };
+        let Some((is_asleep, ticks)) = sample(thread) else { continue };
+        if std::mem::replace(&mut last_wait, activity.waits) != activity.waits {
+            (first_ticks, slept) = (ticks, Duration::ZERO);
+        }
+        slept += POLL_INTERVAL * u32::from(is_asleep);
+        activity.error = match () {
+            () if ticks - first_ticks >= MAX_CPU_S * TICKS_PER_SECOND => Some(ProcessError::Spinning(MAX_CPU_S)),
+            () if slept.as_secs() >= MAX_SLEEP_S => Some(ProcessError::Blocked(MAX_SLEEP_S)),
+            () => continue,
+        };
+        // The thread may have stopped and been killed in the meantime.
+        let _ = kill(thread, Signal::SIGKILL);
+    }
+}
+
+/// Returns whether `thread` is in an interruptible sleep, and its CPU time in ticks. See proc_pid_stat(5).
+fn sample(thread: Pid) -> Option<(bool, u64)> {
+    let stat = std::fs::read_to_string(format!("/proc/{thread}/task/{thread}/stat")).ok()?;
+    let fields: Vec<&str> = stat.rsplit_once(") ")?.1.split(' ').collect();
+    let ticks = |index: usize| fields.get(index)?.parse::<u64>().ok();
+    Some((fields[0] == "S", ticks(11)? + ticks(12)?))
+}

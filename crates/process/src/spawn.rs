@@ -1,0 +1,33 @@
+//! Starts commands.
+
+use crate::error::abort_run;
+use crate::{Child, Command, ProcessError, linux};
+use schism_sim::host::Host;
+
+impl Command {
+    /// Checks that the program exists and that this machine can simulate it.
+    ///
+    /// # Errors
+    /// Returns the error with which [`Command::spawn`] would end a run.
+    pub fn check(&self) -> Result<(), ProcessError> {
+        linux::check_support()?;
+        self.resolve().map(drop)
+    }
+
+    /// Starts the program on `host`. It runs until it exits, the host crashes or the run ends, even if the [`Child`] is
+    /// dropped.
+    ///
+    /// If the program cannot be started, or later meets a limit of the simulator, the run ends with a [`ProcessError`]
+    /// instead of a verdict.
+    ///
+    /// # Panics
+    /// Panics if called outside a task of `host`.
+    pub fn spawn(&self, host: &Host) -> Child {
+        let program = self.program.file_name().unwrap_or_default().to_string_lossy();
+        let (child, ends) = Child::new(host, &program, self.is_piped);
+        if let Err(error) = self.resolve().and_then(|command| linux::spawn(host, &command, ends)) {
+            abort_run(host, &self.program.to_string_lossy(), &error);
+        }
+        child
+    }
+}

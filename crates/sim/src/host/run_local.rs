@@ -1,0 +1,36 @@
+//! State that belongs to a host for one run, and that cannot be sent between threads.
+
+use super::Host;
+use schism_trace::HostId;
+use std::any::Any;
+use std::cell::RefCell;
+use std::rc::Rc;
+
+thread_local! {
+    static VALUES: RefCell<Vec<(HostId, Rc<dyn Any>)>> = RefCell::default();
+}
+
+/// A guard that drops the values of this thread's run.
+pub(crate) struct RunLocals;
+
+impl Drop for RunLocals {
+    fn drop(&mut self) {
+        VALUES.take();
+    }
+}
+
+impl Host {
+    /// Returns this host's value of type `T`, creating it on first use. The value survives crashes and disk wipes, and
+    /// is dropped when the simulation ends.
+    #[doc(hidden)]
+    pub fn run_local<T: Default + 'static>(&self) -> Rc<T> {
+        VALUES.with_borrow_mut(|values| {
+            let mut own = values.iter().filter(|(host, _)| *host == self.id());
+            own.find_map(|(_, value)| value.clone().downcast().ok()).unwrap_or_else(|| {
+                let value = Rc::<T>::default();
+                values.push((self.id(), value.clone()));
+                value
+            })
+        })
+    }
+}
