@@ -31,8 +31,6 @@ pub struct SystemDescriptor {
 
 /// The properties of a system whose nodes are processes of an external program.
 pub struct ExternalProgram {
-    /// Whether a run depends only on its seed. This is `false` if the program uses its own clock.
-    pub is_deterministic: bool,
     /// A function that verifies that the program can start. Without this check, the only symptom of a broken program
     /// would be that all nodes crash in every run.
     pub check_starts: &'static (dyn Fn() -> Result<(), SystemError> + Sync),
@@ -177,11 +175,6 @@ impl System {
     /// Returns information about the external program, if the nodes are processes.
     pub fn program(self) -> Option<&'static ExternalProgram> {
         self.0.program.as_ref()
-    }
-
-    /// Returns `true` if a run depends only on its seed.
-    pub fn is_deterministic(self) -> bool {
-        self.program().is_none_or(|program| program.is_deterministic)
     }
 
     /// Creates a new cluster for one run of `scenario`.

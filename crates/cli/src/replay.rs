@@ -96,18 +96,12 @@ pub(crate) fn replay(
     }
     let output_status = output.write_output(&replayed, &determinism, (&command, !is_overridden), terminal)?;
     let entry = ReplayEntry::new(file, &explicit.verdict, &replayed, trace);
-    let status =
-        replay_status(entry.result, entry.same_build.filter(|_| system.is_deterministic()), replayed.outcome.verdict);
+    let status = replay_status(entry.result, entry.same_build, replayed.outcome.verdict);
     let mut recorded = summarize_verdict(&explicit.verdict);
     if is_overridden {
         recorded += &format!(" with {original_system}, seed {}, on {}", explicit.seed, recording.simulator());
     }
-    terminal.print_report(&ReplayVerdict {
-        entry,
-        recorded,
-        is_overridden,
-        is_deterministic: system.is_deterministic(),
-    })?;
+    terminal.print_report(&ReplayVerdict { entry, recorded, is_overridden })?;
     Ok(output_status.status(status))
 }
 

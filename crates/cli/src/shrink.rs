@@ -69,10 +69,6 @@ impl ShrinkArgs {
         let inputs = scenario_inputs(&self.scenario_args.scenario, &scenario, &[system]);
         ensure_no_overwrite(inputs, &[("--out", &self.out), ("the trace of --out", &trace)])?;
         let scenario = self.sim.apply(scenario, &[system])?;
-        if !system.is_deterministic() {
-            let message = "cannot shrink a real-time run, because it is not deterministic";
-            return Err(CliError::Usage(message.into()));
-        }
         let oracle = InProcessOracle { system, options };
         let recorded = if scenario.explicit.is_some() { scenario } else { scenario.to_explicit(system.name(), seed) };
         // The first trial determines which check to preserve, and is reused as the starting point.

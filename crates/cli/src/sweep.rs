@@ -172,8 +172,6 @@ impl SweepArgs {
 
     fn seed_runner(&self, scenario: &Scenario, system: System, seeds: SeedRange) -> Result<SeedRunner, CliError> {
         let sample = match (self.limits.is_unbounded(), self.determinism_samples) {
-            // A real-time run is not expected to repeat its digest.
-            _ if !system.is_deterministic() => DeterminismSample::new(seeds, Some(0)),
             (false, count) => DeterminismSample::new(seeds, count),
             (true, None) => DeterminismSample::EVERY_FIFTIETH,
             (true, Some(_)) => return Err(CliError::Usage("--determinism-samples requires --seeds".into())),

@@ -102,15 +102,11 @@ fn intern(program: NodeProgram) -> System {
     let program: &'static NodeProgram = Box::leak(Box::new(program));
     let factory = move |scenario: &Scenario, deployment: &Deployment| instantiate(program, scenario, deployment);
     let check_startup = move || program.check_startup();
-    let is_deterministic = program.clock_mode == ClockMode::Lockstep;
     let system = System::new(Box::leak(Box::new(SystemDescriptor {
         name: &program.name,
         factory: Box::leak(Box::new(factory)),
         expectations_from: None,
-        program: Some(system_registry::ExternalProgram {
-            is_deterministic,
-            check_starts: Box::leak(Box::new(check_startup)),
-        }),
+        program: Some(system_registry::ExternalProgram { check_starts: Box::leak(Box::new(check_startup)) }),
     })));
     known.insert(&program.name, system);
     system
@@ -141,7 +137,6 @@ mod tests {
         let real_time = from_command("./node", NodeService::Echo, ClockMode::RealTime).unwrap();
         assert_eq!(real_time.name(), "maelstrom/echo:./node");
         assert_eq!(from_name(real_time.name()), Ok(real_time));
-        assert!(!real_time.is_deterministic());
     }
 
     #[test]

@@ -112,9 +112,6 @@ pub(crate) struct ReplayVerdict {
     /// Whether the system, seed or simulator was overridden.
     #[serde(skip)]
     pub is_overridden: bool,
-    /// Whether a run of the system is fully determined by its seed.
-    #[serde(skip)]
-    pub is_deterministic: bool,
 }
 
 impl Report for ReplayVerdict {
@@ -137,9 +134,7 @@ impl Report for ReplayVerdict {
         }
         let unknown = "the first differing event is unknown because the recording has no trace file";
         text.line(entry.first_diverging_event.as_deref().unwrap_or(unknown));
-        if !self.is_deterministic {
-            text.line("differences are expected, because real-time runs are not deterministic");
-        } else if entry.same_build == Some(true) {
+        if entry.same_build == Some(true) {
             text.line("the run is not deterministic: the replay differs from a recording made by the same build");
         }
     }
