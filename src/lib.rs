@@ -6,8 +6,8 @@
 //! The [`macro@test`] attribute turns a function that returns a [`Service`](harness::Service) into a seeded
 //! fault-injection test. The [`prelude`] exports the types that such a test needs. [`net`] provides sockets, [`host`]
 //! provides a node's clock and disk, and [`fault`] defines the faults that a scripted test can inject. [`sometimes!`]
-//! and [`buggify!`] instrument the service's own code. See `docs/guides/test-a-service.md` in the repository for a
-//! tutorial.
+//! and [`buggify!`] instrument the service's own code. A node is either an unmodified binary
+//! (`docs/guides/test-a-binary.md` in the repository) or code in the test's process (`docs/guides/test-a-service.md`).
 //!
 //! # Run a built-in system
 //!
@@ -30,6 +30,7 @@
 //!
 //! * `interpose` (default): on Linux with glibc, makes tokio's scheduler, hash maps and the system clock deterministic.
 //!   Other platforms need `--cfg tokio_unstable`.
+//! * `process` (default): `harness::Program`, which runs an unmodified binary as a node on x86-64 Linux. Implies `files`.
 //! * `openraft`: the built-in Raft store, and wrappers for testing applications on openraft 0.9.
 //! * `proptest`: the `strategy` module, with proptest strategies for fault schedules.
 //! * `files`: a data directory on a simulated disk for each node (Linux only).

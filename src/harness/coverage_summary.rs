@@ -27,7 +27,7 @@ const REPORTED_POINTS: [(CoveragePoint, &str, &str); 7] = [
 const DEFAULT_SCENARIO_HINT: &str = "scenario `service`";
 const DEFAULT_SCENARIO: &str = "service";
 const THREADS_NOTE: &str = "The service starts threads, as `spawn_blocking` does. They see the real clock, and \
-    the seed does not control them.";
+    the seed does not control them. To simulate them, run the service's binary with `Program`.";
 
 /// The hit counts of coverage points across the seeds of a test.
 #[derive(Default)]

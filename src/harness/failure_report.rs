@@ -80,14 +80,7 @@ fn format_failing_run(test: &TestSettings, failing: &FailingRun) -> Vec<String> 
     }];
     let shrink_result = failing.minimized.as_ref().map(|minimized| &minimized.shrunk);
     if shrink_result.is_none_or(|shrunk| shrunk.explanation.as_ref().is_none_or(String::is_empty)) {
-        lines.extend(
-            failing
-                .result
-                .failed
-                .first()
-                .iter()
-                .flat_map(|failed| wrap_lines(&failed.explanation, MAX_EVIDENCE_LINES, 2)),
-        );
+        lines.extend(failing.result.failed.first().iter().flat_map(|failed| format_evidence(&failed.explanation)));
     }
     if let Some(shrunk) = shrink_result {
         let (before, after) = (&shrunk.before, &shrunk.after);
@@ -106,7 +99,7 @@ fn format_failing_run(test: &TestSettings, failing: &FailingRun) -> Vec<String> 
             },
         ));
         // Show the evidence from the minimized run, which is free of irrelevant operations.
-        lines.extend(shrunk.explanation.iter().flat_map(|message| wrap_lines(message, MAX_EVIDENCE_LINES, 2)));
+        lines.extend(shrunk.explanation.iter().flat_map(|message| format_evidence(message)));
     }
     lines.extend(failing.result.table.iter().cloned());
     let attempts = failing.result.attempts.iter().take(MAX_RETRIES);
@@ -126,6 +119,16 @@ fn format_failing_run(test: &TestSettings, failing: &FailingRun) -> Vec<String> 
     }
     lines.extend(format_next_steps(test, failing));
     lines
+}
+
+/// Formats the explanation of a failure. The last output of a program keeps its line breaks.
+fn format_evidence(explanation: &str) -> Vec<String> {
+    let (summary, output) = match explanation.split_once('\n') {
+        Some((summary, output)) if summary.ends_with("its last output:") => (summary, output),
+        _ => (explanation, ""),
+    };
+    let output = output.lines().flat_map(|line| wrap_lines(line, 1, 4));
+    wrap_lines(summary, MAX_EVIDENCE_LINES, 2).into_iter().chain(output).collect()
 }
 
 /// Returns the commands that reproduce a failure, and the paths of the files that were written for it.

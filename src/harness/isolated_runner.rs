@@ -46,6 +46,9 @@ const MAX_STALLED_POLLS: u32 = 600;
 /// The check name under which a hang is reported.
 pub(super) const HANG_CHECK: &str = "hang";
 
+/// Whether a node of this process has started an unmodified program.
+pub(super) static RUNS_PROGRAMS: AtomicBool = AtomicBool::new(false);
+
 /// The result of one run.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct RunResult {
@@ -72,8 +75,8 @@ pub(super) struct RunResult {
     pub digest: Option<Digest>,
     /// The number of threads that the nodes are known to have started.
     pub threads: u32,
-    /// The names of the threads that accessed the nodes' data directories.
-    pub file_threads: Vec<String>,
+    /// Whether nodes ran as unmodified programs.
+    pub runs_programs: bool,
     /// The run in explicit form as TOML, if it completed and failed.
     pub explicit: Option<String>,
     /// The path of the HTML report, if requested.
@@ -99,7 +102,7 @@ impl RunResult {
             trace: capture.trace.then(|| recording_file::encode_trace(&run.trace, "")),
             digest: Some(run.outcome.digest),
             threads: interpose::spawned_thread_count(),
-            file_threads: data_dir::diagnostics().foreign_threads,
+            runs_programs: RUNS_PROGRAMS.load(Ordering::Relaxed),
             ..RunResult::default()
         };
         let TrialResult { failed, at_ns, simulated_ms, explicit, .. } = TrialResult::from(run);
@@ -186,7 +189,7 @@ impl IsolatedRunner {
         let data_dirs = self.needs_mounts.load(Ordering::Relaxed).then(|| self.output_dir.join("folders"));
         let request = ChildRequest { seed, explicit: explicit.map(Scenario::to_toml), capture, data_dirs };
         match self.run_in_child(&request) {
-            Err(error) if error == data_dir::NEEDS_PROCESS_ISOLATION && request.data_dirs.is_none() => {
+            Err(error) if error.contains(data_dir::NEEDS_PROCESS_ISOLATION) && request.data_dirs.is_none() => {
                 check_can_mount()
                     .map_err(|error| format!("host.data_dir() needs to mount a file system, but {error}"))?;
                 self.needs_mounts.store(true, Ordering::Relaxed);
@@ -267,21 +270,15 @@ impl IsolatedRunner {
                 Ok(Err(RunError::Simulation(error @ SimulationError::Host(_)))) => {
                     Ok(RunResult::aborted(PANIC_CHECK, error.to_string()))
                 }
+                Ok(Err(RunError::Simulation(SimulationError::Aborted(reason)))) => Err(no_verdict(seed, &reason)),
                 Ok(Err(error)) => Err(error.to_string()),
                 Err(panic) => Ok(RunResult::aborted(PANIC_CHECK, format!("a node panicked at {panic}"))),
             };
             // The receiver is gone if the watchdog has abandoned the run.
-            let _ = sender.send(data_dir::diagnostics().unavailable_reason.map_or(run_result, Err));
+            let _ = sender.send(run_result);
         };
         std::thread::Builder::new().name("schism run".into()).spawn(job).map_err(|error| error.to_string())?;
-        wait_with_watchdog(&receiver, &watched_progress, WATCHDOG_INTERVAL).unwrap_or_else(|| {
-            let message = format!(
-                "a node or the test function blocked the simulation for {} s; look for a loop without an await, \
-                 or a lock that is never released",
-                (WATCHDOG_INTERVAL * MAX_STALLED_POLLS).as_secs()
-            );
-            Ok(RunResult::aborted(HANG_CHECK, message))
-        })
+        wait_with_watchdog(&receiver, &watched_progress, WATCHDOG_INTERVAL).unwrap_or_else(|| hang_result(seed))
     }
 
     /// Writes the HTML report for a run. Returns its path, or `None` if writing failed.
@@ -333,6 +330,25 @@ impl IsolatedRunner {
             }
             Err(_) => Ok(RunResult::aborted(PANIC_CHECK, describe_early_exit(&status, &tail))),
         }
+    }
+}
+
+/// Explains that the simulator could not complete a run.
+fn no_verdict(seed: u64, reason: &str) -> String {
+    format!("the simulator stopped seed {seed} without a verdict on the service: {reason}")
+}
+
+/// Returns the result of a run that the watchdog has abandoned.
+fn hang_result(seed: u64) -> Result<RunResult, String> {
+    let message = format!(
+        "a node or the test function blocked the simulation for {} s; look for a loop without an await, \
+         or a lock that is never released",
+        (WATCHDOG_INTERVAL * MAX_STALLED_POLLS).as_secs()
+    );
+    // A correct program may spin until another of its threads acts, which the simulator cannot run.
+    match RUNS_PROGRAMS.load(Ordering::Relaxed) {
+        true => Err(no_verdict(seed, &message)),
+        false => Ok(RunResult::aborted(HANG_CHECK, message)),
     }
 }
 

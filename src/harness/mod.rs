@@ -11,7 +11,7 @@
 //!
 //! Each seed runs the scenario once, with the service's nodes on simulated hosts, scripted clients, and injected
 //! faults. A failing run is minimized, saved to a file, and reported together with the command that reproduces it. See
-//! `docs/guides/test-a-service.md` for a tutorial.
+//! `docs/guides/test-a-binary.md` and `docs/guides/test-a-service.md` for tutorials.
 //!
 //! [`prelude`] exports the types that a test needs, and [`models`] provides models for common kinds of service.
 
@@ -26,6 +26,8 @@ mod linearizability_checker;
 pub mod models;
 mod node_logs;
 pub mod prelude;
+#[cfg(feature = "process")]
+mod program;
 mod progress_line;
 mod repro_command;
 mod scripted_cluster;
@@ -44,6 +46,8 @@ mod test_settings;
 pub use crate::run::inconclusive::seed_tally::InconclusivePolicy;
 pub use consistency::{Consistency, ConvergentModel, Update};
 pub use models::KeyValue;
+#[cfg(feature = "process")]
+pub use program::Program;
 pub use scripted_cluster::{Cluster, FaultHandle, HostNames, TestReturn};
 pub use service_adapter::TestTarget;
 #[doc(hidden)]

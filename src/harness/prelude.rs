@@ -4,6 +4,8 @@
 //! `#[schism::test(...)]` instead.
 
 pub use crate::check::linearizability::sequential_model::{Model, OperationTimes};
+#[cfg(feature = "process")]
+pub use crate::harness::Program;
 pub use crate::harness::models::{
     Bank, BankOp, BankResponse, Counter, CounterOp, Lock, LockOp, LockResponse, Log, LogOp, LogResponse, PerKey, Queue,
     QueueOp, QueueResponse, Register, Set, SetOp, SetResponse,

@@ -165,6 +165,10 @@ impl<S: Service> Cluster for ServiceCluster<S> {
         })
     }
 
+    fn adapt_operation(&self, op: kv::Op) -> kv::Op {
+        self.service.adapt_operation(op)
+    }
+
     fn needs_runtime_per_host(&self) -> bool {
         true
     }

@@ -23,8 +23,8 @@ pub trait Service: 'static {
 
     /// Runs one node until it crashes. Called again after each restart.
     ///
-    /// The node must listen and connect through `host`, and should start tasks with [`Host::spawn`]. [`Host::nodes`]
-    /// returns the members of the cluster.
+    /// To run an unmodified binary, call `Program::run`. Otherwise, the node must listen and connect through `host`,
+    /// and should start tasks with [`Host::spawn`]. [`Host::nodes`] returns the members of the cluster.
     ///
     /// A panic fails the test. If the future returns, the tasks that it spawned keep running, and the node is not
     /// restarted until a fault crashes it.
@@ -40,6 +40,12 @@ pub trait Service: 'static {
         client: &Host,
         call: CallRequest<'_, <Self::Model as Model>::Op>,
     ) -> impl Future<Output = CallResult<<Self::Model as Model>::Ret>>;
+
+    /// Returns the operation that a client performs in place of the scenario's `op`. For example, a store that has no
+    /// compare-and-set can replace it with a put. The default is `op` itself.
+    fn adapt_operation(&self, op: kv::Op) -> kv::Op {
+        op
+    }
 
     /// Returns `true` if a client may retry `op` after an attempt with an unknown outcome.
     ///

@@ -13,13 +13,8 @@ use crate::run::inconclusive::seed_tally::InconclusiveTally;
 use crate::scenario::{self, Scenario};
 use crate::shrink::{ScenarioSize, ShrinkLimits, ShrinkResult, recheck_minimized, shrink};
 use schism_viewer::event_format::describe_digest_mismatch;
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-
-/// The remedy for nondeterminism that is caused by threads.
-const OWN_THREAD_HINT: &str =
-    "do that work on the node's own thread, for example with `std::fs` instead of `tokio::fs` or `spawn_blocking`";
 
 /// The directory of regression files, relative to the package root.
 const REGRESSIONS_DIR: &str = "sims/regressions";
@@ -59,8 +54,7 @@ impl TestDriver {
         let seed_list: Vec<u64> = seeds.iter().collect();
         self.check_determinism(seed_list[0])?;
         let capture = CaptureOptions { echo: is_single_seed, ..CaptureOptions::default() };
-        let (mut tally, mut coverage, mut file_threads) =
-            (InconclusiveTally::default(), CoverageSummary::default(), BTreeSet::new());
+        let (mut tally, mut coverage) = (InconclusiveTally::default(), CoverageSummary::default());
         for (index, batch) in seed_list.chunks(jobs).enumerate() {
             let name = self.settings().libtest_name();
             self.progress.show(&format!("{name}: {} of {} seeds", index * jobs, seed_list.len()));
@@ -80,7 +74,6 @@ impl TestDriver {
                 coverage.add(&result.coverage);
                 coverage.sites.add(result.sites);
                 coverage.has_threads |= result.threads > 0;
-                file_threads.extend(result.file_threads);
             }
         }
         let is_full_run = !is_single_seed && seeds.count() >= self.settings().seeds;
@@ -89,14 +82,6 @@ impl TestDriver {
         }
         if let Some(note) = tally.note() {
             failure_report::print_note(self.settings(), &note);
-        }
-        if !file_threads.is_empty() {
-            let names: Vec<String> = file_threads.into_iter().collect();
-            let message = "other threads accessed host.data_dir() and had to wait for the simulation thread";
-            failure_report::print_note(
-                self.settings(),
-                &format!("{message}: `{}`; if seeds do not replay, {OWN_THREAD_HINT}", names.join("`, `")),
-            );
         }
         coverage.print_summary(self.settings());
         Ok(())
@@ -114,14 +99,16 @@ impl TestDriver {
         if first.digest == second.digest {
             return Ok(());
         }
-        let names = match first.file_threads.join("`, `") {
-            names if names.is_empty() => names,
-            names => format!(" (`{names}` accessed host.data_dir())"),
-        };
-        let threads = format!("the nodes start threads{names}, which the seed does not control; {OWN_THREAD_HINT}");
         let remedy = match self.settings().isolation {
+            _ if first.runs_programs => {
+                "this is a limit of the simulator, not a failure of the service; look for files outside the data \
+                 directory that change between runs, and for the `rdrand` instruction"
+            }
             Isolation::Thread => "start every task with Host::spawn, or use isolation = \"process\"",
-            Isolation::Process if first.threads > 0 => &threads,
+            Isolation::Process if first.threads > 0 => {
+                "the nodes start threads, which the seed does not control; do that work on the node's own thread, or \
+                 run the service's binary with `Program`"
+            }
             Isolation::Process if cfg!(feature = "interpose") => {
                 "look for threads, and for code that reads time or randomness directly from the CPU or the kernel"
             }

@@ -3,8 +3,10 @@
 use crate::output::Output;
 use crate::pipe::{PipeReader, PipeWriter, pipe};
 use schism_sim::host::Host;
+use std::fmt::Display;
 use std::process::ExitStatus;
 use std::rc::Rc;
+use std::time::Duration;
 use tokio::sync::watch;
 
 /// The exit code of a Rust program whose main thread has panicked.
@@ -65,14 +67,27 @@ impl Child {
     /// Panics if the host is not a node.
     pub async fn supervise(&self) -> ! {
         let status = self.wait().await;
-        let output = self.output();
-        let lines: Vec<&str> = output.lines().collect();
-        let last_lines = lines[lines.len().saturating_sub(REPORTED_LINES)..].join("\n");
-        let reason = format!("`{}` ended with {status}; its last output:\n{last_lines}", self.program);
+        let reason = self.describe(format_args!("ended with {status}"));
         if status.code().is_some_and(|code| code != PANIC_EXIT_CODE) {
             self.host.exit(reason)
         }
         self.host.sim_state().report_panic(self.host.id(), reason);
         std::future::pending().await
+    }
+
+    /// Waits until the program prints the message of a Rust panic, and then fails the run. This detects a panic in a
+    /// thread or a tokio task, which does not end the process.
+    pub async fn report_first_panic(&self) {
+        self.output.panicked.notified().await;
+        // Let the thread print the rest of its message.
+        tokio::time::sleep(Duration::from_millis(1)).await;
+        self.host.sim_state().report_panic(self.host.id(), self.describe("printed a panic message"));
+    }
+
+    fn describe(&self, event: impl Display) -> String {
+        let output = self.output();
+        let lines: Vec<&str> = output.lines().collect();
+        let last_lines = lines[lines.len().saturating_sub(REPORTED_LINES)..].join("\n");
+        format!("`{}` {event}; its last output:\n{last_lines}", self.program)
     }
 }

@@ -28,6 +28,7 @@ mod error;
 mod linux;
 mod output;
 mod pipe;
+mod placeholders;
 mod spawn;
 mod wait_queue;
 
@@ -35,6 +36,7 @@ pub use child::Child;
 pub use command::{Command, DATA_DIR};
 pub use error::ProcessError;
 pub use pipe::{PipeReader, PipeWriter};
+pub use placeholders::expand_placeholders;
 
 #[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
 mod linux {

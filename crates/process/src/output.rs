@@ -5,6 +5,7 @@ use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::fmt::Display;
 use std::sync::LazyLock;
+use tokio::sync::Notify;
 
 /// The number of bytes of output that are kept.
 const TAIL_BYTES: usize = 64 << 10;
@@ -30,13 +31,20 @@ pub(crate) fn log(host: &Host, line: impl Display) {
 pub(crate) struct Output {
     host: Host,
     tail: RefCell<VecDeque<u8>>,
-    /// The start of a line that has not been logged yet.
+    /// The start of a line that has not ended yet.
     partial_line: RefCell<Vec<u8>>,
+    /// Notified when the program prints the message of a Rust panic.
+    pub panicked: Notify,
 }
 
 impl Output {
     pub(crate) fn new(host: &Host) -> Output {
-        Output { host: host.clone(), tail: RefCell::default(), partial_line: RefCell::default() }
+        Output {
+            host: host.clone(),
+            tail: RefCell::default(),
+            partial_line: RefCell::default(),
+            panicked: Notify::new(),
+        }
     }
 
     pub(crate) fn write(&self, bytes: &[u8]) {
@@ -44,13 +52,19 @@ impl Output {
         tail.extend(bytes);
         let excess = tail.len().saturating_sub(TAIL_BYTES);
         tail.drain(..excess);
-        if LOG_LEVEL.is_some() || output_attribution::is_enabled() {
-            let mut pending = self.partial_line.borrow_mut();
-            pending.extend(bytes);
-            let end = pending.iter().rposition(|byte| *byte == b'\n').map_or(0, |index| index + 1);
-            String::from_utf8_lossy(&pending[..end]).lines().for_each(|line| log(&self.host, line));
-            pending.drain(..end);
+        let mut pending = self.partial_line.borrow_mut();
+        pending.extend(bytes);
+        let Some(newline) = bytes.iter().rposition(|byte| *byte == b'\n') else { return };
+        let end = pending.len() - bytes.len() + newline + 1;
+        for line in String::from_utf8_lossy(&pending[..end]).lines() {
+            if line.starts_with("thread '") && line.contains(" panicked at ") {
+                self.panicked.notify_one();
+            }
+            if LOG_LEVEL.is_some() || output_attribution::is_enabled() {
+                log(&self.host, line);
+            }
         }
+        pending.drain(..end);
     }
 
     pub(crate) fn tail(&self) -> String {

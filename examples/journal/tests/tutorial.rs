@@ -81,7 +81,8 @@ fn tutorial_shows_the_actual_command_output() {
 
 #[test]
 fn tutorial_excerpts_match_the_source() {
-    let text = std::fs::read_to_string(tutorial_path()).unwrap();
+    let guides = [tutorial_path(), tutorial_path().with_file_name("test-a-binary.md")];
+    let text = guides.map(|path| std::fs::read_to_string(path).unwrap()).concat();
     let examples = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
     let code = [
         "journal/tests/chaos.rs",
@@ -89,7 +90,9 @@ fn tutorial_excerpts_match_the_source() {
         "lock/tests/chaos.rs",
         "files/tests/files/logs.rs",
         "files/tests/files/votes.rs",
+        "quorum-kv/tests/chaos.rs",
         "../tests/harness/instrumentation.rs",
+        "../tests/programs/main.rs",
         "../crates/nodes/tests/nodes/test_attribute.rs",
     ]
     .map(|name| std::fs::read_to_string(examples.join(name)).unwrap());

@@ -28,12 +28,11 @@ use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use rustix::fs::{statfs, syncfs};
 use rustix::thread::gettid;
 use schism_disk::crash_model::CrashModel;
-use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, Read, Write};
 use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread::JoinHandle;
 
 /// The device from which FUSE requests are read.
@@ -72,8 +71,7 @@ pub struct MountedDisk {
 struct SharedDiskState {
     files: Mutex<SimFileSystem>,
     client: DiskClient,
-    /// The names of all other threads that have used the disk.
-    other_threads: Mutex<BTreeSet<String>>,
+    other_thread: OnceLock<String>,
 }
 
 impl MountedDisk {
@@ -83,7 +81,7 @@ impl MountedDisk {
     /// Returns an error if `/dev/fuse` cannot be opened or this process is not allowed to mount.
     pub fn new(mount_point: &Path, crash_model: CrashModel, bytes: u64, client: DiskClient) -> io::Result<MountedDisk> {
         let files = Mutex::new(SimFileSystem::new(crash_model, bytes));
-        let shared = Arc::new(SharedDiskState { files, client, other_threads: Mutex::default() });
+        let shared = Arc::new(SharedDiskState { files, client, other_thread: OnceLock::new() });
         let mut disk = MountedDisk { mount_point: mount_point.to_owned(), shared, threads: Vec::new() };
         disk.power_on()?;
         Ok(disk)
@@ -94,9 +92,9 @@ impl MountedDisk {
         lock(&self.shared.files)
     }
 
-    /// Returns the names of the threads, other than the simulation's, that have used the disk.
-    pub fn other_threads(&self) -> Vec<String> {
-        lock(&self.shared.other_threads).iter().cloned().collect()
+    /// Returns the name of the first thread, other than the simulation's, that has used the disk.
+    pub fn other_thread(&self) -> Option<&String> {
+        self.shared.other_thread.get()
     }
 
     /// Mounts the disk if it is not mounted.

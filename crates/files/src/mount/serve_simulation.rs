@@ -94,7 +94,7 @@ impl<'a> SimulationServer<'a> {
             self.apply_deferred();
             if simulation_thread.is_some_and(|thread| thread != request.thread) {
                 match thread_name(request.thread) {
-                    Some(name) if name != THREAD_NAME => drop(lock(&self.shared.other_threads).insert(name)),
+                    Some(name) if name != THREAD_NAME => drop(self.shared.other_thread.set(name)),
                     // A serving thread or a child process closes its copy of a descriptor, so the file is still open.
                     _ if request.operation == Operation::Flush => {
                         self.reply_buffer.reset();

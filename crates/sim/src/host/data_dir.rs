@@ -11,24 +11,14 @@ use absent as here;
 use fuse_mount as here;
 
 pub(super) use here::DataDir;
-pub use here::{diagnostics, init_run};
+pub use here::init_run;
 
 /// The error message for a test that requests a data directory while its runs share one process.
 pub const NEEDS_PROCESS_ISOLATION: &str =
     "host.data_dir() requires one process per run: leave `isolation` set to \"process\"";
 
-/// Problems with the data directories of a run.
-#[derive(Debug, Clone, Default)]
-pub struct DataDirDiagnostics {
-    /// The reason why a requested data directory is unavailable.
-    pub unavailable_reason: Option<String>,
-    /// The names of other threads that accessed the data directories.
-    pub foreign_threads: Vec<String>,
-}
-
 #[cfg(not(all(feature = "files", target_os = "linux")))]
 mod absent {
-    use super::DataDirDiagnostics;
     use crate::host::sim_state::SimState;
     use schism_trace::HostId;
     use std::path::PathBuf;
@@ -66,9 +56,4 @@ mod absent {
 
     /// Does nothing, because this build has no data directories.
     pub fn init_run(_root: Option<PathBuf>) {}
-
-    /// Returns empty diagnostics, because this build has no data directories.
-    pub fn diagnostics() -> DataDirDiagnostics {
-        DataDirDiagnostics::default()
-    }
 }

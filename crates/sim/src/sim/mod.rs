@@ -120,7 +120,7 @@ pub enum SimulationError {
     /// The caller cancelled the run.
     #[error("the run was stopped")]
     Stopped,
-    /// An external program cannot be simulated.
+    /// The run met a limit of the simulator or the machine, such as a system call that is not supported.
     #[error("{0}")]
     Aborted(String),
     /// A host returned an error.

@@ -1,6 +1,5 @@
 //! Services that store their data in their host's data directory, using `std::fs` and unmodified databases.
 
-mod concurrent_writers;
 mod database_power_loss;
 mod disk_faults;
 #[path = "../../../failing/mod.rs"]

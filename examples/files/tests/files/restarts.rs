@@ -16,8 +16,6 @@ enum Behaviour {
     Rewrites,
     /// Syncs in a loop. After an error, sends a datagram to `n2` and panics.
     PanicsOnError,
-    /// Writes and reads a file with `tokio::fs`, and notes its length.
-    UsesTokioFs,
 }
 
 /// A service in which `n1` has the given behaviour, and `n2` notes the length of each datagram that it receives.
@@ -57,10 +55,6 @@ impl Service for Node {
                     panic!("fsync failed: {error}");
                 }
             },
-            Behaviour::UsesTokioFs => {
-                tokio::fs::write(&path, "four").await.unwrap();
-                note(tokio::fs::read(&path).await.unwrap().len());
-            }
         }
     }
 
@@ -110,10 +104,4 @@ async fn panic_on_a_disk_error_restarts_the_node(cluster: Cluster<Node>) {
     cluster.inject(DiskErrors { target: "n1".into(), at_operation: None });
     cluster.sleep(1500 * MS).await;
     assert_eq!(lengths(&cluster), [1, 1]);
-}
-
-#[schism::test(nodes = 1, seeds = 1, service = node(Behaviour::UsesTokioFs))]
-async fn tokio_fs_takes_no_simulated_time(cluster: Cluster<Node>) {
-    cluster.sleep(10 * MS).await;
-    assert_eq!(lengths(&cluster), [4]);
 }

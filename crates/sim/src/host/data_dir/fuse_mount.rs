@@ -11,7 +11,7 @@
 //! If the node runs external programs, `schism_process` mounts the file system for them, and simulates the latency of
 //! each sync.
 
-use super::{DataDirDiagnostics, NEEDS_PROCESS_ISOLATION};
+use super::NEEDS_PROCESS_ISOLATION;
 use crate::host::linux_namespaces::CONTAINER_HINT;
 use crate::host::sim_state::SimState;
 use crate::host::{Host, interpose, lock};
@@ -31,19 +31,13 @@ use std::time::Duration;
 const CAPACITY_BYTES: u64 = 4 << 30;
 
 thread_local! {
-    /// The state of this thread's run: the root under which data directories are mounted (`None` if they are disabled),
-    /// and their diagnostics.
-    static RUN_STATE: RefCell<(Option<PathBuf>, DataDirDiagnostics)> = RefCell::default();
+    /// The directory under which this thread's run mounts data directories, or `None` if they are disabled.
+    static MOUNT_ROOT: RefCell<Option<PathBuf>> = RefCell::default();
 }
 
 /// Initializes a run on this thread. The data directories are mounted under `root`, or are unavailable if it is `None`.
 pub fn init_run(root: Option<PathBuf>) {
-    RUN_STATE.set((root, DataDirDiagnostics::default()));
-}
-
-/// Returns the data directory diagnostics of this thread's run.
-pub fn diagnostics() -> DataDirDiagnostics {
-    RUN_STATE.with_borrow(|(_, diagnostics)| diagnostics.clone())
+    MOUNT_ROOT.set(root);
 }
 
 /// The data directory of a host, which outlives the host's processes.
@@ -106,7 +100,7 @@ impl DataDir {
     }
 
     fn mount(&self) -> Result<PathBuf, String> {
-        let Some(root) = RUN_STATE.with_borrow(|(root, _)| root.clone()) else {
+        let Some(root) = MOUNT_ROOT.with_borrow(Clone::clone) else {
             return Err(NEEDS_PROCESS_ISOLATION.into());
         };
         let path = root.join(self.sim_state.host_name(self.host));
@@ -142,6 +136,14 @@ impl DataDir {
     /// during one of those calls, also returns the ID of the fault that caused it.
     pub(crate) fn end_step(&self) -> (Duration, Option<u32>) {
         let mut mount = lock(&self.mount);
+        if let Some(thread) = mount.as_ref().and_then(|mount| mount.disk.other_thread()) {
+            self.sim_state.abort(format!(
+                "thread `{thread}` used host.data_dir() of {}, so the run cannot be repeated; use `std::fs` on the \
+                 node's own thread instead of `tokio::fs` or `spawn_blocking`, or run the service's binary with \
+                 `Program`, which simulates its threads",
+                self.sim_state.host_name(self.host)
+            ));
+        }
         let Some(mount) = mount.as_mut().filter(|mount| !mount.is_detached) else { return (Duration::ZERO, None) };
         let counts = mount.counts();
         let [syncs, synced, failures] = [0, 1, 2].map(|index| counts[index] - mount.last_counts[index]);
@@ -152,14 +154,6 @@ impl DataDir {
         }
         if failures > 0 {
             self.sim_state.report_disk_failure(self.host);
-        }
-        let other_threads = mount.disk.other_threads();
-        if !other_threads.is_empty() {
-            RUN_STATE.with_borrow_mut(|(_, diagnostics)| {
-                diagnostics.foreign_threads.extend(other_threads);
-                diagnostics.foreign_threads.sort();
-                diagnostics.foreign_threads.dedup();
-            });
         }
         let files = mount.disk.file_system();
         let power_loss_fault =
@@ -211,7 +205,7 @@ impl DataDir {
         mount.disk.unmount();
         mount.disk.file_system().set_power(true);
         if let Err(error) = interpose::without_interposition(|| mount.disk.power_on()) {
-            report_unavailable(mount_error_message(&error));
+            self.sim_state.abort(mount_error_message(&error));
         }
         mount.last_counts = mount.counts();
     }
@@ -225,21 +219,14 @@ fn mount_error_message(error: &io::Error) -> String {
     )
 }
 
-/// Records that data directories are unavailable, which invalidates the run.
-fn report_unavailable(reason: String) {
-    RUN_STATE.with_borrow_mut(|(_, diagnostics)| {
-        diagnostics.unavailable_reason = Some(diagnostics.unavailable_reason.take().unwrap_or(reason))
-    });
-}
-
 impl Host {
     /// Returns this host's data directory, for use with `std::fs` and file-based databases.
     ///
     /// The directory outlives the host's processes. A crash keeps all writes, and a power loss discards unsynced ones,
     /// as on ext4 with default options. All disk faults apply. A slow disk delays the node at its next `await`.
     ///
-    /// Access the directory only from the node's own thread, because the seed does not control other threads. In
-    /// particular, use `std::fs` instead of `tokio::fs`, which runs each operation on another thread.
+    /// Access from any other thread than the node's ends the run without a verdict, because the seed does not control
+    /// that thread. In particular, use `std::fs` instead of `tokio::fs`, which runs each operation on another thread.
     ///
     /// # Panics
     /// Panics if the file system cannot be mounted on this machine. The test then fails with the reason.
@@ -251,7 +238,7 @@ impl Host {
         match data_dir.mount() {
             Ok(path) => data_dir.path.get_or_init(|| path),
             Err(reason) => {
-                report_unavailable(reason.clone());
+                self.sim_state().abort(reason.clone());
                 panic!("{reason}")
             }
         }

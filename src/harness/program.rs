@@ -1,0 +1,132 @@
+//! Nodes that are unmodified programs.
+
+use crate::host::Host;
+use crate::host::ip_address::host_address;
+use crate::trace::HostId;
+use schism_process::{Command, DATA_DIR, expand_placeholders};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::atomic::Ordering;
+
+/// An unmodified program that runs as a node, in simulated time and on the simulated network and disk.
+///
+/// ```no_run
+/// # use schism::prelude::*;
+/// async fn run_node(host: Host) {
+///     Program::new("target/debug/server")
+///         .args(["--listen", "{address}:80", "--data-dir", "{data}", "--peers", "{peers}"])
+///         .list("peers", "http://{node}:80")
+///         .run(&host)
+///         .await
+/// }
+/// ```
+///
+/// Arguments, environment variables and files may contain these placeholders. `{{` is a literal `{`.
+///
+/// | Placeholder | Value on node `n2` |
+/// |---|---|
+/// | `{node}` | `n2`, which is also its host name |
+/// | `{number}` | `2` |
+/// | `{address}` | `10.0.0.2` |
+/// | `{data}` | The data directory, which is also the working directory |
+/// | The name of a [list](Program::list) | One item for each node, separated by commas |
+///
+/// This requires x86-64 Linux, `/dev/fuse` and user namespaces. See `docs/guides/test-a-binary.md` in the repository.
+#[derive(Debug, Clone, Default)]
+#[must_use]
+pub struct Program {
+    path: PathBuf,
+    args: Vec<String>,
+    env: BTreeMap<String, String>,
+    files: BTreeMap<String, String>,
+    lists: BTreeMap<String, String>,
+}
+
+impl Program {
+    /// Creates a program from a path, such as `env!("CARGO_BIN_EXE_server")`, or from a name to search for in `PATH`.
+    pub fn new(path: impl Into<PathBuf>) -> Program {
+        Program { path: path.into(), ..Program::default() }
+    }
+
+    /// Appends arguments.
+    pub fn args(mut self, args: impl IntoIterator<Item = impl Into<String>>) -> Program {
+        self.args.extend(args.into_iter().map(Into::into));
+        self
+    }
+
+    /// Sets an environment variable. The program does not inherit the environment of the test.
+    pub fn env(mut self, name: impl Into<String>, value: impl Into<String>) -> Program {
+        self.env.insert(name.into(), value.into());
+        self
+    }
+
+    /// Creates a file, such as a configuration, in the data directory before the program starts, unless it exists.
+    pub fn file(mut self, name: impl Into<String>, contents: impl Into<String>) -> Program {
+        self.files.insert(name.into(), contents.into());
+        self
+    }
+
+    /// Defines the placeholder `{name}`. Its value is `item`, expanded for every node and joined with commas.
+    pub fn list(mut self, name: impl Into<String>, item: impl Into<String>) -> Program {
+        self.lists.insert(name.into(), item.into());
+        self
+    }
+
+    /// Runs the program on `host` until the node crashes. Call this from [`Service::run_node`](super::Service::run_node).
+    ///
+    /// A fatal signal fails the test, as does a Rust panic in any thread or task. After any other exit, the node
+    /// restarts one second later. An unknown placeholder or a limit of the simulator ends the test without a verdict.
+    pub async fn run(&self, host: &Host) {
+        super::isolated_runner::RUNS_PROGRAMS.store(true, Ordering::Relaxed);
+        // Always use the simulated disk. A scripted test may inject a disk fault at any time, and removing the last
+        // disk fault from a recording must not change the file system.
+        host.sim_state().expect_disk_faults();
+        let child = match self.to_command(host) {
+            Ok(command) => command.spawn(host),
+            Err(error) => return host.sim_state().abort(error),
+        };
+        tokio::select! {
+            biased;
+            _ = child.supervise() => {}
+            () = child.report_first_panic() => {}
+        }
+    }
+
+    /// Expands the placeholders for `host`.
+    fn to_command(&self, host: &Host) -> Result<Command, String> {
+        let mut values = placeholder_values(host.id());
+        for (name, item) in &self.lists {
+            let nodes = (1..).map(HostId).take(host.nodes().len());
+            let items: Result<Vec<_>, _> = nodes.map(|node| expand(item, &placeholder_values(node))).collect();
+            values.insert(name, items?.join(","));
+        }
+        let args: Result<Vec<_>, _> = self.args.iter().map(|arg| expand(arg, &values)).collect();
+        let mut command = Command::new(&self.path).args(args?);
+        for (name, value) in &self.env {
+            command = command.env(name, expand(value, &values)?);
+        }
+        for (name, contents) in &self.files {
+            command = command.file(name, expand(contents, &values)?);
+        }
+        Ok(command)
+    }
+}
+
+fn placeholder_values<'a>(node: HostId) -> BTreeMap<&'a str, String> {
+    BTreeMap::from([
+        ("node", node.to_string()),
+        ("number", node.0.to_string()),
+        ("address", host_address(node).to_string()),
+        ("data", DATA_DIR.to_owned()),
+    ])
+}
+
+fn expand(text: &str, values: &BTreeMap<&str, String>) -> Result<String, String> {
+    expand_placeholders(text, &|name| values.get(name).cloned()).map_err(|name| {
+        let known = values.keys().copied().collect::<Vec<_>>().join(", ");
+        format!(
+            "unknown placeholder {{{name}}}; expected one of: {known}; define a list of all nodes with \
+             `Program::list`, or write {{{{ for a literal brace"
+        )
+    })
+}
