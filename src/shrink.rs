@@ -2,9 +2,8 @@
 
 pub use schism_scenario::shrink::*;
 
-use crate::run::{CompletedRun, RunOptions, System, Verdict, run};
+use crate::run::{CompletedRun, RunError, RunOptions, System, Verdict, run};
 use crate::scenario::Scenario;
-use std::fmt::Display;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// A shrink oracle that runs candidates in the current process. A panic is caught and reported as the failure `panic`.
@@ -16,35 +15,48 @@ pub struct InProcessOracle {
     pub options: RunOptions,
 }
 
-impl ShrinkOracle for InProcessOracle {
-    fn run(&self, candidate: &Scenario) -> TrialResult {
+impl InProcessOracle {
+    /// Runs a candidate.
+    ///
+    /// # Errors
+    /// Returns the error of a run that could not be completed.
+    pub fn try_run(&self, candidate: &Scenario) -> Result<TrialResult, RunError> {
         let seed = candidate.explicit.as_ref().map_or(0, |explicit| explicit.seed);
-        run_trial(candidate, || run(candidate, self.system, seed, &self.options), TrialResult::from)
+        catch_panic(candidate, || run(candidate, self.system, seed, &self.options).map(TrialResult::from))
     }
 }
 
-/// Runs a candidate, handling panics and errors. `convert` maps a completed run to its trial result.
-fn run_trial<R, E: Display>(
+impl ShrinkOracle for InProcessOracle {
+    fn run(&self, candidate: &Scenario) -> TrialResult {
+        self.try_run(candidate).unwrap_or_else(TrialResult::from)
+    }
+}
+
+/// Calls `run`, and converts a panic into a failure of `candidate`.
+fn catch_panic(
     candidate: &Scenario,
-    run: impl FnOnce() -> Result<R, E>,
-    convert: impl FnOnce(R) -> TrialResult,
-) -> TrialResult {
+    run: impl FnOnce() -> Result<TrialResult, RunError>,
+) -> Result<TrialResult, RunError> {
     // Runs share no state, so a panic cannot affect later runs.
-    match catch_unwind(AssertUnwindSafe(run)) {
-        Ok(Ok(run)) => convert(run),
-        Ok(Err(error)) => TrialResult { verdict: format!("is rejected: {error}"), ..TrialResult::default() },
-        Err(_) => TrialResult {
+    catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|_| {
+        Ok(TrialResult {
             failed: vec![FailedCheck::new(PANIC_CHECK, "")],
             verdict: "panics".into(),
             simulated_ms: candidate.timing.duration_ms,
             ..TrialResult::default()
-        },
+        })
+    })
+}
+
+impl From<RunError> for TrialResult {
+    fn from(error: RunError) -> TrialResult {
+        TrialResult { verdict: format!("is rejected: {error}"), ..TrialResult::default() }
     }
 }
 
 impl From<CompletedRun> for TrialResult {
     fn from(run: CompletedRun) -> TrialResult {
-        let (recording, outcome) = (run.to_recording(), run.outcome);
+        let outcome = &run.outcome;
         let failed = FailedCheck::from_violations(&outcome.violations);
         let verdict = match outcome.verdict {
             Verdict::Pass => "passes".to_owned(),
@@ -56,7 +68,8 @@ impl From<CompletedRun> for TrialResult {
             verdict,
             at_ns: certificates().filter_map(|certificate| certificate.at_ns).min(),
             simulated_ms: (outcome.simulated_s * 1000.0) as u64,
-            explicit: Some(recording),
+            // A recording hashes the programs of the run, and only that of a failure is used.
+            explicit: (!failed.is_empty()).then(|| run.to_recording()),
             failed,
         }
     }
@@ -70,9 +83,9 @@ mod tests {
     #[test]
     fn rejected_run_has_no_failure_and_panic_is_charged_in_full() {
         let chaos = load("chaos").unwrap();
-        let rejected = run_trial(&chaos, || Err("no such node"), |trial| trial);
+        let rejected = TrialResult::from(RunError::ExternalFailure("no such node".into()));
         assert_eq!(rejected, TrialResult { verdict: "is rejected: no such node".into(), ..TrialResult::default() });
-        let panicked = run_trial::<_, String>(&chaos, || panic!("expected panic"), |trial| trial);
+        let panicked = catch_panic(&chaos, || panic!("expected panic")).unwrap();
         assert_eq!((join_check_names(&panicked.failed), &*panicked.verdict), (PANIC_CHECK.to_owned(), "panics"));
         assert_eq!(panicked.simulated_ms, chaos.timing.duration_ms);
     }

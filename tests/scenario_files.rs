@@ -159,6 +159,7 @@ fn large_recording_is_readable_and_round_trips() {
         script: run.script.clone(),
         message_faults: None,
         verdict: RecordedVerdict { verdict: "pass".into(), checks: Vec::new(), digest: Digest(1) },
+        programs: Default::default(),
     });
     let text = chaos.to_toml();
     assert!(text.lines().all(|line| line.len() <= 400), "no line should exceed 400 bytes");
@@ -291,7 +292,8 @@ prop_compose! {
         checks in prop::collection::vec("[a-z_]{1,12}", 0..3),
     ) -> ExplicitRun {
         let verdict = RecordedVerdict { verdict: "violation".into(), checks, digest: Digest(digest) };
-        ExplicitRun { seed, system: "dual-primary".into(), schedule, script, message_faults, verdict }
+        let programs = (0..seed % 3).map(|index| (format!("/opt/my \"store\"/{index}.py"), Digest(digest))).collect();
+        ExplicitRun { seed, system: "dual-primary".into(), schedule, script, message_faults, verdict, programs }
     }
 }
 

@@ -101,6 +101,14 @@ impl Cluster for LoggingCluster {
         self.inner.external_failure()
     }
 
+    fn election_timeout(&self) -> Duration {
+        self.inner.election_timeout()
+    }
+
+    fn describe_unready(&self, at_ns: u64) -> Option<String> {
+        self.inner.describe_unready(at_ns)
+    }
+
     fn find_nondeterminism(&self) -> Option<String> {
         self.inner.find_nondeterminism()
     }

@@ -175,6 +175,7 @@ pub(crate) fn run(scenario: &Scenario, system: &str, seed: u64) -> CompletedRun 
         requests: Default::default(),
         reasons: Vec::new(),
         bytes_between_nodes: 0,
+        programs: Default::default(),
     }
 }
 

@@ -76,6 +76,14 @@ pub enum RunError {
     ExternalFailure(String),
 }
 
+impl RunError {
+    /// Returns `true` if the cause is a limit of the simulator or an external program that does not work, as opposed
+    /// to the scenario.
+    pub fn is_external(&self) -> bool {
+        matches!(self, RunError::ExternalFailure(_) | RunError::Simulation(SimulationError::Aborted(_)))
+    }
+}
+
 /// Runs `scenario` on `system` with `seed`, and checks the result.
 ///
 /// # Errors
@@ -170,6 +178,7 @@ fn run_plan(
     if !target.cluster.runs_on_turmoil() {
         plan.spec.simulator = SimulatorKind::Fast;
     }
+    plan.extend_recovery(target.cluster.election_timeout());
     let is_interactive = customers.is_some();
     let mut clients = ClusterSimulation::new(&plan.spec, &plan.load, target.cluster.clone(), customers);
     clients.describes_messages = options.describes_messages;

@@ -5,12 +5,14 @@ use super::plan::RunPlan;
 use crate::check::{CheckName, Violation};
 use crate::fault::message_chaos::MessageFault;
 use crate::history::History;
+use crate::scenario::program_hashes::hash_programs;
 use crate::scenario::{CoveragePoint, ExplicitRun, RecordedVerdict, Scenario};
 use crate::sim::SimulatorKind;
 use crate::trace::Trace;
 use crate::trace::digest::Digest;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 
 /// A completed run, with its trace, history and outcome.
 #[derive(Debug, Clone)]
@@ -35,6 +37,8 @@ pub struct CompletedRun {
     pub reasons: Vec<InconclusiveReason>,
     /// The number of bytes sent between nodes, excluding headers.
     pub bytes_between_nodes: u64,
+    /// The executables and scripts that ran as simulated processes.
+    pub programs: BTreeSet<PathBuf>,
 }
 
 impl CompletedRun {
@@ -48,7 +52,7 @@ impl CompletedRun {
         }
     }
 
-    /// Returns a scenario in explicit form that replays this run.
+    /// Returns a scenario in explicit form that replays this run. This reads the run's programs to hash them.
     pub fn to_recording(&self) -> Scenario {
         let outcome = &self.outcome;
         let explicit = ExplicitRun {
@@ -62,6 +66,7 @@ impl CompletedRun {
                 checks: outcome.failed_checks(),
                 digest: outcome.digest,
             },
+            programs: hash_programs(&self.programs),
         };
         Scenario { explicit: Some(explicit), ..self.scenario.clone() }
     }

@@ -4,7 +4,7 @@
 //! instead.
 
 use super::target_and_checker::{ModelChecker, RunTarget};
-use crate::scenario::Scenario;
+use crate::scenario::{Scenario, SystemExpectation};
 use crate::systems::dual_primary::DualPrimaryCluster;
 use crate::systems::primary_backup::{PrimaryBackupCluster, ReplicationPolicy};
 use crate::systems::quorum::QuorumCluster;
@@ -13,6 +13,7 @@ use crate::systems::raft::{RaftCluster, RaftVariant, client_requests::ReadMode, 
 use crate::systems::{Cluster, Deployment};
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 use std::sync::{Arc, RwLock};
@@ -34,6 +35,8 @@ pub struct ExternalProgram {
     /// A function that verifies that the program can start. Without this check, the only symptom of a broken program
     /// would be that all nodes crash in every run.
     pub check_starts: &'static (dyn Fn() -> Result<(), SystemError> + Sync),
+    /// The results that the system expects of itself, by scenario name.
+    pub expectations: BTreeMap<String, SystemExpectation>,
 }
 
 /// A new cluster and an optional checker for its history.
@@ -175,6 +178,14 @@ impl System {
     /// Returns information about the external program, if the nodes are processes.
     pub fn program(self) -> Option<&'static ExternalProgram> {
         self.0.program.as_ref()
+    }
+
+    /// Adds the result that an external program expects of itself to `scenario`. A recording is left as it is.
+    pub fn add_expectation(self, scenario: &mut Scenario) {
+        let expectation = self.program().and_then(|program| program.expectations.get(&scenario.name));
+        if let Some(expectation) = expectation.filter(|_| scenario.explicit.is_none()) {
+            scenario.expect.insert(self.name().to_owned(), expectation.clone());
+        }
     }
 
     /// Creates a new cluster for one run of `scenario`.

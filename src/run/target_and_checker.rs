@@ -4,6 +4,7 @@ use crate::check::Violation;
 use crate::check::linearizability::SearchBudget;
 use crate::history::History;
 use crate::systems::Cluster;
+use crate::trace::Trace;
 use std::sync::Arc;
 
 /// A cluster to run, together with the checker for its history.
@@ -20,6 +21,11 @@ pub struct RunTarget {
 pub trait ModelChecker {
     /// Checks `history` within `budget`.
     fn check(&self, history: &History, budget: SearchBudget) -> ModelCheckResult;
+
+    /// Returns `false` if `trace` shows that the object is not linearizable, although the responses do not show it.
+    fn is_trace_linearizable(&self, _trace: &Trace) -> bool {
+        true
+    }
 }
 
 /// The result of a [`ModelChecker`].

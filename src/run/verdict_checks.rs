@@ -1,6 +1,7 @@
 //! Runs all checks on the output of a simulation and determines the verdict.
 
 use super::connected_majorities::SearchLimitReached;
+use super::fault_spans::fault_spans;
 use super::inconclusive::{self, CheckInput, InconclusiveReason, UnmetRequirement};
 use super::outcome::{CompletedRun, LivenessResult, RunOutcome, Verdict};
 use super::plan::RunPlan;
@@ -25,7 +26,7 @@ pub fn check_run(
     options: &RunOptions,
 ) -> CompletedRun {
     let input = CheckInput { scenario, target, plan: &plan, output: &output, history: &history };
-    let results = input.run_checks(options);
+    let mut results = input.run_checks(options);
     let coverage = coverage_counts::count_coverage_points(&plan.spec, &output.trace, &history);
     let mut reasons = inconclusive::find_reasons(&input, results.linearizable.is_some(), &coverage);
     if !results.is_majority_checked {
@@ -33,14 +34,31 @@ pub fn check_run(
                        simultaneous link faults";
         reasons.push(InconclusiveReason::new(UnmetRequirement::CheckerBudget, message.to_owned()));
     }
+    let first_fault_ns = fault_spans(&output.trace).values().map(|span| span.from_ns).min();
+    if let Some(message) = target.cluster.describe_unready(first_fault_ns.unwrap_or(output.ended_ns)) {
+        // A system makes no promises while it is being set up.
+        results.violations.clear();
+        reasons = vec![InconclusiveReason::new(UnmetRequirement::ClusterReady, message)];
+    }
     let outcome = input.build_outcome(results, &reasons, coverage);
-    let SimOutput { simulator, trace, message_faults, bytes_between_nodes, .. } = output;
+    let SimOutput { simulator, trace, message_faults, bytes_between_nodes, programs, .. } = output;
     let scenario = Scenario { sim: simulator, ..scenario.clone() };
     let placeholders = history.operations.iter().filter(|_| target.checker.is_some());
     let requests = placeholders
         .filter_map(|operation| Some((operation.id, target.cluster.describe_request(operation.id, operation.op)?)))
         .collect();
-    CompletedRun { scenario, plan, outcome, message_faults, trace, history, requests, reasons, bytes_between_nodes }
+    CompletedRun {
+        scenario,
+        plan,
+        outcome,
+        message_faults,
+        trace,
+        history,
+        requests,
+        reasons,
+        bytes_between_nodes,
+        programs,
+    }
 }
 
 struct CheckResults {
@@ -55,7 +73,11 @@ impl CheckInput<'_> {
     fn run_checks(&self, options: &RunOptions) -> CheckResults {
         let (history, trace) = (self.history, &self.output.trace);
         let ModelCheckResult { linearizable, mut violations } = match &self.target.checker {
-            Some(checker) => checker.check(history, options.budget),
+            Some(checker) => {
+                let result = checker.check(history, options.budget);
+                let linearizable = if checker.is_trace_linearizable(trace) { result.linearizable } else { Some(false) };
+                ModelCheckResult { linearizable, ..result }
+            }
             None => {
                 let report = linearizability::check(history, options.budget);
                 let mut violations = client_visible_violations(history, trace, &report);

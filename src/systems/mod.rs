@@ -127,6 +127,18 @@ pub trait Cluster {
         None
     }
 
+    /// Returns the system's own maximum election timeout. If it exceeds the scenario's, the system gets correspondingly
+    /// more time to recover after the faults.
+    fn election_timeout(&self) -> Duration {
+        Duration::ZERO
+    }
+
+    /// Explains why the cluster had not formed at `at_ns`, or returns `None` if it had. Called after the run with the
+    /// time of the first fault. The run is then inconclusive, whatever the checks find.
+    fn describe_unready(&self, _at_ns: u64) -> Option<String> {
+        None
+    }
+
     /// Replays a node's input and returns a description of any nondeterminism that this reveals. Called after the run.
     fn find_nondeterminism(&self) -> Option<String> {
         None

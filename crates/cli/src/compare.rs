@@ -93,7 +93,7 @@ impl CompareArgs {
 fn write_recordings(comparison: &SystemComparison, paths: &[PathBuf]) -> Result<(), CliError> {
     for (run, path) in comparison.runs.iter().zip(paths) {
         save_run(run, path)?;
-        warn(&format!("recorded: {}", recording_files::format_replay_command(path)));
+        warn(&format!("recorded: {}", recording_files::format_replay_command(path, &run.outcome.system)));
     }
     Ok(())
 }

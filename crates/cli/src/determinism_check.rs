@@ -2,6 +2,7 @@
 
 use super::exit_status::CliError;
 use super::recording_files::build_id;
+use super::seed_runner::SeedError;
 use super::terminal::Terminal;
 use super::worker_process::{self, SeedRequest, SeedResponse, WorkerSetup};
 use schism::report::atomic_file::add_path_to_error;
@@ -19,6 +20,11 @@ use std::fmt::Display;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
+
+/// The diagnosis if programs that run as simulated processes are not deterministic.
+pub(crate) const PROGRAM_NONDETERMINISM: &str = "two runs differ, which is a limit of the simulator and not a verdict \
+    on the program: look for a program or file that changed between the runs, reads of /proc or of the machine's \
+    other state, or the `rdrand` instruction";
 
 /// The parameters needed to repeat a run.
 pub(crate) struct DeterminismCheck<'a> {
@@ -123,6 +129,7 @@ impl DeterminismCheck<'_> {
             culprits.extend((digest != first.outcome.digest).then_some(varied.1));
         }
         if let Some(conclusion) = diagnose(same_process, fresh, changed_env, &culprits) {
+            let conclusion = if first.programs.is_empty() { conclusion } else { PROGRAM_NONDETERMINISM.to_owned() };
             if terminal.json {
                 terminal.line(&json_lines::to_json_line("nondeterminism", Diagnosis { conclusion }))?;
             } else {
@@ -140,7 +147,7 @@ impl DeterminismCheck<'_> {
         let reply = with_changed_env(varied, worker_process::command(), dir.path(), |command| {
             let mut worker = setup.spawn(command, |_| ())?;
             worker.send(&SeedRequest { seed: self.seed, record: false, trace: true });
-            worker.receive::<Result<SeedResponse, String>>(Duration::MAX)
+            worker.receive::<Result<SeedResponse, SeedError>>(Duration::MAX)
         });
         let reply = reply.map_err(|error| failed(&error))?.map_err(|cause| failed(&cause))?;
         let outcome: RunOutcome = serde_json::from_str(&reply.outcome).map_err(|error| failed(&error))?;

@@ -21,7 +21,7 @@ pub enum CommandStatus {
     Usage = 64,
     /// An input file is invalid.
     Input = 65,
-    /// Nondeterminism or an internal error.
+    /// Nondeterminism, a limit of the simulator or an internal error.
     Harness = 70,
 }
 
@@ -117,10 +117,7 @@ impl From<std::io::Error> for CliError {
 
 impl From<RunError> for CliError {
     fn from(error: RunError) -> CliError {
-        match error {
-            RunError::ExternalFailure(message) => CliError::Harness(message),
-            // Other run errors are caused by the scenario; internal errors panic instead.
-            error => CliError::input(error),
-        }
+        // Other run errors are caused by the scenario; internal errors panic instead.
+        if error.is_external() { CliError::Harness(error.to_string()) } else { CliError::input(error) }
     }
 }

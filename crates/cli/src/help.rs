@@ -24,6 +24,8 @@ pub(crate) fn with_system_names(description: &str) -> String {
     }
     if Program::current() == Program::NODES {
         names.push("nodes:COMMAND");
+    } else if Program::current() == Program::REAL {
+        names.push("FILE.toml");
     }
     format!("{description} [possible values: {}]", names.join(", "))
 }

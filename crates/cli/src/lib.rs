@@ -76,9 +76,9 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::error::ErrorKind;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use help::{example, with_system_names};
-use schism::run::{RunOptions, SimulatorKind, System, create_target};
+use schism::run::{RunOptions, SimulatorKind, System, SystemError, create_target};
 use schism::scenario::name_suggestions::allowed_names_help;
-use schism::scenario::{NodeProgram, Scenario};
+use schism::scenario::{NodeProgram, Scenario, is_system_file};
 use schism_viewer::terminal_style::wrap_with_prefix;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::ExitCode;
@@ -229,11 +229,13 @@ fn simulator_parser() -> impl TypedValueParser<Value = SimulatorKind> {
 
 impl SimArg {
     /// Sets the scenario's simulator to the requested one, and returns the scenario. If no simulator was requested,
-    /// chooses one that can run all of `systems`. Warns if the scenario's latencies are too high for one of them.
+    /// chooses one that can run all of `systems`. Adds the systems' own expectations, and warns if the scenario's
+    /// latencies are too high for one of them.
     ///
     /// # Errors
     /// Returns an error if turmoil is requested for a system that cannot run on it.
-    pub(crate) fn apply(self, scenario: Scenario, systems: &[System]) -> Result<Scenario, CliError> {
+    pub(crate) fn apply(self, mut scenario: Scenario, systems: &[System]) -> Result<Scenario, CliError> {
+        systems.iter().for_each(|system| system.add_expectation(&mut scenario));
         systems.iter().for_each(|system| warn::warn_about_latency(&scenario, *system));
         // Whether a cluster can use turmoil does not depend on the seed.
         let needs_fast = |system: &&System| !create_target(&scenario, **system, 0).cluster.runs_on_turmoil();
@@ -274,8 +276,15 @@ impl SystemArg {
     }
 }
 
-/// Looks up the system that a recording names.
+/// Looks up the system that a recording names. A system file is refused, because a recording from someone else could
+/// use one to run any program.
 fn recorded_system(name: &str) -> Result<System, CliError> {
+    if is_system_file(name) {
+        let option = recording_files::system_file_option(name);
+        return Err(CliError::Usage(format!(
+            "the recording needs the system file {name}; to run the programs in that file, pass{option}"
+        )));
+    }
     let unknown = |_| {
         CliError::input(format!("the recording uses the unknown system `{name}`{}", other_binary_stubs::systems_hint()))
     };
@@ -326,9 +335,11 @@ impl JobsArg {
 /// Parses a system name. If the name is unknown, the error lists the known systems. The command line is trusted input,
 /// so the name may refer to an external program.
 fn parse_system(text: &str) -> Result<System, String> {
-    System::from_trusted_name(text).map_err(|error| match text.contains(':') {
-        true => error.to_string(),
-        false => unknown_name_message("system", text, System::names()) + &other_binary_stubs::systems_hint(),
+    System::from_trusted_name(text).map_err(|error| match error {
+        SystemError::Unknown(_) if !text.contains(':') => {
+            unknown_name_message("system", text, System::names()) + &other_binary_stubs::systems_hint()
+        }
+        error => error.to_string(),
     })
 }
 

@@ -23,9 +23,10 @@ const EXTERNAL_COMMANDS: [(&str, Program); 8] = [
 
 /// Returns a hint that tells the user which binaries provide additional systems. The hint starts with a line break.
 pub(crate) fn systems_hint() -> String {
-    let (engines, programs) = (Program::EXPERIMENTS, Program::NODES);
+    let (engines, programs, stores) = (Program::EXPERIMENTS, Program::NODES, Program::REAL);
     let text = format!(
-        "Other engines and injected bugs are in `{engines}`; external programs in any language are in `{programs}`."
+        "Other engines and injected bugs are in `{engines}`; external programs in any language are in `{programs}`; \
+         etcd, Redis, other stores and system files are in `{stores}`."
     );
     format!("\n{}{}", wrap_with_prefix("  ", &text, 2), engines.install_hint())
 }
@@ -36,7 +37,7 @@ pub(crate) fn programs_help() -> String {
         ("lessons and playground", Program::CLASSROOM, ""),
         ("engines and bugs", Program::EXPERIMENTS, ""),
         ("any language, course", Program::NODES, ""),
-        ("real processes", Program::REAL, "real"),
+        ("etcd, Redis and other stores", Program::REAL, ""),
     ];
     let others = Vec::from_iter(programs.into_iter().filter(|(_, program, _)| *program != Program::current()));
     let lines =

@@ -4,7 +4,7 @@
 use super::exit_status::CliError;
 use schism::report::recording_file::trace_path;
 use schism::run::System;
-use schism::scenario::{Scenario, built_in_sources};
+use schism::scenario::{Scenario, built_in_sources, is_system_file};
 use std::path::{Component, Path, PathBuf};
 
 /// The maximum number of symbolic links to follow in one path, as on Linux.
@@ -36,12 +36,14 @@ pub fn ensure_no_overwrite(
 }
 
 /// Returns the files that may be read to run `scenario`, which was loaded from `argument`, with `systems`: the scenario
-/// file, the trace of a recording, and the files that the command line of an external program names.
+/// file, the trace of a recording, system files, and the files that the command line of an external program names.
 pub fn scenario_inputs(argument: &str, scenario: &Scenario, systems: &[System]) -> Vec<PathBuf> {
     let file = built_in_sources().iter().all(|(name, _)| *name != argument).then(|| PathBuf::from(argument));
     let trace = scenario.explicit.as_ref().map(|_| trace_path(Path::new(argument)));
     let commands = systems.iter().filter_map(|system| Some(system.name().split_once(':')?.1));
-    file.into_iter().chain(trace).chain(commands.flat_map(str::split_whitespace).map(PathBuf::from)).collect()
+    let system_files = systems.iter().map(|system| system.name()).filter(|name| is_system_file(name));
+    let named = commands.flat_map(str::split_whitespace).chain(system_files);
+    file.into_iter().chain(trace).chain(named.map(PathBuf::from)).collect()
 }
 
 /// The identity of a regular file that may not exist yet.

@@ -5,7 +5,7 @@ use super::terminal::Terminal;
 use schism::report::recording_file::{self, RecordedTrace};
 use schism::rng;
 use schism::run::{CompletedRun, SimulatorKind};
-use schism::scenario::{ExplicitRun, Scenario};
+use schism::scenario::{ExplicitRun, Scenario, is_system_file};
 use schism_viewer::Program;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
@@ -97,14 +97,19 @@ pub(crate) fn format_run_command(scenario: &str, system: &str, seed: u64, simula
     format!("{} run {scenario} --system {} --seed {seed} --sim {simulator}", Program::current(), shell_quote(system))
 }
 
-/// Returns the shell command that replays a recording.
-pub fn format_replay_command(path: &Path) -> String {
-    format!("{} replay {}", Program::current(), shell_quote(&path.display().to_string()))
+/// Returns the shell command that replays a recording of `system`.
+pub fn format_replay_command(path: &Path, system: &str) -> String {
+    format!("{} replay {}{}", Program::current(), shell_quote(&path.display().to_string()), system_file_option(system))
 }
 
-/// Returns the shell command that shrinks a recording.
-pub(crate) fn format_shrink_command(path: &Path) -> String {
-    format!("{} shrink {}", Program::current(), shell_quote(&path.display().to_string()))
+/// Returns the shell command that shrinks a recording of `system`.
+pub(crate) fn format_shrink_command(path: &Path, system: &str) -> String {
+    format!("{} shrink {}{}", Program::current(), shell_quote(&path.display().to_string()), system_file_option(system))
+}
+
+/// Returns the option, with a leading space, that a recording of a system file needs. It is empty for other systems.
+pub(crate) fn system_file_option(system: &str) -> String {
+    if is_system_file(system) { format!(" --system {}", shell_quote(system)) } else { String::new() }
 }
 
 /// Quotes `word` for the shell, if necessary.

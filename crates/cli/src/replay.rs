@@ -12,6 +12,7 @@ use crate::report::replay_result::{ReplayEntry, ReplayStatus, ReplayVerdict, sum
 use clap::Args;
 use schism::rng::seed_range::parse_seed;
 use schism::run::{RunOptions, Verdict, run};
+use schism::scenario::is_system_file;
 use std::path::{Path, PathBuf};
 
 /// Arguments of `schism replay`.
@@ -80,22 +81,23 @@ pub(crate) fn replay(
 ) -> Result<CommandStatus, CliError> {
     let recording = load_scenario(file)?;
     let explicit = recorded_run(&recording, file)?;
-    let original_system = recorded_system(&explicit.system)?;
-    let (system, seed) =
-        (overrides.system_arg.system.unwrap_or(original_system), overrides.seed.unwrap_or(explicit.seed));
+    let system = overrides.system_arg.system.map_or_else(|| recorded_system(&explicit.system), Ok)?;
+    let (original_system, seed) = (explicit.system.as_str(), overrides.seed.unwrap_or(explicit.seed));
     output.ensure_no_overwrite(scenario_inputs(file, &recording, &[system]))?;
     let scenario = overrides.sim.apply(recording.clone(), &[system])?;
-    let is_overridden = (system, seed, scenario.simulator()) != (original_system, explicit.seed, recording.simulator());
+    let is_overridden =
+        (system.name(), seed, scenario.simulator()) != (original_system, explicit.seed, recording.simulator());
     // With overrides, the recorded trace is not comparable.
     let trace = if is_overridden { None } else { load_trace_for(Path::new(file))? };
     let replayed = run(&scenario, system, seed, &options.with_message_descriptions(output.writes_html()))?;
     let determinism = DeterminismCheck { scenario: &scenario, system, seed, options };
-    let mut command = format_replay_command(Path::new(file));
+    let mut command = format_replay_command(Path::new(file), system.name());
     if is_overridden {
-        command += &format!(" --system {system} --seed {seed} --sim {}", scenario.simulator());
+        let system = if is_system_file(system.name()) { String::new() } else { format!(" --system {system}") };
+        command += &format!("{system} --seed {seed} --sim {}", scenario.simulator());
     }
     let output_status = output.write_output(&replayed, &determinism, (&command, !is_overridden), terminal)?;
-    let entry = ReplayEntry::new(file, &explicit.verdict, &replayed, trace);
+    let entry = ReplayEntry::new(file, explicit, &replayed, trace);
     let status = replay_status(entry.result, entry.same_build, replayed.outcome.verdict);
     let mut recorded = summarize_verdict(&explicit.verdict);
     if is_overridden {

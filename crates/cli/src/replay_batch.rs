@@ -14,14 +14,15 @@ use std::path::{Path, PathBuf};
 /// Replays the given files and directories. If `update` is set, overwrites each recording whose replay has different
 /// events but the same verdict.
 ///
-/// The exit code is 1 if any verdict has changed, otherwise 65 if any file cannot be read, otherwise 0.
+/// The exit code is 1 if any verdict has changed, otherwise 70 if the harness failed, otherwise 65 if any file cannot be
+/// read, otherwise 0.
 pub(crate) fn replay_all(
     paths: &[PathBuf],
     options: &RunOptions,
     update: bool,
     terminal: &mut Terminal,
 ) -> Result<CommandStatus, CliError> {
-    let mut totals = ReplayTotals::default();
+    let (mut totals, mut has_harness_error) = (ReplayTotals::default(), false);
     for path in paths {
         for file in list_recordings(path)? {
             // A panic in one replay must not hide the results of the others.
@@ -35,6 +36,7 @@ pub(crate) fn replay_all(
                 }
                 Ok((entry, _)) => entry,
                 Err(failure) => {
+                    has_harness_error |= failure.status() == CommandStatus::Harness;
                     let (file, reason) = (file.display().to_string(), Some(failure.into_message()));
                     ReplayEntry { file, reason, result: ReplayStatus::Unreadable, ..ReplayEntry::default() }
                 }
@@ -46,6 +48,7 @@ pub(crate) fn replay_all(
     terminal.print_report(&totals)?;
     Ok(match (totals.changed, totals.unreadable) {
         (1.., _) => CommandStatus::Violation,
+        _ if has_harness_error => CommandStatus::Harness,
         (_, 1..) => CommandStatus::Input,
         _ => CommandStatus::Expected,
     })
@@ -79,7 +82,7 @@ fn replay_file(file: &Path, options: &RunOptions) -> Result<(ReplayEntry, Comple
         Ok(trace) => (trace, None),
         Err(failure) => (None, Some(failure.into_message())),
     };
-    let mut entry = ReplayEntry::new(&name, &explicit.verdict, &replayed, trace);
+    let mut entry = ReplayEntry::new(&name, explicit, &replayed, trace);
     let (expected, actual) = (
         summarize_verdict(&explicit.verdict),
         summarize_verdict(&replayed.to_recording().explicit.expect("a recording should have an explicit run").verdict),

@@ -11,7 +11,7 @@ use clap::Args;
 use schism::report::html::render_html_report;
 use schism::report::recording_file;
 use schism::run::{CompletedRun, Verdict};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// The output options for a single run.
 #[derive(Args, Clone, Default, PartialEq)]
@@ -88,18 +88,20 @@ impl RunOutputArgs {
             terminal
                 .print(&format!("\n{}", text_timeline::render_timeline(std::slice::from_ref(run), terminal.style)))?;
         }
+        let system = &run.outcome.system;
+        let replay_command = |path: &Path| recording_files::format_replay_command(path, system);
         let mut is_recorded = is_recorded || self.no_record || run.outcome.verdict != Verdict::Violation;
         if let Some(path) = &self.out {
             let written = recording_file::save_run(run, path).map_err(CliError::from);
             if write_errors.warn_on_error(written, "choose another file with --out")?.is_some() {
-                terminal.print_note(&format!("recorded: {}", recording_files::format_replay_command(path)))?;
+                terminal.print_note(&format!("recorded: {}", replay_command(path)))?;
                 is_recorded = true;
             }
         }
         if self.save {
             let saved = recording_files::save_regression(run, "");
             if let Some(path) = write_errors.warn_on_error(saved, "use --out FILE instead")? {
-                terminal.print_note(&format!("saved: {}", recording_files::format_replay_command(&path)))?;
+                terminal.print_note(&format!("saved: {}", replay_command(&path)))?;
             }
         }
         // Fall back to the default directory if the requested file could not be written.
@@ -107,8 +109,8 @@ impl RunOutputArgs {
             && let Some(path) =
                 write_errors.warn_on_error(recording_files::save_to_default_dir(run), UNWRITABLE_DIR_HINT)?
         {
-            terminal.print_note(&format!("reproduce: {}", recording_files::format_replay_command(&path)))?;
-            terminal.print_note(&format!("minimize: {}", recording_files::format_shrink_command(&path)))?;
+            terminal.print_note(&format!("reproduce: {}", replay_command(&path)))?;
+            terminal.print_note(&format!("minimize: {}", recording_files::format_shrink_command(&path, system)))?;
         }
         if let Some(path) = &self.html {
             let page = render_html_report(std::slice::from_ref(run), None, command);

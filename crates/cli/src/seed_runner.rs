@@ -4,6 +4,7 @@
 //! memory is freed when a worker exits. A sample of the seeds is also run alone in a fresh process. If any state
 //! persists between runs, the two runs of a sampled seed produce different digests.
 
+use super::determinism_check::PROGRAM_NONDETERMINISM;
 use super::warn::warn;
 use super::worker_process::{self, SeedRequest, SeedResponse, WorkerSetup};
 use schism::rng::seed_range::SeedRange;
@@ -11,7 +12,7 @@ use schism::run::{RunOptions, RunOutcome, System};
 use schism::scenario::Scenario;
 use schism::sweep::worker_pool::WorkerPool;
 use schism::sweep::worker_process::WorkerError;
-use schism::trace::digest::Digest;
+use serde::{Deserialize, Serialize};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -36,19 +37,33 @@ pub(crate) struct CompletedSeed {
     pub line: String,
     /// The recording of the run, if it may be needed.
     pub recording: Option<String>,
+    /// Whether any program ran as a simulated process.
+    has_programs: bool,
     /// The result of the determinism check, or `None` if the seed was not sampled. An error describes how the two runs
     /// differed.
     pub determinism: Option<Result<(), String>>,
 }
 
 /// The reason why a seed produced no outcome.
+#[derive(Serialize, Deserialize)]
 pub(crate) enum SeedError {
+    /// The simulator has reached a limit, or an external program does not work. This ends the sweep.
+    External(String),
     /// The harness returned an error or panicked.
     Harness(String),
     /// The worker process crashed.
     Crashed(String),
     /// The seed exceeded its wall-clock timeout.
     TimedOut,
+}
+
+impl std::fmt::Display for SeedError {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
+            SeedError::External(reason) | SeedError::Harness(reason) | SeedError::Crashed(reason) => reason,
+            SeedError::TimedOut => "timed out",
+        })
+    }
 }
 
 /// A runner for the seeds of one sweep.
@@ -138,20 +153,23 @@ impl SeedRunner {
             // process.
             let warm_up = (self.mode == IsolationMode::Workers(1)).then(|| request(seed.wrapping_add(1)));
             let rerun = parse_reply(self.workers.call_in_new_worker(warm_up.as_ref(), &request(seed)));
-            completed.determinism = Some(self.compare_digests(completed.outcome.digest, rerun));
+            completed.determinism = Some(self.compare_digests(&completed, rerun));
         }
         Ok(completed)
     }
 
-    /// Checks that the second run of a seed reproduces `digest`. If it does not, returns an error that describes the
-    /// difference.
-    fn compare_digests(&self, digest: Digest, other: Result<CompletedSeed, SeedError>) -> Result<(), String> {
+    /// Checks that the second run of a seed reproduces the digest of the first. If it does not, returns an error that
+    /// describes the difference.
+    fn compare_digests(&self, first: &CompletedSeed, other: Result<CompletedSeed, SeedError>) -> Result<(), String> {
+        let digest = first.outcome.digest;
         let other = match other {
             Ok(other) if other.outcome.digest == digest => return Ok(()),
             Ok(other) => format!("digest {}", other.outcome.digest),
-            Err(SeedError::Harness(reason) | SeedError::Crashed(reason)) => reason,
-            Err(SeedError::TimedOut) => "timed out".into(),
+            Err(error) => error.to_string(),
         };
+        if first.has_programs {
+            return Err(format!("{PROGRAM_NONDETERMINISM} (first run: digest {digest}; second run: {other})"));
+        }
         let digest = format!("digest {digest}");
         let (alone, after) = if self.mode == IsolationMode::Workers(1) { (digest, other) } else { (other, digest) };
         Err(format!(
@@ -161,20 +179,21 @@ impl SeedRunner {
     }
 }
 
-fn parse_reply(reply: Result<Result<SeedResponse, String>, WorkerError>) -> Result<CompletedSeed, SeedError> {
+fn parse_reply(reply: Result<Result<SeedResponse, SeedError>, WorkerError>) -> Result<CompletedSeed, SeedError> {
     let seed_error = |error| match error {
         WorkerError::TimedOut => SeedError::TimedOut,
         WorkerError::Exited { .. } => SeedError::Crashed(error.to_string()),
         _ => SeedError::Harness(error.to_string()),
     };
-    let SeedResponse { outcome: line, recording, .. } = reply.map_err(seed_error)?.map_err(SeedError::Harness)?;
+    let SeedResponse { outcome: line, recording, has_programs, .. } = reply.map_err(seed_error)??;
     let outcome = serde_json::from_str(&line).map_err(|error| seed_error(error.into()))?;
-    Ok(CompletedSeed { outcome, line, recording, determinism: None })
+    Ok(CompletedSeed { outcome, line, recording, has_programs, determinism: None })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use schism::trace::digest::Digest;
 
     #[test]
     fn sample_is_evenly_spread_and_includes_last_seed() {
@@ -201,6 +220,7 @@ mod tests {
             outcome: schism::report::json_lines::outcome_to_json_line(&outcome),
             recording: None,
             trace: None,
+            has_programs: false,
         };
         let reply = serde_json::to_string(&Ok::<_, String>(reply)).unwrap();
         let digest = Digest(0).to_string();

@@ -7,19 +7,20 @@ use super::overwrite_guard::{ensure_no_overwrite, scenario_inputs};
 use super::recording_files::{self, RECORDINGS_DIR};
 use super::stop_signals::InterruptFlag;
 use super::terminal::Terminal;
-use super::{JobsArg, MAX_SECONDS, ScenarioArgs, SeedArg, SimArg, SystemArg};
+use super::{JobsArg, MAX_SECONDS, ScenarioArgs, SeedArg, SimArg, SystemArg, recorded_system};
 use crate::report::shrink_result::{ShrinkReport, explicit_run};
 use clap::Args;
 use schism::report::recording_file;
-use schism::run::System;
-use schism::run::run;
-use schism::scenario::Scenario;
+use schism::run::{RunError, System, run};
+use schism::scenario::{Scenario, is_system_file};
 use schism::shrink::{
     FailedCheck, InProcessOracle, PANIC_CHECK, ShrinkLimits, ShrinkOracle, ShrinkResult, TrialResult, join_check_names,
     shrink,
 };
+use schism::sim::SimulationError;
 use schism_viewer::terminal_style::{LINE_WIDTH, wrap_text};
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 use std::time::Instant;
 
 /// The suffix in the file name of a shrunk recording.
@@ -72,14 +73,21 @@ impl ShrinkArgs {
         let oracle = InProcessOracle { system, options };
         let recorded = if scenario.explicit.is_some() { scenario } else { scenario.to_explicit(system.name(), seed) };
         // The first trial determines which check to preserve, and is reused as the starting point.
-        let first = oracle.run(&recorded);
+        let first = match oracle.try_run(&recorded) {
+            Err(error) if error.is_external() => return Err(error.into()),
+            result => result.unwrap_or_else(TrialResult::from),
+        };
         let Some(check) = self.check_to_preserve(&first)? else {
             return self.report_no_failure(&recorded, &first, terminal);
         };
-        let first = CachedOracle { oracle, recorded: &recorded, trial: first, interrupt: &interrupt };
+        let first =
+            CachedOracle { oracle, recorded: &recorded, trial: first, interrupt: &interrupt, limit: OnceLock::new() };
         let limits = ShrinkLimits { jobs: self.jobs.count(), simulated_ms: self.budget * 1000 };
         let shrunk =
             shrink(&recorded, &check, &first, &limits).map_err(|error| CliError::Harness(error.to_string()))?;
+        if let Some(message) = first.limit.get() {
+            return Err(CliError::Harness(message.clone()));
+        }
         let is_interrupted = interrupt.is_set();
 
         let mut write_errors = DeferredWriteErrors::default();
@@ -126,7 +134,10 @@ impl ShrinkArgs {
         if self.save {
             let saved = recording_files::save_regression(&rerun, SHRUNK_SUFFIX);
             if let Some(saved) = write_errors.warn_on_error(saved, "use the file below instead")? {
-                terminal.print_note(&format!("saved: {}", recording_files::format_replay_command(&saved)))?;
+                terminal.print_note(&format!(
+                    "saved: {}",
+                    recording_files::format_replay_command(&saved, &rerun.outcome.system)
+                ))?;
             }
         }
         Ok((path, Some(replay_s)))
@@ -144,13 +155,15 @@ impl ShrinkArgs {
                 ))),
             };
         };
-        let recorded: System = System::from_trusted_name(&explicit.system).map_err(CliError::input)?;
+        let recorded = explicit.system.as_str();
         match self.system_arg.system {
-            Some(other) if other != recorded => Err(CliError::Usage(format!(
+            // A system file may have moved.
+            Some(system) if system.name() == recorded || is_system_file(recorded) => Ok((system, explicit.seed)),
+            Some(_) => Err(CliError::Usage(format!(
                 "{} is a recording of {recorded}; omit --system, or shrink the original scenario",
                 self.scenario_args.scenario
             ))),
-            _ => Ok((recorded, explicit.seed)),
+            None => Ok((recorded_system(recorded)?, explicit.seed)),
         }
     }
 
@@ -179,13 +192,15 @@ impl ShrinkArgs {
         terminal: &mut Terminal,
     ) -> Result<CommandStatus, CliError> {
         let file = Path::new(&self.scenario_args.scenario);
-        let recorded_verdict = recorded.explicit.as_ref().map_or("", |explicit| explicit.verdict.verdict.as_str());
+        let explicit = explicit_run(recorded);
+        // Programs can change independently of this build.
+        let must_recur = explicit.verdict.verdict == "violation" && explicit.programs.is_empty();
         let same_build = || {
             Ok::<_, CliError>(
                 recording_files::load_trace_for(file)?.is_some_and(|trace| trace.build == recording_files::build_id()),
             )
         };
-        if recorded_verdict == "violation" && file.exists() && same_build()? {
+        if must_recur && file.exists() && same_build()? {
             return Err(CliError::Harness(format!(
                 "{}: the run is not deterministic: the same build recorded a violation, but now the run {}",
                 file.display(),
@@ -197,21 +212,36 @@ impl ShrinkArgs {
     }
 }
 
-/// An oracle that caches the result of the recorded run, and cancels the search on a stop signal.
+/// An oracle that caches the result of the recorded run, and cancels the search on a stop signal or at a limit of
+/// the simulator.
 struct CachedOracle<'a> {
     oracle: InProcessOracle,
     recorded: &'a Scenario,
     trial: TrialResult,
     interrupt: &'a InterruptFlag,
+    /// The message of the first candidate that could not be simulated.
+    limit: OnceLock<String>,
 }
 
 impl ShrinkOracle for CachedOracle<'_> {
     fn run(&self, candidate: &Scenario) -> TrialResult {
-        if candidate == self.recorded { self.trial.clone() } else { self.oracle.run(candidate) }
+        if candidate == self.recorded {
+            return self.trial.clone();
+        }
+        self.oracle.try_run(candidate).unwrap_or_else(|error| {
+            if let RunError::Simulation(SimulationError::Aborted(message)) = &error {
+                self.limit.get_or_init(|| message.clone());
+            }
+            error.into()
+        })
     }
 
     fn is_cancelled(&self) -> bool {
-        self.interrupt.is_set()
+        self.interrupt.is_set() || self.limit.get().is_some()
+    }
+
+    fn is_slow(&self) -> bool {
+        self.trial.explicit.as_ref().is_some_and(|recording| !explicit_run(recording).programs.is_empty())
     }
 }
 

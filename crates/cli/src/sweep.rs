@@ -266,6 +266,10 @@ impl SweepState<'_> {
     ) -> Result<(), CliError> {
         let (cause, reason) = match result {
             SeedResult::Completed(Ok(completed)) => return self.add_outcome(seed, &completed, scenario),
+            SeedResult::Completed(Err(SeedError::External(reason))) => {
+                let command = self.sweep.reproduce_command(scenario, self.system, seed);
+                return Err(CliError::Harness(format!("seed {seed}: {reason}\nreproduce: {command}")));
+            }
             SeedResult::Completed(Err(SeedError::Harness(reason))) | SeedResult::Panicked(reason) => {
                 (AbortReason::HarnessError, format!("harness: {reason}"))
             }
@@ -328,7 +332,7 @@ impl SweepState<'_> {
                 .suspend(|| self.write_errors.warn_on_error::<String>(Err(error.into()), UNWRITABLE_DIR_HINT));
         }
         self.runner.recordings_written.fetch_add(1, Ordering::Relaxed);
-        Ok(Some(recording_files::format_replay_command(&path)))
+        Ok(Some(recording_files::format_replay_command(&path, &outcome.system)))
     }
 
     /// Prints a seed's failure and counts it in the progress bar.

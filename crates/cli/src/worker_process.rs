@@ -1,10 +1,11 @@
 //! `schism worker`: an internal command that runs seeds sequentially for a sweep or a determinism check.
 //!
-//! A worker reads a [`WorkerSetup`] and then responds to each [`SeedRequest`] with a [`SeedResponse`] or an error
-//! message.
+//! A worker reads a [`WorkerSetup`] and then responds to each [`SeedRequest`] with a [`SeedResponse`] or a
+//! [`SeedError`].
 
 use super::exit_status::{CliError, CommandStatus};
 use super::run_options;
+use super::seed_runner::SeedError;
 use super::stop_signals::InterruptFlag;
 use schism::report::{json_lines, recording_file};
 use schism::run::{RunOptions, System, Verdict, run};
@@ -45,6 +46,8 @@ pub(crate) struct SeedResponse {
     pub recording: Option<String>,
     /// The contents of a trace file.
     pub trace: Option<Vec<u8>>,
+    /// Whether any program ran as a simulated process.
+    pub has_programs: bool,
 }
 
 impl WorkerSetup {
@@ -74,14 +77,24 @@ impl WorkerSetup {
 }
 
 impl SeedRequest {
-    /// Runs the seed in this process. Returns the message of any error or panic.
-    pub(crate) fn run(self, scenario: &Scenario, system: System, options: &RunOptions) -> Result<SeedResponse, String> {
+    /// Runs the seed in this process. A panic is returned as an error.
+    pub(crate) fn run(
+        self,
+        scenario: &Scenario,
+        system: System,
+        options: &RunOptions,
+    ) -> Result<SeedResponse, SeedError> {
         let run = catch_unwind(AssertUnwindSafe(|| run(scenario, system, self.seed, options)));
-        let run = run.map_err(|payload| panic_message(payload.as_ref()))?.map_err(|error| error.to_string())?;
+        let run = run.map_err(|payload| SeedError::Harness(panic_message(payload.as_ref())))?;
+        let run = run.map_err(|error| match error.is_external() {
+            true => SeedError::External(error.to_string()),
+            false => SeedError::Harness(error.to_string()),
+        })?;
         Ok(SeedResponse {
             outcome: json_lines::outcome_to_json_line(&run.outcome),
             recording: (self.record && run.outcome.verdict == Verdict::Violation).then(|| run.to_recording().to_toml()),
             trace: self.trace.then(|| recording_file::encode_trace(&run.trace, "")),
+            has_programs: !run.programs.is_empty(),
         })
     }
 }

@@ -106,7 +106,10 @@ fn intern(program: NodeProgram) -> System {
         name: &program.name,
         factory: Box::leak(Box::new(factory)),
         expectations_from: None,
-        program: Some(system_registry::ExternalProgram { check_starts: Box::leak(Box::new(check_startup)) }),
+        program: Some(system_registry::ExternalProgram {
+            check_starts: Box::leak(Box::new(check_startup)),
+            expectations: BTreeMap::new(),
+        }),
     })));
     known.insert(&program.name, system);
     system

@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 /// The directory outlives crashes, and the scenario's disk faults apply to it. Programs can write only to this directory
 /// and to `$TMPDIR`.
 pub const DATA_DIR: &str = "/dev/shm/data";
-/// The directory for temporary files.
-pub(crate) const TEMP_DIR: &str = "/dev/shm/tmp";
+/// The directory for temporary files, `$TMPDIR`. It is in memory, so disk faults do not affect it.
+pub const TEMP_DIR: &str = "/dev/shm/tmp";
 
 /// The directories that follow the program's own in `$PATH`.
 const SYSTEM_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
@@ -73,7 +73,8 @@ impl Command {
         self
     }
 
-    /// Creates a file in [`DATA_DIR`] before the program starts, unless it exists. The new file is durable.
+    /// Creates a file before the program starts, unless it exists. `name` is relative to [`DATA_DIR`], or a path in
+    /// [`TEMP_DIR`]. The new file is durable.
     pub fn file(mut self, name: impl Into<String>, contents: impl Into<String>) -> Command {
         self.files.insert(name.into(), contents.into());
         self

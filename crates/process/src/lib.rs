@@ -33,7 +33,7 @@ mod spawn;
 mod wait_queue;
 
 pub use child::Child;
-pub use command::{Command, DATA_DIR};
+pub use command::{Command, DATA_DIR, TEMP_DIR};
 pub use error::ProcessError;
 pub use pipe::{PipeReader, PipeWriter};
 pub use placeholders::expand_placeholders;

@@ -26,20 +26,8 @@ pub(crate) enum RealRunError {
     #[error("the adapter did not start: {problem}\nInstall its dependencies with: {install}")]
     AdapterStart { problem: String, install: String },
     /// The cluster did not become ready.
-    #[error(
-        "the cluster did not become ready within two minutes: {ready} of {nodes} nodes are ready and {leaders} \
-         report being leader; last error: {last_error}"
-    )]
-    NotReady {
-        /// The number of nodes that know all the others.
-        ready: usize,
-        /// The total number of nodes.
-        nodes: usize,
-        /// The number of nodes that report being leader.
-        leaders: usize,
-        /// The error of the last failed status request.
-        last_error: String,
-    },
+    #[error("the cluster did not become ready within two minutes: {0}")]
+    NotReady(String),
     /// The harness failed.
     #[error("{0}")]
     Harness(String),

@@ -1,10 +1,22 @@
-//! Runs a scenario against real processes on a real kernel, with the same fault schedule, workload and checks as the
-//! simulator. Linux only. See `docs/guides/real-processes.md` for the design and results.
+//! Runs scenarios against unmodified third-party stores: in the simulator, or as real processes on the wall clock, with
+//! the same fault schedule, workload and checks. Linux only. See `docs/guides/real-processes.md`.
 //!
-//! * [`cli`]: the `real` command.
+//! Both modes share:
+//!
 //! * `third_party_store_spec`: the file that describes a third-party system.
 //! * `store_clients`: clients for etcd and Redis, and adapters for other stores.
+//! * `role_monitor`: polls the roles and the readiness of the nodes.
 //! * `queue_checker`: the checker for queues.
+//!
+//! In the simulator:
+//!
+//! * `simulated_store`: makes a system file a system of the core commands.
+//! * `simulated_hosts`: the sockets and adapters of the clients.
+//!
+//! On the wall clock:
+//!
+//! * [`cli`]: the `real` command.
+//! * `real_hosts`: the sockets and adapters of the clients.
 //! * `run_launcher`: starts the supervisor in its own namespaces and collects the result.
 //! * `supervisor`: the process that owns a run.
 //! * `run_driver`: applies the fault schedule in wall-clock time.
@@ -38,16 +50,22 @@ mod node_processes;
 mod overload;
 mod packet_router;
 mod queue_checker;
+mod real_hosts;
+mod role_monitor;
 mod run_clock;
 mod run_driver;
 mod run_launcher;
 mod scheduling_delay;
+mod simulated_hosts;
+mod simulated_store;
 mod simulation_fidelity;
 mod store_clients;
 mod supervisor;
 mod tcp_rpc;
 mod third_party_store_spec;
 mod unsupported_faults;
+
+pub use simulated_store::register_systems;
 
 use disk_faults::{CrashModelArg, DiskFaultStats};
 use packet_router::DeliveryLag;

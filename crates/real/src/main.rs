@@ -1,7 +1,8 @@
-//! The `schism` command, extended with subcommands that run scenarios on real processes.
+//! The `schism` command, extended with third-party stores and with runs on real processes.
 
 #[cfg(target_os = "linux")]
 fn main() -> std::process::ExitCode {
+    schism_real::register_systems();
     schism_cli::main::<schism_real::cli::RealCommands>()
 }
 

@@ -15,7 +15,7 @@ use schism_files::sync_and_power_loss::LostChanges;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use std::process::{Child, ChildStdout, Command, Stdio};
+use std::process::{Child, ChildStdout, Command, ExitStatus, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -163,12 +163,11 @@ impl NodeProcesses {
         for (index, child) in &mut self.running {
             if let Ok(Some(status)) = child.try_wait() {
                 let program = &self.specs[*index].command[0];
-                let log = log_path(&self.data_dir, *index);
-                let (error, tail) = (error_line(&read_lossy(&log)).to_owned(), last_lines(&log));
+                let output = read_lossy(&log_path(&self.data_dir, *index));
                 let is_builtin = self.specs[*index].input.is_some();
-                let reason = format!("`{program}` on {} exited ({status}): {error}\nlast output:\n{tail}", self.host);
-                let panic =
-                    (is_builtin && status.code() == Some(PANIC_EXIT_CODE)).then(|| builtin_node::panic_message(&tail));
+                let reason = describe_exit(program, self.host, status, &output);
+                let panic = (is_builtin && status.code() == Some(PANIC_EXIT_CODE))
+                    .then(|| builtin_node::panic_message(&last_lines(&output)));
                 if has_started && panic.is_none() && self.disk.is_some() {
                     self.kill();
                     self.start_at(now_ns + RESTART_DELAY_NS);
@@ -273,14 +272,19 @@ fn spawn(spec: &ProcessSpec, dir: &Path, output: File) -> io::Result<Child> {
     Ok(child)
 }
 
-/// Returns the last lines of a file, or an empty string if it cannot be read.
-pub(crate) fn last_lines(file: &Path) -> String {
-    let text = read_lossy(file);
+/// Describes the exit of a program. The first line has the most likely cause, and the others its last output.
+pub(crate) fn describe_exit(program: &str, host: HostId, status: ExitStatus, output: &str) -> String {
+    format!("`{program}` on {host} exited ({status}): {}\nlast output:\n{}", error_line(output), last_lines(output))
+}
+
+/// Returns the last lines of a program's output.
+pub(crate) fn last_lines(text: &str) -> String {
     let lines: Vec<&str> = text.lines().collect();
     lines[lines.len().saturating_sub(TAIL_LINES)..].join("\n")
 }
 
-fn read_lossy(file: &Path) -> String {
+/// Returns the text of a file, or an empty string if it cannot be read.
+pub(crate) fn read_lossy(file: &Path) -> String {
     String::from_utf8_lossy(&fs::read(file).unwrap_or_default()).into_owned()
 }
 

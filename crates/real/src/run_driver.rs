@@ -7,8 +7,8 @@ use super::error::RealRunError;
 use super::network_namespaces::NetworkNamespaces;
 use super::node_processes::{NodeFailure, NodePollResult, NodeProcesses};
 use super::packet_router::PacketRouter;
+use super::role_monitor::RoleMonitor;
 use super::run_clock::RunClock;
-use super::store_clients::{NodeStatus, StoreClient};
 use schism::clients::ClusterSimulation;
 use schism::fault::active_faults::{ActiveFaults, FaultTransition, ProcessState};
 use schism::host::Host;
@@ -16,9 +16,8 @@ use schism::host::process_table::NodePanic;
 use schism::host::sim_state::SimState;
 use schism::rng;
 use schism::sim::{SimWorkload, SimulationSpec};
-use schism::trace::{EventKind, HostId, KeyScope, MAX_EVENTS, Role};
+use schism::trace::{EventKind, HostId, MAX_EVENTS};
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,7 +26,6 @@ use std::time::Duration;
 const STEP_INTERVAL: Duration = Duration::from_millis(2);
 /// The interval between status requests to each node.
 const STATUS_INTERVAL: Duration = Duration::from_millis(50);
-const STATUS_TIMEOUT: Duration = Duration::from_millis(300);
 /// The time that the nodes may take to become ready.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -45,10 +43,8 @@ pub(crate) struct RunDriver<'a> {
     pub clock: Arc<RunClock>,
     /// The nodes, starting with `n1`.
     pub nodes: RefCell<Vec<NodeProcesses>>,
-    /// The client for a third-party system. Built-in nodes report their own state instead.
-    pub store: Option<Rc<dyn StoreClient>>,
-    /// The last status reported by each node.
-    pub statuses: RefCell<BTreeMap<HostId, NodeStatus>>,
+    /// The monitor of a third-party system. Built-in nodes report their own state instead.
+    pub monitor: Option<RoleMonitor>,
     /// Statistics on disk faults.
     pub disk_stats: RefCell<DiskFaultStats>,
 }
@@ -63,13 +59,11 @@ impl RunDriver<'_> {
         self.start_nodes().await?;
         for node in self.spec.topology.node_ids() {
             self.fabric.recorder().record(node, EventKind::Start);
+            self.monitor.iter().for_each(|monitor| monitor.record_role(&self.fabric, node));
         }
-        for (host, status) in self.statuses.borrow().iter() {
-            self.record_role(*host, *status);
-        }
-        let store = self.store.iter();
+        let monitor = self.monitor.iter();
         let monitors =
-            store.flat_map(|store| self.spec.topology.node_ids().map(|node| self.monitor_node(&**store, node)));
+            monitor.flat_map(|monitor| self.spec.topology.node_ids().map(|node| self.monitor_node(monitor, node)));
         let hosts = self.spec.topology.client_hosts().map(|(_, id)| Host::new(id, self.fabric.clone()));
         let client_tasks = hosts.map(|host| host.spawn(clients.client_process(host.clone())));
         let tasks: Vec<_> = client_tasks.collect();
@@ -91,8 +85,8 @@ impl RunDriver<'_> {
     /// Returns an error if a process cannot be started or exits, or if the nodes do not become ready.
     async fn start_nodes(&self) -> Result<(), RealRunError> {
         self.nodes.borrow_mut().iter_mut().for_each(NodeProcesses::start);
-        if let Some(store) = &self.store {
-            self.wait_until_ready(&**store).await?;
+        if let Some(monitor) = &self.monitor {
+            self.wait_until_ready(monitor).await?;
             // Sync the disks as if the store had been installed long ago. Stores do not sync the directory entry of
             // their own data directory.
             self.nodes.borrow().iter().for_each(NodeProcesses::sync_disk);
@@ -102,36 +96,19 @@ impl RunDriver<'_> {
     }
 
     /// Waits until all nodes are ready and exactly one is the leader.
-    async fn wait_until_ready(&self, store: &dyn StoreClient) -> Result<(), RealRunError> {
+    async fn wait_until_ready(&self, monitor: &RoleMonitor) -> Result<(), RealRunError> {
         let deadline = tokio::time::Instant::now() + STARTUP_TIMEOUT;
-        let mut last_error = "none".to_owned();
         loop {
             self.poll_nodes(false)?;
-            let mut statuses = BTreeMap::new();
             for node in self.spec.topology.node_ids() {
-                match tokio::time::timeout(STATUS_TIMEOUT, store.status(node)).await {
-                    Ok(Ok(status)) => drop(statuses.insert(node, status)),
-                    Ok(Err(error)) => last_error = format!("{node}: {error}"),
-                    Err(_) => last_error = format!("{node}: no response"),
-                }
+                monitor.poll(&self.fabric, node).await;
             }
-            let leaders = statuses.values().filter(|status| status.role == Role::Leader).count();
-            let ready = statuses.values().filter(|status| status.is_ready).count();
-            if ready == self.spec.topology.node_count && leaders == 1 {
-                *self.statuses.borrow_mut() = statuses;
-                return Ok(());
-            }
+            let Some(mut reason) = monitor.describe_unready() else { return Ok(()) };
             if tokio::time::Instant::now() >= deadline {
-                let is_ready = |node: &HostId| statuses.get(node).is_some_and(|status| status.is_ready);
-                if let Some(node) = self.spec.topology.node_ids().find(|node| !is_ready(node)) {
-                    last_error += &format!("\n{}", self.nodes.borrow()[node.index() - 1].describe_failure());
+                if let Some(node) = monitor.unready_node() {
+                    reason += &format!("\n{}", self.nodes.borrow()[node.index() - 1].describe_failure());
                 }
-                return Err(RealRunError::NotReady {
-                    ready,
-                    nodes: self.spec.topology.node_count,
-                    leaders,
-                    last_error,
-                });
+                return Err(RealRunError::NotReady(reason));
             }
             tokio::time::sleep(STATUS_INTERVAL).await;
         }
@@ -179,7 +156,7 @@ impl RunDriver<'_> {
     /// # Errors
     /// Returns an error if a process cannot be started or has exited unexpectedly.
     fn poll_nodes(&self, has_started: bool) -> Result<(), RealRunError> {
-        self.store.iter().try_for_each(|store| store.check_health())?;
+        self.monitor.iter().try_for_each(|monitor| monitor.store.check_health())?;
         let recorder = self.fabric.recorder();
         for (node, host) in self.nodes.borrow_mut().iter_mut().zip(self.spec.topology.node_ids()) {
             let result = node.poll(&self.networks, has_started);
@@ -198,7 +175,7 @@ impl RunDriver<'_> {
                 Err(NodeFailure { message: reason, panic: None }) => return Err(RealRunError::Node(reason)),
                 Ok(NodePollResult { exit: Some(reason), .. }) => {
                     self.disk_stats.borrow_mut().exits.push(reason);
-                    self.statuses.borrow_mut().remove(&host);
+                    self.monitor.iter().for_each(|monitor| monitor.forget(host));
                     recorder.record(host, EventKind::Crash);
                     recorder.record(host, EventKind::Start);
                 }
@@ -213,7 +190,7 @@ impl RunDriver<'_> {
 
     /// Returns `true` for a third-party node that has not responded since it last started.
     fn is_starting(&self, node: HostId) -> bool {
-        self.store.is_some() && !self.statuses.borrow().contains_key(&node)
+        self.monitor.as_ref().is_some_and(|monitor| !monitor.has_responded(node))
     }
 
     /// Returns the nodes that have yet to respond after a restart. A permanent fault may prevent that, so there are
@@ -300,7 +277,7 @@ impl RunDriver<'_> {
         match (old.is_down(), new.is_down()) {
             (false, true) => {
                 node.kill();
-                self.statuses.borrow_mut().remove(&host);
+                self.monitor.iter().for_each(|monitor| monitor.forget(host));
                 self.fabric.recorder().record(host, EventKind::Crash);
             }
             (true, false) => {
@@ -316,26 +293,11 @@ impl RunDriver<'_> {
     }
 
     /// Polls a node's status and records changes of role or term.
-    async fn monitor_node(&self, store: &dyn StoreClient, node: HostId) {
+    async fn monitor_node(&self, monitor: &RoleMonitor, node: HostId) {
         loop {
             tokio::time::sleep(STATUS_INTERVAL).await;
-            let result = tokio::time::timeout(STATUS_TIMEOUT, store.status(node)).await;
-            // If the node does not respond, keep its last known status.
-            let Ok(Ok(status)) = result else { continue };
-            let is_running =
-                self.fabric.with_active_faults(|active| active.process_state(node)) == ProcessState::Running;
-            let previous = self.statuses.borrow().get(&node).copied();
-            let is_new = previous.is_none_or(|previous| (previous.role, previous.term) != (status.role, status.term));
-            if is_running && is_new {
-                self.statuses.borrow_mut().insert(node, status);
-                self.record_role(node, status);
-            }
+            monitor.poll(&self.fabric, node).await;
         }
-    }
-
-    fn record_role(&self, node: HostId, status: NodeStatus) {
-        let NodeStatus { role, term, .. } = status;
-        self.fabric.recorder().record(node, EventKind::Role { role, scope: KeyScope::All, term });
     }
 }
 

@@ -4,20 +4,14 @@ use super::disk_faults::{CrashModelArg, DiskFaultStats};
 use super::error::RealRunError;
 use super::overload;
 use super::packet_router::DeliveryLag;
-use super::queue_checker::QueueChecker;
 use super::scheduling_delay::SchedulingDelay;
+use super::store_clients::checker_for;
 use super::supervisor::{self, RunRequest, SupervisorOutput, SystemUnderTest};
-use super::third_party_store_spec::{ClientProtocol, DataModel};
 use super::unsupported_faults;
-use schism::check::lease_exclusivity;
-use schism::check::linearizability::SearchBudget;
 use schism::fault::message_chaos::MessageFault;
-use schism::history::History;
 use schism::host::linux_namespaces::{format_namespace_error, sandboxed_command};
 use schism::run::verdict_checks::check_run;
-use schism::run::{
-    self, CompletedRun, InconclusiveReason, ModelCheckResult, ModelChecker, RunOptions, UnmetRequirement,
-};
+use schism::run::{self, CompletedRun, InconclusiveReason, RunOptions, UnmetRequirement};
 use schism::scenario::Scenario;
 use schism::sim::SimOutput;
 use schism::systems::{AttemptFuture, Cluster, OperationAttempt, ProcessFuture, SystemCapabilities};
@@ -52,15 +46,8 @@ pub(crate) fn run_on_real_processes(
     options: &RunOptions,
 ) -> Result<RealRun, RealRunError> {
     let scenario = target.with_expectations(scenario);
-    let nodes = scenario.topology().node_count;
-    if let SystemUnderTest::ThirdParty(spec) = target
-        && spec.single_node
-        && nodes > 1
-    {
-        let name = &spec.name;
-        return Err(RealRunError::Node(format!(
-            "{name} is a single server, but the scenario has {nodes} nodes; use a scenario with one node"
-        )));
+    if let SystemUnderTest::ThirdParty(spec) = target {
+        spec.check_node_count(scenario.topology().node_count).map_err(RealRunError::Node)?;
     }
     let request = RunRequest { scenario: scenario.to_toml(), seed, system: target.clone(), crash_model };
     let output = run_supervisor(&request).map_err(|error| with_remedy(error, target))?;
@@ -92,7 +79,7 @@ pub(crate) fn run_on_real_processes(
         ended_ns: output.ended_ns,
         bytes_between_nodes: output.bytes_between_nodes,
     };
-    let run_target = finished_target(&scenario, target, seed, &sim_output.trace);
+    let run_target = finished_target(&scenario, target, seed);
     let mut run = check_run(&scenario, &run_target, plan, sim_output, output.history, options);
     run.outcome.system_version = Some(output.version);
     for message in output.restart_failures {
@@ -110,38 +97,12 @@ pub(crate) fn run_on_real_processes(
 }
 
 /// Returns the name, capabilities and checker of a system whose run has finished.
-fn finished_target(scenario: &Scenario, system: &SystemUnderTest, seed: u64, trace: &Trace) -> run::RunTarget {
+fn finished_target(scenario: &Scenario, system: &SystemUnderTest, seed: u64) -> run::RunTarget {
     let (capabilities, checker) = match system {
         SystemUnderTest::Builtin(system) => (run::create_target(scenario, *system, seed).cluster.capabilities(), None),
-        SystemUnderTest::ThirdParty(spec) => (SystemCapabilities::ALL, checker_for(&spec.protocol, trace)),
+        SystemUnderTest::ThirdParty(spec) => (SystemCapabilities::ALL, checker_for(&spec.protocol)),
     };
     run::RunTarget { name: system.name().to_owned(), cluster: Arc::new(FinishedCluster(capabilities)), checker }
-}
-
-/// Returns the checker for a queue or a lock, or `None` for a key-value store.
-fn checker_for(protocol: &ClientProtocol, trace: &Trace) -> Option<Arc<dyn ModelChecker>> {
-    match protocol {
-        ClientProtocol::Adapter(config) if config.model == DataModel::Queue => Some(Arc::new(QueueChecker)),
-        _ if protocol.lock_session().is_some() => {
-            Some(Arc::new(LockChecker { is_exclusive: lease_exclusivity::check(trace, u64::MAX).is_none() }))
-        }
-        _ => None,
-    }
-}
-
-/// The checker for a lock.
-///
-/// The store's responses do not show who holds the lock, because the lock is also released when a session expires. The
-/// checker therefore finds the intervals during which each client believed that it held the lock, and checks them as
-/// leases.
-struct LockChecker {
-    is_exclusive: bool,
-}
-
-impl ModelChecker for LockChecker {
-    fn check(&self, _: &History, _: SearchBudget) -> ModelCheckResult {
-        ModelCheckResult { linearizable: Some(self.is_exclusive), violations: Vec::new() }
-    }
 }
 
 /// A placeholder for the cluster of a finished run. Its only purpose is to report the system's capabilities.
@@ -179,7 +140,7 @@ fn with_remedy(error: RealRunError, system: &SystemUnderTest) -> RealRunError {
         (RealRunError::Node(reason), SystemUnderTest::ThirdParty(spec))
             if reason.contains("could not start: program `") =>
         {
-            RealRunError::Node(format!("{reason}; to install it for {}: {}", spec.name, spec.install))
+            RealRunError::Node(spec.with_install_hint(&reason))
         }
         (error, _) => error,
     }

@@ -9,10 +9,13 @@ use super::error::RealRunError;
 use super::network_namespaces::NetworkNamespaces;
 use super::node_processes::{EventListener, NodeProcesses};
 use super::packet_router::{DeliveryLag, PacketRouter};
+use super::real_hosts::RealHosts;
+use super::role_monitor::RoleMonitor;
 use super::run_clock::RunClock;
 use super::run_driver::RunDriver;
 use super::scheduling_delay::{DelaySampler, SchedulingDelay};
-use super::store_clients::{self, StoreClient, ThirdPartyCluster};
+use super::store_clients::adapter::RESPONSE_TIMEOUT;
+use super::store_clients::{self, ThirdPartyCluster};
 use super::tcp_rpc::TcpRpc;
 use super::third_party_store_spec::{self, ClusterLayout, ProcessSpec, SystemSpec, SystemSpecError};
 use super::unsupported_faults;
@@ -26,7 +29,6 @@ use schism::host::event_recorder::EventRecorder;
 use schism::host::process_table::NodePanic;
 use schism::host::real_io::RealIo;
 use schism::host::sim_state::{SimState, SimStateConfig};
-use schism::run::plan::RECOVERY_ELECTION_TIMEOUTS;
 use schism::run::{RunPlan, System, build_deployment, build_plan};
 use schism::scenario::Scenario;
 use schism::sim::SimWorkload;
@@ -39,6 +41,7 @@ use std::io::{self, BufRead, Read, Write};
 use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::net::TcpSocket;
 
 /// The hidden subcommand that runs the supervisor.
@@ -78,9 +81,9 @@ impl SystemUnderTest {
     /// # Errors
     /// Returns an error if there is no such system or its file is invalid.
     pub(crate) fn resolve(name_or_path: &str) -> Result<SystemUnderTest, SystemSpecError> {
-        match name_or_path.parse() {
-            Ok(system) => Ok(SystemUnderTest::Builtin(system)),
-            Err(_) => third_party_store_spec::load_system_spec(name_or_path)
+        match name_or_path.parse::<System>() {
+            Ok(system) if system.program().is_none() => Ok(SystemUnderTest::Builtin(system)),
+            _ => third_party_store_spec::load_system_spec(name_or_path)
                 .map(|spec| SystemUnderTest::ThirdParty(Box::new(spec))),
         }
     }
@@ -106,8 +109,7 @@ impl SystemUnderTest {
     pub(crate) fn build_plan(&self, scenario: &Scenario, seed: u64) -> RunPlan {
         let mut plan = build_plan(scenario, seed);
         if let SystemUnderTest::ThirdParty(spec) = self {
-            let recovery_ms = RECOVERY_ELECTION_TIMEOUTS * spec.election_ms;
-            plan.load.recovery_ms = plan.load.recovery_ms.max(recovery_ms);
+            plan.extend_recovery(Duration::from_millis(spec.election_ms));
         }
         plan
     }
@@ -200,8 +202,11 @@ async fn run(request: &RunRequest, scenario: &Scenario, plan: &RunPlan) -> Resul
     let disks = has_disk_faults(plan).then(|| driver.disk_stats.take());
     let output = SupervisorOutput { panics, disks, ..collect_output(&sim_state, &router, &clients) };
     let (scheduling_delay, restart_failures) = (sampler.finish(), driver.describe_restart_failures());
-    if let Some(store) = &driver.store {
-        store.finish().await?;
+    if let Some(monitor) = &driver.monitor {
+        // Without this check, an adapter that hangs would look like a store that never recovers.
+        for host in all_hosts(&plan.spec.topology) {
+            monitor.store.ping(host, RESPONSE_TIMEOUT).await?;
+        }
     }
     Ok(SupervisorOutput { scheduling_delay, restart_failures, version: request.system.version(), ..output })
 }
@@ -226,8 +231,8 @@ async fn set_up<'a>(
         // The run is meaningless without the router.
         routing.run().unwrap_or_else(|_| std::process::exit(1))
     });
-    let (cluster, store, processes) = match &request.system {
-        SystemUnderTest::ThirdParty(spec) => third_party_parts(scenario, topology, spec, &networks, &sim_state).await?,
+    let (cluster, monitor, processes) = match &request.system {
+        SystemUnderTest::ThirdParty(spec) => third_party_parts(scenario, topology, spec, &networks).await?,
         SystemUnderTest::Builtin(system) => {
             clock.start();
             builtin_parts(request, *system, scenario, plan, clock.started_ns())
@@ -235,22 +240,23 @@ async fn set_up<'a>(
     };
     let disk = has_disk_faults(plan).then(|| request.crash_model.to_crash_model());
     let nodes = topology.node_ids().zip(processes).map(|(node, processes)| {
-        let result = NodeProcesses::new(
-            node,
-            &format!("{DATA_ROOT}/{node}"),
-            processes,
-            event_listener(sim_state.clone()),
-            disk,
-        );
+        let result = NodeProcesses::new(node, &data_dir(node), processes, event_listener(sim_state.clone()), disk);
         result.map_err(|error| RealRunError::Node(format!("cannot create the data directory of {node}: {error}")))
     });
     let nodes = RefCell::new(nodes.collect::<Result<_, _>>()?);
-    let (sim_spec, statuses) = (&plan.spec, RefCell::default());
     let disk_stats = RefCell::new(DiskFaultStats { crash_model: request.crash_model, ..DiskFaultStats::default() });
     Ok((
-        RunDriver { spec: sim_spec, fabric: sim_state, networks, router, clock, nodes, store, statuses, disk_stats },
+        RunDriver { spec: &plan.spec, fabric: sim_state, networks, router, clock, nodes, monitor, disk_stats },
         cluster,
     ))
+}
+
+fn data_dir(node: HostId) -> String {
+    format!("{DATA_ROOT}/{node}")
+}
+
+fn all_hosts(topology: &Topology) -> Vec<HostId> {
+    topology.node_ids().chain(topology.client_hosts().map(|(_, host)| host)).collect()
 }
 
 /// Returns `true` if the plan has disk faults. Each node then gets its own fault-injecting disk instead of plain
@@ -259,22 +265,22 @@ fn has_disk_faults(plan: &RunPlan) -> bool {
     plan.spec.schedule.faults.iter().any(|fault| fault.kind.is_disk_fault())
 }
 
-/// The clients' view of the cluster, the store client for a third-party system, and the processes of each node.
-type ClusterParts = (Arc<dyn Cluster>, Option<Rc<dyn StoreClient>>, Vec<Vec<ProcessSpec>>);
+/// The clients' view of the cluster, the monitor of a third-party system, and the processes of each node.
+type ClusterParts = (Arc<dyn Cluster>, Option<RoleMonitor>, Vec<Vec<ProcessSpec>>);
 
 async fn third_party_parts(
     scenario: &Scenario,
     topology: &Topology,
     spec: &SystemSpec,
     networks: &Arc<NetworkNamespaces>,
-    sim_state: &Arc<SimState>,
 ) -> Result<ClusterParts, RealRunError> {
-    let layout = ClusterLayout::new(scenario, topology, spec.initial_leader, DATA_ROOT);
-    let (directory, timeout_ms) = (Path::new(DATA_ROOT).join("adapters"), scenario.timing.attempt_timeout_ms);
-    let store = store_clients::start_client(&spec.protocol, topology, networks, &directory, timeout_ms).await?;
+    let layout = ClusterLayout::new(scenario, topology, spec.initial_leader, data_dir);
+    let hosts = Rc::new(RealHosts { networks: networks.clone(), adapter_dir: Path::new(DATA_ROOT).join("adapters") });
+    let store = store_clients::create_client(&spec.protocol, scenario, hosts.clone());
+    store.start(&all_hosts(topology)).await?;
     let processes = topology.node_ids().map(|node| layout.processes(spec, node));
-    let cluster = ThirdPartyCluster::new(store.clone(), sim_state, spec.protocol.lock_session());
-    Ok((into_shared(cluster), Some(store), processes.collect()))
+    let cluster = ThirdPartyCluster::new(store.clone(), hosts, spec.protocol.lock_session());
+    Ok((into_shared(cluster), Some(RoleMonitor::new(store, topology.node_ids())), processes.collect()))
 }
 
 fn builtin_parts(

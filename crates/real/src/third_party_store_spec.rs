@@ -173,6 +173,11 @@ const EMBEDDED_SYSTEMS: &[(&str, &str)] = embed!("systems", ".toml":
     "redis", "redis-always", "redis-everysec", "redis-sentinel", "redis-sentinel-min-replicas",
     "zookeeper", "zookeeper-lock");
 
+/// Returns the names of the embedded systems.
+pub(crate) fn embedded_names() -> impl Iterator<Item = &'static str> {
+    EMBEDDED_SYSTEMS.iter().map(|(name, _)| *name)
+}
+
 /// Loads the embedded system with this name, or else the file at this path.
 ///
 /// # Errors
@@ -183,7 +188,7 @@ pub(crate) fn load_system_spec(name_or_path: &str) -> Result<SystemSpec, SystemS
     }
     let invalid = |problem: String| SystemSpecError { file: name_or_path.to_owned(), problem };
     if !Path::new(name_or_path).exists() {
-        let names: Vec<&str> = EMBEDDED_SYSTEMS.iter().map(|(name, _)| *name).collect();
+        let names: Vec<&str> = embedded_names().collect();
         return Err(invalid(format!("no such system or file; available systems: {}", names.join(", "))));
     }
     let text = schism::scenario::size_limits::read_scenario_file(Path::new(name_or_path))
@@ -270,6 +275,22 @@ impl SystemSpec {
         words[..last.map_or(words.len(), |last| last + 1)].join(" ")
     }
 
+    /// Checks that the system can have this many nodes.
+    pub(crate) fn check_node_count(&self, nodes: usize) -> Result<(), String> {
+        if self.single_node && nodes > 1 {
+            let name = &self.name;
+            return Err(format!(
+                "{name} is a single server, but the scenario has {nodes} nodes; use a scenario with one node"
+            ));
+        }
+        Ok(())
+    }
+
+    /// Appends the installation instructions to the `error` of a missing program.
+    pub(crate) fn with_install_hint(&self, error: &str) -> String {
+        format!("{error}; to install it for {}: {}", self.name, self.install)
+    }
+
     /// Returns a copy of `scenario` with this system's expected results.
     pub(crate) fn with_expectations(&self, scenario: &Scenario) -> Scenario {
         let mut scenario = scenario.clone();
@@ -314,7 +335,7 @@ pub(crate) struct ClusterLayout {
     heartbeat_ms: u64,
     election_ms: u64,
     takeover_ms: u64,
-    data_root: String,
+    data_dir: fn(HostId) -> String,
 }
 
 /// A process of a node with all placeholders expanded.
@@ -335,12 +356,12 @@ impl ClusterLayout {
     const PLACEHOLDERS: [&str; 9] =
         ["node", "number", "address", "data", "first", "quorum", "heartbeat_ms", "election_ms", "takeover_ms"];
 
-    /// Creates the layout of a scenario, with the nodes' data directories below `data_root`.
+    /// Creates the layout of a scenario. `data_dir` returns the data directory of a node.
     pub(crate) fn new(
         scenario: &Scenario,
         topology: &Topology,
         initial_leader: InitialLeader,
-        data_root: &str,
+        data_dir: fn(HostId) -> String,
     ) -> ClusterLayout {
         let sites = topology.sites.iter().filter(|site| !site.nodes.is_empty());
         let site = match initial_leader {
@@ -353,13 +374,8 @@ impl ClusterLayout {
             heartbeat_ms: scenario.timing.heartbeat_ms,
             election_ms: scenario.timing.election_max_ms,
             takeover_ms: scenario.takeover_timeout_ms(),
-            data_root: data_root.to_owned(),
+            data_dir,
         }
-    }
-
-    /// Returns the data directory of `node`.
-    pub(crate) fn data_dir(&self, node: HostId) -> String {
-        format!("{}/{node}", self.data_root)
     }
 
     fn placeholder_value(&self, node: HostId, name: &str) -> Option<String> {
@@ -367,7 +383,7 @@ impl ClusterLayout {
             "node" => node.to_string(),
             "number" => node.0.to_string(),
             "address" => host_address(node).to_string(),
-            "data" => self.data_dir(node),
+            "data" => (self.data_dir)(node),
             "first" => host_address(self.initial_leader).to_string(),
             "quorum" => (self.nodes.len() / 2 + 1).to_string(),
             "heartbeat_ms" => self.heartbeat_ms.to_string(),
@@ -455,13 +471,14 @@ files = { "store.conf" = "quorum {{ {quorum} }" }
     fn placeholders_are_expanded_for_each_node() {
         let spec = SystemSpec::parse("mine.toml", SYSTEM_FILE).expect("the system file is valid");
         let scenario = scenario::find_built_in("split-brain").expect("the scenario is embedded");
-        let layout = ClusterLayout::new(&scenario, &scenario.topology(), spec.initial_leader, "/data");
+        let data_dir = |node| format!("/data/{node}");
+        let layout = ClusterLayout::new(&scenario, &scenario.topology(), spec.initial_leader, data_dir);
         let all = "n1=10.0.0.1,n2=10.0.0.2,n3=10.0.0.3,n4=10.0.0.4,n5=10.0.0.5";
         let command = |node| layout.processes(&spec, HostId(node))[0].command.join(" ");
         assert_eq!(command(1), format!("store --me n1 --of {all} --dir /data/n1"));
         assert_eq!(command(4), format!("store --me n4 --of {all} --dir /data/n4 --follow 10.0.0.1"));
         assert_eq!(
-            ClusterLayout::new(&scenario, &scenario.topology(), InitialLeader::LargestSite, "/data").initial_leader,
+            ClusterLayout::new(&scenario, &scenario.topology(), InitialLeader::LargestSite, data_dir).initial_leader,
             HostId(3)
         );
         assert_eq!(layout.processes(&spec, HostId(1))[0].files["store.conf"], "quorum { 3 }");

@@ -16,6 +16,7 @@ mod display_names;
 mod materialize;
 pub mod name_suggestions;
 mod parse;
+pub mod program_hashes;
 mod serialize;
 pub mod shrink;
 pub mod size_limits;
@@ -29,6 +30,7 @@ pub use parse::ScenarioError;
 pub use parse::TomlDocument;
 pub use schism_sim::fault::nemesis::Nemesis;
 pub use swarm_testing::SwarmConfig;
+pub use validation::is_system_file;
 
 use schism_check::history::list_append::ConsistencyLevel;
 use schism_sim::fault::message_chaos::MessageFault;
@@ -353,6 +355,9 @@ pub struct ExplicitRun {
     pub message_faults: Option<Vec<MessageFault>>,
     /// The result of the recorded run.
     pub verdict: RecordedVerdict,
+    /// The programs that ran as simulated processes.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub programs: program_hashes::ProgramHashes,
 }
 
 /// The result of a recorded run.

@@ -137,6 +137,8 @@ impl Scenario {
 struct ExplicitHead {
     system: String,
     verdict: RecordedVerdict,
+    #[serde(default)]
+    programs: crate::program_hashes::ProgramHashes,
     // Parsed separately. Listed here so that "unknown field" errors suggest them.
     #[serde(default, rename = "seed")]
     _seed: (),
@@ -269,6 +271,7 @@ impl TomlDocument<'_> {
             script: script.collect::<Result<_, _>>()?,
             message_faults: message_faults.transpose()?,
             verdict: head.verdict,
+            programs: head.programs,
         })
     }
 

@@ -166,9 +166,14 @@ fn is_program(name: &str) -> bool {
     ["nodes:", "nodes/", "maelstrom:", "maelstrom/"].iter().any(|prefix| name.starts_with(prefix))
 }
 
+/// Returns `true` if the system called `name` is the path of a system file, which lists the programs to run.
+pub fn is_system_file(name: &str) -> bool {
+    name.ends_with(".toml") && !is_program(name)
+}
+
 fn validate_system_name(name: &str, systems: Option<&[&str]>, path: impl Fn() -> Vec<PathSegment>) -> ValidationResult {
     match systems {
-        Some(systems) if !systems.contains(&name) && !is_program(name) => {
+        Some(systems) if !systems.contains(&name) && !is_program(name) && !is_system_file(name) => {
             invalid(path(), format!("unknown system `{name}`"), allowed_names_help(name, systems.to_vec()))
         }
         _ => Ok(()),

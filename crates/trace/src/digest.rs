@@ -82,6 +82,11 @@ impl DigestHasher {
     }
 }
 
+/// Returns the digest of the contents of a file, as `xxh128sum` prints it.
+pub fn compute_bytes(bytes: &[u8]) -> Digest {
+    Digest(xxhash_rust::xxh3::xxh3_128(bytes))
+}
+
 /// Returns the digest of a single value.
 ///
 /// # Panics

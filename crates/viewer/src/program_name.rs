@@ -20,7 +20,7 @@ impl Program {
     pub const EXPERIMENTS: Program = Program("schism-experiments");
     /// The binary for nodes written in any language, and for the course.
     pub const NODES: Program = Program("schism-nodes");
-    /// The binary that tests real processes.
+    /// The binary that tests third-party stores and real processes.
     pub const REAL: Program = Program("schism-real");
 
     /// Returns the running program, as identified by `argv[0]`.
@@ -68,7 +68,7 @@ impl fmt::Display for Program {
             Program::CLASSROOM => "cargo classroom",
             Program::EXPERIMENTS => "cargo experiments",
             Program::NODES => "cargo nodes",
-            Program::REAL => "cargo run --package schism-real --",
+            Program::REAL => "cargo stores",
             _ => self.0,
         })
     }

@@ -57,6 +57,8 @@ pub enum UnmetRequirement {
     NodeRestarted,
     /// The first fault started under another leader than the scenario requires.
     RequiredLeader,
+    /// The first fault started before the nodes had formed a cluster.
+    ClusterReady,
 }
 
 impl UnmetRequirement {

@@ -4,7 +4,8 @@ use super::report_trait::{Report, TextBuilder};
 use crate::recording_files::build_id;
 use schism::report::recording_file::RecordedTrace;
 use schism::run::{CompletedRun, RunOutcome, Verdict};
-use schism::scenario::RecordedVerdict;
+use schism::scenario::program_hashes::describe_changed_programs;
+use schism::scenario::{ExplicitRun, RecordedVerdict};
 use schism_viewer::event_format;
 use schism_viewer::terminal_style::{Highlight, pluralize};
 use serde::Serialize;
@@ -62,6 +63,8 @@ pub(crate) struct ReplayEntry {
     pub result: ReplayStatus,
     pub reason: Option<String>,
     pub first_diverging_event: Option<String>,
+    pub changed_programs: Vec<String>,
+    /// Whether the recording was made by this executable, and with the same programs.
     pub same_build: Option<bool>,
     pub updated: bool,
 }
@@ -70,16 +73,27 @@ impl ReplayEntry {
     /// Compares a run with its recording. `trace` is the recorded trace, if available.
     pub(crate) fn new(
         file: &str,
-        recorded: &RecordedVerdict,
+        recorded: &ExplicitRun,
         replayed: &CompletedRun,
         trace: Option<RecordedTrace>,
     ) -> ReplayEntry {
-        let result = ReplayStatus::new(recorded, &replayed.outcome);
-        let same_build = trace.as_ref().map(|recorded| recorded.build == build_id());
+        let result = ReplayStatus::new(&recorded.verdict, &replayed.outcome);
+        let changed_programs = match result {
+            ReplayStatus::Identical => Vec::new(),
+            _ => describe_changed_programs(&recorded.programs, &replayed.programs),
+        };
+        let same_build = trace.as_ref().map(|recorded| recorded.build == build_id() && changed_programs.is_empty());
         let differs =
             |recorded: RecordedTrace| event_format::describe_digest_mismatch(&recorded.trace, &replayed.trace);
         let first_diverging_event = trace.filter(|_| result != ReplayStatus::Identical).map(differs);
-        ReplayEntry { file: file.into(), result, first_diverging_event, same_build, ..ReplayEntry::default() }
+        ReplayEntry {
+            file: file.into(),
+            result,
+            first_diverging_event,
+            changed_programs,
+            same_build,
+            ..ReplayEntry::default()
+        }
     }
 }
 
@@ -95,7 +109,7 @@ impl Report for ReplayEntry {
         };
         let updated = if self.updated { " (updated)" } else { "" };
         text.line(format!("{} {}{updated}", text.style.paint(highlight, &format!("{label:<10}")), self.file));
-        for note in self.reason.iter().chain(&self.first_diverging_event) {
+        for note in self.reason.iter().chain(&self.changed_programs).chain(&self.first_diverging_event) {
             text.row(11, "", note);
         }
     }
@@ -132,6 +146,7 @@ impl Report for ReplayVerdict {
         if entry.result == ReplayStatus::Identical || self.is_overridden {
             return;
         }
+        entry.changed_programs.iter().for_each(|change| text.line(change));
         let unknown = "the first differing event is unknown because the recording has no trace file";
         text.line(entry.first_diverging_event.as_deref().unwrap_or(unknown));
         if entry.same_build == Some(true) {

@@ -120,7 +120,7 @@ impl Report for ShrinkReport<'_> {
             let (highlight, note) = if *needed { (Highlight::Good, "") } else { (Highlight::Warn, " (not needed)") };
             text.list_item(highlight, format!("{description}: {verdict_without}{note}"));
         }
-        text.line(format!("reproduce: {}", format_replay_command(self.file)));
+        text.line(format!("reproduce: {}", format_replay_command(self.file, system)));
     }
 }
 

@@ -225,13 +225,15 @@ fn report_failure(
     started: Instant,
     terminal: &mut Terminal,
 ) -> Result<(), CliError> {
+    let explicit = failure.recorded.explicit.as_ref().expect("the failing run should be recorded");
     terminal.print_report(&FailureReport {
         run: failure.run,
         checks: failure.checks.iter().map(|check| check.name()).collect(),
         sentence: &failure.summary,
-        faults: failure.recorded.explicit.as_ref().expect("the failing run should be recorded").schedule.len(),
+        faults: explicit.schedule.len(),
         wall_s: started.elapsed().as_secs_f64(),
-        replay: save_scenario(&failure.recorded, occurrence)?.map(|path| recording_files::format_replay_command(&path)),
+        replay: save_scenario(&failure.recorded, occurrence)?
+            .map(|path| recording_files::format_replay_command(&path, &explicit.system)),
     })
 }
 

@@ -93,7 +93,7 @@ impl Machine {
             self.file_times.forget_devices();
         }
         for (name, contents) in command.files {
-            let path = format!("{DATA_DIR}/{name}");
+            let path = Path::new(DATA_DIR).join(name).display().to_string();
             if !self.sandbox.has_file(&path) {
                 self.host.install_in_data_dir(|| self.sandbox.create_file(&path, contents.as_bytes()))?;
             }

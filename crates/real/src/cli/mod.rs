@@ -27,7 +27,7 @@ pub enum RealCommands {
 }
 
 impl CliExtension for RealCommands {
-    const ABOUT: &str = "Tests of real processes, such as etcd and Redis, under injected faults";
+    const ABOUT: &str = "Tests of unmodified stores, such as etcd and Redis, simulated or in real time";
 
     fn run(self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         match self {

@@ -1,7 +1,9 @@
 //! A client for the etcd v3 API, through each server's JSON gateway.
 
 use super::lock_workload::{LockRequest, LockResponse, LockSession};
-use super::{LocalBoxFuture, NetworkNamespaces, NodeStatus, StoreClient, StoreError, StoreInvocation, StoreResponse};
+use super::{
+    ByteStream, ClientHosts, LocalBoxFuture, NodeStatus, StoreClient, StoreError, StoreInvocation, StoreResponse,
+};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -15,50 +17,59 @@ use serde_json::{Value as Json, json};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::Arc;
+use std::rc::Rc;
 use std::time::Duration;
-use tokio::net::TcpStream;
 use tokio::time::Instant;
 
 type Connection = SendRequest<Full<Bytes>>;
 
 /// The etcd connections of all clients.
 pub(crate) struct EtcdClient {
-    networks: Arc<NetworkNamespaces>,
+    hosts: Rc<dyn ClientHosts>,
     port: u16,
     local_reads: bool,
-    /// Connections without an outstanding request, by client and node.
-    idle_connections: RefCell<BTreeMap<(u32, HostId), Connection>>,
+    /// Connections without an outstanding request, by client and node. The monitor has no client index.
+    idle_connections: RefCell<BTreeMap<(Option<u32>, HostId), Connection>>,
 }
 
 impl EtcdClient {
     /// Creates a client without any connections.
-    pub(crate) fn new(networks: Arc<NetworkNamespaces>, port: u16, local_reads: bool) -> EtcdClient {
-        EtcdClient { networks, port, local_reads, idle_connections: RefCell::default() }
+    pub(crate) fn new(hosts: Rc<dyn ClientHosts>, port: u16, local_reads: bool) -> EtcdClient {
+        EtcdClient { hosts, port, local_reads, idle_connections: RefCell::default() }
     }
 
     async fn connect(&self, from: HostId, to: HostId) -> io::Result<Connection> {
-        start_http(self.networks.connect(from, to, self.port).await?).await
+        let (connection, driver) = start_http(self.hosts.connect(from, to, self.port).await?).await?;
+        self.hosts.spawn(driver);
+        Ok(connection)
+    }
+
+    /// Takes the idle connection of a client to a node, or opens a new one.
+    async fn take_connection(&self, client: Option<u32>, from: HostId, to: HostId) -> io::Result<Connection> {
+        let idle = self.idle_connections.borrow_mut().remove(&(client, to));
+        match idle.filter(|connection| !connection.is_closed()) {
+            Some(connection) => Ok(connection),
+            None => self.connect(from, to).await,
+        }
     }
 
     async fn execute(&self, invocation: &StoreInvocation) -> Result<StoreResponse, StoreError> {
-        let idle = self.idle_connections.borrow_mut().remove(&(invocation.client_index, invocation.node));
-        let mut connection = match idle.filter(|connection| !connection.is_closed()) {
-            Some(connection) => connection,
-            None => self.connect(invocation.client_host, invocation.node).await.map_err(|_| StoreError::Refused)?,
-        };
+        let (client, node) = (Some(invocation.client_index), invocation.node);
+        let connection = self.take_connection(client, invocation.client_host, node).await;
+        let mut connection = connection.map_err(|_| StoreError::Refused)?;
         invocation.is_sent.set(true);
         let (path, body) = build_request(&invocation.op, self.local_reads);
         // No error is definite. For example, etcd 3.5.16 stores some puts that fail with "database space exceeded".
         let response = post(&mut connection, path, &body).await.map_err(|_| StoreError::Indeterminate)?;
-        self.idle_connections.borrow_mut().insert((invocation.client_index, invocation.node), connection);
+        self.idle_connections.borrow_mut().insert((client, node), connection);
         let (outcome, term) = parse_outcome(&invocation.op, &response).ok_or(StoreError::Indeterminate)?;
         Ok(StoreResponse { outcome, responder: invocation.node, term })
     }
 
     async fn query_status(&self, node: HostId) -> io::Result<NodeStatus> {
-        let mut connection = self.connect(node, node).await?;
+        let mut connection = self.take_connection(None, node, node).await?;
         let response = post(&mut connection, "/v3/maintenance/status", &json!({})).await?;
+        self.idle_connections.borrow_mut().insert((None, node), connection);
         parse_status(&response).ok_or_else(|| io::Error::other("invalid status response from etcd"))
     }
 }
@@ -85,11 +96,11 @@ impl StoreClient for EtcdClient {
     }
 }
 
-async fn start_http(stream: TcpStream) -> io::Result<Connection> {
+/// Returns an HTTP connection, and the task that drives it until it closes.
+async fn start_http(stream: impl ByteStream + 'static) -> io::Result<(Connection, LocalBoxFuture<'static, ()>)> {
     let (connection, driver) = handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
-    // The driver task ends when the connection closes. Its errors can be ignored, because requests report them too.
-    tokio::task::spawn_local(driver);
-    Ok(connection)
+    // The driver's errors can be ignored, because requests report them too.
+    Ok((connection, Box::pin(async { drop(driver.await) })))
 }
 
 /// Posts a JSON request and parses the response. Any non-success status is an error.
@@ -99,6 +110,7 @@ async fn post(connection: &mut Connection, path: &str, body: &Json) -> io::Resul
         .header("content-type", "application/json")
         .body(Full::new(Bytes::from(body.to_string())))
         .map_err(io::Error::other)?;
+    connection.ready().await.map_err(io::Error::other)?;
     let response = connection.send_request(request).await.map_err(io::Error::other)?;
     let status = response.status();
     let body = response.into_body().collect().await.map_err(io::Error::other)?.to_bytes();
@@ -230,6 +242,7 @@ impl LockSession for EtcdSession {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use tokio::net::TcpStream;
 
     const KEY: Key = Key(3);
 
@@ -254,7 +267,9 @@ mod tests {
     /// Waits for the server at `address` and opens a session that outlasts the test.
     async fn open_session(address: &str) -> EtcdSession {
         let open = async || {
-            EtcdSession::open(start_http(TcpStream::connect(address).await?).await?, Duration::from_secs(600)).await
+            let (connection, driver) = start_http(TcpStream::connect(address).await?).await?;
+            tokio::task::spawn_local(driver);
+            EtcdSession::open(connection, Duration::from_secs(600)).await
         };
         for _ in 0..600 {
             match open().await {

@@ -5,10 +5,14 @@
 //! lock and a read releases it. A lock holder records the same events as a leader with a lease (`Role` and `Leased`),
 //! so the lease checker also applies to locks.
 
-use super::{LocalBoxFuture, StoreClient, StoreError, StoreInvocation, StoreResponse};
+use super::{ClientHosts, LocalBoxFuture, StoreClient, StoreError, StoreInvocation, StoreResponse};
+use schism::check::{SearchBudget, lease_exclusivity};
+use schism::history::History;
+use schism::host::Host;
 use schism::host::sim_state::SimState;
 use schism::kv::Response;
-use schism::trace::{EventKind, HostId, KeyScope, Role};
+use schism::run::{ModelCheckResult, ModelChecker};
+use schism::trace::{EventKind, HostId, KeyScope, Role, Trace};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io;
@@ -47,14 +51,32 @@ pub(crate) trait LockSession {
 /// A lock request and the channel for its result.
 type QueuedRequest = (LockRequest, oneshot::Sender<bool>);
 
+/// The checker for a lock.
+///
+/// The store's responses do not show who holds the lock, because the lock is also released when a session expires. The
+/// checker therefore finds the intervals during which each client believed that it held the lock, and checks them as
+/// leases.
+pub(crate) struct LockChecker;
+
+impl ModelChecker for LockChecker {
+    fn check(&self, _: &History, _: SearchBudget) -> ModelCheckResult {
+        ModelCheckResult { linearizable: Some(true), violations: Vec::new() }
+    }
+
+    fn is_trace_linearizable(&self, trace: &Trace) -> bool {
+        lease_exclusivity::check(trace, u64::MAX).is_none()
+    }
+}
+
 /// The contenders for one lock.
 pub(crate) struct LockWorkload {
-    context: SessionContext,
+    store: Rc<dyn StoreClient>,
+    hosts: Rc<dyn ClientHosts>,
+    session_timeout: Duration,
     /// The request queue of each contender's session.
     sessions: RefCell<BTreeMap<HostId, mpsc::UnboundedSender<QueuedRequest>>>,
 }
 
-#[derive(Clone)]
 struct SessionContext {
     store: Rc<dyn StoreClient>,
     fabric: Arc<SimState>,
@@ -63,25 +85,28 @@ struct SessionContext {
 
 impl LockWorkload {
     /// Creates contenders whose sessions have the given timeout.
-    pub(crate) fn new(store: Rc<dyn StoreClient>, sim_state: Arc<SimState>, session_timeout: Duration) -> LockWorkload {
-        LockWorkload {
-            context: SessionContext { store, fabric: sim_state, session_timeout },
-            sessions: RefCell::default(),
-        }
+    pub(crate) fn new(
+        store: Rc<dyn StoreClient>,
+        hosts: Rc<dyn ClientHosts>,
+        session_timeout: Duration,
+    ) -> LockWorkload {
+        LockWorkload { store, hosts, session_timeout, sessions: RefCell::default() }
     }
 
     /// Acquires the lock for a write, and releases it for a read.
-    pub(crate) async fn perform(&self, invocation: &StoreInvocation) -> Result<StoreResponse, StoreError> {
+    pub(crate) async fn perform(
+        &self,
+        client: &Host,
+        invocation: &StoreInvocation,
+    ) -> Result<StoreResponse, StoreError> {
         let request = if invocation.op.is_write() { LockRequest::Acquire } else { LockRequest::Release };
         let existing =
             self.sessions.borrow().get(&invocation.client_host).filter(|session| !session.is_closed()).cloned();
         let session = existing.unwrap_or_else(|| {
             let (session, requests) = mpsc::unbounded_channel();
-            tokio::task::spawn_local(self.context.clone().run_session(
-                invocation.client_host,
-                invocation.node,
-                requests,
-            ));
+            let (store, fabric) = (self.store.clone(), client.sim_state().clone());
+            let context = SessionContext { store, fabric, session_timeout: self.session_timeout };
+            self.hosts.spawn(Box::pin(context.run_session(invocation.client_host, invocation.node, requests)));
             self.sessions.borrow_mut().insert(invocation.client_host, session.clone());
             session
         });

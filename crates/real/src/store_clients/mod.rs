@@ -1,36 +1,54 @@
-//! Clients for third-party stores, over real TCP connections.
+//! Clients for third-party stores. They run on simulated or real hosts, which [`ClientHosts`] abstracts.
 //!
 //! A [`StoreClient`] implements one protocol. The testbed's clients ([`schism::clients`]) follow their scripts and
 //! record the history. A store client sends one operation at a time and reports what is known about its outcome.
 
-mod adapter;
+pub(crate) mod adapter;
 mod etcd;
 mod lock_workload;
 mod redis_client;
 
-use super::network_namespaces::NetworkNamespaces;
-use super::third_party_store_spec::ClientProtocol;
+use super::queue_checker::QueueChecker;
+use super::third_party_store_spec::{AdapterConfig, ClientProtocol, DataModel};
 use crate::error::RealRunError;
-use lock_workload::{LockSession, LockWorkload};
-use schism::fault::active_faults::Topology;
+use adapter::AdapterPipes;
+use lock_workload::{LockChecker, LockSession, LockWorkload};
 use schism::host::Host;
-use schism::host::sim_state::SimState;
 use schism::kv::{Op, Response};
+use schism::run::ModelChecker;
+use schism::scenario::Scenario;
 use schism::systems::client_protocol::ClientReply;
 use schism::systems::{AttemptFuture, AttemptResult, Cluster, OperationAttempt, ProcessFuture};
 use schism::trace::{HostId, Role};
 use std::cell::Cell;
 use std::future::Future;
 use std::io;
-use std::path::Path;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::Instant;
 
 /// A boxed future that runs on the single client thread and need not be `Send`.
 pub(crate) type LocalBoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
+
+/// A connection to a node.
+pub(crate) trait ByteStream: AsyncRead + AsyncWrite + Unpin + Send {}
+
+impl<T: AsyncRead + AsyncWrite + Unpin + Send> ByteStream for T {}
+
+/// The hosts on which store clients run. In a simulation, the caller must be a task of the host concerned.
+pub(crate) trait ClientHosts {
+    /// Opens a TCP connection from one host to another, or to itself.
+    fn connect(&self, from: HostId, to: HostId, port: u16) -> LocalBoxFuture<'_, io::Result<Box<dyn ByteStream>>>;
+
+    /// Runs a task in the background.
+    fn spawn(&self, task: LocalBoxFuture<'static, ()>);
+
+    /// Starts an adapter on `host`.
+    fn start_adapter(&self, host: HostId, config: &AdapterConfig) -> io::Result<AdapterPipes>;
+}
 
 /// An operation that a client sends to a store.
 pub(crate) struct StoreInvocation {
@@ -75,12 +93,17 @@ pub(crate) struct NodeStatus {
     pub role: Role,
     /// The term or epoch of the role, or 0 if the node reports none.
     pub term: u64,
-    /// Whether the node knows all the others, so that the run can start.
+    /// Whether the node knows all the others, so that faults can start.
     pub is_ready: bool,
 }
 
 /// A client for the protocol of a third-party store.
 pub(crate) trait StoreClient {
+    /// Prepares the client for use on `hosts`, replacing whatever an earlier call started there.
+    fn start<'a>(&'a self, _hosts: &'a [HostId]) -> LocalBoxFuture<'a, Result<(), RealRunError>> {
+        Box::pin(async { Ok(()) })
+    }
+
     /// Sends one operation and waits for the response. The caller enforces the deadline by dropping the future.
     fn perform<'a>(&'a self, invocation: &'a StoreInvocation) -> LocalBoxFuture<'a, Result<StoreResponse, StoreError>>;
 
@@ -103,34 +126,34 @@ pub(crate) trait StoreClient {
         Ok(())
     }
 
-    /// Verifies at the end of a run that the client itself still works.
-    fn finish(&self) -> LocalBoxFuture<'_, Result<(), RealRunError>> {
+    /// Verifies that the client on `host` still responds. If it does not, it has failed.
+    fn ping(&self, _host: HostId, _timeout: Duration) -> LocalBoxFuture<'_, Result<(), RealRunError>> {
         Box::pin(async { Ok(()) })
     }
 }
 
-/// Starts the client for a protocol.
-///
-/// Only adapters use `directory` and `timeout_ms`. They keep their files in `directory`, and `timeout_ms` is the
-/// timeout of each attempt.
-pub(crate) async fn start_client(
+/// Creates the client for a protocol.
+pub(crate) fn create_client(
     protocol: &ClientProtocol,
-    topology: &Topology,
-    networks: &Arc<NetworkNamespaces>,
-    directory: &Path,
-    timeout_ms: u64,
-) -> Result<Rc<dyn StoreClient>, RealRunError> {
-    Ok(match *protocol {
-        ClientProtocol::Etcd { port, local_reads, .. } => {
-            Rc::new(etcd::EtcdClient::new(networks.clone(), port, local_reads))
-        }
+    scenario: &Scenario,
+    hosts: Rc<dyn ClientHosts>,
+) -> Rc<dyn StoreClient> {
+    match *protocol {
+        ClientProtocol::Etcd { port, local_reads, .. } => Rc::new(etcd::EtcdClient::new(hosts, port, local_reads)),
         ClientProtocol::Redis { port, sentinel } => {
-            Rc::new(redis_client::RedisClient::new(networks.clone(), port, sentinel, topology.node_count))
+            Rc::new(redis_client::RedisClient::new(hosts, port, sentinel, scenario.topology().node_count))
         }
-        ClientProtocol::Adapter(ref config) => {
-            Rc::new(adapter::AdapterClient::start(config, topology, networks, directory, timeout_ms).await?)
-        }
-    })
+        ClientProtocol::Adapter(ref config) => Rc::new(adapter::AdapterClient::new(hosts, config, scenario)),
+    }
+}
+
+/// Returns the checker for a queue or a lock, or `None` for a key-value store.
+pub(crate) fn checker_for(protocol: &ClientProtocol) -> Option<Arc<dyn ModelChecker>> {
+    match protocol {
+        ClientProtocol::Adapter(config) if config.model == DataModel::Queue => Some(Arc::new(QueueChecker)),
+        _ if protocol.lock_session().is_some() => Some(Arc::new(LockChecker)),
+        _ => None,
+    }
 }
 
 /// The client side of a cluster whose nodes are third-party processes.
@@ -143,17 +166,17 @@ impl ThirdPartyCluster {
     /// Creates the cluster. With a `lock_session`, clients contend for a lock instead of reading and writing keys.
     pub(crate) fn new(
         store: Rc<dyn StoreClient>,
-        sim_state: &Arc<SimState>,
+        hosts: Rc<dyn ClientHosts>,
         lock_session: Option<Duration>,
     ) -> ThirdPartyCluster {
-        let locks = lock_session.map(|session| LockWorkload::new(store.clone(), sim_state.clone(), session));
+        let locks = lock_session.map(|session| LockWorkload::new(store.clone(), hosts, session));
         ThirdPartyCluster { store, locks }
     }
 }
 
 impl Cluster for ThirdPartyCluster {
     fn node_process(&self, _host: Host) -> ProcessFuture {
-        unreachable!("the nodes run as operating system processes")
+        unreachable!("this is only the client side of the cluster")
     }
 
     fn attempt<'a>(&'a self, attempt: OperationAttempt<'a>) -> AttemptFuture<'a> {
@@ -168,7 +191,7 @@ impl Cluster for ThirdPartyCluster {
                 is_sent: Cell::new(false),
             };
             let result = match &self.locks {
-                Some(locks) => Box::pin(locks.perform(&invocation)),
+                Some(locks) => Box::pin(locks.perform(client, &invocation)),
                 None => self.store.perform(&invocation),
             };
             let reply = match tokio::time::timeout(timeout, result).await {

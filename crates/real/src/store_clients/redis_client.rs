@@ -3,9 +3,9 @@
 //! With Sentinel, the client follows the documented procedure. It queries a sentinel for the leader and keeps its
 //! connection to that server. It queries again when the connection fails or the server reports that it is a replica.
 
-use super::{LocalBoxFuture, NetworkNamespaces, NodeStatus, StoreClient, StoreError, StoreInvocation, StoreResponse};
+use super::{ClientHosts, LocalBoxFuture, NodeStatus, StoreClient, StoreError, StoreInvocation, StoreResponse};
 use redis::aio::MultiplexedConnection;
-use redis::{AsyncConnectionConfig, Cmd, ErrorKind, RedisConnectionInfo, RedisError, RedisResult, cmd};
+use redis::{AsyncConnectionConfig, Cmd, ErrorKind, FromRedisValue, RedisConnectionInfo, RedisError, RedisResult, cmd};
 use schism::host::ip_address::host_at_address;
 use schism::kv::{Op, Response, Value};
 use schism::trace::{HostId, Role};
@@ -13,7 +13,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::Ipv4Addr;
-use std::sync::Arc;
+use std::rc::Rc;
 
 /// The name under which the sentinels monitor the leader.
 const MASTER_NAME: &str = "schism";
@@ -29,32 +29,30 @@ return {0, found}";
 
 /// The Redis connections of all clients.
 pub(crate) struct RedisClient {
-    networks: Arc<NetworkNamespaces>,
+    hosts: Rc<dyn ClientHosts>,
     port: u16,
     sentinel_port: Option<u16>,
     nodes: usize,
     /// Each client's connection to the leader that it last used.
     connections: RefCell<BTreeMap<u32, (HostId, MultiplexedConnection)>>,
+    /// The monitor's connections, by node and port.
+    status_connections: RefCell<BTreeMap<(HostId, u16), MultiplexedConnection>>,
 }
 
 impl RedisClient {
     /// Creates a client without any connections.
-    pub(crate) fn new(
-        networks: Arc<NetworkNamespaces>,
-        port: u16,
-        sentinel_port: Option<u16>,
-        nodes: usize,
-    ) -> RedisClient {
-        RedisClient { networks, port, sentinel_port, nodes, connections: RefCell::default() }
+    pub(crate) fn new(hosts: Rc<dyn ClientHosts>, port: u16, sentinel_port: Option<u16>, nodes: usize) -> RedisClient {
+        let (connections, status_connections) = Default::default();
+        RedisClient { hosts, port, sentinel_port, nodes, connections, status_connections }
     }
 
     async fn connect(&self, from: HostId, to: HostId, port: u16) -> RedisResult<MultiplexedConnection> {
-        let stream = self.networks.connect(from, to, port).await?;
-        let connection_info = RedisConnectionInfo::default();
+        let stream = self.hosts.connect(from, to, port).await?;
+        let connection_info = RedisConnectionInfo::default().set_skip_set_lib_name();
         let (connection, driver) =
             MultiplexedConnection::new_with_config(&connection_info, stream, AsyncConnectionConfig::default()).await?;
         // The task ends with the connection, and its errors surface in requests.
-        tokio::task::spawn_local(driver);
+        self.hosts.spawn(Box::pin(driver));
         Ok(connection)
     }
 
@@ -92,10 +90,20 @@ impl RedisClient {
         }
     }
 
+    /// Sends a command from a node to one of its own ports. The connection is kept unless the command fails.
+    async fn query_locally<T: FromRedisValue>(&self, node: HostId, port: u16, command: &Cmd) -> RedisResult<T> {
+        let idle = self.status_connections.borrow_mut().remove(&(node, port));
+        let mut connection = match idle {
+            Some(connection) => connection,
+            None => self.connect(node, node, port).await?,
+        };
+        let response = command.query_async(&mut connection).await?;
+        self.status_connections.borrow_mut().insert((node, port), connection);
+        Ok(response)
+    }
+
     async fn query_status(&self, node: HostId) -> RedisResult<NodeStatus> {
-        let mut server = self.connect(node, node, self.port).await?;
-        let role: redis::Value = cmd("ROLE").query_async(&mut server).await?;
-        let role = match role {
+        let role = match self.query_locally(node, self.port, &cmd("ROLE")).await? {
             redis::Value::Array(parts) => {
                 parts.into_iter().next().map(redis::from_redis_value::<String>).transpose()?
             }
@@ -103,9 +111,8 @@ impl RedisClient {
         };
         let role = if role.as_deref() == Some("master") { Role::Leader } else { Role::Follower };
         let Some(port) = self.sentinel_port else { return Ok(NodeStatus { role, term: 0, is_ready: true }) };
-        let mut sentinel = self.connect(node, node, port).await?;
         let master_info: BTreeMap<String, String> =
-            cmd("SENTINEL").arg("MASTER").arg(MASTER_NAME).query_async(&mut sentinel).await?;
+            self.query_locally(node, port, cmd("SENTINEL").arg("MASTER").arg(MASTER_NAME)).await?;
         let number = |field: &str| master_info.get(field).and_then(|value| value.parse::<u64>().ok()).unwrap_or(0);
         let others = self.nodes as u64 - 1;
         let is_ready = number("num-slaves") == others && number("num-other-sentinels") == others;

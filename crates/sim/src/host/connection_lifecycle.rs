@@ -66,7 +66,7 @@ impl SimState {
     pub(super) fn close_connections(&self, host: HostId) {
         for (connection_id, Endpoints { caller, server, close_frame }) in self.connections().remove_host(host) {
             if server == host {
-                self.network().send_close_frame(server, caller, DeliveryPolicy::Frame(connection_id), close_frame);
+                self.network().send_untraced(server, caller, DeliveryPolicy::Frame(connection_id), close_frame);
                 self.network().close(server, caller, connection_id);
                 self.network().close(caller, server, connection_id);
             } else {

@@ -80,7 +80,7 @@ pub struct SentMessage {
 #[derive(Clone)]
 struct Packet {
     meta: MessageMeta,
-    /// Whether the packet appears in the trace. Close frames do not.
+    /// Whether the packet appears in the trace. See [`Network::send_untraced`].
     is_recorded: bool,
     body: Arc<dyn MessageBody>,
 }
@@ -187,15 +187,9 @@ impl Network {
         self.with_link(meta.from, meta.to, |link, now_ns| link.send(now_ns, packet, policy, &decision, jitter_ns));
     }
 
-    /// Notifies the receiver that the sender has closed a connection. The notification is not traced, and random
-    /// message faults do not affect it.
-    pub(crate) fn send_close_frame(
-        &self,
-        from: HostId,
-        to: HostId,
-        policy: DeliveryPolicy,
-        body: Arc<dyn MessageBody>,
-    ) {
+    /// Sends a message that is not traced, and that random message faults do not affect: a notification that the sender
+    /// has closed a connection, or a segment from a host to itself.
+    pub(crate) fn send_untraced(&self, from: HostId, to: HostId, policy: DeliveryPolicy, body: Arc<dyn MessageBody>) {
         let meta = MessageMeta { from, to, message: MessageId { host: from, number: 0 }, class: MessageKind::Other };
         let packet = Packet { meta, is_recorded: false, body };
         self.with_link(from, to, |link, now_ns| link.send(now_ns, packet, policy, &DeliveryDecision::default(), 0));

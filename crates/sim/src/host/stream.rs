@@ -9,6 +9,8 @@
 //! As on Linux, closing a stream that has unread data resets the connection. After any other close, the peer's first
 //! write still succeeds, and later ones fail once the reset has come back.
 //!
+//! A stream from a host to itself does not use the network. Its segments are not traced, and faults do not affect them.
+//!
 //! Congestion control, bandwidth, TIME_WAIT, keep-alive and the loss of acknowledgements are not modelled. Duplicate
 //! segments are discarded, so a fault that only duplicates messages has no effect on a stream and is reported as
 //! ineffective.
@@ -143,23 +145,20 @@ impl Stream {
 
     /// Sends a segment. An empty segment marks the end of the stream.
     fn send(&self, bytes: &[u8]) {
-        let (from, to, class) = (self.local, self.peer, MessageKind::Segment);
-        let sent = self.sim_state.record_send(OutgoingMessage {
-            from,
-            to,
-            class,
-            cause: None,
-            payload: bytes,
-            attempt_number: None,
-        });
         let number = {
             let mut pipe = lock(&self.outgoing);
             pipe.unread += bytes.len();
             pipe.sent += 1;
             pipe.sent - 1
         };
-        let segment = Segment { pipe: self.outgoing.clone(), number, bytes: bytes.to_vec() };
-        self.sim_state.transmit(sent, DeliveryPolicy::Segment(self.connection_id), Arc::new(segment));
+        let segment = Arc::new(Segment { pipe: self.outgoing.clone(), number, bytes: bytes.to_vec() });
+        let (from, to, policy) = (self.local, self.peer, DeliveryPolicy::Segment(self.connection_id));
+        if from == to {
+            return self.sim_state.network().send_untraced(from, to, policy, segment);
+        }
+        let class = MessageKind::Segment;
+        let message = OutgoingMessage { from, to, class, cause: None, payload: bytes, attempt_number: None };
+        self.sim_state.transmit(self.sim_state.record_send(message), policy, segment);
     }
 
     /// Shuts down the write half of the stream.
@@ -172,7 +171,7 @@ impl Stream {
     /// Sends a reset from the reader of `pipe` to its writer.
     fn send_reset(&self, (reader, writer): (HostId, HostId), pipe: &Arc<Mutex<Pipe>>) {
         let policy = DeliveryPolicy::Segment(self.connection_id);
-        self.sim_state.network().send_close_frame(reader, writer, policy, Arc::new(Reset(pipe.clone())));
+        self.sim_state.network().send_untraced(reader, writer, policy, Arc::new(Reset(pipe.clone())));
     }
 }
 
@@ -191,7 +190,9 @@ impl AsyncRead for Stream {
                     return Poll::Pending;
                 }
                 segment.is_delivered = true;
-                this.sim_state.recorder().record(this.local, segment.meta.deliver_event());
+                if this.local != this.peer {
+                    this.sim_state.recorder().record(this.local, segment.meta.deliver_event());
+                }
             }
             if segment.bytes.is_empty() && std::mem::take(&mut pipe.ends_with_reset) {
                 return Poll::Ready(Err(io::ErrorKind::ConnectionReset.into()));
@@ -361,7 +362,11 @@ impl Host {
         let mut wait = INITIAL_CONNECT_TIMEOUT;
         for _ in 0..MAX_CONNECT_ATTEMPTS {
             if sim_state.is_link_open(from, to) {
-                let (decision, jitter_ns) = sim_state.decide(from, to, MessageKind::Segment, None);
+                let (decision, jitter_ns) = if from == to {
+                    Default::default()
+                } else {
+                    sim_state.decide(from, to, MessageKind::Segment, None)
+                };
                 let extra_ns = sim_state.with_active_faults(|active| active.link_state(from, to).extra_ns)
                     + jitter_ns
                     + decision.delay_ns;

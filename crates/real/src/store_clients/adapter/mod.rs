@@ -1,50 +1,57 @@
 //! A store client that delegates to an external program, called an adapter. `docs/guides/real-processes.md` specifies
 //! the protocol.
 //!
-//! One adapter runs in the network namespace of every host. On a client host it performs operations, and on a node it
+//! One adapter runs on every host. On a client host it performs operations, and on a node it
 //! reports the node's role. If an adapter fails, the run ends with an error, so that the failure is not attributed to
 //! the store.
 
 mod process;
 
+pub(crate) use process::AdapterPipes;
+
 use super::lock_workload::{LockRequest, LockResponse, LockSession};
-use super::{LocalBoxFuture, NetworkNamespaces, NodeStatus, StoreClient, StoreError, StoreInvocation, StoreResponse};
+use super::{ClientHosts, LocalBoxFuture, NodeStatus, StoreClient, StoreError, StoreInvocation, StoreResponse};
 use crate::error::RealRunError;
 use crate::node_processes::last_lines;
 use crate::third_party_store_spec::{AdapterConfig, DataModel};
 use process::{AdapterProcess, AdapterResponse, CompletionStatus};
-use schism::fault::active_faults::Topology;
 use schism::host::ip_address::host_address;
 use schism::kv::{Op, Response};
+use schism::scenario::Scenario;
 use schism::trace::{HostId, Role};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value as Json, json};
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
-use std::fs::{self, File};
 use std::io;
 use std::net::Ipv4Addr;
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
-/// The time that an adapter may take to respond to `init` and `ping`.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
+/// The time that an adapter may take to respond to `init` and, on the wall clock, to `ping`.
+pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The built-in Python modules, as (name, source).
-const PYTHON_MODULES: &[(&str, &str)] = embed!("adapters", ".py":
+pub(crate) const PYTHON_MODULES: &[(&str, &str)] = embed!("adapters", ".py":
     "schism_adapter", "mongodb_adapter", "nats_adapter", "postgres_adapter", "rabbitmq_adapter", "zookeeper_adapter");
+
+/// Returns the `PYTHONPATH` of an adapter: the directory of the built-in modules, followed by the user's path.
+pub(crate) fn python_path(modules: &Path) -> String {
+    let inherited = std::env::var("PYTHONPATH").ok().filter(|path| !path.is_empty());
+    format!("{}{}", modules.display(), inherited.map_or(String::new(), |path| format!(":{path}")))
+}
 
 /// A store client that manages the adapter processes of all hosts.
 pub(crate) struct AdapterClient {
+    hosts: Rc<dyn ClientHosts>,
     config: AdapterConfig,
     nodes: Vec<HostId>,
-    /// The directory for the built-in modules and each adapter's standard error.
-    directory: PathBuf,
-    processes: BTreeMap<HostId, Rc<AdapterProcess>>,
+    /// The timeout of each attempt, in milliseconds.
+    timeout_ms: u64,
+    processes: RefCell<BTreeMap<HostId, Rc<AdapterProcess>>>,
     next_session: Cell<u64>,
 }
 
@@ -66,72 +73,52 @@ struct StatusResponse {
 }
 
 impl AdapterClient {
-    /// Creates `directory`, starts an adapter on every host and waits until each has responded to `init`.
-    pub(crate) async fn start(
-        config: &AdapterConfig,
-        topology: &Topology,
-        networks: &NetworkNamespaces,
-        directory: &Path,
-        timeout_ms: u64,
-    ) -> Result<AdapterClient, RealRunError> {
-        let mut adapters = AdapterClient {
+    /// Creates a client without starting any adapter.
+    pub(crate) fn new(hosts: Rc<dyn ClientHosts>, config: &AdapterConfig, scenario: &Scenario) -> AdapterClient {
+        AdapterClient {
+            hosts,
             config: config.clone(),
-            nodes: topology.node_ids().collect(),
-            directory: directory.to_owned(),
-            processes: BTreeMap::new(),
+            nodes: scenario.topology().node_ids().collect(),
+            timeout_ms: scenario.timing.attempt_timeout_ms,
+            processes: RefCell::default(),
             next_session: Cell::new(0),
-        };
-        let nodes: Vec<Ipv4Addr> = topology.node_ids().map(host_address).collect();
-        let init = json!({ "f": "init", "nodes": nodes, "timeout_ms": timeout_ms, "settings": config.settings });
-        let started = async {
-            adapters.spawn(topology, networks).map_err(|error| format!("`{}`: {error}", config.command[0]))?;
-            adapters.broadcast(init).await.map_err(|error| error.to_string())
-        };
-        let problem = started.await.err();
-        problem.map_or(Ok(adapters), |problem| {
-            Err(RealRunError::AdapterStart { problem, install: config.install.clone() })
-        })
+        }
     }
 
-    fn spawn(&mut self, topology: &Topology, networks: &NetworkNamespaces) -> io::Result<()> {
-        fs::create_dir_all(&self.directory)?;
-        for (name, source) in PYTHON_MODULES {
-            fs::write(self.directory.join(format!("{name}.py")), source)?;
+    fn process(&self, host: HostId) -> Rc<AdapterProcess> {
+        self.processes.borrow()[&host].clone()
+    }
+
+    /// Starts an adapter on each of `hosts`, and waits until all have responded to `init`.
+    async fn start_processes(&self, hosts: &[HostId]) -> Result<(), String> {
+        for host in hosts {
+            let pipes = self.hosts.start_adapter(*host, &self.config);
+            let pipes = pipes.map_err(|error| format!("`{}`: {error}", self.config.command[0]))?;
+            let process = AdapterProcess::new(pipes, |task| self.hosts.spawn(task));
+            self.processes.borrow_mut().insert(*host, Rc::new(process));
         }
-        let mut python_path = vec![self.directory.clone()];
-        python_path.extend(std::env::var_os("PYTHONPATH").iter().flat_map(std::env::split_paths));
-        let python_path = std::env::join_paths(python_path).map_err(io::Error::other)?;
-        for host in topology.node_ids().chain(topology.client_hosts().map(|(_, host)| host)) {
-            let mut command = Command::new(&self.config.command[0]);
-            command.args(&self.config.command[1..]).env("PYTHONPATH", &python_path);
-            command.current_dir(self.config.directory.as_ref().unwrap_or(&self.directory));
-            command.stderr(File::create(self.log_path(host))?);
-            self.processes
-                .insert(host, Rc::new(networks.run_in_namespace(host, || AdapterProcess::spawn(&mut command))??));
+        let nodes: Vec<Ipv4Addr> = self.nodes.iter().copied().map(host_address).collect();
+        let init =
+            json!({ "f": "init", "nodes": nodes, "timeout_ms": self.timeout_ms, "settings": self.config.settings });
+        for host in hosts {
+            self.require_ok(*host, init.clone(), RESPONSE_TIMEOUT).await.map_err(|error| error.to_string())?;
         }
         Ok(())
     }
 
-    fn log_path(&self, host: HostId) -> PathBuf {
-        self.directory.join(format!("{}.log", host.0))
-    }
-
-    /// Sends a request to every adapter and requires an `ok` response.
-    async fn broadcast(&self, request: Json) -> Result<(), RealRunError> {
-        for process in self.processes.values() {
-            let f = &request["f"];
-            match timeout(RESPONSE_TIMEOUT, call(process, request.clone())).await {
-                Ok(Ok(_)) => {}
-                Ok(Err(error)) => process.fail(format!("refused {f}: {error}")),
-                Err(_) => process.fail(format!("did not respond to {f} within {} s", RESPONSE_TIMEOUT.as_secs())),
-            }
-            self.check_health()?;
+    /// Sends a request to the adapter on `host`, which has failed unless it responds `ok` within `limit`.
+    async fn require_ok(&self, host: HostId, request: Json, limit: Duration) -> Result<(), RealRunError> {
+        let (process, f) = (self.process(host), request["f"].clone());
+        match timeout(limit, call(&process, request)).await {
+            Ok(Ok(_)) => {}
+            Ok(Err(error)) => process.fail(format!("refused {f}: {error}")),
+            Err(_) => process.fail(format!("did not respond to {f} within {} s", limit.as_secs())),
         }
-        Ok(())
+        self.check_health()
     }
 
     async fn execute(&self, invocation: &StoreInvocation) -> Result<StoreResponse, StoreError> {
-        let process = &self.processes[&invocation.client_host];
+        let process = &self.process(invocation.client_host);
         let mut request = build_request(self.config.model, invocation.op);
         request["client"] = invocation.client_index.into();
         request["node"] = json!(host_address(invocation.node));
@@ -180,13 +167,18 @@ impl AdapterClient {
 }
 
 impl StoreClient for AdapterClient {
+    fn start<'a>(&'a self, hosts: &'a [HostId]) -> LocalBoxFuture<'a, Result<(), RealRunError>> {
+        let to_error = |problem| RealRunError::AdapterStart { problem, install: self.config.install.clone() };
+        Box::pin(async move { self.start_processes(hosts).await.map_err(to_error) })
+    }
+
     fn perform<'a>(&'a self, invocation: &'a StoreInvocation) -> LocalBoxFuture<'a, Result<StoreResponse, StoreError>> {
         Box::pin(self.execute(invocation))
     }
 
     fn status<'a>(&'a self, node: HostId) -> LocalBoxFuture<'a, io::Result<NodeStatus>> {
         Box::pin(async move {
-            let process = &self.processes[&node];
+            let process = &self.process(node);
             let completion = call(process, json!({ "f": "status", "node": host_address(node) })).await?;
             let StatusResponse { leader, ready, term } = required_field(process, &completion, "value")?;
             Ok(NodeStatus { role: if leader { Role::Leader } else { Role::Follower }, term, is_ready: ready })
@@ -201,7 +193,7 @@ impl StoreClient for AdapterClient {
     ) -> LocalBoxFuture<'_, io::Result<(Box<dyn LockSession>, Instant)>> {
         Box::pin(async move {
             let id = self.next_session.replace(self.next_session.get() + 1);
-            let session = AdapterSession { process: self.processes[&from].clone(), id };
+            let session = AdapterSession { process: self.process(from), id };
             let open =
                 json!({ "f": "open", "node": host_address(to), "session_ms": session_timeout.as_millis() as u64 });
             let (_, until) = session.call(open).await?;
@@ -210,15 +202,15 @@ impl StoreClient for AdapterClient {
     }
 
     fn check_health(&self) -> Result<(), RealRunError> {
-        let failed = self.processes.iter().find_map(|(host, process)| Some((*host, process.failure()?.to_owned())));
-        failed.map_or(Ok(()), |(host, problem)| {
-            Err(RealRunError::Adapter { host: host_address(host), problem, stderr: last_lines(&self.log_path(host)) })
+        self.processes.borrow().iter().try_for_each(|(host, process)| {
+            let Some(problem) = process.failure() else { return Ok(()) };
+            let stderr = last_lines(&(process.read_stderr)());
+            Err(RealRunError::Adapter { host: host_address(*host), problem: problem.to_owned(), stderr })
         })
     }
 
-    /// Pings every adapter. Without this check, an adapter that hangs would look like a store that never recovers.
-    fn finish(&self) -> LocalBoxFuture<'_, Result<(), RealRunError>> {
-        Box::pin(self.broadcast(json!({ "f": "ping" })))
+    fn ping(&self, host: HostId, timeout: Duration) -> LocalBoxFuture<'_, Result<(), RealRunError>> {
+        Box::pin(self.require_ok(host, json!({ "f": "ping" }), timeout))
     }
 }
 

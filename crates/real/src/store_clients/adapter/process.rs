@@ -1,15 +1,13 @@
 //! An adapter process. It exchanges JSON lines on standard input and output, and responses are matched to requests by
 //! ID.
 
+use crate::store_clients::LocalBoxFuture;
 use serde::Deserialize;
 use serde_json::{Map, Value as Json};
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
-use std::io;
-use std::process::{Child, Command, Stdio};
 use std::rc::Rc;
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
-use tokio::net::unix::pipe;
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::sync::{mpsc, oneshot};
 
 /// The maximum length of a response line, in bytes.
@@ -38,9 +36,20 @@ pub(crate) struct AdapterResponse {
     pub fields: Map<String, Json>,
 }
 
-/// A running adapter process, which is killed on drop.
+/// The standard streams of an adapter.
+pub(crate) struct AdapterPipes {
+    /// Its standard input.
+    pub input: Box<dyn AsyncWrite + Unpin>,
+    /// Its standard output.
+    pub output: Box<dyn AsyncRead + Unpin>,
+    /// Returns what it has written to standard error so far.
+    pub read_stderr: Box<dyn Fn() -> String>,
+}
+
+/// A running adapter process.
 pub(crate) struct AdapterProcess {
-    child: Child,
+    /// See [`AdapterPipes::read_stderr`].
+    pub read_stderr: Box<dyn Fn() -> String>,
     /// The queue of the writer task. Writing from a separate task ensures that a cancelled request never leaves a
     /// partial line in the pipe.
     requests: mpsc::UnboundedSender<String>,
@@ -57,21 +66,19 @@ struct ResponseDispatcher {
 }
 
 impl AdapterProcess {
-    /// Starts an adapter. Must be called within a `LocalSet`.
-    pub(crate) fn spawn(command: &mut Command) -> io::Result<AdapterProcess> {
-        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
-        let mut input = pipe::Sender::from_owned_fd(child.stdin.take().expect("stdin should be piped").into())?;
-        let output = pipe::Receiver::from_owned_fd(child.stdout.take().expect("stdout should be piped").into())?;
+    /// Connects to an adapter. `spawn` runs the tasks that write and read its pipes.
+    pub(crate) fn new(pipes: AdapterPipes, spawn: impl Fn(LocalBoxFuture<'static, ()>)) -> AdapterProcess {
+        let AdapterPipes { mut input, output, read_stderr } = pipes;
         let (requests, mut queue) = mpsc::unbounded_channel::<String>();
-        tokio::task::spawn_local(async move {
+        spawn(Box::pin(async move {
             // A broken pipe means that the adapter has exited, which the reader reports.
             while let Some(line) = queue.recv().await
                 && input.write_all(line.as_bytes()).await.is_ok()
             {}
-        });
+        }));
         let dispatcher = Rc::new(ResponseDispatcher::default());
-        tokio::task::spawn_local(dispatcher.clone().read(output));
-        Ok(AdapterProcess { child, requests, next_id: Cell::new(0), dispatcher })
+        spawn(Box::pin(dispatcher.clone().read(output)));
+        AdapterProcess { read_stderr, requests, next_id: Cell::new(0), dispatcher }
     }
 
     /// Sends a request, which must be a JSON object, and waits for its response. Returns `None` if the adapter has failed.
@@ -102,12 +109,6 @@ impl AdapterProcess {
     }
 }
 
-impl Drop for AdapterProcess {
-    fn drop(&mut self) {
-        let _ = self.child.kill().and_then(|()| self.child.wait());
-    }
-}
-
 impl ResponseDispatcher {
     fn fail(&self, problem: String) {
         let _ = self.failure.set(problem);
@@ -115,7 +116,7 @@ impl ResponseDispatcher {
     }
 
     /// Delivers responses until the output ends or breaks the protocol.
-    async fn read(self: Rc<Self>, output: pipe::Receiver) {
+    async fn read(self: Rc<Self>, output: impl AsyncRead + Unpin) {
         let mut output = BufReader::new(output);
         let problem = loop {
             let mut line = Vec::new();
@@ -144,12 +145,20 @@ impl ResponseDispatcher {
 mod tests {
     use super::*;
     use serde_json::json;
+    use std::process::{Command, Stdio};
     use std::time::Duration;
+    use tokio::net::unix::pipe;
     use tokio::task::LocalSet;
     use tokio::time::timeout;
 
     fn shell(script: &str) -> AdapterProcess {
-        AdapterProcess::spawn(Command::new("sh").args(["-c", script])).unwrap()
+        let child = Command::new("sh").args(["-c", script]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
+        let pipes = child.map(|child| AdapterPipes {
+            input: Box::new(pipe::Sender::from_owned_fd(child.stdin.unwrap().into()).unwrap()),
+            output: Box::new(pipe::Receiver::from_owned_fd(child.stdout.unwrap().into()).unwrap()),
+            read_stderr: Box::new(String::new),
+        });
+        AdapterProcess::new(pipes.unwrap(), |task| drop(tokio::task::spawn_local(task)))
     }
 
     #[tokio::test]

@@ -1,0 +1,73 @@
+//! The hosts of store clients in a simulation: simulated sockets, and adapters that run as simulated processes.
+
+use crate::store_clients::adapter::{AdapterPipes, PYTHON_MODULES, python_path};
+use crate::store_clients::{ByteStream, ClientHosts, LocalBoxFuture};
+use crate::third_party_store_spec::AdapterConfig;
+use schism::host::host_task::current_host;
+use schism::host::ip_address::host_address;
+use schism::host::lock;
+use schism::net::TcpStream;
+use schism::trace::HostId;
+use schism_process::{Command, TEMP_DIR};
+use std::collections::BTreeMap;
+use std::io;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+
+/// The simulated hosts. Each method acts on the host of the calling task.
+pub(crate) struct SimulatedHosts;
+
+impl ClientHosts for SimulatedHosts {
+    fn connect(&self, _from: HostId, to: HostId, port: u16) -> LocalBoxFuture<'_, io::Result<Box<dyn ByteStream>>> {
+        Box::pin(
+            async move { Ok(Box::new(TcpStream::connect(SocketAddr::from((host_address(to), port))).await?) as _) },
+        )
+    }
+
+    fn spawn(&self, task: LocalBoxFuture<'static, ()>) {
+        current_host().spawn(task);
+    }
+
+    /// The adapter does not use the data directory, so disk faults do not affect it.
+    fn start_adapter(&self, _host: HostId, config: &AdapterConfig) -> io::Result<AdapterPipes> {
+        let dir = config.directory.as_deref().unwrap_or(Path::new(TEMP_DIR));
+        let mut command = build_command(&config.command, dir)?.current_dir(dir).piped();
+        for (name, source) in PYTHON_MODULES {
+            command = command.file(format!("{TEMP_DIR}/{name}.py"), *source);
+        }
+        // Python looks for the user's packages in the home directory.
+        let home = std::env::var("HOME").unwrap_or_else(|_| TEMP_DIR.to_owned());
+        let command = command.env("HOME", home).env("PYTHONPATH", python_path(Path::new(TEMP_DIR)));
+        let mut child = command.spawn(&current_host());
+        Ok(AdapterPipes {
+            input: Box::new(child.stdin.take().expect("stdin is piped")),
+            output: Box::new(child.stdout.take().expect("stdout is piped")),
+            read_stderr: Box::new(move || child.output()),
+        })
+    }
+}
+
+/// Returns the command for a program and its arguments. A relative path is relative to `dir`.
+///
+/// # Errors
+/// Returns an error if the program does not exist.
+pub(crate) fn build_command(words: &[String], dir: &Path) -> io::Result<Command> {
+    let name = &words[0];
+    let not_found = |_| io::Error::new(io::ErrorKind::NotFound, format!("program `{name}` not found"));
+    let program = which::which_in(name, std::env::var_os("PATH"), dir).map_err(not_found)?;
+    let program = if matches!(&**name, "python" | "python3") { find_interpreter(program) } else { program };
+    Ok(Command::new(program).args(&words[1..]))
+}
+
+/// Returns the interpreter that `python` starts. A version manager such as pyenv installs a script under that name,
+/// which is slow to simulate and needs the user's environment. A virtual environment's interpreter is returned as is.
+fn find_interpreter(python: PathBuf) -> PathBuf {
+    static KNOWN: Mutex<BTreeMap<PathBuf, PathBuf>> = Mutex::new(BTreeMap::new());
+    let query = |python: &PathBuf| {
+        let output = std::process::Command::new(python).args(["-c", "import sys; print(sys.executable)"]).output();
+        let path = PathBuf::from(String::from_utf8(output.ok()?.stdout).ok()?.trim_end());
+        path.is_file().then_some(path)
+    };
+    lock(&KNOWN).entry(python).or_insert_with_key(|python| query(python).unwrap_or_else(|| python.clone())).clone()
+}
