@@ -77,8 +77,10 @@ impl Channel {
         if let Some(PipeReader(pipe)) = &self.reader {
             edges += pipe.readers.register(waker);
             can_receive = !pipe.is_write_closed.get();
-            events.set(READABLE, pipe.unread_bytes() > 0 || !can_receive);
-            events.set(POLLRDHUP, !can_receive);
+            // A pipe reports its end only as a hang-up.
+            let is_socket_at_end = !can_receive && self.writer.is_some();
+            events.set(READABLE, pipe.unread_bytes() > 0 || is_socket_at_end);
+            events.set(POLLRDHUP, is_socket_at_end);
             events.set(PollFlags::POLLERR, pipe.error.get().is_some());
         }
         if let Some(PipeWriter(pipe)) = &self.writer {

@@ -51,7 +51,9 @@ impl Clock {
         if WALL_CLOCKS.checked_shr(clock_id as u32).is_none_or(|bits| bits & 1 == 0) {
             return 0;
         }
-        (interpose::simulated_start_time().as_nanos() as u64 + self.host.wall_ns()).saturating_sub(self.tick_start())
+        // `Host::wall_ns` cannot be earlier than the start of the run.
+        let step_ns = self.host.sim_state().with_active_faults(|active| active.clock_state(self.host.id()).offset_ns);
+        (interpose::simulated_start_time().as_nanos() as u64 - START_NS).saturating_add_signed(step_ns)
     }
 
     /// Returns the time of the clock with this ID.

@@ -11,6 +11,7 @@ use super::tcp::TcpSocket;
 use super::udp::UdpSocket;
 use crate::output::Output;
 use nix::errno::Errno;
+use nix::libc::{SO_LINGER, SOL_SOCKET};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -109,6 +110,19 @@ impl Object {
 
     pub(super) fn is_socket(&self) -> bool {
         matches!(self, Object::Unix(_) | Object::Tcp(_) | Object::Udp(_))
+    }
+}
+
+impl Drop for OpenFile {
+    fn drop(&mut self) {
+        let linger = self.options.get_mut().get(&(SOL_SOCKET, SO_LINGER));
+        let is_zero_linger = linger.is_some_and(|value| *value == [1, 0, 0, 0, 0, 0, 0, 0]);
+        if let Object::Tcp(socket) = &self.object
+            && let Ok(connection) = socket.borrow().connection()
+            && (is_zero_linger || connection.channel.unread_bytes() > 0)
+        {
+            connection.reset_on_close();
+        }
     }
 }
 

@@ -55,3 +55,9 @@ impl<T> Incoming<T> {
         Readiness { events, edges: self.waiters.register(waker) }
     }
 }
+
+impl<T> Drop for Incoming<T> {
+    fn drop(&mut self) {
+        self.waiters.notify();
+    }
+}

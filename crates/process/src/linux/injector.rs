@@ -7,12 +7,14 @@ use super::tracee::{NO_SYSCALL, Stop, Tracee, syscall_result, with_syscall};
 use crate::ProcessError;
 use crate::error::cannot;
 use nix::errno::Errno;
-use nix::libc::{SIGTRAP, user_regs_struct};
+use nix::libc::user_regs_struct;
 use std::io;
 use syscalls::Sysno;
 
-/// The instructions `syscall; int3`.
-const SYSCALL_AND_TRAP: u64 = 0xcc_05_0f;
+/// The `syscall` instruction.
+const SYSCALL: u64 = 0x05_0f;
+/// The memory below the stack pointer that a function may use, in bytes.
+const RED_ZONE_BYTES: u64 = 128;
 
 /// An argument of an injected system call.
 #[derive(Clone, Copy)]
@@ -37,12 +39,17 @@ pub(super) struct Injector {
 }
 
 impl Injector {
-    /// Prepares a single-threaded process that has just loaded a program. Arguments are placed below its stack.
+    /// Prepares a thread that is not in a system call and has no signal to handle. Arguments are placed below its stack.
     pub(super) fn new(tracee: Tracee) -> Result<Injector, ProcessError> {
         let registers = tracee.registers()?;
         let original_code = tracee.read_code(registers.rip)?;
-        tracee.write_code(registers.rip, SYSCALL_AND_TRAP)?;
-        Ok(Injector { tracee, original_registers: registers, original_code, scratch_end: registers.rsp })
+        tracee.write_code(registers.rip, SYSCALL)?;
+        Ok(Injector {
+            tracee,
+            original_registers: registers,
+            original_code,
+            scratch_end: registers.rsp - RED_ZONE_BYTES,
+        })
     }
 
     /// Returns the process to the state that it had before the first call.
@@ -70,14 +77,14 @@ impl Injector {
         let registers =
             user_regs_struct { orig_rax: NO_SYSCALL, ..with_syscall(self.original_registers, syscall, &args) };
         self.tracee.set_registers(registers).map_err(io::Error::other)?;
-        let mut child = None;
-        loop {
-            match self.tracee.resume(0).map_err(io::Error::other)? {
-                Stop::Signal(SIGTRAP) => break,
+        let (mut child, mut boundaries) = (None, 0);
+        while boundaries < 2 {
+            match self.tracee.finish_syscall().map_err(io::Error::other)? {
+                Stop::SyscallBoundary => boundaries += 1,
                 Stop::Cloned(tracee) => child = Some(tracee),
                 Stop::Exec => return Ok((0, None)),
                 Stop::Exit(_) => return Err(io::Error::other(ProcessError::Killed)),
-                Stop::Syscall | Stop::SyscallExit | Stop::Signal(_) => {}
+                Stop::Syscall | Stop::Signal(_) => {}
             }
         }
         Ok((syscall_result(self.tracee.registers().map_err(io::Error::other)?.rax)?, child))

@@ -129,7 +129,8 @@ impl Machine {
         let program = tracee.proc_path("exe").read_link().map_err(cannot("identify a program"))?;
         self.record_program(&program);
         process.program.replace(program.display().to_string());
-        process.descriptors.borrow_mut().retain(|fd, _| tracee.proc_path(&format!("fd/{fd}")).is_symlink());
+        process.descriptors.borrow_mut().retain(|fd, _| tracee.has_descriptor(*fd));
+        process.fault_action.take();
         process.is_independent.set(true);
         self.process_events.notify();
         let mut random_bytes = [0; 16];
@@ -160,12 +161,12 @@ impl Machine {
         }
         self.exit_count.set(self.exit_count.get() + 1);
         self.futexes.wake_shared();
-        self.on_signal_sent();
+        self.process_events.notify();
+        self.end_killed_processes();
     }
 
-    /// Lets waiting threads check for signals. `SIGKILL` takes effect without a stop, so this also ends its targets.
-    pub(super) fn on_signal_sent(&self) {
-        self.process_events.notify();
+    /// Ends the targets of a `SIGKILL`, which takes effect without a stop.
+    pub(super) fn end_killed_processes(&self) {
         let processes = self.processes.borrow().clone();
         for process in processes {
             if process.leader.signals().is_ok_and(|signals| signals.pending & signal_bit(SIGKILL) != 0) {

@@ -21,6 +21,8 @@ pub(super) struct Process {
     pub descriptors: RefCell<BTreeMap<i32, Descriptor>>,
     /// The timer that sends `SIGALRM`.
     pub alarm: RefCell<Option<Timer>>,
+    /// The `struct sigaction` that the program has set for `SIGSEGV`.
+    pub fault_action: Cell<Option<[u64; 4]>>,
     /// Whether the process has loaded a program or has ended. After `vfork`, its parent waits for this.
     pub is_independent: Cell<bool>,
     /// The sender of the exit status, if a [`Command`](crate::Command) started the process.
@@ -35,6 +37,7 @@ impl Process {
             threads: RefCell::default(),
             descriptors: RefCell::new(descriptors),
             alarm: RefCell::default(),
+            fault_action: Cell::default(),
             is_independent: Cell::new(false),
             status: None,
         }
@@ -42,7 +45,8 @@ impl Process {
 
     /// Returns the state of a new child process.
     pub(super) fn fork(&self, child: Tracee) -> Process {
-        Process { program: self.program.clone(), ..Process::new(child, self.descriptors.borrow().clone()) }
+        let (program, fault_action) = (self.program.clone(), self.fault_action.clone());
+        Process { program, fault_action, ..Process::new(child, self.descriptors.borrow().clone()) }
     }
 
     pub(super) fn descriptor(&self, fd: u64) -> Option<Descriptor> {

@@ -130,6 +130,12 @@ pub(super) fn resume(tracee: Pid, stops_at_syscall: bool, signal: i32) -> Result
         .map(drop)
 }
 
+/// Sends a signal to one thread of another process, if it exists. See tkill(2).
+pub(super) fn signal_thread(thread: Pid, signal: i32) {
+    // SAFETY: The call accesses no memory of this process.
+    unsafe { libc::syscall(libc::SYS_tkill, thread.as_raw(), signal) };
+}
+
 /// Executes the `cpuid` instruction.
 #[allow(unused_unsafe, reason = "recent compilers consider the intrinsic safe")]
 pub(super) fn cpuid(leaf: u32, subleaf: u32) -> CpuidResult {

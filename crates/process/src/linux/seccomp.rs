@@ -2,6 +2,7 @@
 
 use nix::libc::{
     BPF_ABS, BPF_JEQ, BPF_JMP, BPF_LD, BPF_RET, BPF_W, ENOSYS, SECCOMP_RET_ALLOW, SECCOMP_RET_ERRNO, SECCOMP_RET_TRACE,
+    SIGSEGV,
 };
 use syscalls::Sysno::{self, *};
 
@@ -12,7 +13,7 @@ const UNTRACED: &[Sysno] = &[
     // Memory.
     brk, mmap, munmap, mremap, mprotect, madvise, mlock, mlock2, munlock, mlockall, munlockall, membarrier,
     // Signal dispositions.
-    rt_sigaction, rt_sigprocmask, rt_sigpending, rt_sigreturn, sigaltstack,
+    rt_sigprocmask, rt_sigpending, rt_sigreturn, sigaltstack,
     // Attributes of the process.
     getpid, getppid, gettid, getpgid, getpgrp, getsid, setpgid, setsid, uname, umask, personality, prctl, arch_prctl,
     getuid, geteuid, getresuid, getgid, getegid, getresgid, getgroups, capget,
@@ -37,7 +38,11 @@ pub(super) fn filter() -> Vec<[u32; 2]> {
     let load = |offset: u32| [BPF_LD | BPF_W | BPF_ABS, offset];
     let jump_if_equal = |value: u32, skipped: usize| [BPF_JMP | BPF_JEQ | (skipped as u32) << 16, value];
     let stop = |action: u32| [BPF_RET, action];
+    let skip_unless_equal = |value: u32, skipped: u32| [BPF_JMP | BPF_JEQ | skipped << 24, value];
     let mut program = vec![load(4), jump_if_equal(ARCH_X86_64, 1), stop(SECCOMP_RET_ERRNO | ENOSYS as u32), load(0)];
+    // `rt_sigaction` stops a thread only if its first argument is `SIGSEGV`.
+    program.extend([skip_unless_equal(rt_sigaction as u32, 4), load(16), jump_if_equal(SIGSEGV as u32, 1)]);
+    program.extend([stop(SECCOMP_RET_ALLOW), stop(SECCOMP_RET_TRACE)]);
     let tests = UNTRACED.iter().enumerate();
     program.extend(tests.map(|(index, syscall)| jump_if_equal(*syscall as u32, UNTRACED.len() - index)));
     program.extend([stop(SECCOMP_RET_TRACE), stop(SECCOMP_RET_ALLOW)]);

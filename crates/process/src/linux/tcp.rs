@@ -8,6 +8,7 @@ use nix::poll::PollFlags;
 use schism_sim::host::Host;
 use schism_sim::net::{TcpListener, TcpStream};
 use std::cell::Cell;
+use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::task::Waker;
@@ -61,6 +62,10 @@ impl TcpSocket {
             TcpSocket::Listening(..) => Ok(()),
             TcpSocket::Connected(_) => Err(Errno::EINVAL),
         }
+    }
+
+    pub(super) fn is_listening(&self) -> bool {
+        matches!(self, TcpSocket::Listening(..))
     }
 
     pub(super) fn accept(&mut self, host: &Host) -> Result<(TcpSocket, SocketAddr), Errno> {
@@ -147,14 +152,6 @@ impl Connection {
     }
 }
 
-impl Drop for Connection {
-    fn drop(&mut self) {
-        if self.channel.unread_bytes() > 0 {
-            self.reset_on_close();
-        }
-    }
-}
-
 /// The network's end of a connection.
 struct Carrier {
     outgoing: PipeReader,
@@ -194,16 +191,24 @@ impl Carrier {
                 // Shutting down a simulated stream cannot fail.
                 let _ = writer.shutdown().await;
             }
+            Ok(())
         };
         let receive = async move {
-            tokio::select! {
+            let result = tokio::select! {
                 biased;
-                () = received.read_closed() => {}
-                result = copy(&mut reader, &mut incoming) => received.error.set(result.err().map(|error| error.kind())),
+                () = received.read_closed() => Ok(0),
+                result = copy(&mut reader, &mut incoming) => result,
+            };
+            if result.is_err_and(|error| error.kind() == ErrorKind::ConnectionReset) {
+                received.error.set(Some(ErrorKind::ConnectionReset));
+                return Err(());
             }
+            drop(incoming);
+            received.read_closed().await;
+            if resets_on_close.get() { Err(()) } else { Ok(()) }
         };
-        tokio::join!(send, receive);
-        if resets_on_close.get() {
+        // A reset by either end discards the bytes that the peer has no room for.
+        if tokio::try_join!(biased; send, receive).is_err() {
             // This cannot fail either.
             let _ = stream.set_zero_linger();
         }

@@ -163,6 +163,11 @@ impl Thread {
         .await
     }
 
+    /// Returns `false` if the thread has no signal to handle.
+    pub(super) fn may_have_signal(&self) -> bool {
+        self.seen_events != self.machine.process_events.notifications()
+    }
+
     /// Returns an error if a pending signal interrupts `wait`.
     fn check_signals(&mut self, wait: Wait, waker: &Waker) -> Result<(), SyscallError> {
         let events = self.machine.process_events.register(waker);

@@ -10,6 +10,7 @@ use nix::errno::Errno;
 use nix::libc::{self, user_regs_struct};
 use nix::sys::ptrace;
 use nix::sys::uio::{RemoteIoVec, process_vm_readv, process_vm_writev};
+use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid};
 use nix::unistd::Pid;
 use rustix::process::{WaitOptions, waitpid};
 use std::io::{IoSlice, IoSliceMut};
@@ -26,8 +27,8 @@ pub(super) const SYSCALL_BYTES: u64 = 2;
 pub(super) enum Stop {
     /// It is about to make a system call that the seccomp filter selects.
     Syscall,
-    /// A system call has finished.
-    SyscallExit,
+    /// A system call has finished, or has begun during [`Tracee::finish_syscall`].
+    SyscallBoundary,
     /// This signal is about to be delivered.
     Signal(i32),
     /// It has created this thread or process, which is stopped too.
@@ -64,13 +65,21 @@ fn trace_error(error: Errno) -> ProcessError {
 impl Tracee {
     /// Runs the thread until it stops. A `signal` other than 0 is delivered.
     pub(super) fn resume(self, signal: i32) -> Result<Stop, ProcessError> {
-        raw::resume(self.0, false, signal).map_err(trace_error)?;
-        self.wait()
+        self.run(false, signal)
     }
 
     /// Runs the thread until its current system call has finished.
     pub(super) fn finish_syscall(self) -> Result<Stop, ProcessError> {
-        raw::resume(self.0, true, 0).map_err(trace_error)?;
+        self.run(true, 0)
+    }
+
+    fn run(self, stops_at_syscall: bool, signal: i32) -> Result<Stop, ProcessError> {
+        // A thread that was killed has moved to its last stop. Its death may never be reported if it goes on from there.
+        let peek = WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG | WaitPidFlag::WNOWAIT | WaitPidFlag::__WALL;
+        if waitid(Id::Pid(self.0), peek) != Ok(WaitStatus::StillAlive) {
+            return Err(ProcessError::Killed);
+        }
+        raw::resume(self.0, stops_at_syscall, signal).map_err(trace_error)?;
         self.wait()
     }
 
@@ -90,7 +99,7 @@ impl Tracee {
             }
             libc::PTRACE_EVENT_EXEC => Stop::Exec,
             libc::PTRACE_EVENT_EXIT => Stop::Exit(message()?),
-            _ if libc::WSTOPSIG(status) == libc::SIGTRAP | 0x80 => Stop::SyscallExit,
+            _ if libc::WSTOPSIG(status) == libc::SIGTRAP | 0x80 => Stop::SyscallBoundary,
             _ => Stop::Signal(libc::WSTOPSIG(status)),
         })
     }
@@ -135,6 +144,10 @@ impl Tracee {
     /// Returns the path of an entry of the thread's directory in `/proc`.
     pub(super) fn proc_path(self, entry: &str) -> PathBuf {
         format!("/proc/{}/{entry}", self.0).into()
+    }
+
+    pub(super) fn has_descriptor(self, fd: i32) -> bool {
+        self.proc_path(&format!("fd/{fd}")).is_symlink()
     }
 
     pub(super) fn signals(self) -> Result<Signals, ProcessError> {

@@ -2,6 +2,7 @@
 
 use super::channel::{Readiness, WRITABLE};
 use super::incoming::{Incoming, UNBOUND, complete};
+use crate::wait_queue::WaitQueue;
 use nix::errno::Errno;
 use schism_sim::net;
 use std::net::SocketAddr;
@@ -16,7 +17,11 @@ type Datagram = (Vec<u8>, SocketAddr);
 
 /// A UDP socket, which is bound on first use.
 #[derive(Default)]
-pub(super) struct UdpSocket(Option<BoundSocket>);
+pub(super) struct UdpSocket {
+    bound: Option<BoundSocket>,
+    /// The threads that wait for a datagram while the socket is not bound.
+    early_waiters: WaitQueue,
+}
 
 struct BoundSocket {
     socket: Rc<net::UdpSocket>,
@@ -25,7 +30,7 @@ struct BoundSocket {
 
 impl UdpSocket {
     pub(super) fn bind(&mut self, address: SocketAddr) -> Result<(), Errno> {
-        if self.0.is_some() {
+        if self.bound.is_some() {
             return Err(Errno::EINVAL);
         }
         let socket = Rc::new(complete(net::UdpSocket::bind(address))?);
@@ -39,19 +44,20 @@ impl UdpSocket {
                 Ok((bytes, from))
             })
         });
-        self.0 = Some(BoundSocket { socket, incoming });
+        self.bound = Some(BoundSocket { socket, incoming });
+        self.early_waiters.notify();
         Ok(())
     }
 
-    fn bound(&mut self) -> Result<&net::UdpSocket, Errno> {
-        if self.0.is_none() {
+    fn socket(&mut self) -> Result<&net::UdpSocket, Errno> {
+        if self.bound.is_none() {
             self.bind(UNBOUND)?;
         }
-        Ok(&self.0.as_ref().ok_or(Errno::EINVAL)?.socket)
+        Ok(&self.bound.as_ref().ok_or(Errno::EINVAL)?.socket)
     }
 
     pub(super) fn connect(&mut self, peer: SocketAddr) -> Result<(), Errno> {
-        complete(self.bound()?.connect(peer))
+        complete(self.socket()?.connect(peer))
     }
 
     /// Sends a datagram to `to`, or else to the connected peer.
@@ -60,25 +66,27 @@ impl UdpSocket {
             return Err(Errno::EMSGSIZE);
         }
         let to = to.or(self.peer_address().ok()).ok_or(Errno::EDESTADDRREQ)?;
-        complete(self.bound()?.send_to(bytes, to))
+        complete(self.socket()?.send_to(bytes, to))
     }
 
     pub(super) fn receive(&mut self, peeks: bool) -> Result<Datagram, Errno> {
-        let first = self.0.as_mut().ok_or(Errno::EAGAIN)?.incoming.first();
+        let first = self.bound.as_mut().ok_or(Errno::EAGAIN)?.incoming.first();
         if peeks { first.clone() } else { first.take() }.ok_or(Errno::EAGAIN)
     }
 
     pub(super) fn local_address(&self) -> SocketAddr {
-        self.0.as_ref().and_then(|bound| bound.socket.local_addr().ok()).unwrap_or(UNBOUND)
+        self.bound.as_ref().and_then(|bound| bound.socket.local_addr().ok()).unwrap_or(UNBOUND)
     }
 
     pub(super) fn peer_address(&self) -> Result<SocketAddr, Errno> {
-        self.0.as_ref().and_then(|bound| bound.socket.peer_addr().ok()).ok_or(Errno::ENOTCONN)
+        self.bound.as_ref().and_then(|bound| bound.socket.peer_addr().ok()).ok_or(Errno::ENOTCONN)
     }
 
     /// Returns the current events, and wakes `waker` when they may have changed.
     pub(super) fn poll(&mut self, waker: &Waker) -> Readiness {
-        let Some(bound) = &mut self.0 else { return Readiness { events: WRITABLE, edges: 0 } };
+        let Some(bound) = &mut self.bound else {
+            return Readiness { events: WRITABLE, edges: self.early_waiters.register(waker) };
+        };
         let readiness = bound.incoming.poll(waker);
         Readiness { events: readiness.events | WRITABLE, ..readiness }
     }

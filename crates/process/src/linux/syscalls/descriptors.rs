@@ -7,6 +7,7 @@ use crate::linux::descriptor::{Descriptor, Object};
 use crate::linux::epoll::Epoll;
 use crate::linux::thread::Thread;
 use crate::pipe::{CAPACITY_BYTES, pipe};
+use nix::errno::Errno;
 use nix::libc;
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -23,6 +24,11 @@ fn descriptor(object: Object, flags: u64) -> Option<Descriptor> {
 }
 
 impl Thread {
+    /// Returns the error for a descriptor that a call cannot use, which is `error` unless the descriptor is closed.
+    pub(super) fn descriptor_error(&self, fd: u64, error: Errno) -> Errno {
+        if self.tracee.has_descriptor(fd as i32) { error } else { Errno::EBADF }
+    }
+
     /// Ends the current call by returning a new descriptor for `object`.
     pub(super) fn open_object(&self, object: Object, flags: u64) -> SyscallResult {
         let fd = self.execute(Sysno::socket, &placeholder_args(flags))?;

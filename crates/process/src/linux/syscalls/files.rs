@@ -50,14 +50,14 @@ impl Thread {
         Ok(Outcome::Return(fd))
     }
 
-    /// Returns the metadata of an open file, if it is in the sandbox's memory.
-    fn memory_file(&self, fd: u64) -> Option<std::fs::Metadata> {
-        let metadata = self.tracee.proc_path(&format!("fd/{}", fd as i32)).metadata().ok()?;
+    /// Returns the metadata of the file at an entry of the thread in `/proc`, if it is in the sandbox's memory.
+    fn memory_file(&self, entry: &str) -> Option<std::fs::Metadata> {
+        let metadata = self.tracee.proc_path(entry).metadata().ok()?;
         self.machine.file_times.is_in_memory(&metadata).then_some(metadata)
     }
 
     fn describe_writable(&self, fd: u64, flags: i32) -> Descriptor {
-        let inode = self.memory_file(fd).map(|metadata| metadata.ino());
+        let inode = self.memory_file(&format!("fd/{fd}")).map(|metadata| metadata.ino());
         Descriptor::Writable { inode, is_synced: flags & libc::O_DSYNC != 0 }
     }
 
@@ -66,6 +66,21 @@ impl Thread {
         if let Some(Descriptor::Writable { inode: Some(inode), .. }) = self.process.descriptor(fd) {
             self.machine.file_times.set_modified(inode, self.machine.clock.read(libc::CLOCK_REALTIME as u64));
         }
+    }
+
+    /// Handles a call that sets the times of a file. The kernel keeps an explicit time, but would use the real clock
+    /// for the current one.
+    pub(super) fn set_times(&self, dir_fd: u64, path: u64) -> SyscallResult {
+        let path = if path == 0 { String::new() } else { self.tracee.read_path(path)? };
+        let entry = match dir_fd as i32 {
+            _ if path.starts_with('/') => format!("root{path}"),
+            libc::AT_FDCWD => format!("cwd/{path}"),
+            fd => format!("fd/{fd}/{path}"),
+        };
+        if let Some(file) = self.memory_file(entry.trim_end_matches('/')) {
+            self.machine.file_times.set_modified(file.ino(), self.machine.clock.read(libc::CLOCK_REALTIME as u64));
+        }
+        Ok(Outcome::Passthrough)
     }
 
     pub(super) async fn write_file(&mut self, syscall: Sysno, args: [u64; 6]) -> SyscallResult {
@@ -80,7 +95,7 @@ impl Thread {
         self.touch(fd);
         // Databases preallocate far more than they use, so a file in memory only gets its new length.
         let is_preallocation = syscall == Sysno::fallocate && mode as i32 & !libc::FALLOC_FL_KEEP_SIZE == 0;
-        let Some(metadata) = is_preallocation.then(|| self.memory_file(fd)).flatten() else {
+        let Some(metadata) = is_preallocation.then(|| self.memory_file(&format!("fd/{}", fd as i32))).flatten() else {
             return Ok(Outcome::Passthrough);
         };
         match offset.saturating_add(length) {

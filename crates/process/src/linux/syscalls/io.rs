@@ -5,11 +5,11 @@ use super::time::Unit;
 use super::{Outcome, SyscallResult};
 use crate::linux::descriptor::{Descriptor, Object, OpenFile};
 use crate::linux::epoll::Pollable;
+use crate::linux::raw;
 use crate::linux::thread::{SyscallError, Thread, Wait, unsupported};
 use crate::pipe::CAPACITY_BYTES;
 use nix::errno::Errno;
 use nix::libc::{MSG_DONTWAIT, MSG_NOSIGNAL, MSG_PEEK, MSG_TRUNC, MSG_WAITALL, SO_RCVTIMEO, SO_SNDTIMEO, SOL_SOCKET};
-use nix::sys::signal::Signal;
 use nix::sys::uio::RemoteIoVec;
 use syscalls::Sysno;
 
@@ -177,7 +177,7 @@ impl Thread {
             let length = match self.retry(&file, SO_SNDTIMEO, transfer.flags, || file.object.write(&bytes, to)).await {
                 Err(SyscallError::Errno(_) | SyscallError::Restartable) if sent > 0 => break,
                 Err(SyscallError::Errno(Errno::EPIPE)) if !transfer.has_flag(MSG_NOSIGNAL) => {
-                    self.tracee.kill(Signal::SIGPIPE);
+                    raw::signal_thread(self.tracee.0, nix::libc::SIGPIPE);
                     return Err(Errno::EPIPE.into());
                 }
                 result => result?,

@@ -68,16 +68,21 @@ impl Thread {
                     }
                 }
                 Stop::Signal(libc::SIGSEGV) if image::emulate_instruction(self.tracee, self.machine.clock.now())? => {
-                    self.schedule().await
+                    self.restore_fault_handler()?;
+                    self.schedule().await;
                 }
                 Stop::Signal(libc::SIGSTOP | libc::SIGTSTP) => return Err(unsupported("signals that stop a process")),
-                Stop::Signal(signal) => pending_signal = signal,
+                Stop::Signal(signal) => {
+                    pending_signal = signal;
+                    // Time must pass even if an instruction faults again after each call of the handler.
+                    self.schedule().await;
+                }
                 Stop::Cloned(child) => self.on_clone(child).await?,
                 Stop::Exec => self.machine.on_exec(&self.process)?,
                 // A `SIGKILL` from a simulated process is handled when it is sent.
                 Stop::Exit(libc::SIGKILL) => return Err(ProcessError::Killed.into()),
                 Stop::Exit(status) => return Err(SyscallError::Exit(status)),
-                Stop::SyscallExit => {}
+                Stop::SyscallBoundary => {}
             }
         }
     }
@@ -145,7 +150,8 @@ impl Thread {
             fsync | fdatasync | msync | sync | syncfs => self.sync(syscall, args).await,
             ftruncate | fallocate => self.resize(syscall, args),
             flock => self.lock_file(syscall, args, [a, b | libc::LOCK_NB as u64, 0]).await,
-            utime | utimes | utimensat => Ok(Outcome::Passthrough),
+            utimensat => self.set_times(a, b),
+            utime | utimes => self.set_times(libc::AT_FDCWD as u64, a),
 
             close | close_range => self.close(syscall, args),
             dup | dup2 | dup3 => self.duplicate(syscall, args),
@@ -173,6 +179,7 @@ impl Thread {
             exit => self.exit(a),
             wait4 | waitid => self.wait_for_child(syscall, args).await,
             kill | tkill | tgkill | rt_sigqueueinfo | rt_tgsigqueueinfo => self.send_signal(syscall, args),
+            rt_sigaction => self.set_fault_action(b),
             pause => self.block(Wait::default(), |_| None::<()>).await.and(SUCCESS),
             rt_sigsuspend => self.block(Wait { mask_address: a, ..Wait::default() }, |_| None::<()>).await.and(SUCCESS),
             rt_sigtimedwait => self.wait_for_signal(a, c).await,

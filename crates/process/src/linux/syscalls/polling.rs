@@ -30,10 +30,12 @@ impl Thread {
         wait: Wait,
     ) -> Result<Vec<PollFlags>, SyscallError> {
         let files: Vec<Option<Rc<OpenFile>>> = interests.iter().map(|(fd, _)| self.process.file(*fd as u64)).collect();
+        let tracee = self.tracee;
         let ready = self.block(wait, |waker| {
             let poll = |(&(fd, interest), file): (&(i32, PollFlags), &Option<Rc<OpenFile>>)| match file {
                 Some(file) => file.poll_for(interest, waker).events,
                 None if fd < 0 => PollFlags::empty(),
+                None if !tracee.has_descriptor(fd) => PollFlags::POLLNVAL,
                 // A file of the kernel is always ready.
                 None => interest & (READABLE | WRITABLE),
             };
@@ -81,6 +83,9 @@ impl Thread {
             );
         }
         let ready = self.poll_descriptors(&interests, wait).await?;
+        if ready.contains(&PollFlags::POLLNVAL) {
+            return Err(Errno::EBADF.into());
+        }
         let ready: Vec<_> = interests.iter().zip(ready).filter(|(_, events)| !events.is_empty()).collect();
         for (address, event) in sets {
             let mut bits = vec![0u8; count.div_ceil(8)];
@@ -96,8 +101,7 @@ impl Thread {
     pub(super) fn epoll_ctl(&self, epoll_fd: u64, operation: i32, fd: u64, event: u64) -> SyscallResult {
         let epoll = self.process.file(epoll_fd).ok_or(Errno::EBADF)?;
         let Object::Epoll(epoll) = &epoll.object else { return Err(Errno::EINVAL.into()) };
-        let is_open = || self.tracee.proc_path(&format!("fd/{}", fd as i32)).is_symlink();
-        let file = self.process.file(fd).ok_or_else(|| if is_open() { Errno::EPERM } else { Errno::EBADF })?;
+        let file = self.process.file(fd).ok_or_else(|| self.descriptor_error(fd, Errno::EPERM))?;
         let event = if operation == libc::EPOLL_CTL_DEL { [0; 3] } else { self.tracee.read(event)? };
         epoll.control(operation, fd as i32, file, event)?;
         SUCCESS

@@ -2,9 +2,12 @@
 
 use super::time::Unit;
 use super::{Outcome, SUCCESS, SyscallResult, start_thread};
+use crate::ProcessError;
 use crate::linux::clock::NANOS_PER_SECOND;
-use crate::linux::thread::{SyscallError, Thread, Wait, unsupported};
-use crate::linux::tracee::Tracee;
+use crate::linux::injector::Arg::{Bytes, Int};
+use crate::linux::injector::Injector;
+use crate::linux::thread::{SyscallError, Thread, Wait, unsupported, yield_now};
+use crate::linux::tracee::{Tracee, signal_bit};
 use nix::errno::Errno;
 use nix::libc;
 use syscalls::Sysno;
@@ -45,6 +48,8 @@ impl Thread {
 
     pub(super) fn exec(&self) -> SyscallResult {
         match &self.process.threads.borrow()[..] {
+            // A signal must be delivered first, because the preparation of the new program would discard it.
+            _ if self.may_have_signal() => Ok(Outcome::Retry),
             [(thread, _)] if *thread == self.process.leader => Ok(Outcome::Passthrough),
             _ => Err(unsupported("`execve` in a process with several threads")),
         }
@@ -74,6 +79,8 @@ impl Thread {
             (0, self.tracee.read::<i32>(c + PID_OFFSET_IN_SIGINFO)? != 0, d, e)
         };
         if has_child || options & no_hang != 0 {
+            // The tasks of a child that has ended keep its files open until they run.
+            yield_now().await;
             self.tracee.write_optional(usage, NO_USAGE)?;
             return Ok(Outcome::Return(result));
         }
@@ -85,7 +92,11 @@ impl Thread {
 
     pub(super) fn send_signal(&self, syscall: Sysno, args: [u64; 6]) -> SyscallResult {
         let result = self.execute(syscall, &args)?;
-        self.machine.on_signal_sent();
+        self.machine.process_events.notify();
+        if args[if matches!(syscall, Sysno::tgkill | Sysno::rt_tgsigqueueinfo) { 2 } else { 1 }] as i32 == libc::SIGKILL
+        {
+            self.machine.end_killed_processes();
+        }
         Ok(Outcome::Return(result))
     }
 
@@ -94,6 +105,30 @@ impl Thread {
         let wait = Wait::until(self.read_timeout(timeout, Unit::Nanos)?);
         let is_pending = |_: &_| tracee.signals().is_ok_and(|signals| signals.pending & set != 0).then_some(());
         self.block(wait, is_pending).await?.map_or(Err(Errno::EAGAIN.into()), |()| Ok(Outcome::Passthrough))
+    }
+
+    /// Handles `rt_sigaction`, which stops a thread only for `SIGSEGV`.
+    pub(super) fn set_fault_action(&self, action: u64) -> SyscallResult {
+        self.process.fault_action.set(self.tracee.read_optional(action)?.or(self.process.fault_action.get()));
+        Ok(Outcome::Passthrough)
+    }
+
+    /// Undoes the effects of the fault of an emulated instruction. If `SIGSEGV` was blocked, the kernel has unblocked it
+    /// and removed its handler.
+    pub(super) fn restore_fault_handler(&self) -> Result<(), ProcessError> {
+        const MASK: u64 = signal_bit(libc::SIGSEGV);
+        let action = self.process.fault_action.get().unwrap_or_default();
+        if action[0] <= libc::SIG_IGN as u64 || self.tracee.signals()?.caught & MASK != 0 {
+            return Ok(());
+        }
+        let injector = Injector::new(self.tracee)?;
+        let call = |syscall, first: i32, second: &[u64]| {
+            let args = [Int(first.into()), Bytes(bytemuck::cast_slice(second)), Int(0), Int(8)];
+            injector.call("restore a signal handler", syscall, &args)
+        };
+        call(Sysno::rt_sigaction, libc::SIGSEGV, &action)?;
+        call(Sysno::rt_sigprocmask, libc::SIG_BLOCK, &[MASK])?;
+        injector.restore()
     }
 
     /// Handles the calls that would reveal the real machine or its load.

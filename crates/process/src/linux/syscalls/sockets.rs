@@ -3,7 +3,6 @@
 use super::{SUCCESS, SyscallResult};
 use crate::linux::channel::Channel;
 use crate::linux::descriptor::{Object, OpenFile};
-use crate::linux::tcp::TcpSocket;
 use crate::linux::thread::{SyscallError, Thread, unsupported};
 use crate::pipe::CAPACITY_BYTES;
 use nix::errno::Errno;
@@ -46,7 +45,10 @@ impl Thread {
     }
 
     fn socket_file(&self, fd: u64) -> Result<Rc<OpenFile>, Errno> {
-        self.process.file(fd).filter(|file| file.object.is_socket()).ok_or(Errno::ENOTSOCK)
+        self.process
+            .file(fd)
+            .filter(|file| file.object.is_socket())
+            .ok_or_else(|| self.descriptor_error(fd, Errno::ENOTSOCK))
     }
 
     pub(super) fn socket(&self, family: i32, flags: u64) -> SyscallResult {
@@ -80,6 +82,7 @@ impl Thread {
             (Sysno::bind, _) => return Err(unsupported("listening on a Unix socket; use a TCP port instead")),
             (Sysno::listen, Object::Tcp(socket)) => socket.borrow_mut().listen()?,
             (Sysno::listen, _) => return Err(Errno::EOPNOTSUPP.into()),
+            (Sysno::shutdown, Object::Tcp(socket)) if socket.borrow().is_listening() => drop(socket.take()),
             (Sysno::shutdown, object) => object.with_channel(|channel| channel.shutdown(b as i32))?,
             (Sysno::getsockname, Object::Tcp(socket)) => write_address(socket.borrow().local_address())?,
             (Sysno::getsockname, Object::Udp(socket)) => write_address(socket.borrow().local_address())?,
@@ -102,10 +105,6 @@ impl Thread {
             return SUCCESS;
         }
         let value = self.tracee.read_slice::<u8>(value, (length as u32 as usize).min(MAX_OPTION_BYTES))?;
-        let is_zero_linger = key == (libc::SOL_SOCKET, libc::SO_LINGER) && value == [1, 0, 0, 0, 0, 0, 0, 0];
-        if let (true, Object::Tcp(socket)) = (is_zero_linger, &file.object) {
-            socket.borrow().connection().into_iter().for_each(|connection| connection.reset_on_close());
-        }
         file.options.borrow_mut().insert(key, value);
         SUCCESS
     }
@@ -162,7 +161,7 @@ fn option_value(file: &OpenFile, key @ (level, name): (i32, i32)) -> Vec<u8> {
         (libc::SO_DOMAIN, _) => libc::AF_INET,
         (libc::SO_PROTOCOL, Object::Tcp(_)) => libc::IPPROTO_TCP,
         (libc::SO_PROTOCOL, Object::Udp(_)) => libc::IPPROTO_UDP,
-        (libc::SO_ACCEPTCONN, Object::Tcp(socket)) => matches!(*socket.borrow(), TcpSocket::Listening(..)).into(),
+        (libc::SO_ACCEPTCONN, Object::Tcp(socket)) => socket.borrow().is_listening().into(),
         (libc::SO_SNDBUF | libc::SO_RCVBUF, _) => CAPACITY_BYTES as i32,
         _ => return vec![0; MAX_OPTION_BYTES],
     };
