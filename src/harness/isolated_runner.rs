@@ -25,7 +25,7 @@ use crate::sim::{SimulationError, StepCounter};
 use crate::sweep::worker_process::WorkerProcess;
 use crate::trace::digest::Digest;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -75,8 +75,8 @@ pub(super) struct RunResult {
     pub digest: Option<Digest>,
     /// The number of threads that the nodes are known to have started.
     pub threads: u32,
-    /// Whether nodes ran as unmodified programs.
-    pub runs_programs: bool,
+    /// The executables and scripts that ran as nodes.
+    pub programs: BTreeSet<PathBuf>,
     /// The run in explicit form as TOML, if it completed and failed.
     pub explicit: Option<String>,
     /// The path of the HTML report, if requested.
@@ -85,7 +85,7 @@ pub(super) struct RunResult {
 
 impl RunResult {
     fn from_run(
-        run: CompletedRun,
+        mut run: CompletedRun,
         attempts: &AttemptLog,
         duplicate: Option<u32>,
         capture: CaptureOptions,
@@ -102,9 +102,13 @@ impl RunResult {
             trace: capture.trace.then(|| recording_file::encode_trace(&run.trace, "")),
             digest: Some(run.outcome.digest),
             threads: interpose::spawned_thread_count(),
-            runs_programs: RUNS_PROGRAMS.load(Ordering::Relaxed),
+            programs: run.programs.clone(),
             ..RunResult::default()
         };
+        if run.outcome.violations.is_empty() {
+            // Hashing a debug build is slow, and only the recording of a failure is kept.
+            run.programs.clear();
+        }
         let TrialResult { failed, at_ns, simulated_ms, explicit, .. } = TrialResult::from(run);
         let explicit = explicit.filter(|_| !failed.is_empty()).map(|explicit| explicit.to_toml());
         RunResult { failed, at_ns, simulated_ms, explicit, ..partial }

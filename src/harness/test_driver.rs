@@ -10,6 +10,7 @@ use crate::report::atomic_file::write_atomic;
 use crate::report::recording_file::{self, file_name_with_hash};
 use crate::rng::seed_range::{SEED_ENV_VAR, SeedRange};
 use crate::run::inconclusive::seed_tally::InconclusiveTally;
+use crate::scenario::program_hashes::describe_changed_programs;
 use crate::scenario::{self, Scenario};
 use crate::shrink::{ScenarioSize, ShrinkLimits, ShrinkResult, recheck_minimized, shrink};
 use schism_viewer::event_format::describe_digest_mismatch;
@@ -100,7 +101,7 @@ impl TestDriver {
             return Ok(());
         }
         let remedy = match self.settings().isolation {
-            _ if first.runs_programs => {
+            _ if !first.programs.is_empty() => {
                 "this is a limit of the simulator, not a failure of the service; look for files outside the data \
                  directory that change between runs, and for the `rdrand` instruction"
             }
@@ -137,6 +138,10 @@ impl TestDriver {
         let capture = CaptureOptions { echo: matches!(origin, RunOrigin::Replay(_)), ..CaptureOptions::default() };
         let result = self.runner.run(RunInput::Explicit(&scenario), capture).map_err(TestFailure::Harness)?;
         if result.failed.is_empty() {
+            let recorded = scenario.explicit.map(|explicit| explicit.programs).unwrap_or_default();
+            for change in describe_changed_programs(&recorded, &result.programs) {
+                failure_report::print_note(self.settings(), &format!("{change}, so this was a different run"));
+            }
             return Ok(());
         }
         Err(TestFailure::Violation(Box::new(FailingRun { origin, result, minimized: None, saved: None })))

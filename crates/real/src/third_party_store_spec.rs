@@ -4,6 +4,7 @@ use schism::fault::active_faults::Topology;
 use schism::host::ip_address::host_address;
 use schism::scenario::{Scenario, SystemExpectation};
 use schism::trace::HostId;
+use schism_process::expand_placeholders;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -303,27 +304,6 @@ impl SystemSpec {
 
 fn unknown_placeholder(name: &str, known: &[&str]) -> String {
     format!("unknown placeholder {{{name}}}; expected one of: {}", known.join(", "))
-}
-
-/// Replaces each `{name}` in `text` with its value. `{{` is a literal brace.
-///
-/// # Errors
-/// Returns the first name that has no value.
-fn expand_placeholders(text: &str, value: &dyn Fn(&str) -> Option<String>) -> Result<String, String> {
-    let (mut expanded, mut rest) = (String::new(), text);
-    while let Some((before, after)) = rest.split_once('{') {
-        if let Some(after) = after.strip_prefix('{') {
-            expanded.extend([before, "{"]);
-            rest = after;
-            continue;
-        }
-        let Some((name, after)) = after.split_once('}') else { break };
-        expanded.push_str(before);
-        expanded.push_str(&value(name).ok_or_else(|| name.to_owned())?);
-        rest = after;
-    }
-    expanded.push_str(rest);
-    Ok(expanded)
 }
 
 /// The placement and timing of the nodes, from which placeholders are expanded.

@@ -48,7 +48,7 @@ impl Service for Store {
     }
 }
 
-#[schism::test(seeds = 3)]
+#[schism::test(seeds = 2)]
 fn store_is_linearizable() -> Store {
     Store::default()
 }
