@@ -44,7 +44,6 @@ const CONVERGENCE_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The simulation workload that consists of a cluster and its clients.
 pub struct ClusterSimulation {
     topology: Topology,
-    tick: Duration,
     load: ClientLoadConfig,
     shared: Rc<SharedClientState>,
     /// The client host that runs the admin task, if the schedule has membership faults.
@@ -68,7 +67,6 @@ impl ClusterSimulation {
         let shared = Rc::new(SharedClientState::new(load, cluster, spec, customers));
         ClusterSimulation {
             topology: spec.topology.clone(),
-            tick: Duration::from_millis(spec.tick_ms),
             load: load.clone(),
             shared,
             administrator,
@@ -169,10 +167,7 @@ impl SimWorkload for ClusterSimulation {
         if now_ns >= self.shared.quiet_from_ns + self.drain_timeout().as_nanos() as u64 {
             self.shared.cluster.check_final_state(now_ns);
         }
-        let paced = self.shared.cluster.sync_to_real_time().then_some(now + self.tick);
-        let sale = self.shared.sale.as_ref();
-        let next = sale.and_then(|sale| sale.dispatch_due(now, self.shared.quiet_from_ns, sim_state));
-        paced.into_iter().chain(next).min()
+        self.shared.sale.as_ref()?.dispatch_due(now, self.shared.quiet_from_ns, sim_state)
     }
 
     fn is_done(&self, now_ns: u64) -> bool {

@@ -93,10 +93,6 @@ impl Cluster for LoggingCluster {
         self.inner.is_external_program()
     }
 
-    fn sync_to_real_time(&self) -> bool {
-        self.inner.sync_to_real_time()
-    }
-
     fn external_failure(&self) -> Option<String> {
         self.inner.external_failure()
     }

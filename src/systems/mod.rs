@@ -116,12 +116,6 @@ pub trait Cluster {
         false
     }
 
-    /// Blocks until real time has caught up with simulated time, if the processes use the system clock. Returns `true`
-    /// if this method must be called on every tick.
-    fn sync_to_real_time(&self) -> bool {
-        false
-    }
-
     /// Returns an error message if the run cannot continue for a reason that does not depend on the seed.
     fn external_failure(&self) -> Option<String> {
         None

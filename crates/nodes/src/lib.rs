@@ -4,7 +4,8 @@
 //!
 //! Each node is a child process that runs in lockstep with simulated time. It receives one event as a line of JSON on
 //! standard input, responds with lines on standard output, and is idle until the next event. A run therefore depends
-//! only on the program, the scenario and the seed, not on the speed of the machine.
+//! only on the program, the scenario and the seed, not on the speed of the machine. Programs written for Maelstrom
+//! have their own threads and timers, and run as simulated processes instead (see [`schism_process`]).
 //!
 //! ```
 //! use schism::run::System;
@@ -30,7 +31,7 @@ pub mod program_system;
 mod sandbox;
 mod workloads;
 
-pub use cluster::node_program::{ClockMode, NodeService};
+pub use cluster::node_program::{NodeProtocol, NodeService};
 
 use program_system::ParseProgramError;
 use schism::run::{System, SystemError};
@@ -49,7 +50,7 @@ pub fn program(command: &str) -> System {
 /// # Panics
 /// Panics if `command` is not a valid command line.
 pub fn program_with_service(service: NodeService, command: &str) -> System {
-    program_system::from_command(command, service, ClockMode::Lockstep).unwrap_or_else(|error| panic!("{error}"))
+    program_system::from_command(command, service, NodeProtocol::Lockstep).unwrap_or_else(|error| panic!("{error}"))
 }
 
 /// Registers a resolver for system names that contain a command line, such as `nodes:python3 raft.py`.

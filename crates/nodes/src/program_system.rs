@@ -3,7 +3,7 @@
 
 use crate::cluster::NodesCluster;
 use crate::cluster::lin_kv_workload::LinKvWorkload;
-use crate::cluster::node_program::{ClockMode, NodeProgram, NodeService};
+use crate::cluster::node_program::{NodeProgram, NodeProtocol, NodeService};
 use crate::workloads::{self, WorkloadChecker};
 use schism::host::lock;
 use schism::run::System;
@@ -15,8 +15,8 @@ use std::sync::{Arc, Mutex};
 
 /// The name prefix of systems that run in lockstep.
 const LOCKSTEP_PREFIX: &str = "nodes";
-/// The name prefix of systems that run in real time.
-const REAL_TIME_PREFIX: &str = "maelstrom";
+/// The name prefix of systems whose programs were written for Maelstrom.
+const MAELSTROM_PREFIX: &str = "maelstrom";
 /// The maximum length of a command line, in bytes.
 const MAX_COMMAND_BYTES: usize = 1000;
 
@@ -51,7 +51,7 @@ pub enum ParseProgramError {
 ///
 /// # Errors
 /// Returns an error if the command is empty or too long, contains control characters, or has unbalanced quotes.
-pub fn from_command(command: &str, service: NodeService, clock_mode: ClockMode) -> Result<System, ParseProgramError> {
+pub fn from_command(command: &str, service: NodeService, protocol: NodeProtocol) -> Result<System, ParseProgramError> {
     let command = command.trim();
     if command.len() > MAX_COMMAND_BYTES || command.chars().any(char::is_control) {
         return Err(ParseProgramError::InvalidCommand);
@@ -60,15 +60,15 @@ pub fn from_command(command: &str, service: NodeService, clock_mode: ClockMode) 
     if argv.first().is_none_or(String::is_empty) {
         return Err(ParseProgramError::EmptyCommand);
     }
-    let prefix = match clock_mode {
-        ClockMode::Lockstep => LOCKSTEP_PREFIX,
-        ClockMode::RealTime => REAL_TIME_PREFIX,
+    let prefix = match protocol {
+        NodeProtocol::Lockstep => LOCKSTEP_PREFIX,
+        NodeProtocol::Maelstrom => MAELSTROM_PREFIX,
     };
     let service_suffix = match service {
         NodeService::LinKv => String::new(),
         other => format!("/{}", other.name()),
     };
-    Ok(intern(NodeProgram { name: format!("{prefix}{service_suffix}:{command}"), argv, service, clock_mode }))
+    Ok(intern(NodeProgram { name: format!("{prefix}{service_suffix}:{command}"), argv, service, protocol }))
 }
 
 /// Returns the system with the given name, such as `nodes/echo:python3 echo.py`.
@@ -78,9 +78,9 @@ pub fn from_command(command: &str, service: NodeService, clock_mode: ClockMode) 
 pub fn from_name(name: &str) -> Result<System, ParseProgramError> {
     let (kind, command) = name.split_once(':').ok_or(ParseProgramError::MissingPrefix)?;
     let (prefix, service) = kind.split_once('/').map_or((kind, None), |(prefix, service)| (prefix, Some(service)));
-    let clock_mode = match prefix {
-        LOCKSTEP_PREFIX => ClockMode::Lockstep,
-        REAL_TIME_PREFIX => ClockMode::RealTime,
+    let protocol = match prefix {
+        LOCKSTEP_PREFIX => NodeProtocol::Lockstep,
+        MAELSTROM_PREFIX => NodeProtocol::Maelstrom,
         _ => return Err(ParseProgramError::MissingPrefix),
     };
     let unknown = |service: &str| match service {
@@ -88,7 +88,7 @@ pub fn from_name(name: &str) -> Result<System, ParseProgramError> {
         _ => ParseProgramError::UnknownService(service.to_owned()),
     };
     let service = service.map(|name| name.parse().map_err(|_| unknown(name))).transpose()?;
-    from_command(command, service.unwrap_or_default(), clock_mode)
+    from_command(command, service.unwrap_or_default(), protocol)
 }
 
 /// Returns the system for a program. The system's descriptor is created and leaked once per name, and reused
@@ -132,14 +132,14 @@ mod tests {
     #[test]
     fn program_name_round_trips() {
         for service in [NodeService::LinKv, NodeService::UniqueIds] {
-            let program = from_command(" python3 'my raft.py' -v ", service, ClockMode::Lockstep).unwrap();
+            let program = from_command(" python3 'my raft.py' -v ", service, NodeProtocol::Lockstep).unwrap();
             assert_eq!(from_name(program.name()), Ok(program));
         }
-        assert_eq!(from_command("echo", NodeService::Echo, ClockMode::Lockstep).unwrap().name(), "nodes/echo:echo");
+        assert_eq!(from_command("echo", NodeService::Echo, NodeProtocol::Lockstep).unwrap().name(), "nodes/echo:echo");
         assert_eq!(from_name("nodes/lin-kv:echo").unwrap().name(), "nodes:echo");
-        let real_time = from_command("./node", NodeService::Echo, ClockMode::RealTime).unwrap();
-        assert_eq!(real_time.name(), "maelstrom/echo:./node");
-        assert_eq!(from_name(real_time.name()), Ok(real_time));
+        let maelstrom = from_command("./node", NodeService::Echo, NodeProtocol::Maelstrom).unwrap();
+        assert_eq!(maelstrom.name(), "maelstrom/echo:./node");
+        assert_eq!(from_name(maelstrom.name()), Ok(maelstrom));
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Student submissions: directories with a `nodes.toml` that specifies how to start a node.
 
 use crate::course::{CourseStep, format_toml_error};
-use crate::{ClockMode, program_system};
+use crate::{NodeProtocol, program_system};
 use schism::run::System;
 use schism_cli::CliError;
 use schism_cli::recording_files::RECORDINGS_DIR;
@@ -48,7 +48,7 @@ impl Submission {
         let (manifest, name) = (self.manifest.as_ref().map_err(Clone::clone)?, &step.name);
         let missing = || ("not_handed_in", format!("{MANIFEST_FILE} names no program for the step `{name}`"));
         let command = manifest.steps.get(name).or(manifest.node.as_ref()).ok_or_else(missing)?;
-        program_system::from_command(command, step.service, ClockMode::Lockstep)
+        program_system::from_command(command, step.service, NodeProtocol::Lockstep)
             .map_err(|error| ("unreadable", format!("{MANIFEST_FILE}, step `{name}`: {error}")))
     }
 

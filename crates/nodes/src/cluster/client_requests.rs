@@ -4,7 +4,7 @@
 use super::ClusterState;
 use super::abbreviation::abbreviate;
 use super::message_router::{NodeResponse, OutgoingEnvelope, PendingRequest};
-use super::node_program::ClockMode;
+use super::node_program::NodeProtocol;
 use super::output_parser::{BodyHeader, Envelope};
 use super::workload_trait::{ClientInvocation, NodeWorkload, RequestExchange};
 use schism::host::lock;
@@ -46,6 +46,11 @@ impl RequestTracker {
     /// Returns the workload that generates the requests.
     pub(crate) fn workload(&self) -> &dyn NodeWorkload {
         &*self.workload
+    }
+
+    /// Returns `true` if a client has attempted an operation.
+    pub(crate) fn has_started(&self) -> bool {
+        !lock(&self.state).exchanges.is_empty()
     }
 
     /// Returns `true` if the operation is safe to execute twice.
@@ -91,7 +96,7 @@ impl RequestTracker {
         );
         body["msg_id"] = msg_id.into();
         // Maelstrom has no such field, and a strict parser would reject it.
-        if cluster.program.clock_mode == ClockMode::Lockstep {
+        if cluster.program.protocol == NodeProtocol::Lockstep {
             body["op"] = operation.into();
         }
         let header = BodyHeader::from_body(&body);

@@ -222,7 +222,7 @@ impl RunningNode<'_> {
                 NodeAction::Send(message) => {
                     self.record_all(&mut commit);
                     let RunningNode { cluster, host, mailbox, term, .. } = *self;
-                    Outbox { cluster, host, mailbox, term, bypasses_network: false }.send(message, meta)?;
+                    Outbox { cluster, host, mailbox, term }.send(message, meta)?;
                 }
                 NodeAction::Timer { name, after_ms } => self.set_timer(name, after_ms),
                 NodeAction::Save { key, value } => self.save(key, value.map(|value| value.get().to_owned()))?,

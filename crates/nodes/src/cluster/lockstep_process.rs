@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 /// The maximum length of a line of node output, in bytes.
 pub(crate) const MAX_LINE_BYTES: usize = 4 << 20;
 /// The maximum number of output lines per event.
-pub(crate) const MAX_LINES_PER_EVENT: usize = 10_000;
+const MAX_LINES_PER_EVENT: usize = 10_000;
 /// The maximum output per event, in bytes.
 const MAX_BYTES_PER_EVENT: usize = 64 << 20;
 const WATCHDOG_INTERVAL: Duration = Duration::from_millis(200);

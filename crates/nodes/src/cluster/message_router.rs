@@ -1,7 +1,7 @@
 //! Message delivery: the mailbox of each node and the pending requests of the clients.
 
 use super::maelstrom_services::{BuiltinServices, is_service};
-use super::node_program::ClockMode;
+use super::node_program::NodeProtocol;
 use super::output_parser::Envelope;
 use schism::host::Host;
 use schism::host::link_model::DeliveryPolicy;
@@ -68,6 +68,11 @@ impl Mailbox {
     /// Appends a message that does not pass through the network, such as one that the node sent to itself.
     pub(crate) fn push_local(&self, envelope: Envelope) {
         lock(&self.queue).push_back((None, Arc::new(envelope)));
+        self.notify();
+    }
+
+    /// Ends the current or the next call of [`Mailbox::wait_for_message`].
+    pub(crate) fn notify(&self) {
         self.changed.notify_one();
     }
 
@@ -99,11 +104,11 @@ struct InFlightMessage {
 impl MessageRouter {
     /// Creates a router for `nodes`, which must be in ascending order.
     ///
-    /// Maelstrom numbers nodes from `n0`, and scenarios from `n1`. In real time, the last node is therefore named `n0`.
+    /// Maelstrom numbers nodes from `n0`, and scenarios from `n1`. For its programs, the last node is therefore `n0`.
     /// Shifting all names instead would make each name in a report refer to a different node than in the program's log.
-    pub(crate) fn new(nodes: impl Iterator<Item = HostId>, clock_mode: ClockMode) -> MessageRouter {
+    pub(crate) fn new(nodes: impl Iterator<Item = HostId>, protocol: NodeProtocol) -> MessageRouter {
         let mut nodes: Vec<(HostId, String)> = nodes.map(|node| (node, node.to_string())).collect();
-        if clock_mode == ClockMode::RealTime
+        if protocol == NodeProtocol::Maelstrom
             && let Some((last, _)) = nodes.pop()
         {
             nodes.insert(0, (last, "n0".to_owned()));
@@ -180,15 +185,9 @@ impl MessageRouter {
         sim_state.transmit(sent, policy, Arc::new(message));
     }
 
-    /// Delivers a message to a node, or a service's response to it, without passing through the network.
-    pub(crate) fn deliver_now(&self, seed: u64, mut envelope: Envelope) {
-        if is_service(&envelope.dest) {
-            envelope = lock(&self.services).handle(seed, &envelope);
-        }
-        let mailboxes = lock(&self.mailboxes);
-        if let Some(mailbox) = self.node_by_name(&envelope.dest).and_then(|node| mailboxes.get(&node)) {
-            mailbox.push_local(envelope);
-        }
+    /// Returns the response of a built-in service, without passing through the network.
+    pub(crate) fn handle_service_request(&self, sim_state: &SimState, request: &Envelope) -> Envelope {
+        lock(&self.services).handle(sim_state.seed(), request)
     }
 
     /// Delivers a response to the client that is waiting for it. Returns `false` if no client is waiting.
@@ -202,7 +201,7 @@ impl MessageRouter {
     /// Passes a request to a built-in service and sends its response.
     fn call_service(self: &Arc<Self>, sim_state: &SimState, meta: &MessageMeta, request: &Envelope) {
         sim_state.recorder().record(HostId::WORLD, meta.deliver_event());
-        let envelope = lock(&self.services).handle(sim_state.seed(), request);
+        let envelope = self.handle_service_request(sim_state, request);
         let Some(to) = self.node_by_name(&envelope.dest).or_else(|| self.client_host(&envelope.dest)) else { return };
         let (class, cause) = (meta.class.reply(), Some(meta.message));
         self.send(
@@ -268,7 +267,7 @@ impl MessageBody for InFlightMessage {
         match mailbox {
             Some(mailbox) => {
                 lock(&mailbox.queue).push_back((Some(*meta), self.envelope.clone()));
-                mailbox.changed.notify_one();
+                mailbox.notify();
             }
             None => recorder.record(meta.from, meta.drop_event(DropReason::Connection)),
         }

@@ -1,8 +1,8 @@
 //! A cluster of external node programs, and the state that the nodes and clients of a run share.
 //!
 //! * [`node_program`]: the program that the nodes run, and the service that it implements.
-//! * `lockstep_node`, `lockstep_process`: the event loop and the process of a node that runs in simulated time.
-//! * `real_time_node`, `real_time_setup`, `real_time_pacer`: nodes written for Maelstrom, which run in real time.
+//! * `lockstep_node`, `lockstep_process`: the event loop and the process of a node that uses the lockstep protocol.
+//! * `maelstrom_node`, `maelstrom_process`: the same for a node written for Maelstrom.
 //! * `output_parser`, `stderr_capture`: the standard output and standard error of a node process.
 //! * `abbreviation`: excerpts of that output for error messages.
 //! * `raft_report`: the Raft state that a node reports.
@@ -22,6 +22,8 @@ mod interruptible_pipe;
 pub(crate) mod lin_kv_workload;
 mod lockstep_node;
 pub(crate) mod lockstep_process;
+mod maelstrom_node;
+mod maelstrom_process;
 mod maelstrom_services;
 mod message_router;
 pub(crate) mod node_program;
@@ -31,9 +33,6 @@ mod outbox;
 pub(crate) mod output_parser;
 pub(crate) mod process_group;
 mod raft_report;
-mod real_time_node;
-mod real_time_pacer;
-mod real_time_setup;
 mod request_coverage;
 mod stderr_capture;
 pub(crate) mod workload_trait;
@@ -41,13 +40,11 @@ pub(crate) mod workload_trait;
 use client_requests::RequestTracker;
 use determinism_check::NodeTranscript;
 use lockstep_process::LockstepChild;
+use maelstrom_node::SetupRequest;
 use message_router::MessageRouter;
-use node_program::{ClockMode, NodeProgram};
+use node_program::{NodeProgram, NodeProtocol};
 use output_parser::NodeOutput;
 use raft_report::ReportedLog;
-use real_time_node::RealTimeChild;
-use real_time_pacer::Pacer;
-use real_time_setup::SetupBarrier;
 use schism::host::{Host, lock};
 use schism::kv::Op;
 use schism::systems::{AttemptFuture, Cluster, Deployment, OperationAttempt, ProcessFuture, SystemCapabilities};
@@ -92,10 +89,8 @@ pub(crate) struct ClusterState {
     abort_reason: Mutex<Option<String>>,
     /// The events to replay after the run for the determinism check.
     transcript: Mutex<Option<NodeTranscript>>,
-    /// Throttles simulated time for real-time nodes.
-    pub pacer: Pacer,
-    /// The progress of real-time nodes through `init` and `topology`.
-    pub setup_barrier: SetupBarrier,
+    /// The setup request that each node written for Maelstrom has yet to respond to.
+    pending_setup: Mutex<BTreeMap<HostId, SetupRequest>>,
 }
 
 impl NodesCluster {
@@ -108,14 +103,13 @@ impl NodesCluster {
         let shared = ClusterState {
             program,
             deployment: deployment.clone(),
-            router: Arc::new(MessageRouter::new(deployment.nodes(), program.clock_mode)),
+            router: Arc::new(MessageRouter::new(deployment.nodes(), program.protocol)),
             requests: RequestTracker::new(workload),
             leaders: Mutex::default(),
             raft_logs: Mutex::default(),
             abort_reason: Mutex::default(),
             transcript: Mutex::default(),
-            pacer: Pacer::default(),
-            setup_barrier: SetupBarrier::default(),
+            pending_setup: Mutex::default(),
         };
         NodesCluster { shared: Arc::new(shared) }
     }
@@ -183,21 +177,18 @@ impl Cluster for NodesCluster {
     }
 
     fn capabilities(&self) -> SystemCapabilities {
-        SystemCapabilities { disks: self.shared.program.clock_mode == ClockMode::Lockstep, ..SystemCapabilities::ALL }
+        SystemCapabilities { disks: self.shared.program.protocol == NodeProtocol::Lockstep, ..SystemCapabilities::ALL }
     }
 
     fn node_process(&self, host: Host) -> ProcessFuture {
-        // Spawn eagerly so that the processes of all nodes start in parallel.
         let (cluster, program) = (self.shared.clone(), self.shared.program);
-        match program.clock_mode {
-            ClockMode::Lockstep => {
+        match program.protocol {
+            NodeProtocol::Lockstep => {
+                // Spawn eagerly so that the processes of all nodes start in parallel.
                 let process = LockstepChild::spawn(&program.argv, host.name());
                 Box::pin(lockstep_node::run(cluster, host, process))
             }
-            ClockMode::RealTime => {
-                let process = RealTimeChild::spawn(&program.argv, cluster.router.node_name(host.id()));
-                Box::pin(real_time_node::run(cluster, host, process))
-            }
+            NodeProtocol::Maelstrom => Box::pin(maelstrom_node::run(cluster, host)),
         }
     }
 
@@ -220,11 +211,6 @@ impl Cluster for NodesCluster {
         self.shared.requests.is_idempotent(operation)
     }
 
-    fn sync_to_real_time(&self) -> bool {
-        self.shared.pacer.step();
-        true
-    }
-
     fn external_failure(&self) -> Option<String> {
         lock(&self.shared.abort_reason).clone()
     }
@@ -240,9 +226,15 @@ impl Cluster for NodesCluster {
     }
 
     fn find_untested(&self) -> Vec<String> {
-        let ClusterState { deployment, router, requests, .. } = &*self.shared;
+        let ClusterState { deployment, router, requests, pending_setup, .. } = &*self.shared;
         let exchanges = requests.exchanges();
         let mut untested = request_coverage::find_unsuccessful_requests(&exchanges);
+        untested.extend(lock(pending_setup).first_key_value().map(|(node, request)| {
+            format!(
+                "{} did not respond to `{request}` with `{request}_ok` and `in_reply_to`",
+                router.describe_node(*node)
+            )
+        }));
         if requests.workload().is_eventually_consistent() {
             let reads = request_coverage::find_final_reads(&exchanges, self.convergence_delay());
             // A client reads the nodes in order, and does not get past one that does not respond.
@@ -257,10 +249,10 @@ impl Cluster for NodesCluster {
     /// Returns the time allowed for gossiping replicas to converge after the last fault. Maelstrom allows ten seconds.
     fn convergence_delay(&self) -> Duration {
         let ClusterState { program, deployment, requests, .. } = &*self.shared;
-        match (requests.workload().is_eventually_consistent(), program.clock_mode) {
+        match (requests.workload().is_eventually_consistent(), program.protocol) {
             (false, _) => Duration::ZERO,
-            (true, ClockMode::Lockstep) => 3 * deployment.election_timeout.1,
-            (true, ClockMode::RealTime) => Duration::from_secs(10).max(3 * deployment.election_timeout.1),
+            (true, NodeProtocol::Lockstep) => 3 * deployment.election_timeout.1,
+            (true, NodeProtocol::Maelstrom) => Duration::from_secs(10).max(3 * deployment.election_timeout.1),
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The external program that implements the nodes, and the workload that it serves.
 
-use super::{EnvironmentError, lockstep_process};
+use super::{EnvironmentError, lockstep_process, maelstrom_process};
 use schism::kv::{Key, Op};
 use schism::run::SystemError;
 use serde::{Deserialize, Serialize};
@@ -57,14 +57,14 @@ impl NodeService {
     }
 }
 
-/// The clock that a program's processes use.
+/// The protocol between the simulator and a program's processes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum ClockMode {
-    /// Simulated time. Processes are idle between events, so a run is determined by its seed.
+pub enum NodeProtocol {
+    /// A process responds to one event at a time, and is idle between events.
     #[default]
     Lockstep,
-    /// Real time, as in Maelstrom. The simulation is throttled to the system clock, and two runs of a seed may differ.
-    RealTime,
+    /// Maelstrom's protocol. A process has its own threads and timers, which are simulated. This needs x86-64 Linux.
+    Maelstrom,
 }
 
 /// A program whose processes are the nodes of a cluster.
@@ -76,15 +76,12 @@ pub(crate) struct NodeProgram {
     pub argv: Vec<String>,
     /// The service that the nodes implement.
     pub service: NodeService,
-    /// The clock that the processes use.
-    pub clock_mode: ClockMode,
+    /// The protocol that the processes use.
+    pub protocol: NodeProtocol,
 }
 
-/// The `init` events of a single-node cluster: first for a lockstep node, then for a Maelstrom node.
-const INIT_EVENTS: [&str; 2] = [
-    r#"{"event":"init","now_ms":0.000,"random":1,"src":"schism","dest":"n1","body":{"type":"init","msg_id":0,"node_id":"n1","node_ids":["n1"]},"disk":{},"timing":{"heartbeat_ms":150,"election_min_ms":750,"election_max_ms":1500}}"#,
-    r#"{"id":0,"src":"c0","dest":"n0","body":{"msg_id":1,"type":"init","node_id":"n0","node_ids":["n0"]}}"#,
-];
+/// The `init` event of a lockstep node in a single-node cluster.
+const INIT_EVENT: &str = r#"{"event":"init","now_ms":0.000,"random":1,"src":"schism","dest":"n1","body":{"type":"init","msg_id":0,"node_id":"n1","node_ids":["n1"]},"disk":{},"timing":{"heartbeat_ms":150,"election_min_ms":750,"election_max_ms":1500}}"#;
 
 /// The lowest value that replaces one too large for a Maelstrom node. It exceeds all scripted values.
 const FIRST_REDUCED_VALUE: u64 = 1 << 30;
@@ -92,7 +89,7 @@ const FIRST_REDUCED_VALUE: u64 = 1 << 30;
 impl NodeProgram {
     /// Returns the operation that clients perform in place of `op`, so that the history records what the nodes receive.
     pub(crate) fn adapt_operation(&self, mut op: Op) -> Op {
-        let is_maelstrom = self.clock_mode == ClockMode::RealTime;
+        let is_maelstrom = self.protocol == NodeProtocol::Maelstrom;
         // Maelstrom's values are small, so a node may store them in signed 32-bit integers.
         if let Op::Put { value: value @ FIRST_REDUCED_VALUE.., .. } = &mut op
             && is_maelstrom
@@ -112,9 +109,11 @@ impl NodeProgram {
     }
 
     /// Checks that the program can be started on this machine and does not exit immediately.
-    pub(crate) fn check_startup(&self) -> Result<(), SystemError> {
-        let event = INIT_EVENTS[usize::from(self.clock_mode == ClockMode::RealTime)];
-        lockstep_process::check_startup(&self.argv, &format!("{event}\n"))
-            .map_err(|EnvironmentError(reason)| SystemError::StartFailed(reason))
+    pub(crate) fn check_startup(&'static self) -> Result<(), SystemError> {
+        let result = match self.protocol {
+            NodeProtocol::Lockstep => lockstep_process::check_startup(&self.argv, &format!("{INIT_EVENT}\n")),
+            NodeProtocol::Maelstrom => maelstrom_process::check_startup(&self.argv),
+        };
+        result.map_err(|EnvironmentError(reason)| SystemError::StartFailed(reason))
     }
 }

@@ -19,8 +19,6 @@ pub(crate) struct Outbox<'a> {
     pub mailbox: &'a Mailbox,
     /// The term that the node last reported.
     pub term: u64,
-    /// Whether messages to nodes and services arrive at once, without faults and without trace events.
-    pub bypasses_network: bool,
 }
 
 impl Outbox<'_> {
@@ -50,10 +48,6 @@ impl Outbox<'_> {
         let cause = meta.map(|meta| meta.message);
         let service = is_service(to).then_some(HostId::WORLD);
         if let Some(to) = router.node_by_name(to).or(service) {
-            if self.bypasses_network {
-                router.deliver_now(sim_state.seed(), envelope);
-                return Ok(());
-            }
             let class = infer_message_kind(&envelope.header);
             router.send(
                 sim_state,

@@ -6,7 +6,7 @@ use super::interruptible_pipe::InterruptiblePipe;
 #[cfg(unix)]
 use super::orphan_guard::GuardedGroup;
 #[cfg(unix)]
-use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
+use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
 use std::io::{self, ErrorKind};
 use std::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -97,17 +97,6 @@ impl ProcessGroup {
         }
         #[cfg(not(unix))]
         !matches!(self.process.try_wait(), Ok(None))
-    }
-
-    /// Suspends or resumes the whole group. Does nothing on non-Unix platforms.
-    pub(crate) fn set_paused(&self, is_paused: bool) {
-        #[cfg(unix)]
-        if self.guarded.is_some() {
-            let signal = if is_paused { Signal::STOP } else { Signal::CONT };
-            let _ = kill_process_group(Pid::from_child(&self.process), signal);
-        }
-        #[cfg(not(unix))]
-        let _ = is_paused;
     }
 
     /// Kills the remaining processes of the group and returns the exit status of the leader.

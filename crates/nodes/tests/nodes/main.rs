@@ -5,6 +5,8 @@ mod course;
 #[cfg(unix)]
 mod course_feedback;
 mod maelstrom_compatibility;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod maelstrom_programs;
 #[cfg(target_os = "linux")]
 mod process_lifecycle;
 mod raft_reports;
