@@ -22,6 +22,9 @@ const STOPS_PER_SWITCH: u64 = 8;
 /// On average, one stop in this many delays the thread by a millisecond. This exposes races in which other threads must
 /// make many system calls meanwhile.
 const STOPS_PER_DELAY: u64 = 1024;
+/// The number of consecutive empty polls after which each stop delays the thread by a millisecond. Otherwise, a thread
+/// that polls in a loop would make 300,000 system calls per simulated second.
+const MAX_EMPTY_POLLS: u64 = 8;
 /// The signals that have no effect unless they have a handler.
 const IGNORED_BY_DEFAULT: u64 = signal_bit(SIGCHLD) | signal_bit(SIGCONT) | signal_bit(SIGURG) | signal_bit(SIGWINCH);
 
@@ -83,13 +86,22 @@ pub(super) struct Thread {
     pub tracee: Tracee,
     /// The registers at the start of the current system call.
     pub registers: Option<user_regs_struct>,
+    /// The number of consecutive system calls that have found no descriptor ready, and have not waited.
+    pub empty_polls: u64,
     /// The number of process events when the thread last had no signal to handle.
     seen_events: u64,
 }
 
 impl Thread {
     pub(super) fn new(machine: &Rc<Machine>, process: &Rc<Process>, tracee: Tracee) -> Thread {
-        Thread { machine: machine.clone(), process: process.clone(), tracee, registers: None, seen_events: 0 }
+        Thread {
+            machine: machine.clone(),
+            process: process.clone(),
+            tracee,
+            registers: None,
+            empty_polls: 0,
+            seen_events: 0,
+        }
     }
 
     /// Runs the thread until it stops. A `signal` other than 0 is delivered.
@@ -119,7 +131,9 @@ impl Thread {
         let machine = &self.machine;
         machine.clock.spend(STOP_NS.start + machine.random_below(STOP_NS.end - STOP_NS.start)).await;
         match machine.random_below(STOPS_PER_DELAY) {
-            0 => machine.host.sleep(Duration::from_millis(1)).await,
+            choice if choice == 0 || self.empty_polls >= MAX_EMPTY_POLLS => {
+                machine.host.sleep(Duration::from_millis(1)).await
+            }
             choice if choice % STOPS_PER_SWITCH == 0 => yield_now().await,
             _ => {}
         }

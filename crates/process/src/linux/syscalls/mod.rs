@@ -91,11 +91,16 @@ impl Thread {
     async fn handle_syscall(&mut self) -> Result<bool, SyscallError> {
         let registers = *self.registers.insert(self.tracee.registers()?);
         let (syscall, args) = (Sysno::new(registers.orig_rax as usize), syscall_args(&registers));
+        let started_ns = self.machine.host.now_ns();
         let result = match syscall {
             Some(syscall) => self.dispatch(syscall, args).await,
             // The call is newer than this table, so the program must expect kernels without it.
             None => Err(Errno::ENOSYS.into()),
         };
+        let is_empty_poll = syscall.is_some_and(|syscall| polling::POLLS.contains(&syscall))
+            && matches!(result, Ok(Outcome::Return(0)))
+            && self.machine.host.now_ns() == started_ns;
+        self.empty_polls = if is_empty_poll { self.empty_polls + 1 } else { 0 };
         let returning = |value: i64| user_regs_struct { rax: value as u64, orig_rax: NO_SYSCALL, ..registers };
         let changed = match result {
             Ok(Outcome::Return(value)) => Some(returning(value as i64)),

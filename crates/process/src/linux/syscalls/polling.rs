@@ -15,6 +15,16 @@ use syscalls::Sysno;
 
 /// The largest number of descriptors that a process can have.
 const MAX_DESCRIPTORS: u64 = 4096;
+/// The system calls that return the number of ready descriptors.
+pub(super) const POLLS: [Sysno; 7] = [
+    Sysno::poll,
+    Sysno::ppoll,
+    Sysno::select,
+    Sysno::pselect6,
+    Sysno::epoll_wait,
+    Sysno::epoll_pwait,
+    Sysno::epoll_pwait2,
+];
 
 impl Thread {
     /// Returns the deadline for a timeout in milliseconds, where a negative one is infinite.
