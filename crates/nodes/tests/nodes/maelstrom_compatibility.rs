@@ -5,7 +5,7 @@ use schism::check::CheckName;
 use schism::run::{CompletedRun, Verdict};
 use schism_nodes::NodeService;
 
-fn diagnostics(run: &CompletedRun) -> String {
+pub(crate) fn diagnostics(run: &CompletedRun) -> String {
     format!("{:?} {:?}", run.outcome.violations, run.outcome.inconclusive)
 }
 

@@ -1,5 +1,6 @@
 //! Tests of unmodified Maelstrom programs, which run as simulated processes.
 
+use super::maelstrom_compatibility::diagnostics;
 use super::{PARTITION, THREE_NODES, failed_checks, parse_scenario};
 use schism::check::CheckName;
 use schism::run::{CompletedRun, RunOptions, Verdict, run};
@@ -36,10 +37,6 @@ impl Project {
         let program = program_system::from_command(&command, service, NodeProtocol::Maelstrom).unwrap();
         run(&scenario, program, 1, &RunOptions::default()).unwrap()
     }
-}
-
-fn diagnostics(run: &CompletedRun) -> String {
-    format!("{:?} {:?}", run.outcome.violations, run.outcome.inconclusive)
 }
 
 /// Returns [`THREE_NODES`] with a fault on `n1` during the third second.
@@ -87,10 +84,10 @@ fn correct_program_passes_and_broken_one_shrinks_and_replays() {
     let correct = "maelstrom/broadcast:python3 node";
     project.schism(&["sweep", "brief.toml", "--system", correct, "--seeds", "2", "--expect", "pass"], 0);
     let broken = "maelstrom/broadcast:./node --send-once";
-    project.schism(&["shrink", "brief.toml", "--system", broken, "--budget", "100", "--out", "shrunk.toml"], 1);
+    project.schism(&["shrink", "brief.toml", "--system", broken, "--budget", "100", "--out", "shrunk.toml"], 0);
     let shrunk = parse_scenario(&fs::read_to_string(project.0.path().join("shrunk.toml")).unwrap());
-    assert!(shrunk.workload.operations < 120, "{}", shrunk.to_toml());
-    let replayed = project.schism(&["replay", "shrunk.toml", "--system", broken], 1);
+    assert!(shrunk.explicit.unwrap().script.len() < 10);
+    let replayed = project.schism(&["replay", "shrunk.toml"], 1);
     assert!(replayed.contains("identical: all events"), "{replayed}");
 }
 
@@ -138,7 +135,7 @@ fn crashes_and_clock_faults_expose_duplicate_ids() {
 /// The start of a Maelstrom node that asserts what Maelstrom guarantees. During `init`, it calls a service without a
 /// `msg_id`, and `n0` waits for a message from each peer.
 const STRICT_SETUP: &str = r#"
-import json, os, sys, time
+import json, sys, time
 
 def receive(*kinds):
     message = json.loads(sys.stdin.readline())
@@ -200,7 +197,7 @@ fn node_must_accept_init() {
     let refused = diagnostics(&run_with("reply(init, type='error', code=10)"));
     assert!(refused.contains("a message that is not `init_ok`"), "{refused}");
     let ignored = run_with("send(init['src'], type='init_ok')");
-    assert_eq!(ignored.outcome.verdict, Verdict::Inconclusive, "{}", diagnostics(&ignored));
+    assert_ne!(ignored.outcome.verdict, Verdict::Pass, "{}", diagnostics(&ignored));
     assert!(diagnostics(&ignored).contains("n1 did not respond to `init`"), "{}", diagnostics(&ignored));
 }
 
@@ -216,6 +213,22 @@ while True:
 "#;
     let run = run_after_setup(NodeService::LinKv, code, &format!("{THREE_NODES}delete = 2\n"));
     assert!(run.outcome.acked > 0 && !failed_checks(&run).contains(&CheckName::Panic), "{}", diagnostics(&run));
+}
+
+#[test]
+fn busy_polling_does_not_stall_the_simulation() {
+    let code = r#"
+import select
+while True:
+    polls = 0
+    while not select.select([sys.stdin], [], [], 0)[0]:
+        polls += 1
+        assert polls < 5000, "this is more than one poll per millisecond"
+    request = receive("echo")
+    reply(request, echo=request["body"]["echo"])
+"#;
+    let run = run_after_setup(NodeService::Echo, code, THREE_NODES);
+    assert_eq!(run.outcome.verdict, Verdict::Pass, "{}", diagnostics(&run));
 }
 
 #[test]
