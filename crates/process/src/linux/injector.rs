@@ -39,7 +39,7 @@ pub(super) struct Injector {
 }
 
 impl Injector {
-    /// Prepares a thread that is not in a system call and has no signal to handle. Arguments are placed below its stack.
+    /// Prepares a thread that is not in a system call and has no signal to handle. Arguments go below its stack.
     pub(super) fn new(tracee: Tracee) -> Result<Injector, ProcessError> {
         let registers = tracee.registers()?;
         let original_code = tracee.read_code(registers.rip)?;

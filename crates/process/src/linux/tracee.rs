@@ -74,7 +74,7 @@ impl Tracee {
     }
 
     fn run(self, stops_at_syscall: bool, signal: i32) -> Result<Stop, ProcessError> {
-        // A thread that was killed has moved to its last stop. Its death may never be reported if it goes on from there.
+        // A thread that was killed has moved to its last stop. If it went on, its death might never be reported.
         let peek = WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG | WaitPidFlag::WNOWAIT | WaitPidFlag::__WALL;
         if waitid(Id::Pid(self.0), peek) != Ok(WaitStatus::StillAlive) {
             return Err(ProcessError::Killed);

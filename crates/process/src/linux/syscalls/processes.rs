@@ -113,8 +113,8 @@ impl Thread {
         Ok(Outcome::Passthrough)
     }
 
-    /// Undoes the effects of the fault of an emulated instruction. If `SIGSEGV` was blocked, the kernel has unblocked it
-    /// and removed its handler.
+    /// Undoes the effects of the fault of an emulated instruction. If `SIGSEGV` was blocked, the kernel has unblocked
+    /// it and removed its handler.
     pub(super) fn restore_fault_handler(&self) -> Result<(), ProcessError> {
         const MASK: u64 = signal_bit(libc::SIGSEGV);
         let action = self.process.fault_action.get().unwrap_or_default();

@@ -74,9 +74,10 @@ impl Thread {
 
     pub(super) fn configure_socket(&self, syscall: Sysno, [fd, b, c, ..]: [u64; 6]) -> SyscallResult {
         let write_address = |address| self.write_sized(b, c, &encode_address(address));
-        match (syscall, &self.socket_file(fd)?.object) {
-            (Sysno::bind, Object::Tcp(socket)) => socket.borrow_mut().bind(self.read_address(b)?)?,
-            (Sysno::bind, Object::Udp(socket)) => socket.borrow_mut().bind(self.read_address(b)?)?,
+        let file = self.socket_file(fd)?;
+        match (syscall, &file.object) {
+            (Sysno::bind, Object::Tcp(socket)) => self.bind(&file, b, |address| socket.borrow_mut().bind(address))?,
+            (Sysno::bind, Object::Udp(socket)) => self.bind(&file, b, |address| socket.borrow_mut().bind(address))?,
             // An address without a name requests any free one, which nothing will connect to.
             (Sysno::bind, _) if c as usize <= size_of::<libc::sa_family_t>() => {}
             (Sysno::bind, _) => return Err(unsupported("listening on a Unix socket; use a TCP port instead")),
@@ -91,6 +92,36 @@ impl Thread {
             _ => self.write_sized(b, c, &(libc::AF_UNIX as u16).to_ne_bytes())?,
         }
         SUCCESS
+    }
+
+    /// Calls `bind` with an address. A simulated port has one socket, so a conflict that Linux would allow is a limit.
+    fn bind(
+        &self,
+        file: &OpenFile,
+        address: u64,
+        bind: impl Fn(SocketAddr) -> Result<(), Errno>,
+    ) -> Result<(), SyscallError> {
+        let address = self.read_address(address)?;
+        let is_on_other_interface = |fd: &i32| {
+            let other = match self.process.file(*fd as u64).as_deref().map(|file| &file.object) {
+                Some(Object::Tcp(socket)) => socket.borrow().local_address(),
+                Some(Object::Udp(socket)) => socket.borrow().local_address(),
+                _ => return false,
+            };
+            other.port() == address.port()
+                && other != address
+                && !other.ip().is_unspecified()
+                && !address.ip().is_unspecified()
+        };
+        match bind(address) {
+            Err(Errno::EADDRINUSE)
+                if option_value(file, (libc::SOL_SOCKET, libc::SO_REUSEPORT)).starts_with(&[1])
+                    || self.process.descriptors.borrow().keys().any(is_on_other_interface) =>
+            {
+                Err(unsupported("several sockets on one port; bind a single one to 0.0.0.0 instead"))
+            }
+            result => Ok(result?),
+        }
     }
 
     /// Sets or gets an option. Only timeouts and a zero `SO_LINGER` have an effect.
