@@ -1,0 +1,84 @@
+//! Faults apply to programs, on both executors.
+
+use crate::simulation::{Run, python};
+
+/// Returns the run of a function of `faults.py`. The fault, a list of JSON fields, lasts from 1 s to 2 s.
+fn run(function: &str, nodes: u16, fault: &str) -> Run {
+    let faults =
+        if fault.is_empty() { "[]".into() } else { format!(r#"[{{"at_ms": 1000, "for_ms": 1000, {fault}}}]"#) };
+    Run { nodes, faults, ..Run::new(&[&python("faults.py")[..], &[function.into()]].concat()) }
+}
+
+#[track_caller]
+fn assert_prints(run: Run, expected: &str) {
+    let outputs = [false, true].map(|has_runtime_per_host| Run { has_runtime_per_host, ..run.clone() }.output());
+    assert_eq!(outputs, [expected; 2]);
+}
+
+#[test]
+fn loopback_is_private_and_only_simulated_hosts_are_reachable() {
+    let expected = "ECONNREFUSED\nECONNREFUSED\nENETUNREACH\nunknown host\n10.0.0.1 ('10.0.0.2', 80)\n";
+    assert_prints(run("addresses", 2, ""), expected);
+}
+
+#[test]
+fn partition_and_pause_delay_a_reply() {
+    assert_prints(run("echo", 2, ""), "b'hello' at once None\n");
+    assert_prints(run("echo", 2, r#""fault": "partition", "groups": [["n1"], ["n2"]]"#), "b'hello' late None\n");
+    assert_prints(run("echo", 2, r#""fault": "pause", "target": "n2""#), "b'hello' late None\n");
+}
+
+#[test]
+fn crash_closes_connections_and_ports() {
+    assert_prints(run("echo", 2, r#""fault": "crash", "target": "n2""#), "b'' at once ECONNREFUSED\n");
+}
+
+#[test]
+fn clock_offset_moves_only_the_wall_clock() {
+    assert_prints(run("clocks", 1, r#""fault": "clock", "target": "n1", "offset_ms": 60000"#), "60\n0\n");
+    assert_prints(run("clocks", 1, r#""fault": "clock", "target": "n1", "offset_ms": -60000"#), "-60\n0\n");
+}
+
+#[test]
+fn clock_drift_moves_both_clocks() {
+    let mut run = run("clocks", 1, r#""fault": "clock", "target": "n1", "drift_ppm": -500000"#);
+    // The program's last line is due at 4 s on its own clock, which has lost half a second.
+    run.on_line = |host, _| assert!(!(3900..4400).contains(&(host.now_ns() / 1_000_000)));
+    assert_prints(run, "0\n0\n");
+}
+
+#[test]
+fn crash_keeps_all_writes() {
+    for has_simulated_disk in [false, true] {
+        let run = Run { has_simulated_disk, ..run("durability", 1, r#""fault": "crash", "target": "n1""#) };
+        assert_prints(run, "config=new dsync=new fsync=new mmap=new msync=new write=new\n");
+    }
+}
+
+#[test]
+fn power_loss_keeps_only_synced_writes() {
+    let run = run("durability", 1, r#""fault": "power_loss", "target": "n1""#);
+    assert_prints(run, "config=new dsync=new fsync=new mmap=old msync=new write=old\n");
+}
+
+#[test]
+fn wipe_leaves_only_the_files_of_the_command() {
+    assert_prints(run("durability", 1, r#""fault": "wipe", "target": "n1""#), "config=\n");
+}
+
+#[test]
+fn power_loss_at_an_operation_stops_the_program_there() {
+    // The tenth byte is the first during the fault, and each byte takes a write and a sync.
+    for (operation, size) in [(1, 9), (2, 9), (3, 10)] {
+        let synced: String = (1..=size).map(|size| format!("synced {size}\n")).collect();
+        let fault = format!(r#""fault": "power_loss", "target": "n1", "at_operation": {operation}"#);
+        assert_prints(run("log", 1, &fault), &format!("start 0\n{synced}start {size}\n"));
+    }
+}
+
+#[test]
+fn disk_faults_delay_or_fail_a_sync() {
+    assert_prints(run("sync", 1, r#""fault": "slow_disk", "target": "n1", "extra_ms": 500"#), "9999 0.5\n9999 0.0\n");
+    assert_prints(run("sync", 1, r#""fault": "disk_errors", "target": "n1""#), "EIO 0.0\n9999 0.0\n");
+    assert_prints(run("sync", 1, r#""fault": "full_disk", "target": "n1""#), "ENOSPC 0.0\n9999 0.0\n");
+}

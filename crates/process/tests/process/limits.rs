@@ -1,0 +1,86 @@
+//! A limit of the simulator aborts the run with a message that names it.
+
+use crate::simulation::{Executable, Run, assert_passes, descendants, python, rerun, rerun_argument, stdout};
+use schism_sim::host::Host;
+use schism_sim::sim::SimulationError;
+use std::path::Path;
+use std::process::Command;
+
+#[track_caller]
+fn assert_aborts(run: &Run, reason: &str) {
+    let result = run.try_output();
+    assert!(matches!(&result, Err(SimulationError::Aborted(message)) if message.contains(reason)), "{result:?}");
+    assert_eq!(descendants(Path::new("/proc/thread-self")), [] as [&Path; 0]);
+}
+
+#[test]
+fn unsupported_features_are_named() {
+    let program = Executable::compile("limits.c", &[]);
+    assert_aborts(&Run::new(&[&program.path(), "syscall"]), "the system call `kcmp`");
+    assert_aborts(&Run::new(&[&program.path(), "stop"]), "signals that stop a process");
+    assert_aborts(&Run::new(&["missing-program"]), "`missing-program` on n1 at 0.000 s: no such executable");
+}
+
+#[test]
+fn shared_port_is_a_limit_and_not_an_error_of_the_program() {
+    for [first, second] in [["('n1', 80)", "('localhost', 80)"], ["('', 80), reuse_port=True"; 2]] {
+        let script = format!("from socket import *; create_server({first}), create_server({second})");
+        assert_aborts(&Run::new(&[&python("")[0], "-ISc", &script]), "several sockets on one port");
+    }
+}
+
+#[test]
+fn spinning_thread_is_detected() {
+    assert_aborts(&Run::new(&[&Executable::compile("limits.c", &[]).path(), "spin"]), "ran for 10 s without waiting");
+}
+
+#[test]
+fn thread_blocked_in_the_kernel_is_detected() {
+    let program = Executable::compile("limits.c", &[]);
+    let fifo = format!("{}.fifo", program.path());
+    stdout(Command::new("mkfifo").arg(&fifo));
+    assert_aborts(&Run::new(&[&program.path(), "open", &fifo]), "waited in the kernel for 10 s");
+}
+
+/// Kills the program (1) or its child (2). The sandbox's first process precedes them.
+fn kill<const INDEX: usize>(_: &Host, _: &str) {
+    let process = &descendants(Path::new("/proc/thread-self"))[INDEX];
+    let pid = process.file_name().unwrap().to_str().unwrap().parse().unwrap();
+    nix::sys::signal::kill(nix::unistd::Pid::from_raw(pid), nix::sys::signal::SIGKILL).unwrap();
+}
+
+#[test]
+fn kill_from_outside_is_not_an_exit_status() {
+    let program = Executable::compile("limits.c", &[]);
+    for on_line in [kill::<1>, kill::<2>] {
+        for seed in 0..5 {
+            assert_aborts(&Run { seed, on_line, ..Run::new(&[&program.path(), "idle"]) }, "killed from outside");
+        }
+    }
+}
+
+#[test]
+fn forbidden_namespaces_are_explained() {
+    if let Some(path) = rerun_argument() {
+        return assert_aborts(&Run::new(&[path]), "cannot create namespaces");
+    }
+    let forbid = r#"echo 0 > /proc/sys/user/max_user_namespaces && exec "$@""#;
+    let wrapper = ["unshare", "--map-root-user", "sh", "-c", forbid, "sh"];
+    assert_passes(&mut rerun(&wrapper, "limits::forbidden_namespaces_are_explained", "true"));
+}
+
+#[test]
+fn real_network_and_files_are_out_of_reach() {
+    let (listener, dir) = (std::net::TcpListener::bind("127.0.0.1:0").unwrap(), tempfile::tempdir().unwrap());
+    let (port, path) = (listener.local_addr().unwrap().port(), dir.path().join("socket"));
+    let _unix_listener = std::os::unix::net::UnixListener::bind(&path).unwrap();
+    let script = format!(
+        "from socket import *
+print(socket().connect_ex(('127.0.0.1', {port})) != 0, socket(AF_UNIX).connect_ex({path:?}) != 0)
+open({path:?} + '.new', 'w')"
+    );
+    let output = Run::new(&[&python("")[0], "-ISc", &script]).output();
+    assert!(output.starts_with("True True\n") && output.contains("Read-only file system"), "{output}");
+    listener.set_nonblocking(true).unwrap();
+    assert_eq!(listener.accept().unwrap_err().kind(), std::io::ErrorKind::WouldBlock);
+}

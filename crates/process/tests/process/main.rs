@@ -1,0 +1,9 @@
+//! Runs the programs in `programs/` on simulated hosts. This needs gcc and Python.
+#![cfg(all(target_os = "linux", target_arch = "x86_64"))]
+
+mod cleanup;
+mod conformance;
+mod determinism;
+mod faults;
+mod limits;
+mod simulation;

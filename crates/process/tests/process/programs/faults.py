@@ -1,0 +1,91 @@
+"""Prints what a program observes of faults. The argument names the function for n1, and n2 is a server."""
+
+import ctypes, errno, mmap, os, sys, time
+from socket import *
+
+
+def attempt(call, *args):
+    try:
+        return call(*args)
+    except OSError as error:
+        return errno.errorcode.get(error.errno, "unknown host")
+
+
+def now():
+    """Returns the seconds since the start of the run."""
+    return time.monotonic() - 1_000_000
+
+
+def sleep_until(second):
+    time.sleep(max(0, second - now()))
+
+
+def serve():
+    with create_server(("localhost", 81)), create_server((gethostname(), 80)) as listener:
+        while True:
+            connection, _ = listener.accept()
+            while data := connection.recv(9):
+                connection.send(data)
+
+
+def addresses():
+    sleep_until(0.5)
+    for address in ("localhost", 80), ("n2", 81), ("192.0.2.1", 80), ("example.com", 80):
+        print(attempt(socket().connect, address))
+    client = create_connection(("n2", 80))
+    print(client.getsockname()[0], client.getpeername())
+
+
+def echo():
+    sleep_until(0.5)
+    client = create_connection(("n2", 80))
+    sleep_until(1.1)
+    client.send(b"hello")
+    print(client.recv(9), "late" if now() > 2 else "at once", attempt(socket().connect, ("n2", 80)))
+
+
+def clocks():
+    libc, by_syscall, start = ctypes.CDLL(None), (ctypes.c_long * 2)(), time.time()
+    for second in 1.5, 4:
+        sleep_until(second)
+        libc.syscall(228, time.CLOCK_REALTIME, by_syscall)
+        assert 0 < time.time_ns() - (by_syscall[0] * 10**9 + by_syscall[1]) < 10**7
+        assert 0 <= libc.time(None) - by_syscall[0] <= 1
+        print(round(time.time() - start - now()))
+
+
+def durability():
+    """Overwrites durable files in several ways, and prints them after a restart."""
+    if now() > 1:
+        return print(*(f"{name}={open(name).read()}" for name in sorted(os.listdir())))
+    files = {}
+    for name in "config", "dsync", "fsync", "mmap", "msync", "write":
+        files[name] = os.open(name, os.O_CREAT | os.O_RDWR | (os.O_DSYNC if name == "dsync" else 0))
+        os.write(files[name], b"old")
+    os.sync()
+    maps = {name: mmap.mmap(files[name], 3) for name in ("mmap", "msync")}
+    for name in "config", "dsync", "fsync", "write":
+        os.pwrite(files[name], b"new", 0)
+    maps["mmap"][:] = maps["msync"][:] = b"new"
+    os.fsync(files["config"]), os.fsync(files["fsync"]), maps["msync"].flush()
+    time.sleep(9)
+
+
+def log():
+    """Appends a byte every 100 ms, and prints the size after each sync and at each start."""
+    file = os.open("config", os.O_WRONLY | os.O_APPEND)
+    print("start", os.fstat(file).st_size)
+    while now() < 1.5:
+        time.sleep(0.1)
+        os.write(file, b"x"), os.fsync(file)
+        print("synced", os.fstat(file).st_size)
+
+
+def sync():
+    file = os.open("config", os.O_WRONLY)
+    for second in 1.1, 3:
+        sleep_until(second)
+        print(attempt(lambda: (os.write(file, bytes(9999)), os.fsync(file))[0]), round(now() - second, 1))
+
+
+serve() if gethostname() == "n2" else globals()[sys.argv[1]]()

@@ -1,0 +1,193 @@
+//! Builds the test programs and runs them.
+
+use schism_process::Command;
+use schism_sim::fault::schedule::FaultSchedule;
+use schism_sim::fault::topology::{SiteSpec, Topology};
+use schism_sim::host::event_recorder::EventRecorder;
+use schism_sim::host::host_task::ProcessFuture;
+use schism_sim::host::{Host, interpose};
+use schism_sim::sim::{SimWorkload, SimulationError, SimulationSpec, SimulatorKind, simulate};
+use std::cell::{Cell, RefCell};
+use std::path::{Path, PathBuf};
+use std::process;
+use std::rc::Rc;
+use std::sync::LazyLock;
+use std::time::Duration;
+use tempfile::TempDir;
+use tokio::io::{AsyncBufReadExt, BufReader};
+
+/// The interpreter itself, because `python3` may be a wrapper that depends on the environment.
+static PYTHON: LazyLock<String> = LazyLock::new(|| {
+    stdout(process::Command::new("python3").args(["-c", "import sys; print(sys.executable, end='')"]))
+});
+
+/// Runs a real process, which must succeed, and returns its output.
+pub(crate) fn stdout(command: &mut process::Command) -> String {
+    let output = command.output().unwrap();
+    assert!(output.status.success(), "{command:?}: {output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
+fn source(name: &str) -> String {
+    format!("{}/tests/process/programs/{name}", env!("CARGO_MANIFEST_DIR"))
+}
+
+/// Returns the command line of a Python program.
+pub(crate) fn python(name: &str) -> [String; 3] {
+    [PYTHON.clone(), "-ISu".into(), source(name)]
+}
+
+/// A compiled C program.
+pub(crate) struct Executable(TempDir);
+
+impl Executable {
+    pub(crate) fn compile(name: &str, flags: &[&str]) -> Executable {
+        let executable = Executable(TempDir::new_in(env!("CARGO_TARGET_TMPDIR")).unwrap());
+        stdout(process::Command::new("gcc").args(flags).args(["-pthread", &source(name), "-o", &executable.path()]));
+        executable
+    }
+
+    pub(crate) fn path(&self) -> String {
+        format!("{}/program", self.0.path().display())
+    }
+}
+
+/// Returns the argument of [`rerun`], if that has started this process.
+pub(crate) fn rerun_argument() -> Option<String> {
+    std::env::var("SCHISM_RERUN_ARGUMENT").ok()
+}
+
+/// Returns a command that runs a test again in a new process. `wrapper` holds arguments for env(1).
+pub(crate) fn rerun(wrapper: &[&str], test: &str, argument: &str) -> process::Command {
+    let mut command = process::Command::new("env");
+    command.args(wrapper).arg(std::env::current_exe().unwrap());
+    command.args([test, "--exact", "--nocapture"]).env("SCHISM_RERUN_ARGUMENT", argument);
+    command
+}
+
+/// Runs a command from [`rerun`], which would also succeed if its test did not exist.
+pub(crate) fn assert_passes(command: &mut process::Command) {
+    assert!(stdout(command).contains(" 1 passed"));
+}
+
+/// Returns the processes that a thread has started and not reaped, given its directory in `/proc`, and their
+/// descendants.
+pub(crate) fn descendants(thread: &Path) -> Vec<PathBuf> {
+    let children = std::fs::read_to_string(thread.join("children")).unwrap_or_default();
+    let children = children.split_whitespace().map(|pid| PathBuf::from(format!("/proc/{pid}/task/{pid}")));
+    children.flat_map(|child| [vec![child.clone()], descendants(&child)].concat()).collect()
+}
+
+/// A simulation in which each node runs the same command. It ends when the program of n1 exits.
+#[derive(Clone)]
+pub(crate) struct Run {
+    pub command: Command,
+    pub seed: u64,
+    pub nodes: u16,
+    /// The fault schedule, as JSON.
+    pub faults: String,
+    pub has_simulated_disk: bool,
+    pub has_runtime_per_host: bool,
+    /// Whether the simulation panics once n1 has printed a line.
+    pub panics: bool,
+    /// Called with each line that n1 prints, in its task.
+    pub on_line: fn(&Host, &str),
+}
+
+impl Run {
+    pub(crate) fn new(args: &[impl AsRef<str>]) -> Run {
+        Run {
+            command: Command::new(args[0].as_ref())
+                .args(args[1..].iter().map(AsRef::as_ref))
+                .file("config", "")
+                .piped(),
+            seed: 1,
+            nodes: 1,
+            faults: "[]".into(),
+            has_simulated_disk: false,
+            has_runtime_per_host: false,
+            panics: false,
+            on_line: |_, _| {},
+        }
+    }
+
+    /// Returns the output of n1, followed by its exit status and its errors unless it succeeds.
+    pub(crate) fn try_output(&self) -> Result<String, SimulationError> {
+        let site = SiteSpec { name: "site".into(), nodes: self.nodes, has_clients: false, is_witness: false };
+        let topology = Topology::from_sites([site]);
+        let schedule: FaultSchedule = serde_json::from_str(&self.faults).unwrap();
+        let spec = SimulationSpec {
+            seed: self.seed,
+            simulator: SimulatorKind::Fast,
+            tick_ms: 1,
+            duration_ms: if schedule.faults.is_empty() { 0 } else { 2000 },
+            latency_ns: SimulationSpec::latency_matrix(&topology, |_, _| 5_000_000),
+            topology,
+            baseline: Default::default(),
+            schedule,
+            patterns: Default::default(),
+            message_faults: None,
+        };
+        let _interposition = self.has_runtime_per_host.then(|| interpose::start_interposition(self.seed).unwrap());
+        simulate(&spec, &Rc::new(Workload { run: self.clone(), result: Rc::default() })).map(|(_, output)| output)
+    }
+
+    pub(crate) fn output(&self) -> String {
+        self.try_output().unwrap()
+    }
+}
+
+struct Workload {
+    run: Run,
+    result: Rc<RunResult>,
+}
+
+#[derive(Default)]
+struct RunResult {
+    output: RefCell<String>,
+    has_exited: Cell<bool>,
+}
+
+impl SimWorkload for Workload {
+    type Output = String;
+
+    fn node_process(&self, host: Host) -> ProcessFuture {
+        let (run, result) = (self.run.clone(), self.result.clone());
+        Box::pin(async move {
+            if run.has_simulated_disk {
+                host.sim_state().expect_disk_faults();
+            }
+            let mut child = run.command.spawn(&host);
+            if host.name() != "n1" {
+                return;
+            }
+            let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
+            while let Some(line) = lines.next_line().await.unwrap() {
+                (run.on_line)(&host, &line);
+                *result.output.borrow_mut() += &format!("{line}\n");
+            }
+            let status = child.wait().await;
+            if !status.success() {
+                *result.output.borrow_mut() += &format!("{status}\n{}", child.output());
+            }
+            result.has_exited.set(true);
+        })
+    }
+
+    fn needs_runtime_per_host(&self) -> bool {
+        self.run.has_runtime_per_host
+    }
+
+    fn is_done(&self, _now_ns: u64) -> bool {
+        assert!(!self.run.panics || self.result.output.borrow().is_empty(), "the requested panic");
+        self.result.has_exited.get()
+    }
+
+    fn drain_timeout(&self) -> Duration {
+        Duration::from_secs(60)
+    }
+
+    fn finish(&self, _recorder: &EventRecorder) -> String {
+        self.result.output.take()
+    }
+}
