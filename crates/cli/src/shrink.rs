@@ -14,8 +14,8 @@ use schism::report::recording_file;
 use schism::run::{RunError, System, run};
 use schism::scenario::{Scenario, is_system_file};
 use schism::shrink::{
-    FailedCheck, InProcessOracle, PANIC_CHECK, ShrinkLimits, ShrinkOracle, ShrinkResult, TrialResult, join_check_names,
-    shrink,
+    DEFAULT_MIN_INTERVAL_MS, FailedCheck, InProcessOracle, PANIC_CHECK, ShrinkLimits, ShrinkOracle, ShrinkResult,
+    TrialResult, join_check_names, shrink,
 };
 use schism::sim::SimulationError;
 use schism_viewer::terminal_style::{LINE_WIDTH, wrap_text};
@@ -25,6 +25,8 @@ use std::time::Instant;
 
 /// The suffix in the file name of a shrunk recording.
 const SHRUNK_SUFFIX: &str = "-shrunk";
+/// The shortest interval to remove from a run of simulated processes, where each candidate takes about a second.
+const SLOW_MIN_INTERVAL_MS: u64 = 1000;
 
 /// Arguments of `schism shrink`.
 #[derive(Args)]
@@ -242,6 +244,10 @@ impl ShrinkOracle for CachedOracle<'_> {
 
     fn is_slow(&self) -> bool {
         self.trial.explicit.as_ref().is_some_and(|recording| !explicit_run(recording).programs.is_empty())
+    }
+
+    fn min_interval_ms(&self) -> u64 {
+        if self.is_slow() { SLOW_MIN_INTERVAL_MS } else { DEFAULT_MIN_INTERVAL_MS }
     }
 }
 

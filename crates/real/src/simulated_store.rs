@@ -20,6 +20,9 @@ use std::time::Duration;
 
 /// The interval between status requests to each node. Each request costs the node dozens of system calls.
 const STATUS_INTERVAL: Duration = Duration::from_millis(250);
+/// The maximum delay before a node's programs start. Real nodes never start at the same instant. If they did, each etcd
+/// node would wait a second for each of the others, which listen but do not respond yet.
+const MAX_START_DELAY_MS: u64 = 100;
 /// The interval between pings of a client host's adapter, and their timeout. A simulated process never waits for a CPU.
 const PING_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -96,6 +99,7 @@ impl SimulatedStore {
         let is_first_start = self.started_nodes.borrow_mut().insert(node);
         self.file.iter().for_each(|file| sim_state.record_program(file));
         self.monitor.forget(node);
+        host.sleep(Duration::from_millis(host.random_below(MAX_START_DELAY_MS))).await;
         let processes = self.layout.processes(self.spec, node);
         // Any process of the node may use any of its files.
         let files: BTreeMap<String, String> = processes.iter().flat_map(|process| process.files.clone()).collect();

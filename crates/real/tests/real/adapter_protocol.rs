@@ -30,9 +30,9 @@ install = "pip install fake-client==1.0"
 settings = { bug = "BUG" }
 "#;
 
-/// Returns a command that runs the fake store with the given bug, from outside the system file's directory. `prelude`
-/// is prepended to its source.
-fn prepare(bug: &str, prelude: &str, scenario: &str) -> (Command, TempDir) {
+/// Creates a directory with the scenario in `calm.toml`, and the fake store with the given bug in `store/fake.toml`.
+/// `prelude` is prepended to its source.
+pub(crate) fn write_store(bug: &str, prelude: &str, scenario: &str) -> TempDir {
     let dir = tempfile::tempdir().unwrap();
     let store = dir.path().join("store");
     std::fs::create_dir(&store).unwrap();
@@ -40,6 +40,12 @@ fn prepare(bug: &str, prelude: &str, scenario: &str) -> (Command, TempDir) {
     std::fs::write(store.join("fake.toml"), system).unwrap();
     std::fs::write(store.join("fake_store.py"), format!("{prelude}\n{}", include_str!("fake_store.py"))).unwrap();
     std::fs::write(dir.path().join("calm.toml"), scenario).unwrap();
+    dir
+}
+
+/// Returns a command that runs the fake store on the wall clock.
+fn prepare(bug: &str, prelude: &str, scenario: &str) -> (Command, TempDir) {
+    let dir = write_store(bug, prelude, scenario);
     (command(&dir, "real calm.toml --system store/fake.toml --seed 1 --format json"), dir)
 }
 

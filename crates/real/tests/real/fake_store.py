@@ -1,9 +1,9 @@
 """An in-memory key-value store (`server BUG`) and its adapter (no arguments), each with optional injected bugs."""
 
+import ctypes
 import itertools
 import os
 import pathlib
-import signal
 import socketserver
 import sys
 import threading
@@ -30,7 +30,8 @@ def run_server(bug):
             is_write = f in ("put", "delete") or f == "cas" and found == expected
             if is_write and not (bug == "loses-writes" and number % 3 == 0):
                 data[key] = value
-        (here / "serving").touch()
+        if os.access(here, os.W_OK):  # It is read-only in a simulation.
+            (here / "serving").touch()
         if bug == "responds-late" and number % 15 == 0:
             time.sleep(0.6)
         return found
@@ -54,7 +55,7 @@ class Client:
             if self.bug == "exits":
                 raise ValueError("a bug in the adapter")
             if self.bug == "hangs":
-                os.kill(os.getpid(), signal.SIGSTOP)
+                ctypes.PyDLL(None).pause()  # Holds the interpreter's lock.
             if self.bug == "prints-garbage":
                 os.write(1, b"garbage\n")
             if self.bug == "returns-text":

@@ -1,8 +1,9 @@
-//! Short runs on real processes. Tests that need privileges run with `--include-ignored`.
+//! Short runs on real and simulated processes. Tests that need privileges run with `--include-ignored`.
 
 #![cfg(target_os = "linux")]
 
 mod adapter_protocol;
+mod simulated;
 
 use serde_json::Value;
 use std::collections::BTreeMap;

@@ -99,6 +99,11 @@ impl<'a> ShrinkSearch<'a> {
         self.oracle.is_slow()
     }
 
+    /// Returns [`ShrinkOracle::min_interval_ms`].
+    pub(super) fn min_interval_ms(&self) -> u64 {
+        self.oracle.min_interval_ms()
+    }
+
     /// Allows the failure to be exposed by the unscripted operations that end every run. Returns `true` if this was not
     /// allowed before.
     pub(super) fn allow_unscripted_evidence(&mut self) -> bool {

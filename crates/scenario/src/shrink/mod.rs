@@ -25,7 +25,7 @@ mod random_restart;
 mod tests;
 mod time_reductions;
 
-pub use oracle::{FailedCheck, PANIC_CHECK, ShrinkOracle, TrialResult, join_check_names};
+pub use oracle::{DEFAULT_MIN_INTERVAL_MS, FailedCheck, PANIC_CHECK, ShrinkOracle, TrialResult, join_check_names};
 
 use crate::Scenario;
 use candidate_search::{ShrinkSearch, explicit_run};
@@ -336,15 +336,15 @@ fn reduce_hosts_and_keys(search: &mut ShrinkSearch<'_>) {
 /// Shortens the run and its faults, and rounds their times. Time is removed from the run in intervals no shorter than
 /// about `1 / granularity` of its duration.
 fn reduce_time(search: &mut ShrinkSearch<'_>, granularity: usize) {
-    const SLICE_MS: u64 = 50;
+    let slice_ms = search.min_interval_ms();
     let base = search.best().clone();
     let at_ms = search.best_trial().at_ns.map(|ns| ns / 1_000_000);
     let end_times = time_reductions::candidate_end_times(base.timing.duration_ms, at_ms);
     search.try_candidates(end_times.into_iter().map(|end| time_reductions::truncate(&base, end)));
-    let slices = |scenario: &Scenario| (scenario.timing.duration_ms / SLICE_MS) as usize;
+    let slices = |scenario: &Scenario| (scenario.timing.duration_ms / slice_ms) as usize;
     let min_chunk = (slices(search.best()) / granularity).max(1);
     ddmin(search, min_chunk, slices, |base, from, to| {
-        time_reductions::remove_interval(base, from as u64 * SLICE_MS, to as u64 * SLICE_MS)
+        time_reductions::remove_interval(base, from as u64 * slice_ms, to as u64 * slice_ms)
     });
     loop {
         let base = search.best().clone();

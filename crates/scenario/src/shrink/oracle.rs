@@ -19,7 +19,16 @@ pub trait ShrinkOracle: Sync {
     fn is_slow(&self) -> bool {
         false
     }
+
+    /// Returns the length of the shortest interval that the shrinker tries to remove from a run, in milliseconds.
+    /// Halving it can double the number of candidates.
+    fn min_interval_ms(&self) -> u64 {
+        DEFAULT_MIN_INTERVAL_MS
+    }
 }
+
+/// The default of [`ShrinkOracle::min_interval_ms`].
+pub const DEFAULT_MIN_INTERVAL_MS: u64 = 50;
 
 /// The result of running one shrink candidate.
 #[derive(Debug, Clone, Default, PartialEq)]

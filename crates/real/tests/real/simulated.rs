@@ -1,0 +1,132 @@
+//! The core commands on system files, with the store and adapter in `fake_store.py` as simulated processes. These tests
+//! need Python and user namespaces.
+#![cfg(target_arch = "x86_64")]
+
+use super::adapter_protocol::write_store;
+use super::command;
+use std::io::Write;
+use std::time::Duration;
+use tempfile::TempDir;
+
+const SCENARIO: &str = r#"
+version = 1
+name = "calm"
+title = "One server without faults"
+sites = [{ name = "here", nodes = 1, clients = 1 }]
+timing = { duration_ms = 1500, attempt_timeout_ms = 500 }
+workload = { operations = 20, start_ms = 500, keys = 1, get = 1, put = 1, delete = 0, cas = 0 }
+"#;
+
+const SYSTEM: &str = "--system store/fake.toml";
+
+/// Runs a command, and asserts its exit code and that it prints `expected`. Returns its output on one line.
+#[track_caller]
+fn assert_prints(dir: &TempDir, arguments: &str, code: i32, expected: &str) -> String {
+    let output = command(dir, arguments).output().unwrap();
+    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    let line = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(output.status.code() == Some(code) && line.contains(expected), "{arguments}: {}\n{text}", output.status);
+    line
+}
+
+fn edit(dir: &TempDir, file: &str, from: &str, to: &str) {
+    let path = dir.path().join(file);
+    std::fs::write(&path, std::fs::read_to_string(&path).unwrap().replace(from, to)).unwrap();
+}
+
+fn with_pause_at(at_ms: u64) -> String {
+    format!("{SCENARIO}faults = [{{ fault = 'pause', target = '@leader', at_ms = {at_ms}, for_ms = 100 }}]")
+}
+
+#[test]
+fn correct_store_passes_and_is_deterministic() {
+    let dir = write_store("none", "", SCENARIO);
+    let output = assert_prints(&dir, &format!("sweep calm.toml {SYSTEM} --seeds 1 --format json"), 0, r#""acked":20,"#);
+    assert!(output.contains(r#""compared":1"#) && output.contains(r#""differing":[]"#), "{output}");
+}
+
+#[test]
+fn broken_store_fails_shrinks_and_replays_until_its_script_changes() {
+    let dir = write_store("loses-writes", "", SCENARIO);
+    edit(&dir, "store/fake_store.py", "and number % 3 == 0", "and True");
+    let reproduce = format!("replay failure.toml {SYSTEM}");
+    assert_prints(&dir, &format!("run calm.toml {SYSTEM} --out failure.toml"), 1, &reproduce);
+    for command in ["replay", "shrink", "sweep"] {
+        assert_prints(&dir, &format!("{command} failure.toml"), 64, &format!("in that file, pass {SYSTEM}"));
+    }
+    let shrink = format!("shrink failure.toml {SYSTEM} --budget 16 --jobs 1 --out small.toml --format json");
+    let shrunk: serde_json::Value = serde_json::from_str(&assert_prints(&dir, &shrink, 0, "")).unwrap();
+    assert!(shrunk["operations_after"].as_u64().unwrap() < 10, "{shrunk}");
+
+    let replay = format!("replay small.toml {SYSTEM}");
+    assert_prints(&dir, &replay, 1, "identical: all events");
+    edit(&dir, "store/fake_store.py", "and True", "and False");
+    let output = assert_prints(&dir, &replay, 0, "store/fake_store.py differs from the recorded program");
+    assert!(!output.contains("not deterministic") && output.matches("recorded program").count() == 1, "{output}");
+}
+
+#[test]
+fn expectation_of_the_system_file_applies() {
+    let dir = write_store("loses-writes", "", SCENARIO);
+    edit(
+        &dir,
+        "store/fake.toml",
+        "[protocol]",
+        "expect.calm = { safety = 'violated', because = 'A bug.' }\n[protocol]",
+    );
+    assert_prints(&dir, "compare calm.toml --systems store/fake.toml", 0, "safety violation, as expected");
+}
+
+#[test]
+fn fault_finds_the_leader_but_must_not_precede_readiness() {
+    let run = format!("run calm.toml {SYSTEM}");
+    let dir = write_store("loses-writes", "", &with_pause_at(1000));
+    assert_prints(&dir, &run, 1, "1 pause");
+    std::fs::write(dir.path().join("calm.toml"), with_pause_at(10)).unwrap();
+    assert_prints(&dir, &run, 2, "not ready when the first fault started at 0.010 s");
+    edit(&dir, "store/fake_store.py", r#""ready": True"#, r#""ready": False"#);
+    assert_prints(&dir, &run, 2, "never became ready: n1 reports that it is not ready");
+}
+
+#[test]
+fn limit_of_the_simulator_stops_every_command_without_a_verdict() {
+    let dir = write_store("none", "import signal; signal.raise_signal(signal.SIGSTOP)", SCENARIO);
+    for command in ["run", "shrink", "sweep"] {
+        let output = assert_prints(&dir, &format!("{command} calm.toml {SYSTEM}"), 70, "does not support signals");
+        assert_eq!(output.matches("cannot simulate").count(), 1, "{output}");
+    }
+}
+
+#[test]
+fn runs_that_differ_are_a_limit() {
+    let prelude = "import xmlrpc.client as rpc; rpc.Transport.user_agent = str(len(open(__file__ + '.log').read()))";
+    let dir = write_store("none", prelude, SCENARIO);
+    let mut log = std::fs::File::create(dir.path().join("store/fake_store.py.log")).unwrap();
+    let sweep = format!("sweep calm.toml {SYSTEM} --seeds 1");
+    std::thread::scope(|scope| {
+        let sweep = scope.spawn(|| assert_prints(&dir, &sweep, 70, "two runs differ, which is a limit"));
+        // The messages contain the length of a file that keeps growing.
+        while !sweep.is_finished() {
+            log.write_all(b".").unwrap();
+            std::thread::sleep(Duration::from_millis(1));
+        }
+    });
+}
+
+#[test]
+fn system_that_does_not_work_is_an_error() {
+    let run = format!("run calm.toml {SYSTEM}");
+    for (bug, prelude, message) in [
+        ("cannot-start", "", "n1 could not start: `python3` on n1 exited (exit status: 1): the log is corrupt"),
+        ("none", "import sys; sys.argv[1:] or __import__('fake')", "dependencies with: pip install fake-client==1.0"),
+        ("hangs", "", "did not respond to \"ping\""),
+    ] {
+        assert_prints(&write_store(bug, prelude, &SCENARIO.replace("1500", "3000")), &run, 70, message);
+    }
+    let dir = write_store("none", "", SCENARIO);
+    assert_prints(&dir, &format!("run split-brain {SYSTEM}"), 70, "fake is a single server");
+    edit(&dir, "store/fake.toml", r#"{ command = ["python3""#, r#"{ command = ["absent""#);
+    assert_prints(&dir, &run, 70, "program `absent` not found; to install it for fake: install python3");
+    edit(&dir, "store/fake.toml", "title", "titel");
+    assert_prints(&dir, &run, 64, "store/fake.toml: TOML parse error at line 4");
+}
