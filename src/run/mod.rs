@@ -193,7 +193,10 @@ fn run_plan(
     }
     let check_external_failure =
         || cluster.external_failure().map_or(Ok(()), |reason| Err(RunError::ExternalFailure(reason)));
-    check_external_failure()?;
+    // A program that the simulator has given up on also looks like one that has failed.
+    if !matches!(simulated, Err(SimulationError::Aborted(_))) {
+        check_external_failure()?;
+    }
     let (mut output, history) = simulated?;
     plan.spec.schedule = std::mem::take(&mut output.schedule);
     let run = verdict_checks::check_run(scenario, target, plan, output, history, options);

@@ -197,7 +197,7 @@ pub(crate) fn load_system_spec(name_or_path: &str) -> Result<SystemSpec, SystemS
     let mut spec = SystemSpec::parse(name_or_path, &text)?;
     if let ClientProtocol::Adapter(config) = &mut spec.protocol {
         let file = std::path::absolute(name_or_path).map_err(|error| invalid(error.to_string()))?;
-        config.directory = Some(file.with_file_name(".").join(config.directory.take().unwrap_or_default()));
+        config.directory = Some(file.with_file_name("").join(config.directory.take().unwrap_or_default()));
     }
     Ok(spec)
 }
