@@ -2,9 +2,8 @@
 
 use super::exit_status::CliError;
 use super::recording_files::build_id;
-use super::seed_runner::SeedError;
 use super::terminal::Terminal;
-use super::worker_process::{self, SeedRequest, SeedResponse, WorkerSetup};
+use super::worker_process::{self, SeedError, SeedRequest, SeedResponse, WorkerSetup};
 use schism::report::atomic_file::add_path_to_error;
 use schism::report::json_lines;
 use schism::report::recording_file;

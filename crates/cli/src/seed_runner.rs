@@ -6,13 +6,12 @@
 
 use super::determinism_check::PROGRAM_NONDETERMINISM;
 use super::warn::warn;
-use super::worker_process::{self, SeedRequest, SeedResponse, WorkerSetup};
+use super::worker_process::{self, SeedError, SeedRequest, SeedResponse, WorkerSetup};
 use schism::rng::seed_range::SeedRange;
 use schism::run::{RunOptions, RunOutcome, System};
 use schism::scenario::Scenario;
 use schism::sweep::worker_pool::WorkerPool;
 use schism::sweep::worker_process::WorkerError;
-use serde::{Deserialize, Serialize};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -42,28 +41,6 @@ pub(crate) struct CompletedSeed {
     /// The result of the determinism check, or `None` if the seed was not sampled. An error describes how the two runs
     /// differed.
     pub determinism: Option<Result<(), String>>,
-}
-
-/// The reason why a seed produced no outcome.
-#[derive(Serialize, Deserialize)]
-pub(crate) enum SeedError {
-    /// The simulator has reached a limit, or an external program does not work. This ends the sweep.
-    External(String),
-    /// The harness returned an error or panicked.
-    Harness(String),
-    /// The worker process crashed.
-    Crashed(String),
-    /// The seed exceeded its wall-clock timeout.
-    TimedOut,
-}
-
-impl std::fmt::Display for SeedError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(match self {
-            SeedError::External(reason) | SeedError::Harness(reason) | SeedError::Crashed(reason) => reason,
-            SeedError::TimedOut => "timed out",
-        })
-    }
 }
 
 /// A runner for the seeds of one sweep.

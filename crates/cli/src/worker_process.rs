@@ -5,7 +5,6 @@
 
 use super::exit_status::{CliError, CommandStatus};
 use super::run_options;
-use super::seed_runner::SeedError;
 use super::stop_signals::InterruptFlag;
 use schism::report::{json_lines, recording_file};
 use schism::run::{RunOptions, System, Verdict, run};
@@ -48,6 +47,28 @@ pub(crate) struct SeedResponse {
     pub trace: Option<Vec<u8>>,
     /// Whether any program ran as a simulated process.
     pub has_programs: bool,
+}
+
+/// The reason why a seed produced no outcome.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum SeedError {
+    /// The simulator has reached a limit, or an external program does not work. This ends the sweep.
+    External(String),
+    /// The harness returned an error or panicked.
+    Harness(String),
+    /// The worker process crashed.
+    Crashed(String),
+    /// The seed exceeded its wall-clock timeout.
+    TimedOut,
+}
+
+impl std::fmt::Display for SeedError {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
+            SeedError::External(reason) | SeedError::Harness(reason) | SeedError::Crashed(reason) => reason,
+            SeedError::TimedOut => "timed out",
+        })
+    }
 }
 
 impl WorkerSetup {
