@@ -1,11 +1,10 @@
 //! The hashes of the programs that ran as simulated processes. A recording replays identically only with the same
 //! programs.
 
-use schism_sim::host::lock;
 use schism_trace::digest::{self, Digest};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
+use std::sync::{Mutex, PoisonError};
 use std::time::SystemTime;
 
 /// The hash of each executable and script of a run, by path.
@@ -19,7 +18,7 @@ pub fn hash_programs(paths: &BTreeSet<PathBuf>) -> ProgramHashes {
 fn hash_file(path: &Path) -> Option<Digest> {
     static CACHE: Mutex<BTreeMap<(PathBuf, SystemTime), Digest>> = Mutex::new(BTreeMap::new());
     let key = (path.to_owned(), path.metadata().ok()?.modified().ok()?);
-    let mut cache = lock(&CACHE);
+    let mut cache = CACHE.lock().unwrap_or_else(PoisonError::into_inner);
     if !cache.contains_key(&key) {
         cache.insert(key.clone(), digest::compute_bytes(&std::fs::read(path).ok()?));
     }
