@@ -15,6 +15,7 @@ use schism::host::Host;
 use schism::host::stream::Stream;
 use schism::kv::{Command, KvStore, Op, Response};
 use schism::trace::EventKind;
+use serde::{Serialize, de::DeserializeOwned};
 use std::process::{Command as Process, Output};
 use std::sync::{Arc, Mutex};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -56,6 +57,17 @@ async fn read_frame(stream: &mut Stream) -> Option<Vec<u8>> {
 async fn write_frame(stream: &mut Stream, bytes: &[u8]) -> Option<()> {
     stream.write_u32(bytes.len() as u32).await.ok()?;
     stream.write_all(bytes).await.ok()
+}
+
+/// Sends a request to port 7 of `node` on a new connection, and waits for the response.
+async fn send_request<R: DeserializeOwned>(client: &Host, node: &str, request: &impl Serialize) -> CallResult<R> {
+    let mut stream = match client.connect(node, 7).await {
+        Ok(stream) => stream,
+        Err(error) => return error.into(),
+    };
+    write_frame(&mut stream, &postcard::to_stdvec(request).unwrap()).await;
+    let Some(response) = read_frame(&mut stream).await else { return CallResult::Unknown };
+    CallResult::Ok(postcard::from_bytes(&response).unwrap())
 }
 
 impl Service for SingleServer {
@@ -128,7 +140,7 @@ impl Service for SingleServer {
 }
 
 /// A guard that records an event when dropped, which exposes the order in which a crash drops tasks.
-struct DropRecorder(Host, u32);
+pub(crate) struct DropRecorder(pub Host, pub u32);
 
 impl Drop for DropRecorder {
     fn drop(&mut self) {

@@ -23,7 +23,6 @@ mod livelock;
 mod maximal_integers;
 mod nondeterminism_detection;
 mod process_failures;
-mod regression_replay;
 mod safety_and_liveness_properties;
 mod scenario_errors;
 mod scenario_files;

@@ -1,16 +1,14 @@
 //! Tests that the determinism check detects nondeterminism. When a source of nondeterminism is injected into a small
 //! cluster, repeated runs must differ. Without one, they must be identical.
 
-use schism::clients::{ClientLoadConfig, ClusterSimulation};
-use schism::fault::active_faults::{SiteSpec, Topology};
-use schism::fault::kinds::Crash;
-use schism::fault::schedule::{Fault, FaultSchedule, MessageChaos, Target};
+use crate::harness::DropRecorder;
+use schism::clients::ClusterSimulation;
 use schism::host::rpc_transport::RpcRequest;
 use schism::host::{Host, host_task};
-use schism::kv::{ApplyResult, Command, Key, KvStore, Op, Value};
-use schism::run::{RunPlan, determinism_check};
-use schism::scenario::ScriptedOp;
-use schism::sim::{SimulationSpec, simulate};
+use schism::kv::{ApplyResult, Command, Key, KvStore, Value};
+use schism::run::{build_plan, determinism_check};
+use schism::scenario::Scenario;
+use schism::sim::simulate;
 use schism::systems::client_protocol::{ClientReply, ClientRequest};
 use schism::systems::{Cluster, ProcessFuture};
 use schism::trace::digest::{Digest, DigestHasher};
@@ -42,15 +40,6 @@ struct LeakyCluster {
 }
 
 static PROCESS_COUNTER: AtomicU64 = AtomicU64::new(0);
-
-/// A guard that records an event when dropped, which exposes the order in which a crash drops tasks.
-struct DropRecorder(Host, u32);
-
-impl Drop for DropRecorder {
-    fn drop(&mut self) {
-        self.0.record(EventKind::Sync { writes: self.1 });
-    }
-}
 
 impl LeakyCluster {
     fn peers(&self) -> Vec<HostId> {
@@ -139,46 +128,20 @@ impl LeakyCluster {
     }
 }
 
-fn plan(seed: u64) -> RunPlan {
-    let site = SiteSpec { name: "here".into(), nodes: 4, has_clients: true, is_witness: false };
-    let topology = Topology::from_sites([site]);
-    let hosts = topology.host_count();
-    let script = (0..60u32).map(|id| ScriptedOp {
-        id,
-        client: id % 2,
-        at_us: 200_000 + u64::from(id) * 10_000,
-        op: Op::Put { key: Key(id % 3), value: u64::from(id) + 1 },
-        fixed_expectation: false,
-    });
-    let target = |name: &str| Target(name.to_owned());
-    let crash = Fault { at_ms: 500, for_ms: Some(200), kind: Crash { target: target("n3") }.into(), when: None };
-    let spec = SimulationSpec {
-        simulator: schism::sim::SimulatorKind::Turmoil,
-        seed,
-        tick_ms: 1,
-        duration_ms: 1000,
-        latency_ns: vec![1_000_000; hosts * hosts],
-        baseline: MessageChaos { loss_ppm: 20_000, reorder_ppm: 50_000, reorder_ms: 20, ..MessageChaos::default() },
-        schedule: FaultSchedule { faults: vec![crash] },
-        patterns: Default::default(),
-        message_faults: None,
-        topology,
-    };
-    let load = ClientLoadConfig {
-        clients: vec![2],
-        script: script.collect(),
-        keys: 3,
-        is_ticket_sale: false,
-        attempt_timeout_ms: 500,
-        operation_timeout_ms: 2000,
-        leader_read_interval_ms: None,
-        recovery_ms: 12_000,
-    };
-    RunPlan { spec, load }
-}
+const SCENARIO: &str = r#"
+version = 1
+name = "leaks"
+title = "A node crashes while clients write"
+sites = [{ name = "here", nodes = 4, clients = 2 }]
+latency = { local_ms = 1 }
+timing = { duration_ms = 1000 }
+workload = { operations = 60, start_ms = 200, keys = 3, get = 0, cas = 0 }
+messages = { loss_ppm = 20_000, reorder_ppm = 50_000, reorder_ms = 20 }
+faults = [{ fault = "crash", at_ms = 500, for_ms = 200, target = "n3" }]
+"#;
 
 fn simulate_with(leak: NondeterminismSource, seed: u64) -> Trace {
-    let plan = plan(seed);
+    let plan = build_plan(&Scenario::parse("leaks", SCENARIO).unwrap(), seed);
     let nodes = plan.spec.topology.node_ids().collect();
     let cluster = LeakyCluster { leak, nodes, store: Arc::default(), started: Instant::now() };
     let clients = ClusterSimulation::new(&plan.spec, &plan.load, Arc::new(cluster), None);

@@ -38,7 +38,7 @@ mod tests {
 
     #[test]
     fn outcome_round_trips_through_json() {
-        let run = test_fixtures::run(&test_fixtures::scenario(), "dual-primary", 7);
+        let run = test_fixtures::failing_run();
         let text = outcome_to_json_line(&run.outcome);
         let value: Value = serde_json::from_str(&text).unwrap();
         assert_eq!((value["schema"].as_u64(), value["kind"].as_str()), (Some(1), Some("outcome")));

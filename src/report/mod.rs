@@ -1,6 +1,7 @@
 //! Output formats for runs: recordings, JSON Lines and HTML reports.
 
 pub mod atomic_file;
+pub mod availability;
 pub mod html;
 pub mod json_lines;
 pub mod recording_file;

@@ -189,7 +189,7 @@ mod tests {
 
     #[test]
     fn trace_round_trips_and_corruption_is_detected() {
-        let trace = test_fixtures::run(&test_fixtures::scenario(), "raft", 7).trace;
+        let trace = test_fixtures::passing_run().trace;
         let bytes = encode_trace(&trace, "build 1");
         assert_eq!(decode_trace(&*bytes), Some(RecordedTrace { build: "build 1".into(), trace }));
         assert_eq!(decode_trace(&bytes[1..]), None);
@@ -198,7 +198,7 @@ mod tests {
 
     #[test]
     fn different_recordings_have_different_file_names() {
-        let run = test_fixtures::run(&test_fixtures::scenario(), "raft", 7);
+        let run = test_fixtures::passing_run();
         let (first, mut second) = (run.to_recording(), run.to_recording());
         second.title.push('.');
         let [first, again, second] = [&first, &first, &second].map(|recorded| recording_file_name(recorded, "-shrunk"));

@@ -345,61 +345,55 @@ fn describe_missed_bound(bound: &AvailabilityBound, outcome: &RunOutcome) -> Opt
 mod tests {
     use super::*;
     use crate::check::{Certificate, Violation};
-    use crate::report::test_fixtures;
+    use crate::report::test_fixtures::{SPLIT_BRAIN, passing_run, scenario};
     use crate::run::{OperationCounts, SiteAvailability};
 
-    fn sample_runs() -> (Scenario, Vec<CompletedRun>) {
-        let scenario = test_fixtures::scenario();
-        let runs = ["raft", "dual-primary"].map(|system| test_fixtures::run(&scenario, system, 7)).to_vec();
-        (scenario, runs)
+    /// Compares a passing run with a copy in which operations 115, 167 and 190 have an unknown outcome.
+    fn compare_with_unknown_outcomes(violations: Vec<Violation>) -> SystemComparison {
+        let mut changed = passing_run();
+        let operations = changed.history.operations.iter_mut();
+        for operation in operations.filter(|operation| [115, 167, 190].contains(&operation.id)) {
+            operation.status = OperationStatus::Info;
+        }
+        changed.outcome.violations = violations;
+        compare_runs(&scenario(), vec![passing_run(), changed])
     }
 
     #[test]
     fn first_differences_have_the_lowest_ids() {
-        let (scenario, runs) = sample_runs();
-        let comparison = compare_runs(&scenario, runs);
+        // Operation 164 has the same result in both runs.
+        let certificate = Certificate { operations: vec![164, 167, 190], ..Certificate::default() };
+        let comparison = compare_with_unknown_outcomes(vec![Violation { check: CheckName::SplitBrain, certificate }]);
         let available = comparison.first_availability_difference.unwrap();
-        // The partition starts at 8 s. #215, scheduled at 8.020 s, is the first operation that only one system served.
-        assert_eq!((available.operation, available.client), (215, 5));
-        assert_eq!(available.results[0].status, CompletionStatus::Info);
-        assert_eq!(
-            (available.results[1].status, available.results[1].by.as_deref()),
-            (CompletionStatus::Ok, Some("n4"))
-        );
-        // The certificate involves #264, which has the same result on both systems, and #267, which does not.
-        assert_eq!(comparison.first_safety_difference.unwrap().operation, 267);
-        assert!(comparison.as_expected, "{:?}", comparison.unexpected);
+        assert_eq!((available.operation, available.client), (115, 0));
+        let results: Vec<_> = available.results.iter().map(|result| (result.status, result.by.as_deref())).collect();
+        assert_eq!(results, [(CompletionStatus::Ok, Some("n1")), (CompletionStatus::Info, None)]);
+        assert_eq!(comparison.first_safety_difference.unwrap().operation, 167);
     }
 
     #[test]
     fn latency_is_not_a_difference() {
-        let scenario = test_fixtures::scenario();
-        let first = test_fixtures::run(&scenario, "raft", 7);
-        let mut second = first.clone();
-        second.history.operations.iter_mut().for_each(|operation| operation.end_ns += 1);
-        let comparison = compare_runs(&scenario, vec![first, second]);
+        let mut slower = passing_run();
+        slower.history.operations.iter_mut().for_each(|operation| operation.end_ns += 1);
+        let comparison = compare_runs(&scenario(), vec![passing_run(), slower]);
         assert_eq!(comparison.first_availability_difference, None);
         assert_eq!(comparison.first_safety_difference, None);
     }
 
     #[test]
     fn different_results_without_a_violation_are_not_unsafe() {
-        let scenario = test_fixtures::scenario();
-        let first = test_fixtures::run(&scenario, "raft", 7);
-        // A different seed changes the values read in the fixture, without adding a violation.
-        let second = test_fixtures::run(&scenario, "raft", 8);
-        let comparison = compare_runs(&scenario, vec![first, second]);
-        assert_eq!(comparison.first_safety_difference, None);
+        assert_eq!(compare_with_unknown_outcomes(Vec::new()).first_safety_difference, None);
     }
 
     #[test]
     fn each_kind_of_unmet_expectation_is_reported() {
-        let (mut scenario, mut runs) = sample_runs();
+        assert!(SPLIT_BRAIN.as_expected, "{:?}", SPLIT_BRAIN.unexpected);
+        let (mut scenario, mut runs) = (scenario(), SPLIT_BRAIN.runs.clone());
         let unmet = |scenario: &Scenario, run: &CompletedRun| unmet_expectations(scenario, &run.outcome).join("; ");
         assert_eq!(unmet(&scenario, &runs[0]), "");
 
         scenario.expect.insert("dual-primary".into(), SystemExpectation::default());
-        assert!(unmet(&scenario, &runs[1]).contains("was expected to be safe, but: client 0 put"));
+        assert!(unmet(&scenario, &runs[1]).contains("was expected to be safe, but: n1 (term 0) acknowledged"));
         scenario.expect.remove("dual-primary");
         assert!(unmet(&scenario, &runs[1]).contains("was expected to be safe"), "safety is the default");
 
@@ -425,27 +419,27 @@ mod tests {
         let availability = |site: &str, served_in_time| SiteAvailability {
             site: site.into(),
             during: "faults".into(),
-            from_ms: 8000,
-            until_ms: 20_000,
+            from_ms: 6000,
+            until_ms: 18_000,
             served: OperationCounts { offered: 200, served_in_time, late: 0, unserved: 200 - served_in_time },
         };
-        runs[0].outcome.availability = vec![availability("west", 189), availability("east", 21)];
+        runs[0].outcome.availability = vec![availability("east", 119), availability("west", 11)];
         let both = unmet(&scenario, &runs[0]);
         assert!(
-            both.contains("at least 95.0 % of the operations at west")
-                && both.contains("at most 10.0 % of the operations at east"),
+            both.contains("at least 60.0 % of the operations at east")
+                && both.contains("at most 5.0 % of the operations at west"),
             "{both}"
         );
-        runs[0].outcome.availability = vec![availability("west", 190), availability("east", 20)];
+        runs[0].outcome.availability = vec![availability("east", 120), availability("west", 10)];
         assert_eq!(unmet(&scenario, &runs[0]), "");
         runs[0].outcome.availability.pop();
-        assert!(unmet(&scenario, &runs[0]).contains("no operation was offered at east"));
+        assert!(unmet(&scenario, &runs[0]).contains("no operation was offered at west"));
     }
 
     #[test]
     fn tolerance_applies_to_systems_that_inherit_expectations() {
-        let mut scenario = test_fixtures::scenario();
-        let mut outcome = test_fixtures::run(&scenario, "raft-memory", 7).outcome;
+        let mut scenario = scenario();
+        let mut outcome = RunOutcome { system: "raft-memory".into(), ..passing_run().outcome };
         outcome.violations.push(Violation { check: CheckName::ConnectedMajority, certificate: Certificate::default() });
         assert_eq!(unmet_expectations(&scenario, &outcome).len(), 1);
         let known = SweepTolerance { unavailable_percent: 5, inconclusive_percent: 0, because: "Known.".into() };
@@ -455,7 +449,7 @@ mod tests {
 
     #[test]
     fn inconclusive_run_is_not_as_expected() {
-        let (scenario, mut runs) = sample_runs();
+        let (scenario, mut runs) = (scenario(), SPLIT_BRAIN.runs.clone());
         runs[0].outcome.verdict = Verdict::Inconclusive;
         runs[0].outcome.inconclusive = vec!["too few operations".into()];
         let comparison = compare_runs(&scenario, runs);

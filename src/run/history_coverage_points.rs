@@ -133,24 +133,16 @@ impl ClientCoverage {
 mod tests {
     use super::*;
     use crate::history::{Acknowledger, Operation, OperationStatus};
-    use crate::kv::{Key, Op, RequestId, Response};
+    use crate::kv::{Key, Op, Response};
     use crate::trace::{KeyScope, MessageKind};
 
     const CLIENT: HostId = HostId(3);
 
     fn write(end_ms: u64, node: u16) -> Operation {
         let by = Some(Acknowledger { node: HostId(node), term: 0 });
-        Operation {
-            id: end_ms as u32,
-            client: 0,
-            request_id: RequestId { session: 1, sequence: 1 },
-            op: Op::Put { key: Key(0), value: end_ms },
-            planned_ns: 0,
-            start_ns: 0,
-            end_ns: end_ms * 1_000_000,
-            status: OperationStatus::Ok { outcome: Response::Done, by },
-            attempts: 1,
-        }
+        let (op, status) =
+            (Op::Put { key: Key(0), value: end_ms }, OperationStatus::Ok { outcome: Response::Done, by });
+        Operation { id: end_ms as u32, ..Operation::new(0, op, 0..end_ms * 1_000_000, status) }
     }
 
     fn counts(writes: &[(u64, u16)], events: &[(u64, HostId, EventKind)]) -> Vec<u64> {

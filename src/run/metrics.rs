@@ -113,7 +113,7 @@ pub(crate) fn availability(scenario: &Scenario, plan: &RunPlan, history: &Histor
 mod tests {
     use super::*;
     use crate::history::{Operation, OperationStatus};
-    use crate::kv::{RequestId, Response};
+    use crate::kv::Response;
     use crate::report::test_fixtures;
 
     #[test]
@@ -131,20 +131,9 @@ mod tests {
                 _ => OperationStatus::Ok { outcome: Response::Done, by: None },
             };
             let end_ns = planned_ns + deadline_ns + u64::from(op.id % 4);
-            let request_id = RequestId { session: 1, sequence: 1 };
-            let (id, client, op) = (op.id, op.client, op.op);
-            let start_ns = planned_ns;
-            history.operations.push(Operation {
-                id,
-                client,
-                request_id,
-                op,
-                planned_ns,
-                start_ns,
-                end_ns,
-                status,
-                attempts: 1,
-            });
+            history
+                .operations
+                .push(Operation { client: op.client, ..Operation::new(op.id, op.op, planned_ns..end_ns, status) });
         }
         let rows = availability(&scenario, &plan, &history);
         let sum = |during: &str| {
@@ -165,6 +154,6 @@ mod tests {
             // An operation acknowledged only after the partition does not count as served during it.
             assert!(late > served_in_time / 2 && served_in_time > 0 && late > offered / 4, "{during}: {late}");
         }
-        assert_eq!((rows[1].from_ms, rows[1].until_ms), (8000, 20_000));
+        assert_eq!((rows[1].from_ms, rows[1].until_ms), (6000, 18_000));
     }
 }

@@ -247,7 +247,6 @@ pub struct RunOutcome {
     /// The simulated seconds during which two or more nodes acted as leader for the same keys.
     pub leader_overlap_s: f64,
     /// The simulated seconds during which two such leaders both acknowledged writes.
-    #[serde(default)]
     pub two_writers_s: f64,
     /// The number of scripted operations that each node acknowledged. The counts add up to `acked`.
     pub acks_by_node: BTreeMap<String, u64>,
@@ -256,7 +255,6 @@ pub struct RunOutcome {
     /// Milliseconds from the end of the workload and the faults until every client's final requests were served.
     pub recovered_ms: Option<u64>,
     /// The write outage for each fault.
-    #[serde(default)]
     pub outages: Vec<WriteOutage>,
     /// The duration of the run, in simulated seconds.
     pub simulated_s: f64,

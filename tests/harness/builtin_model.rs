@@ -1,6 +1,6 @@
 //! Tests a service against a built-in model, so that only the service needs to be written.
 
-use super::{failure_output, read_frame, write_frame};
+use super::{failure_output, read_frame, send_request, write_frame};
 use schism::prelude::*;
 use schism::run::{RunOptions, Verdict, run_target};
 use std::sync::{Arc, Mutex};
@@ -55,13 +55,7 @@ impl Service for LogService {
         if call.node != "n1" {
             return CallResult::Refused { leader_hint: Some("n1".into()) };
         }
-        let mut stream = match client.connect(call.node, 7).await {
-            Ok(stream) => stream,
-            Err(error) => return error.into(),
-        };
-        write_frame(&mut stream, &postcard::to_stdvec(call.op).unwrap()).await;
-        let response = read_frame(&mut stream).await;
-        response.map_or(CallResult::Unknown, |response| CallResult::Ok(postcard::from_bytes(&response).unwrap()))
+        send_request(client, call.node, call.op).await
     }
 }
 

@@ -1,6 +1,6 @@
 //! Scripted tests, whose code sends requests and injects partitions and crashes.
 
-use super::{InjectedBug, SingleServer, failure_output, read_frame, single_server, write_frame};
+use super::{InjectedBug, SingleServer, failure_output, read_frame, send_request, single_server, write_frame};
 use schism::fault::kinds::{Clock, Flapping, Wipe};
 use schism::host::block_device::BlockDevice;
 use schism::prelude::*;
@@ -109,14 +109,7 @@ impl Service for Log {
     }
 
     async fn call(&self, client: &Host, call: CallRequest<'_, LogRequest>) -> CallResult<Vec<u32>> {
-        let mut stream = match client.connect(call.node, 7).await {
-            Ok(stream) => stream,
-            Err(error) => return error.into(),
-        };
-        write_frame(&mut stream, &postcard::to_stdvec(call.op).unwrap()).await;
-        read_frame(&mut stream)
-            .await
-            .map_or(CallResult::Unknown, |log| CallResult::Ok(postcard::from_bytes(&log).unwrap()))
+        send_request(client, call.node, call.op).await
     }
 }
 

@@ -1,7 +1,7 @@
 //! Tests with services that behave like typical third-party code: they lack idempotency keys, issue tokens, use
 //! randomness and print output.
 
-use super::{failure_output, read_frame, run, write_frame};
+use super::{failure_output, read_frame, run, send_request, write_frame};
 use schism::prelude::*;
 use schism::run::{RunOptions, Verdict, run_target};
 use serde::{Deserialize, Serialize};
@@ -91,13 +91,7 @@ impl Service for Counter {
     }
 
     async fn call(&self, client: &Host, call: CallRequest<'_, CounterOp>) -> CallResult<u64> {
-        let mut stream = match client.connect(call.node, 7).await {
-            Ok(stream) => stream,
-            Err(error) => return error.into(),
-        };
-        write_frame(&mut stream, &postcard::to_stdvec(call.op).unwrap()).await;
-        let Some(response) = read_frame(&mut stream).await else { return CallResult::Unknown };
-        CallResult::Ok(postcard::from_bytes(&response).unwrap())
+        send_request(client, call.node, call.op).await
     }
 
     fn is_idempotent(&self, _op: &CounterOp) -> bool {
@@ -337,13 +331,7 @@ impl Service for Locks {
     }
 
     async fn call(&self, client: &Host, call: CallRequest<'_, LockOp>) -> CallResult<LockResponse> {
-        let mut stream = match client.connect(call.node, 7).await {
-            Ok(stream) => stream,
-            Err(error) => return error.into(),
-        };
-        write_frame(&mut stream, &postcard::to_stdvec(call.op).unwrap()).await;
-        let Some(response) = read_frame(&mut stream).await else { return CallResult::Unknown };
-        CallResult::Ok(postcard::from_bytes(&response).unwrap())
+        send_request(client, call.node, call.op).await
     }
 }
 

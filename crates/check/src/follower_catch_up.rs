@@ -93,7 +93,7 @@ impl ReplicationProgress {
 mod tests {
     use super::*;
     use crate::history::{Operation, OperationStatus};
-    use schism_trace::kv::{Key, Op, RequestId};
+    use schism_trace::kv::{Key, Op};
     use schism_trace::{Event, HostSet, LogPosition};
 
     const PARAMS: CatchUpParams = CatchUpParams { last_fault_end_ns: 100, limit_ns: 50, required: true };
@@ -119,16 +119,9 @@ mod tests {
         steps.sort_by_key(|(t_ns, ..)| *t_ns);
         let event = |(t_ns, host, kind): (u64, u16, EventKind)| Event { t_ns, host: HostId(host), seq: 0, kind };
         let trace = Trace { nodes: 3, events: steps.into_iter().map(event).collect(), ..Trace::default() };
-        let operation = |start_ns: &u64| Operation {
-            id: 0,
-            client: 0,
-            request_id: RequestId { session: 0, sequence: 0 },
-            op: Op::Get { key: Key(1) },
-            planned_ns: *start_ns,
-            start_ns: *start_ns,
-            end_ns: if *start_ns == NEVER_ENDS_NS { u64::MAX } else { start_ns + 5 },
-            status: OperationStatus::Info,
-            attempts: 1,
+        let operation = |&start_ns: &u64| {
+            let end_ns = if start_ns == NEVER_ENDS_NS { u64::MAX } else { start_ns + 5 };
+            Operation::new(0, Op::Get { key: Key(1) }, start_ns..end_ns, OperationStatus::Info)
         };
         check(&History { operations: request_times_ns.iter().map(operation).collect() }, &trace, params)
             .map(|violation| violation.certificate)

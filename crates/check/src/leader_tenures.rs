@@ -188,7 +188,9 @@ pub fn acks_by_node(history: &History, trace: &Trace) -> BTreeMap<String, u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::history::{Acknowledger, OperationStatus};
     use schism_trace::Event;
+    use schism_trace::kv::{Key, Op, Response};
 
     fn trace(steps: &[(u64, u16, EventKind)]) -> Trace {
         let event = |(seq, (t_ns, host, kind)): (usize, &(u64, u16, EventKind))| Event {
@@ -207,6 +209,12 @@ mod tests {
 
     fn role(role: Role, shard: u16, term: u64) -> EventKind {
         EventKind::Role { role, scope: KeyScope::Shard(shard), term }
+    }
+
+    fn put(node: u16, start_ns: u64, end_ns: u64) -> Operation {
+        let by = Some(Acknowledger { node: HostId(node), term: u64::from(node) });
+        let status = OperationStatus::Ok { outcome: Response::Done, by };
+        Operation::new(0, Op::Put { key: Key(1), value: start_ns }, start_ns..end_ns, status)
     }
 
     #[test]
@@ -240,22 +248,7 @@ mod tests {
 
     #[test]
     fn acks_by_node_lists_every_node() {
-        use crate::history::{Acknowledger, OperationStatus};
-        let acked_by = |node| Operation {
-            id: 0,
-            client: 0,
-            request_id: schism_trace::kv::RequestId { session: 1, sequence: 1 },
-            op: schism_trace::kv::Op::Get { key: schism_trace::kv::Key(1) },
-            planned_ns: 0,
-            start_ns: 0,
-            end_ns: 1,
-            status: OperationStatus::Ok {
-                outcome: schism_trace::kv::Response::Value(None),
-                by: Some(Acknowledger { node: HostId(node), term: 1 }),
-            },
-            attempts: 1,
-        };
-        let history = History { operations: vec![acked_by(3), acked_by(1), acked_by(3)] };
+        let history = History { operations: vec![put(3, 0, 1), put(1, 0, 1), put(3, 0, 1)] };
         let acks = BTreeMap::from([("n1".to_owned(), 1), ("n2".to_owned(), 0), ("n3".to_owned(), 2)]);
         assert_eq!(acks_by_node(&history, &trace(&[])), acks);
     }
@@ -283,22 +276,6 @@ mod tests {
 
     #[test]
     fn concurrent_writers_count_only_while_both_accept_new_writes() {
-        use crate::history::{Acknowledger, OperationStatus};
-        use schism_trace::kv::{Key, Op, RequestId, Response};
-        let put = |node: u16, start_ns: u64, end_ns: u64| Operation {
-            id: 0,
-            client: 0,
-            request_id: RequestId { session: 1, sequence: 1 },
-            op: Op::Put { key: Key(1), value: start_ns },
-            planned_ns: start_ns,
-            start_ns,
-            end_ns,
-            status: OperationStatus::Ok {
-                outcome: Response::Done,
-                by: Some(Acknowledger { node: HostId(node), term: u64::from(node) }),
-            },
-            attempts: 1,
-        };
         let measure = |shard: u16, operations: &[Operation]| {
             let roles =
                 [(10, 1, role(Role::Leader, 0, 1)), (20, 2, role(Role::Leader, shard, 2)), (99, 1, EventKind::Crash)];

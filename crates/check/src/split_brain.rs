@@ -238,18 +238,7 @@ mod tests {
 
     fn operation(id: u32, node: u16, op: Op, outcome: Response) -> Operation {
         let by = Some(Acknowledger { node: HostId(node), term: 0 });
-        let status = OperationStatus::Ok { outcome, by };
-        Operation {
-            id,
-            client: id,
-            request_id: request_id(id),
-            op,
-            planned_ns: 0,
-            start_ns: 0,
-            end_ns: 100,
-            status,
-            attempts: 1,
-        }
+        Operation { request_id: request_id(id), ..Operation::new(id, op, 0..100, OperationStatus::Ok { outcome, by }) }
     }
 
     fn put(id: u32, node: u16) -> Operation {

@@ -17,11 +17,6 @@ pub struct SeedArg {
 }
 
 impl SeedArg {
-    /// Creates the option as if `seed` had been given on the command line.
-    pub fn from_seed(seed: u64) -> SeedArg {
-        SeedArg { seed, is_explicit: true }
-    }
-
     /// Returns the seed if it was given on the command line.
     pub fn explicit(self) -> Option<u64> {
         self.is_explicit.then_some(self.seed)

@@ -39,11 +39,6 @@ impl CrashModel {
     /// All crash models with their names.
     pub const ALL: [(&str, CrashModel); 2] = [("ext4", CrashModel::Ext4), ("posix", CrashModel::Posix)];
 
-    /// Returns the name used on the command line.
-    pub fn name(self) -> &'static str {
-        CrashModel::ALL[usize::from(self == CrashModel::Posix)].0
-    }
-
     /// Returns the journal time of a metadata change made at `time`. The change becomes durable once the journal has
     /// been committed up to the returned time.
     pub fn metadata_journal_time(self, time: u64) -> u64 {

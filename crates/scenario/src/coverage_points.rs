@@ -23,13 +23,6 @@ macro_rules! coverage_points {
                     $(CoveragePoint::$point => $name,)*
                 }
             }
-
-            /// Returns a one-sentence description.
-            pub fn description(self) -> &'static str {
-                match self {
-                    $(CoveragePoint::$point => $description,)*
-                }
-            }
         }
     };
 }
@@ -69,7 +62,6 @@ mod tests {
         for point in CoveragePoint::ALL {
             let name = serde_json::to_value(point).unwrap();
             assert_eq!(name, point.name());
-            assert!(point.description().ends_with('.'));
         }
     }
 }

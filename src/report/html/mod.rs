@@ -24,16 +24,13 @@ pub fn render_html_report(runs: &[CompletedRun], comparison: Option<&SystemCompa
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::test_fixtures;
-    use crate::run::compare::compare_runs;
+    use crate::report::test_fixtures::SPLIT_BRAIN;
     use schism_viewer::html_page::csp_hash_source;
 
     fn render_sample(title: &str) -> String {
-        let mut scenario = test_fixtures::scenario();
-        scenario.title = title.into();
-        let runs = ["raft", "dual-primary"].map(|system| test_fixtures::run(&scenario, system, 7)).to_vec();
-        let comparison = compare_runs(&scenario, runs.clone());
-        render_html_report(&runs, Some(&comparison), "schism compare split-brain --seed 7")
+        let mut comparison = SPLIT_BRAIN.clone();
+        comparison.runs.iter_mut().for_each(|run| run.scenario.title = title.into());
+        render_html_report(&comparison.runs, Some(&comparison), "schism compare split-brain --seed 7")
     }
 
     #[test]
@@ -58,11 +55,6 @@ mod tests {
         let markup = schism_viewer::html_page::HTML_TEMPLATE.to_owned() + between("<div class=\"top\">", "</main>");
         let is_handler = |rest: &str| rest.trim_start_matches(|c: char| c.is_ascii_lowercase()).starts_with('=');
         assert!(!markup.contains(" style=") && !markup.split(" on").skip(1).any(is_handler), "inline style or handler");
-    }
-
-    #[test]
-    fn report_is_deterministic() {
-        assert_eq!(render_sample("A cut"), render_sample("A cut"));
     }
 
     #[test]

@@ -2,11 +2,12 @@
 //! It is static HTML, so it is readable without JavaScript.
 
 use crate::check::Violation;
+use crate::report::availability::{self, describe_period, describe_site, format_served, main_period};
 use crate::report::violation_text::format_certificates;
 use crate::run::compare::unmet_expectations;
 use crate::run::{CompletedRun, RunOutcome, SystemComparison, Verdict};
 use schism_viewer::html_page::escape_html;
-use schism_viewer::terminal_style::{format_seconds, pluralize};
+use schism_viewer::terminal_style::pluralize;
 use std::cmp::Reverse;
 
 /// Renders the header and one card per run.
@@ -61,7 +62,7 @@ fn render_card(run: &CompletedRun) -> String {
     let availability = if outcome.violations.iter().any(|violation| violation.check.is_safety()) {
         String::new()
     } else {
-        format!("<p>{}</p>", escape_html(&describe_availability(outcome)))
+        format!("<p>{}</p>", escape_html(&describe_availability(run)))
     };
     let witness = most_specific_violation(outcome).map_or_else(String::new, |violation| {
         format!(
@@ -123,27 +124,15 @@ fn summarize(outcome: &RunOutcome) -> String {
     }
 }
 
-/// Describes the availability in the whole run and at each site during the fault.
-///
-/// An operation that is acknowledged just after the fault has ended counts in the first figure but not in the second,
-/// so the text states both deadlines.
-fn describe_availability(outcome: &RunOutcome) -> String {
-    let all = outcome.operation_counts("run");
-    let whole_run = format!(
-        "Whole run: {} of {} were acknowledged within the timeout.",
-        all.served_in_time,
-        pluralize(all.offered, "operation")
-    );
-    let rows = || outcome.availability.iter().filter(|row| row.during == "faults" && row.served.offered > 0);
-    let Some(first) = rows().next() else { return whole_run };
-    let [from, until] = [first.from_ms, first.until_ms].map(|ms| format_seconds(ms * 1_000_000));
-    let sites: Vec<String> =
-        rows().map(|row| format!("{} {} of {}", row.site, row.served.served_in_time, row.served.offered)).collect();
-    format!(
-        "{whole_run} Availability during the fault: {} (operations scheduled from {from} to {until}, and acknowledged \
-         both within the timeout and by {until}).",
-        sites.join(", ")
-    )
+/// Describes the availability at each site, and in the whole run.
+fn describe_availability(run: &CompletedRun) -> String {
+    let period = main_period(run);
+    let sites: Vec<String> = availability::sites(run, period)
+        .map(|entry| format!("{}, {}", describe_site(run, &entry.site), format_served(entry.served)))
+        .collect();
+    let total = format_served(run.outcome.operation_counts("run"));
+    let (period, sites, definition) = (describe_period(run, period), sites.join("; "), availability::definition(run));
+    format!("Availability {period}: {sites}. All sites in the whole run: {total}. {definition}")
 }
 
 #[cfg(test)]
@@ -155,13 +144,16 @@ mod tests {
 
     #[test]
     fn card_shows_verdict_witness_and_digest() {
-        let run = test_fixtures::run(&test_fixtures::scenario(), "dual-primary", 7);
+        let run = test_fixtures::failing_run();
+        let RunOutcome { conflicting_acks, lost_acked_writes, .. } = run.outcome;
         let text = render_summary(std::slice::from_ref(&run), None, "schism run split-brain --seed 7");
         for part in [
             "data-verdict=\"violation\"",
             "violation, as expected",
-            "<b>Witness (split brain).</b> client 0 put k0=1264",
-            "Conflicting acknowledgements: 2. Acknowledged writes lost: 31.",
+            "<b>Witness (split brain).</b> n1 (term 0) acknowledged client ",
+            &format!(
+                "Conflicting acknowledgements: {conflicting_acks}. Acknowledged writes lost: {lost_acked_writes}."
+            ),
             "schism run split-brain --seed 7",
             &run.outcome.digest.to_string(),
         ] {
@@ -174,7 +166,7 @@ mod tests {
     fn no_verdict_is_unexpected_without_an_expectation() {
         let mut scenario = test_fixtures::scenario();
         let render = |scenario: &Scenario| {
-            let runs = vec![test_fixtures::run(scenario, "dual-primary", 7)];
+            let runs = vec![CompletedRun { scenario: scenario.clone(), ..test_fixtures::failing_run() }];
             render_summary(&runs, Some(&compare_runs(scenario, runs.clone())), "schism compare split-brain --seed 7")
         };
         scenario.expect.get_mut("dual-primary").unwrap().safety = ExpectedSafety::Holds;
@@ -188,9 +180,10 @@ mod tests {
 
     #[test]
     fn availability_states_what_each_figure_counts() {
-        let run = test_fixtures::run(&test_fixtures::scenario(), "raft", 7);
-        let text = describe_availability(&run.outcome);
-        assert!(text.starts_with("Whole run: 786 of 1000 operations") && text.contains("east 0 of"), "{text}");
-        assert!(text.contains("from 8.000 s to 20.000 s") && text.ends_with("and by 20.000 s)."), "{text}");
+        let text = describe_availability(&test_fixtures::passing_run()).replace('\n', " ");
+        let start =
+            "Availability during the partition (6 s to 18 s): west (2 of 5 nodes), 0 % (0 of 293); east (3 of 5";
+        let end = " of 1200). Availability counts requests served within 2 s and before the period ends.";
+        assert!(text.starts_with(start) && text.ends_with(end), "{text}");
     }
 }

@@ -288,8 +288,7 @@ fn operation_to_row(operation: &Operation) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::test_fixtures;
-    use crate::run::compare::compare_runs;
+    use crate::report::test_fixtures::{self, SPLIT_BRAIN};
     use flate2::read::ZlibDecoder;
     use std::io::Read;
 
@@ -308,16 +307,10 @@ mod tests {
         column.as_array().unwrap().iter().map(|delta| delta.as_i64().map(&mut add)).collect()
     }
 
-    fn sample_comparison() -> (Vec<CompletedRun>, SystemComparison) {
-        let scenario = test_fixtures::scenario();
-        let runs = ["raft", "dual-primary"].map(|system| test_fixtures::run(&scenario, system, 7)).to_vec();
-        (runs.clone(), compare_runs(&scenario, runs))
-    }
-
     #[test]
     fn all_trace_events_are_embedded() {
-        let (runs, comparison) = sample_comparison();
-        let data = decode(&encode_runs(&runs, Some(&comparison)));
+        let runs = &SPLIT_BRAIN.runs;
+        let data = decode(&encode_runs(runs, Some(&SPLIT_BRAIN)));
         for (run, system) in runs.iter().zip(data["systems"].as_array().unwrap()) {
             let embedded = &system["events"];
             let unit = embedded["unit_ns"].as_i64().unwrap();
@@ -346,16 +339,16 @@ mod tests {
 
     #[test]
     fn unfinished_operation_has_no_end_time() {
-        let (mut runs, _) = sample_comparison();
+        let mut runs = [test_fixtures::passing_run()];
         runs[0].history.operations[1].end_ns = u64::MAX;
         let ends = delta_decode(&runs_to_json(&runs, None)["systems"][0]["operations"]["columns"]["end_ns"]["numbers"]);
-        assert_eq!((ends[0], ends[1]), (Some(2_005_000_000), None));
+        assert_eq!((ends[0], ends[1]), (Some(runs[0].history.operations[0].end_ns as i64), None));
     }
 
     #[test]
     fn all_history_operations_are_embedded() {
-        let (runs, comparison) = sample_comparison();
-        let data = decode(&encode_runs(&runs, Some(&comparison)));
+        let runs = &SPLIT_BRAIN.runs;
+        let data = decode(&encode_runs(runs, Some(&SPLIT_BRAIN)));
         for (run, system) in runs.iter().zip(data["systems"].as_array().unwrap()) {
             let columns = &system["operations"]["columns"];
             let history = &run.history.operations;
@@ -363,10 +356,11 @@ mod tests {
             let embedded = |name: &str| delta_decode(&columns[name]["numbers"]);
             assert_eq!(embedded("id"), recorded(|operation| Some(i64::from(operation.id))));
             assert_eq!(embedded("end_ns"), recorded(|operation| Some(operation.end_ns as i64)));
-            assert_eq!(
-                embedded("found"),
-                recorded(|operation| operation.observed_value().flatten().map(|found| found as i64))
-            );
+            let found = recorded(|operation| match operation.outcome()? {
+                Response::Value(found) | Response::Mismatch { found } => found.map(|found| found as i64),
+                _ => None,
+            });
+            assert_eq!(embedded("found"), found);
             assert_eq!(embedded("by"), recorded(|operation| operation.acknowledger().map(|by| i64::from(by.node.0))));
             assert_eq!(system["outcome"], serde_json::to_value(&run.outcome).unwrap());
         }
@@ -381,9 +375,12 @@ mod tests {
                 assert_eq!(row[3..].chunks(2).map(|span| span[1]).sum::<u64>(), row[1] - row[0], "{operation:?}");
             }
         }
-        assert_eq!(data["comparison"]["safety"]["operation"], 267);
+        assert_eq!(
+            data["comparison"]["safety"]["operation"],
+            SPLIT_BRAIN.first_safety_difference.as_ref().unwrap().operation
+        );
         assert_eq!(data["faults"][0]["is_partition"], true);
-        // 4 hosts in west times 3 in east, in both directions.
+        // 3 hosts in west times 4 in east, in both directions.
         assert_eq!(data["faults"][0]["links"].as_array().unwrap().len(), 24);
     }
 }

@@ -106,7 +106,7 @@ pub(super) fn find_unacknowledged_kinds(history: &History) -> Vec<String> {
 mod tests {
     use super::*;
     use crate::history::{Acknowledger, OperationStatus};
-    use crate::kv::{RequestId, Response};
+    use crate::kv::Response;
     use crate::trace::HostId;
 
     fn get(key: u32, start_ns: u64, by: Option<(u16, u64)>) -> Operation {
@@ -114,17 +114,7 @@ mod tests {
             outcome: Response::Value(None),
             by: Some(Acknowledger { node: HostId(node), term }),
         };
-        Operation {
-            id: 0,
-            client: 0,
-            request_id: RequestId { session: 0, sequence: 0 },
-            op: Op::Get { key: Key(key) },
-            planned_ns: start_ns,
-            start_ns,
-            end_ns: start_ns + 1,
-            status: by.map_or(OperationStatus::Fail, ok),
-            attempts: 1,
-        }
+        Operation::new(0, Op::Get { key: Key(key) }, start_ns..start_ns + 1, by.map_or(OperationStatus::Fail, ok))
     }
 
     fn reasons(operations: &[Operation]) -> usize {

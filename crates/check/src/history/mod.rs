@@ -16,6 +16,7 @@ use crate::cold_sort::ColdSort;
 use schism_trace::HostId;
 use schism_trace::kv::{Key, Op, RequestId, Response};
 use serde::{Deserialize, Serialize};
+use std::ops::Range;
 
 /// All client operations of a run.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -76,6 +77,14 @@ pub struct Acknowledger {
 }
 
 impl Operation {
+    /// Creates an operation that ran during `span_ns`, in nanoseconds. It has a single attempt, which started on
+    /// schedule, and its own client and session, both numbered `id`.
+    pub fn new(id: u32, op: Op, span_ns: Range<u64>, status: OperationStatus) -> Operation {
+        let request_id = RequestId { session: u64::from(id), sequence: 1 };
+        let Range { start: start_ns, end: end_ns } = span_ns;
+        Operation { id, client: id, request_id, op, planned_ns: start_ns, start_ns, end_ns, status, attempts: 1 }
+    }
+
     /// Returns the key that the operation accesses.
     pub fn key(&self) -> Key {
         self.op.key()

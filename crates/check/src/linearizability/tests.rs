@@ -311,17 +311,9 @@ fn exhausted_budget_is_inconclusive() {
 #[test]
 fn simulator_histories_are_checked_directly() {
     use crate::history::{History, Operation, OperationStatus};
-    use schism_trace::kv::{Op, RequestId, Response};
-    let operation = |id: u32, op, outcome, start_ns, end_ns| Operation {
-        id,
-        client: id,
-        request_id: RequestId { session: u64::from(id), sequence: 1 },
-        op,
-        planned_ns: start_ns,
-        start_ns,
-        end_ns,
-        status: OperationStatus::Ok { outcome, by: None },
-        attempts: 1,
+    use schism_trace::kv::{Op, Response};
+    let operation = |id, op, outcome, start_ns, end_ns| {
+        Operation::new(id, op, start_ns..end_ns, OperationStatus::Ok { outcome, by: None })
     };
     let key = Key(7);
     let mut history = History {

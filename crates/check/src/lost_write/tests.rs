@@ -4,15 +4,13 @@ use super::*;
 use crate::history::{Acknowledger, OperationStatus};
 use rand::Rng;
 use schism_trace::HostId;
-use schism_trace::kv::{RequestId, Response};
+use schism_trace::kv::Response;
 use schism_trace::rng;
 
 const KEY: Key = Key(7);
 
 fn operation(id: u32, op: Op, span: (u64, u64), status: OperationStatus) -> Operation {
-    let request_id = RequestId { session: u64::from(id), sequence: 1 };
-    let (start_ns, end_ns) = span;
-    Operation { id, client: id, request_id, op, planned_ns: start_ns, start_ns, end_ns, status, attempts: 1 }
+    Operation::new(id, op, span.0..span.1, status)
 }
 
 fn ok(outcome: Response) -> OperationStatus {

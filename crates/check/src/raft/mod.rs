@@ -257,25 +257,4 @@ mod tests {
             [CheckName::StateMachineSafety, CheckName::CommittedImmutable, CheckName::Monotonic]
         );
     }
-
-    #[test]
-    #[ignore = "benchmark: run with --ignored --nocapture"]
-    fn bench_long_run() {
-        let mut steps =
-            vec![(1, vote(1, 1, false)), (2, vote(1, 1, false)), (3, vote(1, 1, false)), (1, vote(1, 1, true))];
-        for index in 1..=6000u64 {
-            for node in 1..=5 {
-                steps.push((node, append(at(1, 1, index), index)));
-                steps.push((node, EventKind::Commit { upto: at(1, 1, index) }));
-                steps.push((node, apply(at(1, 1, index), index)));
-                if index % 300 == 0 && index > 100 {
-                    steps.push((node, EventKind::Purge { upto: at(1, 1, index - 50) }));
-                }
-            }
-        }
-        let trace = trace(&steps);
-        let started = std::time::Instant::now();
-        assert!(check(&trace).is_empty());
-        println!("{} events in {:?}", trace.events.len(), started.elapsed());
-    }
 }

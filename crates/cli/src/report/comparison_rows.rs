@@ -1,8 +1,10 @@
 //! The table of a comparison, with one row per metric and one column per system.
 
-use super::availability::{self, describe_period, describe_site, format_served, format_short_seconds, main_period};
 use schism::check::CheckName;
 use schism::check::leader_tenures::{acks_during_overlaps, overlaps};
+use schism::report::availability::{
+    self, describe_period, describe_site, format_served, format_short_seconds, main_period,
+};
 use schism::run::compare::unmet_expectations;
 use schism::run::{CompletedRun, Verdict, WriteOutage};
 use schism_viewer::terminal_style::{Highlight, LINE_WIDTH, TerminalStyle, format_seconds, wrap_name, wrap_text};

@@ -7,7 +7,6 @@
 //!   commands.
 //! * `perfetto_export`, `shiviz_export`: traces for external viewers.
 
-mod availability;
 mod comparison_rows;
 pub(crate) mod fault_table;
 pub(crate) mod perfetto_export;

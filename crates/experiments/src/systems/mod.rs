@@ -16,6 +16,8 @@ mod injected_bug_ports;
 pub mod injected_bugs;
 #[cfg(feature = "openraft-0-10")]
 mod raft_0_10;
+#[cfg(all(test, feature = "engines", feature = "openraft-0-10"))]
+mod tests;
 
 use schism::run::System;
 use schism::run::system_registry::{SystemDescriptor, SystemInstance};

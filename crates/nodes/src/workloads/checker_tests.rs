@@ -1,7 +1,7 @@
 //! Tests of the service checkers on handwritten sequential histories.
 
 use super::*;
-use schism::kv::{Key, Op, RequestId, Response};
+use schism::kv::{Key, Op, Response};
 use serde_json::json;
 
 /// Checks a history of calls from client 0 to n1 and returns the violation messages. Calls start a second apart and
@@ -22,19 +22,9 @@ fn violations_with(service: NodeService, calls: &[(Value, Option<Value>)], conte
             Some(_) => (OperationStatus::Ok { outcome: Response::Done, by: None }, start_ns + 500_000_000),
             None => (OperationStatus::Info, u64::MAX),
         };
-        let (request_id, op) = (RequestId { session: 0, sequence: 1 }, Op::Get { key: Key(0) });
-        let planned_ns = start_ns;
-        history.operations.push(Operation {
-            id,
-            client: 0,
-            request_id,
-            op,
-            planned_ns,
-            start_ns,
-            end_ns,
-            status,
-            attempts: 1,
-        });
+        history
+            .operations
+            .push(Operation { id, ..Operation::new(0, Op::Get { key: Key(0) }, start_ns..end_ns, status) });
         let response = response.as_ref().map(|response| (HostId(1), response.to_string().into()));
         let (request, addressee) = (request.clone(), HostId(1));
         exchanges

@@ -19,6 +19,3 @@ pub(crate) mod omnipaxos;
 mod peer_mailbox;
 mod pending_requests;
 pub(crate) mod raft_rs;
-
-#[cfg(all(test, feature = "engines"))]
-mod tests;

@@ -32,9 +32,6 @@ pub(crate) mod node;
 pub(crate) mod state_machine;
 pub(crate) mod type_config;
 
-#[cfg(test)]
-mod tests;
-
 use crate::systems::effective_timeouts;
 use crate::systems::injected_bugs::Bug;
 use behaviour_overrides::Raft010Hooks;

@@ -1,8 +1,9 @@
-//! End-to-end tests of the store on raft-rs and OmniPaxos.
+//! End-to-end tests of the store on raft-rs, OmniPaxos and openraft 0.10.
 
 use crate::systems;
 use crate::systems::injected_bug_ports;
 use crate::systems::injected_bugs::Bug;
+use crate::upstream;
 use schism::check::CheckName;
 use schism::run::System;
 use schism::run::{CompletedRun, RunOptions, Verdict, run};
@@ -10,7 +11,7 @@ use schism::scenario::{CoveragePoint, Scenario, load};
 use schism::trace::{EventKind, HostId, MessageKind, Role};
 use std::collections::BTreeMap;
 
-const ENGINES: [System; 2] = [systems::RAFT_RS, systems::OMNIPAXOS];
+const ENGINES: [System; 3] = [systems::RAFT_RS, systems::OMNIPAXOS, systems::RAFT_0_10];
 
 fn run_scenario(scenario: &str, system: System, seed: u64) -> CompletedRun {
     run(&load(scenario).expect("the scenario should be embedded"), system, seed, &RunOptions::default())
@@ -31,27 +32,40 @@ fn partitions_and_crashes_lose_no_writes_and_runs_replay() {
     }
 }
 
+fn has_event(run: &CompletedRun, predicate: fn(&EventKind) -> bool) -> bool {
+    run.trace.events.iter().any(|event| predicate(&event.kind))
+}
+
+#[track_caller]
+fn assert_raft_checks_apply(run: &CompletedRun) {
+    assert_eq!(run.outcome.failed_checks(), Vec::<String>::new());
+    assert_eq!(run.outcome.inapplicable, []);
+    assert!(has_event(run, |kind| matches!(kind, EventKind::Vote { committed: true, .. })));
+    assert!(has_event(run, |kind| matches!(kind, EventKind::Role { role: Role::Leader, .. })));
+    assert!(has_event(run, |kind| matches!(kind, EventKind::Append { at, .. } if at.leader.0 > 0)));
+    assert!(has_event(run, |kind| matches!(kind, EventKind::Commit { .. })));
+    assert!(has_event(run, |kind| matches!(kind, EventKind::Members { .. })));
+    assert!(has_event(run, |kind| matches!(kind, EventKind::SnapshotBuilt { payload: Some(_), .. })));
+    assert!(has_event(run, |kind| matches!(kind, EventKind::Send { class: MessageKind::Heartbeat, .. })));
+}
+
 #[test]
 fn raft_rs_records_every_event_needed_by_raft_checks() {
     let run = run_scenario("chaos", systems::RAFT_RS, 1);
-    assert_eq!(run.outcome.failed_checks(), Vec::<String>::new());
-    assert_eq!(run.outcome.inapplicable, []);
-    let has = |predicate: fn(&EventKind) -> bool| run.trace.events.iter().any(|event| predicate(&event.kind));
-    assert!(has(|kind| matches!(kind, EventKind::Vote { committed: true, .. })));
-    assert!(has(|kind| matches!(kind, EventKind::Role { role: Role::Leader, .. })));
-    assert!(
-        has(|kind| matches!(kind, EventKind::Append { at, .. } if at.leader.0 > 0)),
-        "entries should record their leader"
-    );
-    assert!(
-        !has(|kind| matches!(kind, EventKind::Append { at, .. } if at.leader.0 == 0)),
-        "no entry should lack a leader"
-    );
-    assert!(
-        has(|kind| matches!(kind, EventKind::Commit { .. })) && has(|kind| matches!(kind, EventKind::Members { .. }))
-    );
-    assert!(has(|kind| matches!(kind, EventKind::SnapshotBuilt { payload: Some(_), .. })));
-    assert!(has(|kind| matches!(kind, EventKind::Send { class: MessageKind::Heartbeat, .. })));
+    assert_raft_checks_apply(&run);
+    let lacks_leader = |kind: &EventKind| matches!(kind, EventKind::Append { at, .. } if at.leader.0 == 0);
+    assert!(!has_event(&run, lacks_leader), "entries should record their leader");
+}
+
+/// The schedule of this seed includes a membership change.
+#[test]
+fn raft_0_10_records_every_event_needed_by_raft_checks() {
+    let run = run_scenario("every-fault", systems::RAFT_0_10, 2);
+    assert_raft_checks_apply(&run);
+    assert!(has_event(&run, |kind| matches!(kind, EventKind::Purge { .. })));
+    assert!(has_event(&run, |kind| matches!(kind, EventKind::SnapshotInstalled { .. })));
+    assert!(has_event(&run, |kind| matches!(kind, EventKind::Members { joint, .. } if !joint.is_empty())));
+    assert!(run.outcome.coverage.contains_key(&CoveragePoint::MembersChanged), "{:?}", run.outcome.coverage);
 }
 
 #[test]
@@ -59,10 +73,8 @@ fn raft_log_checks_are_inapplicable_to_omnipaxos() {
     let run = run_scenario("failover", systems::OMNIPAXOS, 1);
     assert!(run.outcome.inapplicable.contains(&CheckName::LogMatching));
     assert!(!run.outcome.inapplicable.contains(&CheckName::Linearizability));
-    let has = |predicate: fn(&EventKind) -> bool| run.trace.events.iter().any(|event| predicate(&event.kind));
-    assert!(
-        has(|kind| matches!(kind, EventKind::ApplyEntry { .. })) && has(|kind| matches!(kind, EventKind::Vote { .. }))
-    );
+    assert!(has_event(&run, |kind| matches!(kind, EventKind::ApplyEntry { .. })));
+    assert!(has_event(&run, |kind| matches!(kind, EventKind::Vote { .. })));
 }
 
 #[test]
@@ -87,9 +99,8 @@ fn raft_paper_passes_under_faults_and_votes_once_per_term() {
         }
     }
     assert!(votes.keys().any(|(_, term)| *term > 1), "there should have been a second election");
-    let has = |predicate: fn(&EventKind) -> bool| run.trace.events.iter().any(|event| predicate(&event.kind));
-    assert!(has(|kind| matches!(kind, EventKind::ElectionTimer { after_ns: Some(_) })));
-    assert!(has(|kind| matches!(kind, EventKind::Progress { match_index: 1.., .. })));
+    assert!(has_event(&run, |kind| matches!(kind, EventKind::ElectionTimer { after_ns: Some(_) })));
+    assert!(has_event(&run, |kind| matches!(kind, EventKind::Progress { match_index: 1.., .. })));
 }
 
 #[test]
@@ -203,4 +214,32 @@ fn removed_node_does_not_redirect_to_removed_leader() {
     let outcome = run(&scenario, systems::RAFT_RS, 6, &RunOptions::default()).unwrap().outcome;
     assert_eq!(outcome.failed_checks(), Vec::<String>::new());
     assert!(outcome.coverage.contains_key(&CoveragePoint::MembersChanged), "{:?}", outcome.coverage);
+}
+
+#[test]
+fn acknowledging_before_sync_violates_log_durability() {
+    let checks = |system, seed| run_scenario("power-loss", system, seed).outcome.failed_checks();
+    let buggy = injected_bug_ports::system("raft-0.10", Bug::AcknowledgedBeforeSync);
+    let seed = (0..20).find(|seed| checks(buggy, *seed).contains(&CheckName::LogDurability.name().to_owned()));
+    let seed = seed.expect("one of 20 seeds should lose power between acknowledgement and sync");
+    assert_eq!(checks(systems::RAFT_0_10, seed), Vec::<String>::new());
+}
+
+/// The leader loses power after sending an entry and before syncing it.
+#[test]
+fn restored_leader_can_reuse_a_log_index() {
+    let reproduction = upstream::find_reproduction("restored-leader").expect("the reproduction should exist");
+    let recorded = reproduction.recording();
+    let outcome = |system| {
+        run(&reproduction.scenario, system, recorded.seed, &RunOptions::default())
+            .expect("the run should be valid")
+            .outcome
+    };
+    let restored = outcome(systems::RAFT_0_10_RESTORED);
+    let failed = restored.failed_checks();
+    assert!(recorded.verdict.checks.iter().all(|check| failed.contains(check)), "{failed:?}");
+    let certificates: Vec<_> =
+        restored.violations.iter().map(|violation| violation.certificate.explanation.as_str()).collect();
+    assert!(certificates.contains(&reproduction.bug.certificate.trim()), "{certificates:?}");
+    assert_eq!(outcome(systems::RAFT_0_10).failed_checks(), Vec::<String>::new());
 }

@@ -1,21 +1,21 @@
-//! The wording of availability, which the reports of `run` and `compare` share. A *period* is one of the names in
+//! The wording of availability, which the text and HTML reports share. A *period* is one of the names in
 //! [`SiteAvailability::during`].
 
-use schism::run::{CompletedRun, OperationCounts, SiteAvailability};
+use crate::run::{CompletedRun, OperationCounts, SiteAvailability};
 use schism_viewer::terminal_style::pluralize;
 
 /// Returns the period that a summary shows: the faults, or the whole run if they overlap no request.
-pub(super) fn main_period(run: &CompletedRun) -> &'static str {
+pub fn main_period(run: &CompletedRun) -> &'static str {
     if run.outcome.operation_counts("faults").offered > 0 { "faults" } else { "run" }
 }
 
 /// Returns the availability of each site that has clients, in scenario order.
-pub(super) fn sites<'a>(run: &'a CompletedRun, period: &'a str) -> impl Iterator<Item = &'a SiteAvailability> {
+pub fn sites<'a>(run: &'a CompletedRun, period: &'a str) -> impl Iterator<Item = &'a SiteAvailability> {
     run.outcome.availability.iter().filter(move |entry| entry.during == period)
 }
 
 /// Describes a period, as in `during the partition (6 s to 18 s)`.
-pub(super) fn describe_period(run: &CompletedRun, period: &str) -> String {
+pub fn describe_period(run: &CompletedRun, period: &str) -> String {
     let Some(window) = sites(run, period).next().filter(|_| period != "run") else { return "in the whole run".into() };
     let name = match (period, run.plan.faults()) {
         ("settled", _) => "after the first 3 election timeouts",
@@ -29,18 +29,18 @@ pub(super) fn describe_period(run: &CompletedRun, period: &str) -> String {
 
 /// Returns the sentence that defines availability. The condition on the end of the period explains why a request can
 /// count in the whole run but not during the faults.
-pub(super) fn definition(run: &CompletedRun) -> String {
+pub fn definition(run: &CompletedRun) -> String {
     let end = if main_period(run) == "run" { "" } else { " and before the period ends" };
     format!("Availability counts requests served within {}{end}.", deadline(run))
 }
 
 /// Formats the time within which a request must be served.
-pub(super) fn deadline(run: &CompletedRun) -> String {
+pub fn deadline(run: &CompletedRun) -> String {
     format_short_seconds(run.scenario.timing.operation_timeout_ms)
 }
 
 /// Describes a site with its share of the nodes, which shows whether the site has a majority.
-pub(super) fn describe_site(run: &CompletedRun, name: &str) -> String {
+pub fn describe_site(run: &CompletedRun, name: &str) -> String {
     let sites = &run.scenario.sites;
     let nodes = sites.iter().find(|site| site.name == name).map_or(0, |site| u64::from(site.nodes));
     let total = sites.iter().map(|site| u64::from(site.nodes)).sum();
@@ -50,7 +50,7 @@ pub(super) fn describe_site(run: &CompletedRun, name: &str) -> String {
 
 /// Formats the share of requests that were served in time. The percentage is rounded down, so 100 % means every
 /// request. A line break marks where the text may wrap.
-pub(super) fn format_served(OperationCounts { offered, served_in_time, .. }: OperationCounts) -> String {
+pub fn format_served(OperationCounts { offered, served_in_time, .. }: OperationCounts) -> String {
     match (served_in_time * 100).checked_div(offered) {
         Some(percent) => format!("{percent} %\n({served_in_time} of {offered})"),
         None => "no requests".into(),
@@ -58,6 +58,6 @@ pub(super) fn format_served(OperationCounts { offered, served_in_time, .. }: Ope
 }
 
 /// Formats milliseconds as seconds without trailing zeros: `6 s`, `0.9 s`.
-pub(super) fn format_short_seconds(ms: u64) -> String {
+pub fn format_short_seconds(ms: u64) -> String {
     format!("{} s", ms as f64 / 1e3)
 }
