@@ -12,7 +12,14 @@ from pysyncobj import SyncObj, SyncObjConf, SyncObjException, replicated
 
 class Store(SyncObj):
     def __init__(self, data_dir, address, addresses):
-        config = SyncObjConf(journalFile=f"{data_dir}/journal", fullDumpFile=f"{data_dir}/dump")
+        config = SyncObjConf(
+            journalFile=f"{data_dir}/journal",
+            fullDumpFile=f"{data_dir}/dump",
+            # With the default periods, an operation takes about as long as the clients of `chaos` wait.
+            autoTickPeriod=0.02,
+            appendEntriesPeriod=0.04,
+            connectionRetryTime=1,
+        )
         super().__init__(f"{address}:7000", [f"{other}:7000" for other in addresses if other != address], config)
         self.values = {}
 

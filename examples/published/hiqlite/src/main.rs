@@ -2,7 +2,7 @@
 //!
 //! It implements the few Redis commands that schism's Redis client sends, so it needs no adapter.
 
-use hiqlite::{Client, Node, NodeConfig, Param};
+use hiqlite::{Client, Node, NodeConfig, Param, RaftConfig};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 
@@ -29,6 +29,13 @@ async fn main() -> Result<()> {
         data_dir: data_dir.clone().into(),
         secret_raft: "not a secret in a test".into(),
         secret_api: "not a secret in a test".into(),
+        // With the default timeouts, which are twice as long, most faults of `chaos` end before an election starts.
+        raft_config: RaftConfig {
+            heartbeat_interval: 250,
+            election_timeout_min: 750,
+            election_timeout_max: 1500,
+            ..NodeConfig::default().raft_config
+        },
         ..NodeConfig::default()
     };
     let client = hiqlite::start_node(config).await?;
