@@ -52,15 +52,18 @@ pub fn build_plan(scenario: &Scenario, seed: u64) -> RunPlan {
     };
     // An explicit run lists the faults that its patterns injected.
     let nemesis = scenario.nemesis.as_ref().filter(|_| scenario.explicit.is_none());
-    let patterns = nemesis.map_or_else(PatternSchedule::default, |nemesis| PatternSchedule {
-        patterns: nemesis.patterns.clone(),
-        start_ms: nemesis.start_ms,
-        until_ms: nemesis.until_ms,
-        max_wait_ms: PATTERN_WAIT_ELECTION_TIMEOUTS * timing.election_max_ms,
-        attempt_timeout_ms: timing.attempt_timeout_ms,
-        // Half must be acknowledged. The last recovery and the generated faults may cost the other quarter.
-        max_failures: load.script.len() as u64 / 4,
-    });
+    let is_replay = nemesis.is_none() && scenario.nemesis.iter().any(|nemesis| !nemesis.patterns.is_empty());
+    let patterns =
+        nemesis.map_or(PatternSchedule { is_replay, ..PatternSchedule::default() }, |nemesis| PatternSchedule {
+            patterns: nemesis.patterns.clone(),
+            start_ms: nemesis.start_ms,
+            until_ms: nemesis.until_ms,
+            max_wait_ms: PATTERN_WAIT_ELECTION_TIMEOUTS * timing.election_max_ms,
+            attempt_timeout_ms: timing.attempt_timeout_ms,
+            // Half must be acknowledged. The last recovery and the generated faults may cost the other quarter.
+            max_failures: load.script.len() as u64 / 4,
+            is_replay,
+        });
     let spec = SimulationSpec {
         seed,
         simulator: scenario.simulator(),

@@ -2,7 +2,7 @@
 
 use crate::store_clients::adapter::{AdapterPipes, PYTHON_MODULES, python_path};
 use crate::store_clients::{ByteStream, ClientHosts, LocalBoxFuture};
-use crate::third_party_store_spec::AdapterConfig;
+use crate::third_party_store_spec::{AdapterConfig, ClientProtocol, SystemSpec};
 use schism::host::host_task::current_host;
 use schism::host::ip_address::host_address;
 use schism::host::lock;
@@ -58,6 +58,16 @@ pub(crate) fn build_command(words: &[String], dir: &Path) -> io::Result<Command>
     let program = which::which_in(name, std::env::var_os("PATH"), dir).map_err(not_found)?;
     let program = if matches!(&**name, "python" | "python3") { find_interpreter(program) } else { program };
     Ok(Command::new(program).args(&words[1..]))
+}
+
+/// Looks up the Python interpreters that a system needs. Call this before a run, because the simulator's thread cannot
+/// start ordinary processes while it traces others.
+pub(crate) fn find_interpreters(spec: &SystemSpec) {
+    let adapter = if let ClientProtocol::Adapter(config) = &spec.protocol { Some(&config.command) } else { None };
+    for words in spec.process.iter().map(|process| &process.command).chain(adapter) {
+        // The run reports a missing program.
+        let _ = build_command(words, Path::new(TEMP_DIR));
+    }
 }
 
 /// Returns the interpreter that `python` starts. A version manager such as pyenv installs a script under that name,

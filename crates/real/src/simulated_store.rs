@@ -1,7 +1,7 @@
 //! Makes system files available to the core commands. The programs of each node run as simulated processes.
 
 use crate::role_monitor::RoleMonitor;
-use crate::simulated_hosts::{SimulatedHosts, build_command};
+use crate::simulated_hosts::{SimulatedHosts, build_command, find_interpreters};
 use crate::store_clients::{self, ThirdPartyCluster};
 use crate::third_party_store_spec::{ClusterLayout, ProcessSpec, SystemSpec, embedded_names, load_system_spec};
 use schism::check::format_seconds;
@@ -73,6 +73,7 @@ struct SimulatedStore {
 
 impl SimulatedStore {
     fn new(spec: &'static SystemSpec, file: Option<PathBuf>, scenario: &Scenario) -> SimulatedStore {
+        find_interpreters(spec);
         let (topology, hosts) = (scenario.topology(), Rc::new(SimulatedHosts));
         let store = store_clients::create_client(&spec.protocol, scenario, hosts.clone());
         SimulatedStore {

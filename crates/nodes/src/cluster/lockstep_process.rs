@@ -85,7 +85,10 @@ impl LockstepChild {
         });
         let started_at = Instant::now();
         let thread_state = watchdog.clone();
-        thread::spawn(move || run_watchdog(&thread_state, started_at));
+        // A service test would otherwise report the thread as one of the service's.
+        schism::host::interpose::without_interposition(|| {
+            thread::spawn(move || run_watchdog(&thread_state, started_at))
+        });
         let stdout = BufReader::with_capacity(1 << 16, stdout);
         let stderr = StderrCapture::new(stderr);
         Ok(LockstepChild { watchdog, stdin, stdout, line: Vec::new(), stderr, event_count: 0, timeout, started_at })

@@ -74,6 +74,8 @@ pub struct PatternSchedule {
     /// The number of unacknowledged operations beyond which the patterns stop, so that the run stays conclusive even if
     /// the service recovers slowly.
     pub max_failures: u64,
+    /// Whether this run replays one that had patterns. Their faults are then part of the fault schedule.
+    pub is_replay: bool,
 }
 
 impl PatternSchedule {

@@ -30,6 +30,11 @@ mod absent {
         false
     }
 
+    /// Calls `f`, because interposition is disabled in this build.
+    pub fn without_interposition<T>(f: impl FnOnce() -> T) -> T {
+        f()
+    }
+
     /// Returns 0, because threads are not tracked in this build.
     pub fn spawned_thread_count() -> u32 {
         0
@@ -50,5 +55,5 @@ mod absent {
 #[cfg(not(feature = "interpose"))]
 pub use absent::{
     InterposeGuard, disable_aslr_for_children, is_simulated, reject_lookups, rejected_lookup, set_simulated_time,
-    spawned_thread_count, start_interposition,
+    spawned_thread_count, start_interposition, without_interposition,
 };
