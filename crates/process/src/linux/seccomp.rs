@@ -1,8 +1,8 @@
 //! The seccomp filter that stops a thread at the system calls that the simulator handles. See seccomp(2).
 
 use nix::libc::{
-    BPF_ABS, BPF_JEQ, BPF_JMP, BPF_LD, BPF_RET, BPF_W, ENOSYS, SECCOMP_RET_ALLOW, SECCOMP_RET_ERRNO, SECCOMP_RET_TRACE,
-    SIGSEGV,
+    BPF_ABS, BPF_JEQ, BPF_JMP, BPF_LD, BPF_RET, BPF_W, ENOSYS, F_GETFD, F_GETLK, F_SETFD, F_SETLK, SECCOMP_RET_ALLOW,
+    SECCOMP_RET_ERRNO, SECCOMP_RET_TRACE, SIGSEGV,
 };
 use syscalls::Sysno::{self, *};
 
@@ -33,18 +33,24 @@ const UNTRACED: &[Sysno] = &[
 /// The value of `seccomp_data::arch` for 64-bit system calls (`AUDIT_ARCH_X86_64`).
 const ARCH_X86_64: u32 = 0xc000_003e;
 
+/// The commands of `fcntl` that the kernel executes without a stop. SQLite makes several such calls per transaction.
+const UNTRACED_FCNTL: [i32; 4] = [F_GETFD, F_SETFD, F_GETLK, F_SETLK];
+
 /// Returns the filter as an array of `sock_filter`.
 pub(super) fn filter() -> Vec<[u32; 2]> {
+    // The arguments of `load` are the offsets of `nr`, `arch`, `args[0]` and `args[1]` in `struct seccomp_data`.
     let load = |offset: u32| [BPF_LD | BPF_W | BPF_ABS, offset];
-    let jump_if_equal = |value: u32, skipped: usize| [BPF_JMP | BPF_JEQ | (skipped as u32) << 16, value];
-    let stop = |action: u32| [BPF_RET, action];
+    let skip_if_equal = |value: u32| [BPF_JMP | BPF_JEQ | 1 << 16, value];
     let skip_unless_equal = |value: u32, skipped: u32| [BPF_JMP | BPF_JEQ | skipped << 24, value];
-    let mut program = vec![load(4), jump_if_equal(ARCH_X86_64, 1), stop(SECCOMP_RET_ERRNO | ENOSYS as u32), load(0)];
+    let stop = |action: u32| [BPF_RET, action];
+    let allow_if_equal = |value: u32| [skip_unless_equal(value, 1), stop(SECCOMP_RET_ALLOW)];
+    let mut program = vec![load(4), skip_if_equal(ARCH_X86_64), stop(SECCOMP_RET_ERRNO | ENOSYS as u32), load(0)];
     // `rt_sigaction` stops a thread only if its first argument is `SIGSEGV`.
-    program.extend([skip_unless_equal(rt_sigaction as u32, 4), load(16), jump_if_equal(SIGSEGV as u32, 1)]);
+    program.extend([skip_unless_equal(rt_sigaction as u32, 4), load(16), skip_if_equal(SIGSEGV as u32)]);
     program.extend([stop(SECCOMP_RET_ALLOW), stop(SECCOMP_RET_TRACE)]);
-    let tests = UNTRACED.iter().enumerate();
-    program.extend(tests.map(|(index, syscall)| jump_if_equal(*syscall as u32, UNTRACED.len() - index)));
-    program.extend([stop(SECCOMP_RET_TRACE), stop(SECCOMP_RET_ALLOW)]);
+    program.extend(UNTRACED.iter().flat_map(|syscall| allow_if_equal(*syscall as u32)));
+    program.extend([skip_if_equal(fcntl as u32), stop(SECCOMP_RET_TRACE), load(24)]);
+    program.extend(UNTRACED_FCNTL.iter().flat_map(|command| allow_if_equal(*command as u32)));
+    program.push(stop(SECCOMP_RET_TRACE));
     program
 }
