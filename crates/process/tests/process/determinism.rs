@@ -14,8 +14,11 @@ fn seed_determines_everything_that_a_program_observes() {
     if let Some(path) = rerun_argument() {
         return print!("{}", probe(&path));
     }
-    for flags in [&[][..], &["-static"]] {
-        let executable = Executable::compile("probe.c", flags);
+    // Unless the processor can trap `cpuid`, the simulator cannot hide `rdrand` and the identity of the core.
+    let traps_cpuid = std::fs::read_to_string("/proc/cpuinfo").unwrap().contains("cpuid_fault");
+    let define = format!("-DTRAPS_CPUID={}", u8::from(traps_cpuid));
+    for flags in [vec![define.as_str()], vec![define.as_str(), "-static"]] {
+        let executable = Executable::compile("probe.c", &flags);
         let path = executable.path();
         let expected = probe(&path);
         assert!(!expected.contains("exit status") && !expected.contains("signal:"), "{expected}");
