@@ -8,6 +8,9 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 
+/// The exit codes by which a shell or the dynamic loader reports a missing command or library.
+const NOT_STARTED_CODES: [i32; 2] = [126, 127];
+
 /// An unmodified program that runs as a node, in simulated time and on the simulated network and disk.
 ///
 /// ```no_run
@@ -75,7 +78,8 @@ impl Program {
     /// Runs the program on `host` until the node crashes. Call this from [`Service::run_node`](super::Service::run_node).
     ///
     /// A fatal signal fails the test, as does a Rust panic in any thread or task. After any other exit, the node
-    /// restarts one second later. An unknown placeholder or a limit of the simulator ends the test without a verdict.
+    /// restarts one second later. An unknown placeholder, a missing command or library, or a limit of the simulator
+    /// ends the test without a verdict.
     pub async fn run(&self, host: &Host) {
         super::isolated_runner::RUNS_PROGRAMS.store(true, Ordering::Relaxed);
         // Always use the simulated disk. A scripted test may inject a disk fault at any time, and removing the last
@@ -85,9 +89,16 @@ impl Program {
             Ok(command) => command.spawn(host),
             Err(error) => return host.sim_state().abort(error),
         };
+        let supervise = async {
+            if child.wait().await.code().is_some_and(|code| NOT_STARTED_CODES.contains(&code)) {
+                let reason = format!("cannot start `{}`: {}", self.path.display(), child.output().trim_end());
+                return host.sim_state().abort(reason);
+            }
+            child.supervise().await
+        };
         tokio::select! {
             biased;
-            _ = child.supervise() => {}
+            () = supervise => {}
             () = child.report_first_panic() => {}
         }
     }

@@ -68,6 +68,10 @@ impl TestDriver {
                 let result = result.map_err(TestFailure::Harness)?;
                 let count = (index * jobs + offset + 1) as u64;
                 if !result.failed.is_empty() {
+                    // A program may meet a source of nondeterminism only under some seeds.
+                    if !result.programs.is_empty() && *seed != seed_list[0] {
+                        self.check_determinism(*seed)?;
+                    }
                     let origin = RunOrigin::Seed { seed: *seed, count, seeds: seeds.count() };
                     return Err(TestFailure::Violation(Box::new(self.process_failure(origin, *seed, result, jobs))));
                 }

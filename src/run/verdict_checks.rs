@@ -36,8 +36,8 @@ pub fn check_run(
     }
     let first_fault_ns = fault_spans(&output.trace).values().map(|span| span.from_ns).min();
     if let Some(message) = target.cluster.describe_unready(first_fault_ns.unwrap_or(output.ended_ns)) {
-        // A system makes no promises while it is being set up.
-        results.violations.clear();
+        // A system makes no promises while it is being set up, except that it does not crash.
+        results.violations.retain(|violation| violation.check == CheckName::Panic);
         reasons = vec![InconclusiveReason::new(UnmetRequirement::ClusterReady, message)];
     }
     let outcome = input.build_outcome(results, &reasons, coverage);

@@ -111,6 +111,7 @@ fn selected_server() -> Server {
         "signal" => shell("echo first; echo last; kill -SEGV $$"),
         "panic" => rust_program("panics_in_a_thread"),
         "placeholder" => shell("{port}"),
+        "not started" => shell("no-such-command"),
         "missing" => Program::new("no-such-program"),
         "varies" => python_counter(true).file("log", ".".repeat(std::process::id() as usize % 10_000)),
         _ => return Server(Mutex::new(None)),
@@ -158,6 +159,7 @@ fn failures_of_a_program_are_reported() {
 fn limits_are_not_verdicts() {
     for (test, case, reason) in [
         ("generated", "missing", "without a verdict on the service: cannot simulate `no-such-program`"),
+        ("generated", "not started", "no-such-command: "),
         ("generated", "placeholder", "unknown placeholder {port}; expected one of: address, data, node, number"),
         ("generated", "thread", "used host.data_dir() of n1, so the run cannot be repeated"),
         ("scripted", "varies", "this is a limit of the simulator, not a failure of the service"),

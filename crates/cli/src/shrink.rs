@@ -12,6 +12,7 @@ use crate::report::shrink_result::{ShrinkReport, explicit_run};
 use clap::Args;
 use schism::report::recording_file;
 use schism::run::{RunError, System, run};
+use schism::scenario::program_hashes::describe_changed_programs;
 use schism::scenario::{Scenario, is_system_file};
 use schism::shrink::{
     DEFAULT_MIN_INTERVAL_MS, FailedCheck, InProcessOracle, PANIC_CHECK, ShrinkLimits, ShrinkOracle, ShrinkResult,
@@ -196,7 +197,10 @@ impl ShrinkArgs {
         let file = Path::new(&self.scenario_args.scenario);
         let explicit = explicit_run(recorded);
         // Programs can change independently of this build.
-        let must_recur = explicit.verdict.verdict == "violation" && explicit.programs.is_empty();
+        let paths = explicit.programs.keys().map(PathBuf::from).collect();
+        let changes = describe_changed_programs(&explicit.programs, &paths);
+        changes.iter().try_for_each(|change| terminal.print_note(change))?;
+        let must_recur = explicit.verdict.verdict == "violation" && changes.is_empty();
         let same_build = || {
             Ok::<_, CliError>(
                 recording_files::load_trace_for(file)?.is_some_and(|trace| trace.build == recording_files::build_id()),
