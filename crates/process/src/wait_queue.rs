@@ -4,7 +4,7 @@ use schism_sim::host::lock;
 use std::sync::{Arc, Mutex};
 use std::task::{Wake, Waker};
 
-/// A list of wakers that also counts its notifications, which edge-triggered `epoll` needs.
+/// A list of wakers that also counts its notifications.
 #[derive(Default)]
 pub(crate) struct WaitQueue(Mutex<Waiters>);
 
@@ -33,7 +33,10 @@ impl WaitQueue {
     pub(crate) fn notify(&self) {
         let mut waiters = lock(&self.0);
         waiters.notifications += 1;
-        waiters.wakers.drain(..).for_each(Waker::wake);
+        let wakers = std::mem::take(&mut waiters.wakers);
+        // If epoll instances contain each other, a waker notifies this queue again.
+        drop(waiters);
+        wakers.into_iter().for_each(Waker::wake);
     }
 }
 

@@ -13,14 +13,6 @@ pub(super) const READABLE: PollFlags = PollFlags::POLLIN.union(PollFlags::POLLRD
 /// The events that hold when a write would not block.
 pub(super) const WRITABLE: PollFlags = PollFlags::POLLOUT.union(PollFlags::POLLWRNORM);
 
-/// The state of an open file, as `poll` and `epoll` see it.
-#[derive(Clone, Copy)]
-pub(super) struct Readiness {
-    pub events: PollFlags,
-    /// A number that grows whenever an edge-triggered `epoll` should report the events again.
-    pub edges: u64,
-}
-
 /// The queues that a descriptor reads from and writes to.
 #[derive(Default)]
 pub(super) struct Channel {
@@ -71,11 +63,11 @@ impl Channel {
     }
 
     /// Returns the current events, and wakes `waker` when they may have changed.
-    pub(super) fn poll(&self, waker: &Waker) -> Readiness {
-        let (mut events, mut edges) = (PollFlags::empty(), 0);
+    pub(super) fn poll(&self, waker: &Waker) -> PollFlags {
+        let mut events = PollFlags::empty();
         let (mut can_receive, mut can_send) = (false, false);
         if let Some(PipeReader(pipe)) = &self.reader {
-            edges += pipe.readers.register(waker);
+            pipe.readers.register(waker);
             can_receive = !pipe.is_write_closed.get();
             // A pipe reports its end only as a hang-up.
             let is_socket_at_end = !can_receive && self.writer.is_some();
@@ -84,7 +76,7 @@ impl Channel {
             events.set(PollFlags::POLLERR, pipe.error.get().is_some());
         }
         if let Some(PipeWriter(pipe)) = &self.writer {
-            edges += pipe.writers.register(waker);
+            pipe.writers.register(waker);
             can_send = !pipe.is_read_closed.get() && !pipe.is_write_closed.get();
             events.set(WRITABLE, !pipe.is_full() || !can_send);
         }
@@ -92,7 +84,7 @@ impl Channel {
             let is_write_end = self.reader.is_none() && self.writer.is_some();
             events |= if is_write_end { PollFlags::POLLERR } else { PollFlags::POLLHUP };
         }
-        Readiness { events, edges }
+        events
     }
 }
 

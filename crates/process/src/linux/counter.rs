@@ -1,8 +1,9 @@
 //! The counter behind eventfd(2) and timerfd_create(2).
 
-use super::channel::{READABLE, Readiness, WRITABLE};
+use super::channel::{READABLE, WRITABLE};
 use crate::wait_queue::WaitQueue;
 use nix::errno::Errno;
+use nix::poll::PollFlags;
 use std::cell::Cell;
 use std::task::Waker;
 
@@ -41,8 +42,8 @@ impl Counter {
     }
 
     /// Returns the current events, and wakes `waker` when they may have changed.
-    pub(super) fn poll(&self, waker: &Waker) -> Readiness {
-        let events = if self.value.get() > 0 { READABLE | WRITABLE } else { WRITABLE };
-        Readiness { events, edges: self.waiters.register(waker) }
+    pub(super) fn poll(&self, waker: &Waker) -> PollFlags {
+        self.waiters.register(waker);
+        if self.value.get() > 0 { READABLE | WRITABLE } else { WRITABLE }
     }
 }

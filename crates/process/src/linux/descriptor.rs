@@ -3,15 +3,17 @@
 //! Each has a placeholder in the kernel, an unconnected Unix socket. The placeholder reserves the number of the
 //! descriptor and holds its close-on-exec flag.
 
-use super::channel::{Channel, READABLE, Readiness, WRITABLE};
+use super::channel::{Channel, READABLE, WRITABLE};
 use super::clock::Timer;
 use super::counter::Counter;
 use super::epoll::{Epoll, Pollable};
 use super::tcp::TcpSocket;
 use super::udp::UdpSocket;
 use crate::output::Output;
+use crate::wait_queue::WaitQueue;
 use nix::errno::Errno;
 use nix::libc::{SO_LINGER, SOL_SOCKET};
+use nix::poll::PollFlags;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -39,6 +41,8 @@ pub(super) struct OpenFile {
     pub is_nonblocking: Cell<bool>,
     /// The socket options that the program has set, by level and name.
     pub options: RefCell<BTreeMap<(i32, i32), Vec<u8>>>,
+    /// The threads that wait for a TCP socket that neither listens nor connects yet.
+    pub early_waiters: WaitQueue,
 }
 
 /// The kinds of simulated file.
@@ -61,7 +65,8 @@ pub(super) enum Object {
 
 impl Descriptor {
     pub(super) fn new(object: Object, is_nonblocking: bool) -> Descriptor {
-        let file = OpenFile { object, is_nonblocking: Cell::new(is_nonblocking), options: RefCell::default() };
+        let (options, early_waiters) = Default::default();
+        let file = OpenFile { object, is_nonblocking: Cell::new(is_nonblocking), options, early_waiters };
         Descriptor::Simulated(Rc::new(file))
     }
 }
@@ -127,18 +132,15 @@ impl Drop for OpenFile {
 }
 
 impl Pollable for OpenFile {
-    fn poll(&self, waker: &Waker) -> Readiness {
+    fn poll(&self, waker: &Waker) -> PollFlags {
         match &self.object {
             Object::Pipe(channel) | Object::Unix(channel) => channel.poll(waker),
-            Object::Tcp(socket) => socket.borrow_mut().poll(waker),
+            Object::Tcp(socket) => socket.borrow_mut().poll(waker, &self.early_waiters),
             Object::Udp(socket) => socket.borrow_mut().poll(waker),
             Object::Epoll(epoll) => epoll.poll(waker),
             Object::EventFd(counter) => counter.poll(waker),
-            Object::TimerFd { expiries, .. } => {
-                let readiness = expiries.poll(waker);
-                Readiness { events: readiness.events & READABLE, ..readiness }
-            }
-            Object::Output(_) => Readiness { events: WRITABLE, edges: 0 },
+            Object::TimerFd { expiries, .. } => expiries.poll(waker) & READABLE,
+            Object::Output(_) => WRITABLE,
         }
     }
 }

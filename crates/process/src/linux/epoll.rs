@@ -1,13 +1,16 @@
 //! The interest list of an epoll instance. See epoll(7).
 
-use super::channel::{READABLE, Readiness};
+use super::channel::READABLE;
 use crate::wait_queue::WaitQueue;
 use nix::errno::Errno;
 use nix::libc::{EPOLL_CTL_ADD, EPOLL_CTL_DEL, EPOLL_CTL_MOD, EPOLLET, EPOLLONESHOT};
 use nix::poll::PollFlags;
 use std::cell::RefCell;
 use std::rc::{Rc, Weak};
-use std::task::Waker;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+use std::task::{Wake, Waker};
 
 /// A `struct epoll_event`: the events, and two words of data.
 pub(super) type Event = [u32; 3];
@@ -15,12 +18,11 @@ pub(super) type Event = [u32; 3];
 /// An open file that can be polled.
 pub(super) trait Pollable {
     /// Returns the current events, and wakes `waker` when they may have changed.
-    fn poll(&self, waker: &Waker) -> Readiness;
+    fn poll(&self, waker: &Waker) -> PollFlags;
 
     /// Returns the events among `interest`, together with errors and hang-ups, which are always reported.
-    fn poll_for(&self, interest: PollFlags, waker: &Waker) -> Readiness {
-        let readiness = self.poll(waker);
-        Readiness { events: readiness.events & (interest | PollFlags::POLLERR | PollFlags::POLLHUP), ..readiness }
+    fn poll_for(&self, interest: PollFlags, waker: &Waker) -> PollFlags {
+        self.poll(waker) & (interest | PollFlags::POLLERR | PollFlags::POLLHUP)
     }
 }
 
@@ -28,47 +30,70 @@ pub(super) trait Pollable {
 #[derive(Default)]
 pub(super) struct Epoll {
     entries: RefCell<Vec<Entry>>,
-    /// The threads that must scan the entries again after a change.
-    waiters: WaitQueue,
+    waiters: Arc<WaitQueue>,
 }
 
 struct Entry {
     fd: i32,
     /// The file, which leaves the list when its last descriptor is closed.
     file: Weak<dyn Pollable>,
-    event: Event,
-    /// The file's [`Readiness::edges`] when it was last reported.
-    reported_edges: Option<u64>,
+    /// `None` after the entry has been removed. Adding it again reuses its waker, which the file may still hold.
+    event: Option<Event>,
+    /// Whether an entry with `EPOLLONESHOT` has been reported.
+    is_disabled: bool,
+    candidate: Arc<Candidate>,
+}
+
+/// The waker of an entry. Only the entries that it has marked are polled, like those on the kernel's ready list.
+struct Candidate {
+    is_marked: AtomicBool,
+    waiters: Arc<WaitQueue>,
+}
+
+impl Wake for Candidate {
+    fn wake(self: Arc<Self>) {
+        self.is_marked.store(true, Relaxed);
+        self.waiters.notify();
+    }
 }
 
 impl Entry {
-    /// Returns the readiness of the file if it should be reported.
-    fn poll(&self, waker: &Waker) -> Option<Readiness> {
-        let has_flag = |flag: i32| self.event[0] & flag as u32 != 0;
-        if has_flag(EPOLLONESHOT) && self.reported_edges.is_some() {
-            return None;
-        }
-        let readiness = self.file.upgrade()?.poll_for(PollFlags::from_bits_retain(self.event[0] as i16), waker);
-        let is_repeated = has_flag(EPOLLET) && self.reported_edges == Some(readiness.edges);
-        (!readiness.events.is_empty() && !is_repeated).then_some(readiness)
+    /// Returns the event to report, if any. The entry stays marked only if there is one.
+    fn poll(&self) -> Option<Event> {
+        let is_marked = &self.candidate.is_marked;
+        let [interest, data @ ..] = self.event.filter(|_| is_marked.load(Relaxed) && !self.is_disabled)?;
+        is_marked.store(false, Relaxed);
+        let waker = Waker::from(self.candidate.clone());
+        let events = self.file.upgrade()?.poll_for(PollFlags::from_bits_retain(interest as i16), &waker);
+        is_marked.fetch_or(!events.is_empty(), Relaxed);
+        (!events.is_empty()).then_some([events.bits() as u32, data[0], data[1]])
+    }
+
+    fn has_flag(&self, flag: i32) -> bool {
+        self.event.is_some_and(|[flags, ..]| flags & flag as u32 != 0)
     }
 }
 
 impl Epoll {
     /// Adds, modifies or removes an entry. See epoll_ctl(2).
     pub(super) fn control(&self, operation: i32, fd: i32, file: Rc<dyn Pollable>, event: Event) -> Result<(), Errno> {
-        let mut entries = self.entries.borrow_mut();
+        let (mut entries, file) = (self.entries.borrow_mut(), Rc::downgrade(&file));
         entries.retain(|entry| entry.file.strong_count() > 0);
-        let entry = Entry { fd, file: Rc::downgrade(&file), event, reported_edges: None };
-        match (operation, entries.iter().position(|known| known.fd == fd && known.file.ptr_eq(&entry.file))) {
-            (EPOLL_CTL_ADD, None) => entries.push(entry),
+        let index = entries.iter().position(|entry| entry.fd == fd && entry.file.ptr_eq(&file)).unwrap_or_else(|| {
+            let candidate = Arc::new(Candidate { is_marked: AtomicBool::new(false), waiters: self.waiters.clone() });
+            entries.push(Entry { fd, file, event: None, is_disabled: false, candidate });
+            entries.len() - 1
+        });
+        let entry = &mut entries[index];
+        entry.event = match (operation, entry.event) {
+            (EPOLL_CTL_ADD, None) | (EPOLL_CTL_MOD, Some(_)) => Some(event),
+            (EPOLL_CTL_DEL, Some(_)) => None,
             (EPOLL_CTL_ADD, Some(_)) => return Err(Errno::EEXIST),
-            (EPOLL_CTL_MOD, Some(index)) => entries[index] = entry,
-            (EPOLL_CTL_DEL, Some(index)) => drop(entries.remove(index)),
             (EPOLL_CTL_MOD | EPOLL_CTL_DEL, None) => return Err(Errno::ENOENT),
             _ => return Err(Errno::EINVAL),
-        }
-        self.waiters.notify();
+        };
+        entry.is_disabled = false;
+        entry.candidate.wake_by_ref();
         Ok(())
     }
 
@@ -78,9 +103,10 @@ impl Epoll {
         let (mut entries, mut events) = (self.entries.borrow_mut(), Vec::new());
         for index in 0..entries.len() {
             let entry = &mut entries[index];
-            let Some(readiness) = entry.poll(waker) else { continue };
-            entry.reported_edges = Some(readiness.edges);
-            events.push([readiness.events.bits() as u32, entry.event[1], entry.event[2]]);
+            let Some(event) = entry.poll() else { continue };
+            entry.is_disabled = entry.has_flag(EPOLLONESHOT);
+            entry.candidate.is_marked.store(!entry.has_flag(EPOLLET), Relaxed);
+            events.push(event);
             if events.len() == limit {
                 // The next call starts with the other entries, so that none is starved.
                 entries.rotate_left(index + 1);
@@ -91,13 +117,11 @@ impl Epoll {
     }
 
     /// Returns whether there are events to take, and wakes `waker` when that may have changed.
-    pub(super) fn poll(&self, waker: &Waker) -> Readiness {
-        let mut readiness = Readiness { events: PollFlags::empty(), edges: self.waiters.register(waker) };
+    pub(super) fn poll(&self, waker: &Waker) -> PollFlags {
+        self.waiters.register(waker);
         // The entries are already borrowed if the instance contains itself.
-        let Ok(entries) = self.entries.try_borrow_mut() else { return readiness };
-        for ready in entries.iter().filter_map(|entry| entry.poll(waker)) {
-            readiness = Readiness { events: READABLE, edges: readiness.edges + ready.edges };
-        }
-        readiness
+        let has_events =
+            self.entries.try_borrow_mut().is_ok_and(|entries| entries.iter().any(|entry| entry.poll().is_some()));
+        if has_events { READABLE } else { PollFlags::empty() }
     }
 }

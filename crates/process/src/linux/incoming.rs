@@ -1,6 +1,6 @@
 //! Adapts the asynchronous sockets of the simulated network to system calls.
 
-use super::channel::{READABLE, Readiness, to_errno};
+use super::channel::{READABLE, to_errno};
 use crate::wait_queue::WaitQueue;
 use nix::errno::Errno;
 use nix::poll::PollFlags;
@@ -37,22 +37,30 @@ impl<T> Incoming<T> {
         Incoming { arrival: receive(), receive: Box::new(receive), first: None, waiters: Arc::default() }
     }
 
-    /// Returns the first item, which the caller may take.
-    pub(super) fn first(&mut self) -> &mut Option<T> {
+    pub(super) fn peek(&mut self) -> Option<&T> {
         if self.first.is_none() {
             let waker = Waker::from(self.waiters.clone());
             if let Poll::Ready(item) = self.arrival.as_mut().poll(&mut Context::from_waker(&waker)) {
                 (self.first, self.arrival) = (item.ok(), (self.receive)());
-                self.waiters.notify();
             }
         }
-        &mut self.first
+        self.first.as_ref()
+    }
+
+    pub(super) fn take(&mut self) -> Option<T> {
+        self.peek()?;
+        let first = self.first.take();
+        // Only a future that has been polled reports the next arrival.
+        if self.peek().is_some() {
+            self.waiters.notify();
+        }
+        first
     }
 
     /// Returns whether an item has arrived, and wakes `waker` when that may have changed.
-    pub(super) fn poll(&mut self, waker: &Waker) -> Readiness {
-        let events = if self.first().is_some() { READABLE } else { PollFlags::empty() };
-        Readiness { events, edges: self.waiters.register(waker) }
+    pub(super) fn poll(&mut self, waker: &Waker) -> PollFlags {
+        self.waiters.register(waker);
+        if self.peek().is_some() { READABLE } else { PollFlags::empty() }
     }
 }
 

@@ -1,8 +1,9 @@
 //! A TCP socket of a process. A task carries its bytes over a stream of the simulated network.
 
-use super::channel::{Channel, Readiness, WRITABLE};
+use super::channel::{Channel, WRITABLE};
 use super::incoming::{Incoming, UNBOUND, complete};
 use crate::pipe::{PipeReader, PipeWriter};
+use crate::wait_queue::WaitQueue;
 use nix::errno::Errno;
 use nix::poll::PollFlags;
 use schism_sim::host::Host;
@@ -70,7 +71,7 @@ impl TcpSocket {
 
     pub(super) fn accept(&mut self, host: &Host) -> Result<(TcpSocket, SocketAddr), Errno> {
         let TcpSocket::Listening(_, incoming) = self else { return Err(Errno::EINVAL) };
-        let (stream, peer) = incoming.first().take().ok_or(Errno::EAGAIN)?;
+        let (stream, peer) = incoming.take().ok_or(Errno::EAGAIN)?;
         let (connection, carrier) = Connection::new();
         carrier.establish(&stream);
         host.spawn(carrier.carry(stream));
@@ -111,18 +112,18 @@ impl TcpSocket {
         Ok(self.connection()?.shared.addresses.get().ok_or(Errno::ENOTCONN)?.1)
     }
 
-    /// Returns the current events, and wakes `waker` when they may have changed.
-    pub(super) fn poll(&mut self, waker: &Waker) -> Readiness {
+    /// Returns the current events, and wakes `waker` when they may have changed. The caller notifies `early_waiters`
+    /// when the socket starts to listen or to connect.
+    pub(super) fn poll(&mut self, waker: &Waker, early_waiters: &WaitQueue) -> PollFlags {
         match self {
-            TcpSocket::New | TcpSocket::Bound(_) => Readiness { events: WRITABLE | PollFlags::POLLHUP, edges: 0 },
+            TcpSocket::New | TcpSocket::Bound(_) => {
+                early_waiters.register(waker);
+                WRITABLE | PollFlags::POLLHUP
+            }
             TcpSocket::Listening(_, incoming) => incoming.poll(waker),
             TcpSocket::Connected(connection) => {
-                let readiness = connection.channel.poll(waker);
-                if connection.is_connecting() {
-                    Readiness { events: PollFlags::empty(), ..readiness }
-                } else {
-                    readiness
-                }
+                let events = connection.channel.poll(waker);
+                if connection.is_connecting() { PollFlags::empty() } else { events }
             }
         }
     }

@@ -1,9 +1,10 @@
 //! A UDP socket of a process.
 
-use super::channel::{Readiness, WRITABLE};
+use super::channel::WRITABLE;
 use super::incoming::{Incoming, UNBOUND, complete};
 use crate::wait_queue::WaitQueue;
 use nix::errno::Errno;
+use nix::poll::PollFlags;
 use schism_sim::net;
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -70,8 +71,8 @@ impl UdpSocket {
     }
 
     pub(super) fn receive(&mut self, peeks: bool) -> Result<Datagram, Errno> {
-        let first = self.bound.as_mut().ok_or(Errno::EAGAIN)?.incoming.first();
-        if peeks { first.clone() } else { first.take() }.ok_or(Errno::EAGAIN)
+        let incoming = &mut self.bound.as_mut().ok_or(Errno::EAGAIN)?.incoming;
+        if peeks { incoming.peek().cloned() } else { incoming.take() }.ok_or(Errno::EAGAIN)
     }
 
     pub(super) fn local_address(&self) -> SocketAddr {
@@ -83,11 +84,11 @@ impl UdpSocket {
     }
 
     /// Returns the current events, and wakes `waker` when they may have changed.
-    pub(super) fn poll(&mut self, waker: &Waker) -> Readiness {
+    pub(super) fn poll(&mut self, waker: &Waker) -> PollFlags {
         let Some(bound) = &mut self.bound else {
-            return Readiness { events: WRITABLE, edges: self.early_waiters.register(waker) };
+            self.early_waiters.register(waker);
+            return WRITABLE;
         };
-        let readiness = bound.incoming.poll(waker);
-        Readiness { events: readiness.events | WRITABLE, ..readiness }
+        bound.incoming.poll(waker) | WRITABLE
     }
 }

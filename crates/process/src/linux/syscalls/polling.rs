@@ -43,7 +43,7 @@ impl Thread {
         let tracee = self.tracee;
         let ready = self.block(wait, |waker| {
             let poll = |(&(fd, interest), file): (&(i32, PollFlags), &Option<Rc<OpenFile>>)| match file {
-                Some(file) => file.poll_for(interest, waker).events,
+                Some(file) => file.poll_for(interest, waker),
                 None if fd < 0 => PollFlags::empty(),
                 None if !tracee.has_descriptor(fd) => PollFlags::POLLNVAL,
                 // A file of the kernel is always ready.

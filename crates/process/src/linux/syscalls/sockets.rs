@@ -81,7 +81,10 @@ impl Thread {
             // An address without a name requests any free one, which nothing will connect to.
             (Sysno::bind, _) if c as usize <= size_of::<libc::sa_family_t>() => {}
             (Sysno::bind, _) => return Err(unsupported("listening on a Unix socket; use a TCP port instead")),
-            (Sysno::listen, Object::Tcp(socket)) => socket.borrow_mut().listen()?,
+            (Sysno::listen, Object::Tcp(socket)) => {
+                socket.borrow_mut().listen()?;
+                file.early_waiters.notify();
+            }
             (Sysno::listen, _) => return Err(Errno::EOPNOTSUPP.into()),
             (Sysno::shutdown, Object::Tcp(socket)) if socket.borrow().is_listening() => drop(socket.take()),
             (Sysno::shutdown, object) => object.with_channel(|channel| channel.shutdown(b as i32))?,
@@ -153,6 +156,7 @@ impl Thread {
         };
         let peer = self.read_address(address)?;
         let first_attempt = socket.borrow_mut().connect(&host, peer);
+        file.early_waiters.notify();
         if file.is_nonblocking.get() || !matches!(first_attempt, Err(Errno::EINPROGRESS | Errno::EALREADY)) {
             return first_attempt.map_err(SyscallError::from).and(SUCCESS);
         }
