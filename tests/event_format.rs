@@ -31,6 +31,18 @@ fn divergence_names_first_differing_event() {
 }
 
 #[test]
+fn divergence_in_a_payload_is_not_shown_as_two_equal_texts() {
+    let [first, second] = [1, 2].map(|payload| {
+        let (mut trace, message) = (trace(), MessageId { host: HostId(1), number: 0 });
+        trace.events[5].kind =
+            EventKind::Send { to: HostId(2), message, class: MessageKind::Request, cause: None, payload };
+        trace
+    });
+    let description = describe_divergence(&first, &second).unwrap();
+    assert!(description.starts_with("event 5 differs in a detail, such as the contents of a message"), "{description}");
+}
+
+#[test]
 fn event_description_uses_names_from_trace() {
     let trace = trace();
     let describe = |kind| format_event(&trace, &Event { t_ns: 4_210_123_456, host: HostId(2), seq: 0, kind });

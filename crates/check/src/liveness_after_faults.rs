@@ -74,7 +74,7 @@ pub fn check(history: &History, trace: &Trace, params: &LivenessParams) -> Liven
     let explanation = match (unserved.first(), inactive, &diverged) {
         (Some(client), _, _) => Some(format!(
             "{} of {} clients, including client {client}, did not have each kind of request acknowledged \
-             within {limit_s:.1} s, although no fault was active after {since_s:.3} s",
+             within {limit_s:.1} s, although the last scheduled fault had ended by {since_s:.3} s",
             unserved.len() + inactive,
             params.clients.max(clients.len() as u32),
         )),
@@ -187,7 +187,7 @@ mod tests {
         assert_eq!(
             explanation,
             "5 of 5 clients, including client 1, did not have each kind of request acknowledged within 2.0 s, \
-             although no fault was active after 3.000 s"
+             although the last scheduled fault had ended by 3.000 s"
         );
         assert_eq!(at_ns, Some(5_000_000_000));
     }

@@ -56,7 +56,12 @@ pub fn describe_divergence(recorded: &Trace, current: &Trace) -> Option<String> 
     let index = first_difference(recorded, current)?;
     let text =
         |trace: &Trace| trace.events.get(index).map_or("end of trace".into(), |found| format_event(trace, found));
-    Some(format!("event {index} differs: expected `{}`, found `{}`", text(recorded), text(current)))
+    Some(match (text(recorded), text(current)) {
+        (expected, found) if expected == found => {
+            format!("event {index} differs in a detail, such as the contents of a message: `{found}`")
+        }
+        (expected, found) => format!("event {index} differs: expected `{expected}`, found `{found}`"),
+    })
 }
 
 /// Describes how two runs with different digests differ. Like [`describe_divergence`], but also handles the case in
