@@ -42,8 +42,8 @@ fn clock_offset_moves_only_the_wall_clock() {
 #[test]
 fn clock_drift_moves_both_clocks() {
     let mut run = run("clocks", 1, r#""fault": "clock", "target": "n1", "drift_ppm": -500000"#);
-    // The program's last line is due at 4 s on its own clock, which has lost half a second.
-    run.on_line = |host, _| assert!(!(3900..4400).contains(&(host.now_ns() / 1_000_000)));
+    // The lines are due at 1.5 s and 4 s on the program's clock, which loses half a second.
+    run.on_line = |host, _| assert!([20, 45].contains(&(host.now_ns() / 100_000_000)));
     assert_prints(run, "0\n0\n");
 }
 
@@ -78,7 +78,9 @@ fn power_loss_at_an_operation_stops_the_program_there() {
 
 #[test]
 fn disk_faults_delay_or_fail_a_sync() {
-    assert_prints(run("sync", 1, r#""fault": "slow_disk", "target": "n1", "extra_ms": 500"#), "9999 0.5\n9999 0.0\n");
+    let slow_disk = r#""fault": "slow_disk", "target": "n1", "extra_ms": 500"#;
+    assert_prints(run("sync", 1, slow_disk), "9999 0.5\n9999 0.0\n");
+    assert_prints(run("synchronous_write", 1, slow_disk), "1 0.5\n");
     assert_prints(run("sync", 1, r#""fault": "disk_errors", "target": "n1""#), "EIO 0.0\n9999 0.0\n");
     assert_prints(run("sync", 1, r#""fault": "full_disk", "target": "n1""#), "ENOSPC 0.0\n9999 0.0\n");
 }

@@ -17,7 +17,9 @@ def now():
 
 
 def sleep_until(second):
-    time.sleep(max(0, second - now()))
+    # A sleep keeps the rate that the clock had when it began.
+    while (remaining := second - now()) > 0:
+        time.sleep(min(remaining, 0.05))
 
 
 def serve():
@@ -86,6 +88,12 @@ def sync():
     for second in 1.1, 3:
         sleep_until(second)
         print(attempt(lambda: (os.write(file, bytes(9999)), os.fsync(file))[0]), round(now() - second, 1))
+
+
+def synchronous_write():
+    file = os.open("config", os.O_WRONLY | os.O_DSYNC)
+    sleep_until(1.1)
+    print(os.write(file, b"x"), round(now() - 1.1, 1))
 
 
 serve() if gethostname() == "n2" else globals()[sys.argv[1]]()
