@@ -1,9 +1,8 @@
 //! Nodes that are unmodified programs.
 
 use crate::host::Host;
-use crate::host::ip_address::host_address;
 use crate::trace::HostId;
-use schism_process::{Command, DATA_DIR, expand_placeholders};
+use schism_process::{Command, DATA_DIR, Placeholders, UnknownPlaceholder};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
@@ -87,7 +86,10 @@ impl Program {
         host.sim_state().expect_disk_faults();
         let child = match self.to_command(host) {
             Ok(command) => command.spawn(host),
-            Err(error) => return host.sim_state().abort(error),
+            Err(error) => {
+                let remedy = "define a list of all nodes with `Program::list`, or write {{ for a literal brace";
+                return host.sim_state().abort(format!("{error}; {remedy}"));
+            }
         };
         let supervise = async {
             if child.wait().await.code().is_some_and(|code| NOT_STARTED_CODES.contains(&code)) {
@@ -104,40 +106,17 @@ impl Program {
     }
 
     /// Expands the placeholders for `host`.
-    fn to_command(&self, host: &Host) -> Result<Command, String> {
-        let mut values = placeholder_values(host.id());
-        for (name, item) in &self.lists {
-            let nodes = (1..).map(HostId).take(host.nodes().len());
-            let items: Result<Vec<_>, _> = nodes.map(|node| expand(item, &placeholder_values(node))).collect();
-            values.insert(name, items?.join(","));
-        }
-        let args: Result<Vec<_>, _> = self.args.iter().map(|arg| expand(arg, &values)).collect();
+    fn to_command(&self, host: &Host) -> Result<Command, UnknownPlaceholder> {
+        let nodes: Vec<_> = (1..).take(host.nodes().len()).map(|id| Placeholders::new(HostId(id), DATA_DIR)).collect();
+        let placeholders = Placeholders::new(host.id(), DATA_DIR).with_lists(&self.lists, &nodes)?;
+        let args: Result<Vec<_>, _> = self.args.iter().map(|arg| placeholders.expand(arg)).collect();
         let mut command = Command::new(&self.path).args(args?);
         for (name, value) in &self.env {
-            command = command.env(name, expand(value, &values)?);
+            command = command.env(name, placeholders.expand(value)?);
         }
         for (name, contents) in &self.files {
-            command = command.file(name, expand(contents, &values)?);
+            command = command.file(name, placeholders.expand(contents)?);
         }
         Ok(command)
     }
-}
-
-fn placeholder_values<'a>(node: HostId) -> BTreeMap<&'a str, String> {
-    BTreeMap::from([
-        ("node", node.to_string()),
-        ("number", node.0.to_string()),
-        ("address", host_address(node).to_string()),
-        ("data", DATA_DIR.to_owned()),
-    ])
-}
-
-fn expand(text: &str, values: &BTreeMap<&str, String>) -> Result<String, String> {
-    expand_placeholders(text, &|name| values.get(name).cloned()).map_err(|name| {
-        let known = values.keys().copied().collect::<Vec<_>>().join(", ");
-        format!(
-            "unknown placeholder {{{name}}}; expected one of: {known}; define a list of all nodes with \
-             `Program::list`, or write {{{{ for a literal brace"
-        )
-    })
 }

@@ -250,6 +250,9 @@ pub enum SystemError {
     /// The name refers to an external program, but its service or command line is invalid.
     #[error("{0}")]
     InvalidProgram(String),
+    /// The name is the path of a system file that cannot be read or is invalid.
+    #[error("{0}")]
+    InvalidFile(String),
     /// The external program failed to start.
     #[error("{0}")]
     StartFailed(String),

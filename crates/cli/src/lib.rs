@@ -80,6 +80,7 @@ use schism::run::{RunOptions, SimulatorKind, System, SystemError, create_target}
 use schism::scenario::name_suggestions::allowed_names_help;
 use schism::scenario::{NodeProgram, Scenario, is_system_file};
 use schism_viewer::terminal_style::wrap_with_prefix;
+use std::error::Error;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::ExitCode;
 
@@ -334,12 +335,12 @@ impl JobsArg {
 
 /// Parses a system name. If the name is unknown, the error lists the known systems. The command line is trusted input,
 /// so the name may refer to an external program.
-fn parse_system(text: &str) -> Result<System, String> {
+fn parse_system(text: &str) -> Result<System, Box<dyn Error + Send + Sync>> {
     System::from_trusted_name(text).map_err(|error| match error {
         SystemError::Unknown(_) if !text.contains(':') => {
-            unknown_name_message("system", text, System::names()) + &other_binary_stubs::systems_hint()
+            (unknown_name_message("system", text, System::names()) + &other_binary_stubs::systems_hint()).into()
         }
-        error => error.to_string(),
+        error => error.into(),
     })
 }
 
@@ -355,6 +356,10 @@ pub fn main<M: CliExtension>() -> ExitCode {
     let cli = match Cli::<M>::try_parse() {
         Ok(cli) => cli,
         Err(error) => {
+            if let Some(SystemError::InvalidFile(message)) = error.source().and_then(<dyn Error>::downcast_ref) {
+                CliError::input(message).print();
+                return CommandStatus::Input.into();
+            }
             // Printing fails only if the pipe is closed, in which case the error cannot be reported.
             let _ = error.print();
             let is_help_or_version = matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion);

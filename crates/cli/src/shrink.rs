@@ -160,8 +160,9 @@ impl ShrinkArgs {
         };
         let recorded = explicit.system.as_str();
         match self.system_arg.system {
+            Some(system) if system.name() == recorded => Ok((system, explicit.seed)),
             // A system file may have moved.
-            Some(system) if system.name() == recorded || is_system_file(recorded) => Ok((system, explicit.seed)),
+            Some(system) if is_system_file(system.name()) && is_system_file(recorded) => Ok((system, explicit.seed)),
             Some(_) => Err(CliError::Usage(format!(
                 "{} is a recording of {recorded}; omit --system, or shrink the original scenario",
                 self.scenario_args.scenario

@@ -1,6 +1,7 @@
 //! The description of a program to run.
 
 use crate::ProcessError;
+use crate::python::resolve_interpreter;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
@@ -43,7 +44,8 @@ pub(crate) struct ResolvedCommand<'a> {
 
 impl Command {
     /// Creates a command. A name without a slash is searched for in the caller's `PATH`, and a relative path is
-    /// relative to the caller's working directory.
+    /// relative to the caller's working directory. If `python` or `python3` belongs to a version manager, the
+    /// interpreter that it selects runs instead.
     pub fn new(program: impl Into<PathBuf>) -> Command {
         Command {
             program: program.into(),
@@ -90,7 +92,7 @@ impl Command {
 
     pub(crate) fn resolve(&self) -> Result<ResolvedCommand<'_>, ProcessError> {
         let program = which::which(&self.program).map_err(|_| ProcessError::NotFound)?;
-        let program = std::path::absolute(program).map_err(|_| ProcessError::NotFound)?;
+        let program = resolve_interpreter(std::path::absolute(program).map_err(|_| ProcessError::NotFound)?);
         let path = format!("{}:{SYSTEM_PATH}", program.parent().unwrap_or(&program).display());
         let mut env = BTreeMap::from([
             ("GOMAXPROCS", "1"),

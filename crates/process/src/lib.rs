@@ -29,6 +29,7 @@ mod linux;
 mod output;
 mod pipe;
 mod placeholders;
+mod python;
 mod spawn;
 mod wait_queue;
 
@@ -36,7 +37,7 @@ pub use child::Child;
 pub use command::{Command, DATA_DIR, TEMP_DIR};
 pub use error::ProcessError;
 pub use pipe::{PipeReader, PipeWriter};
-pub use placeholders::expand_placeholders;
+pub use placeholders::{Placeholders, UnknownPlaceholder};
 
 #[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
 mod linux {
@@ -48,6 +49,8 @@ mod linux {
     pub(crate) fn check_support() -> Result<(), ProcessError> {
         Err(ProcessError::UnsupportedPlatform)
     }
+
+    pub(crate) fn remove_traps() {}
 
     pub(crate) fn spawn(_: &Host, _: &ResolvedCommand, _: ChildEnds) -> Result<(), ProcessError> {
         Err(ProcessError::UnsupportedPlatform)

@@ -2,18 +2,15 @@
 
 use crate::store_clients::adapter::{AdapterPipes, PYTHON_MODULES, python_path};
 use crate::store_clients::{ByteStream, ClientHosts, LocalBoxFuture};
-use crate::third_party_store_spec::{AdapterConfig, ClientProtocol, SystemSpec};
+use crate::third_party_store_spec::AdapterConfig;
 use schism::host::host_task::current_host;
 use schism::host::ip_address::host_address;
-use schism::host::lock;
 use schism::net::TcpStream;
 use schism::trace::HostId;
 use schism_process::{Command, TEMP_DIR};
-use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
-use std::sync::Mutex;
+use std::path::Path;
 
 /// The simulated hosts. Each method acts on the host of the calling task.
 pub(crate) struct SimulatedHosts;
@@ -56,28 +53,5 @@ pub(crate) fn build_command(words: &[String], dir: &Path) -> io::Result<Command>
     let name = &words[0];
     let not_found = |_| io::Error::new(io::ErrorKind::NotFound, format!("program `{name}` not found"));
     let program = which::which_in(name, std::env::var_os("PATH"), dir).map_err(not_found)?;
-    let program = if matches!(&**name, "python" | "python3") { find_interpreter(program) } else { program };
     Ok(Command::new(program).args(&words[1..]))
-}
-
-/// Looks up the Python interpreters that a system needs. Call this before a run, because the simulator's thread cannot
-/// start ordinary processes while it traces others.
-pub(crate) fn find_interpreters(spec: &SystemSpec) {
-    let adapter = if let ClientProtocol::Adapter(config) = &spec.protocol { Some(&config.command) } else { None };
-    for words in spec.process.iter().map(|process| &process.command).chain(adapter) {
-        // The run reports a missing program.
-        let _ = build_command(words, Path::new(TEMP_DIR));
-    }
-}
-
-/// Returns the interpreter that `python` starts. A version manager such as pyenv installs a script under that name,
-/// which is slow to simulate and needs the user's environment. A virtual environment's interpreter is returned as is.
-fn find_interpreter(python: PathBuf) -> PathBuf {
-    static KNOWN: Mutex<BTreeMap<PathBuf, PathBuf>> = Mutex::new(BTreeMap::new());
-    let query = |python: &PathBuf| {
-        let output = std::process::Command::new(python).args(["-c", "import sys; print(sys.executable)"]).output();
-        let path = PathBuf::from(String::from_utf8(output.ok()?.stdout).ok()?.trim_end());
-        path.is_file().then_some(path)
-    };
-    lock(&KNOWN).entry(python).or_insert_with_key(|python| query(python).unwrap_or_else(|| python.clone())).clone()
 }

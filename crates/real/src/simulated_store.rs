@@ -1,7 +1,7 @@
 //! Makes system files available to the core commands. The programs of each node run as simulated processes.
 
 use crate::role_monitor::RoleMonitor;
-use crate::simulated_hosts::{SimulatedHosts, build_command, find_interpreters};
+use crate::simulated_hosts::{SimulatedHosts, build_command};
 use crate::store_clients::{self, ThirdPartyCluster};
 use crate::third_party_store_spec::{ClusterLayout, ProcessSpec, SystemSpec, embedded_names, load_system_spec};
 use schism::check::format_seconds;
@@ -37,7 +37,7 @@ pub fn register_systems() {
 
 /// Loads a system. Its name is `name_or_path`, so that other processes and printed commands can find it again.
 fn load_system(name_or_path: &str) -> Result<System, SystemError> {
-    let spec = load_system_spec(name_or_path).map_err(|error| SystemError::InvalidProgram(error.to_string()))?;
+    let spec = load_system_spec(name_or_path).map_err(|error| SystemError::InvalidFile(error.to_string()))?;
     let spec: &'static SystemSpec = Box::leak(Box::new(spec));
     let file = std::path::absolute(name_or_path).ok().filter(|_| is_system_file(name_or_path));
     let factory = move |scenario: &Scenario, _: &Deployment| SystemInstance {
@@ -73,7 +73,6 @@ struct SimulatedStore {
 
 impl SimulatedStore {
     fn new(spec: &'static SystemSpec, file: Option<PathBuf>, scenario: &Scenario) -> SimulatedStore {
-        find_interpreters(spec);
         let (topology, hosts) = (scenario.topology(), Rc::new(SimulatedHosts));
         let store = store_clients::create_client(&spec.protocol, scenario, hosts.clone());
         SimulatedStore {

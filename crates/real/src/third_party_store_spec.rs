@@ -4,7 +4,7 @@ use schism::fault::active_faults::Topology;
 use schism::host::ip_address::host_address;
 use schism::scenario::{Scenario, SystemExpectation};
 use schism::trace::HostId;
-use schism_process::expand_placeholders;
+use schism_process::{Placeholders, UnknownPlaceholder};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -243,24 +243,8 @@ impl SystemSpec {
                  directory)"
             )));
         }
-        spec.check_placeholders().map_err(invalid)?;
+        ClusterLayout::example().try_processes(&spec, HostId(2)).map_err(|error| invalid(error.to_string()))?;
         Ok(spec)
-    }
-
-    fn check_placeholders(&self) -> Result<(), String> {
-        let mut known: Vec<&str> = ClusterLayout::PLACEHOLDERS.to_vec();
-        for text in self.lists.values() {
-            expand_placeholders(text, &|name| known.contains(&name).then(String::new))
-                .map_err(|name| unknown_placeholder(&name, &known))?;
-        }
-        known.extend(self.lists.keys().map(String::as_str));
-        for program in &self.process {
-            for text in program.command.iter().chain(&program.follower_args).chain(program.files.values()) {
-                expand_placeholders(text, &|name| known.contains(&name).then(String::new))
-                    .map_err(|name| unknown_placeholder(&name, &known))?;
-            }
-        }
-        Ok(())
     }
 
     /// Runs the version command in `dir` and returns its first line, up to the first word that contains a digit.
@@ -302,10 +286,6 @@ impl SystemSpec {
     }
 }
 
-fn unknown_placeholder(name: &str, known: &[&str]) -> String {
-    format!("unknown placeholder {{{name}}}; expected one of: {}", known.join(", "))
-}
-
 /// The placement and timing of the nodes, from which placeholders are expanded.
 #[derive(Debug, Clone)]
 pub(crate) struct ClusterLayout {
@@ -332,10 +312,6 @@ pub(crate) struct ProcessSpec {
 }
 
 impl ClusterLayout {
-    /// The names of the placeholders that every file may use.
-    const PLACEHOLDERS: [&str; 9] =
-        ["node", "number", "address", "data", "first", "quorum", "heartbeat_ms", "election_ms", "takeover_ms"];
-
     /// Creates the layout of a scenario. `data_dir` returns the data directory of a node.
     pub(crate) fn new(
         scenario: &Scenario,
@@ -358,19 +334,25 @@ impl ClusterLayout {
         }
     }
 
-    fn placeholder_value(&self, node: HostId, name: &str) -> Option<String> {
-        Some(match name {
-            "node" => node.to_string(),
-            "number" => node.0.to_string(),
-            "address" => host_address(node).to_string(),
-            "data" => (self.data_dir)(node),
-            "first" => host_address(self.initial_leader).to_string(),
-            "quorum" => (self.nodes.len() / 2 + 1).to_string(),
-            "heartbeat_ms" => self.heartbeat_ms.to_string(),
-            "election_ms" => self.election_ms.to_string(),
-            "takeover_ms" => self.takeover_ms.to_string(),
-            _ => return None,
-        })
+    /// Returns a layout of two nodes, of which the second is a follower and so uses every text of a system file.
+    fn example() -> ClusterLayout {
+        ClusterLayout {
+            nodes: vec![HostId(1), HostId(2)],
+            initial_leader: HostId(1),
+            heartbeat_ms: 0,
+            election_ms: 0,
+            takeover_ms: 0,
+            data_dir: |_| String::new(),
+        }
+    }
+
+    fn placeholders(&self, node: HostId) -> Placeholders {
+        Placeholders::new(node, &(self.data_dir)(node))
+            .with("first", host_address(self.initial_leader))
+            .with("quorum", self.nodes.len() / 2 + 1)
+            .with("heartbeat_ms", self.heartbeat_ms)
+            .with("election_ms", self.election_ms)
+            .with("takeover_ms", self.takeover_ms)
     }
 
     /// Returns the processes of `node` with all placeholders expanded.
@@ -378,26 +360,22 @@ impl ClusterLayout {
     /// # Panics
     /// Panics if the system file uses an unknown placeholder, which parsing rules out.
     pub(crate) fn processes(&self, spec: &SystemSpec, node: HostId) -> Vec<ProcessSpec> {
-        let list = |text: &String| {
-            let expand_for = |node: &HostId| {
-                expand_placeholders(text, &|name| self.placeholder_value(*node, name))
-                    .expect("placeholders were validated")
-            };
-            self.nodes.iter().map(expand_for).collect::<Vec<_>>().join(",")
-        };
-        let lists: BTreeMap<&str, String> = spec.lists.iter().map(|(name, text)| (name.as_str(), list(text))).collect();
-        let expand_text = |text: &String| {
-            let value = |name: &str| self.placeholder_value(node, name).or_else(|| lists.get(name).cloned());
-            expand_placeholders(text, &value).expect("placeholders were validated")
-        };
+        self.try_processes(spec, node).expect("placeholders were validated")
+    }
+
+    fn try_processes(&self, spec: &SystemSpec, node: HostId) -> Result<Vec<ProcessSpec>, UnknownPlaceholder> {
+        let nodes: Vec<_> = self.nodes.iter().map(|node| self.placeholders(*node)).collect();
+        let placeholders = self.placeholders(node).with_lists(&spec.lists, &nodes)?;
         let to_process = |program: &ProcessTemplate| {
             let follower_args = program.follower_args.iter().filter(|_| node != self.initial_leader);
-            ProcessSpec {
-                command: program.command.iter().chain(follower_args).map(expand_text).collect(),
+            let command = program.command.iter().chain(follower_args).map(|word| placeholders.expand(word));
+            let files = program.files.iter().map(|(name, text)| Ok((name.clone(), placeholders.expand(text)?)));
+            Ok(ProcessSpec {
+                command: command.collect::<Result<_, _>>()?,
                 after_ms: program.after_ms,
-                files: program.files.iter().map(|(name, text)| (name.clone(), expand_text(text))).collect(),
+                files: files.collect::<Result<_, _>>()?,
                 input: None,
-            }
+            })
         };
         spec.process.iter().map(to_process).collect()
     }
@@ -484,7 +462,7 @@ files = { "store.conf" = "quorum {{ {quorum} }" }
         };
         assert!(
             error("{node}\", \"--of", "{nod}\", \"--of")
-                .starts_with("mine.toml: unknown placeholder {nod}; expected one of: node, ")
+                .starts_with("mine.toml: unknown placeholder {nod}; expected one of: address, data, ")
         );
         assert!(error("version = 1", "version = 2").contains("unsupported version 2; this build reads version 1"));
         assert!(error("store.conf", "../store.conf").contains("invalid file name"));

@@ -7,7 +7,8 @@
 //!   connections and datagrams.
 //! * `image`: redirects the clocks and entropy that a new program can read without a system call.
 //! * `sandbox`: the namespaces and mounts of a host. `seccomp` selects the system calls that stop a thread.
-//! * `clock`, `file_times` and `futex`: the clocks, file times and futexes of a host.
+//! * `clock`, `file_times` and `futex`: the clocks, file times and futexes of a host. `hardware` describes its CPUs
+//!   and memory.
 //! * `injector`: makes a stopped process perform system calls.
 //! * `tracee`: a safe interface to `ptrace`. `watchdog` detects threads that do not stop.
 //! * `raw`: all unsafe code.
@@ -19,6 +20,7 @@ mod descriptor;
 mod epoll;
 mod file_times;
 mod futex;
+mod hardware;
 mod image;
 mod incoming;
 mod injector;
@@ -43,6 +45,8 @@ use sandbox::Sandbox;
 use schism_sim::host::Host;
 use std::cell::OnceCell;
 use std::rc::Rc;
+
+pub(crate) use raw::remove_traps;
 
 /// Checks that this user can create and trace a sandbox.
 pub(crate) fn check_support() -> Result<(), ProcessError> {

@@ -179,7 +179,7 @@ pub(super) fn match_tracee_traps() {
 }
 
 /// Undoes [`match_tracee_traps`]. A process that this thread started would otherwise inherit the traps.
-pub(super) fn remove_traps() {
+pub(crate) fn remove_traps() {
     trap_rdtsc(false);
     trap_cpuid(false);
 }

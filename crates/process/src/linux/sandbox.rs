@@ -5,6 +5,7 @@
 //! mount file systems and to start programs. When that process dies, the kernel kills the others and removes the
 //! mounts. It dies with the simulator's thread (`PTRACE_O_EXITKILL`).
 
+use super::hardware::CPU_COUNT;
 use super::injector::Arg::{Bytes, Int, Str, Strings};
 use super::injector::{Arg, Injector};
 use super::tracee::{Tracee, signal_bit};
@@ -59,7 +60,7 @@ impl Sandbox {
         Ok(sandbox)
     }
 
-    /// Returns the path by which the simulator can access a file on the sandbox's writable file system.
+    /// Returns the path by which the simulator can access a file of the sandbox that is not in the data directory.
     pub(super) fn outside_path(&self, path: &str) -> PathBuf {
         self.init.tracee.proc_path(&format!("root{path}"))
     }
@@ -87,7 +88,7 @@ impl Sandbox {
         self.init.call("make files read-only, which needs Linux 5.12", Sysno::mount_setattr, &args)?;
         let mount_all = || {
             self.mount("tmpfs", WRITABLE_ROOT, 0, "size=4g,nr_inodes=1m")?;
-            self.mount("tmpfs", "/sys", libc::MS_RDONLY, "size=4k")?;
+            self.mount_sys()?;
             self.mount("proc", "/proc", libc::MS_NOSUID | libc::MS_NODEV | libc::MS_NOEXEC, "subset=pid")?;
             [DATA_DIR, TEMP_DIR].into_iter().try_for_each(|dir| fs::create_dir(self.outside_path(dir)))?;
             for (name, contents) in [("hosts", hosts), ("nsswitch.conf", "hosts: files\n")] {
@@ -100,6 +101,17 @@ impl Sandbox {
             Ok::<_, io::Error>(())
         };
         mount_all().map_err(cannot("mount the file systems of a host"))
+    }
+
+    /// Replaces `/sys` with one that lists only the CPUs.
+    fn mount_sys(&self) -> io::Result<()> {
+        self.mount("tmpfs", "/sys", 0, "size=64k")?;
+        let dir = self.outside_path("/sys/devices/system/cpu");
+        fs::create_dir_all(&dir)?;
+        for name in ["online", "possible", "present"] {
+            fs::write(dir.join(name), format!("0-{}\n", CPU_COUNT - 1))?;
+        }
+        self.mount("", "/sys", libc::MS_REMOUNT | libc::MS_BIND | libc::MS_RDONLY, "")
     }
 
     /// Replaces everything that a program would otherwise inherit from the simulator's process.

@@ -1,6 +1,6 @@
 //! A limit of the simulator aborts the run with a message that names it.
 
-use crate::simulation::{Executable, Run, assert_passes, descendants, python, rerun, rerun_argument, stdout};
+use crate::simulation::{Executable, Run, assert_passes, descendants, rerun, rerun_argument, stdout};
 use schism_sim::host::Host;
 use schism_sim::sim::SimulationError;
 use std::path::Path;
@@ -25,7 +25,7 @@ fn unsupported_features_are_named() {
 fn shared_port_is_a_limit_and_not_an_error_of_the_program() {
     for [first, second] in [["('n1', 80)", "('localhost', 80)"], ["('', 80), reuse_port=True"; 2]] {
         let script = format!("from socket import *; create_server({first}), create_server({second})");
-        assert_aborts(&Run::new(&[&python("")[0], "-ISc", &script]), "several sockets on one port");
+        assert_aborts(&Run::new(&["python3", "-ISc", &script]), "several sockets on one port");
     }
 }
 
@@ -79,7 +79,7 @@ fn real_network_and_files_are_out_of_reach() {
 print(socket().connect_ex(('127.0.0.1', {port})) != 0, socket(AF_UNIX).connect_ex({path:?}) != 0)
 open({path:?} + '.new', 'w')"
     );
-    let output = Run::new(&[&python("")[0], "-ISc", &script]).output();
+    let output = Run::new(&["python3", "-ISc", &script]).output();
     assert!(output.starts_with("True True\n") && output.contains("Read-only file system"), "{output}");
     listener.set_nonblocking(true).unwrap();
     assert_eq!(listener.accept().unwrap_err().kind(), std::io::ErrorKind::WouldBlock);

@@ -4,6 +4,7 @@
 mod cleanup;
 mod conformance;
 mod determinism;
+mod environment;
 mod faults;
 mod limits;
 mod simulation;

@@ -11,15 +11,9 @@ use std::cell::{Cell, RefCell};
 use std::path::{Path, PathBuf};
 use std::process;
 use std::rc::Rc;
-use std::sync::LazyLock;
 use std::time::Duration;
 use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt, BufReader};
-
-/// The interpreter itself, because `python3` may be a wrapper that depends on the environment.
-static PYTHON: LazyLock<String> = LazyLock::new(|| {
-    stdout(process::Command::new("python3").args(["-c", "import sys; print(sys.executable, end='')"]))
-});
 
 /// Runs a real process, which must succeed, and returns its output.
 pub(crate) fn stdout(command: &mut process::Command) -> String {
@@ -34,7 +28,7 @@ fn source(name: &str) -> String {
 
 /// Returns the command line of a Python program.
 pub(crate) fn python(name: &str) -> [String; 3] {
-    [PYTHON.clone(), "-ISu".into(), source(name)]
+    ["python3".into(), "-ISu".into(), source(name)]
 }
 
 /// A compiled C program.

@@ -54,6 +54,7 @@ fn broken_store_fails_shrinks_and_replays_until_its_script_changes() {
     for command in ["replay", "shrink", "sweep"] {
         assert_prints(&dir, &format!("{command} failure.toml"), 64, &format!("in that file, pass {SYSTEM}"));
     }
+    assert_prints(&dir, "shrink failure.toml --system raft", 64, "is a recording of store/fake.toml");
     let shrink = format!("shrink failure.toml {SYSTEM} --budget 16 --jobs 1 --out small.toml --format json");
     let shrunk: serde_json::Value = serde_json::from_str(&assert_prints(&dir, &shrink, 0, "")).unwrap();
     assert!(shrunk["operations_after"].as_u64().unwrap() < 10, "{shrunk}");
@@ -128,5 +129,5 @@ fn system_that_does_not_work_is_an_error() {
     edit(&dir, "store/fake.toml", r#"{ command = ["python3""#, r#"{ command = ["absent""#);
     assert_prints(&dir, &run, 70, "program `absent` not found; to install it for fake: install python3");
     edit(&dir, "store/fake.toml", "title", "titel");
-    assert_prints(&dir, &run, 64, "store/fake.toml: TOML parse error at line 4");
+    assert_prints(&dir, &run, 65, "error: store/fake.toml: TOML parse error at line 4");
 }

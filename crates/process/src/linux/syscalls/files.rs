@@ -1,9 +1,11 @@
 //! Files. The kernel implements them, and the simulator replaces what would differ between runs.
 
 use super::{Outcome, SUCCESS, SyscallResult};
-use crate::linux::descriptor::Descriptor;
+use crate::linux::descriptor::{Descriptor, Object};
 use crate::linux::file_times::special_file;
+use crate::linux::hardware;
 use crate::linux::thread::{SyscallError, Thread, Wait};
+use crate::pipe::pipe;
 use nix::errno::Errno;
 use nix::libc;
 use schism_trace::EventKind;
@@ -24,6 +26,11 @@ impl Thread {
             _ => (a, libc::O_WRONLY),
         };
         let path = self.tracee.read_path(path)?;
+        if let Some(contents) = hardware::proc_file(&path) {
+            let (reader, writer) = pipe();
+            writer.0.write(contents.as_bytes()).expect("the pipe should be empty");
+            return self.open_object(Object::Pipe(reader.into()), flags as u64);
+        }
         if path.starts_with("/proc/") && !path.split('/').any(|part| STABLE_PROC_ENTRIES.contains(&part)) {
             return Err(Errno::ENOENT.into());
         }

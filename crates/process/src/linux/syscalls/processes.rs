@@ -4,6 +4,7 @@ use super::time::Unit;
 use super::{Outcome, SUCCESS, SyscallResult, start_thread};
 use crate::ProcessError;
 use crate::linux::clock::NANOS_PER_SECOND;
+use crate::linux::hardware::{CPU_COUNT, MEMORY_BYTES};
 use crate::linux::injector::Arg::{Bytes, Int};
 use crate::linux::injector::Injector;
 use crate::linux::thread::{SyscallError, Thread, Wait, unsupported, yield_now};
@@ -12,10 +13,6 @@ use nix::errno::Errno;
 use nix::libc;
 use syscalls::Sysno;
 
-/// The CPUs that programs see, as a bit set. With two, thread pools have several threads, but not many.
-const CPU_SET: u64 = 0b11;
-/// The memory that programs see, in bytes.
-const MEMORY_BYTES: u64 = 8 << 30;
 /// A `struct rusage` that reports no usage, because the real figures vary.
 const NO_USAGE: [u64; 18] = [0; 18];
 
@@ -135,7 +132,7 @@ impl Thread {
     pub(super) fn describe_machine(&self, syscall: Sysno, [a, b, c, ..]: [u64; 6]) -> SyscallResult {
         match syscall {
             Sysno::sched_getaffinity => {
-                self.tracee.write(c, CPU_SET)?;
+                self.tracee.write(c, (1u64 << CPU_COUNT) - 1)?;
                 return Ok(Outcome::Return(size_of::<u64>() as u64));
             }
             // The kernel returns 20 minus the nice value.
