@@ -1,7 +1,5 @@
 //! The description of a program to run.
 
-use crate::ProcessError;
-use crate::python::resolve_interpreter;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
@@ -90,10 +88,9 @@ impl Command {
         self
     }
 
-    pub(crate) fn resolve(&self) -> Result<ResolvedCommand<'_>, ProcessError> {
-        let program = which::which(&self.program).map_err(|_| ProcessError::NotFound)?;
-        let program = resolve_interpreter(std::path::absolute(program).map_err(|_| ProcessError::NotFound)?);
-        let path = format!("{}:{SYSTEM_PATH}", program.parent().unwrap_or(&program).display());
+    /// Completes the command, given the absolute path of its program.
+    pub(crate) fn resolve(&self, program: &Path) -> ResolvedCommand<'_> {
+        let path = format!("{}:{SYSTEM_PATH}", program.parent().unwrap_or(program).display());
         let mut env = BTreeMap::from([
             ("GOMAXPROCS", "1"),
             ("HOME", DATA_DIR),
@@ -102,11 +99,11 @@ impl Command {
             ("TZ", "UTC"),
         ]);
         env.extend(self.env.iter().map(|(name, value)| (name.as_str(), value.as_str())));
-        Ok(ResolvedCommand {
+        ResolvedCommand {
             args: [program.display().to_string()].into_iter().chain(self.args.clone()).collect(),
             env: env.iter().map(|(name, value)| format!("{name}={value}")).collect(),
             current_dir: &self.current_dir,
             files: &self.files,
-        })
+        }
     }
 }

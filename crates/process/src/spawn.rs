@@ -1,8 +1,10 @@
 //! Starts commands.
 
 use crate::error::abort_run;
+use crate::python::resolve_interpreter;
 use crate::{Child, Command, ProcessError, linux};
 use schism_sim::host::Host;
+use std::path::PathBuf;
 
 impl Command {
     /// Checks that the program exists and that this machine can simulate it.
@@ -11,7 +13,7 @@ impl Command {
     /// Returns the error with which [`Command::spawn`] would end a run.
     pub fn check(&self) -> Result<(), ProcessError> {
         linux::check_support()?;
-        self.resolve().map(drop)
+        self.find_program().map(drop)
     }
 
     /// Starts the program on `host`. It runs until it exits, the host crashes or the run ends, even if the [`Child`] is
@@ -25,9 +27,14 @@ impl Command {
     pub fn spawn(&self, host: &Host) -> Child {
         let program = self.program.file_name().unwrap_or_default().to_string_lossy();
         let (child, ends) = Child::new(host, &program, self.is_piped);
-        if let Err(error) = self.resolve().and_then(|command| linux::spawn(host, &command, ends)) {
+        if let Err(error) = self.find_program().and_then(|path| linux::spawn(host, &self.resolve(&path), ends)) {
             abort_run(host, &self.program.to_string_lossy(), &error);
         }
         child
+    }
+
+    fn find_program(&self) -> Result<PathBuf, ProcessError> {
+        let path = which::which(&self.program).ok().and_then(|path| std::path::absolute(path).ok());
+        path.map(resolve_interpreter).ok_or(ProcessError::NotFound)
     }
 }
