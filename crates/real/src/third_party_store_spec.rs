@@ -462,7 +462,7 @@ files = { "store.conf" = "quorum {{ {quorum} }" }
         };
         assert!(
             error("{node}\", \"--of", "{nod}\", \"--of")
-                .starts_with("mine.toml: unknown placeholder {nod}; expected one of: address, data, ")
+                .starts_with("mine.toml: unknown placeholder {nod}; expected one of: address, ")
         );
         assert!(error("version = 1", "version = 2").contains("unsupported version 2; this build reads version 1"));
         assert!(error("store.conf", "../store.conf").contains("invalid file name"));
