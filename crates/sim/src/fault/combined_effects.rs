@@ -83,7 +83,7 @@ pub struct DiskState {
     /// The upcoming operation at which the disk loses power, and the fault that causes it.
     pub power_loss_at: Option<PowerLossPoint>,
     /// Whether individual operations fail, as listed by
-    /// [`ActiveFaults::disk_errors`](super::active_faults::ActiveFaults::disk_errors).
+    /// [`single_operation_disk_errors`](super::active_faults::ActiveFaults::single_operation_disk_errors).
     pub has_single_errors: bool,
 }
 
