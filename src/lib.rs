@@ -68,10 +68,10 @@ pub use schism_check::{self as check, history};
 pub use schism_macros::test;
 #[doc(inline)]
 pub use schism_sim::net;
-#[doc(hidden)]
-pub use schism_sim::sim;
 #[doc(inline)]
 pub use schism_sim::{buggify, sometimes};
+#[doc(hidden)]
+pub use schism_sim::{clock, disk, executor, network, sim};
 #[doc(no_inline)]
 pub use schism_trace::{self as trace, rng};
 
@@ -87,14 +87,14 @@ pub mod fault {
 
 /// The interface between a node and the simulation: network, clock, disk, randomness and tasks.
 pub mod host {
-    #[cfg(feature = "tonic")]
-    #[doc(inline)]
-    pub use schism_sim::host::grpc;
-    #[cfg(feature = "hyper")]
-    #[doc(inline)]
-    pub use schism_sim::host::http;
     #[doc(hidden)]
     pub use schism_sim::host::*;
+    #[cfg(feature = "tonic")]
     #[doc(inline)]
-    pub use schism_sim::host::{Host, block_device, datagram_socket, stream};
+    pub use schism_sim::net::grpc;
+    #[cfg(feature = "hyper")]
+    #[doc(inline)]
+    pub use schism_sim::net::http;
+    #[doc(inline)]
+    pub use schism_sim::{disk::block_device, host::Host, network::datagram_socket, network::stream};
 }

@@ -1,15 +1,16 @@
 //! Tests of on-disk storage: written data survives a crash, synced data survives a power loss, and foreign data is
 //! rejected instead of overwritten.
 
+use schism::executor::host_task::ProcessFuture;
 use schism::fault::kinds::{FaultKind, FullDisk, PowerLoss};
 use schism::fault::schedule::Fault;
 use schism::host::Host;
 use schism::host::block_device::{BlockDevice, FileDevice};
-use schism::host::host_task::ProcessFuture;
 use schism::run::{RunOptions, RunTarget, System, Verdict, build_plan, create_target, run, run_target};
 use schism::scenario::{Scenario, load};
 use schism::sim::simulate;
 use schism::systems::Cluster;
+use schism::systems::SystemProperties;
 use schism::systems::raft::state_types::RaftStateChange;
 use schism::systems::raft::type_config::TypeConfig;
 use schism::systems::storage::disk_layout;
@@ -132,6 +133,10 @@ struct TornRecordDetector {
 }
 
 impl Cluster for TornRecordDetector {
+    fn properties(&self) -> SystemProperties {
+        self.cluster.properties()
+    }
+
     fn node_process(&self, host: Host) -> ProcessFuture {
         if let Some(copy) = host.durable_disk_copy().filter(|copy| !copy.is_empty().unwrap()) {
             let (file, mut bytes) = (tempfile::NamedTempFile::new().unwrap(), vec![0; copy.len().unwrap() as usize]);

@@ -1,10 +1,10 @@
 //! Tests of the effect of each link fault on frames, stream segments and datagrams.
 
+use schism::executor::host_task::ProcessFuture;
 use schism::fault::definition::FaultFamily;
 use schism::fault::schedule::FaultKind;
 use schism::host::Host;
-use schism::host::host_task::ProcessFuture;
-use schism::host::rpc_transport::RpcRequest;
+use schism::network::rpc_transport::RpcRequest;
 use schism::run::build_plan;
 use schism::scenario::Scenario;
 use schism::sim::{SimulatorKind, simulate};

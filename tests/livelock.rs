@@ -1,9 +1,9 @@
 //! Tests that a livelocked node is stopped without affecting other nodes.
 
+use schism::executor::host_task::ProcessFuture;
 use schism::fault::active_faults::{SiteSpec, Topology};
 use schism::fault::schedule::{FaultSchedule, MessageChaos};
 use schism::host::Host;
-use schism::host::host_task::ProcessFuture;
 use schism::sim::{SimulationError, SimulationSpec, simulate};
 use schism::trace::{EventKind, HostId};
 use std::rc::Rc;

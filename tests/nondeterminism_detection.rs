@@ -3,14 +3,16 @@
 
 use crate::harness::DropRecorder;
 use schism::clients::ClusterSimulation;
-use schism::host::rpc_transport::RpcRequest;
-use schism::host::{Host, host_task};
+use schism::executor::host_task;
+use schism::host::Host;
 use schism::kv::{ApplyResult, Command, Key, KvStore, Value};
+use schism::network::rpc_transport::RpcRequest;
 use schism::run::{build_plan, determinism_check};
 use schism::scenario::Scenario;
 use schism::sim::simulate;
 use schism::systems::client_protocol::{ClientReply, ClientRequest};
 use schism::systems::{Cluster, ProcessFuture};
+use schism::systems::{ExecutorRequirement, Observability, PromisedConsistency, SystemCapabilities, SystemProperties};
 use schism::trace::digest::{Digest, DigestHasher};
 use schism::trace::{EventKind, HostId, MessageKind, Trace};
 use std::collections::{BTreeMap, HashSet};
@@ -67,6 +69,21 @@ impl LeakyCluster {
 }
 
 impl Cluster for LeakyCluster {
+    fn properties(&self) -> SystemProperties {
+        SystemProperties {
+            consistency: PromisedConsistency::Linearizable,
+            is_available_with_majority: false,
+            has_unique_terms: false,
+            must_fail_over: true,
+            deduplicates_requests: true,
+            capabilities: SystemCapabilities::ALL,
+            observability: Observability::Events,
+            executor: ExecutorRequirement::Any,
+            election_timeout: None,
+            append_timeout: None,
+        }
+    }
+
     fn node_process(&self, host: Host) -> ProcessFuture {
         let this = Rc::new(LeakyCluster {
             leak: self.leak,

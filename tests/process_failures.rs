@@ -77,8 +77,9 @@ timing = {{ duration_ms = 6000 }}
 workload = {{ operations = 20 }}
 faults = [{{ at_ms = 1000, for_ms = 2500, target = "n1", {fault} }}]"#
     );
-    let target = run_target_for_service("sync-loop", SyncLoop(reaction, Mutex::default()));
-    run_target(&Scenario::parse("stops", &text).unwrap(), &target, 1, &RunOptions::default()).unwrap()
+    let scenario = Scenario::parse("stops", &text).unwrap();
+    let target = run_target_for_service("sync-loop", SyncLoop(reaction, Mutex::default()), &scenario);
+    run_target(&scenario, &target, 1, &RunOptions::default()).unwrap()
 }
 
 fn count(run: &CompletedRun, is_counted: fn(&EventKind) -> bool) -> usize {

@@ -22,8 +22,8 @@ mod real {
 mod simulated {
     mod suite;
 
+    use schism::executor::host_task::ProcessFuture;
     use schism::host::Host;
-    use schism::host::host_task::ProcessFuture;
     use schism::net;
     use schism::run::build_plan;
     use schism::scenario::Scenario;

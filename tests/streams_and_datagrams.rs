@@ -1,8 +1,8 @@
 //! Tests that byte streams and datagrams between hosts behave like TCP and UDP under faults.
 
+use schism::executor::host_task::ProcessFuture;
 use schism::host::Host;
 use schism::host::event_recorder::EventRecorder;
-use schism::host::host_task::ProcessFuture;
 use schism::run::build_plan;
 use schism::scenario::Scenario;
 use schism::sim::{SimWorkload, simulate};

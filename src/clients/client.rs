@@ -17,7 +17,6 @@ use crate::systems::client_protocol::ClientReply;
 use crate::systems::{AttemptResult, OperationAttempt};
 use crate::trace::{EventKind, HostId};
 use std::collections::{BTreeMap, VecDeque};
-use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -110,7 +109,7 @@ impl Client {
         }
         if let Some(converged_from_ns) = self.shared.converged_from_ns {
             self.sleep_until(converged_from_ns).await;
-            self.read_each_replica(0..self.shared.keys).await;
+            self.read_each_replica().await;
             self.shared.mark_ready();
             self.wait_until_all_ready().await;
             self.probe_liveness().await;
@@ -120,11 +119,8 @@ impl Client {
             self.shared.mark_ready();
             if !self.final_read_nodes.is_empty() {
                 self.wait_until_all_ready().await;
-                let (delay, Key(key)) = (self.shared.cluster.convergence_delay(), self.probe_key());
-                self.host.sleep(delay).await;
-                if !delay.is_zero() {
-                    self.read_each_replica(key..key + 1).await;
-                }
+                // Recorded runs depend on this timer, which orders the reads after other tasks of the same instant.
+                self.host.sleep(Duration::ZERO).await;
                 self.read_every_key().await;
             }
         }
@@ -165,17 +161,15 @@ impl Client {
         }
     }
 
-    /// Reads `keys` at each node in `final_read_nodes` until that node responds. Eventually consistent replicas can
+    /// Reads every key at each node in `final_read_nodes` until that node responds. Eventually consistent replicas can
     /// differ, so a retry at another node is no substitute.
-    async fn read_each_replica(&mut self, keys: Range<u32>) {
+    async fn read_each_replica(&mut self) {
         let nodes = std::mem::take(&mut self.nodes);
         for node in self.final_read_nodes.clone() {
             (self.nodes, self.preferred) = (vec![node], 0);
-            for key in keys.clone().map(Key) {
+            for key in (0..self.shared.keys).map(Key) {
                 loop {
-                    if self.shared.converged_from_ns.is_some() {
-                        self.shared.cluster.record_final_read(self.next_id, node);
-                    }
+                    self.shared.cluster.record_final_read(self.next_id, node);
                     if self.probe(Op::Get { key }).await {
                         break;
                     }
@@ -279,10 +273,10 @@ impl Client {
                 timeout,
             };
             attempts += 1;
-            let AttemptResult { reply, hash } = self.shared.cluster.attempt(attempt).await;
+            let AttemptResult { reply, hash } = self.shared.attempts.attempt(&*self.shared.cluster, attempt).await;
             let hint = match reply {
                 ClientReply::Ok { outcome, acknowledged_by, term } => {
-                    if command.op.is_write() && self.shared.cluster.capabilities().leader {
+                    if command.op.is_write() && self.shared.properties.capabilities.leader {
                         self.host.sim_state().recorder().record_write_ack(acknowledged_by);
                     }
                     let by = Some(Acknowledger { node: acknowledged_by, term });
@@ -294,7 +288,9 @@ impl Client {
                 }
                 // An earlier attempt may still have taken effect.
                 ClientReply::Failed => return OperationResult { status: OperationStatus::Info, hash: 0, attempts },
-                ClientReply::Unknown if !self.shared.cluster.can_retry(id) => {
+                ClientReply::Unknown
+                    if !self.shared.properties.deduplicates_requests && !self.shared.cluster.is_idempotent(id) =>
+                {
                     // A retry could execute the command twice. Send the next operation to another node.
                     self.preferred = (self.preferred + 1) % self.nodes.len();
                     return OperationResult { status: OperationStatus::Info, hash: 0, attempts };

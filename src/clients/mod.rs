@@ -2,12 +2,14 @@
 //! systems and third-party services.
 //!
 //! * [`workload_config`]: the client configuration and script.
+//! * [`attempt_log`]: every attempt and its reply.
 //! * `client`: a single client.
 //! * `shared_state`: the state shared by all clients.
 //! * `stale_read_probe`: a client co-located with a node that probes for stale reads.
 //! * [`ticket_sale`]: the ticket sale workload, optionally driven by interactive customers.
 //! * `membership_admin`: performs the membership changes that faults request.
 
+pub mod attempt_log;
 mod client;
 mod membership_admin;
 mod shared_state;
@@ -27,7 +29,7 @@ use crate::host::sim_state::SimState;
 use crate::kv::{Key, Value};
 use crate::scenario::ScriptedOp;
 use crate::sim::{SimWorkload, SimulationSpec};
-use crate::systems::{Cluster, ProcessFuture};
+use crate::systems::{Cluster, ExecutorRequirement, Observability, ProcessFuture};
 use crate::trace::{EventKind, HostId, digest};
 use client::{Client, OperationSource};
 use shared_state::SharedClientState;
@@ -111,6 +113,11 @@ impl ClusterSimulation {
         self.shared.sale.as_ref().map(SaleDispatcher::take_script).unwrap_or_default()
     }
 
+    /// Takes the attempts of all clients. Call this after the run.
+    pub fn take_attempts(&self) -> Vec<attempt_log::AttemptRecord> {
+        self.shared.attempts.take()
+    }
+
     /// Returns the key-value map of each node that exposes its state.
     fn node_states(&self) -> BTreeMap<HostId, BTreeMap<Key, Value>> {
         let nodes = self.topology.node_ids();
@@ -123,7 +130,10 @@ impl SimWorkload for ClusterSimulation {
 
     fn node_process(&self, host: Host) -> ProcessFuture {
         let process = self.shared.cluster.node_process(host.clone());
-        let Some(interval_ms) = self.load.leader_read_interval_ms.filter(|_| self.shared.cluster.replicates_log())
+        let Some(interval_ms) = self
+            .load
+            .leader_read_interval_ms
+            .filter(|_| self.shared.properties.observability == Observability::AppliedLog)
         else {
             return process;
         };
@@ -135,7 +145,7 @@ impl SimWorkload for ClusterSimulation {
     }
 
     fn needs_runtime_per_host(&self) -> bool {
-        self.shared.cluster.needs_runtime_per_host()
+        self.shared.properties.executor == ExecutorRequirement::RuntimePerHost
     }
 
     fn client_process(&self, host: Host) -> ProcessFuture {
@@ -184,7 +194,7 @@ impl SimWorkload for ClusterSimulation {
     fn drain_timeout(&self) -> Duration {
         let recovery = Duration::from_millis(self.load.recovery_ms);
         let Some(converged_from_ns) = self.shared.converged_from_ns else {
-            return recovery + self.shared.cluster.convergence_delay();
+            return recovery;
         };
         let final_reads = self.shared.attempt_timeout * self.load.keys * self.topology.node_count as u32;
         Duration::from_nanos(converged_from_ns - self.shared.quiet_from_ns) + final_reads + recovery

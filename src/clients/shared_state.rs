@@ -1,10 +1,11 @@
 //! The state shared by the clients of a run: the cluster, the history, and their progress.
 
+use super::attempt_log::AttemptLog;
 use super::ticket_sale::{InteractiveCustomers, SaleDispatcher};
 use super::workload_config::ClientLoadConfig;
 use crate::history::{History, Operation};
 use crate::sim::SimulationSpec;
-use crate::systems::Cluster;
+use crate::systems::{Cluster, PromisedConsistency, SystemProperties};
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -12,6 +13,8 @@ use std::time::Duration;
 
 pub(crate) struct SharedClientState {
     pub cluster: Arc<dyn Cluster>,
+    pub properties: SystemProperties,
+    pub attempts: AttemptLog,
     /// The first ID available for unscripted operations.
     pub first_free_id: u32,
     /// The number of clients.
@@ -42,16 +45,23 @@ impl SharedClientState {
         customers: Option<Rc<dyn InteractiveCustomers>>,
     ) -> SharedClientState {
         let quiet_from_ns = spec.quiet_period_start_ns();
-        // A request that a partition has delayed can still arrive during the recovery time.
-        let wait = Duration::from_millis(load.recovery_ms) + cluster.convergence_delay();
-        let must_converge = cluster.is_eventually_consistent() && spec.schedule.all_faults_end();
+        let properties = cluster.properties();
+        let converged_from_ns = match properties.consistency {
+            // A request that a partition has delayed can still arrive during the recovery time.
+            PromisedConsistency::Eventual { within } if spec.schedule.all_faults_end() => {
+                Some(quiet_from_ns + (Duration::from_millis(load.recovery_ms) + within).as_nanos() as u64)
+            }
+            PromisedConsistency::Eventual { .. } | PromisedConsistency::Linearizable => None,
+        };
         SharedClientState {
             cluster,
+            properties,
+            attempts: AttemptLog::default(),
             first_free_id: load.first_free_id(),
             clients: load.client_count(),
             keys: load.keys,
             quiet_from_ns,
-            converged_from_ns: must_converge.then_some(quiet_from_ns + wait.as_nanos() as u64),
+            converged_from_ns,
             attempt_timeout: Duration::from_millis(load.attempt_timeout_ms),
             operation_timeout: Duration::from_millis(load.operation_timeout_ms),
             sale: load.is_ticket_sale.then(|| SaleDispatcher::new(&load.script, customers)),

@@ -3,14 +3,24 @@
 use crate::check::linearizability::sequential_model::Model;
 use crate::check::models::{Counter, CounterOp, KeyValue, PerKey, Register, Set, SetOp, SetResponse};
 use crate::kv::{Op, Response, Value};
+use crate::run::ModelChecker;
+use crate::systems::PromisedConsistency;
 use crate::trace::HostId;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The consistency that a [`Service`](super::Service) with the model `M` promises.
 pub struct Consistency<M: Model> {
-    /// The time allowed for convergence and the model's rule, or `None` for linearizability.
-    pub(super) eventual: Option<(Duration, ExplainRead<M>)>,
+    pub(super) check: HistoryCheck<M>,
+}
+
+/// The check of a service's history.
+pub(super) enum HistoryCheck<M: Model> {
+    Linearizability,
+    /// The time allowed for convergence, and the model's rule.
+    Convergence(Duration, ExplainRead<M>),
+    Custom(Arc<dyn ModelChecker>),
 }
 
 /// The type of [`ConvergentModel::explain_read`].
@@ -23,7 +33,21 @@ pub(super) type ExplainRead<M> = fn(
 impl<M: Model> Consistency<M> {
     /// Each operation takes effect at one instant between its invocation and its completion.
     pub fn linearizable() -> Consistency<M> {
-        Consistency { eventual: None }
+        Consistency { check: HistoryCheck::Linearizability }
+    }
+
+    /// Linearizability, as `checker` decides it instead of the model.
+    #[doc(hidden)]
+    pub fn with_checker(checker: Arc<dyn ModelChecker>) -> Consistency<M> {
+        Consistency { check: HistoryCheck::Custom(checker) }
+    }
+
+    /// Returns the promise for [`SystemProperties`](crate::systems::SystemProperties).
+    pub fn promise(&self) -> PromisedConsistency {
+        match self.check {
+            HistoryCheck::Convergence(within, _) => PromisedConsistency::Eventual { within },
+            HistoryCheck::Linearizability | HistoryCheck::Custom(_) => PromisedConsistency::Linearizable,
+        }
     }
 
     /// Reads may be stale, but the replicas converge to a state that includes every acknowledged update.
@@ -35,7 +59,7 @@ impl<M: Model> Consistency<M> {
     where
         M: ConvergentModel,
     {
-        Consistency { eventual: Some((within, M::explain_read)) }
+        Consistency { check: HistoryCheck::Convergence(within, M::explain_read) }
     }
 }
 

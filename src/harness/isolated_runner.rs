@@ -5,7 +5,7 @@
 //! test executable starts itself again with `--exact`, and the child writes its result to a file. Code that starts all
 //! tasks with `Host::spawn` can share a process, which is faster.
 
-use super::attempt_log::{self, AttemptLog};
+use super::attempt_report::{self, OperationLogs};
 use super::duplicate_writes::find_duplicate_write;
 use super::progress_line::ProgressLine;
 use super::service_adapter::TestInstance;
@@ -13,8 +13,11 @@ use super::site_coverage::SiteCoverage;
 use super::test_settings::{HTML_VAR, Isolation, REPLAY_VAR, TestSettings};
 use super::{node_logs, repro_command};
 use crate::check::{CheckName, SearchBudget};
-use crate::host::linux_namespaces::{check_can_mount, mount_namespace_command};
-use crate::host::{data_dir, interpose, lock, output_attribution, panic_capture};
+use crate::clock::interpose;
+use crate::disk::data_dir;
+use crate::disk::linux_namespaces::{check_can_mount, mount_namespace_command};
+use crate::executor::{output_attribution, panic_capture};
+use crate::host::lock;
 use crate::report::html::render_html_report;
 use crate::report::recording_file;
 use crate::rng::seed_range::SEED_ENV_VAR;
@@ -86,7 +89,7 @@ pub(super) struct RunResult {
 impl RunResult {
     fn from_run(
         mut run: CompletedRun,
-        attempts: &AttemptLog,
+        attempts: &OperationLogs,
         duplicate: Option<u32>,
         capture: CaptureOptions,
     ) -> RunResult {
@@ -97,8 +100,8 @@ impl RunResult {
             reasons: if first_certificate.is_some() { Vec::new() } else { run.reasons.clone() },
             coverage: run.outcome.coverage.clone(),
             sites: SiteCoverage::take(),
-            table: attempt_log::format_table(&run.history, attempts, implicated, until_ns),
-            attempts: attempt_log::format_retries(&run.history, attempts, implicated, duplicate),
+            table: attempt_report::format_table(&run.history, attempts, implicated, until_ns),
+            attempts: attempt_report::format_retries(&run.history, attempts, implicated, duplicate),
             trace: capture.trace.then(|| recording_file::encode_trace(&run.trace, "")),
             digest: Some(run.outcome.digest),
             threads: interpose::spawned_thread_count(),
@@ -123,12 +126,12 @@ impl RunResult {
 /// Returns the ID of a retried write that explains the run's first linearizability violation if it was applied twice.
 fn explain_by_duplicate(
     run: &CompletedRun,
-    attempts: &AttemptLog,
+    attempts: &OperationLogs,
     target: &RunTarget,
     budget: SearchBudget,
 ) -> Option<u32> {
     let violation = run.outcome.violations.iter().find(|violation| violation.check == CheckName::Linearizability)?;
-    let (history, retried) = attempt_log::retried_writes(&run.history, attempts, &violation.certificate.operations);
+    let (history, retried) = attempt_report::retried_writes(&run.history, attempts, &violation.certificate.operations);
     find_duplicate_write(&history, &retried, target, budget)
 }
 
@@ -249,17 +252,18 @@ impl IsolatedRunner {
             progress.install();
             let run = || {
                 let scenario = explicit.as_ref().unwrap_or(&runner.scenario);
-                let TestInstance { target, attempts, driver } = (runner.factory)(scenario, seed)?;
+                let TestInstance { target, driver } = (runner.factory)(scenario, seed)?;
                 let options = RunOptions { budget: runner.settings.budget, ..RunOptions::default() };
                 let run = match driver {
                     Some(driver) => driver(scenario, &target, seed, &options),
                     None => run_target(scenario, &target, seed, &options),
                 };
-                run.map(|run| (run, attempts, target))
+                run.map(|run| (run, target))
             };
             // Capture panics silently. They are reported as results, and shrinking can cause hundreds.
             let run_result = match panic_capture::catch_panic(run) {
-                Ok(Ok((run, attempts, target))) => {
+                Ok(Ok((run, target))) => {
+                    let attempts = attempt_report::describe_operations(&run, &target);
                     let duplicate = (!capture.skips_diagnosis)
                         .then(|| explain_by_duplicate(&run, &attempts, &target, runner.settings.budget));
                     let html = (writes_html && run.outcome.verdict == Verdict::Violation)

@@ -15,7 +15,8 @@
 //!
 //! [`prelude`] exports the types that a test needs, and [`models`] provides models for common kinds of service.
 
-mod attempt_log;
+mod attempt_report;
+mod cluster_layout;
 mod consistency;
 mod convergence_checker;
 mod coverage_summary;
@@ -36,7 +37,6 @@ mod scripted_test_state;
 mod service_adapter;
 mod service_traits;
 mod site_coverage;
-mod system_adapter;
 mod test_builder;
 mod test_driver;
 mod test_failure;
@@ -44,10 +44,14 @@ mod test_settings;
 
 #[doc(inline)]
 pub use crate::run::inconclusive::seed_tally::InconclusivePolicy;
+pub use cluster_layout::{ClusterLayout, InitialLeader};
 pub use consistency::{Consistency, ConvergentModel, Update};
 pub use models::KeyValue;
 #[cfg(feature = "process")]
 pub use program::Program;
+#[cfg(feature = "process")]
+#[doc(hidden)]
+pub use program::{ExpandedProgram, PlaceholderDefinitions};
 pub use scripted_cluster::{Cluster, FaultHandle, HostNames, TestReturn};
 pub use service_adapter::TestTarget;
 #[doc(hidden)]

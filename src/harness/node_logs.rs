@@ -5,7 +5,7 @@
 //! the service installs.
 
 use crate::check::format_seconds;
-use crate::host::output_attribution;
+use crate::executor::output_attribution;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::SubscriberExt;
 

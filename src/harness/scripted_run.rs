@@ -1,15 +1,14 @@
 //! Runs a scripted test: a simulation without a generated workload or fault schedule, driven entirely by the test
 //! function.
 
-use super::attempt_log::AttemptLog;
 use super::scripted_cluster::{Cluster, TestReturn};
 use super::scripted_test_state::ScriptState;
 use super::service_adapter::{TestInstance, adapt_service};
 use super::service_traits::Service;
+use crate::executor::process_table::NodePanic;
 use crate::history::{History, Operation};
 use crate::host::Host;
 use crate::host::event_recorder::EventRecorder;
-use crate::host::process_table::NodePanic;
 use crate::run::verdict_checks::check_run;
 use crate::run::{CompletedRun, RunOptions, RunPlan, RunTarget, UnmetRequirement, Verdict, build_plan};
 use crate::scenario::{Scenario, ScriptedOp, SystemExpectation, WorkloadConfig as Load};
@@ -55,13 +54,12 @@ pub(super) fn without_workload_and_faults(scenario: Scenario) -> Scenario {
 }
 
 /// Creates a test instance that runs `test_fn` against `service`.
-pub(super) fn instantiate<S, F>(name: &str, service: S, test_fn: TestFn<S, F>) -> TestInstance
+pub(super) fn instantiate<S, F>(name: &str, service: S, scenario: &Scenario, test_fn: TestFn<S, F>) -> TestInstance
 where
     S: Service,
     F: Future<Output: TestReturn> + 'static,
 {
-    let attempts = AttemptLog::default();
-    let (adapter, target) = adapt_service(name, service, attempts.clone());
+    let (adapter, target) = adapt_service(name, service, scenario);
     let driver = move |scenario: &Scenario, target: &RunTarget, seed: u64, options: &RunOptions| {
         let mut plan = build_plan(scenario, seed);
         // The run ends when the test function returns.
@@ -75,9 +73,10 @@ where
         sim_output.panics.extend(state.failure());
         plan.spec.schedule = std::mem::take(&mut sim_output.schedule);
         let scenario = reconstruct_scenario(scenario, target, &mut plan, &history, sim_output.ended_ns);
-        Ok(drop_coverage_reasons(check_run(&scenario, target, plan, sim_output, history, options)))
+        let run = check_run(&scenario, target, plan, sim_output, history, options);
+        Ok(drop_coverage_reasons(CompletedRun { attempts: state.attempts.take(), ..run }))
     };
-    TestInstance { target, attempts, driver: Some(Box::new(driver)) }
+    TestInstance { target, driver: Some(Box::new(driver)) }
 }
 
 /// The simulation workload that runs a test function.
@@ -90,6 +89,8 @@ impl<S: Service, F: Future<Output: TestReturn> + 'static> SimWorkload for Script
     type Output = History;
 
     fn node_process(&self, host: Host) -> ProcessFuture {
+        // The test function may inject a disk fault at any time.
+        host.sim_state().expect_disk_faults();
         systems::Cluster::node_process(&*self.state.adapter, host)
     }
 

@@ -3,9 +3,11 @@
 use super::service_adapter::ServiceCluster;
 use super::service_traits::{ClientError, Service};
 use crate::check::linearizability::sequential_model::Model;
+use crate::clients::attempt_log::AttemptLog;
+use crate::executor::panic_capture;
+use crate::executor::process_table::NodePanic;
 use crate::history::{Acknowledger, History, Operation, OperationStatus};
-use crate::host::process_table::NodePanic;
-use crate::host::{Host, panic_capture};
+use crate::host::Host;
 use crate::kv::{Command, RequestId};
 use crate::run::RunPlan;
 use crate::systems::client_protocol::ClientReply;
@@ -45,6 +47,7 @@ struct ClientSite {
 
 pub(super) struct ScriptState<S: Service> {
     pub adapter: Arc<ServiceCluster<S>>,
+    pub attempts: AttemptLog,
     sites: BTreeMap<HostId, ClientSite>,
     nodes: Vec<HostId>,
     attempt_timeout: Duration,
@@ -83,6 +86,7 @@ impl<S: Service> ScriptState<S> {
         }
         ScriptState {
             adapter,
+            attempts: AttemptLog::default(),
             sites,
             nodes: topology.node_ids().collect(),
             attempt_timeout: Duration::from_millis(load.attempt_timeout_ms),
@@ -253,7 +257,7 @@ impl<S: Service> ScriptState<S> {
             let (command, timeout) = (Command { request_id, op }, self.attempt_timeout);
             let attempt = OperationAttempt { client: host, node, command, client_id, operation: id, number, timeout };
             number += 1;
-            let AttemptResult { reply, hash } = self.adapter.attempt(attempt).await;
+            let AttemptResult { reply, hash } = self.attempts.attempt(&*self.adapter, attempt).await;
             let may_retry = target_node.is_none() && host.now_ns() < deadline_ns;
             let leader_hint = match reply {
                 ClientReply::Ok { outcome, acknowledged_by, term } => {
@@ -271,7 +275,9 @@ impl<S: Service> ScriptState<S> {
                     None
                 }
             };
-            if !may_retry || !is_definite && !self.adapter.can_retry(id) {
+            let is_safe =
+                is_definite || self.adapter.properties().deduplicates_requests || self.adapter.is_idempotent(id);
+            if !may_retry || !is_safe {
                 let status = if is_definite { OperationStatus::Fail } else { OperationStatus::Info };
                 return OperationResult { status, hash: 0, attempts: number, leader_hint };
             }

@@ -1,26 +1,30 @@
 //! An adapter that runs a user's [`Service`] as a system under test and records its operations.
 
-use super::attempt_log::{self, AttemptLog};
+use super::cluster_layout::{ClusterLayout, ServiceContext};
+use super::consistency::HistoryCheck;
 use super::convergence_checker::{ConvergenceChecker, FinalReads};
 use super::linearizability_checker::{CallLog, CallRecord, LinearizabilityChecker};
 use super::service_traits::{CallRequest, CallResult, Service, WorkloadModel};
 use crate::check::linearizability::sequential_model::Model;
-use crate::host::panic_capture::{CaughtPanic, catch_future_panic, catch_panic};
-use crate::host::process_table::NodePanic;
+use crate::executor::panic_capture::{CaughtPanic, catch_future_panic, catch_panic};
+use crate::executor::process_table::NodePanic;
 use crate::host::{Host, lock};
 use crate::kv::{self, Key};
 use crate::rng;
-use crate::run::{CompletedRun, ModelChecker, RunError, RunOptions, RunTarget};
+use crate::run::{CompletedRun, ModelChecker, RunError, RunOptions, RunTarget, System, create_target};
 use crate::scenario::Scenario;
 use crate::systems::client_protocol::ClientReply;
-use crate::systems::{self, AttemptFuture, Cluster, OperationAttempt, ProcessFuture, SystemCapabilities};
+use crate::systems::{
+    AttemptFuture, AttemptResult, Cluster, OperationAttempt, OperationText, ProcessFuture, SystemProperties,
+};
 use crate::trace::HostId;
 use std::any::Any;
 use std::collections::BTreeMap;
+use std::fmt::Debug;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, OnceLock};
-use std::time::Duration;
 
-/// A type that can be tested: a [`Service`], or a named [`System`](crate::run::System) such as an external program.
+/// A type that can be tested: a [`Service`], a named [`System`] such as an external program, or a `Result` of either.
 #[diagnostic::on_unimplemented(message = "`{Self}` cannot be tested: implement `Service` for it, or return a `System`")]
 pub trait TestTarget: 'static {
     /// Creates an instance for one run of `scenario` with `seed`. `name` is the name of the test.
@@ -31,10 +35,9 @@ pub trait TestTarget: 'static {
     fn instantiate(self, name: &str, scenario: &Scenario, seed: u64) -> Result<TestInstance, RunError>;
 }
 
-/// An instance of a test target for one run, with the log of its clients' attempts.
+/// An instance of a test target for one run.
 pub struct TestInstance {
     pub(super) target: RunTarget,
-    pub(super) attempts: AttemptLog,
     /// The function that drives the run, for a scripted test.
     pub(super) driver: Option<ScriptDriver>,
 }
@@ -44,9 +47,22 @@ pub(super) type ScriptDriver =
     Box<dyn FnOnce(&Scenario, &RunTarget, u64, &RunOptions) -> Result<CompletedRun, RunError>>;
 
 impl<S: Service> TestTarget for S {
-    fn instantiate(self, name: &str, _scenario: &Scenario, _seed: u64) -> Result<TestInstance, RunError> {
-        let attempts = AttemptLog::default();
-        Ok(TestInstance { target: adapt_service(name, self, attempts.clone()).1, attempts, driver: None })
+    fn instantiate(self, name: &str, scenario: &Scenario, seed: u64) -> Result<TestInstance, RunError> {
+        Ok(TestInstance { target: run_target_for_service(name, self, &scenario.sample_for_seed(seed)), driver: None })
+    }
+}
+
+impl TestTarget for System {
+    fn instantiate(self, name: &str, scenario: &Scenario, seed: u64) -> Result<TestInstance, RunError> {
+        let target = RunTarget { name: name.to_owned(), ..create_target(scenario, self, seed) };
+        Ok(TestInstance { target, driver: None })
+    }
+}
+
+/// An error, such as an invalid system file, ends the test without a verdict.
+impl<T: TestTarget, E: Debug + 'static> TestTarget for Result<T, E> {
+    fn instantiate(self, name: &str, scenario: &Scenario, seed: u64) -> Result<TestInstance, RunError> {
+        self.map_err(|error| RunError::ExternalFailure(format!("{error:?}")))?.instantiate(name, scenario, seed)
     }
 }
 
@@ -58,12 +74,10 @@ pub(super) struct ServiceCluster<S: Service> {
     pub service: Arc<S>,
     model: Arc<S::Model>,
     calls: CallLog<S::Model>,
-    attempts: AttemptLog,
+    context: Arc<ServiceContext>,
     last_responses: LastResponses<S::Model>,
-    /// The time allowed for convergence, if the service is eventually consistent.
-    convergence_time: Option<Duration>,
     final_reads: FinalReads,
-    /// The first panic in `call` or `check_invariants`.
+    /// The first invalid response, or panic in `call` or `check_invariants`.
     first_failure: OnceLock<NodePanic>,
     /// The panic in the last call of `check_final_state`.
     final_failure: Mutex<Option<NodePanic>>,
@@ -110,85 +124,94 @@ impl<S: Service> ServiceCluster<S> {
         })
     }
 
-    /// Records and converts the result of an attempt. The trace gets a hash of its `description`. Serializing the
-    /// response instead would be slow, because generic code is compiled with the test, usually without optimization.
+    /// Records and converts the result of an attempt.
     fn convert_result(
         &self,
         attempt: &OperationAttempt<'_>,
         result: CallResult<<S::Model as Model>::Ret>,
-        description: &str,
-    ) -> systems::AttemptResult {
+    ) -> AttemptResult {
+        let find_host = |name: String| attempt.client.sim_state().host_by_name(&name);
         match result {
-            CallResult::Ok(ret) => {
-                let outcome = self.model.to_kv_response(&ret);
-                lock(&self.last_responses).insert((attempt.client_id, attempt.command.op.key()), ret.clone());
-                let calls = &mut lock(&self.calls);
-                calls.get_mut(&attempt.operation).expect("an operation should be registered before it completes").ret =
-                    Some(ret);
-                let reply = ClientReply::Ok { outcome, acknowledged_by: attempt.node, term: 0 };
-                systems::AttemptResult { reply, hash: rng::hash_bytes(0, description.as_bytes()) }
+            CallResult::Ok(ret) => self.record_response(attempt, ret, attempt.node, 0),
+            CallResult::OkFrom { ret, node, term } => {
+                self.record_response(attempt, ret, find_host(node).unwrap_or(attempt.node), term)
             }
             CallResult::Refused { leader_hint } => {
-                let hint = leader_hint.and_then(|name| attempt.client.sim_state().host_by_name(&name));
-                ClientReply::Refused { hint }.into()
+                ClientReply::Refused { hint: leader_hint.and_then(find_host) }.into()
             }
             CallResult::Unknown => ClientReply::Unknown.into(),
+            CallResult::Invalid(message) => {
+                self.first_failure.get_or_init(|| NodePanic {
+                    host: HostId::WORLD,
+                    t_ns: attempt.client.now_ns(),
+                    message,
+                });
+                ClientReply::Unknown.into()
+            }
         }
+    }
+
+    fn record_response(
+        &self,
+        attempt: &OperationAttempt<'_>,
+        ret: <S::Model as Model>::Ret,
+        acknowledged_by: HostId,
+        term: u64,
+    ) -> AttemptResult {
+        self.context.has_served.store(true, Ordering::Relaxed);
+        let reply = ClientReply::Ok { outcome: self.model.to_kv_response(&ret), acknowledged_by, term };
+        // Serializing the response would be slow, because generic code is compiled with the test, usually without
+        // optimization.
+        let result = match S::Model::IS_KEY_VALUE {
+            true => reply.into(),
+            false => AttemptResult { reply, hash: rng::hash_bytes(0, format!("{ret:?}").as_bytes()) },
+        };
+        lock(&self.last_responses).insert((attempt.client_id, attempt.command.op.key()), ret.clone());
+        let calls = &mut lock(&self.calls);
+        calls.get_mut(&attempt.operation).expect("an operation should be registered before it completes").ret =
+            Some(ret);
+        result
     }
 }
 
 impl<S: Service> Cluster for ServiceCluster<S> {
+    fn properties(&self) -> SystemProperties {
+        self.service.properties()
+    }
+
     fn node_process(&self, host: Host) -> ProcessFuture {
+        self.context.install(&host);
         Box::pin(self.service.clone().run_node(host))
     }
 
     fn attempt<'a>(&'a self, attempt: OperationAttempt<'a>) -> AttemptFuture<'a> {
         Box::pin(async move {
-            let op = self.model_operation(&attempt);
-            let node = attempt.client.sim_state().host_name(attempt.node);
-            let description =
-                || if S::Model::IS_KEY_VALUE { attempt.command.op.to_string() } else { format!("{op:?}") };
-            attempt_log::record_start(&self.attempts, &attempt, self.model.key(&op), description);
-            let call = CallRequest { node, op: &op, request_id: attempt.command.request_id, timeout: attempt.timeout };
-            let response = tokio::time::timeout(attempt.timeout, self.call(attempt.client, call)).await;
-            let description = match &response {
-                Ok(CallResult::Ok(ret)) if S::Model::IS_KEY_VALUE => self.model.to_kv_response(ret).to_string(),
-                Ok(CallResult::Ok(ret)) => format!("{ret:?}"),
-                Ok(CallResult::Refused { leader_hint: None }) => "refused".into(),
-                Ok(CallResult::Refused { leader_hint: Some(node) }) => format!("refused (try {node})"),
-                Ok(CallResult::Unknown) => "unknown".into(),
-                Err(_) => "timed out (outcome unknown)".into(),
-            };
-            let result = self.convert_result(&attempt, response.unwrap_or(CallResult::Unknown), &description);
-            attempt_log::record_result(&self.attempts, &attempt, &result.reply, description);
-            result
+            let OperationAttempt { client, client_id, timeout, .. } = attempt;
+            self.context.install(client);
+            let (op, node) = (self.model_operation(&attempt), client.sim_state().host_name(attempt.node));
+            let call = CallRequest { node, client_id, op: &op, request_id: attempt.command.request_id, timeout };
+            let response = tokio::time::timeout(timeout, self.call(client, call)).await;
+            self.convert_result(&attempt, response.unwrap_or(CallResult::Unknown))
         })
+    }
+
+    fn describe_operation(&self, operation: u32, _: kv::Op) -> Option<OperationText> {
+        let calls = lock(&self.calls);
+        let CallRecord { op, ret } = calls.get(&operation).filter(|_| !S::Model::IS_KEY_VALUE)?;
+        let response = ret.as_ref().map(|ret| format!("{ret:?}"));
+        Some(OperationText { key: self.model.key(op), request: format!("{op:?}"), response })
+    }
+
+    fn describe_unready(&self, at_ns: u64) -> Option<String> {
+        self.service.describe_unready(at_ns)
     }
 
     fn adapt_operation(&self, op: kv::Op) -> kv::Op {
         self.service.adapt_operation(op)
     }
 
-    fn needs_runtime_per_host(&self) -> bool {
-        true
-    }
-
-    /// Reports that the service has no disks, because the harness cannot tell whether it uses them. If the service does
-    /// use disks, disk faults still affect it.
-    fn capabilities(&self) -> SystemCapabilities {
-        SystemCapabilities { disks: false, members: false, leader: true }
-    }
-
-    fn can_retry(&self, operation: u32) -> bool {
+    fn is_idempotent(&self, operation: u32) -> bool {
         lock(&self.calls).get(&operation).is_some_and(|record| self.service.is_idempotent(&record.op))
-    }
-
-    fn convergence_delay(&self) -> Duration {
-        self.convergence_time.unwrap_or_default()
-    }
-
-    fn is_eventually_consistent(&self) -> bool {
-        self.convergence_time.is_some()
     }
 
     fn record_final_read(&self, operation: u32, node: HostId) {
@@ -220,34 +243,37 @@ fn method_failure(method: &str, t_ns: u64, panic: CaughtPanic) -> NodePanic {
     NodePanic { host: HostId::WORLD, t_ns, message: format!("`{method}` panicked at {panic}") }
 }
 
-/// Wraps `service` in a target that can be run.
-pub fn run_target_for_service<S: Service>(name: &str, service: S) -> RunTarget {
-    adapt_service(name, service, AttemptLog::default()).1
+/// Wraps `service` in a target for one run of `scenario`.
+pub fn run_target_for_service<S: Service>(name: &str, service: S, scenario: &Scenario) -> RunTarget {
+    adapt_service(name, service, scenario).1
 }
 
-/// Like [`run_target_for_service`], but also returns the typed adapter and logs client attempts to `attempts`.
+/// Like [`run_target_for_service`], but also returns the typed adapter.
 pub(super) fn adapt_service<S: Service>(
     name: &str,
     service: S,
-    attempts: AttemptLog,
+    scenario: &Scenario,
 ) -> (Arc<ServiceCluster<S>>, RunTarget) {
     let (model, calls) = (Arc::new(service.model()), CallLog::<S::Model>::default());
-    let (eventual, final_reads) = (service.consistency().eventual, FinalReads::default());
+    let (consistency, final_reads) = (service.consistency(), FinalReads::default());
+    assert_eq!(service.properties().consistency, consistency.promise(), "`properties` and `consistency` must agree");
     let checker: Option<Arc<dyn ModelChecker>> = {
         let (model, calls, final_reads) = (model.clone(), calls.clone(), final_reads.clone());
-        match eventual {
-            Some((_, explain_read)) => Some(Arc::new(ConvergenceChecker { model, explain_read, calls, final_reads })),
-            None if S::Model::IS_KEY_VALUE => None,
-            None => Some(Arc::new(LinearizabilityChecker { model, calls })),
+        match consistency.check {
+            HistoryCheck::Linearizability if S::Model::IS_KEY_VALUE => None,
+            HistoryCheck::Linearizability => Some(Arc::new(LinearizabilityChecker { model, calls })),
+            HistoryCheck::Convergence(_, explain_read) => {
+                Some(Arc::new(ConvergenceChecker { model, explain_read, calls, final_reads }))
+            }
+            HistoryCheck::Custom(checker) => Some(checker),
         }
     };
     let cluster = Arc::new(ServiceCluster {
         service: Arc::new(service),
         model,
         calls,
-        attempts,
+        context: Arc::new(ServiceContext { layout: ClusterLayout::new(scenario), has_served: false.into() }),
         last_responses: Mutex::default(),
-        convergence_time: eventual.map(|(within, _)| within),
         final_reads,
         first_failure: OnceLock::new(),
         final_failure: Mutex::default(),

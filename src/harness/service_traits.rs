@@ -4,6 +4,7 @@ use super::consistency::Consistency;
 use crate::check::linearizability::sequential_model::Model;
 use crate::host::Host;
 use crate::kv::{self, RequestId, Response};
+use crate::systems::{ExecutorRequirement, Observability, SystemCapabilities, SystemProperties};
 use std::fmt::Debug;
 use std::future::Future;
 use std::io;
@@ -61,6 +62,30 @@ pub trait Service: 'static {
         Consistency::linearizable()
     }
 
+    /// Returns what the service promises and how it must be run. The default suits any code in the test's process.
+    /// `consistency` must be the promise of [`Service::consistency`].
+    fn properties(&self) -> SystemProperties {
+        SystemProperties {
+            consistency: self.consistency().promise(),
+            is_available_with_majority: false,
+            has_unique_terms: true,
+            must_fail_over: false,
+            deduplicates_requests: false,
+            // The harness cannot tell whether the service uses its disks. If it does, disk faults still affect it.
+            capabilities: SystemCapabilities { disks: false, members: false, leader: true },
+            observability: Observability::Events,
+            executor: ExecutorRequirement::RuntimePerHost,
+            election_timeout: None,
+            append_timeout: None,
+        }
+    }
+
+    /// Explains why the cluster had not formed by `at_ns`, the simulated time of the first fault, or returns `None` if it
+    /// had. Called after the run. An explanation makes the run inconclusive.
+    fn describe_unready(&self, _at_ns: u64) -> Option<String> {
+        None
+    }
+
     /// Asserts invariants that span nodes, such as "at most one node owns each shard". Called after every tick of the
     /// simulator, while no node runs. A panic fails the run.
     ///
@@ -113,6 +138,8 @@ pub trait WorkloadModel: Model<Op: Clone + Debug, Ret: Clone + Debug> + 'static 
 pub struct CallRequest<'a, Op> {
     /// The name of the target node, as accepted by [`Host::connect`].
     pub node: &'a str,
+    /// The number of the client, counted across all sites. Several clients share a host.
+    pub client_id: u32,
     /// The operation to perform.
     pub op: &'a Op,
     /// The idempotency key, which is the same for all attempts of an operation.
@@ -132,6 +159,15 @@ pub struct CallRequest<'a, Op> {
 pub enum CallResult<Ret> {
     /// The operation took effect and returned this value (Jepsen's `ok`).
     Ok(Ret),
+    /// Like `Ok`, for a client that knows more about the response than the node that it was asked to call.
+    OkFrom {
+        /// The value that the operation returned.
+        ret: Ret,
+        /// The name of the node that responded.
+        node: String,
+        /// The term or epoch that the node reported, or 0.
+        term: u64,
+    },
     /// This attempt did not and will not take effect (Jepsen's `fail`). The client may retry at another node.
     Refused {
         /// The node to try instead, if known.
@@ -139,6 +175,8 @@ pub enum CallResult<Ret> {
     },
     /// The operation may have taken effect, or may do so later (Jepsen's `info`).
     Unknown,
+    /// No correct service gives this response, for example a value that no client wrote. The run fails with this message.
+    Invalid(String),
 }
 
 impl<Ret> CallResult<Ret> {

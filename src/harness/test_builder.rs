@@ -105,7 +105,7 @@ impl SimulationTest {
         F: Future<Output: TestReturn> + 'static,
     {
         let name = self.settings.qualified_name();
-        self.run_with_factory(move |_, _| Ok(scripted_run::instantiate(&name, factory(), test_fn)));
+        self.run_with_factory(move |scenario, _| Ok(scripted_run::instantiate(&name, factory(), scenario, test_fn)));
     }
 
     fn run_with_factory(

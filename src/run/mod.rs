@@ -61,6 +61,7 @@ pub use crate::sim::SimulatorKind;
 use crate::clients::{ClusterSimulation, InteractiveCustomers};
 use crate::scenario::Scenario;
 use crate::sim::{SimulationError, simulate_while};
+use crate::systems::ExecutorRequirement;
 use std::rc::Rc;
 
 /// An error that prevented a run from completing. It is caused by the harness or the scenario, never by the system
@@ -175,10 +176,11 @@ fn run_plan(
     should_continue: &dyn Fn() -> bool,
     customers: Option<Rc<dyn InteractiveCustomers>>,
 ) -> Result<CompletedRun, RunError> {
-    if !target.cluster.runs_on_turmoil() {
+    let properties = target.cluster.properties();
+    if properties.executor == ExecutorRequirement::Fast {
         plan.spec.simulator = SimulatorKind::Fast;
     }
-    plan.extend_recovery(target.cluster.election_timeout());
+    plan.extend_recovery(properties.election_timeout);
     let is_interactive = customers.is_some();
     let mut clients = ClusterSimulation::new(&plan.spec, &plan.load, target.cluster.clone(), customers);
     clients.describes_messages = options.describes_messages;
@@ -186,7 +188,7 @@ fn run_plan(
     let cluster = &target.cluster;
     let keep_running = || should_continue() && cluster.external_failure().is_none();
     let simulated = simulate_while(&plan.spec, &clients, &keep_running);
-    let purchases = clients.take_sale_script();
+    let (purchases, attempts) = (clients.take_sale_script(), clients.take_attempts());
     drop(clients);
     if is_interactive {
         plan.load.script = purchases;
@@ -201,5 +203,5 @@ fn run_plan(
     plan.spec.schedule = std::mem::take(&mut output.schedule);
     let run = verdict_checks::check_run(scenario, target, plan, output, history, options);
     check_external_failure()?;
-    Ok(run)
+    Ok(CompletedRun { attempts, ..run })
 }

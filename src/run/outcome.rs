@@ -3,6 +3,7 @@
 use super::inconclusive::InconclusiveReason;
 use super::plan::RunPlan;
 use crate::check::{CheckName, Violation};
+use crate::clients::attempt_log::AttemptRecord;
 use crate::fault::message_chaos::MessageFault;
 use crate::history::History;
 use crate::scenario::program_hashes::hash_programs;
@@ -29,8 +30,9 @@ pub struct CompletedRun {
     pub trace: Trace,
     /// The clients' requests and responses.
     pub history: History,
-    /// The request that each operation in `history` stands for, by operation ID. Empty unless the system is an external
-    /// program that is not a key-value store.
+    /// The attempts of the clients, in the order in which they started. Empty for a run on the wall clock.
+    pub attempts: Vec<AttemptRecord>,
+    /// The request that each operation in `history` stands for, by operation ID. Empty for a key-value store.
     pub requests: BTreeMap<u32, String>,
     /// The reasons why the run is inconclusive, regardless of its verdict. The entries correspond to those of
     /// [`RunOutcome::inconclusive`].

@@ -30,8 +30,8 @@ impl RunPlan {
     }
 
     /// Extends the recovery deadline if the system's own `election_timeout` is longer than the scenario's.
-    pub fn extend_recovery(&mut self, election_timeout: Duration) {
-        let recovery_ms = RECOVERY_ELECTION_TIMEOUTS * election_timeout.as_millis() as u64;
+    pub fn extend_recovery(&mut self, election_timeout: Option<Duration>) {
+        let recovery_ms = RECOVERY_ELECTION_TIMEOUTS * election_timeout.unwrap_or_default().as_millis() as u64;
         self.load.recovery_ms = self.load.recovery_ms.max(recovery_ms);
     }
 }

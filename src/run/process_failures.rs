@@ -2,7 +2,7 @@
 
 use super::fault_spans::fault_spans;
 use crate::check::{Certificate, CheckName, Violation, format_seconds};
-use crate::host::process_table::NodePanic;
+use crate::executor::process_table::NodePanic;
 use crate::sim::SimOutput;
 use crate::trace::{EventKind, HostId};
 use std::collections::BTreeSet;

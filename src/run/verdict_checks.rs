@@ -8,9 +8,9 @@ use super::plan::RunPlan;
 use super::target_and_checker::{ModelCheckResult, RunOptions, RunTarget};
 use super::{connected_majorities, coverage_counts, metrics, process_failures, write_outages};
 use crate::check::{self, Certificate, CheckName, Violation, linearizability};
+use crate::executor::process_table::NodePanic;
 use crate::fault::kinds::FaultKind;
 use crate::history::{History, OperationStatus};
-use crate::host::process_table::NodePanic;
 use crate::scenario::{CoveragePoint, Scenario};
 use crate::sim::SimOutput;
 use crate::trace::{EventKind, HostId, Trace, digest};
@@ -25,7 +25,14 @@ pub fn check_run(
     history: History,
     options: &RunOptions,
 ) -> CompletedRun {
-    let input = CheckInput { scenario, target, plan: &plan, output: &output, history: &history };
+    let input = CheckInput {
+        scenario,
+        target,
+        properties: target.cluster.properties(),
+        plan: &plan,
+        output: &output,
+        history: &history,
+    };
     let mut results = input.run_checks(options);
     let coverage = coverage_counts::count_coverage_points(&plan.spec, &output.trace, &history);
     let mut reasons = inconclusive::find_reasons(&input, results.linearizable.is_some(), &coverage);
@@ -45,7 +52,9 @@ pub fn check_run(
     let scenario = Scenario { sim: simulator, ..scenario.clone() };
     let placeholders = history.operations.iter().filter(|_| target.checker.is_some());
     let requests = placeholders
-        .filter_map(|operation| Some((operation.id, target.cluster.describe_request(operation.id, operation.op)?)))
+        .filter_map(|operation| {
+            Some((operation.id, target.cluster.describe_operation(operation.id, operation.op)?.request))
+        })
         .collect();
     CompletedRun {
         scenario,
@@ -54,6 +63,7 @@ pub fn check_run(
         message_faults,
         trace,
         history,
+        attempts: Vec::new(),
         requests,
         reasons,
         bytes_between_nodes,
@@ -81,21 +91,20 @@ impl CheckInput<'_> {
             None => {
                 let report = linearizability::check(history, options.budget);
                 let mut violations = client_visible_violations(history, trace, &report);
-                if self.target.cluster.is_external_program() {
+                if self.uses_node_protocol() {
                     violations.iter_mut().for_each(use_node_protocol_names);
                 }
                 ModelCheckResult { linearizable: report.is_linearizable(), violations }
             }
         };
-        if self.target.cluster.is_external_program() {
+        if self.uses_node_protocol() {
             // A broken rule comes first, because it explains what the clients saw.
             let history = self.target.checker.is_none().then_some(history);
             violations.splice(0..0, check::raft::check_reported(trace, history, self.scenario.requires_raft_state));
         } else {
             violations.extend(check::raft::check(trace));
         }
-        // Only a user's service promises that its terms are unique. Dual-primary, for example, counts takeovers per node.
-        if self.target.cluster.needs_runtime_per_host() {
+        if self.properties.has_unique_terms {
             violations.extend(check::one_leader_per_term::check(trace));
         }
         violations.extend(check::lease_exclusivity::check(trace, self.first_clock_fault_ns()));
@@ -132,7 +141,7 @@ impl CheckInput<'_> {
             last_fault_end_ns: spec.timeline().last_end_ns().unwrap_or(0),
             limit_ns: load.recovery_ms * 1_000_000,
             // External programs do not report which entries they have applied.
-            required: spec.schedule.all_faults_end() && !self.target.cluster.is_external_program(),
+            required: spec.schedule.all_faults_end() && !self.uses_node_protocol(),
         };
         check::follower_catch_up::check(self.history, &self.output.trace, &params)
     }
@@ -145,7 +154,7 @@ impl CheckInput<'_> {
     /// * three more election timeouts, for split votes and candidates with outdated logs;
     /// * time for each client to time out once at every node.
     fn check_connected_majority(&self) -> Result<Option<Violation>, SearchLimitReached> {
-        if !self.target.cluster.is_available_with_majority() {
+        if !self.properties.is_available_with_majority {
             return Ok(None);
         }
         let (timing, topology) = (&self.scenario.timing, &self.plan.spec.topology);
@@ -340,6 +349,7 @@ mod tests {
     use crate::report::test_fixtures;
     use crate::run::System;
     use crate::run::{build_deployment, build_plan, run_target};
+    use crate::systems::SystemProperties;
     use crate::systems::{Cluster, ProcessFuture};
     use std::collections::BTreeMap;
     use std::sync::Arc;
@@ -352,6 +362,10 @@ mod tests {
     }
 
     impl Cluster for PanickingCluster {
+        fn properties(&self) -> SystemProperties {
+            self.cluster.properties()
+        }
+
         fn node_process(&self, host: Host) -> ProcessFuture {
             if self.panics && host.id() == HostId(5) && host.local_ns() < 1_000_000_000 {
                 let task_host = host.clone();

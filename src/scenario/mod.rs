@@ -2,6 +2,9 @@
 //! for the file format.
 
 #[doc(hidden)]
+pub mod stores;
+
+#[doc(hidden)]
 pub use schism_scenario::*;
 #[doc(inline)]
 pub use schism_scenario::{Nemesis, Scenario, ScenarioError};

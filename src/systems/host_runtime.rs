@@ -3,7 +3,8 @@
 //! Each release series of openraft defines its own runtime trait. A system that uses a series implements that trait for
 //! [`HostRuntime`].
 
-use crate::host::{Host, host_task};
+use crate::executor::host_task;
+use crate::host::Host;
 use std::ops::{Add, AddAssign, Sub, SubAssign};
 use std::time::Duration;
 

@@ -18,6 +18,7 @@ pub mod dual_primary;
 pub mod host_runtime;
 #[doc(hidden)]
 pub mod primary_backup;
+mod properties;
 #[doc(hidden)]
 pub mod quorum;
 #[cfg(feature = "openraft")]
@@ -29,10 +30,10 @@ pub mod storage_observer;
 #[doc(hidden)]
 pub mod wire_codec;
 
+use crate::executor::process_table::NodePanic;
 use crate::host::Host;
-use crate::host::process_table::NodePanic;
-use crate::host::rpc_transport::RpcError;
 use crate::kv::{Command, Key, Op, Value};
+use crate::network::rpc_transport::RpcError;
 use crate::trace::{AttemptId, HostId, HostSet, MessageKind, postcard_encoding};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -40,11 +41,17 @@ use std::future::Future;
 use std::pin::Pin;
 use std::time::Duration;
 
-pub use crate::host::host_task::ProcessFuture;
+pub use crate::executor::host_task::ProcessFuture;
 use client_protocol::{ClientReply, ClientRequest};
+pub use properties::{ExecutorRequirement, Observability, PromisedConsistency, SystemCapabilities, SystemProperties};
 
 /// A cluster under test, which owns the state that outlives processes, such as disks.
+///
+/// The methods are behaviour. Whatever selects a check belongs in [`SystemProperties`].
 pub trait Cluster {
+    /// Returns the properties of the system, which do not change during a run.
+    fn properties(&self) -> SystemProperties;
+
     /// Returns the process of one node. Called again after each restart.
     fn node_process(&self, host: Host) -> ProcessFuture;
 
@@ -63,68 +70,20 @@ pub trait Cluster {
         op
     }
 
-    /// Returns the request that nodes receive for a scripted operation, if reports should show it instead of `op`.
-    fn describe_request(&self, _operation: u32, _op: Op) -> Option<String> {
+    /// Describes a scripted operation in the terms of the system's own workload, if they differ from `op`.
+    fn describe_operation(&self, _operation: u32, _op: Op) -> Option<OperationText> {
         None
     }
 
-    /// Returns `true` if a client may retry the operation with this ID after [`ClientReply::Unknown`].
-    ///
-    /// This requires the system to deduplicate commands by request ID, as all built-in systems do.
-    fn can_retry(&self, _operation: u32) -> bool {
-        true
-    }
-
-    /// Returns `true` if the nodes handle [`ClientRequest`]s and record the log entries that they apply. Stale reads
-    /// can then be detected from the trace.
-    fn replicates_log(&self) -> bool {
-        false
-    }
-
-    /// Returns the features of the system that faults can target. A nemesis may also generate faults that target other
-    /// features. The run is still conclusive if at least one fault can have an effect.
-    fn capabilities(&self) -> SystemCapabilities {
-        SystemCapabilities::ALL
-    }
-
-    /// Returns `true` if the system promises to be available whenever a majority of its nodes is running and connected.
-    /// This is not assumed of third-party services.
-    fn is_available_with_majority(&self) -> bool {
-        self.replicates_log()
-    }
-
-    /// Returns the time after which a leader abandons a request that replicates entries, if the heartbeat interval
-    /// determines it. Nothing is replicated over a link whose round trip takes longer.
-    fn append_timeout(&self) -> Option<Duration> {
-        None
-    }
-
-    /// Returns `true` if each host needs its own tokio runtime, because third-party code may spawn tasks directly.
-    fn needs_runtime_per_host(&self) -> bool {
-        false
-    }
-
-    /// Returns `true` if the cluster can run on turmoil, which supports only communication through [`Host::transport`].
-    /// Other clusters run on the `fast` simulator.
-    fn runs_on_turmoil(&self) -> bool {
-        true
-    }
-
-    /// Returns `true` if the nodes are external programs. All their messages pass through the simulator, so an idle
-    /// link is one that they do not need. Reports use the terms of the node protocol.
-    fn is_external_program(&self) -> bool {
+    /// Returns `true` if executing the operation with this ID twice has the same effect as executing it once. A client
+    /// may then retry it after [`ClientReply::Unknown`], even if the system does not deduplicate requests.
+    fn is_idempotent(&self, _operation: u32) -> bool {
         false
     }
 
     /// Returns an error message if the run cannot continue for a reason that does not depend on the seed.
     fn external_failure(&self) -> Option<String> {
         None
-    }
-
-    /// Returns the system's own maximum election timeout. If it exceeds the scenario's, the system gets correspondingly
-    /// more time to recover after the faults.
-    fn election_timeout(&self) -> Duration {
-        Duration::ZERO
     }
 
     /// Explains why the cluster had not formed at `at_ns`, or returns `None` if it had. Called after the run with the
@@ -141,18 +100,6 @@ pub trait Cluster {
     /// Describes each part of the system's workload that the run left untested. Any entry makes the run inconclusive.
     fn find_untested(&self) -> Vec<String> {
         Vec::new()
-    }
-
-    /// Returns the time to wait for replicas to converge before the final reads. It is zero for systems that replicate
-    /// before they acknowledge.
-    fn convergence_delay(&self) -> Duration {
-        Duration::ZERO
-    }
-
-    /// Returns `true` if the system promises only that its replicas converge. Clients then read every replica before
-    /// they make the writes of the liveness check, which would hide a difference.
-    fn is_eventually_consistent(&self) -> bool {
-        false
     }
 
     /// Records that the operation with this ID is about to read the converged state of `node`.
@@ -178,20 +125,15 @@ pub trait Cluster {
     }
 }
 
-/// The optional features of a system that faults can target.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct SystemCapabilities {
-    /// Whether the nodes store data on their hosts' disks.
-    pub disks: bool,
-    /// Whether the membership can be changed.
-    pub members: bool,
-    /// Whether the nodes report which of them is the leader.
-    pub leader: bool,
-}
-
-impl SystemCapabilities {
-    /// All capabilities.
-    pub const ALL: SystemCapabilities = SystemCapabilities { disks: true, members: true, leader: true };
+/// An operation as reports show it.
+#[derive(Debug, Clone)]
+pub struct OperationText {
+    /// The key. Operations on different keys are independent.
+    pub key: u64,
+    /// The request that the nodes receive.
+    pub request: String,
+    /// The response, if there was one and the system can describe it.
+    pub response: Option<String>,
 }
 
 /// The parameters of one attempt to change the set of voters.

@@ -95,7 +95,11 @@ fn lost_record_is_reported_and_shrunk_result_is_reused() {
 fn default_scenario_hits_two_millisecond_window() {
     let scenario = schism::scenario::load("service").unwrap();
     let verdict = |durability, seed| {
-        let target = schism::harness::run_target_for_service("records", LogService { log: Arc::default(), durability });
+        let target = schism::harness::run_target_for_service(
+            "records",
+            LogService { log: Arc::default(), durability },
+            &scenario,
+        );
         run_target(&scenario, &target, seed, &RunOptions::default()).unwrap().outcome.verdict
     };
     let fails = |durability, seeds: u64| (0..seeds).any(|seed| verdict(durability, seed) == Verdict::Violation);

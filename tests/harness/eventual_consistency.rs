@@ -155,7 +155,9 @@ fn scenario() -> Scenario {
 }
 
 fn outcome(scenario: &Scenario, service: impl Service) -> RunOutcome {
-    run_target(scenario, &run_target_for_service("gossip", service), 0, &RunOptions::default()).unwrap().outcome
+    run_target(scenario, &run_target_for_service("gossip", service, scenario), 0, &RunOptions::default())
+        .unwrap()
+        .outcome
 }
 
 #[track_caller]

@@ -101,7 +101,9 @@ impl Service for Instrumented {
 
 fn outcome(service: Instrumented, seed: u64) -> RunOutcome {
     let scenario = schism::scenario::load("tests/harness/no-faults.toml").unwrap();
-    run_target(&scenario, &run_target_for_service("test", service), seed, &RunOptions::default()).unwrap().outcome
+    run_target(&scenario, &run_target_for_service("test", service, &scenario), seed, &RunOptions::default())
+        .unwrap()
+        .outcome
 }
 
 #[test]

@@ -500,7 +500,7 @@ fn default_scenario_finds_each_bug_within_twenty_seeds() {
         [Variant::AcceptsLateResponses, Variant::ForgetsVotes, Variant::UnconfirmedReads, Variant::LeasesTooLong];
     for variant in variants {
         let fails = |seed: &u64| {
-            let target = schism::harness::run_target_for_service("store", ReplicatedStore::new(variant));
+            let target = schism::harness::run_target_for_service("store", ReplicatedStore::new(variant), &scenario);
             run_target(&scenario, &target, *seed, &RunOptions::default()).unwrap().outcome.verdict == Verdict::Violation
         };
         assert!((0..20).find(fails).is_some(), "{variant:?} was not detected");

@@ -340,9 +340,13 @@ fn client_releases_lock_with_its_token() {
     let scenario = schism::scenario::load("tests/harness/locks.toml").unwrap();
     let locks = Locks::default();
     let released = locks.released.clone();
-    let run =
-        run_target(&scenario, &schism::harness::run_target_for_service("locks", locks), 1, &RunOptions::default())
-            .unwrap();
+    let run = run_target(
+        &scenario,
+        &schism::harness::run_target_for_service("locks", locks, &scenario),
+        1,
+        &RunOptions::default(),
+    )
+    .unwrap();
     assert_eq!(run.outcome.verdict, Verdict::Pass, "{:?}", run.outcome.violations);
     assert!(*released.lock().unwrap() > 10, "{}", released.lock().unwrap());
 }
@@ -373,8 +377,13 @@ fn host_provides_seeded_random_numbers() {
         let scenario = schism::scenario::load("tests/harness/locks.toml").unwrap();
         let sampler = Sampler::default();
         let samples = sampler.0.clone();
-        run_target(&scenario, &schism::harness::run_target_for_service("draws", sampler), seed, &RunOptions::default())
-            .unwrap();
+        run_target(
+            &scenario,
+            &schism::harness::run_target_for_service("draws", sampler, &scenario),
+            seed,
+            &RunOptions::default(),
+        )
+        .unwrap();
         samples.lock().unwrap().clone()
     };
     assert_eq!(samples(1), samples(1));

@@ -239,7 +239,10 @@ impl SimArg {
         systems.iter().for_each(|system| system.add_expectation(&mut scenario));
         systems.iter().for_each(|system| warn::warn_about_latency(&scenario, *system));
         // Whether a cluster can use turmoil does not depend on the seed.
-        let needs_fast = |system: &&System| !create_target(&scenario, **system, 0).cluster.runs_on_turmoil();
+        let needs_fast = |system: &&System| {
+            create_target(&scenario, **system, 0).cluster.properties().executor
+                == schism::systems::ExecutorRequirement::Fast
+        };
         let simulator = match (self.sim, systems.iter().find(needs_fast)) {
             (Some(SimulatorKind::Turmoil), Some(system)) => {
                 return Err(CliError::Usage(format!("`{system}` cannot run on turmoil: omit --sim")));

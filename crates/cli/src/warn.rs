@@ -13,7 +13,7 @@ pub fn warn(text: &str) {
 
 /// Prints a warning if two nodes of `scenario` are too far apart for `system` to replicate between them.
 pub fn warn_about_latency(scenario: &Scenario, system: System) {
-    let Some(timeout) = create_target(scenario, system, 0).cluster.append_timeout() else { return };
+    let Some(timeout) = create_target(scenario, system, 0).cluster.properties().append_timeout else { return };
     let topology = scenario.topology();
     let links = topology.node_ids().flat_map(|b| topology.node_ids().filter(move |a| *a < b).map(move |a| (a, b)));
     let round_trips = links.map(|(a, b)| (2 * scenario.one_way_latency_ns(&topology, a, b) / 1_000_000, a, b));

@@ -1,10 +1,10 @@
 //! Tests that a third-party database on a simulated disk keeps the right data after a crash or power loss.
 
 use redb::{BackendError, Database, ReadableTable, StorageBackend, TableDefinition};
+use schism::disk::sim_disk::DiskFile;
+use schism::executor::host_task::ProcessFuture;
 use schism::host::Host;
 use schism::host::block_device::BlockDevice;
-use schism::host::host_task::ProcessFuture;
-use schism::host::sim_disk::DiskFile;
 use schism::run::build_plan;
 use schism::scenario::Scenario;
 use schism::sim::simulate;

@@ -1,18 +1,13 @@
 //! The handle of a running program.
 
+use crate::exit_description::{describe_event, describe_exit, is_orderly_exit};
 use crate::output::Output;
 use crate::pipe::{PipeReader, PipeWriter, pipe};
 use schism_sim::host::Host;
-use std::fmt::Display;
 use std::process::ExitStatus;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::watch;
-
-/// The exit code of a Rust program whose main thread has panicked.
-const PANIC_EXIT_CODE: i32 = 101;
-/// The number of output lines in the description of an exit.
-const REPORTED_LINES: usize = 8;
 
 /// A program that runs on a simulated host.
 pub struct Child {
@@ -67,8 +62,8 @@ impl Child {
     /// Panics if the host is not a node.
     pub async fn supervise(&self) -> ! {
         let status = self.wait().await;
-        let reason = self.describe(format_args!("ended with {status}"));
-        if status.code().is_some_and(|code| code != PANIC_EXIT_CODE) {
+        let reason = describe_exit(&self.program, status, &self.output());
+        if is_orderly_exit(status) {
             self.host.exit(reason)
         }
         self.host.sim_state().report_panic(self.host.id(), reason);
@@ -81,13 +76,8 @@ impl Child {
         self.output.panicked.notified().await;
         // Let the thread print the rest of its message.
         tokio::time::sleep(Duration::from_millis(1)).await;
-        self.host.sim_state().report_panic(self.host.id(), self.describe("printed a panic message"));
-    }
-
-    fn describe(&self, event: impl Display) -> String {
-        let output = self.output();
-        let lines: Vec<&str> = output.lines().collect();
-        let last_lines = lines[lines.len().saturating_sub(REPORTED_LINES)..].join("\n");
-        format!("`{}` {event}; its last output:\n{last_lines}", self.program)
+        self.host
+            .sim_state()
+            .report_panic(self.host.id(), describe_event(&self.program, "printed a panic message", &self.output()));
     }
 }

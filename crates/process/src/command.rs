@@ -73,8 +73,8 @@ impl Command {
         self
     }
 
-    /// Creates a file before the program starts, unless it exists. `name` is relative to [`DATA_DIR`], or a path in
-    /// [`TEMP_DIR`]. The new file is durable.
+    /// Creates a durable file before the program starts, unless it exists. `name` is relative to [`DATA_DIR`], or a path
+    /// in [`TEMP_DIR`]. A file in the data directory is created only once for each disk, so a program may delete it.
     pub fn file(mut self, name: impl Into<String>, contents: impl Into<String>) -> Command {
         self.files.insert(name.into(), contents.into());
         self

@@ -24,6 +24,7 @@
 mod child;
 mod command;
 mod error;
+mod exit_description;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod linux;
 mod output;
@@ -36,6 +37,7 @@ mod wait_queue;
 pub use child::Child;
 pub use command::{Command, DATA_DIR, TEMP_DIR};
 pub use error::ProcessError;
+pub use exit_description::{describe_exit, error_line, is_orderly_exit, last_lines};
 pub use pipe::{PipeReader, PipeWriter};
 pub use placeholders::{Placeholders, UnknownPlaceholder};
 

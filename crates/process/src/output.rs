@@ -1,6 +1,7 @@
 //! The output of a program, and the log for debugging.
 
-use schism_sim::host::{Host, output_attribution};
+use schism_sim::executor::output_attribution;
+use schism_sim::host::Host;
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::fmt::Display;

@@ -1,6 +1,6 @@
 //! Placeholders in the arguments and files of a program.
 
-use schism_sim::host::ip_address::host_address;
+use schism_sim::network::ip_address::host_address;
 use schism_trace::HostId;
 use std::collections::BTreeMap;
 
@@ -13,8 +13,10 @@ pub struct Placeholders(BTreeMap<String, String>);
 #[derive(Debug, thiserror::Error)]
 #[error("unknown placeholder {{{name}}}; expected one of: {}", known.join(", "))]
 pub struct UnknownPlaceholder {
-    name: String,
-    known: Vec<String>,
+    /// The name in the text.
+    pub name: String,
+    /// The names that have a value.
+    pub known: Vec<String>,
 }
 
 impl Placeholders {
@@ -25,6 +27,11 @@ impl Placeholders {
             .with("number", node.0)
             .with("address", host_address(node))
             .with("data", data_dir)
+    }
+
+    /// Returns `true` if `text` can be the name of a placeholder.
+    pub fn is_name(text: &str) -> bool {
+        !text.is_empty() && text.chars().all(|c| c.is_alphanumeric() || c == '_' || c == '-')
     }
 
     /// Defines `{name}`.
@@ -49,19 +56,19 @@ impl Placeholders {
         })
     }
 
-    /// Replaces each `{name}` in `text` with its value. `{{` is a literal brace.
+    /// Replaces each `{name}` in `text` with its value. `{{` is a literal brace, as is one that no name follows, so JSON
+    /// needs no escaping.
     ///
     /// # Errors
     /// Returns an error for the first name that has no value.
     pub fn expand(&self, text: &str) -> Result<String, UnknownPlaceholder> {
         let (mut expanded, mut rest) = (String::new(), text);
         while let Some((before, after)) = rest.split_once('{') {
-            if let Some(after) = after.strip_prefix('{') {
+            let Some((name, after)) = after.split_once('}').filter(|(name, _)| Placeholders::is_name(name)) else {
                 expanded.extend([before, "{"]);
-                rest = after;
+                rest = after.strip_prefix('{').unwrap_or(after);
                 continue;
-            }
-            let Some((name, after)) = after.split_once('}') else { break };
+            };
             let unknown = || UnknownPlaceholder { name: name.to_owned(), known: self.0.keys().cloned().collect() };
             expanded.extend([before, self.0.get(name).ok_or_else(unknown)?]);
             rest = after;

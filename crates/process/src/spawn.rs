@@ -16,6 +16,11 @@ impl Command {
         self.find_program().map(drop)
     }
 
+    /// Returns `true` if the program exists and is executable.
+    pub fn exists(&self) -> bool {
+        self.find_program().is_ok()
+    }
+
     /// Starts the program on `host`. It runs until it exits, the host crashes or the run ends, even if the [`Child`] is
     /// dropped.
     ///

@@ -21,6 +21,7 @@ mod serialize;
 pub mod shrink;
 pub mod size_limits;
 pub mod swarm_testing;
+pub mod system_names;
 mod validation;
 
 pub use coverage_points::CoveragePoint;
@@ -30,7 +31,7 @@ pub use parse::ScenarioError;
 pub use parse::TomlDocument;
 pub use schism_sim::fault::nemesis::Nemesis;
 pub use swarm_testing::SwarmConfig;
-pub use validation::is_system_file;
+pub use system_names::is_system_file;
 
 use schism_check::history::list_append::ConsistencyLevel;
 use schism_sim::fault::message_chaos::MessageFault;

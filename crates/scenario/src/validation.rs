@@ -1,6 +1,7 @@
 //! Scenario validation. Each error has a location, a message and help text.
 
 use super::name_suggestions::allowed_names_help;
+use super::system_names::{is_program, is_system_file};
 use super::{ExplicitRun, Scenario, SiteConfig, SwarmConfig, SystemExpectation, size_limits};
 use schism_sim::fault::nemesis::Nemesis;
 use schism_sim::fault::pattern::PatternSchedule;
@@ -159,16 +160,6 @@ fn is_name(name: &str) -> bool {
     name.len() <= size_limits::MAX_NAME_CHARS
         && name.starts_with(|first: char| first.is_ascii_lowercase())
         && name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-')
-}
-
-/// Returns `true` if `name` has the prefix that marks an external program. Any command line may follow the prefix.
-fn is_program(name: &str) -> bool {
-    ["nodes:", "nodes/", "maelstrom:", "maelstrom/"].iter().any(|prefix| name.starts_with(prefix))
-}
-
-/// Returns `true` if the system called `name` is the path of a system file, which lists the programs to run.
-pub fn is_system_file(name: &str) -> bool {
-    name.ends_with(".toml") && !is_program(name)
 }
 
 fn validate_system_name(name: &str, systems: Option<&[&str]>, path: impl Fn() -> Vec<PathSegment>) -> ValidationResult {

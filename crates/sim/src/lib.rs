@@ -4,10 +4,14 @@
 //!
 //! * [`sim`]: the turmoil-based and event-driven executors.
 //! * [`net`]: sockets with tokio's interface.
-//! * [`host`]: the network, clock, disk and randomness of one node.
+//! * [`host`]: the handle through which a node uses its [`network`], [`disk`], [`clock`] and [`executor`].
 //! * [`fault`]: fault definitions and schedules.
 
+pub mod clock;
+pub mod disk;
+pub mod executor;
 pub mod fault;
 pub mod host;
 pub mod net;
+pub mod network;
 pub mod sim;

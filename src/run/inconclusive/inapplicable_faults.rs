@@ -42,7 +42,7 @@ fn can_affect(capabilities: SystemCapabilities, fault: &FaultKind) -> bool {
 }
 
 /// Returns a reason for each fault that could not have had an effect, sorted by message. `is_external` is
-/// [`Cluster::is_external_program`](crate::systems::Cluster::is_external_program).
+/// `true` for [`Observability::NodeProtocol`](crate::systems::Observability::NodeProtocol).
 pub fn check(spec: &SimulationSpec, trace: &Trace, is_external: bool) -> Vec<InconclusiveReason> {
     let topology = &spec.topology;
     let is_node = |host: HostId| (1..=topology.node_count).contains(&host.index());

@@ -24,6 +24,7 @@ use super::target_and_checker::RunTarget;
 use crate::history::{History, Operation};
 use crate::scenario::{CoveragePoint, Scenario};
 use crate::sim::SimOutput;
+use crate::systems::{Observability, PromisedConsistency, SystemProperties};
 use crate::trace::EventKind;
 use std::collections::BTreeMap;
 
@@ -34,9 +35,17 @@ const BUDGET_EXHAUSTED_MESSAGE: &str = "not checked: the linearizability search 
 pub(super) struct CheckInput<'a> {
     pub scenario: &'a Scenario,
     pub target: &'a RunTarget,
+    pub properties: SystemProperties,
     pub plan: &'a RunPlan,
     pub output: &'a SimOutput,
     pub history: &'a History,
+}
+
+impl CheckInput<'_> {
+    /// Returns `true` if the nodes are external programs that use the node protocol.
+    pub(super) fn uses_node_protocol(&self) -> bool {
+        self.properties.observability == Observability::NodeProtocol
+    }
 }
 
 /// Returns the requirements that a run did not meet. `is_checked` is false if the checker ran out of budget.
@@ -45,7 +54,7 @@ pub(super) fn find_reasons(
     is_checked: bool,
     coverage: &BTreeMap<CoveragePoint, u64>,
 ) -> Vec<InconclusiveReason> {
-    let CheckInput { scenario, target, plan, output, history } = *input;
+    let CheckInput { scenario, target, properties, plan, output, history } = *input;
     let mut reasons = Vec::from_iter(
         (!is_checked)
             .then(|| InconclusiveReason::new(UnmetRequirement::CheckerBudget, BUDGET_EXHAUSTED_MESSAGE.into())),
@@ -58,17 +67,16 @@ pub(super) fn find_reasons(
         planned: script.len(),
         last_planned: script.last().map_or(u32::MAX, |op| op.id),
         last_fault_end_ns: plan.spec.timeline().last_end_ns().unwrap_or(0),
-        // In a user's service, a single node may handle every request.
-        needs_two_leaders: scenario.nemesis.is_some() && !target.cluster.needs_runtime_per_host(),
+        needs_two_leaders: scenario.nemesis.is_some() && properties.must_fail_over,
     };
     reasons.extend(too_few_acks::check(history, &params));
-    if target.cluster.is_eventually_consistent() && !plan.spec.schedule.all_faults_end() {
+    if properties.consistency != PromisedConsistency::Linearizable && !plan.spec.schedule.all_faults_end() {
         let message = "convergence was not checked, because a fault never ends; give each fault a `for_ms`";
         reasons.push(InconclusiveReason::new(UnmetRequirement::Acknowledgements, message.into()));
     }
     let mut untested = target.cluster.find_untested();
     // An external program reports these itself, under the names of its requests.
-    if !target.cluster.is_external_program() {
+    if !input.uses_node_protocol() {
         untested.extend(too_few_acks::find_unacknowledged_kinds(history));
     }
     let untested = untested.into_iter().filter(|_| !is_replay);
@@ -78,7 +86,7 @@ pub(super) fn find_reasons(
         .ineffective
         .iter()
         .map(|fault| InconclusiveReason::from_fault(UnmetRequirement::FaultEffective, fault.clone()));
-    let is_external = target.cluster.is_external_program();
+    let is_external = input.uses_node_protocol();
     // Without roles, the last writer is the leader. A generated fault may just have started while there was none.
     let infers_leader = scenario.nemesis.as_ref().is_some_and(|nemesis| !nemesis.patterns.is_empty())
         && history.operations.iter().any(Operation::is_acknowledged_write)
@@ -86,7 +94,7 @@ pub(super) fn find_reasons(
     let mut inapplicable = inapplicable_faults::check(&plan.spec, &output.trace, is_external);
     inapplicable.retain(|reason| !(infers_leader && reason.requirement == UnmetRequirement::RoleReported));
     let faults = reported.chain(inapplicable);
-    let capabilities = target.cluster.capabilities();
+    let capabilities = properties.capabilities;
     reasons.extend(
         faults.filter(|reason| !inapplicable_faults::is_excused(reason, scenario, plan.faults(), capabilities)),
     );

@@ -14,7 +14,7 @@ use crate::trace::{Event, EventKind, HostId, MessageKind};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Returns the faults that started but had no effect, as a map from schedule index to reason. `is_external`
-/// is [`Cluster::is_external_program`](crate::systems::Cluster::is_external_program).
+/// is `true` for [`Observability::NodeProtocol`](crate::systems::Observability::NodeProtocol).
 pub(super) fn find(spec: &SimulationSpec, output: &SimOutput, is_external: bool) -> BTreeMap<usize, &'static str> {
     let started = fault_spans(&output.trace);
     let powered_off = output.trace.events.iter().filter(|event| matches!(event.kind, EventKind::PowerOff { .. }));

@@ -9,7 +9,7 @@ use crate::trace::HostSet;
 
 /// Returns a reason if the scenario requires a leader and the run had another one, or none.
 pub(super) fn check(input: &CheckInput<'_>) -> Option<InconclusiveReason> {
-    let required = input.scenario.required_leader.as_ref().filter(|_| input.target.cluster.capabilities().leader)?;
+    let required = input.scenario.required_leader.as_ref().filter(|_| input.properties.capabilities.leader)?;
     let at_ns = fault_spans(&input.output.trace).values().map(|span| span.from_ns).min()?;
     let resolver = TargetResolver { topology: &input.plan.spec.topology, role_holders: Default::default() };
     let leaders = leaders_at(input, at_ns);

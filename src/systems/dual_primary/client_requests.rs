@@ -2,8 +2,8 @@
 
 use super::node::Node;
 use crate::host::lock;
-use crate::host::rpc_transport::RpcError;
 use crate::kv::{ApplyResult, Command, Op, Response};
+use crate::network::rpc_transport::RpcError;
 use crate::systems::client_protocol::{ClientReply, ClientRequest};
 use crate::systems::wire_codec::decode;
 use crate::trace::{HostId, MessageKind};

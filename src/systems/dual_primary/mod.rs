@@ -31,7 +31,8 @@ mod shard_layout;
 #[cfg(test)]
 mod tests;
 
-use super::{Cluster, Deployment, ProcessFuture, SystemCapabilities};
+use super::{Cluster, Deployment, ProcessFuture};
+use super::{ExecutorRequirement, Observability, PromisedConsistency, SystemCapabilities, SystemProperties};
 use crate::host::{Host, lock};
 use crate::kv::{Key, Value};
 use crate::trace::HostId;
@@ -59,6 +60,21 @@ impl DualPrimaryCluster {
 }
 
 impl Cluster for DualPrimaryCluster {
+    fn properties(&self) -> SystemProperties {
+        SystemProperties {
+            consistency: PromisedConsistency::Linearizable,
+            is_available_with_majority: false,
+            has_unique_terms: false,
+            must_fail_over: true,
+            deduplicates_requests: true,
+            capabilities: SystemCapabilities { disks: false, members: false, leader: true },
+            observability: Observability::Events,
+            executor: ExecutorRequirement::Any,
+            election_timeout: None,
+            append_timeout: None,
+        }
+    }
+
     fn node_process(&self, host: Host) -> ProcessFuture {
         let disk = self.disks[&host.id()].clone();
         Box::pin(Node::run(host, self.layout.clone(), disk))
@@ -66,9 +82,5 @@ impl Cluster for DualPrimaryCluster {
 
     fn node_state(&self, node: HostId) -> Option<BTreeMap<Key, Value>> {
         Some(lock(&self.disks[&node]).replica.values())
-    }
-
-    fn capabilities(&self) -> SystemCapabilities {
-        SystemCapabilities { disks: false, members: false, leader: true }
     }
 }

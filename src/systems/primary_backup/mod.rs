@@ -41,7 +41,8 @@ mod takeover;
 mod tests;
 
 use super::storage::node_states::NodeStates;
-use super::{Cluster, Deployment, ProcessFuture, SystemCapabilities};
+use super::{Cluster, Deployment, ProcessFuture};
+use super::{ExecutorRequirement, Observability, PromisedConsistency, SystemCapabilities, SystemProperties};
 use crate::host::Host;
 use crate::kv::{Key, Value};
 use crate::trace::HostId;
@@ -103,6 +104,21 @@ impl PrimaryBackupCluster {
 }
 
 impl Cluster for PrimaryBackupCluster {
+    fn properties(&self) -> SystemProperties {
+        SystemProperties {
+            consistency: PromisedConsistency::Linearizable,
+            is_available_with_majority: self.config.policy == ReplicationPolicy::Lease,
+            has_unique_terms: false,
+            must_fail_over: true,
+            deduplicates_requests: true,
+            capabilities: SystemCapabilities { members: false, ..SystemCapabilities::ALL },
+            observability: Observability::Events,
+            executor: ExecutorRequirement::Any,
+            election_timeout: None,
+            append_timeout: None,
+        }
+    }
+
     fn node_process(&self, host: Host) -> ProcessFuture {
         let config = self.config.clone();
         self.states.process(host, STORAGE_FORMAT, move |host, database, replica| {
@@ -112,13 +128,5 @@ impl Cluster for PrimaryBackupCluster {
 
     fn node_state(&self, node: HostId) -> Option<BTreeMap<Key, Value>> {
         Some(self.states.values(node))
-    }
-
-    fn is_available_with_majority(&self) -> bool {
-        self.config.policy == ReplicationPolicy::Lease
-    }
-
-    fn capabilities(&self) -> SystemCapabilities {
-        SystemCapabilities { members: false, ..SystemCapabilities::ALL }
     }
 }

@@ -5,7 +5,7 @@ use super::primary_state::PrimaryState;
 use super::replica::{Epoch, Replica};
 use super::{ClusterConfig, ReplicationPolicy};
 use crate::host::Host;
-use crate::host::rpc_transport::RpcRequest;
+use crate::network::rpc_transport::RpcRequest;
 use crate::systems::storage::node_states::SharedNodeState;
 use crate::systems::storage::node_supervisor;
 use crate::systems::storage::row_database::Database;

@@ -28,7 +28,8 @@ mod replica;
 mod tests;
 
 use super::storage::node_states::NodeStates;
-use super::{Cluster, Deployment, ProcessFuture, SystemCapabilities};
+use super::{Cluster, Deployment, ProcessFuture};
+use super::{ExecutorRequirement, Observability, PromisedConsistency, SystemCapabilities, SystemProperties};
 use crate::host::Host;
 use crate::kv::{Key, Value};
 use crate::trace::HostId;
@@ -79,6 +80,21 @@ impl QuorumCluster {
 }
 
 impl Cluster for QuorumCluster {
+    fn properties(&self) -> SystemProperties {
+        SystemProperties {
+            consistency: PromisedConsistency::Linearizable,
+            is_available_with_majority: true,
+            has_unique_terms: false,
+            must_fail_over: true,
+            deduplicates_requests: true,
+            capabilities: SystemCapabilities { disks: true, members: false, leader: false },
+            observability: Observability::Events,
+            executor: ExecutorRequirement::Any,
+            election_timeout: None,
+            append_timeout: None,
+        }
+    }
+
     fn node_process(&self, host: Host) -> ProcessFuture {
         let config = self.config.clone();
         self.states.process(host, STORAGE_FORMAT, move |host, database, replica| {
@@ -88,13 +104,5 @@ impl Cluster for QuorumCluster {
 
     fn node_state(&self, node: HostId) -> Option<BTreeMap<Key, Value>> {
         Some(self.states.values(node))
-    }
-
-    fn is_available_with_majority(&self) -> bool {
-        true
-    }
-
-    fn capabilities(&self) -> SystemCapabilities {
-        SystemCapabilities { disks: true, members: false, leader: false }
     }
 }

@@ -3,8 +3,8 @@
 use super::QuorumConfig;
 use super::replica::{CommandClaim, QueryResult, Replica, ReplicaRequest, ReplicaResponse, Version, VersionedValue};
 use crate::host::Host;
-use crate::host::rpc_transport::RpcRequest;
 use crate::kv::{Key, RequestId};
+use crate::network::rpc_transport::RpcRequest;
 use crate::systems::storage::node_states::SharedNodeState;
 use crate::systems::storage::node_supervisor;
 use crate::systems::storage::row_database::Database;

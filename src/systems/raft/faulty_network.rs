@@ -10,10 +10,10 @@
 //! Once sent, a message is delivered even if its sender has stopped waiting.
 
 use super::type_config::host_id;
-use crate::host::link_model::DeliveryPolicy;
-use crate::host::sim_network::{MessageBody, MessageMeta};
 use crate::host::sim_state::{OutgoingMessage, SimState};
 use crate::host::{Host, lock};
+use crate::network::link_model::DeliveryPolicy;
+use crate::network::sim_network::{MessageBody, MessageMeta};
 use crate::trace::{DropReason, MessageId, MessageKind};
 use openraft::error::{InstallSnapshotError, NetworkError, RPCError, RaftError, Unreachable};
 use openraft::network::{Backoff, RPCOption, RaftNetwork, RaftNetworkFactory};

@@ -49,7 +49,8 @@ pub mod type_config;
 use super::client_protocol;
 use super::storage::node_supervisor;
 use super::storage::state_types::{LOGS_KEPT_AFTER_SNAPSHOT, LOGS_PER_SNAPSHOT, SNAPSHOT_LAG_THRESHOLD};
-use super::{Cluster, Deployment, ProcessFuture, ReconfigureFuture, ReconfigureRequest, SystemCapabilities};
+use super::{Cluster, Deployment, ProcessFuture, ReconfigureFuture, ReconfigureRequest};
+use super::{ExecutorRequirement, Observability, PromisedConsistency, SystemCapabilities, SystemProperties};
 use crate::host::{Host, lock};
 use crate::kv::{Key, Value};
 use crate::trace::HostId;
@@ -110,23 +111,31 @@ impl RaftCluster {
 }
 
 impl Cluster for RaftCluster {
+    fn properties(&self) -> SystemProperties {
+        SystemProperties {
+            consistency: PromisedConsistency::Linearizable,
+            is_available_with_majority: true,
+            has_unique_terms: false,
+            must_fail_over: true,
+            deduplicates_requests: true,
+            capabilities: SystemCapabilities {
+                disks: self.config.medium == StorageMedium::Disk,
+                ..SystemCapabilities::ALL
+            },
+            observability: Observability::AppliedLog,
+            executor: ExecutorRequirement::Any,
+            election_timeout: None,
+            append_timeout: Some(
+                RPCOption::new(Duration::from_millis(self.config.config.heartbeat_interval)).soft_ttl(),
+            ),
+        }
+    }
+
     fn node_process(&self, host: Host) -> ProcessFuture {
         let (config, persistent) = (self.config.clone(), self.nodes[&host.id()].clone());
         Box::pin(node_supervisor::supervise(host, async move |host: &Host| {
             node::start_node(&config, host, &persistent).await
         }))
-    }
-
-    fn replicates_log(&self) -> bool {
-        true
-    }
-
-    fn append_timeout(&self) -> Option<Duration> {
-        Some(RPCOption::new(Duration::from_millis(self.config.config.heartbeat_interval)).soft_ttl())
-    }
-
-    fn capabilities(&self) -> SystemCapabilities {
-        SystemCapabilities { disks: self.config.medium == StorageMedium::Disk, ..SystemCapabilities::ALL }
     }
 
     fn node_state(&self, node: HostId) -> Option<BTreeMap<Key, Value>> {

@@ -2,8 +2,9 @@
 
 use super::message_fields::MessageFields;
 use super::type_config::{NodeId, Raft, TypeConfig, host_id};
-use crate::host::rpc_transport::{RpcError, RpcRequest};
-use crate::host::{Host, host_task};
+use crate::executor::host_task;
+use crate::host::Host;
+use crate::network::rpc_transport::{RpcError, RpcRequest};
 use crate::systems::wire_codec::{decode, encode};
 use crate::trace::{HostId, MessageKind};
 use openraft::EmptyNode;

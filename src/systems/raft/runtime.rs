@@ -1,10 +1,10 @@
 //! openraft's time, tasks and randomness, provided by the host.
 //!
-//! Tasks are spawned with `spawn_local` under their host (see [`crate::host::host_task`]). Random numbers come from the
+//! Tasks are spawned with `spawn_local` under their host (see [`crate::executor::host_task`]). Random numbers come from the
 //! host's own stream, so one node's election timeouts do not depend on other nodes. Time comes from the host's clock,
 //! which may be skewed.
 
-use crate::host::host_task;
+use crate::executor::host_task;
 use crate::systems::host_runtime::to_true_duration;
 use openraft::OptionalSend;
 use openraft::async_runtime::AsyncRuntime;

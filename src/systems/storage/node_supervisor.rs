@@ -1,9 +1,9 @@
 //! A supervisor for a node that keeps its data on disk. It starts the node from the on-disk state and restarts it after
 //! a storage failure.
 
+use crate::executor::host_task::RESTART_DELAY;
 use crate::host::Host;
-use crate::host::host_task::RESTART_DELAY;
-use crate::host::rpc_transport::RpcRequest;
+use crate::network::rpc_transport::RpcRequest;
 use crate::trace::EventKind;
 use std::cell::RefCell;
 use std::convert::Infallible;

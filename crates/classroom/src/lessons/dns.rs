@@ -7,7 +7,7 @@ use hickory_proto::rr::rdata::{A, NS};
 use hickory_proto::rr::{Name, RData, Record, RecordType};
 use rand::RngExt;
 use schism::host::Host;
-pub(crate) use schism::host::ip_address::{host_address, host_at_address};
+pub(crate) use schism::network::ip_address::{host_address, host_at_address};
 use schism::trace::HostId;
 use std::net::Ipv4Addr;
 use std::rc::Rc;

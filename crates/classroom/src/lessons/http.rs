@@ -9,7 +9,7 @@ use hyper::service::service_fn;
 use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use schism::host::Host;
-use schism::host::link_model::ConnectionId;
+use schism::network::link_model::ConnectionId;
 use schism::trace::HostId;
 use std::convert::Infallible;
 use std::future::Future;

@@ -8,7 +8,7 @@
 //! lesson adds spans for its own queues and processing.
 
 use schism::host::Host;
-use schism::host::link_model::ConnectionId;
+use schism::network::link_model::ConnectionId;
 use schism::run::request_spans::{RequestSpan, RequestTimeline, SpanKind};
 use schism::trace::HostId;
 use std::cell::RefCell;

@@ -3,11 +3,11 @@
 use super::model_trait::{RequestArrival, VariantResults};
 use super::request_tracing;
 use rand::RngExt;
+use schism::executor::host_task::ProcessFuture;
 use schism::fault::active_faults::{SiteHosts, Topology};
 use schism::fault::kinds::{Isolate, Messages};
 use schism::fault::schedule::{Fault, FaultKind, FaultSchedule, MessageChaos, Target};
 use schism::host::Host;
-use schism::host::host_task::ProcessFuture;
 use schism::rng::{self, RngStream};
 use schism::run::RunError;
 use schism::sim::{self, simulate};

@@ -26,8 +26,8 @@ pub(crate) use settings::TcpSettings;
 pub(crate) use state_machine::State;
 
 use events::SocketId;
-use schism::host::ip_address::{host_address, host_at_address};
 use schism::host::{Host, datagram_socket};
+use schism::network::ip_address::{host_address, host_at_address};
 use schism::trace::HostId;
 use stack::TcpStack;
 use std::cell::RefCell;

@@ -118,7 +118,7 @@ impl TableSpec {
 /// Returns `scenario` as `system` runs it. In a leaderless system, the faults on the leader affect the first node.
 pub(crate) fn adapt_scenario(scenario: &Scenario, system: System) -> Scenario {
     let mut adapted = scenario.clone();
-    if !create_target(scenario, system, 0).cluster.capabilities().leader {
+    if !create_target(scenario, system, 0).cluster.properties().capabilities.leader {
         let single_target = adapted.faults.iter_mut().filter(|fault| fault.kind.target().is_some());
         single_target.for_each(|fault| fault.kind = fault.kind.with_role(TargetRole::Leader, "n1"));
     }

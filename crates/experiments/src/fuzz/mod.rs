@@ -183,7 +183,7 @@ impl Fuzzer {
         if let Some(recorded) = scenarios.iter().find(|scenario| scenario.explicit.is_some()) {
             return Err(RecordedScenarioError(recorded.name.clone()));
         }
-        let capabilities = || create_target(&scenarios[0], system, seed).cluster.capabilities();
+        let capabilities = || create_target(&scenarios[0], system, seed).cluster.properties().capabilities;
         let fault_filter = if random { FaultFilter::default() } else { capabilities().into() };
         let mut starts: Vec<StartingScenario> = scenarios.into_iter().map(StartingScenario::new).collect();
         starts.iter_mut().for_each(|start| start.restrict(fault_filter));

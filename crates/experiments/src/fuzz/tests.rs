@@ -269,7 +269,7 @@ fn ineffective_faults_are_filtered_out() {
     assert_eq!(remaining(System::RAFT_MEMORY).len(), 3, "raft-memory has no disk");
     // Vacuity checks trust the declared capabilities, so they must match the observed ones.
     for system in System::all().into_iter().chain(crate::systems::ENGINES.iter().copied()) {
-        let declared = create_target(&scenario, system, 1).cluster.capabilities();
+        let declared = create_target(&scenario, system, 1).cluster.properties().capabilities;
         assert_eq!(observed(system).capabilities(), declared, "{system}");
     }
 }

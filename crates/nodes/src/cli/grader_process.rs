@@ -225,7 +225,7 @@ fn check_sandbox() -> Result<(), String> {
 
 #[cfg(target_os = "linux")]
 fn explain_sandbox_error(stderr: &str) -> String {
-    schism::host::linux_namespaces::format_namespace_error(stderr)
+    schism::disk::linux_namespaces::format_namespace_error(stderr)
 }
 
 #[cfg(not(target_os = "linux"))]

@@ -47,12 +47,18 @@ use output_parser::NodeOutput;
 use raft_report::ReportedLog;
 use schism::host::{Host, lock};
 use schism::kv::Op;
-use schism::systems::{AttemptFuture, Cluster, Deployment, OperationAttempt, ProcessFuture, SystemCapabilities};
+use schism::systems::{AttemptFuture, Cluster, Deployment, OperationAttempt, ProcessFuture};
+use schism::systems::{
+    ExecutorRequirement, Observability, OperationText, PromisedConsistency, SystemCapabilities, SystemProperties,
+};
 use schism::trace::HostId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use workload_trait::{ClientInvocation, NodeWorkload, RequestExchange};
+
+/// The time that Maelstrom allows gossiping replicas to converge after the last fault.
+const MAELSTROM_CONVERGENCE_TIME: Duration = Duration::from_secs(10);
 
 /// An error that leaves a run without a verdict. It is caused by the environment, not by the seed.
 pub(crate) struct EnvironmentError(pub String);
@@ -85,6 +91,8 @@ pub(crate) struct ClusterState {
     leaders: Mutex<BTreeMap<u64, BTreeSet<HostId>>>,
     /// The Raft log that each node last reported.
     raft_logs: Mutex<BTreeMap<HostId, ReportedLog>>,
+    /// The node that each final read is meant for, by operation ID.
+    final_reads: Mutex<BTreeMap<u32, HostId>>,
     /// The reason why the run was aborted, if it was.
     abort_reason: Mutex<Option<String>>,
     /// The events to replay after the run for the determinism check.
@@ -107,6 +115,7 @@ impl NodesCluster {
             requests: RequestTracker::new(workload),
             leaders: Mutex::default(),
             raft_logs: Mutex::default(),
+            final_reads: Mutex::default(),
             abort_reason: Mutex::default(),
             transcript: Mutex::default(),
             pending_setup: Mutex::default(),
@@ -121,8 +130,17 @@ impl NodesCluster {
 
     /// Returns the name of the node that answered each final read, by operation ID.
     pub(crate) fn final_reads(&self) -> BTreeMap<u32, String> {
-        let reads = request_coverage::find_final_reads(&self.exchanges(), self.convergence_delay());
-        reads.into_iter().map(|(node, read)| (read, self.shared.router.describe_node(node))).collect()
+        self.answered_final_reads()
+            .into_iter()
+            .map(|(node, read)| (read, self.shared.router.describe_node(node)))
+            .collect()
+    }
+
+    /// Returns the operation ID of the last final read that each node answered.
+    fn answered_final_reads(&self) -> BTreeMap<HostId, u32> {
+        let (exchanges, reads) = (self.exchanges(), lock(&self.shared.final_reads));
+        let is_answered = |read: &u32| exchanges.get(read).is_some_and(|exchange| exchange.outcome.is_some());
+        reads.iter().filter(|(read, _)| is_answered(read)).map(|(read, node)| (*node, *read)).collect()
     }
 
     /// Returns the nodes that have reported being leader, by term.
@@ -168,16 +186,31 @@ impl ClusterState {
 }
 
 impl Cluster for NodesCluster {
-    fn runs_on_turmoil(&self) -> bool {
-        false
-    }
-
-    fn is_external_program(&self) -> bool {
-        true
-    }
-
-    fn capabilities(&self) -> SystemCapabilities {
-        SystemCapabilities { disks: self.shared.program.protocol == NodeProtocol::Lockstep, ..SystemCapabilities::ALL }
+    fn properties(&self) -> SystemProperties {
+        let ClusterState { program, deployment, requests, .. } = &*self.shared;
+        let gossip_time = 3 * deployment.election_timeout.1;
+        let consistency = match (requests.workload().is_eventually_consistent(), program.protocol) {
+            (false, _) => PromisedConsistency::Linearizable,
+            (true, NodeProtocol::Lockstep) => PromisedConsistency::Eventual { within: gossip_time },
+            (true, NodeProtocol::Maelstrom) => {
+                PromisedConsistency::Eventual { within: gossip_time.max(MAELSTROM_CONVERGENCE_TIME) }
+            }
+        };
+        SystemProperties {
+            consistency,
+            is_available_with_majority: false,
+            has_unique_terms: false,
+            must_fail_over: true,
+            deduplicates_requests: false,
+            capabilities: SystemCapabilities {
+                disks: program.protocol == NodeProtocol::Lockstep,
+                ..SystemCapabilities::ALL
+            },
+            observability: Observability::NodeProtocol,
+            executor: ExecutorRequirement::Fast,
+            election_timeout: None,
+            append_timeout: None,
+        }
     }
 
     fn node_process(&self, host: Host) -> ProcessFuture {
@@ -200,15 +233,23 @@ impl Cluster for NodesCluster {
         self.shared.program.adapt_operation(op)
     }
 
-    fn describe_request(&self, operation: u32, op: Op) -> Option<String> {
+    fn describe_operation(&self, operation: u32, op: Op) -> Option<OperationText> {
         let op = self.adapt_operation(op);
         let request = self.shared.requests.workload().request(ClientInvocation { client: 0, operation, op });
         // The `from` of a cas is chosen during the run.
-        (request["type"] != "cas").then(|| request.to_string())
+        (request["type"] != "cas").then(|| OperationText {
+            key: op.key().0.into(),
+            request: request.to_string(),
+            response: None,
+        })
     }
 
-    fn can_retry(&self, operation: u32) -> bool {
+    fn is_idempotent(&self, operation: u32) -> bool {
         self.shared.requests.is_idempotent(operation)
+    }
+
+    fn record_final_read(&self, operation: u32, node: HostId) {
+        lock(&self.shared.final_reads).insert(operation, node);
     }
 
     fn external_failure(&self) -> Option<String> {
@@ -236,7 +277,7 @@ impl Cluster for NodesCluster {
             )
         }));
         if requests.workload().is_eventually_consistent() {
-            let reads = request_coverage::find_final_reads(&exchanges, self.convergence_delay());
+            let reads = self.answered_final_reads();
             // A client reads the nodes in order, and does not get past one that does not respond.
             let unread = deployment.nodes().find(|node| !reads.contains_key(node));
             untested.extend(unread.map(|node| {
@@ -244,15 +285,5 @@ impl Cluster for NodesCluster {
             }));
         }
         untested
-    }
-
-    /// Returns the time allowed for gossiping replicas to converge after the last fault. Maelstrom allows ten seconds.
-    fn convergence_delay(&self) -> Duration {
-        let ClusterState { program, deployment, requests, .. } = &*self.shared;
-        match (requests.workload().is_eventually_consistent(), program.protocol) {
-            (false, _) => Duration::ZERO,
-            (true, NodeProtocol::Lockstep) => 3 * deployment.election_timeout.1,
-            (true, NodeProtocol::Maelstrom) => Duration::from_secs(10).max(3 * deployment.election_timeout.1),
-        }
     }
 }

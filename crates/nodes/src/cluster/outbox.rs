@@ -6,7 +6,7 @@ use super::maelstrom_services::is_service;
 use super::message_router::{Mailbox, OutgoingEnvelope};
 use super::output_parser::{BodyHeader, Envelope, RawMessage};
 use schism::host::Host;
-use schism::host::sim_network::MessageMeta;
+use schism::network::sim_network::MessageMeta;
 use schism::trace::{HostId, MessageKind};
 
 /// The sending side of a node.

@@ -3,9 +3,7 @@
 
 use super::workload_trait::RequestExchange;
 use schism::kv::Response;
-use schism::trace::HostId;
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 /// Returns a message for each kind of request that was sent but never succeeded. Maelstrom's `stats` checker has the
 /// same rule.
@@ -28,16 +26,4 @@ pub(super) fn find_unsuccessful_requests(exchanges: &BTreeMap<u32, RequestExchan
     }
     let unsuccessful = has_succeeded.into_iter().filter(|(_, has_succeeded)| !has_succeeded);
     unsuccessful.map(|(kind, _)| format!("no {kind} request succeeded")).collect()
-}
-
-/// Returns the operation ID of each node's final read: the last read that the node answered, if that read started at
-/// least `convergence_delay` after every update.
-pub(super) fn find_final_reads(
-    exchanges: &BTreeMap<u32, RequestExchange>,
-    convergence_delay: Duration,
-) -> BTreeMap<HostId, u32> {
-    let updates = exchanges.values().filter(|exchange| exchange.is_update);
-    let converged_ns = updates.map(|update| update.start_ns).max().unwrap_or(0) + convergence_delay.as_nanos() as u64;
-    let reads = exchanges.iter().filter(|(_, read)| read.start_ns >= converged_ns && read.outcome.is_some());
-    reads.map(|(id, read)| (read.addressee, *id)).collect()
 }

@@ -4,7 +4,8 @@
 //! moves these clocks ahead of the host's. A thread waits when they are a whole tick ahead.
 
 use super::raw::{CLOCK_CODE, PAGE_BYTES, SharedPage, WALL_CLOCKS};
-use schism_sim::host::{Host, interpose};
+use schism_sim::clock::interpose;
+use schism_sim::host::Host;
 use std::cell::Cell;
 use std::fs::File;
 use std::io::{self, Write};

@@ -17,14 +17,19 @@ use nix::libc::{CLOCK_REALTIME, SIGKILL};
 use nix::sys::signal::Signal;
 use rand::Rng;
 use schism_sim::host::Host;
-use schism_sim::host::ip_address::host_address;
+use schism_sim::network::ip_address::host_address;
 use schism_trace::HostId;
 use schism_trace::rng::{self, RngStream};
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 use std::process::ExitStatus;
 use std::rc::Rc;
+
+/// The files that commands have installed on a host, each with the number of disk wipes before it.
+#[derive(Default)]
+struct InstalledFiles(RefCell<BTreeSet<(u32, String)>>);
 
 /// The simulated kernel of a host.
 pub(super) struct Machine {
@@ -94,7 +99,9 @@ impl Machine {
         }
         for (name, contents) in command.files {
             let path = Path::new(DATA_DIR).join(name).display().to_string();
-            if !self.sandbox.has_file(&path) {
+            let installed = self.host.run_local::<InstalledFiles>();
+            let is_new = installed.0.borrow_mut().insert((self.host.disk_wipe_count(), path.clone()));
+            if (is_new || !path.starts_with(DATA_DIR)) && !self.sandbox.has_file(&path) {
                 self.host.install_in_data_dir(|| self.sandbox.create_file(&path, contents.as_bytes()))?;
             }
         }

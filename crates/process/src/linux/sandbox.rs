@@ -19,7 +19,7 @@ use nix::sys::ptrace::{self, Options};
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
 use rustix::process::{PidfdFlags, PidfdGetfdFlags, getegid, geteuid, pidfd_getfd, pidfd_open};
-use schism_sim::host::linux_namespaces::format_namespace_error;
+use schism_sim::disk::linux_namespaces::format_namespace_error;
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::process::CommandExt;

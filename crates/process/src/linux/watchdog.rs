@@ -6,7 +6,8 @@
 use crate::ProcessError;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use schism_sim::host::{interpose, lock};
+use schism_sim::clock::interpose;
+use schism_sim::host::lock;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 

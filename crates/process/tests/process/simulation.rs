@@ -1,11 +1,12 @@
 //! Builds the test programs and runs them.
 
 use schism_process::Command;
+use schism_sim::clock::interpose;
+use schism_sim::executor::host_task::ProcessFuture;
 use schism_sim::fault::schedule::FaultSchedule;
 use schism_sim::fault::topology::{SiteSpec, Topology};
+use schism_sim::host::Host;
 use schism_sim::host::event_recorder::EventRecorder;
-use schism_sim::host::host_task::ProcessFuture;
-use schism_sim::host::{Host, interpose};
 use schism_sim::sim::{SimWorkload, SimulationError, SimulationSpec, SimulatorKind, simulate};
 use std::cell::{Cell, RefCell};
 use std::path::{Path, PathBuf};

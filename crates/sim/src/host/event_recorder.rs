@@ -2,8 +2,8 @@
 //!
 //! Events are timestamped with simulated time or, if the hosts are real processes, with a [`RecorderClock`].
 
-use super::livelock_detection::LivelockDetector;
 use super::lock;
+use crate::executor::livelock_detection::LivelockDetector;
 use schism_trace::{Event, EventKind, HostId, KeyScope, MessageId, Role, Trace};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU32, AtomicU64, Ordering};
@@ -18,7 +18,7 @@ pub trait RecorderClock: Send + Sync {
 }
 
 /// A guard that marks a task as being polled.
-pub(super) struct PollGuard<'a>(&'a EventRecorder);
+pub(crate) struct PollGuard<'a>(&'a EventRecorder);
 
 impl Drop for PollGuard<'_> {
     fn drop(&mut self) {
@@ -26,9 +26,6 @@ impl Drop for PollGuard<'_> {
         self.0.polled_ns.store(UNKNOWN_TIME, Ordering::Relaxed);
     }
 }
-
-/// A callback that receives each event as it is recorded.
-pub type EventListener = Box<dyn Fn(&Event) + Send + Sync>;
 
 /// The event log of a run, which assigns times and per-host sequence numbers to events.
 pub struct EventRecorder {
@@ -53,8 +50,6 @@ pub struct EventRecorder {
     offsets_ns: Vec<AtomicU64>,
     /// A clock that replaces simulated time.
     clock: Option<Arc<dyn RecorderClock>>,
-    /// A listener that receives the events instead of the log.
-    listener: Option<EventListener>,
 }
 
 /// A sentinel for an unknown time.
@@ -118,23 +113,12 @@ impl EventRecorder {
             epoch: Instant::now(),
             offsets_ns: (0..hosts).map(|_| AtomicU64::new(0)).collect(),
             clock: None,
-            listener: None,
         }
     }
 
     /// Uses `clock` instead of simulated time.
     pub fn with_clock(self, clock: Arc<dyn RecorderClock>) -> EventRecorder {
         EventRecorder { clock: Some(clock), ..self }
-    }
-
-    /// Sends every event to `listener` instead of storing it. Use this if another process keeps the log.
-    pub fn with_listener(self, listener: EventListener) -> EventRecorder {
-        EventRecorder { listener: Some(listener), ..self }
-    }
-
-    /// Appends an event that another process recorded.
-    pub fn append_remote(&self, event: &Event) {
-        lock(&self.log).push(event.t_ns, event.host, event.kind);
     }
 
     /// Sets the expected number of client operations, which raises the livelock threshold.
@@ -194,7 +178,7 @@ impl EventRecorder {
     }
 
     /// Synchronizes the time of `host` with the current runtime when a process starts.
-    pub(super) fn on_boot(&self, host: HostId) {
+    pub(crate) fn on_boot(&self, host: HostId) {
         let offset_ns = self.step_ns.load(Ordering::Relaxed).wrapping_sub(self.since_epoch_ns());
         self.offsets_ns[host.index()].store(offset_ns, Ordering::Relaxed);
     }
@@ -205,13 +189,13 @@ impl EventRecorder {
     }
 
     /// Returns whether `host` is running on its own runtime.
-    pub(super) fn is_running_on_own_runtime(&self, host: HostId) -> bool {
+    pub(crate) fn is_running_on_own_runtime(&self, host: HostId) -> bool {
         self.running.load(Ordering::Relaxed) == host.0
     }
 
     /// Marks a task of `host` as being polled until the guard is dropped. Simulated time cannot advance during a poll,
     /// so the time is read only once per poll.
-    pub(super) fn enter_poll(&self, host: HostId) -> PollGuard<'_> {
+    pub(crate) fn enter_poll(&self, host: HostId) -> PollGuard<'_> {
         self.polled.store(host.0, Ordering::Relaxed);
         PollGuard(self)
     }
@@ -242,9 +226,6 @@ impl EventRecorder {
         // Events recorded between steps, such as drops caused by a partition, come from the simulator. Their number is
         // finite, so they cannot indicate a livelock.
         let by_process = !self.is_between_steps.load(Ordering::Relaxed);
-        if let Some(listener) = &self.listener {
-            return listener(&Event { t_ns, host, seq: 0, kind });
-        }
         let mut log = lock(&self.log);
         log.push(t_ns, host, kind);
         if by_process && let Some(events) = log.livelock.count_event(host, t_ns, &kind) {

@@ -24,7 +24,7 @@ impl FaultPoints {
     }
 
     /// Decides whether the fault point `name` fires when `host` reaches it at `now_ns`.
-    pub(super) fn decide(&self, seed: u64, (host, name): (HostId, &'static str), now_ns: u64, ppm: u32) -> bool {
+    pub(crate) fn decide(&self, seed: u64, (host, name): (HostId, &'static str), now_ns: u64, ppm: u32) -> bool {
         let seed = rng::hash_bytes(seed, name.as_bytes());
         if now_ns >= self.until_ns.load(Ordering::Relaxed) || !rng::bernoulli(seed, ENABLED_PPM) {
             return false;

@@ -4,7 +4,7 @@
 //! Each use of a macro is a [`Site`], which registers itself when the program loads. A report can therefore also list
 //! the sites that no run reached.
 
-use super::host_task;
+use crate::executor::host_task;
 #[doc(hidden)]
 pub use inventory;
 use serde::{Deserialize, Serialize};

@@ -5,8 +5,8 @@
 //! [`ProcessStateChange`] is queued, so a process that is crashed and
 //! restarted in the same instant goes through both transitions.
 
-use super::process_table::ProcessStateChange;
 use super::sim_state::SimState;
+use crate::executor::process_table::ProcessStateChange;
 use crate::fault::combined_effects::ProcessState;
 use crate::fault::schedule::{Fault, FaultKind};
 use crate::fault::schedule_validation::ScheduleError;

@@ -2,78 +2,30 @@
 //!
 //! A system under test accesses all of these through a [`Host`], and uses neither turmoil nor `tokio::net` directly.
 //!
+//! The methods of `Host` for each concern are defined in [`network`](crate::network), [`disk`](crate::disk),
+//! [`clock`](crate::clock) and [`executor`](crate::executor).
+//!
 //! * [`sim_state`]: the state shared by all hosts of a run.
 //! * [`event_recorder`]: the shared event log.
-//! * [`link_model`]: the simulator-independent model of one direction of a link.
-//! * [`sim_network`]: all links of a simulated run. `delivery_decisions` applies message faults, and `external_network`
-//!   connects to turmoil.
-//! * [`rpc_transport`]: multiplexed RPCs with deadlines, reconnection and backoff, built on `rpc_types` and
-//!   `connection_lifecycle`.
-//! * [`stream`] and [`datagram_socket`]: byte streams and unreliable datagrams, for systems with their own protocol.
-//! * `connection_table`, `stream_table` and `datagram_table`: open connections, streams and listeners.
-//! * [`ip_address`]: the IP address of each host.
-//! * `http` (feature `hyper`) and `grpc` (feature `tonic`): hyper and tonic over simulated streams.
-//! * [`block_device`] and [`sim_disk`]: the storage device interface and its simulated implementation.
-//! * [`data_dir`]: a directory on the simulated disk, for services that use ordinary files. [`linux_namespaces`] lets a
-//!   program mount the directory.
-//! * `local_clock`: a node's local time.
-//! * [`host_task`] and `task_reordering`: pausable tasks and their seeded scheduling order.
-//! * [`process_table`]: the paused, halted and panicked processes.
 //! * `run_local`: state that outlives a host's processes, such as the sandbox of its programs.
-//! * `election_timers`: delivery of `election_timeout` faults.
 //! * [`manual_faults`]: faults injected by test code.
 //! * [`instrumentation`] and [`fault_points`]: `sometimes!` and `buggify!` in the code of a service.
-//! * [`panic_capture`] and `livelock_detection`: detection of panics and of processes that never let time advance.
-//! * [`interpose`]: overrides for the operating system's clocks and entropy.
-//! * [`real_io`]: the network and disk interfaces for hosts that are real processes.
-//! * [`output_attribution`]: tags a program's output with host and time.
 
-pub mod block_device;
-mod connection_lifecycle;
-mod connection_table;
-pub mod data_dir;
-pub mod datagram_socket;
-mod datagram_table;
-mod delivery_decisions;
-mod election_timers;
 pub mod event_recorder;
-pub(crate) mod external_network;
 pub mod fault_points;
-#[cfg(feature = "tonic")]
-pub mod grpc;
-pub mod host_task;
-#[cfg(feature = "hyper")]
-pub mod http;
-#[cfg(feature = "hyper")]
-mod http_connector;
 pub mod instrumentation;
-pub mod interpose;
-pub mod ip_address;
-pub mod link_model;
-pub mod linux_namespaces;
-mod livelock_detection;
-mod local_clock;
 pub mod manual_faults;
-pub mod output_attribution;
-pub mod panic_capture;
-pub mod process_table;
-pub mod real_io;
-pub mod rpc_transport;
-mod rpc_types;
 pub(crate) mod run_local;
-pub mod sim_disk;
-pub mod sim_network;
 pub mod sim_state;
-pub mod stream;
-mod stream_table;
-mod task_reordering;
 
-use process_table::NodeExit;
-use rpc_transport::RpcTransport;
+use crate::disk::sim_disk::Disk;
+use crate::executor::host_task;
+use crate::executor::process_table::NodeExit;
+use crate::network::rpc_transport::RpcTransport;
+use crate::network::sim_network;
 use schism_trace::kv::{Key, RequestId};
 use schism_trace::rng::{self, RngStream};
 use schism_trace::{EventKind, HostId, KeyScope, Role};
-use sim_disk::Disk;
 use sim_state::SimState;
 use std::any::Any;
 use std::cell::RefCell;
@@ -85,7 +37,7 @@ use tokio::task::JoinHandle;
 
 thread_local! {
     /// The host whose task is being polled or dropped.
-    static HOST: RefCell<Option<Host>> = const { RefCell::new(None) };
+    pub(crate) static HOST: RefCell<Option<Host>> = const { RefCell::new(None) };
 }
 
 /// Locks a mutex, ignoring poisoning.
@@ -158,7 +110,12 @@ impl Host {
         state.clone().downcast().expect("a host has only one type of observer state")
     }
 
-    fn disk_device(&self) -> &Arc<Disk> {
+    /// Discards the observer state, because the disk that it describes has been wiped.
+    pub(crate) fn reset_observer_state(&self) {
+        *lock(&self.inner.observer_state) = None;
+    }
+
+    pub(crate) fn disk_device(&self) -> &Arc<Disk> {
         &self.inner.disk
     }
 

@@ -1,27 +1,26 @@
 //! State shared by all hosts of a run: the active faults and the components that they affect.
 //!
-//! * [`super::sim_network`]: the links and the messages in flight.
+//! * [`crate::network::sim_network`]: the links and the messages in flight.
 //! * `connection_table`, `stream_table` and `datagram_table`: open connections and listeners.
-//! * [`super::process_table`]: pauses, panics and pending power losses.
+//! * [`crate::executor::process_table`]: pauses, panics and pending power losses.
 //! * `local_clock`: drifting clocks.
 //! * [`super::event_recorder`]: the event log.
 
-use super::connection_table::ConnectionTable;
-use super::datagram_table::DatagramTable;
-use super::delivery_decisions::DeliveryDecider;
 use super::event_recorder::EventRecorder;
 use super::fault_points::FaultPoints;
-use super::host_task::PauseGate;
-use super::link_model::{ConnectionId, DeliveryPolicy};
-use super::local_clock::Clocks;
 use super::lock;
-use super::process_table::{NodePanic, ProcessTable};
-use super::real_io::RealIo;
-use super::sim_network::{MessageBody, MessageMeta, Network, SentMessage};
-use super::stream_table::StreamTable;
+use crate::clock::local_clock::Clocks;
+use crate::executor::host_task::PauseGate;
+use crate::executor::process_table::{NodePanic, ProcessTable};
 use crate::fault::active_faults::{ActiveFaults, LinkStatus};
 use crate::fault::message_chaos::{DeliveryDecision, MessageFault};
 use crate::fault::schedule::IneffectiveFault;
+use crate::network::connection_table::ConnectionTable;
+use crate::network::datagram_table::DatagramTable;
+use crate::network::delivery_decisions::DeliveryDecider;
+use crate::network::link_model::{ConnectionId, DeliveryPolicy};
+use crate::network::sim_network::{MessageBody, MessageMeta, Network, SentMessage};
+use crate::network::stream_table::StreamTable;
 use schism_trace::rng;
 use schism_trace::{EventKind, HostId, MessageId, MessageKind};
 use std::collections::BTreeSet;
@@ -65,8 +64,6 @@ pub struct SimState {
     disk_failures: Mutex<Vec<(u64, HostId)>>,
     /// The number of payload bytes sent between nodes.
     bytes_between_nodes: AtomicU64,
-    /// The real network and disk, if the hosts are real processes.
-    real_io: Option<RealIo>,
     /// Whether requests and replies travel on an external network.
     has_external_network: bool,
     describes_messages: bool,
@@ -123,7 +120,6 @@ impl SimState {
             ineffective: Mutex::default(),
             disk_failures: Mutex::default(),
             bytes_between_nodes: AtomicU64::new(0),
-            real_io: None,
             has_external_network: false,
             describes_messages: false,
             expects_disk_faults: AtomicBool::new(false),
@@ -132,13 +128,8 @@ impl SimState {
         }
     }
 
-    /// Makes the hosts use a real network and disk instead of the simulated ones.
-    pub fn with_real_io(self, real_io: RealIo) -> SimState {
-        SimState { real_io: Some(real_io), ..self }
-    }
-
     /// Sets whether requests and replies travel on an external network. If so, the caller must drive
-    /// [`super::external_network`].
+    /// [`crate::network::external_network`].
     pub(crate) fn with_external_network(self, has_external_network: bool) -> SimState {
         SimState { has_external_network, ..self }
     }
@@ -154,13 +145,8 @@ impl SimState {
     }
 
     /// Returns the delivery policy for requests and replies on `connection`.
-    pub(super) fn frame_policy(&self, connection: ConnectionId) -> DeliveryPolicy {
+    pub(crate) fn frame_policy(&self, connection: ConnectionId) -> DeliveryPolicy {
         if self.has_external_network { DeliveryPolicy::External(connection) } else { DeliveryPolicy::Frame(connection) }
-    }
-
-    /// Returns the real network and disk, if the hosts are real processes.
-    pub(super) fn real_io(&self) -> Option<&RealIo> {
-        self.real_io.as_ref()
     }
 
     /// Returns the seed of the run.
@@ -203,23 +189,23 @@ impl SimState {
         &self.recorder
     }
 
-    pub(super) fn network(&self) -> &Network {
+    pub(crate) fn network(&self) -> &Network {
         &self.network
     }
 
-    pub(super) fn connections(&self) -> &ConnectionTable {
+    pub(crate) fn connections(&self) -> &ConnectionTable {
         &self.connections
     }
 
-    pub(super) fn streams(&self) -> &StreamTable {
+    pub(crate) fn streams(&self) -> &StreamTable {
         &self.streams
     }
 
-    pub(super) fn datagrams(&self) -> &DatagramTable {
+    pub(crate) fn datagrams(&self) -> &DatagramTable {
         &self.datagrams
     }
 
-    pub(super) fn clocks(&self) -> &Clocks {
+    pub(crate) fn clocks(&self) -> &Clocks {
         &self.clocks
     }
 
@@ -234,7 +220,7 @@ impl SimState {
     }
 
     /// Returns a random number for reordering the tasks of `host`, or `None` if that host keeps tokio's task order.
-    pub(super) fn sample_task_order(&self, host: HostId) -> Option<u64> {
+    pub(crate) fn sample_task_order(&self, host: HostId) -> Option<u64> {
         self.recorder.is_running_on_own_runtime(host).then(|| self.processes.sample_task_order(host))
     }
 
@@ -338,7 +324,7 @@ impl SimState {
 
     /// Returns the delivery decision and the jitter, in nanoseconds, for the next message of `kind` on a link. On
     /// client links, `key` identifies the message.
-    pub(super) fn decide(
+    pub(crate) fn decide(
         &self,
         from: HostId,
         to: HostId,
@@ -351,7 +337,7 @@ impl SimState {
         decider.decide(key, may_recur, &chaos)
     }
 
-    /// Records a message as sent and decides its delivery. This is step 1 in [`super::link_model`]. [`SimState::transmit`]
+    /// Records a message as sent and decides its delivery. This is step 1 in [`crate::network::link_model`]. [`SimState::transmit`]
     /// performs the remaining steps.
     pub fn record_send(&self, outgoing: OutgoingMessage<'_>) -> SentMessage {
         let OutgoingMessage { from, to, class, cause, payload, attempt_number } = outgoing;
@@ -377,7 +363,7 @@ impl SimState {
         assert!(
             !self.has_external_network || matches!(policy, DeliveryPolicy::External(_)),
             "turmoil carries only RPCs sent through `Host::transport`; use `--sim fast`, or return false from \
-             `Cluster::runs_on_turmoil`"
+             `SystemProperties::executor`"
         );
         self.network.transmit(sent, policy, body);
     }

@@ -8,8 +8,8 @@
 //! ```
 //!
 //! A socket belongs to the node or client host whose code creates it. Each host has an IP address and a name from the
-//! scenario, so `n1:80` is a valid address. A node binds to `0.0.0.0`. See [`crate::host::stream`] and
-//! [`crate::host::datagram_socket`] for the effects of network faults.
+//! scenario, so `n1:80` is a valid address. A node binds to `0.0.0.0`. See [`crate::network::stream`] and
+//! [`crate::network::datagram_socket`] for the effects of network faults.
 //!
 //! # Differences from `tokio::net`
 //!
@@ -24,10 +24,17 @@
 //! * A power loss closes the node's connections, as a crash does. Use a partition to simulate a silent peer.
 //! * A UDP socket never overflows, and a connected one is not told that the peer's port is closed.
 //!
-//! With the `axum` feature, a [`TcpListener`] can be passed to `axum::serve`.
+//! With the `axum` feature, a [`TcpListener`] can be passed to `axum::serve`. The modules `http` (feature `hyper`)
+//! and `grpc` (feature `tonic`) run hyper and tonic over simulated streams.
 
 #[cfg(feature = "axum")]
 mod axum_listener;
+#[cfg(feature = "tonic")]
+pub mod grpc;
+#[cfg(feature = "hyper")]
+pub mod http;
+#[cfg(feature = "hyper")]
+mod http_connector;
 mod name_resolution;
 pub mod tcp;
 mod udp;

@@ -1,7 +1,8 @@
 //! Host name resolution.
 
-use crate::host::ip_address::{host_address, host_at_address};
-use crate::host::{Host, host_task};
+use crate::executor::host_task;
+use crate::host::Host;
+use crate::network::ip_address::{host_address, host_at_address};
 use schism_trace::HostId;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, SocketAddrV4};

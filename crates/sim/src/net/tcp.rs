@@ -1,9 +1,10 @@
 //! Simulated TCP listeners and streams.
 
 use super::name_resolution::{ToSocketAddrs, resolve_ip, resolve_local, uses_loopback};
-use crate::host::ip_address::interface_address;
-use crate::host::stream::{Stream, StreamListener};
-use crate::host::{host_task, lock};
+use crate::executor::host_task;
+use crate::host::lock;
+use crate::network::ip_address::interface_address;
+use crate::network::stream::{Stream, StreamListener};
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;

@@ -1,9 +1,10 @@
 //! Simulated UDP sockets.
 
 use super::name_resolution::{ToSocketAddrs, resolve_ip, resolve_local, uses_loopback};
-use crate::host::datagram_socket::DatagramSocket;
-use crate::host::ip_address::interface_address;
-use crate::host::{Host, host_task, lock};
+use crate::executor::host_task;
+use crate::host::{Host, lock};
+use crate::network::datagram_socket::DatagramSocket;
+use crate::network::ip_address::interface_address;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Mutex;

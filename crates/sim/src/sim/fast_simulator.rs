@@ -1,5 +1,5 @@
 //! The `fast` simulator. All hosts share one runtime, whose clock jumps from event to event, so idle time costs
-//! nothing. turmoil provides only that seeded runtime; [`crate::host::link_model`] delivers the messages.
+//! nothing. turmoil provides only that seeded runtime; [`crate::network::link_model`] delivers the messages.
 //!
 //! Each host has a `LocalSet`. A crash drops the set, and with it all tasks started by `Host::spawn`. A task started by
 //! `tokio::spawn` would outlive its node. At each instant, faults and external input are applied first. The ready hosts
@@ -9,7 +9,8 @@ use super::run_controller::RunController;
 use super::simulation_spec::SimulationSpec;
 use super::workload::SimWorkload;
 use super::{ProcessControl, SimulationError, new_local_set, start_process};
-use crate::host::{Host, host_task, lock};
+use crate::executor::host_task;
+use crate::host::{Host, lock};
 use rand::seq::SliceRandom;
 use schism_trace::HostId;
 use schism_trace::rng::{self, RngStream};

@@ -28,13 +28,14 @@ pub use hang_detection::StepCounter;
 pub use simulation_spec::{SimulationSpec, SimulatorKind};
 pub use workload::SimWorkload;
 
+use crate::clock::interpose;
+use crate::executor::process_table::{NodeExit, NodePanic};
 use crate::fault::message_chaos::MessageFault;
 use crate::fault::schedule::{FaultSchedule, IneffectiveFault};
+use crate::host::Host;
 use crate::host::event_recorder::EventRecorder;
-use crate::host::process_table::{NodeExit, NodePanic};
 use crate::host::run_local::RunLocals;
 use crate::host::sim_state::{SimState, SimStateConfig};
-use crate::host::{Host, interpose};
 use run_controller::RunController;
 use schism_trace::{EventKind, HostId, MAX_EVENTS, Trace};
 use std::collections::BTreeSet;

@@ -3,7 +3,7 @@
 //! Each node and each client host is a turmoil host with one UDP socket. Every request and response is a datagram on
 //! turmoil's network. turmoil implements latency, partitions, crashes and restarts.
 //!
-//! Loss, duplication, extra delay and holds are applied before the send, by [`crate::host::link_model`], so that each
+//! Loss, duplication, extra delay and holds are applied before the send, by [`crate::network::link_model`], so that each
 //! can be recorded and shrunk. turmoil 0.7's own mechanisms do not fit: `fail_rate` drops bursts rather than single
 //! messages, `release` also repairs partitions, and turmoil's TCP does not retransmit.
 //!
@@ -13,7 +13,8 @@ use super::run_controller::RunController;
 use super::simulation_spec::SimulationSpec;
 use super::workload::SimWorkload;
 use super::{ProcessControl, SimulationError, start_process};
-use crate::host::{Host, host_task};
+use crate::executor::host_task;
+use crate::host::Host;
 use schism_trace::HostId;
 use std::cell::Cell;
 use std::collections::BTreeMap;

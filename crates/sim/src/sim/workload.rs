@@ -1,8 +1,8 @@
 //! The processes that run on the simulated hosts.
 
+use crate::executor::host_task::ProcessFuture;
 use crate::host::Host;
 use crate::host::event_recorder::EventRecorder;
-use crate::host::host_task::ProcessFuture;
 use crate::host::sim_state::SimState;
 use std::time::Duration;
 
@@ -41,7 +41,7 @@ pub trait SimWorkload {
 
     /// Applies external input at the start of an instant. Returns the latest time at which this method must be called
     /// again.
-    fn begin_instant(&self, _now: Duration, _fabric: &SimState) -> Option<Duration> {
+    fn begin_instant(&self, _now: Duration, _sim_state: &SimState) -> Option<Duration> {
         None
     }
 

@@ -25,7 +25,7 @@ use rustls::{
     CipherSuite, ConnectionTrafficSecrets, ContentType, Error, NamedGroup, PeerMisbehaved, ProtocolVersion,
     SignatureAlgorithm, SignatureScheme, SupportedCipherSuite, Tls13CipherSuite,
 };
-use schism::host::host_task;
+use schism::executor::host_task;
 use sha2::{Digest, Sha256};
 use std::sync::Arc;
 

@@ -3,7 +3,7 @@
 use super::peer_mailbox::{Mailbox, NetworkInput, ResponseBatch};
 use super::pending_requests::{PendingRequest, ResponseSender};
 use schism::host::Host;
-use schism::host::rpc_transport::RpcRequest;
+use schism::network::rpc_transport::RpcRequest;
 use schism::systems::ReconfigureResult;
 use schism::systems::client_protocol::ClientRequest;
 use schism::systems::storage::node_supervisor;

@@ -5,7 +5,7 @@
 //! RPC-based node, and the transport can detect a broken connection from a missing response.
 
 use schism::host::Host;
-use schism::host::rpc_transport::RpcRequest;
+use schism::network::rpc_transport::RpcRequest;
 use schism::systems::wire_codec::{decode, encode};
 use schism::trace::{HostId, MessageKind};
 use std::cell::{Cell, RefCell};

@@ -44,6 +44,7 @@ use schism::systems::client_protocol;
 use schism::systems::storage::node_supervisor;
 use schism::systems::storage::state_types::{LOGS_KEPT_AFTER_SNAPSHOT, LOGS_PER_SNAPSHOT, SNAPSHOT_LAG_THRESHOLD};
 use schism::systems::{Cluster, Deployment, ProcessFuture, ReconfigureFuture, ReconfigureRequest};
+use schism::systems::{ExecutorRequirement, Observability, PromisedConsistency, SystemCapabilities, SystemProperties};
 use schism::trace::HostId;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -111,19 +112,28 @@ impl Raft010Cluster {
 }
 
 impl Cluster for Raft010Cluster {
+    fn properties(&self) -> SystemProperties {
+        SystemProperties {
+            consistency: PromisedConsistency::Linearizable,
+            is_available_with_majority: true,
+            has_unique_terms: false,
+            must_fail_over: true,
+            deduplicates_requests: true,
+            capabilities: SystemCapabilities::ALL,
+            observability: Observability::AppliedLog,
+            executor: ExecutorRequirement::Any,
+            election_timeout: None,
+            append_timeout: Some(
+                RPCOption::new(Duration::from_millis(self.node_config.config.heartbeat_interval)).soft_ttl(),
+            ),
+        }
+    }
+
     fn node_process(&self, host: Host) -> ProcessFuture {
         let (node_config, slot) = (self.node_config.clone(), self.nodes[&host.id()].clone());
         Box::pin(node_supervisor::supervise(host, async move |host: &Host| {
             node::start(&node_config, host, &slot).await
         }))
-    }
-
-    fn replicates_log(&self) -> bool {
-        true
-    }
-
-    fn append_timeout(&self) -> Option<Duration> {
-        Some(RPCOption::new(Duration::from_millis(self.node_config.config.heartbeat_interval)).soft_ttl())
     }
 
     fn node_state(&self, node: HostId) -> Option<BTreeMap<Key, Value>> {

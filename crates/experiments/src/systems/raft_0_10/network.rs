@@ -10,7 +10,7 @@ use openraft_0_10::raft::{
 };
 use openraft_0_10::{EmptyNode, OptionalSend, RaftNetworkFactory, RaftNetworkV2};
 use schism::host::Host;
-use schism::host::rpc_transport::{RpcError, RpcRequest};
+use schism::network::rpc_transport::{RpcError, RpcRequest};
 use schism::systems::wire_codec::{decode, encode};
 use schism::trace::{HostId, MessageKind};
 use serde::de::DeserializeOwned;

@@ -9,8 +9,8 @@ use super::type_config::{Entry, Machine, NodeId, TypeConfig, entry_command, node
 use openraft_0_10::async_runtime::watch::WatchReceiver;
 use openraft_0_10::{Config, EmptyNode};
 use schism::host::Host;
-use schism::host::rpc_transport::RpcRequest;
 use schism::kv::RequestId;
+use schism::network::rpc_transport::RpcRequest;
 use schism::rng;
 use schism::systems::storage::durability_probe::durability_probe;
 use schism::systems::storage::write_queue::WriteQueue;

@@ -21,7 +21,8 @@ use crate::systems::engines::cluster_nodes::ClusterNodes;
 use driver::OmniPaxosDriver;
 use schism::host::Host;
 use schism::kv::{Key, Value};
-use schism::systems::{Cluster, Deployment, ProcessFuture, SystemCapabilities};
+use schism::systems::{Cluster, Deployment, ProcessFuture};
+use schism::systems::{ExecutorRequirement, Observability, PromisedConsistency, SystemCapabilities, SystemProperties};
 use schism::trace::HostId;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -69,18 +70,25 @@ impl OmniPaxosCluster {
 }
 
 impl Cluster for OmniPaxosCluster {
+    fn properties(&self) -> SystemProperties {
+        SystemProperties {
+            consistency: PromisedConsistency::Linearizable,
+            is_available_with_majority: true,
+            has_unique_terms: false,
+            must_fail_over: true,
+            deduplicates_requests: true,
+            capabilities: SystemCapabilities { members: false, ..SystemCapabilities::ALL },
+            observability: Observability::AppliedLog,
+            executor: ExecutorRequirement::Any,
+            election_timeout: None,
+            append_timeout: None,
+        }
+    }
+
     fn node_process(&self, host: Host) -> ProcessFuture {
         let config = self.config.clone();
         let timing = (config.tick, config.call_timeout);
         self.nodes.process(host, timing, move |host, slot| OmniPaxosDriver::start(&config, host, slot))
-    }
-
-    fn replicates_log(&self) -> bool {
-        true
-    }
-
-    fn capabilities(&self) -> SystemCapabilities {
-        SystemCapabilities { members: false, ..SystemCapabilities::ALL }
     }
 
     fn node_state(&self, node: HostId) -> Option<BTreeMap<Key, Value>> {

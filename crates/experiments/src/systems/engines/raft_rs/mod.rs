@@ -39,6 +39,7 @@ use schism::kv::{Key, Value};
 use schism::systems::client_protocol;
 use schism::systems::storage::state_types::{LOGS_KEPT_AFTER_SNAPSHOT, LOGS_PER_SNAPSHOT};
 use schism::systems::{Cluster, Deployment, ProcessFuture, ReconfigureFuture, ReconfigureRequest};
+use schism::systems::{ExecutorRequirement, Observability, PromisedConsistency, SystemCapabilities, SystemProperties};
 use schism::trace::HostId;
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
@@ -161,6 +162,25 @@ impl RaftRsCluster {
 }
 
 impl Cluster for RaftRsCluster {
+    fn properties(&self) -> SystemProperties {
+        SystemProperties {
+            consistency: PromisedConsistency::Linearizable,
+            is_available_with_majority: true,
+            has_unique_terms: false,
+            must_fail_over: true,
+            deduplicates_requests: true,
+            capabilities: SystemCapabilities::ALL,
+            observability: Observability::AppliedLog,
+            executor: if self.config.hooks.follows_paper {
+                ExecutorRequirement::Fast
+            } else {
+                ExecutorRequirement::Any
+            },
+            election_timeout: None,
+            append_timeout: None,
+        }
+    }
+
     fn node_process(&self, host: Host) -> ProcessFuture {
         let config = self.config.clone();
         let timing = (config.tick, config.call_timeout);
@@ -170,14 +190,6 @@ impl Cluster for RaftRsCluster {
             let link = config.hooks.follows_paper.then(|| link.get_or_init(|| DatagramLink::start(host)).clone());
             RaftRsDriver::start(&config, host, slot, link)
         })
-    }
-
-    fn runs_on_turmoil(&self) -> bool {
-        !self.config.hooks.follows_paper
-    }
-
-    fn replicates_log(&self) -> bool {
-        true
     }
 
     fn node_state(&self, node: HostId) -> Option<BTreeMap<Key, Value>> {

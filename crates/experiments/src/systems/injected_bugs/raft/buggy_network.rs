@@ -8,8 +8,8 @@ use openraft::raft::{
     VoteResponse,
 };
 use openraft::{EmptyNode, LogId};
-use schism::host::rpc_transport::{RpcError, RpcRequest};
 use schism::host::{Host, lock};
+use schism::network::rpc_transport::{RpcError, RpcRequest};
 use schism::systems::raft::rpc_network::{RpcResult, UNREACHABLE_BACKOFF, decode_reply};
 use schism::systems::raft::state_types::RaftPersistentState;
 use schism::systems::raft::type_config::{NodeId, TypeConfig, host_id};

@@ -24,9 +24,10 @@ use buggy_network::{EitherNetwork, UncorrelatedNetwork};
 use buggy_state_machine::BuggyStateMachine;
 use lost_ack_detector::LostAckDetector;
 use openraft::Vote;
-use schism::host::rpc_transport::RpcRequest;
 use schism::host::{Host, lock};
 use schism::kv::{Key, Value};
+use schism::network::rpc_transport::RpcRequest;
+use schism::systems::SystemProperties;
 use schism::systems::raft::appended_commands::AppendedCommands;
 use schism::systems::raft::client_requests::RaftClientService;
 use schism::systems::raft::leader_fence::FencedNetwork;
@@ -64,19 +65,15 @@ impl BuggyRaftCluster {
 }
 
 impl Cluster for BuggyRaftCluster {
+    fn properties(&self) -> SystemProperties {
+        self.cluster.properties()
+    }
+
     fn node_process(&self, host: Host) -> ProcessFuture {
         let (config, persistent, bug) = (self.cluster.config.clone(), self.cluster.nodes[&host.id()].clone(), self.bug);
         Box::pin(node_supervisor::supervise(host, async move |host: &Host| {
             start(&config, host, &persistent, bug).await
         }))
-    }
-
-    fn replicates_log(&self) -> bool {
-        true
-    }
-
-    fn append_timeout(&self) -> Option<Duration> {
-        self.cluster.append_timeout()
     }
 
     fn node_state(&self, node: HostId) -> Option<BTreeMap<Key, Value>> {

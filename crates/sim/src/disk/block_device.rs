@@ -1,0 +1,134 @@
+//! The block device interface, with in-memory and file-backed implementations. See [`sim_disk`](super::sim_disk) for
+//! the simulated implementation.
+
+use crate::host::lock;
+use std::fmt::Debug;
+use std::fs::File;
+use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::sync::Mutex;
+
+/// A byte-addressable storage device.
+///
+/// A database with its own storage trait needs only a thin adapter. See `crates/experiments/tests/database_crash_recovery.rs` for a
+/// redb example.
+pub trait BlockDevice: Debug + Send + Sync + 'static {
+    /// Returns the size of the device in bytes.
+    ///
+    /// # Errors
+    /// Returns an error if the device fails or the process that opened it has crashed. This applies to all methods of
+    /// this trait.
+    fn len(&self) -> io::Result<u64>;
+
+    /// Returns whether the size of the device is zero.
+    ///
+    /// # Errors
+    /// Returns an error if [`BlockDevice::len`] fails.
+    fn is_empty(&self) -> io::Result<bool> {
+        self.len().map(|bytes| bytes == 0)
+    }
+
+    /// Fills `out` with the bytes starting at `offset`.
+    ///
+    /// # Errors
+    /// Returns an error if the device fails or the range extends past its end.
+    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()>;
+
+    /// Truncates the device, or extends it with zeros, to `length` bytes.
+    ///
+    /// # Errors
+    /// Returns an error if the device fails or is full.
+    fn set_len(&self, length: u64) -> io::Result<()>;
+
+    /// Makes all earlier writes durable.
+    ///
+    /// # Errors
+    /// Returns an error if the device fails. Some of the writes may still have become durable.
+    fn sync_data(&self) -> io::Result<()>;
+
+    /// Writes `bytes` at `offset`. The write is not durable until the next sync.
+    ///
+    /// # Errors
+    /// Returns an error if the device fails or is full.
+    fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()>;
+}
+
+/// An in-memory block device.
+#[derive(Debug, Default)]
+pub struct MemoryDevice(Mutex<Vec<u8>>);
+
+impl MemoryDevice {
+    /// Creates a device with the given content.
+    pub fn new(bytes: Vec<u8>) -> MemoryDevice {
+        MemoryDevice(Mutex::new(bytes))
+    }
+}
+
+impl BlockDevice for MemoryDevice {
+    fn len(&self) -> io::Result<u64> {
+        Ok(lock(&self.0).len() as u64)
+    }
+
+    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+        let (bytes, from) = (lock(&self.0), offset as usize);
+        out.copy_from_slice(bytes.get(from..from + out.len()).ok_or(io::ErrorKind::UnexpectedEof)?);
+        Ok(())
+    }
+
+    fn set_len(&self, length: u64) -> io::Result<()> {
+        lock(&self.0).resize(length as usize, 0);
+        Ok(())
+    }
+
+    fn sync_data(&self) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn write(&self, offset: u64, new: &[u8]) -> io::Result<()> {
+        let (mut bytes, at) = (lock(&self.0), offset as usize);
+        let end = bytes.len().max(at + new.len());
+        bytes.resize(end, 0);
+        bytes[at..at + new.len()].copy_from_slice(new);
+        Ok(())
+    }
+}
+
+/// A block device backed by an exclusively locked file.
+#[derive(Debug)]
+pub struct FileDevice(Mutex<File>);
+
+impl FileDevice {
+    /// Locks and wraps a file that is open for reading and writing.
+    ///
+    /// # Errors
+    /// Returns an error if the file cannot be locked, for example because another process holds the lock.
+    pub fn new(file: File) -> io::Result<FileDevice> {
+        file.try_lock()?;
+        Ok(FileDevice(Mutex::new(file)))
+    }
+}
+
+impl BlockDevice for FileDevice {
+    fn len(&self) -> io::Result<u64> {
+        Ok(lock(&self.0).metadata()?.len())
+    }
+
+    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+        let mut file = lock(&self.0);
+        file.seek(SeekFrom::Start(offset))?;
+        file.read_exact(out)
+    }
+
+    fn set_len(&self, length: u64) -> io::Result<()> {
+        lock(&self.0).set_len(length)
+    }
+
+    fn sync_data(&self) -> io::Result<()> {
+        lock(&self.0).sync_data()
+    }
+
+    fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        let mut file = lock(&self.0);
+        file.seek(SeekFrom::Start(offset))?;
+        file.write_all(bytes)
+    }
+}

@@ -1,0 +1,59 @@
+//! A node's data directory: a simulated file system for code that uses ordinary files.
+//!
+//! Available only on Linux, with the `files` feature.
+
+#[cfg(all(feature = "files", target_os = "linux"))]
+mod fuse_mount;
+
+#[cfg(not(all(feature = "files", target_os = "linux")))]
+use absent as here;
+#[cfg(all(feature = "files", target_os = "linux"))]
+use fuse_mount as here;
+
+pub(crate) use here::DataDir;
+pub use here::init_run;
+
+/// The error message for a test that requests a data directory while its runs share one process.
+pub const NEEDS_PROCESS_ISOLATION: &str =
+    "host.data_dir() requires one process per run: leave `isolation` set to \"process\"";
+
+#[cfg(not(all(feature = "files", target_os = "linux")))]
+mod absent {
+    use crate::host::sim_state::SimState;
+    use schism_trace::HostId;
+    use std::path::PathBuf;
+    use std::sync::Arc;
+    use std::time::Duration;
+
+    /// A stub for builds without data directories.
+    pub(crate) struct DataDir;
+
+    impl DataDir {
+        pub(crate) fn new(_host: HostId, _sim_state: Arc<SimState>) -> DataDir {
+            DataDir
+        }
+
+        pub(crate) fn begin_step(&self, _now: Duration) {}
+
+        pub(crate) fn end_step(&self) -> (Duration, Option<u32>) {
+            (Duration::ZERO, None)
+        }
+
+        pub(crate) fn is_dirty(&self) -> bool {
+            false
+        }
+
+        pub(crate) fn power_off(&self, _torn: bool) -> u32 {
+            0
+        }
+
+        pub(crate) fn detach(&self) {}
+
+        pub(crate) fn wipe(&self) {}
+
+        pub(crate) fn power_on(&self) {}
+    }
+
+    /// Does nothing, because this build has no data directories.
+    pub fn init_run(_root: Option<PathBuf>) {}
+}

@@ -1,0 +1,276 @@
+//! A data directory backed by an in-memory file system (`schism_files`) that is mounted only for the current process.
+//!
+//! Each system call blocks the node's thread until the file system's server thread responds, so operations happen in
+//! the order in which the node issues them. The server thread is unaware of the simulation. Before each step of the
+//! node, the simulator passes it the time and the active faults. After the step, the simulator queries it for disk
+//! activity.
+//!
+//! The destructors of a crashed process cannot write. The next process gets a new mount, so leftover handles cannot
+//! reach its files and the kernel retains no cached state.
+//!
+//! If the node runs external programs, `schism_process` mounts the file system for them, and simulates the latency of
+//! each sync.
+
+use super::NEEDS_PROCESS_ISOLATION;
+use crate::clock::interpose;
+use crate::disk::linux_namespaces::CONTAINER_HINT;
+use crate::host::sim_state::SimState;
+use crate::host::{Host, lock};
+use schism_files::crash_model::CrashModel;
+use schism_files::faults::DiskFaults;
+use schism_files::mount::{DiskClient, MountedDisk};
+use schism_trace::rng;
+use schism_trace::{EventKind, HostId};
+use std::cell::RefCell;
+use std::fs::File;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
+
+/// The capacity of a node's file system.
+const CAPACITY_BYTES: u64 = 4 << 30;
+
+thread_local! {
+    /// The directory under which this thread's run mounts data directories, or `None` if they are disabled.
+    static MOUNT_ROOT: RefCell<Option<PathBuf>> = RefCell::default();
+}
+
+/// Initializes a run on this thread. The data directories are mounted under `root`, or are unavailable if it is `None`.
+pub fn init_run(root: Option<PathBuf>) {
+    MOUNT_ROOT.set(root);
+}
+
+/// The data directory of a host, which outlives the host's processes.
+pub(crate) struct DataDir {
+    host: HostId,
+    sim_state: Arc<SimState>,
+    path: OnceLock<PathBuf>,
+    mount: Mutex<Option<Mount>>,
+}
+
+/// A mounted data directory.
+struct Mount {
+    disk: MountedDisk,
+    /// Whether the process has crashed and has not been restarted.
+    is_detached: bool,
+    /// The numbers of syncs, synced changes and injected failures after the last step.
+    last_counts: [u64; 3],
+}
+
+impl Mount {
+    fn is_external(&self) -> bool {
+        self.disk.client() == DiskClient::TracedProcesses
+    }
+
+    fn counts(&self) -> [u64; 3] {
+        let files = self.disk.file_system();
+        let (syncs, failures) = files.sync_and_failure_counts();
+        [syncs, files.synced_changes(), failures]
+    }
+}
+
+impl DataDir {
+    /// Creates a data directory that is mounted on first use.
+    pub(crate) fn new(host: HostId, sim_state: Arc<SimState>) -> DataDir {
+        DataDir { host, sim_state, path: OnceLock::new(), mount: Mutex::default() }
+    }
+
+    /// Returns the active disk faults of the host.
+    fn faults(&self) -> DiskFaults {
+        self.sim_state.with_active_faults(|active| {
+            let state = active.disk_state(self.host);
+            DiskFaults {
+                sync_latency: Duration::from_nanos(state.extra_ns),
+                fails: state.fails,
+                full: state.full,
+                loses_syncs: state.loses_syncs,
+                corrupt_ppm: state.corrupt_ppm,
+                fails_at: active.single_operation_disk_errors(self.host).collect(),
+                power_loss_at: state.power_loss_at,
+                torn: state.torn,
+            }
+        })
+    }
+
+    /// Passes the current time and the active faults to the file system.
+    fn update_file_system(&self, disk: &MountedDisk, now: Duration) {
+        let mut files = disk.file_system();
+        files.set_time((interpose::simulated_start_time() + now).as_nanos() as u64);
+        files.set_faults(self.faults());
+    }
+
+    fn mount(&self) -> Result<PathBuf, String> {
+        let Some(root) = MOUNT_ROOT.with_borrow(Clone::clone) else {
+            return Err(NEEDS_PROCESS_ISOLATION.into());
+        };
+        let path = root.join(self.sim_state.host_name(self.host));
+        let disk = std::fs::create_dir_all(&path)
+            .and_then(|()| {
+                interpose::without_interposition(|| {
+                    MountedDisk::new(&path, CrashModel::default(), CAPACITY_BYTES, DiskClient::current_thread())
+                })
+            })
+            .map_err(|error| mount_error_message(&error))?;
+        self.attach(disk);
+        Ok(path)
+    }
+
+    fn attach(&self, disk: MountedDisk) {
+        self.update_file_system(&disk, Duration::from_nanos(self.sim_state.recorder().now_ns()));
+        let (sim_state, host) = (self.sim_state.clone(), self.host);
+        disk.file_system().on_power_loss(move || sim_state.processes().set_halted(host, true));
+        // Code of a process that has ended may be the first to use the directory.
+        let is_detached = self.sim_state.processes().is_halted(host);
+        disk.file_system().set_power(!is_detached);
+        *lock(&self.mount) = Some(Mount { disk, is_detached, last_counts: [0; 3] });
+    }
+
+    /// Prepares the file system for a step of its host.
+    pub(crate) fn begin_step(&self, now: Duration) {
+        if let Some(mount) = &*lock(&self.mount) {
+            self.update_file_system(&mount.disk, now);
+        }
+    }
+
+    /// Records the disk activity of the last step and returns the latency of the step's system calls. If power was lost
+    /// during one of those calls, also returns the ID of the fault that caused it.
+    pub(crate) fn end_step(&self) -> (Duration, Option<u32>) {
+        let mut mount = lock(&self.mount);
+        if let Some(thread) = mount.as_ref().and_then(|mount| mount.disk.other_thread()) {
+            self.sim_state.abort(format!(
+                "thread `{thread}` used host.data_dir() of {}, so the run cannot be repeated; use `std::fs` on the \
+                 node's own thread instead of `tokio::fs` or `spawn_blocking`, or run the service's binary with \
+                 `Program`, which simulates its threads",
+                self.sim_state.host_name(self.host)
+            ));
+        }
+        let Some(mount) = mount.as_mut().filter(|mount| !mount.is_detached) else { return (Duration::ZERO, None) };
+        let counts = mount.counts();
+        let [syncs, synced, failures] = [0, 1, 2].map(|index| counts[index] - mount.last_counts[index]);
+        mount.last_counts = counts;
+        let syncs = if mount.is_external() { 0 } else { syncs };
+        if syncs > 0 {
+            self.sim_state.recorder().record(self.host, EventKind::Sync { writes: synced as u32 });
+        }
+        if failures > 0 {
+            self.sim_state.report_disk_failure(self.host);
+        }
+        let files = mount.disk.file_system();
+        let power_loss_fault =
+            files.is_powered_off().then(|| self.faults().power_loss_at.map(|index| index.fault_id)).flatten();
+        (files.sync_latency() * syncs as u32, power_loss_fault)
+    }
+
+    /// Returns whether a power loss would discard any change.
+    pub(crate) fn is_dirty(&self) -> bool {
+        lock(&self.mount).as_ref().is_some_and(|mount| mount.disk.file_system().is_dirty())
+    }
+
+    /// Simulates a power loss and returns the number of discarded changes.
+    pub(crate) fn power_off(&self, torn: bool) -> u32 {
+        let mut mount = lock(&self.mount);
+        let Some(mount) = &mut *mount else { return 0 };
+        mount.is_detached = true;
+        let now_ns = self.sim_state.recorder().now_ns();
+        self.update_file_system(&mount.disk, Duration::from_nanos(now_ns));
+        let mut files = mount.disk.file_system();
+        files.set_faults(DiskFaults { torn, ..self.faults() });
+        let lost = files.lose_power(rng::hash(self.sim_state.seed(), &[0x6669_6c65, u64::from(self.host.0), now_ns]));
+        files.set_power(false);
+        (lost.writes + lost.dir_entries) as u32
+    }
+
+    /// Detaches the directory from a crashed process. The writes of that process are kept.
+    pub(crate) fn detach(&self) {
+        if let Some(mount) = lock(&self.mount).as_mut().filter(|mount| !mount.is_detached) {
+            mount.is_detached = true;
+            // A killed process runs no destructors, and the kernel still writes back its shared mappings.
+            if !mount.is_external() {
+                mount.disk.flush();
+                mount.disk.file_system().set_power(false);
+            }
+        }
+    }
+
+    /// Erases a detached directory.
+    pub(crate) fn wipe(&self) {
+        lock(&self.mount).iter().for_each(|mount| mount.disk.file_system().wipe());
+    }
+
+    /// Remounts the directory for a new process.
+    pub(crate) fn power_on(&self) {
+        let mut mount = lock(&self.mount);
+        let Some(mount) = mount.as_mut().filter(|mount| mount.is_detached) else { return };
+        mount.is_detached = false;
+        mount.disk.unmount();
+        mount.disk.file_system().set_power(true);
+        if let Err(error) = interpose::without_interposition(|| mount.disk.power_on()) {
+            self.sim_state.abort(mount_error_message(&error));
+        }
+        mount.last_counts = mount.counts();
+    }
+}
+
+/// Formats the error message for a failed mount.
+fn mount_error_message(error: &io::Error) -> String {
+    format!(
+        "host.data_dir() cannot mount a file system on this machine ({error}): if /dev/fuse is missing, run \
+         `sudo modprobe fuse`; {CONTAINER_HINT}"
+    )
+}
+
+impl Host {
+    /// Returns this host's data directory, for use with `std::fs` and file-based databases.
+    ///
+    /// The directory outlives the host's processes. A crash keeps all writes, and a power loss discards unsynced ones,
+    /// as on ext4 with default options. All disk faults apply. A slow disk delays the node at its next `await`.
+    ///
+    /// Access from any other thread than the node's ends the run without a verdict, because the seed does not control
+    /// that thread. In particular, use `std::fs` instead of `tokio::fs`, which runs each operation on another thread.
+    ///
+    /// # Panics
+    /// Panics if the file system cannot be mounted on this machine. The test then fails with the reason.
+    pub fn data_dir(&self) -> &Path {
+        let data_dir = &self.disk_device().data_dir;
+        if let Some(path) = data_dir.path.get() {
+            return path;
+        }
+        match data_dir.mount() {
+            Ok(path) => data_dir.path.get_or_init(|| path),
+            Err(reason) => {
+                self.sim_state().abort(reason.clone());
+                panic!("{reason}")
+            }
+        }
+    }
+
+    /// Serves the data directory to external programs, through the FUSE device of a new mount in their namespace.
+    #[doc(hidden)]
+    pub fn serve_data_dir(&self, device: File) {
+        let data_dir = &self.disk_device().data_dir;
+        if lock(&data_dir.mount).is_none() {
+            let disk =
+                MountedDisk::new(Path::new(""), CrashModel::default(), CAPACITY_BYTES, DiskClient::TracedProcesses);
+            data_dir.attach(disk.expect("creating a disk should not fail unless it is mounted"));
+        }
+        let mount = lock(&data_dir.mount);
+        interpose::without_interposition(|| mount.as_ref().map(|mount| mount.disk.serve_device(device)));
+    }
+
+    /// Calls `install` while the data directory has no faults, and then makes the directory durable.
+    #[doc(hidden)]
+    pub fn install_in_data_dir<T>(&self, install: impl FnOnce() -> T) -> T {
+        let mount = &self.disk_device().data_dir.mount;
+        lock(mount).iter().for_each(|mount| mount.disk.file_system().set_faults(DiskFaults::default()));
+        let result = install();
+        self.sync_data_dir();
+        result
+    }
+
+    /// Makes everything in the data directory durable.
+    #[doc(hidden)]
+    pub fn sync_data_dir(&self) {
+        lock(&self.disk_device().data_dir.mount).iter().for_each(|mount| mount.disk.file_system().sync_all());
+    }
+}

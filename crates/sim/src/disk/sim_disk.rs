@@ -1,0 +1,337 @@
+//! A node's simulated disk, exposed as a [`BlockDevice`].
+//!
+//! The crash model comes from [`schism_disk`], which the simulated file system (`crates/files`) also uses. A **process
+//! crash** keeps all writes, because the operating system still flushes them. A **power loss** discards writes that
+//! were not durable. If torn writes are enabled, some sectors of those writes still reach the disk, including sectors
+//! of a write that was in progress. A torn write past the end of the device is an append under [`CrashModel::Posix`].
+//!
+//! In both cases the process's handle becomes invalid. Otherwise a database that flushes on drop would turn a power
+//! loss into a clean shutdown.
+//!
+//! The device is sparse, like a file that `ftruncate` has extended. On a **full disk**, it cannot grow, and a write to a
+//! page that was never written also fails.
+//!
+//! A sync takes no simulated time, because a database may call it synchronously during a commit. Instead, the writer
+//! waits for [`Host::disk_latency`] *before* it syncs, so that power can be lost between the write and the sync.
+
+use super::block_device::{BlockDevice, MemoryDevice};
+use super::data_dir::DataDir;
+use crate::fault::active_faults::DiskState;
+use crate::host::sim_state::SimState;
+use crate::host::{Host, lock};
+use schism_disk::crash_model::{CrashModel, DurableHorizon};
+use schism_disk::faults::{DiskOperationCounter, IoOutcome};
+use schism_disk::sim_file::SimFile as Content;
+use schism_trace::rng;
+use schism_trace::{EventKind, HostId};
+use std::collections::BTreeMap;
+use std::io;
+use std::ops::Range;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+/// The latency of a sync on a healthy disk.
+const SYNC_LATENCY: Duration = Duration::from_millis(1);
+
+/// The disk of a host, which outlives the host's processes.
+pub(crate) struct Disk {
+    host: HostId,
+    sim_state: Arc<SimState>,
+    state: Mutex<DiskInner>,
+    /// The data directory, for services that use files.
+    pub(crate) data_dir: DataDir,
+}
+
+#[derive(Default)]
+struct DiskInner {
+    /// The content. Changes are timestamped with operation numbers.
+    content: Content,
+    counter: DiskOperationCounter,
+    /// The last operation that made everything durable.
+    synced: u64,
+    /// The number of the process that may use the disk. Handles of earlier processes are invalid.
+    process: u64,
+    /// The number of reads so far.
+    reads: u64,
+    /// Whether the disk has lost power.
+    is_off: bool,
+    /// Whether the most recent sync reported success without persisting data.
+    has_lost_sync: bool,
+    /// The number of times that the disk has been erased.
+    wipes: u32,
+}
+
+impl DiskInner {
+    /// Invalidates the handles of the current process.
+    fn detach(&mut self) {
+        self.process += 1;
+        self.counter.reset_write_position();
+    }
+}
+
+impl Disk {
+    pub(crate) fn new(host: HostId, sim_state: Arc<SimState>) -> Disk {
+        Disk { host, sim_state: sim_state.clone(), state: Mutex::default(), data_dir: DataDir::new(host, sim_state) }
+    }
+
+    /// Detaches the disk from a crashed process.
+    pub(crate) fn detach(&self) {
+        lock(&self.state).detach();
+        self.data_dir.detach();
+    }
+
+    /// Simulates a power loss.
+    fn power_off(&self, torn: bool) {
+        self.sim_state.processes().set_halted(self.host, true);
+        let mut guard = lock(&self.state);
+        let state = &mut *guard;
+        state.detach();
+        if std::mem::replace(&mut state.is_off, true) {
+            return;
+        }
+        let (now, horizon) = (state.counter.operation_count(), DurableHorizon::synced_at(state.synced));
+        let seed = torn.then(|| rng::hash(self.sim_state.seed(), &[0x7465_6172, u64::from(self.host.0), now]));
+        let lost =
+            state.content.lose_power(&seed.map_or(horizon, |seed| horizon.with_torn_journal(seed, now)), seed) as u32;
+        drop(guard);
+        let lost = lost + self.data_dir.power_off(torn);
+        self.sim_state.recorder().record(self.host, EventKind::PowerOff { lost });
+    }
+
+    /// Restores power before a process starts.
+    pub(crate) fn power_on(&self) {
+        lock(&self.state).is_off = false;
+        self.data_dir.power_on();
+    }
+
+    fn faults(&self) -> DiskState {
+        self.sim_state.with_active_faults(|active| active.disk_state(self.host))
+    }
+
+    /// Counts a write or sync and decides its outcome. `written` is the byte range of a write.
+    fn record_operation(&self, faults: &DiskState, written: Option<Range<u64>>) -> IoOutcome {
+        let errors: BTreeMap<u32, u64> = match faults.has_single_errors {
+            true => {
+                self.sim_state.with_active_faults(|active| active.single_operation_disk_errors(self.host).collect())
+            }
+            false => BTreeMap::new(),
+        };
+        let mut state = lock(&self.state);
+        state.counter.set_faults(&errors, faults.power_loss_at);
+        state.counter.record(written.map(|range| (0, range)))
+    }
+
+    /// Applies the outcome of an operation.
+    fn apply_outcome(&self, outcome: IoOutcome, faults: &DiskState) -> io::Result<()> {
+        match outcome {
+            IoOutcome::Done => Ok(()),
+            IoOutcome::Failed => {
+                self.sim_state.report_disk_failure(self.host);
+                Err(io::Error::other("simulated transient disk failure"))
+            }
+            IoOutcome::PowerLost => {
+                self.power_off(faults.torn);
+                faults
+                    .power_loss_at
+                    .iter()
+                    .for_each(|point| self.sim_state.processes().push_power_loss(point.fault_id));
+                Err(io::Error::other("simulated power loss"))
+            }
+        }
+    }
+}
+
+/// A process's handle to its host's disk.
+#[derive(Clone)]
+pub struct DiskFile {
+    disk: Arc<Disk>,
+    process: u64,
+}
+
+impl std::fmt::Debug for DiskFile {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "DiskFile({})", self.disk.host)
+    }
+}
+
+impl DiskFile {
+    /// Returns the active disk faults, or an error if the handle is invalid or the disk is failing.
+    fn check_usable(&self) -> io::Result<DiskState> {
+        if lock(&self.disk.state).process != self.process || self.disk.sim_state.processes().is_halted(self.disk.host) {
+            return Err(io::Error::other("simulated process crash"));
+        }
+        let faults = self.disk.faults();
+        if faults.fails {
+            self.disk.sim_state.report_disk_failure(self.disk.host);
+            return Err(io::Error::other("simulated disk failure"));
+        }
+        Ok(faults)
+    }
+
+    /// Applies a change to the disk and counts it as one operation. `end` is the minimum disk size that the change
+    /// needs, in bytes. If the change is a write, `written` is its byte range.
+    fn apply_change(
+        &self,
+        end: u64,
+        written: Option<Range<u64>>,
+        change: impl FnOnce(&mut Content, u64),
+    ) -> io::Result<()> {
+        let faults = self.check_usable()?;
+        let needs_space = |content: &Content| {
+            let first_hole = written.as_ref().and_then(|range| content.seek_data_or_hole(range.start, false));
+            end > content.length() || first_hole.is_some_and(|hole| hole < end)
+        };
+        if faults.full && needs_space(&lock(&self.disk.state).content) {
+            self.disk.sim_state.report_disk_failure(self.disk.host);
+            return Err(io::Error::from(io::ErrorKind::StorageFull));
+        }
+        let outcome = self.disk.record_operation(&faults, written);
+        // If torn writes are enabled, a write that is interrupted by a power loss may partly reach the disk.
+        if outcome == IoOutcome::Done || outcome == IoOutcome::PowerLost && faults.torn {
+            let mut state = lock(&self.disk.state);
+            let now = state.counter.operation_count();
+            change(&mut state.content, now);
+        }
+        self.disk.apply_outcome(outcome, &faults)
+    }
+}
+
+impl BlockDevice for DiskFile {
+    fn len(&self) -> io::Result<u64> {
+        self.check_usable()?;
+        Ok(lock(&self.disk.state).content.length())
+    }
+
+    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+        let faults = self.check_usable()?;
+        let mut state = lock(&self.disk.state);
+        let length = out.len() as u64;
+        if offset + length > state.content.length() {
+            return Err(io::Error::from(io::ErrorKind::UnexpectedEof));
+        }
+        let mut bytes = Vec::with_capacity(out.len());
+        state.content.read(offset, length, &mut bytes);
+        out.copy_from_slice(&bytes);
+        state.reads += 1;
+        if faults.corrupt_ppm > 0 && !out.is_empty() {
+            let sample =
+                rng::hash(self.disk.sim_state.seed(), &[0x6269_7473, u64::from(self.disk.host.0), state.reads]);
+            if rng::bernoulli(sample, faults.corrupt_ppm) {
+                let bit = rng::scale_below(rng::hash(sample, &[1]), out.len() as u64 * 8) as usize;
+                out[bit / 8] ^= 1 << (bit % 8);
+                self.disk.sim_state.report_disk_failure(self.disk.host);
+            }
+        }
+        Ok(())
+    }
+
+    fn set_len(&self, length: u64) -> io::Result<()> {
+        // As in a journalling file system, a later write can survive a power loss only if this length change does too.
+        self.apply_change(length, None, |content, now| content.set_length(length, CrashModel::Ext4, now))
+    }
+
+    fn sync_data(&self) -> io::Result<()> {
+        let faults = self.check_usable()?;
+        let outcome = self.disk.record_operation(&faults, None);
+        self.disk.apply_outcome(outcome, &faults)?;
+        let mut state = lock(&self.disk.state);
+        let writes = state.content.unsynced_count() as u32;
+        state.has_lost_sync = faults.loses_syncs;
+        if !faults.loses_syncs {
+            state.content.sync();
+            state.synced = state.counter.operation_count();
+        }
+        drop(state);
+        self.disk.sim_state.recorder().record(self.disk.host, EventKind::Sync { writes });
+        Ok(())
+    }
+
+    fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        let end = offset + bytes.len() as u64;
+        self.apply_change(end, Some(offset..end), |content, now| content.write(offset, bytes, now))
+    }
+}
+
+impl Host {
+    /// Opens this host's disk for the current process. Handles opened by earlier processes fail on every call.
+    pub fn disk(&self) -> DiskFile {
+        let disk = self.disk_device().clone();
+        let process = lock(&disk.state).process;
+        DiskFile { disk, process }
+    }
+
+    /// Returns how long a writer should wait before it syncs.
+    pub fn disk_latency(&self) -> Duration {
+        SYNC_LATENCY + Duration::from_nanos(self.disk_device().faults().extra_ns)
+    }
+
+    /// Returns a copy of the content that would survive a power loss without torn writes.
+    ///
+    /// Returns `None` if the disk is already powered off or has lost a sync. In these cases, the content
+    /// cannot show whether the node behaved correctly.
+    pub fn durable_disk_copy(&self) -> Option<MemoryDevice> {
+        let state = lock(&self.disk_device().state);
+        if state.is_off || state.has_lost_sync {
+            return None;
+        }
+        Some(MemoryDevice::new(state.content.durable_bytes()))
+    }
+
+    /// Returns the number of writes and syncs so far, provided that all writes are durable.
+    ///
+    /// Returns `None` if a write is unsynced or [`Host::durable_disk_copy`] would return `None`.
+    pub fn disk_operations_if_synced(&self) -> Option<u64> {
+        let state = lock(&self.disk_device().state);
+        let is_durable = !state.is_off && !state.has_lost_sync && state.content.unsynced_count() == 0;
+        is_durable.then_some(state.counter.operation_count())
+    }
+
+    /// Returns whether this host's disk has unsynced writes.
+    pub(crate) fn has_unsynced_writes(&self) -> bool {
+        let disk = self.disk_device();
+        lock(&disk.state).content.unsynced_count() > 0 || disk.data_dir.is_dirty()
+    }
+
+    /// Passes the start time of the next step to the host's data directory.
+    pub fn begin_step(&self, now: Duration) {
+        self.disk_device().data_dir.begin_step(now);
+    }
+
+    /// Records the data directory's activity in the last step, and returns the latency that this activity incurred.
+    pub fn end_step(&self) -> Duration {
+        let disk = self.disk_device();
+        let (latency, power_loss_fault) = disk.data_dir.end_step();
+        if let Some(fault) = power_loss_fault {
+            disk.power_off(disk.faults().torn);
+            disk.sim_state.processes().push_power_loss(fault);
+        }
+        latency
+    }
+
+    /// Invalidates the disk handles of a crashed process. The writes of that process are kept.
+    pub fn detach_disk(&self) {
+        self.disk_device().detach();
+    }
+
+    /// Detaches the disk from its process and erases it, together with the observers' knowledge of its content.
+    pub(crate) fn wipe_disk(&self) {
+        let disk = self.disk_device();
+        disk.detach();
+        let mut state = lock(&disk.state);
+        (state.content, state.wipes) = (Content::default(), state.wipes + 1);
+        drop(state);
+        disk.data_dir.wipe();
+        self.reset_observer_state();
+        disk.sim_state.recorder().record(disk.host, EventKind::Wipe);
+    }
+
+    /// Returns the number of times that a fault has erased this host's disk.
+    pub fn disk_wipe_count(&self) -> u32 {
+        lock(&self.disk_device().state).wipes
+    }
+
+    /// Simulates a power loss, in which unsynced writes are lost or torn.
+    pub fn power_off(&self, torn: bool) {
+        self.disk_device().power_off(torn);
+    }
+}

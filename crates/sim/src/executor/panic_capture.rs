@@ -1,0 +1,159 @@
+//! Capture of node panics.
+//!
+//! A panic ends the node's process, as an abort would, but not the run, so that the checkers see the state that the
+//! process left behind. A panic in a process that has already ended, for example through a power loss, is ignored.
+
+use crate::host::{HOST, Host};
+use std::cell::{Cell, RefCell};
+use std::future::poll_fn;
+use std::panic::{AssertUnwindSafe, PanicHookInfo, catch_unwind};
+use std::pin::pin;
+use std::sync::Once;
+use std::task::Poll;
+
+/// Explanations for the panics of code that cannot run in a simulation, each with a part of the original message. The
+/// original messages suggest remedies that do not apply.
+const EXPLANATIONS: [(&[&str], &str); 3] = [
+    (
+        &["but IO is disabled"],
+        "a simulation has no real sockets, signals or child processes; use `schism::net` instead of `tokio::net`, and \
+         keep `tokio::signal` and `tokio::process` out of the code under test",
+    ),
+    (
+        &["global default trace dispatcher", "SetLoggerError", "after logger initialized"],
+        "all nodes and their restarts share one process, which can have only one global logger; install it in `main`, \
+         or use `try_init`",
+    ),
+    (
+        &["start a runtime from within a runtime", "blocking only when running on the multi-threaded runtime"],
+        "a node runs on the simulator's single-threaded runtime; use `.await` instead of `block_on` or \
+         `block_in_place`",
+    ),
+];
+
+thread_local! {
+    /// Whether this thread is inside [`catch_panic`].
+    static IS_CATCHING: Cell<bool> = const { Cell::new(false) };
+    /// The location and message of the first panic that has not been reported. Later ones are usually its consequences.
+    static FIRST_PANIC: RefCell<String> = const { RefCell::new(String::new()) };
+}
+
+/// A caught panic, formatted as `location: message`.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct CaughtPanic(pub String);
+
+/// Calls `f` and catches any panic without printing it.
+///
+/// # Errors
+/// Returns an error if `f` panics. Data borrowed by `f` may be left in an inconsistent state.
+pub fn catch_panic<T>(f: impl FnOnce() -> T) -> Result<T, CaughtPanic> {
+    static ONCE: Once = Once::new();
+    ONCE.call_once(|| {
+        let previous_hook = std::panic::take_hook();
+        std::panic::set_hook(Box::new(move |info| match IS_CATCHING.get() {
+            _ if is_current_host_halted() => {}
+            true => store_panic(describe(info)),
+            false => previous_hook(info),
+        }));
+    });
+    let was_catching = IS_CATCHING.replace(true);
+    if !was_catching {
+        FIRST_PANIC.take();
+    }
+    let result = catch_unwind(AssertUnwindSafe(f));
+    IS_CATCHING.set(was_catching);
+    result.map_err(|_| CaughtPanic(FIRST_PANIC.take()))
+}
+
+/// Like [`catch_panic`], but for a future.
+///
+/// # Errors
+/// Returns an error if `future` panics.
+pub async fn catch_future_panic<F: Future>(future: F) -> Result<F::Output, CaughtPanic> {
+    let mut future = pin!(future);
+    poll_fn(|context| match catch_panic(|| future.as_mut().poll(context)) {
+        Ok(poll) => poll.map(Ok),
+        Err(panic) => Poll::Ready(Err(panic)),
+    })
+    .await
+}
+
+/// Like [`catch_panic`], but also reports panics that were caught inside `f`, such as those of tokio tasks.
+pub(crate) fn catch_panic_including_nested<T>(f: impl FnOnce() -> T) -> Result<T, CaughtPanic> {
+    FIRST_PANIC.take();
+    let result = catch_panic(f)?;
+    match FIRST_PANIC.take() {
+        message if message.is_empty() => Ok(result),
+        message => Err(CaughtPanic(message)),
+    }
+}
+
+/// Returns whether the running code belongs to a process that has ended.
+fn is_current_host_halted() -> bool {
+    // A panic may occur while the thread's locals are being destroyed.
+    HOST.try_with(|host| host.borrow().as_ref().is_some_and(Host::is_halted)).unwrap_or(false)
+}
+
+/// Stores a panic message, unless there is an earlier one.
+fn store_panic(panic: String) {
+    FIRST_PANIC.with_borrow_mut(|message| {
+        if message.is_empty() {
+            *message = panic;
+        }
+    });
+}
+
+/// Formats a panic's location and message as one machine-independent line.
+fn describe(info: &PanicHookInfo<'_>) -> String {
+    let text = info.payload_as_str().unwrap_or("no message");
+    let explanation = EXPLANATIONS.iter().find(|(parts, _)| parts.iter().any(|part| text.contains(part)));
+    let text = explanation.map_or(text, |(_, explanation)| explanation).replace('\n', " ");
+    info.location()
+        .map_or(text.clone(), |location| format!("{}:{}: {text}", portable_path(location.file()), location.line()))
+}
+
+/// Strips the machine-specific prefix from a source path.
+fn portable_path(file: &str) -> &str {
+    // `~/.cargo/registry/src/INDEX/CRATE-VERSION/src/...` and `/rustc/COMMIT/library/...`
+    let after =
+        |root: &str| file.split_once(root).and_then(|(_, rest)| rest.split_once(['/', '\\'])).map(|(_, rest)| rest);
+    after("/registry/src/").or_else(|| after("\\registry\\src\\")).or_else(|| after("/rustc/")).unwrap_or(file)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn panic_is_returned_as_its_message() {
+        assert_eq!(catch_panic(|| 7), Ok(7));
+        let message = catch_panic(|| panic!("sixty is\ntoo much")).unwrap_err().0;
+        assert!(message.starts_with(file!()) && message.ends_with(": sixty is too much"), "{message}");
+        assert!(catch_panic(|| Vec::<u8>::new()[1]).unwrap_err().0.contains("index out of bounds"));
+    }
+
+    #[test]
+    fn first_panic_is_reported() {
+        let swallow = || drop(catch_unwind(|| panic!("cause")));
+        let twice = || {
+            swallow();
+            panic!("consequence")
+        };
+        assert!(catch_panic(twice).unwrap_err().0.ends_with(": cause"));
+        assert!(catch_panic_including_nested(twice).unwrap_err().0.ends_with(": cause"));
+        assert_eq!(catch_panic(swallow), Ok(()));
+        assert!(catch_panic(|| panic!("unrelated")).unwrap_err().0.ends_with(": unrelated"));
+    }
+
+    #[test]
+    fn paths_are_the_same_on_every_machine() {
+        let crates = "/home/me/.cargo/registry/src/index.crates.io-1949/openraft-0.9.25/src/raft.rs";
+        assert_eq!(portable_path(crates), "openraft-0.9.25/src/raft.rs");
+        assert_eq!(portable_path("/rustc/59807616/library/alloc/src/vec.rs"), "library/alloc/src/vec.rs");
+        assert_eq!(
+            portable_path("crates/sim/src/executor/panic_capture.rs"),
+            "crates/sim/src/executor/panic_capture.rs"
+        );
+    }
+}

@@ -1,0 +1,172 @@
+//! Process state shared with the simulator: pauses, halts, panics and pending power losses.
+
+use super::host_task::PauseGate;
+use crate::fault::combined_effects::ProcessState;
+use crate::host::lock;
+use rand::Rng;
+use schism_trace::rng::{self, RngStream};
+use schism_trace::{HostId, HostSet};
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+use tokio::runtime::Handle;
+use tokio::sync::mpsc;
+
+/// A record of a panic in a node's process.
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct NodePanic {
+    /// The node.
+    pub host: HostId,
+    /// The time of the panic, in nanoseconds since the start of the run.
+    pub t_ns: u64,
+    /// The source location and message.
+    pub message: String,
+}
+
+/// A record of a process that ended by its own decision, for example because its storage could not be opened.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NodeExit {
+    /// The node.
+    pub host: HostId,
+    /// The time of the exit, in nanoseconds since the start of the run.
+    pub t_ns: u64,
+    /// The reason that the process gave.
+    pub reason: String,
+}
+
+/// A change of process states that test code has made.
+pub struct ProcessStateChange {
+    /// The states of all processes, indexed by host, before and after the change.
+    pub states: [Vec<ProcessState>; 2],
+    /// The hosts on which a power loss tears writes. The fault may have ended by the time the change is applied.
+    pub torn: HostSet,
+}
+
+/// The state of all processes in a run.
+pub struct ProcessTable {
+    gates: Vec<PauseGate>,
+    /// For each host, see [`ProcessTable::is_halted`].
+    halted: Vec<AtomicBool>,
+    runtimes: Mutex<BTreeMap<HostId, Handle>>,
+    /// The channel for `election_timeout` faults to the latest process of each node that supports them.
+    pub(crate) election_timers: Mutex<BTreeMap<HostId, mpsc::UnboundedSender<()>>>,
+    /// The random stream of each host that orders its ready tasks.
+    task_order_rngs: Vec<Mutex<RngStream>>,
+    panics: Mutex<Vec<NodePanic>>,
+    exits: Mutex<Vec<NodeExit>>,
+    /// Power losses whose disk operation has been reached.
+    due_power_losses: Mutex<Vec<u32>>,
+    /// Process state changes made by test code.
+    changes: Mutex<Vec<ProcessStateChange>>,
+    /// Whether the simulator must crash or start a process.
+    has_updates: AtomicBool,
+}
+
+impl ProcessTable {
+    /// Creates the table for a run with the given number of hosts and seed.
+    pub fn new(hosts: usize, seed: u64) -> ProcessTable {
+        ProcessTable {
+            gates: (0..hosts).map(|_| PauseGate::default()).collect(),
+            halted: (0..hosts).map(|_| AtomicBool::new(false)).collect(),
+            runtimes: Mutex::default(),
+            election_timers: Mutex::default(),
+            task_order_rngs: (0..hosts).map(|id| Mutex::new(rng::stream(seed, &format!("tasks {id}")))).collect(),
+            panics: Mutex::default(),
+            exits: Mutex::default(),
+            due_power_losses: Mutex::default(),
+            changes: Mutex::default(),
+            has_updates: AtomicBool::new(false),
+        }
+    }
+
+    /// Returns the gate that pauses the tasks of `host`.
+    pub fn pause_gate(&self, host: HostId) -> &PauseGate {
+        &self.gates[host.index()]
+    }
+
+    /// Returns whether the process of `host` has ended, through a crash, a power loss or an exit.
+    ///
+    /// Its code may still be running, because a system call must return and destructors must run. That code has no
+    /// effect: it cannot send, write or record anything, and its panics are ignored.
+    pub fn is_halted(&self, host: HostId) -> bool {
+        self.halted[host.index()].load(Ordering::Relaxed)
+    }
+
+    /// Marks the process of `host` as ended, or as running when the next one starts.
+    pub(crate) fn set_halted(&self, host: HostId, is_halted: bool) {
+        self.halted[host.index()].store(is_halted, Ordering::Relaxed);
+    }
+
+    /// Halts a process that no fault has crashed. The simulator crashes it after the current step, and restarts it.
+    pub(crate) fn request_restart(&self, host: HostId) {
+        self.set_halted(host, true);
+        self.has_updates.store(true, Ordering::Relaxed);
+    }
+
+    /// Records why a process ended, unless it had already lost power.
+    pub(crate) fn record_exit(&self, exit: NodeExit) {
+        if !self.is_halted(exit.host) {
+            lock(&self.exits).push(exit);
+        }
+    }
+
+    /// Takes the recorded exits, in order.
+    pub(crate) fn take_exits(&self) -> Vec<NodeExit> {
+        std::mem::take(&mut lock(&self.exits))
+    }
+
+    /// Sets the runtime on which a host's process runs.
+    pub(crate) fn set_runtime(&self, host: HostId, runtime: Handle) {
+        lock(&self.runtimes).insert(host, runtime);
+    }
+
+    /// Returns whether a panic, an exit, a manual change or a deferred power loss has occurred since the last call.
+    pub(crate) fn take_has_updates(&self) -> bool {
+        self.has_updates.swap(false, Ordering::Relaxed)
+    }
+
+    /// Samples a number that decides the order of a host's tasks.
+    pub(crate) fn sample_task_order(&self, host: HostId) -> u64 {
+        lock(&self.task_order_rngs[host.index()]).next_u64()
+    }
+
+    /// Returns the runtime of the current or most recent process of `host`.
+    pub fn runtime(&self, host: HostId) -> Option<Handle> {
+        lock(&self.runtimes).get(&host).cloned()
+    }
+
+    /// Records a panic and stops the node's tasks until the simulator crashes the process.
+    pub(crate) fn report_panic(&self, panic: NodePanic) {
+        self.pause_gate(panic.host).pause();
+        lock(&self.panics).push(panic);
+        self.has_updates.store(true, Ordering::Relaxed);
+    }
+
+    /// Takes the panics recorded since the last call.
+    pub fn take_panics(&self) -> Vec<NodePanic> {
+        std::mem::take(&mut lock(&self.panics))
+    }
+
+    /// Queues a state change made by test code, which the simulator applies after the current step.
+    pub(crate) fn push_change(&self, change: ProcessStateChange) {
+        lock(&self.changes).push(change);
+        self.has_updates.store(true, Ordering::Relaxed);
+    }
+
+    /// Takes the queued state changes, in order.
+    pub(crate) fn take_changes(&self) -> Vec<ProcessStateChange> {
+        std::mem::take(&mut lock(&self.changes))
+    }
+
+    /// Queues a deferred power loss once the disk operation that triggers it has been reached. The simulator applies
+    /// the power loss in its next step.
+    pub(crate) fn push_power_loss(&self, fault: u32) {
+        lock(&self.due_power_losses).push(fault);
+        self.has_updates.store(true, Ordering::Relaxed);
+    }
+
+    /// Takes the queued power losses.
+    pub(crate) fn take_power_losses(&self) -> Vec<u32> {
+        std::mem::take(&mut lock(&self.due_power_losses))
+    }
+}

@@ -1,0 +1,78 @@
+//! Opening and closing of RPC connections.
+//!
+//! Connecting takes one round trip. If the destination has no listening process, the connection is then refused. A
+//! partition drops the handshake, so the attempt times out. A hold does not affect handshakes.
+//!
+//! When a process crashes, its connections are closed as a kernel would close them, and each peer is notified after the
+//! link latency. See [`super::link_model`] for the effect of a lost frame on its connection.
+
+use super::connection_table::Endpoints;
+use super::link_model::{ConnectionId, DeliveryPolicy};
+use super::sim_network::MessageBody;
+use crate::host::sim_state::SimState;
+use schism_trace::HostId;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+impl SimState {
+    /// Opens a connection from `caller` to `server`. `close_frame` is delivered to the caller when the server's process
+    /// ends.
+    ///
+    /// # Errors
+    /// Returns `TimedOut` after `timeout` if the link is partitioned, and `ConnectionRefused` if no process is
+    /// listening.
+    pub(crate) async fn connect(
+        &self,
+        (caller, server): (HostId, HostId),
+        connection_id: ConnectionId,
+        timeout: Duration,
+        close_frame: Arc<dyn MessageBody>,
+    ) -> io::Result<()> {
+        let time_out = |elapsed: Duration| async move {
+            tokio::time::sleep(timeout.saturating_sub(elapsed)).await;
+            Err(io::ErrorKind::TimedOut.into())
+        };
+        let (outbound, inbound) = (self.one_way_latency(caller, server), self.one_way_latency(server, caller));
+        if self.is_partitioned(caller, server) || self.is_partitioned(server, caller) {
+            return time_out(Duration::ZERO).await;
+        }
+        tokio::time::sleep(outbound).await;
+        if self.is_partitioned(caller, server) {
+            return time_out(outbound).await;
+        }
+        let process = self.connections().serving_process(server);
+        tokio::time::sleep(inbound).await;
+        if self.is_partitioned(server, caller) {
+            return time_out(outbound + inbound).await;
+        }
+        if process.is_none() || self.connections().serving_process(server) != process {
+            return Err(io::ErrorKind::ConnectionRefused.into());
+        }
+        self.connections().insert(connection_id, Endpoints { caller, server, close_frame });
+        self.network().open(server, caller, connection_id);
+        self.network().open(caller, server, connection_id);
+        Ok(())
+    }
+
+    /// Closes a connection from the caller's side. Requests in flight are still delivered, but replies are dropped.
+    pub(crate) fn disconnect(&self, caller: HostId, server: HostId, connection_id: ConnectionId) {
+        self.connections().remove(connection_id);
+        self.network().close(caller, server, connection_id);
+        self.network().abandon(server, caller, connection_id);
+    }
+
+    /// Closes all connections of a crashed process.
+    pub(crate) fn close_connections(&self, host: HostId) {
+        for (connection_id, Endpoints { caller, server, close_frame }) in self.connections().remove_host(host) {
+            if server == host {
+                self.network().send_untraced(server, caller, DeliveryPolicy::Frame(connection_id), close_frame);
+                self.network().close(server, caller, connection_id);
+                self.network().close(caller, server, connection_id);
+            } else {
+                self.network().close(caller, server, connection_id);
+                self.network().abandon(server, caller, connection_id);
+            }
+        }
+    }
+}

@@ -1,0 +1,144 @@
+//! UDP-like datagrams between hosts.
+//!
+//! A datagram may be delivered once, twice, late or never (see [`super::link_model`]), and the sender is not notified
+//! of the outcome. A datagram sent to an unbound port is dropped. Size limits, fragmentation and ICMP port-unreachable
+//! messages are not modelled.
+
+pub use super::datagram_table::Datagram;
+use super::datagram_table::Mailbox;
+use super::ip_address::listens_on_interface;
+use super::link_model::DeliveryPolicy;
+use super::sim_network::{MessageBody, MessageMeta};
+use crate::host::sim_state::OutgoingMessage;
+use crate::host::{Host, lock};
+use schism_trace::{DropReason, HostId, MessageId, MessageKind};
+use std::io;
+use std::net::{IpAddr, Ipv4Addr};
+use std::sync::Arc;
+
+/// The default message kind of datagrams in traces and fault filters.
+const MESSAGE_KIND: MessageKind = MessageKind::Other;
+/// The first ephemeral port.
+const FIRST_EPHEMERAL_PORT: u16 = 32_768;
+
+/// A datagram in flight and its destination port.
+struct AddressedDatagram {
+    port: u16,
+    datagram: Datagram,
+}
+
+impl MessageBody for AddressedDatagram {
+    fn on_delivery(self: Arc<Self>, receiver: &Host, meta: &MessageMeta) {
+        let sim_state = receiver.sim_state();
+        match lock(&sim_state.datagrams().0).bound.get(&(receiver.id(), self.port)) {
+            Some(mailbox) if listens_on_interface(mailbox.ip, self.datagram.is_loopback) => {
+                lock(&mailbox.arrived).push_back((*meta, self.datagram.clone()));
+                mailbox.changed.notify_one();
+            }
+            _ => sim_state.recorder().record(meta.from, meta.drop_event(DropReason::Connection)),
+        }
+    }
+}
+
+/// A datagram socket bound to a port of a host.
+pub struct DatagramSocket {
+    host: Host,
+    port: u16,
+    mailbox: Arc<Mailbox>,
+}
+
+impl Host {
+    /// Binds a datagram socket to `port`, or to a free ephemeral port if `port` is `None`.
+    ///
+    /// # Errors
+    /// Returns `AddrInUse` if the port is already bound or no port is free.
+    pub fn bind_datagram_socket(&self, port: Option<u16>) -> io::Result<DatagramSocket> {
+        self.bind_datagram_socket_at(Ipv4Addr::UNSPECIFIED.into(), port)
+    }
+
+    /// Like [`Host::bind_datagram_socket`], but receives only datagrams to `ip`, unless that is the unspecified
+    /// address.
+    pub(crate) fn bind_datagram_socket_at(&self, ip: IpAddr, port: Option<u16>) -> io::Result<DatagramSocket> {
+        let mut table = lock(&self.sim_state().datagrams().0);
+        let in_use = || io::Error::from(io::ErrorKind::AddrInUse);
+        let port = match port {
+            Some(port) => port,
+            None => {
+                let first = table.next_ephemeral.get(&self.id()).copied().unwrap_or(FIRST_EPHEMERAL_PORT);
+                let ports = (first..=u16::MAX).chain(FIRST_EPHEMERAL_PORT..first);
+                let free = ports.into_iter().find(|port| !table.bound.contains_key(&(self.id(), *port)));
+                let port = free.ok_or_else(in_use)?;
+                table.next_ephemeral.insert(self.id(), port.checked_add(1).unwrap_or(FIRST_EPHEMERAL_PORT));
+                port
+            }
+        };
+        if table.bound.contains_key(&(self.id(), port)) {
+            return Err(in_use());
+        }
+        let mailbox = Arc::new(Mailbox { ip, arrived: Default::default(), changed: Default::default() });
+        table.bound.insert((self.id(), port), mailbox.clone());
+        Ok(DatagramSocket { host: self.clone(), port, mailbox })
+    }
+}
+
+impl DatagramSocket {
+    /// Returns the local port.
+    pub fn port(&self) -> u16 {
+        self.port
+    }
+
+    /// Sends a datagram to the given host and port.
+    pub fn send(&self, bytes: &[u8], to: (HostId, u16)) {
+        self.send_to(bytes, to, false);
+    }
+
+    /// Like [`DatagramSocket::send`], but can use the loopback interface.
+    pub(crate) fn send_to(&self, bytes: &[u8], to: (HostId, u16), is_loopback: bool) {
+        self.transmit(bytes, to, is_loopback, MESSAGE_KIND, None);
+    }
+
+    /// Like [`DatagramSocket::send`], but gives the datagram a kind for traces and fault filters. `cause` is the message
+    /// that it responds to, if any.
+    pub fn send_as(&self, kind: MessageKind, cause: Option<MessageId>, bytes: &[u8], to: (HostId, u16)) {
+        self.transmit(bytes, to, false, kind, cause);
+    }
+
+    fn transmit(
+        &self,
+        bytes: &[u8],
+        (to, port): (HostId, u16),
+        is_loopback: bool,
+        class: MessageKind,
+        cause: Option<MessageId>,
+    ) {
+        if self.host.is_halted() {
+            return;
+        }
+        let (sim_state, from) = (self.host.sim_state(), self.host.id());
+        let sent =
+            sim_state.record_send(OutgoingMessage { from, to, class, cause, payload: bytes, attempt_number: None });
+        let datagram =
+            Datagram { message: sent.meta.message, from: (from, self.port), is_loopback, bytes: bytes.to_vec() };
+        sim_state.transmit(sent, DeliveryPolicy::Datagram, Arc::new(AddressedDatagram { port, datagram }));
+    }
+
+    /// Waits for the next datagram.
+    pub async fn receive(&self) -> Datagram {
+        loop {
+            let first = lock(&self.mailbox.arrived).pop_front();
+            match first {
+                Some((meta, datagram)) => {
+                    self.host.record(meta.deliver_event());
+                    return datagram;
+                }
+                None => self.mailbox.changed.notified().await,
+            }
+        }
+    }
+}
+
+impl Drop for DatagramSocket {
+    fn drop(&mut self) {
+        lock(&self.host.sim_state().datagrams().0).bound.remove(&(self.host.id(), self.port));
+    }
+}

@@ -1,0 +1,44 @@
+//! The interface between the links and an external datagram network, such as turmoil's.
+//!
+//! The links apply message faults and holds, and then pass each request or reply to the external network as one
+//! datagram. The external network supplies latency and partitions. A receiver sees only data that was decoded from a
+//! delivered datagram.
+//!
+//! A datagram is the encoded frame, followed by the frame's number on its link (8 bytes, little-endian).
+
+use super::rpc_transport;
+use crate::host::sim_state::SimState;
+use schism_trace::HostId;
+use std::future::poll_fn;
+use std::time::Duration;
+
+impl SimState {
+    /// Waits for the next datagram that `from` sends, and returns it with its destination. The network advances in
+    /// ticks, so a datagram is returned at the start of the tick in which it is due.
+    pub(crate) async fn next_datagram(&self, from: HostId, tick: Duration) -> (HostId, Vec<u8>) {
+        let (to, number, body) = poll_fn(|context| {
+            let tick_end_ns = (self.recorder().now_ns() + 1).next_multiple_of(tick.as_nanos() as u64) - 1;
+            self.network().poll_handoff(from, tick_end_ns, context)
+        })
+        .await;
+        let mut datagram = body.encode().expect("requests and replies have a wire format");
+        datagram.extend(number.to_le_bytes());
+        (to, datagram)
+    }
+
+    /// Accepts a datagram that the network has delivered to `to`.
+    ///
+    /// # Panics
+    /// Panics if the datagram was not produced by [`SimState::next_datagram`].
+    pub(crate) fn receive_datagram(&self, from: HostId, to: HostId, datagram: &[u8]) {
+        let (frame, number) = datagram.split_last_chunk().expect("a datagram ends with its number");
+        let body = rpc_transport::decode(frame).expect("the network does not corrupt datagrams");
+        self.network().receive_external(from, to, u64::from_le_bytes(*number), body);
+    }
+
+    /// Ends a tick at `now`, and records the loss of every datagram that was due during the tick but was not delivered.
+    pub(crate) fn end_tick(&self, now: Duration) {
+        self.recorder().set_step(now.as_nanos() as u64);
+        self.network().sync_external();
+    }
+}

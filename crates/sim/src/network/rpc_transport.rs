@@ -1,0 +1,413 @@
+//! Multiplexed RPCs between hosts.
+//!
+//! A call consists of a request frame and a reply frame, matched by number. Each caller has one connection per peer.
+//! Once sent, a frame is owned by its link and not by the caller's future, so a delayed or duplicated frame may reach
+//! the handler after the deadline and after later frames. The caller observes a lost frame only as a timeout, and late
+//! replies are discarded.
+
+pub use super::rpc_types::{RpcError, RpcHandler, RpcRequest};
+
+use super::link_model::ConnectionId;
+use super::sim_network::{MessageBody, MessageMeta, SentMessage};
+use crate::executor::host_task;
+use crate::host::sim_state::{OutgoingMessage, SimState};
+use crate::host::{Host, lock};
+use schism_trace::{DropReason, EventKind, HostId, MessageKind};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::sync::{mpsc, oneshot};
+
+/// The timeout of a connection attempt, excluding the round-trip time.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(300);
+/// The backoff after a failed connection attempt, which doubles up to [`MAX_BACKOFF`].
+const MIN_BACKOFF: Duration = Duration::from_millis(50);
+const MAX_BACKOFF: Duration = Duration::from_millis(400);
+/// The number of consecutive timeouts after which a connection is closed. Receiving anything resets the count.
+const MAX_CONSECUTIVE_TIMEOUTS: u32 = 2;
+
+/// The sender for a process's queue of incoming requests.
+type RequestSender = mpsc::UnboundedSender<QueuedRequest>;
+
+/// A request that is waiting to be handled.
+enum QueuedRequest {
+    /// A request from another host.
+    Frame(MessageMeta, Arc<Request>),
+    /// A request from the same host, with a channel for the reply.
+    Local(MessageKind, Vec<u8>, oneshot::Sender<Vec<u8>>),
+}
+
+/// The RPC client and server state of one process.
+pub struct RpcTransport {
+    id: HostId,
+    sim_state: Arc<SimState>,
+    peers: Mutex<BTreeMap<HostId, Arc<Peer>>>,
+    next_call: AtomicU64,
+    /// The request queue, once the process has started serving.
+    requests: Mutex<Option<RequestSender>>,
+}
+
+/// A request frame.
+#[derive(Serialize, Deserialize)]
+struct Request {
+    connection: ConnectionId,
+    /// The call number, which is unique within the calling process. The reply carries the same number.
+    call: u64,
+    attempt_number: Option<u64>,
+    #[serde(with = "serde_bytes")]
+    payload: Vec<u8>,
+}
+
+/// A reply frame.
+#[derive(Serialize, Deserialize)]
+struct Reply {
+    call: u64,
+    #[serde(with = "serde_bytes")]
+    payload: Vec<u8>,
+}
+
+/// The wire format of a frame. The type is generic so that a frame can be encoded by reference.
+#[derive(Serialize, Deserialize)]
+enum Frame<Q, R> {
+    Request(Q),
+    Reply(R),
+}
+
+impl Frame<&Request, &Reply> {
+    fn encode(&self) -> Option<Vec<u8>> {
+        // Reserve space for the other fields too, so that the vector is allocated only once.
+        let (Frame::Request(Request { payload, .. }) | Frame::Reply(Reply { payload, .. })) = self;
+        postcard::to_extend(self, Vec::with_capacity(payload.len() + 64)).ok()
+    }
+}
+
+/// Decodes the result of [`MessageBody::encode`] for a request or a reply.
+pub(crate) fn decode(bytes: &[u8]) -> Option<Arc<dyn MessageBody>> {
+    Some(match postcard::from_bytes::<Frame<Request, Reply>>(bytes).ok()? {
+        Frame::Request(request) => Arc::new(request),
+        Frame::Reply(reply) => Arc::new(reply),
+    })
+}
+
+/// A frame that notifies the caller that a connection was closed.
+struct CloseFrame {
+    connection: ConnectionId,
+}
+
+impl RpcTransport {
+    /// Creates the transport for a process on host `id`.
+    pub(crate) fn new(id: HostId, sim_state: Arc<SimState>) -> RpcTransport {
+        RpcTransport {
+            id,
+            sim_state,
+            peers: Mutex::default(),
+            next_call: AtomicU64::new(1),
+            requests: Mutex::default(),
+        }
+    }
+
+    /// Sends a request to `to` and waits up to `deadline` for the reply.
+    ///
+    /// On client links, message faults use `attempt_number` to identify the request and its reply. See
+    /// [`AttemptId`](schism_trace::AttemptId).
+    ///
+    /// # Errors
+    /// Returns a [`RpcError`] if no reply arrives. Only `NotSent` guarantees that the request was not handled.
+    ///
+    /// # Panics
+    /// Panics if `to` is the calling host.
+    pub async fn call(
+        &self,
+        to: HostId,
+        kind: MessageKind,
+        payload: Vec<u8>,
+        deadline: Duration,
+        attempt_number: Option<u64>,
+    ) -> Result<Vec<u8>, RpcError> {
+        assert_ne!(to, self.id, "a host cannot call itself");
+        if self.sim_state.processes().is_halted(self.id) {
+            return std::future::pending().await;
+        }
+        let peer = self.peer(to);
+        let call = self.next_call.fetch_add(1, Ordering::Relaxed);
+        let (reply, response) = oneshot::channel();
+        lock(&peer.state).waiting.insert(call, reply);
+        // The future may be dropped early, for example by openraft's own timeout.
+        let _guard = PendingCallGuard { peer: &peer, call };
+        let sent_ns = self.sim_state.recorder().now_ns();
+        let cause = host_task::current_cause();
+        let sent = self.sim_state.record_send(OutgoingMessage {
+            from: self.id,
+            to,
+            class: kind,
+            cause,
+            payload: &payload,
+            attempt_number,
+        });
+        peer.send_request(sent, |connection| Request { connection, call, attempt_number, payload });
+        match tokio::time::timeout(deadline, response).await {
+            Ok(Ok(result)) => result,
+            Ok(Err(_)) => Err(RpcError::Broken),
+            Err(_) => {
+                peer.on_timeout(sent_ns);
+                Err(RpcError::Deadline)
+            }
+        }
+    }
+
+    fn peer(&self, to: HostId) -> Arc<Peer> {
+        let mut peers = lock(&self.peers);
+        let new = || Arc::new(Peer { id: self.id, to, sim_state: self.sim_state.clone(), state: Mutex::default() });
+        peers.entry(to).or_insert_with(new).clone()
+    }
+
+    /// Serves requests until the process crashes.
+    ///
+    /// # Errors
+    /// Returns `AddrInUse` if the process is already serving.
+    pub(crate) async fn serve(self: &Arc<Self>, handler: RpcHandler) -> io::Result<()> {
+        let (requests, mut queue) = mpsc::unbounded_channel();
+        if lock(&self.requests).replace(requests).is_some() {
+            return Err(io::ErrorKind::AddrInUse.into());
+        }
+        self.sim_state.connections().register_process(self.id);
+        while let Some(arrived) = queue.recv().await {
+            let (meta, request) = match arrived {
+                QueuedRequest::Frame(meta, request) => (meta, request),
+                QueuedRequest::Local(kind, payload, caller) => {
+                    let response = handler(RpcRequest { from: self.id, kind, payload });
+                    // The caller may have stopped waiting.
+                    let respond = async move { response.await.map(|payload| drop(caller.send(payload))) };
+                    host_task::spawn(host_task::current_host(), respond);
+                    continue;
+                }
+            };
+            let Request { connection, call, attempt_number, payload } = Arc::try_unwrap(request)
+                .unwrap_or_else(|shared| Request { payload: shared.payload.clone(), ..*shared });
+            let response = handler(RpcRequest { from: meta.from, kind: meta.class, payload });
+            let transport = self.clone();
+            host_task::spawn(host_task::current_host(), async move {
+                if let Some(payload) = host_task::with_cause(meta.message, response).await {
+                    transport.reply(&meta, connection, attempt_number, Reply { call, payload });
+                }
+            });
+        }
+        Ok(())
+    }
+
+    /// Calls the handler on this host directly, without using a link. Returns `None` if no handler is serving or the
+    /// handler does not reply.
+    pub async fn call_local(&self, kind: MessageKind, payload: Vec<u8>) -> Option<Vec<u8>> {
+        let (caller, response) = oneshot::channel();
+        lock(&self.requests).as_ref()?.send(QueuedRequest::Local(kind, payload, caller)).ok()?;
+        response.await.ok()
+    }
+
+    fn reply(&self, request: &MessageMeta, connection: ConnectionId, attempt_number: Option<u64>, reply: Reply) {
+        if self.sim_state.processes().is_halted(self.id) {
+            return;
+        }
+        let (from, to, class) = (self.id, request.from, request.class.reply());
+        let outgoing =
+            OutgoingMessage { from, to, class, cause: Some(request.message), payload: &reply.payload, attempt_number };
+        let sent = self.sim_state.record_send(outgoing);
+        self.sim_state.transmit(sent, self.sim_state.frame_policy(connection), Arc::new(reply));
+    }
+}
+
+impl MessageBody for Request {
+    fn encode(&self) -> Option<Vec<u8>> {
+        Frame::Request(self).encode()
+    }
+
+    fn on_delivery(self: Arc<Self>, receiver: &Host, meta: &MessageMeta) {
+        let (recorder, transport) = (receiver.sim_state().recorder(), receiver.transport());
+        match &*lock(&transport.requests) {
+            Some(requests) => {
+                recorder.record(meta.to, meta.deliver_event());
+                // A process that no longer serves leaves requests unanswered.
+                let _ = requests.send(QueuedRequest::Frame(*meta, self));
+            }
+            None => recorder.record(meta.from, meta.drop_event(DropReason::Connection)),
+        }
+    }
+}
+
+impl MessageBody for Reply {
+    fn encode(&self) -> Option<Vec<u8>> {
+        Frame::Reply(self).encode()
+    }
+
+    fn on_delivery(self: Arc<Self>, receiver: &Host, meta: &MessageMeta) {
+        let &MessageMeta { from, to, message, class } = meta;
+        let recorder = receiver.sim_state().recorder();
+        match receiver.transport().peer(from).on_reply(self.call, recorder.now_ns()) {
+            Some(reply) => {
+                recorder.record(to, meta.deliver_event());
+                let payload = Arc::try_unwrap(self).map_or_else(|shared| shared.payload.clone(), |reply| reply.payload);
+                drop(reply.send(Ok(payload)));
+            }
+            None => recorder.record(to, EventKind::Discard { from, message, class }),
+        }
+    }
+}
+
+impl MessageBody for CloseFrame {
+    fn on_delivery(self: Arc<Self>, receiver: &Host, meta: &MessageMeta) {
+        receiver.transport().peer(meta.from).close(self.connection);
+    }
+}
+
+/// A guard that removes a pending call when its future completes or is dropped.
+struct PendingCallGuard<'a> {
+    peer: &'a Peer,
+    call: u64,
+}
+
+impl Drop for PendingCallGuard<'_> {
+    fn drop(&mut self) {
+        lock(&self.peer.state).waiting.remove(&self.call);
+    }
+}
+
+/// The client-side state for one remote host: a single, lazily opened connection.
+struct Peer {
+    id: HostId,
+    to: HostId,
+    sim_state: Arc<SimState>,
+    state: Mutex<PeerState>,
+}
+
+#[derive(Default)]
+struct PeerState {
+    /// The calls that are waiting for a reply.
+    waiting: BTreeMap<u64, oneshot::Sender<Result<Vec<u8>, RpcError>>>,
+    connection: Connection,
+    /// The length and end time of the backoff that follows the last failed connection attempt.
+    backoff: Duration,
+    backoff_until_ns: u64,
+    last_received_ns: u64,
+    consecutive_timeouts: u32,
+}
+
+#[derive(Default, Clone, PartialEq, Eq)]
+enum Connection {
+    #[default]
+    None,
+    /// The connection is being opened, and the listed calls are waiting for it.
+    Opening(ConnectionId, Vec<u64>),
+    Open(ConnectionId),
+}
+
+impl Peer {
+    /// Sends a request, opening a connection if there is none.
+    fn send_request(self: &Arc<Peer>, sent: SentMessage, request: impl FnOnce(ConnectionId) -> Request) {
+        let mut state = lock(&self.state);
+        let connection = match &state.connection {
+            Connection::Open(connection_id) | Connection::Opening(connection_id, _) => *connection_id,
+            Connection::None => self.sim_state.connections().next_id(),
+        };
+        let request = request(connection);
+        let (call, is_lost) = (request.call, sent.decision.lost);
+        // Do not open a connection for a frame that is randomly lost. The sender sees only a timeout for such a frame.
+        let may_connect = !is_lost && self.sim_state.recorder().now_ns() >= state.backoff_until_ns;
+        if state.connection == Connection::None && may_connect {
+            state.connection = Connection::Opening(connection, Vec::new());
+            self.sim_state.network().start_opening(self.id, self.to, connection);
+            host_task::spawn(host_task::current_host(), self.clone().connect(connection));
+        }
+        let refused = match &mut state.connection {
+            Connection::Opening(_, calls) if !is_lost => {
+                calls.push(call);
+                None
+            }
+            Connection::None if !is_lost => state.waiting.remove(&call),
+            _ => None,
+        };
+        drop(state);
+        self.sim_state.transmit(sent, self.sim_state.frame_policy(connection), Arc::new(request));
+        refused.map(|reply| reply.send(Err(RpcError::NotSent)));
+    }
+
+    async fn connect(self: Arc<Peer>, connection_id: ConnectionId) {
+        let timeout = CONNECT_TIMEOUT + self.sim_state.round_trip_latency(self.id, self.to);
+        let close_frame = Arc::new(CloseFrame { connection: connection_id });
+        let connected = self.sim_state.connect((self.id, self.to), connection_id, timeout, close_frame).await;
+        let now_ns = self.sim_state.recorder().now_ns();
+        let refused = {
+            let mut state = lock(&self.state);
+            match connected {
+                Ok(()) => {
+                    (state.connection, state.backoff) = (Connection::Open(connection_id), Duration::ZERO);
+                    (state.last_received_ns, state.consecutive_timeouts) = (now_ns, 0);
+                    return;
+                }
+                Err(_) => {
+                    state.backoff = (state.backoff * 2).clamp(MIN_BACKOFF, MAX_BACKOFF);
+                    state.backoff_until_ns = now_ns + state.backoff.as_nanos() as u64;
+                    match std::mem::take(&mut state.connection) {
+                        Connection::Opening(_, calls) => {
+                            calls.iter().filter_map(|call| state.waiting.remove(call)).collect()
+                        }
+                        _ => Vec::new(),
+                    }
+                }
+            }
+        };
+        self.sim_state.network().abandon(self.id, self.to, connection_id);
+        refused.into_iter().for_each(|reply| drop(reply.send(Err(RpcError::NotSent))));
+    }
+
+    /// Handles a call timeout. A partition does not close a connection, so this method closes it after several
+    /// consecutive timeouts during which nothing was received.
+    fn on_timeout(&self, sent_ns: u64) {
+        let dead_connection = {
+            let mut state = lock(&self.state);
+            if state.last_received_ns >= sent_ns {
+                return;
+            }
+            state.consecutive_timeouts += 1;
+            match state.connection {
+                Connection::Open(connection_id) if state.consecutive_timeouts >= MAX_CONSECUTIVE_TIMEOUTS => {
+                    connection_id
+                }
+                _ => return,
+            }
+        };
+        self.close(dead_connection);
+    }
+
+    /// Records the arrival of a reply, and returns the channel of the waiting caller, if any.
+    fn on_reply(&self, call: u64, now_ns: u64) -> Option<oneshot::Sender<Result<Vec<u8>, RpcError>>> {
+        let mut state = lock(&self.state);
+        (state.last_received_ns, state.consecutive_timeouts) = (now_ns, 0);
+        state.waiting.remove(&call)
+    }
+
+    /// Closes the connection and fails all calls that are waiting on it.
+    fn close(&self, connection_id: ConnectionId) {
+        let broken = {
+            let mut state = lock(&self.state);
+            if state.connection != Connection::Open(connection_id) {
+                return;
+            }
+            (state.connection, state.consecutive_timeouts) = (Connection::None, 0);
+            std::mem::take(&mut state.waiting)
+        };
+        self.sim_state.disconnect(self.id, self.to, connection_id);
+        broken.into_values().for_each(|reply| drop(reply.send(Err(RpcError::Broken))));
+    }
+}
+
+impl Host {
+    /// Serves RPCs with `handler` until the process crashes.
+    ///
+    /// # Errors
+    /// Returns `AddrInUse` if the process is already serving.
+    pub async fn serve(&self, handler: RpcHandler) -> io::Result<()> {
+        self.transport().serve(handler).await
+    }
+}

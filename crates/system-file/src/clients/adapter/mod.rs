@@ -1,0 +1,283 @@
+//! A store client that delegates to an external program, called an adapter. `docs/reference/system-files.md` specifies
+//! the protocol.
+//!
+//! One adapter runs on every host. On a client host it performs operations, and on a node it
+//! reports the node's role. If an adapter fails, the run ends with an error, so that the failure is not attributed to
+//! the store.
+
+mod process;
+
+pub use process::AdapterPipes;
+
+use super::lock_workload::{LockRequest, LockResponse, LockSession};
+use super::{
+    ClientFailure, ClientHosts, LocalBoxFuture, NodeStatus, StoreClient, StoreError, StoreInvocation, StoreResponse,
+};
+use crate::spec::{AdapterConfig, DataModel};
+use process::{AdapterProcess, AdapterResponse, CompletionStatus};
+use schism::harness::ClusterLayout;
+use schism::kv::{Op, Response};
+use schism::network::ip_address::host_address;
+use schism::trace::{HostId, Role};
+use schism_process::last_lines;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value as Json, json};
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::io;
+use std::net::Ipv4Addr;
+use std::path::Path;
+use std::rc::Rc;
+use std::time::Duration;
+use tokio::time::{Instant, timeout};
+
+/// The time that an adapter may take to respond to `init` and, on the wall clock, to `ping`.
+pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Returns the `PYTHONPATH` of an adapter: the directory of the built-in modules, followed by the user's path.
+pub fn python_path(modules: &Path) -> String {
+    let inherited = std::env::var("PYTHONPATH").ok().filter(|path| !path.is_empty());
+    format!("{}{}", modules.display(), inherited.map_or(String::new(), |path| format!(":{path}")))
+}
+
+/// A store client that manages the adapter processes of all hosts.
+pub(crate) struct AdapterClient {
+    hosts: Rc<dyn ClientHosts>,
+    config: AdapterConfig,
+    nodes: Vec<HostId>,
+    /// The timeout of each attempt, in milliseconds.
+    timeout_ms: u64,
+    processes: RefCell<BTreeMap<HostId, Rc<AdapterProcess>>>,
+    next_session: Cell<u64>,
+}
+
+/// The fields of a response to an operation, other than its value.
+#[derive(Deserialize)]
+struct Acknowledgement {
+    node: Option<Ipv4Addr>,
+    #[serde(default)]
+    term: u64,
+}
+
+/// The value of a response to `status`.
+#[derive(Deserialize)]
+struct StatusResponse {
+    leader: bool,
+    ready: bool,
+    #[serde(default)]
+    term: u64,
+}
+
+impl AdapterClient {
+    /// Creates a client without starting any adapter.
+    pub(crate) fn new(hosts: Rc<dyn ClientHosts>, config: &AdapterConfig, layout: &ClusterLayout) -> AdapterClient {
+        AdapterClient {
+            hosts,
+            config: config.clone(),
+            nodes: layout.nodes(),
+            timeout_ms: layout.attempt_timeout_ms,
+            processes: RefCell::default(),
+            next_session: Cell::new(0),
+        }
+    }
+
+    fn process(&self, host: HostId) -> Rc<AdapterProcess> {
+        self.processes.borrow()[&host].clone()
+    }
+
+    /// Starts an adapter on each of `hosts`, and waits until all have responded to `init`.
+    async fn start_processes(&self, hosts: &[HostId]) -> Result<(), String> {
+        for host in hosts {
+            let pipes = self.hosts.start_adapter(*host, &self.config);
+            let pipes = pipes.map_err(|error| format!("`{}`: {error}", self.config.command[0]))?;
+            let process = AdapterProcess::new(pipes, |task| self.hosts.spawn(task));
+            self.processes.borrow_mut().insert(*host, Rc::new(process));
+        }
+        let nodes: Vec<Ipv4Addr> = self.nodes.iter().copied().map(host_address).collect();
+        let init =
+            json!({ "f": "init", "nodes": nodes, "timeout_ms": self.timeout_ms, "settings": self.config.settings });
+        for host in hosts {
+            self.require_ok(*host, init.clone(), RESPONSE_TIMEOUT).await.map_err(|error| error.to_string())?;
+        }
+        Ok(())
+    }
+
+    /// Sends a request to the adapter on `host`, which has failed unless it responds `ok` within `limit`.
+    async fn require_ok(&self, host: HostId, request: Json, limit: Duration) -> Result<(), ClientFailure> {
+        let (process, f) = (self.process(host), request["f"].clone());
+        match timeout(limit, call(&process, request)).await {
+            Ok(Ok(_)) => {}
+            Ok(Err(error)) => process.fail(format!("refused {f}: {error}")),
+            Err(_) => process.fail(format!("did not respond to {f} within {} s", limit.as_secs())),
+        }
+        self.check_health()
+    }
+
+    async fn execute(&self, invocation: &StoreInvocation) -> Result<StoreResponse, StoreError> {
+        let process = &self.process(invocation.client_host);
+        let mut request = build_request(self.config.model, invocation.op);
+        request["client"] = invocation.client_index.into();
+        request["node"] = json!(host_address(invocation.node));
+        request["timeout_ms"] = json!(invocation.timeout.as_millis() as u64);
+        invocation.is_sent.set(true);
+        let completion = process.call(request).await.ok_or(StoreError::Indeterminate)?;
+        match completion.status {
+            CompletionStatus::Fail => Err(StoreError::Refused),
+            CompletionStatus::Info => Err(StoreError::Indeterminate),
+            CompletionStatus::Ok => {
+                self.parse_response(process, invocation, &completion).ok_or(StoreError::Indeterminate)
+            }
+        }
+    }
+
+    /// Parses an `ok` response. Marks the adapter as failed if the response is malformed.
+    fn parse_response(
+        &self,
+        process: &AdapterProcess,
+        invocation: &StoreInvocation,
+        completion: &AdapterResponse,
+    ) -> Option<StoreResponse> {
+        let value = || required_field(process, completion, "value").ok();
+        let outcome = match (self.config.model, invocation.op) {
+            (DataModel::Queue, op) if op.written_value().is_some() => Response::Done,
+            (DataModel::Queue, _) | (_, Op::Get { .. }) => Response::Value(value()?),
+            (_, Op::Put { .. } | Op::Delete { .. }) => Response::Done,
+            (_, Op::Cas { expected, .. }) => match value()? {
+                found if found == expected => Response::Swapped,
+                found => Response::Mismatch { found },
+            },
+        };
+        let acknowledged = Acknowledgement::deserialize(&completion.fields).ok().and_then(|ack| {
+            let node = ack.node.unwrap_or(host_address(invocation.node));
+            Some(StoreResponse {
+                outcome,
+                responder: *self.nodes.iter().find(|known| host_address(**known) == node)?,
+                term: ack.term,
+            })
+        });
+        if acknowledged.is_none() {
+            process.fail(format!("responded with an invalid `node` or `term`: {}", json!(completion.fields)));
+        }
+        acknowledged
+    }
+}
+
+impl StoreClient for AdapterClient {
+    fn start<'a>(&'a self, hosts: &'a [HostId]) -> LocalBoxFuture<'a, Result<(), ClientFailure>> {
+        let remedy = self.config.install.as_ref().map(|install| format!("\nInstall its dependencies with: {install}"));
+        let to_error = |problem: String| ClientFailure::AdapterStart(problem + &remedy.unwrap_or_default());
+        Box::pin(async move { self.start_processes(hosts).await.map_err(to_error) })
+    }
+
+    fn perform<'a>(&'a self, invocation: &'a StoreInvocation) -> LocalBoxFuture<'a, Result<StoreResponse, StoreError>> {
+        Box::pin(self.execute(invocation))
+    }
+
+    fn status<'a>(&'a self, node: HostId) -> LocalBoxFuture<'a, io::Result<NodeStatus>> {
+        Box::pin(async move {
+            let process = &self.process(node);
+            let completion = call(process, json!({ "f": "status", "node": host_address(node) })).await?;
+            let StatusResponse { leader, ready, term } = required_field(process, &completion, "value")?;
+            Ok(NodeStatus { role: Some(if leader { Role::Leader } else { Role::Follower }), term, is_ready: ready })
+        })
+    }
+
+    fn open_session(
+        &self,
+        from: HostId,
+        to: HostId,
+        session_timeout: Duration,
+    ) -> LocalBoxFuture<'_, io::Result<(Box<dyn LockSession>, Instant)>> {
+        Box::pin(async move {
+            let id = self.next_session.replace(self.next_session.get() + 1);
+            let session = AdapterSession { process: self.process(from), id };
+            let open =
+                json!({ "f": "open", "node": host_address(to), "session_ms": session_timeout.as_millis() as u64 });
+            let (_, until) = session.call(open).await?;
+            Ok((Box::new(session) as Box<dyn LockSession>, until))
+        })
+    }
+
+    fn check_health(&self) -> Result<(), ClientFailure> {
+        self.processes.borrow().iter().try_for_each(|(host, process)| {
+            let Some(problem) = process.failure() else { return Ok(()) };
+            let stderr = last_lines(&(process.read_stderr)());
+            Err(ClientFailure::Adapter { host: host_address(*host), problem: problem.to_owned(), stderr })
+        })
+    }
+
+    fn ping(&self, host: HostId, timeout: Duration) -> LocalBoxFuture<'_, Result<(), ClientFailure>> {
+        Box::pin(self.require_ok(host, json!({ "f": "ping" }), timeout))
+    }
+}
+
+fn build_request(model: DataModel, op: Op) -> Json {
+    let key = op.key().to_string();
+    match (model, op, op.written_value()) {
+        (DataModel::Queue, _, Some(value)) => json!({ "f": "enqueue", "value": value }),
+        (DataModel::Queue, _, None) => json!({ "f": "dequeue" }),
+        (_, Op::Get { .. }, _) => json!({ "f": "get", "key": key }),
+        (_, Op::Put { value, .. }, _) => json!({ "f": "put", "key": key, "value": value }),
+        (_, Op::Delete { .. }, _) => json!({ "f": "delete", "key": key }),
+        (_, Op::Cas { expected, new, .. }, _) => json!({ "f": "cas", "key": key, "expected": expected, "value": new }),
+    }
+}
+
+/// Sends a request and returns an error unless the response is `ok`.
+async fn call(process: &AdapterProcess, request: Json) -> io::Result<AdapterResponse> {
+    let completion = process.call(request).await.ok_or(io::ErrorKind::BrokenPipe)?;
+    match completion.status {
+        CompletionStatus::Ok => Ok(completion),
+        CompletionStatus::Fail | CompletionStatus::Info => Err(io::Error::other(json!(completion.fields).to_string())),
+    }
+}
+
+/// Reads a required field of a response. Marks the adapter as failed if the field is missing or malformed.
+fn required_field<T: DeserializeOwned>(
+    process: &AdapterProcess,
+    completion: &AdapterResponse,
+    name: &str,
+) -> io::Result<T> {
+    completion.fields.get(name).and_then(|value| T::deserialize(value).ok()).ok_or_else(|| {
+        process.fail(format!("responded `ok` without a valid `{name}`: {}", json!(completion.fields)));
+        io::ErrorKind::InvalidData.into()
+    })
+}
+
+/// The session of a contender for the lock.
+struct AdapterSession {
+    process: Rc<AdapterProcess>,
+    id: u64,
+}
+
+impl AdapterSession {
+    /// Sends a request in this session. Returns the response and the session's expiry time.
+    async fn call(&self, mut request: Json) -> io::Result<(AdapterResponse, Instant)> {
+        request["session"] = self.id.into();
+        // Count the session's lifetime from just before the request is sent, so that a slow adapter cannot extend a
+        // lease.
+        let sent = Instant::now();
+        let completion = call(&self.process, request).await?;
+        let valid_ms: u32 = required_field(&self.process, &completion, "valid_ms")?;
+        Ok((completion, sent + Duration::from_millis(valid_ms.into())))
+    }
+}
+
+impl LockSession for AdapterSession {
+    fn request(&mut self, request: LockRequest) -> LocalBoxFuture<'_, io::Result<LockResponse>> {
+        Box::pin(async move {
+            let (completion, until) = self.call(json!({ "f": request })).await?;
+            let is_granted = request != LockRequest::Acquire || required_field(&self.process, &completion, "value")?;
+            Ok(LockResponse { is_granted, valid_until: Some(until) })
+        })
+    }
+}
+
+impl Drop for AdapterSession {
+    /// Closes the session. Otherwise, the client library would keep renewing the session, and the lock would never be
+    /// released.
+    fn drop(&mut self) {
+        drop(self.process.send(json!({ "f": "close", "session": self.id })));
+    }
+}

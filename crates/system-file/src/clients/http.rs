@@ -1,0 +1,215 @@
+//! A client for key-value stores with an HTTP interface, whose requests the system file describes.
+//!
+//! Each request has its own connection. If a server closed an idle connection at the same time, the outcome of the next
+//! request on it would be unknown.
+
+use super::{
+    ClientFailure, ClientHosts, LocalBoxFuture, NodeStatus, StoreClient, StoreError, StoreInvocation, StoreResponse,
+    http_connection,
+};
+use crate::http_spec::{HttpSpec, StatusMeaning, with_operation};
+use hyper::Uri;
+use hyper::header::LOCATION;
+use schism::harness::{ClusterLayout, PlaceholderDefinitions};
+use schism::kv::{Key, Op, Response, Value};
+use schism::network::ip_address::host_address;
+use schism::trace::HostId;
+use schism_process::{DATA_DIR, Placeholders};
+use serde_json::Value as Json;
+use std::cell::{Cell, OnceCell, RefCell};
+use std::collections::BTreeMap;
+use std::io;
+use std::rc::Rc;
+use std::time::Duration;
+
+pub(super) struct HttpClient {
+    hosts: Rc<dyn ClientHosts>,
+    spec: HttpSpec,
+    placeholders: BTreeMap<HostId, Placeholders>,
+    /// The progress of gets and of puts.
+    progress: [RefCell<Progress>; 2],
+    /// The first sign that the system file does not fit the store.
+    failure: OnceCell<String>,
+}
+
+/// The furthest that any request of one kind has got, with the last such request and its result.
+#[derive(Default)]
+struct Progress(Stage, String);
+
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+enum Stage {
+    #[default]
+    Unsent,
+    Connecting,
+    Sent,
+    Responded,
+    Succeeded,
+}
+
+/// The reason why a response has no valid value.
+#[derive(Debug, PartialEq, Eq)]
+enum ValueError {
+    /// It is a JSON object, so the system file must say where the value is.
+    NeedsPointer,
+    /// No client writes such a value.
+    Invalid,
+}
+
+impl HttpClient {
+    pub(super) fn new(
+        hosts: Rc<dyn ClientHosts>,
+        spec: &HttpSpec,
+        definitions: &PlaceholderDefinitions,
+        layout: &ClusterLayout,
+    ) -> HttpClient {
+        let for_node =
+            |node| definitions.placeholders(node, layout, |_| DATA_DIR.to_owned()).expect("lists were validated");
+        let placeholders = layout.nodes().into_iter().map(|node| (node, for_node(node))).collect();
+        HttpClient { hosts, spec: spec.clone(), placeholders, progress: Default::default(), failure: OnceCell::new() }
+    }
+
+    fn find_node(&self, url: &Uri) -> Option<HostId> {
+        let is_host = |name: String| Some(name.as_str()) == url.host();
+        self.placeholders
+            .keys()
+            .copied()
+            .find(|node| is_host(node.to_string()) || is_host(host_address(*node).to_string()))
+    }
+
+    fn fail(&self, problem: String) -> StoreError {
+        self.failure.get_or_init(|| problem);
+        StoreError::Indeterminate
+    }
+
+    fn record_progress(&self, op: Op, stage: Stage, describe: impl FnOnce() -> String) {
+        let mut progress = match op {
+            Op::Get { .. } => self.progress[0].borrow_mut(),
+            Op::Put { .. } => self.progress[1].borrow_mut(),
+            Op::Delete { .. } | Op::Cas { .. } => return,
+        };
+        if stage >= progress.0 {
+            *progress = Progress(stage, describe());
+        }
+    }
+
+    async fn execute(&self, invocation: &StoreInvocation) -> Result<StoreResponse, StoreError> {
+        let op = invocation.op;
+        let template = self.spec.template(op).ok_or_else(|| self.fail(format!("no request describes `{op}`")))?;
+        let placeholders = with_operation(self.placeholders[&invocation.node].clone(), op);
+        let built = self.spec.build_request(template, op, &placeholders);
+        let (request, url) = built.map_err(|(_, problem)| self.fail(problem))?;
+        let node = self.find_node(&url).ok_or_else(|| self.fail(format!("the host of {url} is not a node")))?;
+        let sent = format!("{} {url}", request.method());
+        let failed = |stage, error: io::Error, result| {
+            self.record_progress(op, stage, || format!("{sent} failed: {error}"));
+            result
+        };
+        let connected =
+            http_connection::connect(&*self.hosts, invocation.client_host, node, url.port_u16().unwrap_or(80));
+        let mut connection = connected.await.map_err(|error| failed(Stage::Connecting, error, StoreError::Refused))?;
+        invocation.is_sent.set(true);
+        self.record_progress(op, Stage::Sent, || format!("{sent} got no response within {:?}", invocation.timeout));
+        let response = http_connection::send(&mut connection, request).await;
+        let response = response.map_err(|error| failed(Stage::Sent, error, StoreError::Indeterminate))?;
+        let describe =
+            || format!("{sent} returned {} with the body `{:.200}`", response.status(), response.body().trim());
+        self.record_progress(op, Stage::Responded, describe);
+        let outcome = match (self.spec.classify(template, op, response.status().as_u16()), op) {
+            (StatusMeaning::Unknown, _) => return Err(StoreError::Indeterminate),
+            (StatusMeaning::Refused, _) => {
+                let location = response.headers().get(LOCATION).and_then(|url| Uri::try_from(url.as_bytes()).ok());
+                return Err(location
+                    .and_then(|url| self.find_node(&url))
+                    .map_or(StoreError::Refused, StoreError::Redirected));
+            }
+            (StatusMeaning::Success, Op::Get { .. }) => {
+                let pointer =
+                    template.value.as_ref().map(|pointer| placeholders.expand(pointer).expect("it was validated"));
+                Response::Value(parse_value(response.body(), pointer.as_deref()).map_err(|error| match error {
+                    ValueError::NeedsPointer => {
+                        self.fail(format!("{}, so `get` needs a JSON pointer, such as value = \"/value\"", describe()))
+                    }
+                    ValueError::Invalid => StoreError::Invalid(format!("{}, which no client wrote", describe())),
+                })?)
+            }
+            (_, Op::Get { .. }) => Response::Value(None),
+            (StatusMeaning::Success, Op::Cas { .. }) => Response::Swapped,
+            (_, Op::Cas { .. }) => Response::Unmatched,
+            (_, Op::Put { .. } | Op::Delete { .. }) => Response::Done,
+        };
+        self.record_progress(op, Stage::Succeeded, String::new);
+        Ok(StoreResponse { outcome, responder: node, term: 0 })
+    }
+}
+
+/// Parses the value in the body of a successful get. It may be a JSON number or string. Nothing, `null` and the empty
+/// string mean that the key is absent.
+fn parse_value(body: &str, pointer: Option<&str>) -> Result<Option<Value>, ValueError> {
+    let json = match (serde_json::from_str::<Json>(body), pointer) {
+        _ if body.trim().is_empty() => return Ok(None),
+        (Ok(Json::Object(_)), None) => return Err(ValueError::NeedsPointer),
+        (Ok(json), _) => json,
+        (Err(_), _) => return Err(ValueError::Invalid),
+    };
+    match json.pointer(pointer.unwrap_or_default()) {
+        None if !json.is_object() && !json.is_array() && !json.is_null() => Err(ValueError::Invalid),
+        None | Some(Json::Null) => Ok(None),
+        Some(Json::String(text)) if text.is_empty() => Ok(None),
+        Some(Json::String(text)) => text.parse().map(Some).map_err(|_| ValueError::Invalid),
+        Some(value) => value.as_u64().map(Some).ok_or(ValueError::Invalid),
+    }
+}
+
+impl StoreClient for HttpClient {
+    fn perform<'a>(&'a self, invocation: &'a StoreInvocation) -> LocalBoxFuture<'a, Result<StoreResponse, StoreError>> {
+        Box::pin(self.execute(invocation))
+    }
+
+    /// A node is ready once it responds, even with a refusal, because a follower need not serve reads.
+    fn status<'a>(&'a self, node: HostId) -> LocalBoxFuture<'a, io::Result<NodeStatus>> {
+        Box::pin(async move {
+            let (op, is_sent) = (Op::Get { key: Key(0) }, Cell::new(false));
+            let read =
+                StoreInvocation { client_index: 0, client_host: node, node, op, timeout: Duration::ZERO, is_sent };
+            let _ = self.execute(&read).await;
+            let status = NodeStatus { role: None, term: 0, is_ready: true };
+            read.is_sent.get().then_some(status).ok_or_else(|| io::ErrorKind::ConnectionRefused.into())
+        })
+    }
+
+    fn check_health(&self) -> Result<(), ClientFailure> {
+        self.failure.get().cloned().map(ClientFailure::Protocol).map_or(Ok(()), Err)
+    }
+
+    fn describe_unserved(&self) -> Option<String> {
+        ["get", "put"].iter().zip(&self.progress).find_map(|(kind, progress)| match &*progress.borrow() {
+            Progress(Stage::Unsent | Stage::Succeeded, _) => None,
+            Progress(_, last) => Some(format!("no {kind} succeeded: {last}")),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn value_is_a_number_or_a_string_in_the_body_or_at_the_pointer() {
+        for (body, pointer, expected) in [
+            ("7\n", None, Ok(Some(7))),
+            ("\"7\"", None, Ok(Some(7))),
+            ("", None, Ok(None)),
+            ("null", None, Ok(None)),
+            (r#"{"kv": {"value": "7"}}"#, Some("/kv/value"), Ok(Some(7))),
+            (r#"{"k1": ""}"#, Some("/k1"), Ok(None)),
+            ("{}", Some("/value"), Ok(None)),
+            (r#"{"value": 7}"#, None, Err(ValueError::NeedsPointer)),
+            ("7", Some("/value"), Err(ValueError::Invalid)),
+            ("7\0\0", None, Err(ValueError::Invalid)),
+            ("-7", None, Err(ValueError::Invalid)),
+            (r#"{"value": "x"}"#, Some("/value"), Err(ValueError::Invalid)),
+        ] {
+            assert_eq!(parse_value(body, pointer), expected, "{body}");
+        }
+    }
+}

@@ -1,0 +1,184 @@
+//! A lock workload. Clients acquire, hold and release a lock, and assume that they hold it while their session is
+//! valid.
+//!
+//! The clients of a site act as a single contender for the lock, as one application server would. A write acquires the
+//! lock and a read releases it. A lock holder records the same events as a leader with a lease (`Role` and `Leased`),
+//! so the lease checker also applies to locks.
+
+use super::{ClientHosts, LocalBoxFuture, StoreClient, StoreError, StoreInvocation, StoreResponse};
+use schism::check::{SearchBudget, lease_exclusivity};
+use schism::history::History;
+use schism::host::Host;
+use schism::host::sim_state::SimState;
+use schism::kv::Response;
+use schism::run::{ModelCheckResult, ModelChecker};
+use schism::trace::{EventKind, HostId, KeyScope, Role, Trace};
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::io;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
+
+/// A request within a lock session.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum LockRequest {
+    /// Keeps the session alive.
+    Renew,
+    /// Acquires the lock.
+    Acquire,
+    /// Releases the lock.
+    Release,
+}
+
+/// The response to a lock request.
+pub struct LockResponse {
+    /// Whether the request succeeded. `false` if another contender holds the lock.
+    pub is_granted: bool,
+    /// The new expiry time of the session, if it changed.
+    pub valid_until: Option<Instant>,
+}
+
+/// A session with a store, within which the lock can be held.
+pub trait LockSession {
+    /// Sends a request. The session is lost after any error.
+    fn request(&mut self, request: LockRequest) -> LocalBoxFuture<'_, io::Result<LockResponse>>;
+}
+
+/// A lock request and the channel for its result.
+type QueuedRequest = (LockRequest, oneshot::Sender<bool>);
+
+/// The checker for a lock.
+///
+/// The store's responses do not show who holds the lock, because the lock is also released when a session expires. The
+/// checker therefore finds the intervals during which each client believed that it held the lock, and checks them as
+/// leases.
+pub(crate) struct LockChecker;
+
+impl ModelChecker for LockChecker {
+    fn check(&self, _: &History, _: SearchBudget) -> ModelCheckResult {
+        ModelCheckResult { linearizable: Some(true), violations: Vec::new() }
+    }
+
+    fn is_trace_linearizable(&self, trace: &Trace) -> bool {
+        lease_exclusivity::check(trace, u64::MAX).is_none()
+    }
+}
+
+/// The contenders for one lock.
+pub(crate) struct LockWorkload {
+    store: Rc<dyn StoreClient>,
+    hosts: Rc<dyn ClientHosts>,
+    session_timeout: Duration,
+    /// The request queue of each contender's session.
+    sessions: RefCell<BTreeMap<HostId, mpsc::UnboundedSender<QueuedRequest>>>,
+}
+
+struct SessionContext {
+    store: Rc<dyn StoreClient>,
+    sim_state: Arc<SimState>,
+    session_timeout: Duration,
+}
+
+impl LockWorkload {
+    /// Creates contenders whose sessions have the given timeout.
+    pub(crate) fn new(
+        store: Rc<dyn StoreClient>,
+        hosts: Rc<dyn ClientHosts>,
+        session_timeout: Duration,
+    ) -> LockWorkload {
+        LockWorkload { store, hosts, session_timeout, sessions: RefCell::default() }
+    }
+
+    /// Acquires the lock for a write, and releases it for a read.
+    pub(crate) async fn perform(
+        &self,
+        client: &Host,
+        invocation: &StoreInvocation,
+    ) -> Result<StoreResponse, StoreError> {
+        let request = if invocation.op.is_write() { LockRequest::Acquire } else { LockRequest::Release };
+        let existing =
+            self.sessions.borrow().get(&invocation.client_host).filter(|session| !session.is_closed()).cloned();
+        let session = existing.unwrap_or_else(|| {
+            let (session, requests) = mpsc::unbounded_channel();
+            let (store, sim_state) = (self.store.clone(), client.sim_state().clone());
+            let context = SessionContext { store, sim_state, session_timeout: self.session_timeout };
+            self.hosts.spawn(Box::pin(context.run_session(invocation.client_host, invocation.node, requests)));
+            self.sessions.borrow_mut().insert(invocation.client_host, session.clone());
+            session
+        });
+        let (result_tx, result_rx) = oneshot::channel();
+        session.send((request, result_tx)).map_err(|_| StoreError::Refused)?;
+        // If the lock is acquired after the caller has timed out, the contender still holds it, and its next acquire
+        // succeeds.
+        let outcome = match result_rx.await {
+            Ok(true) if request == LockRequest::Release => Response::Value(None),
+            Ok(true) => Response::Done,
+            // Another contender holds the lock, which is a valid result.
+            Ok(false) => Response::Unmatched,
+            Err(_) => return Err(StoreError::Refused),
+        };
+        Ok(StoreResponse { outcome, responder: invocation.node, term: 0 })
+    }
+}
+
+impl SessionContext {
+    /// Runs one session of a contender against a node until the session is lost.
+    async fn run_session(self, host: HostId, node: HostId, mut requests: mpsc::UnboundedReceiver<QueuedRequest>) {
+        let opened = self.store.open_session(host, node, self.session_timeout);
+        let Ok(Ok((mut session, mut expires_at))) = tokio::time::timeout(self.session_timeout, opened).await else {
+            return;
+        };
+        let (mut holds_lock, mut renew_at) = (false, Instant::now() + self.session_timeout / 3);
+        self.record_lease(host, node, expires_at);
+        loop {
+            let received = tokio::time::timeout_at(renew_at, requests.recv()).await;
+            let (request, result_tx) = match received {
+                Ok(Some((request, result_tx))) => (request, Some(result_tx)),
+                Ok(None) => break,
+                Err(_) => (LockRequest::Renew, None),
+            };
+            // The contender is already in the requested state, so do not contact the store.
+            if (request == LockRequest::Acquire) == holds_lock && request != LockRequest::Renew {
+                result_tx.map(|result_tx| result_tx.send(true));
+                continue;
+            }
+            if request == LockRequest::Release {
+                holds_lock = false;
+                self.record_role(host, Role::Follower);
+            }
+            let Ok(Ok(LockResponse { is_granted, valid_until: renewed_until })) =
+                tokio::time::timeout_at(expires_at, session.request(request)).await
+            else {
+                break;
+            };
+            if let Some(renewed_until) = renewed_until {
+                (expires_at, renew_at) = (renewed_until, Instant::now() + self.session_timeout / 3);
+                self.record_lease(host, node, expires_at);
+            }
+            if request == LockRequest::Acquire && is_granted {
+                holds_lock = true;
+                self.record_role(host, Role::Leader);
+            }
+            result_tx.map(|result_tx| result_tx.send(is_granted));
+        }
+        if holds_lock {
+            self.record_role(host, Role::Follower);
+        }
+    }
+
+    fn record_role(&self, host: HostId, role: Role) {
+        self.sim_state.recorder().record(host, EventKind::Role { role, scope: KeyScope::Shard(0), term: 0 });
+    }
+
+    fn record_lease(&self, host: HostId, node: HostId, until: Instant) {
+        let local_ns = self.sim_state.recorder().now_ns();
+        let remaining_ns = until.saturating_duration_since(Instant::now()).as_nanos() as u64;
+        self.sim_state
+            .recorder()
+            .record(host, EventKind::Leased { by: node, local_ns, until_ns: local_ns + remaining_ns });
+    }
+}

@@ -1,0 +1,243 @@
+//! Clients for third-party stores. They run on simulated or real hosts, which [`ClientHosts`] abstracts.
+//!
+//! A [`StoreClient`] implements one protocol. The testbed's clients ([`schism::clients`]) follow their scripts and
+//! record the history. A store client sends one operation at a time and reports what is known about its outcome.
+
+pub mod adapter;
+mod etcd;
+mod http;
+mod http_connection;
+mod lock_workload;
+mod redis_client;
+
+use crate::queue_checker::QueueChecker;
+use crate::spec::{AdapterConfig, ClientProtocol, DataModel, SystemSpec};
+use adapter::AdapterPipes;
+use lock_workload::{LockChecker, LockWorkload};
+pub use lock_workload::{LockRequest, LockResponse, LockSession};
+use schism::harness::{CallRequest, CallResult, ClusterLayout, Consistency, KeyValue};
+use schism::host::Host;
+use schism::kv::{Op, Response};
+use schism::trace::{HostId, Role};
+use std::cell::Cell;
+use std::future::Future;
+use std::io;
+use std::net::Ipv4Addr;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::time::Instant;
+
+/// A boxed future that runs on the single client thread and need not be `Send`.
+pub type LocalBoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
+
+/// A connection to a node.
+pub trait ByteStream: AsyncRead + AsyncWrite + Unpin + Send {}
+
+impl<T: AsyncRead + AsyncWrite + Unpin + Send> ByteStream for T {}
+
+/// The hosts on which store clients run. In a simulation, the caller must be a task of the host concerned.
+pub trait ClientHosts {
+    /// Opens a TCP connection from one host to another, or to itself.
+    fn connect(&self, from: HostId, to: HostId, port: u16) -> LocalBoxFuture<'_, io::Result<Box<dyn ByteStream>>>;
+
+    /// Runs a task in the background.
+    fn spawn(&self, task: LocalBoxFuture<'static, ()>);
+
+    /// Starts an adapter on `host`.
+    fn start_adapter(&self, host: HostId, config: &AdapterConfig) -> io::Result<AdapterPipes>;
+}
+
+/// An operation that a client sends to a store.
+pub struct StoreInvocation {
+    /// The index of the client, unique across sites.
+    pub client_index: u32,
+    /// The host of the client.
+    pub client_host: HostId,
+    /// The client's preferred node.
+    pub node: HostId,
+    /// The operation to perform.
+    pub op: Op,
+    /// The timeout of the attempt.
+    pub timeout: Duration,
+    /// Whether the operation may have reached a node. Set before its first byte is written.
+    pub is_sent: Cell<bool>,
+}
+
+/// The result of an operation that took effect.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct StoreResponse {
+    /// The value that the operation returned.
+    pub outcome: Response,
+    /// The node that responded.
+    pub responder: HostId,
+    /// The term that the node reported, or 0 if it reported none.
+    pub term: u64,
+}
+
+/// The reason why an operation has no result.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum StoreError {
+    /// The operation did not and will not take effect.
+    Refused,
+    /// The operation may have taken effect.
+    Indeterminate,
+    /// The node refused the operation and named another node.
+    Redirected(HostId),
+    /// No correct store gives this response.
+    Invalid(String),
+}
+
+/// A failure of a client itself, which ends the run without a verdict on the store.
+#[derive(Debug, thiserror::Error)]
+pub enum ClientFailure {
+    /// An adapter exited, hung or broke the protocol.
+    #[error("the adapter on {host} {problem}; its standard error ends with:\n{stderr}")]
+    Adapter {
+        /// The adapter's host.
+        host: Ipv4Addr,
+        /// The problem, as a verb phrase.
+        problem: String,
+        /// The last lines of its standard error.
+        stderr: String,
+    },
+    /// An adapter did not start, usually because its client library is missing.
+    #[error("the adapter did not start: {0}")]
+    AdapterStart(String),
+    /// The requests in the system file do not fit the store.
+    #[error("{0}; correct [protocol] in the system file")]
+    Protocol(String),
+}
+
+/// The status that a node reports about itself.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct NodeStatus {
+    /// The role of the node, if the protocol reports one.
+    pub role: Option<Role>,
+    /// The term or epoch of the role, or 0 if the node reports none.
+    pub term: u64,
+    /// Whether the node knows all the others, so that faults can start.
+    pub is_ready: bool,
+}
+
+/// A client for the protocol of a third-party store.
+pub trait StoreClient {
+    /// Prepares the client for use on `hosts`, replacing whatever an earlier call started there.
+    fn start<'a>(&'a self, _hosts: &'a [HostId]) -> LocalBoxFuture<'a, Result<(), ClientFailure>> {
+        Box::pin(async { Ok(()) })
+    }
+
+    /// Sends one operation and waits for the response. The caller enforces the deadline by dropping the future.
+    fn perform<'a>(&'a self, invocation: &'a StoreInvocation) -> LocalBoxFuture<'a, Result<StoreResponse, StoreError>>;
+
+    /// Queries the status of a node, connecting from that node's own host.
+    fn status<'a>(&'a self, node: HostId) -> LocalBoxFuture<'a, io::Result<NodeStatus>>;
+
+    /// Opens a lock session with the given timeout from a client host to a node. Returns the session and its expiry
+    /// time.
+    fn open_session(
+        &self,
+        _from: HostId,
+        _to: HostId,
+        _timeout: Duration,
+    ) -> LocalBoxFuture<'_, io::Result<(Box<dyn LockSession>, Instant)>> {
+        Box::pin(async { Err(io::ErrorKind::Unsupported.into()) })
+    }
+
+    /// Returns an error if the client itself has failed. The run then has no verdict.
+    ///
+    /// # Errors
+    /// Returns the first failure.
+    fn check_health(&self) -> Result<(), ClientFailure> {
+        Ok(())
+    }
+
+    /// Explains why gets or puts never succeeded, if that is so. Only a client that cannot query roles needs this.
+    fn describe_unserved(&self) -> Option<String> {
+        None
+    }
+
+    /// Verifies that the client on `host` still responds. If it does not, it has failed.
+    fn ping(&self, _host: HostId, _timeout: Duration) -> LocalBoxFuture<'_, Result<(), ClientFailure>> {
+        Box::pin(async { Ok(()) })
+    }
+}
+
+/// Returns the check of a store's history. Queues and locks encode their operations as those of a key-value store.
+pub fn consistency(protocol: &ClientProtocol) -> Consistency<KeyValue> {
+    match protocol {
+        ClientProtocol::Adapter(config) if config.model == DataModel::Queue => {
+            Consistency::with_checker(Arc::new(QueueChecker))
+        }
+        _ if protocol.lock_session().is_some() => Consistency::with_checker(Arc::new(LockChecker)),
+        _ => Consistency::linearizable(),
+    }
+}
+
+/// Replaces an operation that the protocol does not have.
+pub fn adapt_operation(protocol: &ClientProtocol, op: Op) -> Op {
+    match protocol {
+        ClientProtocol::Http(http) => http.adapt_operation(op),
+        ClientProtocol::Etcd(_) | ClientProtocol::Redis(_) | ClientProtocol::Adapter(_) => op,
+    }
+}
+
+/// The clients of a store in one run.
+pub struct StoreClients {
+    /// The implementation of the protocol.
+    pub store: Rc<dyn StoreClient>,
+    /// The contenders, if clients compete for a lock instead of reading and writing keys.
+    locks: Option<LockWorkload>,
+}
+
+impl StoreClients {
+    /// Creates the clients without starting or connecting them.
+    pub fn new(spec: &SystemSpec, layout: &ClusterLayout, hosts: Rc<dyn ClientHosts>) -> StoreClients {
+        let store: Rc<dyn StoreClient> = match &spec.protocol {
+            ClientProtocol::Http(http) => {
+                Rc::new(http::HttpClient::new(hosts.clone(), http, &spec.definitions, layout))
+            }
+            ClientProtocol::Etcd(etcd) => Rc::new(etcd::EtcdClient::new(hosts.clone(), etcd.port, etcd.local_reads)),
+            ClientProtocol::Redis(redis) => {
+                Rc::new(redis_client::RedisClient::new(hosts.clone(), redis.port, redis.sentinel, layout.nodes().len()))
+            }
+            ClientProtocol::Adapter(config) => Rc::new(adapter::AdapterClient::new(hosts.clone(), config, layout)),
+        };
+        let locks = spec.protocol.lock_session().map(|session| LockWorkload::new(store.clone(), hosts, session));
+        StoreClients { store, locks }
+    }
+
+    /// Implements [`Service::call`](schism::harness::Service::call).
+    ///
+    /// # Panics
+    /// Panics if `call` names a node of another run.
+    pub async fn call(&self, client: &Host, call: CallRequest<'_, Op>) -> CallResult<Response> {
+        let sim_state = client.sim_state();
+        let invocation = StoreInvocation {
+            client_index: call.client_id,
+            client_host: client.id(),
+            node: sim_state.host_by_name(call.node).expect("the node should exist"),
+            op: *call.op,
+            timeout: call.timeout,
+            is_sent: Cell::new(false),
+        };
+        let result = match &self.locks {
+            Some(locks) => Box::pin(locks.perform(client, &invocation)),
+            None => self.store.perform(&invocation),
+        };
+        let name = |node| sim_state.host_name(node).to_owned();
+        match tokio::time::timeout(call.timeout, result).await {
+            Ok(Ok(StoreResponse { outcome, responder, term })) => {
+                CallResult::OkFrom { ret: outcome, node: name(responder), term }
+            }
+            Ok(Err(StoreError::Indeterminate)) => CallResult::Unknown,
+            Ok(Err(StoreError::Refused)) => CallResult::refused(),
+            Ok(Err(StoreError::Redirected(node))) => CallResult::Refused { leader_hint: Some(name(node)) },
+            Ok(Err(StoreError::Invalid(message))) => CallResult::Invalid(message),
+            Err(_) if invocation.is_sent.get() => CallResult::Unknown,
+            Err(_) => CallResult::refused(),
+        }
+    }
+}

@@ -1,0 +1,214 @@
+//! A client for Redis, with or without Sentinel.
+//!
+//! With Sentinel, the client follows the documented procedure. It queries a sentinel for the leader and keeps its
+//! connection to that server. It queries again when the connection fails or the server reports that it is a replica.
+
+use super::{ClientHosts, LocalBoxFuture, NodeStatus, StoreClient, StoreError, StoreInvocation, StoreResponse};
+use redis::aio::MultiplexedConnection;
+use redis::{AsyncConnectionConfig, Cmd, ErrorKind, FromRedisValue, RedisConnectionInfo, RedisError, RedisResult, cmd};
+use schism::kv::{Op, Response, Value};
+use schism::network::ip_address::host_at_address;
+use schism::trace::{HostId, Role};
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::io;
+use std::net::Ipv4Addr;
+use std::rc::Rc;
+
+/// The name under which the sentinels monitor the leader.
+const MASTER_NAME: &str = "schism";
+
+/// A Lua script for compare-and-set. It returns whether the value matched, and the previous value.
+const CAS_SCRIPT: &str = "\
+local found = redis.call('GET', KEYS[1])
+if found == (ARGV[1] ~= '' and ARGV[1]) then
+  redis.call('SET', KEYS[1], ARGV[2])
+  return {1, found}
+end
+return {0, found}";
+
+/// The Redis connections of all clients.
+pub(crate) struct RedisClient {
+    hosts: Rc<dyn ClientHosts>,
+    port: u16,
+    sentinel_port: Option<u16>,
+    nodes: usize,
+    /// Each client's connection to the leader that it last used.
+    connections: RefCell<BTreeMap<u32, (HostId, MultiplexedConnection)>>,
+    /// The monitor's connections, by node and port.
+    status_connections: RefCell<BTreeMap<(HostId, u16), MultiplexedConnection>>,
+}
+
+impl RedisClient {
+    /// Creates a client without any connections.
+    pub(crate) fn new(hosts: Rc<dyn ClientHosts>, port: u16, sentinel_port: Option<u16>, nodes: usize) -> RedisClient {
+        let (connections, status_connections) = Default::default();
+        RedisClient { hosts, port, sentinel_port, nodes, connections, status_connections }
+    }
+
+    async fn connect(&self, from: HostId, to: HostId, port: u16) -> RedisResult<MultiplexedConnection> {
+        let stream = self.hosts.connect(from, to, port).await?;
+        let connection_info = RedisConnectionInfo::default().set_skip_set_lib_name();
+        let (connection, driver) =
+            MultiplexedConnection::new_with_config(&connection_info, stream, AsyncConnectionConfig::default()).await?;
+        // The task ends with the connection, and its errors surface in requests.
+        self.hosts.spawn(Box::pin(driver));
+        Ok(connection)
+    }
+
+    /// Returns the leader according to the sentinel on the client's preferred node. Without Sentinel, returns the
+    /// preferred node itself.
+    async fn find_leader(&self, invocation: &StoreInvocation) -> RedisResult<HostId> {
+        let Some(port) = self.sentinel_port else { return Ok(invocation.node) };
+        let mut sentinel = self.connect(invocation.client_host, invocation.node, port).await?;
+        let found: Option<(String, u16)> =
+            cmd("SENTINEL").arg("GET-MASTER-ADDR-BY-NAME").arg(MASTER_NAME).query_async(&mut sentinel).await?;
+        let address = found.and_then(|(address, _)| address.parse::<Ipv4Addr>().ok());
+        Ok(host_at_address(address.ok_or((ErrorKind::UnexpectedReturnType, "the sentinel did not report a leader"))?))
+    }
+
+    async fn execute(&self, invocation: &StoreInvocation) -> Result<StoreResponse, StoreError> {
+        let cached = self.connections.borrow_mut().remove(&invocation.client_index);
+        // Without Sentinel, the client must use its preferred node.
+        let cached = cached.filter(|(leader, _)| self.sentinel_port.is_some() || *leader == invocation.node);
+        let (leader, mut connection) = match cached {
+            Some(cached) => cached,
+            None => {
+                let leader = self.find_leader(invocation).await.map_err(|_| StoreError::Refused)?;
+                let connected = self.connect(invocation.client_host, leader, self.port).await;
+                (leader, connected.map_err(|_| StoreError::Refused)?)
+            }
+        };
+        invocation.is_sent.set(true);
+        match send(&mut connection, &invocation.op).await {
+            Ok(outcome) => {
+                self.connections.borrow_mut().insert(invocation.client_index, (leader, connection));
+                Ok(StoreResponse { outcome, responder: leader, term: 0 })
+            }
+            Err(error) if is_refusal(&error) => Err(StoreError::Refused),
+            Err(_) => Err(StoreError::Indeterminate),
+        }
+    }
+
+    /// Sends a command from a node to one of its own ports. The connection is kept unless the command fails.
+    async fn query_locally<T: FromRedisValue>(&self, node: HostId, port: u16, command: &Cmd) -> RedisResult<T> {
+        let idle = self.status_connections.borrow_mut().remove(&(node, port));
+        let mut connection = match idle {
+            Some(connection) => connection,
+            None => self.connect(node, node, port).await?,
+        };
+        let response = command.query_async(&mut connection).await?;
+        self.status_connections.borrow_mut().insert((node, port), connection);
+        Ok(response)
+    }
+
+    async fn query_status(&self, node: HostId) -> RedisResult<NodeStatus> {
+        let role = match self.query_locally(node, self.port, &cmd("ROLE")).await? {
+            redis::Value::Array(parts) => {
+                parts.into_iter().next().map(redis::from_redis_value::<String>).transpose()?
+            }
+            _ => None,
+        };
+        let role = Some(if role.as_deref() == Some("master") { Role::Leader } else { Role::Follower });
+        let Some(port) = self.sentinel_port else { return Ok(NodeStatus { role, term: 0, is_ready: true }) };
+        let master_info: BTreeMap<String, String> =
+            self.query_locally(node, port, cmd("SENTINEL").arg("MASTER").arg(MASTER_NAME)).await?;
+        let number = |field: &str| master_info.get(field).and_then(|value| value.parse::<u64>().ok()).unwrap_or(0);
+        let others = self.nodes as u64 - 1;
+        let is_ready = number("num-slaves") == others && number("num-other-sentinels") == others;
+        Ok(NodeStatus { role, term: number("config-epoch"), is_ready })
+    }
+}
+
+impl StoreClient for RedisClient {
+    fn perform<'a>(&'a self, invocation: &'a StoreInvocation) -> LocalBoxFuture<'a, Result<StoreResponse, StoreError>> {
+        Box::pin(self.execute(invocation))
+    }
+
+    fn status<'a>(&'a self, node: HostId) -> LocalBoxFuture<'a, io::Result<NodeStatus>> {
+        Box::pin(async move { self.query_status(node).await.map_err(io::Error::other) })
+    }
+}
+
+async fn send(connection: &mut MultiplexedConnection, op: &Op) -> RedisResult<Response> {
+    let command = build_command(op);
+    Ok(match op {
+        Op::Get { .. } => Response::Value(command.query_async::<Option<Value>>(connection).await?),
+        Op::Put { .. } | Op::Delete { .. } => {
+            command.query_async::<redis::Value>(connection).await?;
+            Response::Done
+        }
+        Op::Cas { .. } => match command.query_async::<(u8, Option<Value>)>(connection).await? {
+            (0, found) => Response::Mismatch { found },
+            _ => Response::Swapped,
+        },
+    })
+}
+
+fn build_command(op: &Op) -> Cmd {
+    let mut command = match op {
+        Op::Get { .. } => cmd("GET"),
+        Op::Put { .. } => cmd("SET"),
+        Op::Delete { .. } => cmd("DEL"),
+        Op::Cas { .. } => {
+            let mut eval = cmd("EVAL");
+            eval.arg(CAS_SCRIPT).arg(1);
+            eval
+        }
+    };
+    command.arg(op.key().to_string());
+    match *op {
+        Op::Put { value, .. } => drop(command.arg(value)),
+        Op::Cas { expected, new, .. } => {
+            command.arg(expected.map_or_else(String::new, |value| value.to_string())).arg(new);
+        }
+        Op::Get { .. } | Op::Delete { .. } => {}
+    }
+    command
+}
+
+/// Returns `true` if the error guarantees that the command was not executed: the server is a replica, has too few
+/// replicas or is still loading. After any other error, the command may have taken effect.
+fn is_refusal(error: &RedisError) -> bool {
+    matches!(error.code(), Some("READONLY" | "NOREPLICAS" | "LOADING" | "MASTERDOWN"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use schism::kv::Key;
+
+    #[test]
+    fn only_listed_errors_are_definite() {
+        let is_definite = |reply: &str| {
+            let value = redis::parse_redis_value(format!("-{reply}\r\n").as_bytes()).expect("a valid reply");
+            is_refusal(&value.extract_error().expect_err("an error reply"))
+        };
+        assert_eq!(
+            ["READONLY replica", "NOREPLICAS too few", "LOADING wait", "MASTERDOWN no link"].map(is_definite),
+            [true; 4]
+        );
+        assert_eq!(
+            ["ERR script failed", "MISCONF cannot persist", "OOM no memory", "NEW error"].map(is_definite),
+            [false; 4]
+        );
+        assert!(!is_refusal(&io::Error::from(io::ErrorKind::ConnectionReset).into()));
+    }
+
+    #[test]
+    fn operations_map_to_redis_commands() {
+        let args = |op: Op| -> Vec<String> {
+            let simple = |arg: redis::Arg<&[u8]>| match arg {
+                redis::Arg::Simple(bytes) => String::from_utf8_lossy(bytes).into_owned(),
+                _ => "?".to_owned(),
+            };
+            build_command(&op).args_iter().map(simple).collect()
+        };
+        let key = Key(3);
+        assert_eq!(args(Op::Get { key }), ["GET", "k3"]);
+        assert_eq!(args(Op::Put { key, value: 8 }), ["SET", "k3", "8"]);
+        assert_eq!(args(Op::Delete { key }), ["DEL", "k3"]);
+        assert_eq!(args(Op::Cas { key, expected: None, new: 8 })[2..], ["1", "k3", "", "8"]);
+        assert_eq!(args(Op::Cas { key, expected: Some(7), new: 8 })[2..], ["1", "k3", "7", "8"]);
+    }
+}

@@ -1,0 +1,38 @@
+//! Tests unmodified servers. A *system file* describes the programs of a node and the protocol of its clients;
+//! `docs/reference/system-files.md` in the repository specifies the format.
+//!
+//! [`SystemFile`] is a [`Service`](schism::harness::Service), so the file that the `schism` command runs is also a test:
+//!
+//! ```no_run
+//! use schism_system_file::{SystemFile, SystemFileError};
+//!
+//! #[schism::test]
+//! fn store_is_linearizable() -> Result<SystemFile, SystemFileError> {
+//!     SystemFile::load("system.toml")?.with_parameter("read_mode", "quorum")
+//! }
+//! ```
+//!
+//! Items marked `#[doc(hidden)]` are for runs on the wall clock, and may change in any release.
+
+// * `spec`, `http_spec`: the contents of a file. `parse` reads and validates them.
+// * `service`: runs the programs as simulated processes.
+// * `clients`: the HTTP, etcd and Redis clients, and adapters for other protocols.
+// * `simulated_hosts`: the sockets and adapters of those clients in a simulation.
+// * `role_monitor`: polls the roles and the readiness of the nodes.
+// * `queue_checker`: the checker for queues.
+
+#[doc(hidden)]
+pub mod clients;
+mod http_spec;
+mod parse;
+mod queue_checker;
+#[doc(hidden)]
+pub mod role_monitor;
+mod service;
+mod simulated_hosts;
+#[doc(hidden)]
+pub mod spec;
+
+/// An error in a system file, with its location and a remedy.
+pub use schism::scenario::ScenarioError as SystemFileError;
+pub use service::{SystemFile, register_systems};

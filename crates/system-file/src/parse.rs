@@ -1,0 +1,430 @@
+//! Reads and validates system files. Each error has a line and a remedy.
+
+use crate::SystemFileError;
+use crate::http_spec::{HttpSpec, RequestTemplate, with_operation};
+use crate::spec::{AdapterConfig, ClientProtocol, DataModel, SystemSpec};
+use schism::harness::{ClusterLayout, InitialLeader, PlaceholderDefinitions, Program};
+use schism::kv::{Key, Op};
+use schism::scenario::name_suggestions::allowed_names_help;
+use schism::scenario::stores::SYSTEM_FILES;
+use schism::scenario::system_names::split_parameters;
+use schism::scenario::{SystemExpectation, TomlDocument, find_built_in, size_limits};
+use schism::trace::HostId;
+use schism_process::{DATA_DIR, Placeholders, TEMP_DIR, UnknownPlaceholder};
+use serde::Deserialize;
+use serde::de::{DeserializeOwned, IgnoredAny};
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use toml::Spanned;
+use toml::de::{DeTable, DeValue};
+
+/// The maximum of any duration, in milliseconds: one day.
+const MAX_DURATION_MS: u64 = 86_400_000;
+/// The placeholders of HTTP requests.
+const OPERATION_PLACEHOLDERS: [&str; 3] = ["key", "value", "expected"];
+const FORMAT_HELP: &str = "docs/reference/system-files.md describes the fields";
+
+type Value<'a> = Spanned<DeValue<'a>>;
+type Checked<T = ()> = Result<T, SystemFileError>;
+
+/// The top-level fields.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Fields {
+    #[serde(rename = "version")]
+    _version: IgnoredAny,
+    name: Option<String>,
+    #[serde(rename = "title")]
+    _title: Option<String>,
+    install: Option<String>,
+    /// Parsed separately, because serde loses the locations within a tagged enum.
+    #[serde(rename = "protocol")]
+    _protocol: IgnoredAny,
+    #[serde(default)]
+    version_command: Vec<String>,
+    #[serde(default)]
+    single_node: bool,
+    election_ms: Option<u64>,
+    #[serde(default)]
+    initial_leader: InitialLeader,
+    #[serde(default)]
+    lists: BTreeMap<String, String>,
+    #[serde(default)]
+    parameters: BTreeMap<String, toml::Value>,
+    process: Vec<Program>,
+    #[serde(default)]
+    expect: BTreeMap<String, SystemExpectation>,
+}
+
+impl SystemSpec {
+    /// Loads the embedded system called `name`, or else a file, which `:NAME=VALUE` parameters may follow.
+    ///
+    /// # Errors
+    /// Returns an error if neither exists, if the file is unreadable or invalid, or if it lacks a parameter.
+    pub fn load(name: &str) -> Checked<SystemSpec> {
+        if let Some((name, text)) = SYSTEM_FILES.iter().find(|(embedded, _)| *embedded == name) {
+            return SystemSpec::parse(&format!("{name}.toml"), text, None);
+        }
+        let (file, assignments) = split_parameters(name);
+        let unreadable = |error: std::io::Error| {
+            let help = match file.ends_with(".toml") {
+                true => "give the path of a system file, relative to the working directory".to_owned(),
+                false => allowed_names_help(file, SYSTEM_FILES.iter().map(|(name, _)| *name).collect()),
+            };
+            SystemFileError::without_location(file, format!("cannot read the system file: {error}"), help)
+        };
+        let text = size_limits::read_scenario_file(Path::new(file)).map_err(unreadable)?;
+        let mut spec = SystemSpec::parse(file, &text, Some(std::path::absolute(file).map_err(unreadable)?))?;
+        for assignment in assignments {
+            let without_value = || {
+                SystemFileError::without_location(
+                    file,
+                    format!("`{assignment}` has no value"),
+                    "write NAME=VALUE".into(),
+                )
+            };
+            let (name, value) = assignment.split_once('=').ok_or_else(without_value)?;
+            spec.set_parameter(file, name, value)?;
+        }
+        Ok(spec)
+    }
+
+    /// Replaces the default value of a parameter. `file` is the name used in errors.
+    pub(crate) fn set_parameter(&mut self, file: &str, name: &str, value: &str) -> Checked {
+        let parameters = &mut self.definitions.parameters;
+        if let Some(default) = parameters.get_mut(name) {
+            value.clone_into(default);
+            return Ok(());
+        }
+        let help = match parameters.is_empty() {
+            true => format!("declare it as `parameters = {{ {name} = \"default\" }}`, and use it as {{{name}}}"),
+            false => allowed_names_help(name, parameters.keys().map(String::as_str).collect()),
+        };
+        Err(SystemFileError::without_location(file, format!("unknown parameter `{name}`"), help))
+    }
+
+    /// Parses and validates a system file. `file` is the name used in errors.
+    fn parse(file: &str, text: &str, path: Option<PathBuf>) -> Checked<SystemSpec> {
+        let document = TomlDocument { file, text };
+        document.check_size()?;
+        let table =
+            DeTable::parse(text).map_err(|error| with_format_help(document.convert_serde_error(&error, None, 0..0)))?;
+        document.check_version(table.get_ref())?;
+        let root = Spanned::new(0..0, DeValue::Table(table.into_inner()));
+        let parser = Parser { document, root: &root };
+        let fields: Fields = parser.deserialize(&root)?;
+        let directory = path.as_deref().and_then(Path::parent);
+        let to_text = |value: toml::Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+        let stem = || Path::new(file).file_stem().unwrap_or_default().to_string_lossy().into_owned();
+        let spec = SystemSpec {
+            name: fields.name.unwrap_or_else(stem),
+            protocol: parser.parse_protocol(directory)?,
+            version_command: fields.version_command,
+            single_node: fields.single_node,
+            expect: fields.expect,
+            election_timeout: fields.election_ms.map(Duration::from_millis),
+            install: fields.install,
+            definitions: PlaceholderDefinitions {
+                parameters: fields.parameters.into_iter().map(|(name, value)| (name, to_text(value))).collect(),
+                lists: fields.lists,
+                initial_leader: fields.initial_leader,
+                // An embedded file must not depend on the working directory.
+                directory: Some(directory.unwrap_or(Path::new(TEMP_DIR)).to_owned()),
+            },
+            programs: fields.process,
+            path,
+        };
+        parser.validate(&spec)?;
+        Ok(spec)
+    }
+}
+
+/// Replaces the general help of the scenario parser.
+fn with_format_help(mut error: SystemFileError) -> SystemFileError {
+    if error.help.as_ref().is_some_and(|help| help.contains("the scenarios shown")) {
+        error.help = Some(FORMAT_HELP.to_owned());
+    }
+    error
+}
+
+/// Returns the entries of a table, or none.
+fn entries<'v, 'a>(
+    table: Option<&'v Value<'a>>,
+) -> impl Iterator<Item = (&'v Spanned<std::borrow::Cow<'a, str>>, &'v Value<'a>)> {
+    table.and_then(|table| table.get_ref().as_table()).into_iter().flatten()
+}
+
+/// Returns the elements of an array, or none.
+fn elements<'v, 'a>(array: Option<&'v Value<'a>>) -> &'v [Value<'a>] {
+    array.and_then(|array| array.get_ref().as_array()).map_or(&[], |array| &array[..])
+}
+
+fn field<'v, 'a>(table: &'v Value<'a>, name: &str) -> Option<&'v Value<'a>> {
+    table.get_ref().get(name)
+}
+
+/// A document whose fields have the right types, unless they are being deserialized.
+struct Parser<'v, 'a> {
+    document: TomlDocument<'a>,
+    root: &'v Value<'a>,
+}
+
+impl<'v, 'a> Parser<'v, 'a> {
+    fn deserialize<T: DeserializeOwned>(&self, value: &Value<'_>) -> Checked<T> {
+        self.document.deserialize(value).map_err(with_format_help)
+    }
+
+    /// Returns an error at the field `name` of `table`, or at the table if it lacks that field.
+    fn error_at<T>(&self, table: &Value<'_>, name: &str, problem: impl Into<String>, help: &str) -> Checked<T> {
+        Err(self.document.error(field(table, name).unwrap_or(table).span(), problem, help))
+    }
+
+    fn protocol(&self) -> &'v Value<'a> {
+        field(self.root, "protocol").expect("the field is required")
+    }
+
+    fn parse_protocol(&self, directory: Option<&Path>) -> Checked<ClientProtocol> {
+        let table = self.protocol();
+        let settings = entries(Some(table)).filter(|(key, _)| key.get_ref() != "kind");
+        let settings = settings.map(|(key, value)| (key.clone(), value.clone())).collect();
+        let settings = &Spanned::new(table.span(), DeValue::Table(settings));
+        match field(table, "kind").and_then(|kind| kind.get_ref().as_str()) {
+            Some("http") => self.deserialize(settings).map(ClientProtocol::Http),
+            Some("etcd") => self.deserialize(settings).map(ClientProtocol::Etcd),
+            Some("redis") => self.deserialize(settings).map(ClientProtocol::Redis),
+            Some("adapter") => {
+                let config: AdapterConfig = self.deserialize(settings)?;
+                let directory = directory.map(|base| base.join(config.directory.clone().unwrap_or_default()));
+                Ok(ClientProtocol::Adapter(AdapterConfig { directory, ..config }))
+            }
+            kind => {
+                let problem =
+                    kind.map_or("the protocol needs a `kind`".into(), |kind| format!("unknown protocol `{kind}`"));
+                let help = allowed_names_help(kind.unwrap_or_default(), vec!["http", "etcd", "redis", "adapter"]);
+                self.error_at(table, "kind", problem, &help)
+            }
+        }
+    }
+
+    fn validate(&self, spec: &SystemSpec) -> Checked {
+        if spec.name.is_empty() {
+            return self.error_at(self.root, "name", "the name is empty", "omit it to use the name of the file");
+        }
+        self.check_range(self.root, "election_ms", 0, MAX_DURATION_MS)?;
+        let placeholders = self.validate_definitions(&spec.definitions)?;
+        let processes = elements(field(self.root, "process"));
+        if processes.is_empty() {
+            return self.error_at(self.root, "process", "a node needs a process", "add a [[process]] with a `command`");
+        }
+        processes.iter().try_for_each(|process| self.validate_process(process, &placeholders))?;
+        for (_, expectation) in entries(field(self.root, "expect")) {
+            let percents = ["unavailable_percent", "inconclusive_percent"];
+            for (tolerance, name) in
+                field(expectation, "tolerate").iter().flat_map(|table| percents.map(|name| (table, name)))
+            {
+                self.check_range(tolerance, name, 0, 100)?;
+            }
+        }
+        let table = self.protocol();
+        ["port", "sentinel"].iter().try_for_each(|name| self.check_range(table, name, 1, u16::MAX.into()))?;
+        self.check_range(table, "lock_session_ms", 1, MAX_DURATION_MS)?;
+        match &spec.protocol {
+            ClientProtocol::Http(http) => self.validate_http(http, &placeholders),
+            ClientProtocol::Etcd(config) if config.lock_session_ms.is_some_and(|ms| ms % 1000 != 0) => {
+                self.error_at(table, "lock_session_ms", "an etcd lease lasts whole seconds", "use a multiple of 1000")
+            }
+            ClientProtocol::Etcd(_) | ClientProtocol::Redis(_) => Ok(()),
+            ClientProtocol::Adapter(config) => self.validate_adapter(config),
+        }
+    }
+
+    /// Checks that the integer `name`, if `table` has it, is within the bounds.
+    fn check_range(&self, table: &Value<'_>, name: &str, min: u64, max: u64) -> Checked {
+        match field(table, name).map(|value| self.deserialize::<u64>(value)).transpose()? {
+            Some(number) if number < min || number > max => {
+                self.error_at(table, name, format!("`{name}` is out of range"), &format!("allowed: {min} to {max}"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Checks the placeholders of a string.
+    fn check_text(&self, text: &Value<'_>, placeholders: &Placeholders) -> Checked {
+        let string = text.get_ref().as_str().unwrap_or_default();
+        if string.contains('\0') {
+            return Err(self.document.error(text.span(), "the text contains a NUL character", "remove it"));
+        }
+        placeholders.expand(string).map(drop).map_err(|UnknownPlaceholder { name, known }| {
+            let allowed = allowed_names_help(&name, known.iter().map(String::as_str).collect());
+            // A file can have many lines.
+            let (span, placeholder) = (text.span(), format!("{{{name}}}"));
+            let start = self.document.text[span.clone()].find(&placeholder).map(|at| span.start + at);
+            let span = start.map_or(span, |start| start..start + placeholder.len());
+            self.document.error(
+                span,
+                format!("unknown placeholder {placeholder}"),
+                allowed + "; write {{ for a literal brace",
+            )
+        })
+    }
+
+    /// Checks the parameters and lists, and returns the placeholders of some node.
+    fn validate_definitions(&self, definitions: &PlaceholderDefinitions) -> Checked<Placeholders> {
+        let layout = ClusterLayout::new(&find_built_in("service").expect("the scenario is embedded"));
+        let placeholders = |definitions: &PlaceholderDefinitions| {
+            definitions.placeholders(HostId(1), &layout, |_| DATA_DIR.to_owned()).expect("the lists are valid")
+        };
+        let built_in = placeholders(&PlaceholderDefinitions::default());
+        for (key, value) in entries(field(self.root, "parameters")) {
+            let (name, placeholder) = (key.get_ref().as_ref(), format!("{{{}}}", key.get_ref()));
+            let is_taken = built_in.expand(&placeholder).is_ok() || OPERATION_PLACEHOLDERS.contains(&name);
+            let (problem, help) = match value.get_ref() {
+                _ if !Placeholders::is_name(name) => ("is not a valid name", "use letters, digits, `-` and `_`".into()),
+                _ if is_taken || definitions.lists.contains_key(name) => {
+                    ("is already a placeholder", "rename it".into())
+                }
+                DeValue::Array(_) | DeValue::Table(_) => ("is not a single value", "use a string or a number".into()),
+                _ if !self.document.text.contains(&placeholder) => {
+                    ("is never used", format!("use it as {placeholder}"))
+                }
+                _ => continue,
+            };
+            return Err(self.document.error(key.span(), format!("the parameter `{name}` {problem}"), help));
+        }
+        let without_lists = placeholders(&PlaceholderDefinitions { lists: BTreeMap::new(), ..definitions.clone() });
+        for (key, item) in entries(field(self.root, "lists")) {
+            if !Placeholders::is_name(key.get_ref()) {
+                return Err(self.document.error(
+                    key.span(),
+                    "invalid name of a list",
+                    "use letters, digits, `-` and `_`",
+                ));
+            }
+            self.check_text(item, &without_lists)?;
+        }
+        Ok(placeholders(definitions))
+    }
+
+    fn check_command(&self, table: &Value<'_>) -> Checked {
+        match elements(field(table, "command")).first().and_then(|program| program.get_ref().as_str()) {
+            None | Some("") => {
+                self.error_at(table, "command", "no program", r#"write command = ["./server", "--flag"]"#)
+            }
+            Some(_) => Ok(()),
+        }
+    }
+
+    fn validate_process(&self, process: &Value<'_>, placeholders: &Placeholders) -> Checked {
+        self.check_command(process)?;
+        self.check_range(process, "after_ms", 0, MAX_DURATION_MS)?;
+        let words = ["command", "follower_args"].into_iter().flat_map(|name| elements(field(process, name)));
+        let values = ["env", "files"].into_iter().flat_map(|name| entries(field(process, name))).map(|(_, text)| text);
+        words.chain(values).try_for_each(|text| self.check_text(text, placeholders))?;
+        let find_key = |table, is_invalid: fn(&str) -> bool| {
+            entries(field(process, table)).map(|(key, _)| key).find(|key| is_invalid(key.get_ref()))
+        };
+        if let Some(key) = find_key("env", |name| name.is_empty() || name.contains(['=', '\0'])) {
+            return Err(self.document.error(
+                key.span(),
+                "invalid name of a variable",
+                r#"write env = { NAME = "value" }"#,
+            ));
+        }
+        if let Some(key) = find_key("files", |name| ["", ".", ".."].contains(&name) || name.contains(['/', '\0'])) {
+            let help = "use a name without a path; the file is created in the data directory";
+            return Err(self.document.error(key.span(), format!("invalid file name `{}`", key.get_ref()), help));
+        }
+        Ok(())
+    }
+
+    fn validate_adapter(&self, config: &AdapterConfig) -> Checked {
+        let table = self.protocol();
+        self.check_command(table)?;
+        if config.model == DataModel::Queue && config.lock_session_ms.is_some() {
+            return self.error_at(table, "model", "a queue has no locks", "remove `model` or `lock_session_ms`");
+        }
+        match config.directory.as_ref().filter(|directory| !directory.is_dir()) {
+            Some(directory) => {
+                let problem = format!("{} is not a directory", directory.display());
+                self.error_at(table, "directory", problem, "the path is relative to the system file")
+            }
+            None => Ok(()),
+        }
+    }
+
+    fn validate_http(&self, http: &HttpSpec, placeholders: &Placeholders) -> Checked {
+        let key = Key(0);
+        self.check_statuses(self.protocol(), "refused", &mut Vec::new())?;
+        for (name, op, unused_fields) in [
+            ("get", Op::Get { key }, &["mismatch"][..]),
+            ("put", Op::Put { key, value: 1 }, &["absent", "mismatch", "value"]),
+            ("delete", Op::Delete { key }, &["mismatch", "value"]),
+            ("cas", Op::Cas { key, expected: Some(1), new: 2 }, &["value"]),
+        ] {
+            let Some((table, template)) = field(self.protocol(), name).zip(http.template(op)) else { continue };
+            if let Some(unused) = unused_fields.iter().find(|unused| field(table, unused).is_some()) {
+                return self.error_at(table, unused, format!("`{unused}` does not apply to a {name}"), "remove it");
+            }
+            let mut seen = http.refused.clone();
+            ["ok", "absent", "mismatch"].iter().try_for_each(|list| self.check_statuses(table, list, &mut seen))?;
+            self.validate_request(table, http, template, op, &with_operation(placeholders.clone(), op))?;
+        }
+        Ok(())
+    }
+
+    /// Checks a list of status codes, none of which may be in `seen`, and adds them to it.
+    fn check_statuses(&self, table: &Value<'_>, name: &str, seen: &mut Vec<u16>) -> Checked {
+        for element in elements(field(table, name)) {
+            let status: u16 = self.deserialize(element)?;
+            let (problem, help) = match status {
+                ..200 | 600.. => ("is not the status code of a response", "allowed: 200 to 599"),
+                _ if seen.contains(&status) => ("is listed twice", "give each status code one meaning"),
+                _ => {
+                    seen.push(status);
+                    continue;
+                }
+            };
+            return Err(self.document.error(element.span(), format!("{status} {problem}"), help));
+        }
+        Ok(())
+    }
+
+    fn validate_request(
+        &self,
+        table: &Value<'_>,
+        http: &HttpSpec,
+        template: &RequestTemplate,
+        op: Op,
+        placeholders: &Placeholders,
+    ) -> Checked {
+        let headers = entries(field(self.protocol(), "headers")).map(|(_, value)| value);
+        let texts = ["url", "body", "value"].into_iter().filter_map(|name| field(table, name));
+        texts.chain(headers).try_for_each(|text| self.check_text(text, placeholders))?;
+        let example = r#"write, for example, url = "http://{address}:8080/keys/{key}""#;
+        let url = match http.build_request(template, op, placeholders) {
+            Ok((_, url)) => url,
+            Err(("headers", problem)) => return self.error_at(self.protocol(), "headers", problem, FORMAT_HELP),
+            Err(("url", problem)) => return self.error_at(table, "url", problem, example),
+            Err((name, problem)) => return self.error_at(table, name, problem, FORMAT_HELP),
+        };
+        let is_node = |name| placeholders.expand(name).is_ok_and(|node| Some(node.as_str()) == url.host());
+        if !["{address}", "{node}", "{first}"].into_iter().any(is_node) {
+            return self.error_at(table, "url", "the host of the URL is not a node", example);
+        }
+        let sent = [template.url.as_str(), template.body.as_deref().unwrap_or("{value}")];
+        let sent = sent.into_iter().chain(http.headers.values().map(String::as_str)).collect::<String>();
+        let is_missing = |name: &String| placeholders.expand(name).is_ok() && !sent.contains(name);
+        if let Some(missing) = OPERATION_PLACEHOLDERS.map(|name| format!("{{{name}}}")).into_iter().find(is_missing) {
+            return self.error_at(table, "url", format!("the request lacks {missing}"), "add it to `url` or `body`");
+        }
+        if template.value.as_ref().is_some_and(|pointer| !pointer.starts_with('/')) {
+            let help = r#"for the body {"data": {"value": 7}}, write value = "/data/value""#;
+            return self.error_at(table, "value", "`value` is not a JSON pointer", help);
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,208 @@
+//! Runs a system file as a service. The programs of each node are simulated processes.
+
+use crate::SystemFileError;
+use crate::clients::{self, LocalBoxFuture, StoreClient, StoreClients};
+use crate::role_monitor::RoleMonitor;
+use crate::simulated_hosts::SimulatedHosts;
+use crate::spec::SystemSpec;
+use schism::check::format_seconds;
+use schism::harness::{CallRequest, CallResult, ClusterLayout, Consistency, KeyValue, Service, run_target_for_service};
+use schism::host::Host;
+use schism::kv::{Op, Response};
+use schism::run::system_registry::{ExternalProgram, SystemDescriptor, SystemInstance};
+use schism::run::{RunTarget, System, SystemError};
+use schism::scenario::stores::SYSTEM_FILES;
+use schism::scenario::{Scenario, is_system_file};
+use schism::systems::{Deployment, SystemProperties};
+use std::cell::OnceCell;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::Mutex;
+
+/// The interval between status requests to each node. Each request costs the node dozens of system calls.
+const STATUS_INTERVAL: Duration = Duration::from_millis(250);
+/// The maximum delay before a node's programs start. Real nodes never start at the same instant. If they did, each etcd
+/// node would wait a second for each of the others, which listen but do not respond yet.
+const MAX_START_DELAY_MS: u64 = 100;
+/// The interval between pings of a client host's adapter, and their timeout. A simulated process never waits for a CPU.
+const PING_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Registers the embedded system files by name, and lets the command line name any other by its path.
+///
+/// # Panics
+/// Panics if an embedded file is invalid, which the test suite rules out.
+pub fn register_systems() {
+    System::register(SYSTEM_FILES.iter().map(|(name, _)| load_system(name).expect("embedded systems are valid")));
+    System::register_program_resolver(|name| is_system_file(name).then(|| load_system(name)));
+}
+
+/// Loads a system. It keeps `name`, so that other processes and printed commands can find it again.
+fn load_system(name: &str) -> Result<System, SystemError> {
+    let spec = SystemSpec::load(name).map_err(|error| SystemError::InvalidFile(error.to_plain_text()))?;
+    let expectations = spec.expect.clone();
+    let factory = move |scenario: &Scenario, _: &Deployment| {
+        let service = SystemFile { spec: spec.clone(), run: OnceCell::new() };
+        let RunTarget { cluster, checker, .. } = run_target_for_service(&spec.name, service, scenario);
+        SystemInstance { cluster, checker }
+    };
+    Ok(System::new(Box::leak(Box::new(SystemDescriptor {
+        name: name.to_owned().leak(),
+        factory: Box::leak(Box::new(factory)),
+        expectations_from: None,
+        // Only a run shows whether the programs start, and it reports the error itself.
+        program: Some(ExternalProgram { check_starts: &|| Ok(()), expectations }),
+    }))))
+}
+
+/// The service that a system file describes, for one run.
+pub struct SystemFile {
+    spec: SystemSpec,
+    run: OnceCell<RunState>,
+}
+
+struct RunState {
+    clients: StoreClients,
+    monitor: RoleMonitor,
+    /// The time at which the nodes first formed a cluster.
+    ready_ns: OnceCell<u64>,
+}
+
+/// The start of the store client on a client host, until it has completed. It outlives an attempt that times out.
+#[derive(Default)]
+struct ClientStart(OnceCell<Mutex<Option<LocalBoxFuture<'static, ()>>>>);
+
+impl SystemFile {
+    /// Loads the system file at `path`, or a built-in one such as `etcd`. In a test, a relative path starts at the
+    /// package root.
+    ///
+    /// # Errors
+    /// Returns an error with the line and a remedy if the file is unreadable or invalid.
+    pub fn load(path: &str) -> Result<SystemFile, SystemFileError> {
+        Ok(SystemFile { spec: SystemSpec::load(path)?, run: OnceCell::new() })
+    }
+
+    /// Replaces the default value of a parameter, as `--set NAME=VALUE` does.
+    ///
+    /// # Errors
+    /// Returns an error if the file does not declare this parameter.
+    pub fn with_parameter(mut self, name: &str, value: &str) -> Result<SystemFile, SystemFileError> {
+        self.spec.set_parameter(&self.spec.name.clone(), name, value)?;
+        Ok(self)
+    }
+
+    fn run_state(&self, host: &Host) -> &RunState {
+        self.run.get_or_init(|| {
+            let layout = ClusterLayout::from_host(host);
+            self.spec.check_node_count(&layout).unwrap_or_else(|reason| host.sim_state().abort(reason));
+            let clients = StoreClients::new(&self.spec, &layout, Rc::new(SimulatedHosts));
+            let monitor = RoleMonitor::new(clients.store.clone(), layout.nodes().into_iter());
+            RunState { clients, monitor, ready_ns: OnceCell::new() }
+        })
+    }
+}
+
+impl Service for SystemFile {
+    type Model = KeyValue;
+
+    fn model(&self) -> KeyValue {
+        KeyValue
+    }
+
+    fn consistency(&self) -> Consistency<KeyValue> {
+        clients::consistency(&self.spec.protocol)
+    }
+
+    fn properties(&self) -> SystemProperties {
+        self.spec.properties()
+    }
+
+    /// Starts the programs of a node, and then monitors it.
+    async fn run_node(self: Arc<Self>, host: Host) {
+        let (RunState { monitor, ready_ns, .. }, sim_state) = (self.run_state(&host), host.sim_state());
+        self.spec.path.iter().for_each(|path| sim_state.record_program(path));
+        monitor.forget(host.id());
+        host.sleep(Duration::from_millis(host.random_below(MAX_START_DELAY_MS))).await;
+        for program in self.spec.programs() {
+            let node = host.clone();
+            host.spawn(async move { program.run(&node).await });
+        }
+        if !self.spec.protocol.reports_roles() {
+            return;
+        }
+        start_client(&*monitor.store, &host).await;
+        loop {
+            tokio::time::sleep(STATUS_INTERVAL).await;
+            monitor.poll(sim_state, host.id()).await;
+            check_health(&*monitor.store, &host);
+            if ready_ns.get().is_none() && monitor.describe_unready().is_none() {
+                ready_ns.get_or_init(|| host.now_ns());
+            }
+        }
+    }
+
+    async fn call(&self, client: &Host, call: CallRequest<'_, Op>) -> CallResult<Response> {
+        let clients = &self.run_state(client).clients;
+        let start = client.run_local::<ClientStart>();
+        let new_start = || Mutex::new(Some(Box::pin(start_and_watch(clients.store.clone(), client.clone())) as _));
+        let mut pending = start.0.get_or_init(new_start).lock().await;
+        if let Some(future) = &mut *pending {
+            future.await;
+        }
+        *pending = None;
+        drop(pending);
+        let result = clients.call(client, call).await;
+        check_health(&*clients.store, client);
+        result
+    }
+
+    fn adapt_operation(&self, op: Op) -> Op {
+        clients::adapt_operation(&self.spec.protocol, op)
+    }
+
+    fn describe_unready(&self, at_ns: u64) -> Option<String> {
+        let RunState { monitor, ready_ns, .. } = self.run.get()?;
+        let problem = match ready_ns.get() {
+            _ if !self.spec.protocol.reports_roles() => monitor.store.describe_unserved()?,
+            None => monitor.describe_unready().unwrap_or_default() + "; start the faults later if it is only slow",
+            Some(ready_ns) if *ready_ns <= at_ns => return None,
+            Some(ready_ns) => {
+                return Some(format!(
+                    "the cluster was not ready when the first fault started at {}, but only at {}; start the faults \
+                     later (`at_ms`, or `start_ms` of the nemesis), or make the system start faster",
+                    format_seconds(at_ns),
+                    format_seconds(*ready_ns)
+                ));
+            }
+        };
+        Some(format!(
+            "the cluster never became ready: {problem}; check the system file and the output of its programs \
+             (SCHISM_PROCESS_LOG=output)"
+        ))
+    }
+}
+
+/// Ends the run without a verdict if the client itself has failed, so that the store is not blamed.
+fn check_health(store: &dyn StoreClient, host: &Host) {
+    store.check_health().unwrap_or_else(|error| host.sim_state().abort(error.to_string()));
+}
+
+/// Starts the store client on `host`. If that fails, this waits for the end of the run.
+async fn start_client(store: &dyn StoreClient, host: &Host) {
+    if let Err(error) = store.start(&[host.id()]).await {
+        host.sim_state().abort(error.to_string());
+        std::future::pending().await
+    }
+}
+
+/// Starts the store client on a client host, and keeps pinging it. Otherwise, an adapter that hangs would look like a
+/// store that never recovers.
+async fn start_and_watch(store: Rc<dyn StoreClient>, host: Host) {
+    start_client(&*store, &host).await;
+    host.clone().spawn(async move {
+        while store.ping(host.id(), PING_INTERVAL).await.is_ok() {
+            tokio::time::sleep(PING_INTERVAL).await;
+        }
+        check_health(&*store, &host);
+    });
+}

@@ -1,0 +1,55 @@
+//! The hosts of store clients in a simulation: simulated sockets, and adapters that run as simulated processes.
+
+use crate::clients::adapter::{AdapterPipes, python_path};
+use crate::clients::{ByteStream, ClientHosts, LocalBoxFuture};
+use crate::spec::AdapterConfig;
+use schism::executor::host_task::current_host;
+use schism::net::TcpStream;
+use schism::network::ip_address::host_address;
+use schism::scenario::stores::PYTHON_MODULES;
+use schism::trace::HostId;
+use schism_process::{Command, TEMP_DIR};
+use std::io;
+use std::net::SocketAddr;
+use std::path::Path;
+
+/// The simulated hosts. Each method acts on the host of the calling task.
+pub(crate) struct SimulatedHosts;
+
+impl ClientHosts for SimulatedHosts {
+    fn connect(&self, _from: HostId, to: HostId, port: u16) -> LocalBoxFuture<'_, io::Result<Box<dyn ByteStream>>> {
+        Box::pin(
+            async move { Ok(Box::new(TcpStream::connect(SocketAddr::from((host_address(to), port))).await?) as _) },
+        )
+    }
+
+    fn spawn(&self, task: LocalBoxFuture<'static, ()>) {
+        current_host().spawn(task);
+    }
+
+    /// The adapter does not use the data directory, so disk faults do not affect it.
+    fn start_adapter(&self, _host: HostId, config: &AdapterConfig) -> io::Result<AdapterPipes> {
+        let dir = config.directory.as_deref().unwrap_or(Path::new(TEMP_DIR));
+        let mut command = build_command(&config.command, dir)?.current_dir(dir).piped();
+        for (name, source) in PYTHON_MODULES {
+            command = command.file(format!("{TEMP_DIR}/{name}.py"), *source);
+        }
+        // Python looks for the user's packages in the home directory.
+        let home = std::env::var("HOME").unwrap_or_else(|_| TEMP_DIR.to_owned());
+        let command = command.env("HOME", home).env("PYTHONPATH", python_path(Path::new(TEMP_DIR)));
+        let mut child = command.spawn(&current_host());
+        Ok(AdapterPipes {
+            input: Box::new(child.stdin.take().expect("stdin is piped")),
+            output: Box::new(child.stdout.take().expect("stdout is piped")),
+            read_stderr: Box::new(move || child.output()),
+        })
+    }
+}
+
+/// Returns the command for a program and its arguments. A relative path is relative to `dir`.
+fn build_command(words: &[String], dir: &Path) -> io::Result<Command> {
+    let name = &words[0];
+    let not_found = |_| io::Error::new(io::ErrorKind::NotFound, format!("program `{name}` not found"));
+    let program = which::which_in(name, std::env::var_os("PATH"), dir).map_err(not_found)?;
+    Ok(Command::new(program).args(&words[1..]))
+}

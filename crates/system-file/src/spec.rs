@@ -1,0 +1,172 @@
+//! The contents of a system file.
+
+use crate::http_spec::HttpSpec;
+use schism::harness::{ClusterLayout, PlaceholderDefinitions, Program};
+use schism::scenario::{Scenario, SystemExpectation};
+use schism::systems::{ExecutorRequirement, Observability, PromisedConsistency, SystemCapabilities, SystemProperties};
+use serde::Deserialize;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// A validated system file. `docs/reference/system-files.md` describes its fields.
+#[derive(Debug, Clone)]
+pub struct SystemSpec {
+    /// The name used in outcomes of runs on the wall clock.
+    pub name: String,
+    /// The absolute path of the file, unless it is embedded.
+    pub path: Option<PathBuf>,
+    /// The client protocol.
+    pub protocol: ClientProtocol,
+    /// The command that prints the version. If it is empty, the first program is run with `--version`.
+    pub version_command: Vec<String>,
+    /// Whether the system is a single server, which requires a scenario with one node.
+    pub single_node: bool,
+    /// The expected results by scenario name.
+    pub expect: BTreeMap<String, SystemExpectation>,
+    pub(crate) election_timeout: Option<Duration>,
+    pub(crate) install: Option<String>,
+    pub(crate) definitions: PlaceholderDefinitions,
+    pub(crate) programs: Vec<Program>,
+}
+
+/// The client protocol of a store.
+#[derive(Debug, Clone)]
+pub enum ClientProtocol {
+    /// HTTP requests that the file describes.
+    Http(Box<HttpSpec>),
+    /// The etcd v3 API, through its JSON gateway.
+    Etcd(EtcdConfig),
+    /// The Redis protocol.
+    Redis(RedisConfig),
+    /// Any protocol, through an external client program.
+    Adapter(AdapterConfig),
+}
+
+/// The settings of the etcd client.
+#[derive(Debug, Clone, Copy, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct EtcdConfig {
+    /// The client port.
+    pub port: u16,
+    /// Whether reads are `serializable`, that is, served from the node's local state without a quorum.
+    #[serde(default)]
+    pub local_reads: bool,
+    /// The lock session timeout, as in [`AdapterConfig`]. It must be a whole number of seconds.
+    pub lock_session_ms: Option<u64>,
+}
+
+/// The settings of the Redis client.
+#[derive(Debug, Clone, Copy, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RedisConfig {
+    /// The server's port.
+    pub port: u16,
+    /// The port of the Sentinel on each node, which clients query for the leader. If absent, clients use the node
+    /// directly.
+    pub sentinel: Option<u16>,
+}
+
+/// A client program that reads operations and writes their outcomes as JSON lines.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct AdapterConfig {
+    /// The program and its arguments.
+    pub command: Vec<String>,
+    /// The command that installs the adapter's dependencies, shown if the adapter does not start.
+    pub install: Option<String>,
+    /// The working directory, relative to the system file. Defaults to the directory of that file.
+    pub directory: Option<PathBuf>,
+    /// The data type, which determines the operations.
+    #[serde(default)]
+    pub model: DataModel,
+    /// The lock session timeout, in milliseconds of inactivity. If set, clients acquire and release a single lock
+    /// instead of reading and writing keys.
+    pub lock_session_ms: Option<u64>,
+    /// Settings that are passed to the adapter unchanged.
+    #[serde(default)]
+    pub settings: serde_json::Map<String, serde_json::Value>,
+}
+
+/// The data type that a store implements.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum DataModel {
+    /// A key-value store that supports get, put, delete and compare-and-set.
+    #[default]
+    Kv,
+    /// One FIFO queue.
+    Queue,
+}
+
+impl ClientProtocol {
+    /// Returns the session timeout if clients contend for a lock.
+    pub fn lock_session(&self) -> Option<Duration> {
+        match self {
+            ClientProtocol::Etcd(EtcdConfig { lock_session_ms, .. })
+            | ClientProtocol::Adapter(AdapterConfig { lock_session_ms, .. }) => {
+                lock_session_ms.map(Duration::from_millis)
+            }
+            ClientProtocol::Http(_) | ClientProtocol::Redis(_) => None,
+        }
+    }
+
+    /// Returns `true` if the client can ask a node whether it is the leader.
+    pub(crate) fn reports_roles(&self) -> bool {
+        !matches!(self, ClientProtocol::Http(_))
+    }
+}
+
+impl SystemSpec {
+    /// Returns the programs of a node, in start order.
+    pub fn programs(&self) -> Vec<Program> {
+        // Any program of a node may use any of its files.
+        let files: BTreeMap<_, _> = self.programs.iter().flat_map(|program| program.files.clone()).collect();
+        let complete = |mut program: Program| {
+            (program.files, program.install) = (files.clone(), self.install.clone());
+            program.definitions = self.definitions.clone();
+            program
+        };
+        self.programs.iter().cloned().map(complete).collect()
+    }
+
+    /// Returns the properties of the system.
+    pub fn properties(&self) -> SystemProperties {
+        SystemProperties {
+            consistency: PromisedConsistency::Linearizable,
+            is_available_with_majority: false,
+            // Roles are polled, and a store's term need not be a Raft term.
+            has_unique_terms: false,
+            must_fail_over: self.protocol.reports_roles() && !self.single_node,
+            deduplicates_requests: false,
+            capabilities: SystemCapabilities { disks: true, members: false, leader: true },
+            observability: Observability::Events,
+            executor: ExecutorRequirement::Fast,
+            election_timeout: self.election_timeout,
+            append_timeout: None,
+        }
+    }
+
+    /// Checks that the system can run with the nodes of `layout`.
+    ///
+    /// # Errors
+    /// Returns a message with a remedy if a single server would need several nodes.
+    pub fn check_node_count(&self, layout: &ClusterLayout) -> Result<(), String> {
+        match layout.nodes().len() {
+            nodes @ 2.. if self.single_node => Err(format!(
+                "{} is a single server, but the scenario has {nodes} nodes; use a scenario with one node",
+                self.name
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns a copy of `scenario` with this system's expected results.
+    pub fn with_expectations(&self, scenario: &Scenario) -> Scenario {
+        let mut scenario = scenario.clone();
+        if let Some(expectation) = self.expect.get(&scenario.name) {
+            scenario.expect.insert(self.name.clone(), expectation.clone());
+        }
+        scenario
+    }
+}

@@ -1,0 +1,235 @@
+//! The `real` command, which runs a scenario against real processes.
+
+use super::power_loss_command::PowerArgs;
+use super::{outage_table, resolve_system, run_with_progress};
+use crate::{CrashModelArg, DeliveryLag, DiskFaultStats, RealRun};
+use clap::{ArgMatches, Args, Command, FromArgMatches, Subcommand};
+use schism::report::html::render_html_report;
+use schism::report::json_lines;
+use schism::rng::seed_range::SeedRange;
+use schism::run;
+use schism_cli::help::example;
+use schism_cli::output_file_errors::DeferredWriteErrors;
+use schism_cli::overwrite_guard::ensure_no_overwrite;
+use schism_cli::report::RunReport;
+use schism_cli::report::system_comparison::ComparisonReport;
+use schism_cli::report::text_timeline;
+use schism_cli::{CliError, CommandStatus, ScenarioArgs, SeedArg, Terminal, comparison_exit, recording_files};
+use schism_viewer::Program;
+use std::path::PathBuf;
+
+/// A node that cannot start exits once a second, so only the first exits are printed.
+const MAX_EXITS_SHOWN: usize = 3;
+
+/// The arguments of `real`: a single run or a subcommand.
+pub enum RealArgs {
+    /// A single run.
+    Run(Box<RealRunArgs>),
+    /// A subcommand.
+    Subcommand(RealSubcommand),
+}
+
+/// The subcommands of `real`.
+#[derive(Subcommand)]
+pub enum RealSubcommand {
+    /// Run several systems in turn under the same faults and workload, and compare them
+    #[command(after_help = example("real compare split-brain --systems etcd,redis-sentinel"))]
+    Compare(RealCompareArgs),
+    /// Inject power losses into real stores and report the acknowledged writes that they lose
+    #[command(after_help = example("real power --systems etcd,redis --seeds 3"))]
+    Power(PowerArgs),
+}
+
+/// Arguments of a single run.
+#[derive(Args)]
+pub struct RealRunArgs {
+    #[command(flatten)]
+    scenario: ScenarioArgs,
+    /// Store to run (etcd, redis-sentinel, mongodb, nats, postgres, ...; see `list`), or the path of a system file
+    #[arg(long = "system", value_name = "NAME|FILE", default_value = "etcd")]
+    system_arg: String,
+    #[command(flatten)]
+    seed: SeedArg,
+    /// Crash model, which determines the unsynced data that a power loss discards
+    #[arg(long, value_enum, default_value_t)]
+    crash_model: CrashModelArg,
+    /// Also print a timeline of the run
+    #[arg(long)]
+    timeline: bool,
+    /// Write a self-contained HTML report of the run to FILE
+    #[arg(long, value_name = "FILE")]
+    html: Option<PathBuf>,
+}
+
+/// Arguments of `real compare`.
+#[derive(Args)]
+pub struct RealCompareArgs {
+    #[command(flatten)]
+    scenario: ScenarioArgs,
+    /// Comma-separated system names or paths, as for `real --system`
+    #[arg(long, value_delimiter = ',', value_name = "NAME|FILE,...", default_value = "etcd,redis-sentinel")]
+    systems: Vec<String>,
+    #[command(flatten)]
+    seed: SeedArg,
+    /// Run each of these seeds and print a Markdown table of write outages and leader overlaps by fault
+    #[arg(long, conflicts_with_all = ["seed", "verbose", "html"])]
+    seeds: Option<SeedRange>,
+    /// Crash model, which determines the unsynced data that a power loss discards
+    #[arg(long, value_enum, default_value_t)]
+    crash_model: CrashModelArg,
+    /// Show all metrics, certificates and faults
+    #[arg(long, short)]
+    verbose: bool,
+    /// Write a self-contained HTML report of the comparison to FILE
+    #[arg(long, value_name = "FILE")]
+    html: Option<PathBuf>,
+}
+
+// `Args` is implemented manually because the scenario argument is required for a single run but not for the
+// subcommands. The derive macro cannot express this.
+impl Args for RealArgs {
+    fn augment_args(command: Command) -> Command {
+        let about = command.get_about().cloned();
+        let command = RealSubcommand::augment_subcommands(RealRunArgs::augment_args(command));
+        let command = command.args_conflicts_with_subcommands(true).subcommand_negates_reqs(true);
+        command.about(about.unwrap_or_default())
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        Self::augment_args(command)
+    }
+}
+
+impl FromArgMatches for RealArgs {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<RealArgs, clap::Error> {
+        match matches.subcommand() {
+            Some(_) => RealSubcommand::from_arg_matches(matches).map(RealArgs::Subcommand),
+            None => Ok(RealArgs::Run(Box::new(RealRunArgs::from_arg_matches(matches)?))),
+        }
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        *self = Self::from_arg_matches(matches)?;
+        Ok(())
+    }
+}
+
+impl RealArgs {
+    /// Runs the command, prints the results and returns whether they were as expected.
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
+        match self {
+            RealArgs::Run(args) => args.run(terminal),
+            RealArgs::Subcommand(RealSubcommand::Compare(compare)) => compare.run(terminal),
+            RealArgs::Subcommand(RealSubcommand::Power(power)) => power.run(terminal),
+        }
+    }
+}
+
+/// Prints the router's delivery lag, the scheduling delay and the notes on faults.
+fn print_run_notes(real: &RealRun, terminal: &mut Terminal) -> Result<(), CliError> {
+    let DeliveryLag { packets, median_ns, p99_ns } = real.delivery_lag;
+    let ms = |ns: u64| ns as f64 / 1e6;
+    terminal.print_note(&format!(
+        "routed: {packets} packets, delivered late by {:.3} ms (median) and {:.3} ms (99th percentile)",
+        ms(median_ns),
+        ms(p99_ns)
+    ))?;
+    let (delay_ns, length_ns) = real.scheduling_delay.during(&(0..u64::MAX));
+    let percent = delay_ns * 100 / length_ns.max(1);
+    terminal.print_note(&format!("load: processes waited for a CPU for {percent} % of the run"))?;
+    print_fault_notes(real, terminal)
+}
+
+/// Prints the skipped faults, the disk statistics and any restarts.
+fn print_fault_notes(real: &RealRun, terminal: &mut Terminal) -> Result<(), CliError> {
+    real.skipped_faults.iter().try_for_each(|message| terminal.print_note(&format!("skipped: {message}")))?;
+    let Some(DiskFaultStats { crash_model, power_losses, lost_writes, lost_names, exits }) = &real.disks else {
+        return Ok(());
+    };
+    terminal.print_note(&format!(
+        "disks: {power_losses} power losses discarded {lost_writes} unsynced writes and {lost_names} directory \
+         entries; unsynced data is lost {}",
+        crash_model.description()
+    ))?;
+    exits.iter().take(MAX_EXITS_SHOWN).try_for_each(|summary| terminal.print_note(&format!("restarted: {summary}")))?;
+    match exits.len().saturating_sub(MAX_EXITS_SHOWN) {
+        0 => Ok(()),
+        more => terminal.print_note(&format!("restarted: {more} more times")),
+    }
+}
+
+impl RealRunArgs {
+    fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
+        let (scenario, system) = (self.scenario.load()?, resolve_system(&self.system_arg)?);
+        ensure_no_overwrite([&self.scenario.scenario, &self.system_arg], &[("--html", &self.html)])?;
+        let seed = self.seed.resolve(&scenario);
+        let real =
+            run_with_progress(&self.scenario.run_options(), &scenario, &system, seed, self.crash_model, terminal)?;
+        let run = &real.run;
+        let mut write_errors = DeferredWriteErrors::default();
+        terminal.print_report(&RunReport(run))?;
+        if self.timeline && !terminal.json {
+            terminal
+                .print(&format!("\n{}", text_timeline::render_timeline(std::slice::from_ref(run), terminal.style)))?;
+        }
+        print_run_notes(&real, terminal)?;
+        if let Some(path) = &self.html {
+            let scenario = recording_files::portable_scenario_arg(&self.scenario.scenario);
+            let spec = recording_files::portable_scenario_arg(&self.system_arg);
+            let command = Program::REAL.command_line(&format!("real {scenario} --system {spec} --seed {seed}"));
+            let page = render_html_report(std::slice::from_ref(run), None, &command);
+            write_errors.warn_on_error(
+                recording_files::write_html_report(&page, path, terminal),
+                "choose another file with --html",
+            )?;
+        }
+        if terminal.json {
+            real.disks.iter().try_for_each(|disks| terminal.line(&json_lines::to_json_line("disks", disks)))?;
+        }
+        Ok(write_errors.final_status(run.outcome.verdict.into()))
+    }
+}
+
+impl RealCompareArgs {
+    fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
+        let mut scenario = self.scenario.load()?;
+        let systems = self.systems.iter().map(|name| resolve_system(name)).collect::<Result<Vec<_>, _>>()?;
+        ensure_no_overwrite(self.systems.iter().chain([&self.scenario.scenario]), &[("--html", &self.html)])?;
+        if let Some(seeds) = self.seeds {
+            return outage_table::print_outage_table(
+                &self.scenario.run_options(),
+                &scenario,
+                &systems,
+                seeds,
+                self.crash_model,
+                terminal,
+            );
+        }
+        let (mut runs, seed) = (Vec::new(), self.seed.resolve(&scenario));
+        for system in &systems {
+            scenario = system.spec.with_expectations(&scenario);
+            let real =
+                run_with_progress(&self.scenario.run_options(), &scenario, system, seed, self.crash_model, terminal)?;
+            let version = real.run.outcome.system_version.as_deref().unwrap_or_default();
+            terminal.print_note(&format!("{}: {version}", system.spec.name))?;
+            print_fault_notes(&real, terminal)?;
+            runs.push(real.run);
+        }
+        let comparison = run::compare::compare_runs(&scenario, runs);
+        let mut write_errors = DeferredWriteErrors::default();
+        terminal.print_report(&ComparisonReport { comparison: &comparison, verbose: self.verbose })?;
+        if let Some(path) = &self.html {
+            let names: Vec<String> =
+                self.systems.iter().map(|name| recording_files::portable_scenario_arg(name)).collect();
+            let scenario_arg = recording_files::portable_scenario_arg(&self.scenario.scenario);
+            let command = Program::REAL
+                .command_line(&format!("real compare {scenario_arg} --systems {} --seed {seed}", names.join(",")));
+            let page = render_html_report(&comparison.runs, Some(&comparison), &command);
+            write_errors.warn_on_error(
+                recording_files::write_html_report(&page, path, terminal),
+                "choose another file with --html",
+            )?;
+        }
+        Ok(write_errors.final_status(comparison_exit(&comparison)))
+    }
+}

@@ -1,0 +1,27 @@
+//! The error type for runs on real processes.
+
+use schism_system_file::clients::ClientFailure;
+use std::io;
+
+/// An error that prevents a run on real processes.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum RealRunError {
+    /// The kernel or the distribution does not allow this user to create namespaces.
+    #[error("{0}")]
+    NamespacesForbidden(String),
+    /// The network could not be set up.
+    #[error("cannot set up the network: {0}")]
+    Network(io::Error),
+    /// A node process could not be started or exited unexpectedly.
+    #[error("{0}")]
+    Node(String),
+    /// A client failed.
+    #[error(transparent)]
+    Client(#[from] ClientFailure),
+    /// The cluster did not become ready.
+    #[error("the cluster did not become ready: {0}")]
+    NotReady(String),
+    /// The harness failed.
+    #[error("{0}")]
+    Harness(String),
+}

@@ -1,0 +1,38 @@
+//! Runs a system file as real processes on the wall clock, with the simulator's fault schedule, workload and checks. This
+//! checks the results of the simulator. Linux only. See `docs/guides/wall-clock.md`.
+//!
+//! * [`cli`]: the `real` command.
+//! * `run_launcher`: starts the supervisor in its own namespaces and collects the result.
+//! * `supervisor`: the process that owns a run.
+//! * `run_driver`: applies the fault schedule in wall-clock time.
+//! * `real_hosts`, `running_store`: the sockets and adapters of the clients, and the service that they call.
+//! * `scheduling_delay`: measures how long the processes wait for a CPU.
+//! * `overload`: makes a run inconclusive if that delay can explain its failure.
+//! * `run_clock`: the clock of a run.
+//! * `network_namespaces`: the network namespace of a host.
+//! * `packet_router`: forwards packets according to the simulator's links and faults.
+//! * `node_processes`: node processes.
+//! * `disk_faults`: the nodes' storage in scenarios with disk faults.
+//! * `unsupported_faults`: faults that have no effect on real processes.
+//! * `error`: the error type.
+#![cfg(target_os = "linux")]
+
+pub mod cli;
+mod disk_faults;
+mod error;
+mod network_namespaces;
+mod node_processes;
+mod overload;
+mod packet_router;
+mod real_hosts;
+mod run_clock;
+mod run_driver;
+mod run_launcher;
+mod running_store;
+mod scheduling_delay;
+mod supervisor;
+mod unsupported_faults;
+
+use disk_faults::{CrashModelArg, DiskFaultStats};
+use packet_router::DeliveryLag;
+use run_launcher::{NamedStore, RealRun, run_on_real_processes};

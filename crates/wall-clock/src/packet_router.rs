@@ -1,0 +1,324 @@
+//! Forwards IP packets between TUN devices, using the simulator's links and faults.
+//!
+//! Each packet is treated as a datagram on a [`link`](schism::network::link_model). The router never retransmits, and
+//! leaves that to the kernels at both ends. To select packets for per-message faults, the router numbers them
+//! separately for each message kind, link and direction.
+
+use super::network_namespaces::MTU;
+use super::run_clock::monotonic_ns;
+use rustix::event::epoll::{self, EventData, EventFlags};
+use rustix::event::{EventfdFlags, eventfd};
+use rustix::time::{
+    Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create, timerfd_settime,
+};
+use schism::host::sim_state::{OutgoingMessage, SimState};
+use schism::network::ip_address::host_at_address;
+use schism::network::link_model::{DeliveryPolicy, DirectedLink, LinkEffect, LinkEnd};
+use schism::network::sim_network::{MessageMeta, SentMessage};
+use schism::trace::{DropReason, HostId, MessageKind};
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+use std::io;
+use std::mem::MaybeUninit;
+use std::net::Ipv4Addr;
+use std::os::fd::OwnedFd;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use tun_rs::SyncDevice;
+
+/// The maximum number of packets read from one device before the others are served.
+const MAX_BATCH: usize = 64;
+/// The epoll tokens of the timer and the wake-up event. A device's token is its host number.
+const TIMER_TOKEN: u64 = u64::MAX;
+const WAKE_TOKEN: u64 = u64::MAX - 1;
+/// The protocol number of TCP in an IPv4 header.
+const PROTOCOL_TCP: u8 = 6;
+
+/// A packet in flight.
+#[derive(Clone)]
+struct Packet {
+    meta: MessageMeta,
+    bytes: Arc<[u8]>,
+}
+
+struct LinkTable {
+    /// The links, indexed by sender and then by receiver.
+    links: Vec<DirectedLink<Packet>>,
+    /// The next event time of each link, as `(time, link index)`. An entry is stale if its time differs from the link's
+    /// time in `scheduled_ns`.
+    due: BinaryHeap<Reverse<(u64, usize)>>,
+    /// The time of each link's current entry in `due`, or `u64::MAX` if there is none.
+    scheduled_ns: Vec<u64>,
+    /// The delivery lag of each packet, in nanoseconds.
+    lags_ns: Vec<u32>,
+}
+
+/// Routes the packets of a run.
+pub(crate) struct PacketRouter {
+    hosts: usize,
+    sim_state: Arc<SimState>,
+    /// The TUN devices, starting with host 1.
+    devices: Vec<SyncDevice>,
+    table: Mutex<LinkTable>,
+    timer: OwnedFd,
+    wake_fd: OwnedFd,
+    is_stopped: AtomicBool,
+}
+
+/// Statistics on how late the router delivered packets.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub(crate) struct DeliveryLag {
+    /// The number of delivered packets.
+    pub packets: u64,
+    /// The median lag, in nanoseconds.
+    pub median_ns: u64,
+    /// The 99th percentile of the lag, in nanoseconds.
+    pub p99_ns: u64,
+}
+
+impl PacketRouter {
+    /// Creates a router between `devices`. `latency_ns` is the latency matrix, with one row per sender.
+    ///
+    /// # Errors
+    /// Returns an error if the timer or the event descriptor cannot be created.
+    pub(crate) fn new(
+        sim_state: Arc<SimState>,
+        devices: Vec<SyncDevice>,
+        latency_ns: &[u64],
+    ) -> io::Result<Arc<PacketRouter>> {
+        let links: Vec<DirectedLink<Packet>> =
+            latency_ns.iter().map(|latency_ns| DirectedLink::new(*latency_ns)).collect();
+        let scheduled_ns = vec![u64::MAX; links.len()];
+        let table = LinkTable { links, due: BinaryHeap::new(), scheduled_ns, lags_ns: Vec::new() };
+        Ok(Arc::new(PacketRouter {
+            hosts: devices.len() + 1,
+            sim_state,
+            devices,
+            table: Mutex::new(table),
+            timer: timerfd_create(TimerfdClockId::Monotonic, TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC)?,
+            wake_fd: eventfd(0, EventfdFlags::NONBLOCK | EventfdFlags::CLOEXEC)?,
+            is_stopped: AtomicBool::new(false),
+        }))
+    }
+
+    /// Forwards packets until [`PacketRouter::stop`] is called.
+    ///
+    /// # Errors
+    /// Returns an error if a device, the timer or epoll fails.
+    pub(crate) fn run(&self) -> io::Result<()> {
+        let poller = epoll::create(epoll::CreateFlags::CLOEXEC)?;
+        for (device, host) in self.devices.iter().zip(1..) {
+            epoll::add(&poller, device, EventData::new_u64(host), EventFlags::IN)?;
+        }
+        epoll::add(&poller, &self.timer, EventData::new_u64(TIMER_TOKEN), EventFlags::IN)?;
+        epoll::add(&poller, &self.wake_fd, EventData::new_u64(WAKE_TOKEN), EventFlags::IN)?;
+        let mut events = [MaybeUninit::<epoll::Event>::uninit(); 64];
+        let mut alarm_ns = 0;
+        while !self.is_stopped.load(Ordering::Acquire) {
+            let ready = match epoll::wait(&poller, &mut events, None) {
+                Err(rustix::io::Errno::INTR) => continue,
+                ready => ready?.0,
+            };
+            for event in &*ready {
+                match event.data.u64() {
+                    TIMER_TOKEN => self.drain(&self.timer),
+                    WAKE_TOKEN => self.drain(&self.wake_fd),
+                    host => self.read_packets(HostId(host as u16))?,
+                }
+            }
+            let next_ns = self.deliver_due();
+            if next_ns != alarm_ns {
+                self.set_alarm(next_ns)?;
+                alarm_ns = next_ns;
+            }
+        }
+        Ok(())
+    }
+
+    fn drain(&self, source: &OwnedFd) {
+        // Only the wake-up matters, not the counter value.
+        let _ = rustix::io::read(source, &mut [0; 8][..]);
+    }
+
+    /// Sets the timer to a monotonic time, or disarms it if `at_ns` is 0.
+    fn set_alarm(&self, at_ns: u64) -> io::Result<()> {
+        let at = Timespec { tv_sec: (at_ns / 1_000_000_000) as i64, tv_nsec: (at_ns % 1_000_000_000) as _ };
+        let once = Itimerspec { it_interval: Timespec { tv_sec: 0, tv_nsec: 0 }, it_value: at };
+        timerfd_settime(&self.timer, TimerfdTimerFlags::ABSTIME, &once)?;
+        Ok(())
+    }
+
+    /// Updates the links after the active faults have changed.
+    pub(crate) fn update_links(&self) {
+        let hosts = || (0..self.hosts as u16).map(HostId);
+        for (from, to) in hosts().flat_map(|from| hosts().map(move |to| (from, to))) {
+            let state = self.sim_state.with_active_faults(|active| active.link_state(from, to));
+            self.with_link(from, to, |link, now_ns| link.set_state(now_ns, state));
+        }
+        // Wake the routing thread, because released packets may be due before its timer.
+        let _ = rustix::io::write(&self.wake_fd, &1u64.to_ne_bytes());
+    }
+
+    /// Stops [`PacketRouter::run`] and returns the delivery lag.
+    pub(crate) fn stop(&self) -> DeliveryLag {
+        self.is_stopped.store(true, Ordering::Release);
+        let _ = rustix::io::write(&self.wake_fd, &1u64.to_ne_bytes());
+        let mut lags_ns = std::mem::take(&mut self.table().lags_ns);
+        lags_ns.sort_unstable();
+        let percentile = |percent: usize| lags_ns.get(lags_ns.len() * percent / 100).copied().unwrap_or(0).into();
+        DeliveryLag { packets: lags_ns.len() as u64, median_ns: percentile(50), p99_ns: percentile(99) }
+    }
+
+    fn table(&self) -> MutexGuard<'_, LinkTable> {
+        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Reads and routes a batch of packets from `host`.
+    fn read_packets(&self, host: HostId) -> io::Result<()> {
+        let mut bytes = [0; MTU as usize];
+        for _ in 0..MAX_BATCH {
+            match self.devices[host.index() - 1].recv(&mut bytes) {
+                Ok(length) => self.route(host, &bytes[..length]),
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(()),
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+
+    /// Puts a packet on its link. Drops packets that are not addressed from `from` to another host of the run.
+    fn route(&self, from: HostId, bytes: &[u8]) {
+        let Some((source, to, kind)) = parse_header(bytes) else { return };
+        if source != from || to == from || !(1..self.hosts).contains(&to.index()) {
+            return;
+        }
+        let outgoing = OutgoingMessage { from, to, class: kind, cause: None, payload: bytes, attempt_number: None };
+        let SentMessage { meta, decision, jitter_ns } = self.sim_state.record_send(outgoing);
+        let packet = Packet { meta, bytes: bytes.into() };
+        self.with_link(from, to, |link, now_ns| {
+            link.send(now_ns, packet, DeliveryPolicy::Datagram, &decision, jitter_ns)
+        });
+    }
+
+    /// Modifies a link, records the effects and schedules the link's next event.
+    fn with_link(
+        &self,
+        from: HostId,
+        to: HostId,
+        change: impl FnOnce(&mut DirectedLink<Packet>, u64) -> Vec<LinkEffect<Packet>>,
+    ) {
+        let index = from.index() * self.hosts + to.index();
+        let effects = {
+            let mut table = self.table();
+            let effects = change(&mut table.links[index], monotonic_ns());
+            table.schedule(index);
+            effects
+        };
+        for effect in &effects {
+            let meta = effect.message().meta;
+            self.sim_state.recorder().record(meta.from, meta.effect_event(effect));
+        }
+    }
+
+    /// Delivers the packets that are due. Returns the time of the next event, or 0 if there is none.
+    fn deliver_due(&self) -> u64 {
+        loop {
+            let (arrived, effects) = {
+                let mut table = self.table();
+                let now_ns = monotonic_ns();
+                let Some(&Reverse((at_ns, index))) = table.due.peek() else { return 0 };
+                if at_ns > now_ns {
+                    return at_ns;
+                }
+                table.due.pop();
+                if table.scheduled_ns[index] != at_ns {
+                    continue;
+                }
+                table.scheduled_ns[index] = u64::MAX;
+                let effects = table.links[index].depart(now_ns);
+                let arrives_ns = table.links[index].next_arrival_ns(LinkEnd::Receiver);
+                let arrived = table.links[index].take_arrived(now_ns, LinkEnd::Receiver);
+                if arrived.is_some() {
+                    let lag_ns = now_ns.saturating_sub(arrives_ns.unwrap_or(now_ns));
+                    table.lags_ns.push(u32::try_from(lag_ns).unwrap_or(u32::MAX));
+                }
+                table.schedule(index);
+                (arrived, effects)
+            };
+            for effect in &effects {
+                let meta = effect.message().meta;
+                self.sim_state.recorder().record(meta.from, meta.effect_event(effect));
+            }
+            if let Some(packet) = arrived {
+                self.write_packet(&packet);
+            }
+        }
+    }
+
+    fn write_packet(&self, packet: &Packet) {
+        let meta = &packet.meta;
+        let written = self.devices[meta.to.index() - 1].send(&packet.bytes);
+        let (host, event) = match written {
+            Ok(_) => (meta.to, meta.deliver_event()),
+            // The receiver's queue is full, so the packet is lost as on a real interface.
+            Err(_) => (meta.from, meta.drop_event(DropReason::Loss)),
+        };
+        self.sim_state.recorder().record(host, event);
+    }
+}
+
+impl LinkTable {
+    /// Schedules the next event of a link.
+    fn schedule(&mut self, index: usize) {
+        let link = &mut self.links[index];
+        let next = link.next_departure_ns().into_iter().chain(link.next_arrival_ns(LinkEnd::Receiver)).min();
+        if let Some(at_ns) = next.filter(|at_ns| *at_ns < self.scheduled_ns[index]) {
+            self.scheduled_ns[index] = at_ns;
+            self.due.push(Reverse((at_ns, index)));
+        }
+    }
+}
+
+/// Returns the sender, receiver and kind of an IPv4 packet between two hosts, or `None` for any other packet.
+fn parse_header(bytes: &[u8]) -> Option<(HostId, HostId, MessageKind)> {
+    let header: &[u8; 20] = bytes.first_chunk().filter(|header: &&[u8; 20]| header[0] >> 4 == 4)?;
+    let address =
+        |offset: usize| Ipv4Addr::new(header[offset], header[offset + 1], header[offset + 2], header[offset + 3]);
+    let [source, target] = [address(12), address(16)];
+    let is_host = |address: Ipv4Addr| address.octets()[..2] == [10, 0];
+    let kind = if header[9] == PROTOCOL_TCP { MessageKind::Segment } else { MessageKind::Other };
+    (is_host(source) && is_host(target)).then(|| (host_at_address(source), host_at_address(target), kind))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use schism::network::ip_address::host_address;
+
+    fn packet(from: Ipv4Addr, to: Ipv4Addr, protocol: u8) -> Vec<u8> {
+        let mut bytes = vec![0; 28];
+        (bytes[0], bytes[9]) = (0x45, protocol);
+        bytes[12..16].copy_from_slice(&from.octets());
+        bytes[16..20].copy_from_slice(&to.octets());
+        bytes
+    }
+
+    #[test]
+    fn header_identifies_both_hosts() {
+        let [a, b] = [HostId(3), HostId(300)].map(host_address);
+        assert_eq!(parse_header(&packet(a, b, PROTOCOL_TCP)), Some((HostId(3), HostId(300), MessageKind::Segment)));
+        assert_eq!(parse_header(&packet(a, b, 17)), Some((HostId(3), HostId(300), MessageKind::Other)));
+    }
+
+    #[test]
+    fn packets_not_between_hosts_are_rejected() {
+        let [a, outside] = [host_address(HostId(1)), Ipv4Addr::new(224, 0, 0, 1)];
+        assert_eq!(parse_header(&packet(a, outside, 2)), None);
+        assert_eq!(parse_header(&packet(outside, a, 2)), None);
+        assert_eq!(parse_header(&packet(a, a, PROTOCOL_TCP)[..19]), None);
+        assert_eq!(parse_header(&[]), None);
+        let mut ipv6 = packet(a, a, PROTOCOL_TCP);
+        ipv6[0] = 0x60;
+        assert_eq!(parse_header(&ipv6), None);
+    }
+}

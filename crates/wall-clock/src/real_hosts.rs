@@ -1,0 +1,53 @@
+//! The hosts of store clients in a run on real processes: sockets and adapters in network namespaces.
+
+use crate::network_namespaces::NetworkNamespaces;
+use schism::scenario::stores::PYTHON_MODULES;
+use schism::trace::HostId;
+use schism_system_file::clients::adapter::{AdapterPipes, python_path};
+use schism_system_file::clients::{ByteStream, ClientHosts, LocalBoxFuture};
+use schism_system_file::spec::AdapterConfig;
+use std::fs::{self, File};
+use std::io;
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+use std::sync::Arc;
+use tokio::net::unix::pipe;
+
+/// The network namespaces in which store clients run.
+pub(crate) struct RealHosts {
+    /// The namespace of each host.
+    pub networks: Arc<NetworkNamespaces>,
+    /// The directory for the built-in Python modules and each adapter's standard error.
+    pub adapter_dir: PathBuf,
+}
+
+impl ClientHosts for RealHosts {
+    fn connect(&self, from: HostId, to: HostId, port: u16) -> LocalBoxFuture<'_, io::Result<Box<dyn ByteStream>>> {
+        Box::pin(async move { Ok(Box::new(self.networks.connect(from, to, port).await?) as _) })
+    }
+
+    fn spawn(&self, task: LocalBoxFuture<'static, ()>) {
+        tokio::task::spawn_local(task);
+    }
+
+    /// The adapter is killed with the other processes of the run, when the supervisor exits.
+    fn start_adapter(&self, host: HostId, config: &AdapterConfig) -> io::Result<AdapterPipes> {
+        if !self.adapter_dir.exists() {
+            fs::create_dir(&self.adapter_dir)?;
+            for (name, source) in PYTHON_MODULES {
+                fs::write(self.adapter_dir.join(format!("{name}.py")), source)?;
+            }
+        }
+        let log = self.adapter_dir.join(format!("{}.log", host.0));
+        let mut command = Command::new(&config.command[0]);
+        command.args(&config.command[1..]).env("PYTHONPATH", python_path(&self.adapter_dir));
+        command.current_dir(config.directory.as_ref().unwrap_or(&self.adapter_dir));
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(File::create(&log)?);
+        let child = self.networks.run_in_namespace(host, || command.spawn())??;
+        Ok(AdapterPipes {
+            input: Box::new(pipe::Sender::from_owned_fd(child.stdin.expect("stdin is piped").into())?),
+            output: Box::new(pipe::Receiver::from_owned_fd(child.stdout.expect("stdout is piped").into())?),
+            read_stderr: Box::new(move || crate::node_processes::read_lossy(&log)),
+        })
+    }
+}

@@ -1,0 +1,298 @@
+//! Drives a run in wall-clock time: waits for the nodes to become ready, then runs the clients and applies the faults.
+//!
+//! The driver is single-threaded. The router has its own thread so that packets are not delayed.
+
+use super::disk_faults::{self, DiskFaultStats};
+use super::error::RealRunError;
+use super::network_namespaces::NetworkNamespaces;
+use super::node_processes::{NodePollResult, NodeProcesses};
+use super::packet_router::PacketRouter;
+use super::run_clock::RunClock;
+use schism::clients::ClusterSimulation;
+use schism::fault::active_faults::{ActiveFaults, FaultTransition, ProcessState};
+use schism::host::Host;
+use schism::host::sim_state::SimState;
+use schism::rng;
+use schism::sim::{SimWorkload, SimulationSpec};
+use schism::trace::{EventKind, HostId, MAX_EVENTS};
+use schism_system_file::role_monitor::RoleMonitor;
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The interval between checks of the processes and clients.
+const STEP_INTERVAL: Duration = Duration::from_millis(2);
+/// The interval between status requests to each node.
+const STATUS_INTERVAL: Duration = Duration::from_millis(50);
+/// The time that the nodes may take to become ready.
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// The state of a run on real processes.
+pub(crate) struct RunDriver<'a> {
+    /// The hosts, links and fault schedule.
+    pub spec: &'a SimulationSpec,
+    /// The state shared by all hosts.
+    pub sim_state: Arc<SimState>,
+    /// The network namespace of each host.
+    pub networks: Arc<NetworkNamespaces>,
+    /// The packet router.
+    pub router: Arc<PacketRouter>,
+    /// The clock of the run.
+    pub clock: Arc<RunClock>,
+    /// The nodes, starting with `n1`.
+    pub nodes: RefCell<Vec<NodeProcesses>>,
+    /// The monitor of the nodes' status.
+    pub monitor: RoleMonitor,
+    /// Statistics on disk faults.
+    pub disk_stats: RefCell<DiskFaultStats>,
+}
+
+impl RunDriver<'_> {
+    /// Starts the nodes and drives the run to its end.
+    ///
+    /// # Errors
+    /// Returns an error if a process cannot be started or exits unexpectedly, or if the nodes do not become ready.
+    pub(crate) async fn run(self: Rc<Self>, clients: &ClusterSimulation) -> Result<(), RealRunError> {
+        self.update_disk_faults();
+        self.start_nodes().await?;
+        for node in self.spec.topology.node_ids() {
+            self.sim_state.recorder().record(node, EventKind::Start);
+            self.monitor.record_role(&self.sim_state, node);
+        }
+        let monitors = self.spec.topology.node_ids().map(|node| self.monitor_node(node));
+        let hosts = self.spec.topology.client_hosts().map(|(_, id)| Host::new(id, self.sim_state.clone()));
+        let client_tasks = hosts.map(|host| host.spawn(clients.client_process(host.clone())));
+        let tasks: Vec<_> = client_tasks.collect();
+        tokio::select! {
+            result = self.main_loop(clients, &tasks) => result,
+            () = run_forever(monitors) => unreachable!("node monitors never finish"),
+        }
+    }
+
+    /// Starts the node processes, waits until they are ready, and then starts the run's clock.
+    ///
+    /// # Errors
+    /// Returns an error if a process cannot be started or exits, or if the nodes do not become ready.
+    async fn start_nodes(&self) -> Result<(), RealRunError> {
+        self.nodes.borrow_mut().iter_mut().for_each(NodeProcesses::start);
+        self.wait_until_ready().await?;
+        // Sync the disks as if the store had been installed long ago. Stores do not sync the directory entry of
+        // their own data directory.
+        self.nodes.borrow().iter().for_each(NodeProcesses::sync_disk);
+        self.clock.start();
+        Ok(())
+    }
+
+    /// Waits until all nodes are ready and exactly one is the leader.
+    async fn wait_until_ready(&self) -> Result<(), RealRunError> {
+        let monitor = &self.monitor;
+        let deadline = tokio::time::Instant::now() + STARTUP_TIMEOUT;
+        loop {
+            self.poll_nodes(false)?;
+            for node in self.spec.topology.node_ids() {
+                monitor.poll(&self.sim_state, node).await;
+            }
+            let Some(mut reason) = monitor.describe_unready() else { return Ok(()) };
+            if tokio::time::Instant::now() >= deadline {
+                if let Some(node) = monitor.unready_node() {
+                    reason += &format!("\n{}", self.nodes.borrow()[node.index() - 1].describe_failure());
+                }
+                return Err(RealRunError::NotReady(reason));
+            }
+            tokio::time::sleep(STATUS_INTERVAL).await;
+        }
+    }
+
+    /// Applies faults and checks the nodes until the clients finish or their drain timeout expires.
+    async fn main_loop(
+        &self,
+        clients: &ClusterSimulation,
+        tasks: &[tokio::task::JoinHandle<()>],
+    ) -> Result<(), RealRunError> {
+        let mut transitions = self.spec.timeline().transitions.into_iter().peekable();
+        let quiet_ns = self.spec.quiet_period_start_ns();
+        let limit_ns = quiet_ns + clients.drain_timeout().as_nanos() as u64;
+        loop {
+            let now_ns = self.sim_state.recorder().now_ns();
+            clients.begin_instant(Duration::from_nanos(now_ns), &self.sim_state);
+            while let Some(transition) = transitions.next_if(|transition| transition.t_ns <= now_ns) {
+                self.apply_transition(&transition);
+            }
+            self.apply_triggered_power_losses();
+            self.poll_nodes(true)?;
+            // A majority can serve the clients before a node that cannot restart has even exited, so wait for it.
+            if now_ns >= limit_ns || now_ns >= quiet_ns && self.restarting_nodes().is_empty() && clients.is_done(now_ns)
+            {
+                return Ok(());
+            }
+            // A client task finishes this early only if it panicked. The panic message has already been printed.
+            if now_ns < quiet_ns && tasks.iter().any(tokio::task::JoinHandle::is_finished) {
+                return Err(RealRunError::Harness("a client panicked".to_owned()));
+            }
+            if self.sim_state.recorder().event_count() > MAX_EVENTS {
+                return Err(RealRunError::Harness("the run exceeded the event limit; shorten the scenario".to_owned()));
+            }
+            let until_transition = transitions
+                .peek()
+                .map_or(STEP_INTERVAL, |transition| Duration::from_nanos(transition.t_ns.saturating_sub(now_ns)));
+            tokio::time::sleep(until_transition.min(STEP_INTERVAL)).await;
+        }
+    }
+
+    /// Starts the processes that are due and checks that all are still running. `has_started` is `false` during
+    /// startup.
+    ///
+    /// # Errors
+    /// Returns an error if a process cannot be started or has exited unexpectedly.
+    fn poll_nodes(&self, has_started: bool) -> Result<(), RealRunError> {
+        self.monitor.store.check_health()?;
+        let recorder = self.sim_state.recorder();
+        for (node, host) in self.nodes.borrow_mut().iter_mut().zip(self.spec.topology.node_ids()) {
+            let result = node.poll(&self.networks, has_started);
+            if result.as_ref().is_ok_and(|result| result.has_disk_failed) {
+                self.sim_state.report_disk_failure(host);
+            }
+            match result {
+                Err(reason) if self.is_starting(host) => {
+                    let verb = if has_started { "restart" } else { "start" };
+                    return Err(RealRunError::Node(format!("{host} could not {verb}: {reason}")));
+                }
+                Err(reason) => return Err(RealRunError::Node(format!("{host}: {reason}"))),
+                Ok(NodePollResult { exit: Some(reason), .. }) => {
+                    self.disk_stats.borrow_mut().exits.push(format!("{host}: {reason}"));
+                    self.monitor.forget(host);
+                    recorder.record(host, EventKind::Crash);
+                    recorder.record(host, EventKind::Start);
+                }
+                Ok(NodePollResult { has_synced: true, .. }) if has_started => {
+                    recorder.record(host, EventKind::Sync { writes: 1 })
+                }
+                Ok(_) => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns `true` for a node that has not responded since it last started.
+    fn is_starting(&self, node: HostId) -> bool {
+        !self.monitor.has_responded(node)
+    }
+
+    /// Returns the nodes that have yet to respond after a restart. A permanent fault may prevent that, so there are
+    /// none in a run with such a fault.
+    fn restarting_nodes(&self) -> Vec<HostId> {
+        let nodes = self.spec.topology.node_ids();
+        nodes.filter(|node| self.is_starting(*node) && self.spec.schedule.all_faults_end()).collect()
+    }
+
+    /// Returns a message for each node that has not started again. Call this when the run has ended.
+    pub(crate) fn describe_restart_failures(&self) -> Vec<String> {
+        let nodes = self.nodes.borrow();
+        let describe =
+            |node: HostId| format!("{node} could not restart: {}", nodes[node.index() - 1].describe_failure());
+        self.restarting_nodes().into_iter().map(describe).collect()
+    }
+
+    fn apply_transition(&self, transition: &FaultTransition) {
+        let role_holders = self.sim_state.record_transition(transition);
+        self.update_faults(|active| active.apply(transition, role_holders));
+    }
+
+    /// Modifies the set of active faults and applies the consequences to the router, disks and processes.
+    fn update_faults(&self, change: impl FnOnce(&mut ActiveFaults)) {
+        let states = || -> Vec<ProcessState> {
+            let nodes = self.spec.topology.node_ids();
+            self.sim_state.with_active_faults(|active| nodes.map(|node| active.process_state(node)).collect())
+        };
+        let before = states();
+        self.sim_state.with_active_faults(change);
+        self.router.update_links();
+        self.update_disk_faults();
+        for (index, (old, new)) in before.into_iter().zip(states()).enumerate() {
+            self.change_process_state(index, old, new);
+        }
+    }
+
+    /// Applies the active disk faults to all disks.
+    fn update_disk_faults(&self) {
+        for (node, host) in self.nodes.borrow().iter().zip(self.spec.topology.node_ids()) {
+            node.set_faults(self.sim_state.with_active_faults(|active| disk_faults::active_disk_faults(active, host)));
+        }
+    }
+
+    /// Applies the power losses that a disk operation has triggered.
+    fn apply_triggered_power_losses(&self) {
+        for (index, host) in self.spec.topology.node_ids().enumerate() {
+            if !self.nodes.borrow()[index].has_pending_power_loss() {
+                continue;
+            }
+            match self.sim_state.with_active_faults(|active| active.disk_state(host).power_loss_at) {
+                Some(at) => self.update_faults(|active| active.apply_deferred_power_loss(at.fault_id)),
+                // The fault has ended in the meantime.
+                None => {
+                    let state = self.sim_state.with_active_faults(|active| active.process_state(host));
+                    self.change_process_state(index, state, ProcessState::PoweredOff);
+                    self.change_process_state(index, ProcessState::PoweredOff, state);
+                }
+            }
+        }
+    }
+
+    /// Moves a node's processes from one state to another.
+    fn change_process_state(&self, index: usize, old: ProcessState, new: ProcessState) {
+        let host = HostId(index as u16 + 1);
+        let node = &mut self.nodes.borrow_mut()[index];
+        if old == new {
+            return;
+        }
+        if old == ProcessState::Paused {
+            node.resume();
+            self.sim_state.recorder().record(host, EventKind::Resume);
+        }
+        if new == ProcessState::PoweredOff {
+            let mut disks = self.disk_stats.borrow_mut();
+            let seed = rng::hash(self.spec.seed, &[0x7465_6172, u64::from(host.0), u64::from(disks.power_losses)]);
+            let lost = node.power_off(seed);
+            disks.power_losses += 1;
+            (disks.lost_writes, disks.lost_names) =
+                (disks.lost_writes + lost.writes, disks.lost_names + lost.dir_entries);
+            let lost = (lost.writes + lost.dir_entries) as u32;
+            self.sim_state.recorder().record(host, EventKind::PowerOff { lost });
+        }
+        match (old.is_down(), new.is_down()) {
+            (false, true) => {
+                node.kill();
+                self.monitor.forget(host);
+                self.sim_state.recorder().record(host, EventKind::Crash);
+            }
+            (true, false) => {
+                node.start();
+                self.sim_state.recorder().record(host, EventKind::Start);
+            }
+            _ => {}
+        }
+        if new == ProcessState::Paused {
+            node.pause();
+            self.sim_state.recorder().record(host, EventKind::Pause);
+        }
+    }
+
+    /// Polls a node's status and records changes of role or term.
+    async fn monitor_node(&self, node: HostId) {
+        loop {
+            tokio::time::sleep(STATUS_INTERVAL).await;
+            self.monitor.poll(&self.sim_state, node).await;
+        }
+    }
+}
+
+/// Polls all futures concurrently and never completes.
+async fn run_forever(futures: impl Iterator<Item = impl Future<Output = ()>>) {
+    let mut futures: Vec<_> = futures.map(Box::pin).collect();
+    std::future::poll_fn::<(), _>(|context| {
+        futures.retain_mut(|future| future.as_mut().poll(context).is_pending());
+        std::task::Poll::Pending
+    })
+    .await;
+}

@@ -1,0 +1,43 @@
+//! A store whose nodes are already running, as its clients and the checks see it.
+
+use schism::harness::{CallRequest, CallResult, Consistency, KeyValue, Service};
+use schism::host::Host;
+use schism::kv::{Op, Response};
+use schism::systems::SystemProperties;
+use schism_system_file::clients::{self, StoreClients};
+use schism_system_file::spec::SystemSpec;
+use std::sync::Arc;
+
+pub(crate) struct RunningStore {
+    pub spec: SystemSpec,
+    /// The clients, or `None` in the process that only checks the run.
+    pub clients: Option<StoreClients>,
+}
+
+impl Service for RunningStore {
+    type Model = KeyValue;
+
+    fn model(&self) -> KeyValue {
+        KeyValue
+    }
+
+    fn consistency(&self) -> Consistency<KeyValue> {
+        clients::consistency(&self.spec.protocol)
+    }
+
+    fn properties(&self) -> SystemProperties {
+        self.spec.properties()
+    }
+
+    async fn run_node(self: Arc<Self>, _: Host) {
+        unreachable!("the supervisor starts the nodes")
+    }
+
+    async fn call(&self, client: &Host, call: CallRequest<'_, Op>) -> CallResult<Response> {
+        self.clients.as_ref().expect("the run should not be over").call(client, call).await
+    }
+
+    fn adapt_operation(&self, op: Op) -> Op {
+        clients::adapt_operation(&self.spec.protocol, op)
+    }
+}

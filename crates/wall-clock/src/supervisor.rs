@@ -1,0 +1,258 @@
+//! The supervisor process, which owns all resources of a run.
+//!
+//! The supervisor is the first process in its PID namespace. When the supervisor exits for any reason, the kernel
+//! therefore kills all other processes of the run.
+
+use super::disk_faults::{CrashModelArg, DiskFaultStats};
+use super::error::RealRunError;
+use super::network_namespaces::NetworkNamespaces;
+use super::node_processes::NodeProcesses;
+use super::packet_router::{DeliveryLag, PacketRouter};
+use super::real_hosts::RealHosts;
+use super::run_clock::RunClock;
+use super::run_driver::RunDriver;
+use super::running_store::RunningStore;
+use super::scheduling_delay::{DelaySampler, SchedulingDelay};
+use super::unsupported_faults;
+use nix::mount::{MsFlags, mount};
+use schism::clients::ClusterSimulation;
+use schism::executor::process_table::NodePanic;
+use schism::fault::active_faults::Topology;
+use schism::fault::message_chaos::MessageFault;
+use schism::fault::schedule::IneffectiveFault;
+use schism::harness::{ClusterLayout, ExpandedProgram, run_target_for_service};
+use schism::history::History;
+use schism::host::event_recorder::EventRecorder;
+use schism::host::sim_state::{SimState, SimStateConfig};
+use schism::run::{RunPlan, build_plan};
+use schism::scenario::Scenario;
+use schism::sim::SimWorkload;
+use schism::systems::Cluster;
+use schism::trace::{Event, HostId, Trace};
+use schism_system_file::clients::StoreClients;
+use schism_system_file::clients::adapter::RESPONSE_TIMEOUT;
+use schism_system_file::role_monitor::RoleMonitor;
+use schism_system_file::spec::SystemSpec;
+use serde::{Deserialize, Serialize};
+use std::cell::RefCell;
+use std::io::{self, BufRead, Read, Write};
+use std::path::Path;
+use std::process::Command;
+use std::rc::Rc;
+use std::sync::Arc;
+
+/// The hidden subcommand that runs the supervisor.
+pub(crate) const SUBCOMMAND: &str = "real-supervisor";
+/// The mount point of a private tmpfs that holds node data and is discarded when the run ends. This path was chosen
+/// because it exists on every Linux system and mounting over it hides no programs.
+const DATA_ROOT: &str = "/dev/shm";
+
+/// The description of a run, which is sent to the supervisor.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct RunRequest {
+    /// The scenario as TOML.
+    pub scenario: String,
+    /// The seed of the run.
+    pub seed: u64,
+    /// The name or path of the system file.
+    pub system: String,
+    /// The model of which unsynced data a power loss discards.
+    pub crash_model: CrashModelArg,
+}
+
+/// Generates the plan of a run. All systems get the same faults and operations, but one with a longer election timeout
+/// than the scenario's gets more time to recover.
+pub(crate) fn plan_run(spec: &SystemSpec, scenario: &Scenario, seed: u64) -> RunPlan {
+    let mut plan = build_plan(scenario, seed);
+    plan.extend_recovery(spec.properties().election_timeout);
+    plan
+}
+
+/// The raw results of a run, which the supervisor sends back.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct SupervisorOutput {
+    /// All events, in order.
+    pub events: Vec<Event>,
+    /// The client history.
+    pub history: History,
+    /// The faults applied to individual messages, as JSON because their serialized form needs a self-describing format.
+    pub message_faults: String,
+    /// The faults that could not take effect.
+    pub ineffective: Vec<IneffectiveFault>,
+    /// The time in nanoseconds and the host of each injected disk failure.
+    pub disk_failures: Vec<(u64, HostId)>,
+    /// The first response that no correct store gives.
+    pub invalid_response: Option<NodePanic>,
+    /// The time at which the run ended, in nanoseconds.
+    pub ended_ns: u64,
+    /// The total size of the packets between nodes in bytes, including headers.
+    pub bytes_between_nodes: u64,
+    /// The lag with which the router delivered packets.
+    pub delivery_lag: DeliveryLag,
+    /// The time for which the processes waited for a CPU.
+    pub scheduling_delay: SchedulingDelay,
+    /// A message for each node that did not start again after the faults.
+    pub restart_failures: Vec<String>,
+    /// The version of the system.
+    pub version: String,
+    /// Disk statistics, if the scenario has disk faults.
+    pub disks: Option<DiskFaultStats>,
+}
+
+/// Reads a request from standard input, performs the run and writes the result to standard output. Exits the process
+/// when standard input closes, which means that the parent is gone.
+///
+/// # Errors
+/// Returns an error if standard input or output fails, or if the request is invalid.
+pub(crate) fn run_supervisor_process() -> io::Result<()> {
+    let mut line = String::new();
+    io::stdin().lock().read_line(&mut line)?;
+    std::thread::spawn(|| {
+        let _ = io::stdin().lock().read(&mut [0]);
+        std::process::exit(1);
+    });
+    let output = supervise(&serde_json::from_str(&line)?).map_err(|error| error.to_string());
+    let bytes = postcard::to_stdvec(&output).map_err(io::Error::other)?;
+    io::stdout().lock().write_all(&bytes)?;
+    io::stdout().lock().flush()
+}
+
+fn supervise(request: &RunRequest) -> Result<SupervisorOutput, RealRunError> {
+    let scenario = Scenario::parse("the scenario of the run", &request.scenario)
+        .map_err(|error| RealRunError::Harness(error.to_string()))?;
+    let spec = SystemSpec::load(&request.system).map_err(|error| RealRunError::Harness(error.to_plain_text()))?;
+    let plan = plan_run(&spec, &scenario, request.seed);
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .map_err(|error| RealRunError::Harness(error.to_string()))?;
+    tokio::task::LocalSet::new().block_on(&runtime, run(request, &spec, &scenario, &plan))
+}
+
+async fn run(
+    request: &RunRequest,
+    spec: &SystemSpec,
+    scenario: &Scenario,
+    plan: &RunPlan,
+) -> Result<SupervisorOutput, RealRunError> {
+    let (driver, cluster) = set_up(request, spec, scenario, plan).await?;
+    let clients = ClusterSimulation::new(&plan.spec, &plan.load, cluster.clone(), None);
+    let (sim_state, router) = (driver.sim_state.clone(), driver.router.clone());
+    for reason in unsupported_faults::classify_unsupported(scenario, &plan.spec).0 {
+        sim_state.report_ineffective_fault(reason);
+    }
+    let driver = Rc::new(driver);
+    let sampler = DelaySampler::start(driver.clock.clone());
+    driver.clone().run(&clients).await?;
+    let disks = has_disk_faults(plan).then(|| driver.disk_stats.take());
+    let invalid_response = cluster.failed_assertion();
+    let output = SupervisorOutput { invalid_response, disks, ..collect_output(&sim_state, &router, &clients) };
+    let (scheduling_delay, restart_failures) = (sampler.finish(), driver.describe_restart_failures());
+    // Without this check, an adapter that hangs would look like a store that never recovers.
+    for host in all_hosts(&plan.spec.topology) {
+        driver.monitor.store.ping(host, RESPONSE_TIMEOUT).await?;
+    }
+    if let Some(problem) = driver.monitor.store.describe_unserved() {
+        return Err(RealRunError::NotReady(problem));
+    }
+    let version = query_version(spec, &expand_programs(spec, &ClusterLayout::new(scenario), HostId(1))[0]);
+    Ok(SupervisorOutput { scheduling_delay, restart_failures, version, ..output })
+}
+
+/// Creates the networks, the router and the nodes without starting any node process. Returns the driver and the
+/// clients' view of the cluster.
+async fn set_up<'a>(
+    request: &RunRequest,
+    spec: &SystemSpec,
+    scenario: &Scenario,
+    plan: &'a RunPlan,
+) -> Result<(RunDriver<'a>, Arc<dyn Cluster>), RealRunError> {
+    mount(Some("tmpfs"), DATA_ROOT, Some("tmpfs"), MsFlags::empty(), None::<&str>)
+        .map_err(|error| RealRunError::Harness(format!("cannot mount {DATA_ROOT}: {error}")))?;
+    let (topology, layout) = (&plan.spec.topology, ClusterLayout::new(scenario));
+    let (networks, devices) = NetworkNamespaces::new(topology.host_count() - 1).map_err(RealRunError::Network)?;
+    let networks = Arc::new(networks);
+    let clock = Arc::new(RunClock::default());
+    let sim_state = build_sim_state(plan, clock.clone())?;
+    let router = PacketRouter::new(sim_state.clone(), devices, &plan.spec.latency_ns).map_err(RealRunError::Network)?;
+    let routing = router.clone();
+    std::thread::spawn(move || {
+        // The run is meaningless without the router.
+        routing.run().unwrap_or_else(|_| std::process::exit(1))
+    });
+    let hosts = RealHosts { networks: networks.clone(), adapter_dir: Path::new(DATA_ROOT).join("adapters") };
+    let clients = StoreClients::new(spec, &layout, Rc::new(hosts));
+    clients.store.start(&all_hosts(topology)).await?;
+    let monitor = RoleMonitor::new(clients.store.clone(), topology.node_ids());
+    let store = RunningStore { spec: spec.clone(), clients: Some(clients) };
+    let disk = has_disk_faults(plan).then(|| request.crash_model.to_crash_model());
+    let nodes = topology.node_ids().map(|node| {
+        let result = NodeProcesses::new(node, &data_dir(node), expand_programs(spec, &layout, node), disk);
+        result.map_err(|error| RealRunError::Node(format!("cannot create the data directory of {node}: {error}")))
+    });
+    let nodes = RefCell::new(nodes.collect::<Result<_, _>>()?);
+    let disk_stats = RefCell::new(DiskFaultStats { crash_model: request.crash_model, ..DiskFaultStats::default() });
+    let driver = RunDriver { spec: &plan.spec, sim_state, networks, router, clock, nodes, monitor, disk_stats };
+    Ok((driver, run_target_for_service(&spec.name, store, scenario).cluster))
+}
+
+fn expand_programs(spec: &SystemSpec, layout: &ClusterLayout, node: HostId) -> Vec<ExpandedProgram> {
+    let expanded = spec.programs().into_iter().map(|program| program.expand(node, layout, data_dir));
+    expanded.collect::<Result<_, _>>().expect("placeholders were validated")
+}
+
+/// Runs the version command and returns its first line, up to the first word that contains a digit.
+fn query_version(spec: &SystemSpec, first_program: &ExpandedProgram) -> String {
+    let default = [first_program.command[0].clone(), "--version".to_owned()];
+    let command = if spec.version_command.is_empty() { &default[..] } else { &spec.version_command };
+    // A server that ignores `--version` would run forever.
+    let output = Command::new("timeout").args(["--signal=KILL", "10"]).args(command).current_dir(DATA_ROOT).output();
+    let stdout = output.map(|output| output.stdout).unwrap_or_default();
+    let stdout = String::from_utf8_lossy(&stdout);
+    let words: Vec<&str> = stdout.lines().next().unwrap_or("unknown").split(' ').collect();
+    let last = words.iter().position(|word| word.contains(|c: char| c.is_ascii_digit()));
+    words[..last.map_or(words.len(), |last| last + 1)].join(" ")
+}
+
+fn data_dir(node: HostId) -> String {
+    format!("{DATA_ROOT}/{node}")
+}
+
+fn all_hosts(topology: &Topology) -> Vec<HostId> {
+    topology.node_ids().chain(topology.client_hosts().map(|(_, host)| host)).collect()
+}
+
+/// Returns `true` if the plan has disk faults. Each node then gets its own fault-injecting disk instead of plain
+/// memory.
+fn has_disk_faults(plan: &RunPlan) -> bool {
+    plan.spec.schedule.faults.iter().any(|fault| fault.kind.is_disk_fault())
+}
+
+fn build_sim_state(plan: &RunPlan, clock: Arc<RunClock>) -> Result<Arc<SimState>, RealRunError> {
+    let sim_spec = &plan.spec;
+    let names = sim_spec.topology.host_names.clone();
+    let recorder = EventRecorder::new(names.clone(), sim_spec.topology.node_count).with_clock(clock);
+    let active_faults = sim_spec.initial_fault_state().map_err(|error| RealRunError::Harness(error.to_string()))?;
+    let (latency_ns, message_faults) = (sim_spec.latency_ns.clone(), sim_spec.message_faults.clone());
+    let config = SimStateConfig { seed: sim_spec.seed, latency_ns, active_faults, message_faults };
+    Ok(Arc::new(SimState::new(recorder, names, config)))
+}
+
+fn collect_output(sim_state: &SimState, router: &PacketRouter, clients: &ClusterSimulation) -> SupervisorOutput {
+    let ended_ns = sim_state.recorder().now_ns();
+    let history = clients.finish(sim_state.recorder());
+    let delivery_lag = router.stop();
+    let Trace { events, .. } = sim_state.recorder().take_trace();
+    let message_faults: Vec<MessageFault> = sim_state.take_message_faults();
+    SupervisorOutput {
+        events,
+        history,
+        message_faults: serde_json::to_string(&message_faults).expect("message faults serialize to JSON"),
+        ineffective: sim_state.ineffective_faults(),
+        disk_failures: sim_state.take_disk_failures(),
+        ended_ns,
+        bytes_between_nodes: sim_state.bytes_between_nodes(),
+        delivery_lag,
+        ..SupervisorOutput::default()
+    }
+}

@@ -1,0 +1,43 @@
+//! The log of the clients' attempts. The history has only the final result of each operation.
+
+use crate::systems::client_protocol::ClientReply;
+use crate::systems::{AttemptResult, Cluster, OperationAttempt};
+use crate::trace::HostId;
+use std::cell::RefCell;
+
+/// One attempt of an operation. Times are in simulated nanoseconds.
+#[derive(Debug, Clone, Copy)]
+pub struct AttemptRecord {
+    /// The ID of the operation in the history.
+    pub operation: u32,
+    /// The node that received the request.
+    pub node: HostId,
+    /// The start of the attempt.
+    pub start_ns: u64,
+    /// The time at which the attempt times out.
+    pub deadline_ns: u64,
+    /// The reply and its arrival time, or `None` if the run ended first.
+    pub reply: Option<(ClientReply, u64)>,
+}
+
+/// The attempts of a run, in the order in which they started.
+#[derive(Default)]
+pub(crate) struct AttemptLog(RefCell<Vec<AttemptRecord>>);
+
+impl AttemptLog {
+    /// Makes an attempt and records it.
+    pub(crate) async fn attempt(&self, cluster: &dyn Cluster, attempt: OperationAttempt<'_>) -> AttemptResult {
+        let OperationAttempt { client, node, operation, timeout, .. } = attempt;
+        let (index, start_ns) = (self.0.borrow().len(), client.now_ns());
+        let deadline_ns = start_ns + timeout.as_nanos() as u64;
+        self.0.borrow_mut().push(AttemptRecord { operation, node, start_ns, deadline_ns, reply: None });
+        let result = cluster.attempt(attempt).await;
+        self.0.borrow_mut()[index].reply = Some((result.reply, client.now_ns()));
+        result
+    }
+
+    /// Takes the records. Call this after the run.
+    pub(crate) fn take(&self) -> Vec<AttemptRecord> {
+        self.0.take()
+    }
+}

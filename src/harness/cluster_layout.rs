@@ -1,0 +1,90 @@
+//! The nodes and timing of a run, as a service's nodes and clients can look them up.
+
+use crate::host::Host;
+use crate::scenario::Scenario;
+use crate::trace::HostId;
+use serde::Deserialize;
+use std::cell::OnceCell;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+/// The rule that selects the node that starts as the leader, for systems that are configured with one.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum InitialLeader {
+    /// The first node of the largest site. Ties go to the first site.
+    #[default]
+    LargestSite,
+    /// The first node of the smallest site. Ties go to the last site.
+    SmallestSite,
+}
+
+/// The nodes and timing of a scenario.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct ClusterLayout {
+    /// The nodes of each site that has any.
+    pub sites: Vec<Vec<HostId>>,
+    /// The heartbeat interval, in milliseconds.
+    pub heartbeat_ms: u64,
+    /// The maximum election timeout, in milliseconds.
+    pub election_ms: u64,
+    /// The time without contact after which a standby takes over, in milliseconds.
+    pub takeover_ms: u64,
+    /// The timeout of each attempt of a client, in milliseconds.
+    pub attempt_timeout_ms: u64,
+}
+
+impl ClusterLayout {
+    /// Returns the layout of `scenario`.
+    pub fn new(scenario: &Scenario) -> ClusterLayout {
+        let sites = scenario.topology().sites.into_iter().map(|site| site.nodes);
+        ClusterLayout {
+            sites: sites.filter(|nodes| !nodes.is_empty()).collect(),
+            heartbeat_ms: scenario.timing.heartbeat_ms,
+            election_ms: scenario.timing.election_max_ms,
+            takeover_ms: scenario.takeover_timeout_ms(),
+            attempt_timeout_ms: scenario.timing.attempt_timeout_ms,
+        }
+    }
+
+    /// Returns the layout of the run that `host` belongs to.
+    ///
+    /// # Panics
+    /// Panics if `host` was not passed to a method of a [`Service`](super::Service).
+    pub fn from_host(host: &Host) -> ClusterLayout {
+        ServiceContext::from_host(host).layout.clone()
+    }
+
+    /// Returns all nodes in ascending order.
+    pub fn nodes(&self) -> Vec<HostId> {
+        self.sites.concat()
+    }
+
+    /// Returns the node that `rule` selects.
+    pub fn initial_leader(&self, rule: InitialLeader) -> HostId {
+        let site = match rule {
+            InitialLeader::LargestSite => self.sites.iter().rev().max_by_key(|nodes| nodes.len()),
+            InitialLeader::SmallestSite => self.sites.iter().rev().min_by_key(|nodes| nodes.len()),
+        };
+        site.map_or(HostId(1), |nodes| nodes[0])
+    }
+}
+
+/// The state of a service's run that all its hosts share.
+pub(super) struct ServiceContext {
+    pub layout: ClusterLayout,
+    /// Whether any request has succeeded.
+    pub has_served: AtomicBool,
+}
+
+impl ServiceContext {
+    /// Makes this context available through `host`.
+    pub(super) fn install(self: &Arc<Self>, host: &Host) {
+        host.run_local::<OnceCell<Arc<ServiceContext>>>().get_or_init(|| self.clone());
+    }
+
+    pub(super) fn from_host(host: &Host) -> Arc<ServiceContext> {
+        host.run_local::<OnceCell<Arc<ServiceContext>>>().get().expect("the host should belong to a service").clone()
+    }
+}
