@@ -1,4 +1,4 @@
-# Builds the binaries for a tag such as v0.1.0 and attaches them to a draft release.
+# Builds the command for a tag such as v0.1.0 and attaches it to a draft release.
 name: release
 on:
   push:
@@ -14,20 +14,16 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - { os: ubuntu-22.04, target: x86_64-unknown-linux-gnu, crates: cli classroom experiments nodes real }
-          - { os: macos-latest, target: aarch64-apple-darwin, crates: cli classroom nodes }
-          - { os: windows-latest, target: x86_64-pc-windows-msvc, crates: cli classroom }
+          - { os: ubuntu-22.04, target: x86_64-unknown-linux-gnu }
+          - { os: macos-latest, target: aarch64-apple-darwin }
+          - { os: windows-latest, target: x86_64-pc-windows-msvc }
     runs-on: ${{ matrix.os }}
     env:
-      CRATES: ${{ matrix.crates }}
       NAME: schism-${{ github.ref_name }}-${{ matrix.target }}
     steps:
       - uses: actions/checkout@v4
       - name: Build
-        run: |
-          for crate in $CRATES; do
-            cargo install --locked --no-track --path "crates/$crate" --root "$NAME" --target-dir target
-          done
+        run: cargo install --locked --no-track --path crates/cli --root "$NAME"
       - name: Check that a seed replays on this platform
         run: '"$NAME/bin/schism" run split-brain --system raft --seed 7 --check-determinism'
       - name: Archive

@@ -34,7 +34,7 @@ jobs:
           key: schism-${{ env.SCHISM_COMMIT }}-${{ hashFiles('schism/Cargo.lock') }}
       - name: Build
         working-directory: schism
-        run: cargo build --package schism-nodes
+        run: cargo build --bin schism
       - name: Grade
         working-directory: schism
         env:
@@ -44,7 +44,7 @@ jobs:
           sudo sysctl --ignore kernel.apparmor_restrict_unprivileged_userns=0
           # Without the secret the variable is empty, which is not a valid salt.
           [ -n "$SCHISM_COURSE_SALT" ] || unset SCHISM_COURSE_SALT
-          target/debug/schism-nodes course grade ../submission --junit ../grade.xml
+          target/debug/schism course grade ../submission --junit ../grade.xml
       - uses: actions/upload-artifact@v4
         if: always()
         with:

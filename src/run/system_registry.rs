@@ -102,13 +102,13 @@ systems! {
 /// The systems registered by other crates.
 struct Registry {
     systems: Vec<System>,
-    program_resolver: Option<ProgramResolver>,
+    program_resolvers: Vec<ProgramResolver>,
 }
 
 /// A function that creates a system from a name that contains a command line. It returns `None` for other names.
 pub(crate) type ProgramResolver = fn(&str) -> Option<Result<System, SystemError>>;
 
-static REGISTRY: RwLock<Registry> = RwLock::new(Registry { systems: Vec::new(), program_resolver: None });
+static REGISTRY: RwLock<Registry> = RwLock::new(Registry { systems: Vec::new(), program_resolvers: Vec::new() });
 
 fn with_registry<T>(read: impl FnOnce(&Registry) -> T) -> T {
     read(&REGISTRY.read().expect("the registry lock should not be poisoned"))
@@ -134,12 +134,17 @@ impl System {
         }
     }
 
-    /// Registers the resolver for system names that start external programs.
+    /// Adds a resolver for system names that start external programs.
     ///
     /// # Panics
     /// Panics if the registry lock is poisoned.
     pub fn register_program_resolver(resolver: ProgramResolver) {
-        REGISTRY.write().expect("the registry lock should not be poisoned").program_resolver = Some(resolver);
+        REGISTRY.write().expect("the registry lock should not be poisoned").program_resolvers.push(resolver);
+    }
+
+    /// Returns the systems that this crate defines.
+    pub fn built_in() -> &'static [System] {
+        BUILT_IN
     }
 
     /// Returns all registered systems, starting with the built-in ones.
@@ -160,8 +165,8 @@ impl System {
     /// # Errors
     /// Returns an error if there is no such system or the command line is invalid.
     pub fn from_trusted_name(name: &str) -> Result<System, SystemError> {
-        let program = with_registry(|registry| registry.program_resolver).and_then(|resolver| resolver(name));
-        program.unwrap_or_else(|| name.parse())
+        let resolvers = with_registry(|registry| registry.program_resolvers.clone());
+        resolvers.iter().find_map(|resolver| resolver(name)).unwrap_or_else(|| name.parse())
     }
 
     /// Returns the name used on the command line and in files.

@@ -34,7 +34,7 @@ use crate::scenario::Scenario;
 use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
 use proptest::test_runner::{FileFailurePersistence, RngSeed, TestCaseResult, contextualize_config};
-use schism_viewer::Program;
+use schism_viewer::command_name;
 use std::path::Path;
 
 /// Generates a partition of the nodes into two groups. Clients can still reach every node.
@@ -156,7 +156,7 @@ pub fn assume_conclusive(run: &CompletedRun) -> TestCaseResult {
 pub fn record_failure(run: &CompletedRun, message: &str, path: &Path) -> TestCaseError {
     let file = path.display();
     TestCaseError::fail(match recording_file::save_run(run, path) {
-        Ok(()) => format!("{message}\nreplay: `{} replay {file}`{}\n", Program::SCHISM, Program::SCHISM.install_hint()),
+        Ok(()) => format!("{message}\nreplay: `{} replay {file}`\n", command_name()),
         Err(error) => format!("{message}\ncannot save the run to {file}: {error}"),
     })
 }

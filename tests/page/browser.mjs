@@ -10,8 +10,8 @@ import { chromium } from "playwright-core";
 const root = path.resolve(import.meta.dirname, "../..");
 /** The directory of the playground's static site. */
 export const staticSiteDir = path.join(root, "target/playground");
-/** The path of the `schism-classroom` binary. */
-export const classroomBinary = path.resolve(root, process.env.CARGO_TARGET_DIR ?? "target", "debug/schism-classroom");
+/** The path of the `schism` executable. */
+export const schismBinary = path.resolve(root, process.env.CARGO_TARGET_DIR ?? "target", "debug/schism");
 
 const CONTENT_TYPES = { ".html": "text/html", ".css": "text/css", ".js": "text/javascript", ".mjs": "text/javascript", ".json": "application/json" };
 
@@ -27,9 +27,9 @@ async function serveFiles() {
   return { address: `http://127.0.0.1:${files.address().port}/`, stop: () => files.close() };
 }
 
-/** Starts `cargo classroom playground`. With `--class`, `phones` is the URL for players. */
+/** Starts `cargo run -- playground`. With `--class`, `phones` is the URL for players. */
 export async function servePlayground(...options) {
-  const server = spawn(classroomBinary, ["playground", "--port", "0", "--format", "json", ...options], { stdio: ["ignore", "pipe", "inherit"] });
+  const server = spawn(schismBinary, ["playground", "--port", "0", "--format", "json", ...options], { stdio: ["ignore", "pipe", "inherit"] });
   const { address, phones } = await new Promise((resolve) => server.stdout.once("data", (line) => resolve(JSON.parse(line))));
   return { address: `${address}/`, phones, stop: () => server.kill() };
 }

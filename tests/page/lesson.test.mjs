@@ -6,7 +6,7 @@ import os from "node:os";
 import path from "node:path";
 import { after, test } from "node:test";
 import { buildLessonRequest, isLessonHash, parseCaseHash, parseLessonHash, sliderToValue, toCaseHash, toLessonHash, valueToSlider } from "../../crates/classroom/src/playground/page/lesson_url.mjs";
-import { accessibilityViolations, classroomBinary, setUpPlayground, testWithEngine, waitUntil } from "./browser.mjs";
+import { accessibilityViolations, schismBinary, setUpPlayground, testWithEngine, waitUntil } from "./browser.mjs";
 
 const scratch = fs.mkdtempSync(path.join(os.tmpdir(), "schism-lesson-"));
 const fixture = setUpPlayground();
@@ -64,12 +64,12 @@ testWithEngine("wasm", "a student predicts, sees the results, and saves an answe
   const dir = fs.mkdtempSync(path.join(scratch, `${engine}-`));
   const saved = path.join(dir, download.suggestedFilename());
   await download.saveAs(saved);
-  const graded = spawnSync(classroomBinary, ["lesson", "grade", dir, "--format", "json"], { encoding: "utf8" });
+  const graded = spawnSync(schismBinary, ["lesson", "grade", dir, "--format", "json"], { encoding: "utf8" });
   const [grade] = graded.stdout.trim().split("\n").map((line) => JSON.parse(line));
   assert.deepEqual([grade.state, grade.student, grade.score, grade.max_score], ["ok", "ada", 3, 3], graded.stdout + graded.stderr);
   // The command writes an identical file for the same answer.
   const cliDir = fs.mkdtempSync(path.join(scratch, "own-"));
-  spawnSync(classroomBinary, ["lesson", "retry-storm", "--student", "ada", "--answer", `0,${letters}`, "--out", cliDir]);
+  spawnSync(schismBinary, ["lesson", "retry-storm", "--student", "ada", "--answer", `0,${letters}`, "--out", cliDir]);
   assert.equal(fs.readFileSync(path.join(cliDir, "ada-retry-storm.json"), "utf8"), fs.readFileSync(saved, "utf8"));
   assert.deepEqual(errors, []);
   const foreign = (url) => !url.startsWith(fixture.addressOf(engine)) && !url.startsWith("blob:") && !url.startsWith("data:");
@@ -175,7 +175,7 @@ testWithEngine("wasm", "the split-brain lesson shows an animation once it is ans
 
 testWithEngine("native", "the lesson list links to every lesson and to the playground", async (engine) => {
   const { page, context, errors } = await open(engine, "#lessons");
-  const listed = spawnSync(classroomBinary, ["lesson", "list", "--format", "json"], { encoding: "utf8" }).stdout.trim().split("\n");
+  const listed = spawnSync(schismBinary, ["lesson", "list", "--format", "json"], { encoding: "utf8" }).stdout.trim().split("\n");
   const titles = listed.map((line) => JSON.parse(line)).filter(({ kind }) => kind === "lesson").map(({ title }) => title);
   assert.deepEqual(await page.locator("ol.lessons a").allTextContents(), titles);
   const cases = listed.map((line) => JSON.parse(line)).filter(({ kind }) => kind === "case").map(({ title }) => title);

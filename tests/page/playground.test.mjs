@@ -7,7 +7,7 @@ import os from "node:os";
 import path from "node:path";
 import { after, test } from "node:test";
 import { formatShortSeconds } from "../../crates/classroom/src/playground/page/run_config.mjs";
-import { accessibilityViolations, classroomBinary, setUpPlayground, staticSiteDir, testWithEngine, waitUntil } from "./browser.mjs";
+import { accessibilityViolations, schismBinary, setUpPlayground, staticSiteDir, testWithEngine, waitUntil } from "./browser.mjs";
 
 const root = path.resolve(import.meta.dirname, "../..");
 const scratch = fs.mkdtempSync(path.join(os.tmpdir(), "schism-lab-"));
@@ -47,7 +47,7 @@ testWithEngine("wasm", "a run configured by clicking and then saved replays on t
   await download.saveAs(file);
   const command = await page.locator("#command").textContent();
   const args = command.split(" ").slice(1).map((word) => (word === download.suggestedFilename() ? file : word));
-  const { stdout } = spawnSync(classroomBinary, [...args, "--format", "json"], { encoding: "utf8", maxBuffer: 1 << 28 });
+  const { stdout } = spawnSync(schismBinary, [...args, "--format", "json"], { encoding: "utf8", maxBuffer: 1 << 28 });
   const outcomes = stdout.trim().split("\n").map((line) => JSON.parse(line)).filter(({ kind }) => kind === "outcome");
   const expected = Object.fromEntries(outcomes.map(({ system, digest }) => [system, digest]));
   assert.deepEqual(Object.keys(expected), ["raft", "dual-primary"]);
@@ -102,7 +102,7 @@ testWithEngine("native", "an edited run shows its own fork time, title and verdi
   assert.match(await page.locator("#forking").textContent(), new RegExp(`This run is forked at ${formatShortSeconds(Number((t / 1000).toFixed(3)) * 1000).replace(".", "\\.")}`));
   await page.getByRole("button", { name: "the node n2", exact: true }).click();
   await page.getByText(/^split-brain with other faults\. 2[\d.]+ simulated/).waitFor();
-  assert.equal(await page.locator("#story").isVisible(), false);
+  assert.equal(await page.locator("#description").isVisible(), false);
   // A crashed node cannot be crashed again.
   const count = await page.locator("#faults li").count();
   await page.getByRole("button", { name: /^the node n2/ }).click();

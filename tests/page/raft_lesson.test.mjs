@@ -25,7 +25,7 @@ function stepToEnd(frame) {
     const [next, texts] = [view.querySelector(".raft-forward"), []];
     while (!next.disabled) {
       next.click();
-      texts.push(`${view.querySelector(".raft-story").textContent} ${view.querySelector(".violated")?.textContent ?? ""}`);
+      texts.push(`${view.querySelector(".raft-narration").textContent} ${view.querySelector(".violated")?.textContent ?? ""}`);
     }
     return texts;
   });

@@ -5,7 +5,7 @@ import path from "node:path";
 import { test } from "node:test";
 import { hasRaftState, RaftSteps } from "../../crates/viewer/page/raft_steps.mjs";
 import { buildRun } from "../../crates/viewer/page/run_model.mjs";
-import { accessibilityViolations, classroomBinary, openFile, setUpPlayground, testWithEngine, waitUntil } from "./browser.mjs";
+import { accessibilityViolations, schismBinary, openFile, setUpPlayground, testWithEngine, waitUntil } from "./browser.mjs";
 import { decodePageData, pagePath, pagesDir, readPageData } from "./pages.mjs";
 import { assertSentencesAgreeWithTrace } from "./raft_claims.mjs";
 
@@ -71,7 +71,7 @@ testWithEngine("native", "each action forks the run at the current step, and the
   const [download] = await Promise.all([shared.page.waitForEvent("download"), shared.page.click("#save")]);
   await download.saveAs(path.join(pagesDir, download.suggestedFilename()));
   const args = (await shared.page.locator("#command").textContent()).split(" ").slice(1);
-  const { stdout } = spawnSync(classroomBinary, [...args, "--format", "json"], { cwd: pagesDir, encoding: "utf8" });
+  const { stdout } = spawnSync(schismBinary, [...args, "--format", "json"], { cwd: pagesDir, encoding: "utf8" });
   assert.equal(JSON.parse(stdout.split("\n")[0]).digest, await digestOf(page));
 
   await page.goBack();

@@ -3,7 +3,7 @@
 use proc_macro2::{Delimiter, TokenStream, TokenTree};
 
 /// Returns the module path of a source file: `src/run/mod.rs` is `run`, `src/run/plan.rs` is `run/plan`, and
-/// `crates/nodes/src/child.rs` is `nodes/child`.
+/// `crates/node-protocol/src/cluster/mod.rs` is `node-protocol/cluster`.
 pub(crate) fn module_path(file: &str) -> String {
     let path = file.trim_start_matches("crates/").trim_start_matches("src/").replacen("/src/", "/", 1);
     let path = path.trim_end_matches(".rs");
@@ -11,11 +11,11 @@ pub(crate) fn module_path(file: &str) -> String {
 }
 
 /// Returns the module path of the crate that the first path segment refers to. The top-level package is `""`.
-fn crate_root<'a>(file: &'a str, first: &'a str) -> Option<&'a str> {
+fn crate_root(file: &str, first: &str) -> Option<String> {
     match first {
-        "crate" => Some(file.strip_prefix("crates/").and_then(|rest| rest.split('/').next()).unwrap_or("")),
-        "schism" => Some(""),
-        _ => first.strip_prefix("schism_").filter(|name| *name != "macros"),
+        "crate" => Some(file.strip_prefix("crates/").and_then(|rest| rest.split('/').next()).unwrap_or("").into()),
+        "schism" => Some(String::new()),
+        _ => first.strip_prefix("schism_").filter(|name| *name != "macros").map(|name| name.replace('_', "-")),
     }
 }
 
@@ -85,15 +85,14 @@ fn ends_item(token: &TokenTree) -> bool {
 /// paths.
 pub(crate) fn resolve_internal_path(file: &str, path: &[String]) -> Option<String> {
     let own = module_path(file);
+    let root = crate_root(file, &path[0]);
     let mut base: Vec<&str> = own.split('/').collect();
     let mut rest = path;
     match path[0].as_str() {
         // A visibility such as `pub(crate)`, not an import.
         "crate" if path.len() == 1 => return None,
         "self" | "super" => {}
-        first if crate_root(file, first).is_some() => {
-            base = crate_root(file, first).filter(|root| !root.is_empty()).into_iter().collect();
-        }
+        _ if root.is_some() => base = Vec::from_iter(root.as_deref().filter(|root| !root.is_empty())),
         // A re-export of a child module that has a layer of its own.
         _ if file.ends_with("/mod.rs") && path.len() > 1 => base.push(&path[0]),
         _ => return None,

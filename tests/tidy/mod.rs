@@ -85,7 +85,9 @@ fn is_source(file: &str) -> bool {
 }
 
 fn sources(tree: &FileTree) -> impl Iterator<Item = (&String, &String)> {
-    tree.iter().filter(|(file, _)| is_source(file) && file.ends_with(".rs") && !is_test(file))
+    // The paths in a macro's output are imports of the crate that uses it.
+    let is_checked = |file: &str| is_source(file) && !is_test(file) && !file.starts_with("crates/macros/");
+    tree.iter().filter(move |(file, _)| is_checked(file) && file.ends_with(".rs"))
 }
 
 /// Reports imports from a higher layer or from another group of the same layer.
@@ -294,7 +296,7 @@ fn downward_and_test_only_imports_are_allowed() {
         ("src/kv/store.rs", "#[cfg(test)]\nuse crate::run::run;\nfn f() {}"),
         ("src/kv/store.rs", "//! See crate::run::run.\nfn f() { \"crate::run::run\"; }"),
         ("src/systems/quorum/tests.rs", "use crate::run::run;"),
-        ("crates/cli/src/run.rs", "use schism::run::run; use super::exit::Exit;"),
+        ("crates/commands/src/run.rs", "use schism::run::run; use super::exit::Exit;"),
     ] {
         assert_eq!(check_file(file, code), Vec::<String>::new(), "{file}: {code}");
     }

@@ -1,6 +1,6 @@
 //! Lessons, case studies and a playground about network failures. Each lesson compares a prediction with a simulation.
 //!
-//! * `class` (feature `cli`): a classroom game in which students' phones buy from a simulated store.
+//! * `game` (feature `cli`): a classroom game in which students' phones buy from a simulated store.
 //! * `cli` (feature `cli`): the subcommands that this crate adds.
 //! * [`playground`]: the playground engine and its JSON interface.
 //! * [`report`]: reports that compare a lesson's predictions with its measurements.
@@ -10,9 +10,9 @@
 #![cfg_attr(not(feature = "cli"), allow(dead_code, reason = "some code is used only by the CLI"))]
 
 #[cfg(feature = "cli")]
-mod class;
-#[cfg(feature = "cli")]
 pub mod cli;
+#[cfg(feature = "cli")]
+mod game;
 pub mod lessons;
 pub mod playground;
 pub mod report;

@@ -20,9 +20,7 @@ fn case_shows_requested_evidence_and_grades_the_cause_before_the_fix() {
     assert_eq!(evidence.out.matches("      > ").count(), 2, "{}", evidence.out);
     assert_eq!([&intro, &evidence].map(|output| output.out.contains("You are on call")), [true, false]);
     assert!(
-        evidence.out.ends_with(
-            "Choose a cause with:\n  schism-classroom lesson service-is-slow --seed 0 --ask 2,3 --cause a\n"
-        )
+        evidence.out.ends_with("Choose a cause with:\n  schism lesson service-is-slow --seed 0 --ask 2,3 --cause a\n")
     );
     let case = find_case("service-is-slow").unwrap().shuffled(0);
     let (wrong_cause, correct_cause) = (cause_letter(&case, false), cause_letter(&case, true));

@@ -443,7 +443,7 @@ fn background_is_printed_before_the_simulation() {
     for (name, before, after) in
         [("retry-storm", "garbage", "1. The stall is over"), ("dns-is-slow", "Is it an attack", "You have 30 minutes")]
     {
-        let shell_command = format!("{} lesson {name} 2>&1 < /dev/null", super::PROGRAM);
+        let shell_command = format!("{} lesson {name} 2>&1 < /dev/null", super::program().display());
         let message =
             String::from_utf8(Command::new("sh").args(["-c", &shell_command]).output().unwrap().stdout).unwrap();
         let offsets = [before, "Simulating ...", after]
@@ -483,10 +483,7 @@ fn custom_lesson_runs_by_path() {
     let custom = run(&dir, "lesson own.toml --reveal --format json", 0).last();
     assert_ne!(custom["digest"], run(&dir, "lesson retry-storm --reveal --format json", 0).last()["digest"]);
     let answered = run(&dir, "lesson own.toml --answer 0,a,a", 0).out;
-    assert!(
-        answered.contains("To see all measurements:\n  schism-classroom lesson own.toml --seed 0 --reveal"),
-        "{answered}"
-    );
+    assert!(answered.contains("To see all measurements:\n  schism lesson own.toml --seed 0 --reveal"), "{answered}");
     dir.write("own.toml", &text.replace("stall_s = 2.0", "stall_s = \"2 s\""));
     let line = text.lines().position(|line| line == "stall_s = 2.0").unwrap() + 1;
     let output = run(&dir, "lesson own.toml", 65);
@@ -545,14 +542,14 @@ mod chapters {
         let command = &commands[0];
         let path = chapter(page);
         let text = std::fs::read_to_string(&path).unwrap_or_default();
-        let start = format!("```console\n$ cargo classroom {command}\n");
+        let start = format!("```console\n$ cargo run -- {command}\n");
         let at = text.find(&start).unwrap_or_else(|| panic!("{} has no transcript of `{command}`", path.display()))
             + start.len();
         let end = at + text[at..].find("```").unwrap();
         let output = |command: &String| run_offline(dir, &format!("{command} --ascii")).out;
         let mut printed = output(command);
         for next in &commands[1..] {
-            printed += &format!("$ cargo classroom {next}\n{}", output(next));
+            printed += &format!("$ cargo run -- {next}\n{}", output(next));
         }
         assert!(!printed.contains(" ."), "a quantity is missing its unit in:\n{printed}");
         assert!(printed.lines().all(|line| line.chars().count() <= 80), "a line is too long in:\n{printed}");
@@ -562,8 +559,8 @@ mod chapters {
         let may_write = std::env::var_os("BLESS").is_some() && std::env::var_os("CI").is_none();
         assert!(
             may_write,
-            "{} shows\n{}\nbut the command prints\n{printed}\nto update it, run:\n  BLESS=1 cargo test -p \
-             schism-classroom chapters",
+            "{} shows\n{}\nbut the command prints\n{printed}\nto update it, run:\n  BLESS=1 cargo test --workspace \
+             --test classroom chapters",
             path.display(),
             &text[at..end]
         );

@@ -1,6 +1,6 @@
 //! Generates the message types of raft-rs without `protoc`.
 //!
-//! The published `protobuf-build` 0.14 runs `protoc` 3, and includes none for Apple silicon, where `cargo classroom`
+//! The published `protobuf-build` 0.14 runs `protoc` 3, and includes none for Apple silicon, where the build
 //! would therefore not build. The workspace replaces it with this crate, which has only the methods that the build
 //! script of raft-proto 0.7 calls.
 

@@ -30,7 +30,7 @@ pub use parse::ScenarioError;
 pub use parse::TomlDocument;
 pub use schism_sim::fault::nemesis::Nemesis;
 pub use swarm_testing::SwarmConfig;
-pub use validation::is_system_file;
+pub use validation::{is_program, is_system_file};
 
 use schism_check::history::list_append::ConsistencyLevel;
 use schism_sim::fault::message_chaos::MessageFault;

@@ -6,11 +6,15 @@ pub fn allowed_names_help(name: &str, names: Vec<&str>) -> String {
         return "no values are allowed here".to_string();
     }
     let list = names.join(", ");
-    let distance = |candidate: &str| strsim::damerau_levenshtein(name, candidate);
-    match names.iter().min_by_key(|candidate| distance(candidate)) {
-        Some(nearest) if distance(nearest) <= (nearest.len().max(name.len()) / 3).max(1) => {
-            format!("did you mean `{nearest}`? allowed: {list}")
-        }
-        _ => format!("allowed: {list}"),
+    match similar_name(name, &names) {
+        Some(nearest) => format!("did you mean `{nearest}`? allowed: {list}"),
+        None => format!("allowed: {list}"),
     }
+}
+
+/// Returns the one of `names` that is closest to `name`, if `name` is likely a misspelling of it.
+pub fn similar_name<'a>(name: &str, names: &[&'a str]) -> Option<&'a str> {
+    let distance = |candidate: &str| strsim::damerau_levenshtein(name, candidate);
+    let nearest = names.iter().copied().min_by_key(|candidate| distance(candidate))?;
+    (distance(nearest) <= (nearest.len().max(name.len()) / 3).max(1)).then_some(nearest)
 }

@@ -162,7 +162,7 @@ fn is_name(name: &str) -> bool {
 }
 
 /// Returns `true` if `name` has the prefix that marks an external program. Any command line may follow the prefix.
-fn is_program(name: &str) -> bool {
+pub fn is_program(name: &str) -> bool {
     ["nodes:", "nodes/", "maelstrom:", "maelstrom/"].iter().any(|prefix| name.starts_with(prefix))
 }
 

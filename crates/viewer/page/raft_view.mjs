@@ -39,7 +39,7 @@ export class RaftView {
     Object.assign(container, { className: "raft", tabIndex: -1, ariaLabel: "Raft view" });
     container.append(buildElement("div", { class: "raft-screen" },
       buildElement("div", { class: "raft-head" }, part("title", "h2"), part("status", "p", { role: "status" }), part("systems", "span"), part("actions", "span"), button("close", closeLabel, () => this.close())),
-      part("story", "div", { "aria-live": "polite" }),
+      part("narration", "div", { "aria-live": "polite" }),
       part("cluster", "div", { role: "group", "aria-label": "Nodes and messages" }),
       buildElement("div", { class: "raft-side" }, part("logs", "div", { role: "region", "aria-label": "Logs", tabindex: "0" }), part("key", "div"),
         part("panel", "div", { role: "region", "aria-label": "Details", tabindex: "0" })),
@@ -202,10 +202,10 @@ export class RaftView {
   }
 
   renderStory() {
-    const { parts: { story }, step } = this;
+    const { parts: { narration }, step } = this;
     const mark = markOf(step);
-    story.classList.toggle("warning", mark !== null);
-    story.replaceChildren(mark ? buildElement("b", { class: "raft-badge" }, `${STEP_MARKS[mark]} ${mark}`) : "",
+    narration.classList.toggle("warning", mark !== null);
+    narration.replaceChildren(mark ? buildElement("b", { class: "raft-badge" }, `${STEP_MARKS[mark]} ${mark}`) : "",
       buildElement("div", {}, buildElement("p", { class: "raft-sentence" }, step.sentence), buildElement("p", { class: "raft-details" }, step.details)));
   }
 

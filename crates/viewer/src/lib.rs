@@ -3,7 +3,7 @@
 //! * [`html_page`] builds the viewer as a self-contained HTML file, and [`columnar_encoding`] encodes its data.
 //! * [`event_templates`] holds the text template for each kind of event, and [`event_format`] formats an event as one
 //!   line.
-//! * [`terminal_style`] handles colour, character set and line width. [`Program`] formats commands for hints.
+//! * [`terminal_style`] handles colour, character set and line width. [`command_name`] starts commands in hints.
 
 pub mod columnar_encoding;
 pub mod event_format;
@@ -12,5 +12,5 @@ pub mod html_page;
 mod program_name;
 pub mod terminal_style;
 
-pub use program_name::Program;
+pub use program_name::command_name;
 pub use terminal_style::TerminalStyle;

@@ -93,7 +93,7 @@ fn tutorial_excerpts_match_the_source() {
         "quorum-kv/tests/chaos.rs",
         "../tests/harness/instrumentation.rs",
         "../tests/programs/main.rs",
-        "../crates/nodes/tests/nodes/test_attribute.rs",
+        "../crates/node-protocol/tests/nodes/test_attribute.rs",
     ]
     .map(|name| std::fs::read_to_string(examples.join(name)).unwrap());
     let quotes = code_blocks(&text, "rust");

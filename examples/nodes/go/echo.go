@@ -1,7 +1,7 @@
 // A minimal node that responds to every echo request.
 //
 // 	cd examples/nodes/go && go build -o /tmp/echo echo.go node.go
-// 	cargo nodes sweep split-brain --system nodes/echo:/tmp/echo --seeds 5
+// 	cargo run -- sweep split-brain --system nodes/echo:/tmp/echo --seeds 5
 package main
 
 func main() {

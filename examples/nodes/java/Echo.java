@@ -1,7 +1,7 @@
 // A minimal node that responds to every echo request.
 //
 //   javac -d /tmp/echo examples/nodes/java/*.java
-//   cargo nodes sweep split-brain --system "nodes/echo:java -cp /tmp/echo Echo" --seeds 5
+//   cargo run -- sweep split-brain --system "nodes/echo:java -cp /tmp/echo Echo" --seeds 5
 public class Echo {
     public static void main(String[] args) throws Exception {
         var node = new Node();

@@ -1,7 +1,7 @@
 // A key-value store on the first node, which writes all updates to disk. The other nodes redirect clients to it. The
 // store is linearizable, but unavailable without the first node.
 //
-//   cargo nodes sweep split-brain --system "nodes:node examples/nodes/javascript/register.mjs" --seeds 5
+//   cargo run -- sweep split-brain --system "nodes:node examples/nodes/javascript/register.mjs" --seeds 5
 
 import { Node, NodeError } from "./node.mjs";
 

@@ -3,7 +3,7 @@
 The lower half of the nodes redirects clients to n1, and the upper half to the last node. Each primary responds immediately
 and replicates asynchronously. Conflicts are resolved in favour of the higher version. A sweep shows the lost writes:
 
-    cargo nodes sweep split-brain --system "nodes:python3 examples/nodes/python/dual_primary.py" --seeds 5
+    cargo run -- sweep split-brain --system "nodes:python3 examples/nodes/python/dual_primary.py" --seeds 5
 """
 
 from node import Error, Node

@@ -1,7 +1,7 @@
 """List transactions (`txn-list-append`) on top of the course's Raft. Each transaction is one log entry and takes effect
 when the entry is applied. Transactions therefore execute one at a time in log order, which gives strict serializability.
 
-    cargo nodes sweep chaos --system "nodes/txn-list-append:python3 examples/nodes/python/transactions.py" --seeds 20
+    cargo run -- sweep chaos --system "nodes/txn-list-append:python3 examples/nodes/python/transactions.py" --seeds 20
 """
 
 import sys

@@ -2,7 +2,7 @@
 the leader's. Each such transaction sees a consistent but possibly stale snapshot, so the store is serializable but not strictly
 serializable.
 
-    cargo nodes sweep chaos --system "nodes/txn-list-append:python3 examples/nodes/python/transactions_local_reads.py" --seeds 4
+    cargo run -- sweep chaos --system "nodes/txn-list-append:python3 examples/nodes/python/transactions_local_reads.py" --seeds 4
 """
 
 from transactions import Transactions, execute, node, run

@@ -6,7 +6,7 @@ use schism::run::{CompletedRun, RunError, RunOptions, RunOutcome, System, run};
 use schism::scenario::{self, Scenario};
 use schism::shrink::{InProcessOracle, ShrinkLimits, shrink};
 use schism::sweep::{SeedResult, SweepConfig, sweep};
-use schism_experiments::upstream::{BugReproduction, UpstreamFix};
+use schism_engines::upstream::{BugReproduction, UpstreamFix};
 use schism_viewer::event_format::format_event;
 use std::error::Error;
 use std::path::Path;
@@ -25,7 +25,7 @@ usage: upstream show FILE                              replay a reproduction; ex
 const EXIT_HARNESS_ERROR: u8 = 70;
 
 fn main() -> ExitCode {
-    schism_experiments::systems::register_systems();
+    schism_engines::systems::register_systems();
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     dispatch(&arguments).unwrap_or_else(|error| {
         eprintln!("error: {error}");

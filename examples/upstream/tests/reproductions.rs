@@ -1,7 +1,7 @@
 //! Checks that the known bugs can be reproduced on the openraft release that this crate's lock file pins.
 
 use schism::run::{RunOptions, run};
-use schism_experiments::upstream::{BugReproduction, reproductions};
+use schism_engines::upstream::{BugReproduction, reproductions};
 
 /// Returns the version of a crate in this crate's lock file.
 fn locked_version(engine: &str) -> &'static str {
@@ -12,7 +12,7 @@ fn locked_version(engine: &str) -> &'static str {
 
 #[test]
 fn reproductions_fail_on_the_last_release_with_the_bug() {
-    schism_experiments::systems::register_systems();
+    schism_engines::systems::register_systems();
     let is_for_locked_release = |reproduction: &BugReproduction| {
         reproduction.bug.engine == "openraft" && reproduction.bug.affected == locked_version("openraft")
     };

@@ -20,7 +20,7 @@ pub(crate) fn render_summary(runs: &[CompletedRun], comparison: Option<&SystemCo
     let description = if paragraphs.is_empty() {
         String::new()
     } else {
-        format!("<details class=\"story\"><summary>Description</summary>{paragraphs}</details>")
+        format!("<details class=\"description\"><summary>Description</summary>{paragraphs}</details>")
     };
     let compared = runs.iter().filter(|run| comparison.is_some() && has_expectation(run));
     let notes: String = compared

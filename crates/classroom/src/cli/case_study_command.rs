@@ -1,4 +1,4 @@
-//! `cargo classroom lesson` for a case study, in which each piece of evidence costs time.
+//! `schism lesson` for a case study, in which each piece of evidence costs time.
 
 use super::terminal_io::{print_text, prompt, usage_error, with_progress};
 use crate::lessons::case_study::CaseStudy;
@@ -6,7 +6,7 @@ use crate::lessons::model_trait::ValidationError;
 use crate::lessons::question::parse_choice;
 use crate::report::case_study_view::{CaseStudySteps, CaseStudyView};
 use crate::report::terminal_text::format_introduction;
-use schism_cli::{CliError, CommandStatus, Terminal};
+use schism_commands::{CliError, CommandStatus, Terminal};
 use std::io::IsTerminal;
 
 /// Presents a case, shows the requested evidence, and checks the chosen cause and fix.

@@ -1,4 +1,4 @@
-//! `cargo classroom lesson grade`: verifies and scores a class's submissions by rerunning them.
+//! `schism lesson grade`: verifies and scores a class's submissions by rerunning them.
 
 use super::submission_file::read_submission;
 use super::terminal_io::with_progress;
@@ -11,16 +11,16 @@ use clap::Args;
 use schism::history::text_escaping::escape_spreadsheet_cell;
 use schism::report::json_lines;
 use schism::trace::digest::Digest;
-use schism_cli::output_file_errors::DeferredWriteErrors;
-use schism_cli::overwrite_guard::ensure_no_overwrite;
-use schism_cli::recording_files;
-use schism_cli::{CliError, CommandStatus, Terminal};
-use schism_viewer::Program;
+use schism_commands::output_file_errors::DeferredWriteErrors;
+use schism_commands::overwrite_guard::ensure_no_overwrite;
+use schism_commands::recording_files;
+use schism_commands::{CliError, CommandStatus, Terminal};
+use schism_viewer::command_name;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-/// Arguments of `cargo classroom lesson grade`.
+/// Arguments of `schism lesson grade`.
 #[derive(Args)]
 pub(crate) struct GradeArgs {
     /// Directory to search recursively for submissions.
@@ -84,7 +84,7 @@ impl GradeArgs {
             let dir = self.directory.display();
             return Err(CliError::input(format!(
                 "no .json files found in {dir}; create a submission with `{} lesson NAME --student ID`",
-                Program::CLASSROOM
+                command_name()
             )));
         }
         let lessons: BTreeMap<String, LessonFile> =
@@ -126,7 +126,7 @@ impl GradeArgs {
         class_report::render_class_report(
             &in_order,
             &submissions,
-            &format!("{} lesson grade {dir} --html FILE", Program::CLASSROOM),
+            &format!("{} lesson grade {dir} --html FILE", command_name()),
         )
     }
 

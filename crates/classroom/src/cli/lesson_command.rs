@@ -1,4 +1,4 @@
-//! `cargo classroom lesson`: runs a lesson or a case study. A lesson asks for a prediction before it shows the result.
+//! `schism lesson`: runs a lesson or a case study. A lesson asks for a prediction before it shows the result.
 
 use super::case_study_command::run_case_study;
 use super::grade_command::GradeArgs;
@@ -18,15 +18,15 @@ use crate::report::terminal_text::{format_assumptions, format_claims, format_int
 use clap::{Args, Subcommand};
 use schism::report::html::render_html_report;
 use schism::report::json_lines::to_json_line;
-use schism::run::{self, RunOptions, System};
+use schism::run::{self, RunOptions};
 use schism::scenario::name_suggestions::allowed_names_help;
 use schism::scenario::{self, size_limits};
-use schism_cli::help::example;
-use schism_cli::output_file_errors::DeferredWriteErrors;
-use schism_cli::overwrite_guard::ensure_no_overwrite;
-use schism_cli::recording_files::{portable_scenario_arg, write_html_report};
-use schism_cli::{CliError, CommandStatus, SeedArg, Terminal};
-use schism_viewer::Program;
+use schism_commands::help::example;
+use schism_commands::output_file_errors::DeferredWriteErrors;
+use schism_commands::overwrite_guard::ensure_no_overwrite;
+use schism_commands::recording_files::{portable_scenario_arg, write_html_report};
+use schism_commands::{CliError, CommandStatus, SeedArg, Terminal};
+use schism_viewer::command_name;
 use schism_viewer::terminal_style::{Highlight, LINE_WIDTH, wrap_text};
 use serde_json::json;
 use std::io::IsTerminal;
@@ -177,7 +177,7 @@ impl LessonArgs {
             write_submission(&Submission::new(lesson_file, student, seed, answer.clone(), comparison.digest()), path)?;
         }
         let reveal_command =
-            format!("{} lesson {} --seed {seed} --reveal", Program::CLASSROOM, portable_scenario_arg(name));
+            format!("{} lesson {} --seed {seed} --reveal", command_name(), portable_scenario_arg(name));
         self.print_results(lesson_file, &comparison, answer.as_deref(), (file.as_deref(), &reveal_command), terminal)?;
         let mut write_errors = DeferredWriteErrors::default();
         if let Some(path) = html {
@@ -205,8 +205,7 @@ impl LessonArgs {
         let seed_option =
             student.map_or(format!("--seed {}", self.seed.seed), |student| format!("--student {student}"));
         let (name, example) = (portable_scenario_arg(name), lesson_file.lesson.example_answers());
-        terminal
-            .line(&format!("\nAnswer with:\n  {} lesson {name} {seed_option} --answer {example}", Program::CLASSROOM))
+        terminal.line(&format!("\nAnswer with:\n  {} lesson {name} {seed_option} --answer {example}", command_name()))
     }
 
     /// Returns the path of the submission file, if `--student` was given. Returns an error if the file exists.
@@ -217,7 +216,7 @@ impl LessonArgs {
             let path = path.display();
             return Err(CliError::Usage(format!(
                 "{path} already exists and is not overwritten; to see the results, run:\n  {} lesson {} --seed {} --reveal",
-                Program::CLASSROOM,
+                command_name(),
                 portable_scenario_arg(name),
                 student_seed(student, &lesson_file.name)
             )));
@@ -283,8 +282,7 @@ fn load_lesson(name: &str) -> Result<LessonFile, CliError> {
     let text = size_limits::read_scenario_file(path)
         .map_err(|error| CliError::input(format!("cannot read {name}: {error}")))?;
     if !is_lesson_file(&text) {
-        let help =
-            format!("to run it as a scenario:\n  {} compare {}", Program::CLASSROOM, portable_scenario_arg(name));
+        let help = format!("to run it as a scenario:\n  {} compare {}", command_name(), portable_scenario_arg(name));
         return Err(CliError::input(format!("{name} is not a lesson file; {help}")));
     }
     LessonFile::parse(name, &text).map_err(CliError::from)
@@ -298,10 +296,10 @@ fn render_html(name: &str, lesson_file: &LessonFile, comparison: &VariantCompari
         return Ok(page);
     }
     let Some(scenario) = scenario::find_built_in(name).map(scenario::Scenario::prefer_fast) else {
-        let command = format!("{} lesson {} --seed {seed} --reveal", Program::CLASSROOM, portable_scenario_arg(name));
+        let command = format!("{} lesson {} --seed {seed} --reveal", command_name(), portable_scenario_arg(name));
         return Ok(lesson_html::render_lesson_report(lesson_file, comparison, &command));
     };
-    let mut systems = System::all();
+    let mut systems = crate::lessons::raft_script::classroom_systems();
     systems.retain(|system| scenario.expect.contains_key(system.name()));
     let runs = run::compare(&scenario, &systems, seed, &RunOptions::default().with_message_descriptions(true))?;
     Ok(render_html_report(&runs.runs, Some(&runs), &format!("schism compare {name} --seed {seed} --sim fast")))

@@ -1,9 +1,9 @@
-//! `cargo classroom lesson list`: lists the lessons and case studies.
+//! `schism lesson list`: lists the lessons and case studies.
 
 use crate::lessons::{self, LessonFile, case_study};
 use schism::report::json_lines::to_json_line;
-use schism_cli::{CliError, CommandStatus, Terminal};
-use schism_viewer::Program;
+use schism_commands::{CliError, CommandStatus, Terminal};
+use schism_viewer::command_name;
 use schism_viewer::terminal_style::wrap_with_prefix;
 use serde_json::json;
 
@@ -30,7 +30,7 @@ pub(crate) fn list(terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
     print_table(lessons.iter().map(|lesson_file| (&*lesson_file.name, &*lesson_file.title)), terminal)?;
     terminal.line("\nCase studies:")?;
     print_table(cases.iter().map(|case| (&*case.name, &*case.title)), terminal)?;
-    let program = Program::CLASSROOM;
+    let program = command_name();
     terminal.line(&format!("\nTo start a lesson or case study:\n  {program} lesson NAME"))?;
     terminal.line(&format!("To show a lesson's results without answering:\n  {program} lesson NAME --reveal"))?;
     Ok(CommandStatus::Expected)

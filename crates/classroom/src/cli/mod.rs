@@ -9,8 +9,8 @@ mod submission_file;
 mod terminal_io;
 
 use clap::Subcommand;
-use schism_cli::help::example;
-use schism_cli::{CliError, CliExtension, CommandStatus, Terminal};
+use schism_commands::help::example;
+use schism_commands::{CliError, CliExtension, CommandStatus, Terminal};
 
 /// Subcommands for teaching.
 #[derive(Subcommand)]
@@ -24,8 +24,6 @@ pub enum ClassroomCommand {
 }
 
 impl CliExtension for ClassroomCommand {
-    const ABOUT: &str = "Lessons, case studies and a playground for teaching distributed systems";
-
     fn run(self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         match self {
             ClassroomCommand::Lesson(command) => command.run(terminal),
@@ -38,6 +36,6 @@ impl CliExtension for ClassroomCommand {
 mod tests {
     #[test]
     fn help_examples_parse() {
-        schism_cli::help::assert_examples_parse::<super::ClassroomCommand>();
+        schism_commands::help::assert_examples_parse::<super::ClassroomCommand>();
     }
 }

@@ -1,11 +1,11 @@
-//! `cargo classroom playground`: serves the playground on localhost.
+//! `schism playground`: serves the playground on localhost.
 
-use crate::class;
+use crate::game;
 use crate::playground::http_server::{serve, serve_with_limits};
 use axum::Router;
 use clap::Args;
 use schism::report::json_lines;
-use schism_cli::{CliError, CommandStatus, JobsArg, Terminal};
+use schism_commands::{CliError, CommandStatus, JobsArg, Terminal};
 use serde::Serialize;
 use std::io::ErrorKind;
 use std::net::{IpAddr, Ipv4Addr};
@@ -48,30 +48,28 @@ impl PlaygroundArgs {
             let listener = bind(Ipv4Addr::LOCALHOST.into(), self.port).await?;
             let port = listener.local_addr()?.port();
             let address = format!("http://{}", listener.local_addr()?);
-            let phones = if self.class { Some(self.open_class(port).await?) } else { None };
+            let phones = if self.class { Some(self.open_game(port).await?) } else { None };
             if terminal.json {
-                let phones = phones.as_ref().map(|(_, class)| class.join_url.clone());
+                let phones = phones.as_ref().map(|(_, game)| game.join_url.clone());
                 terminal.line(&json_lines::to_json_line("playground", ServerAddresses { address, phones }))?;
             } else {
                 terminal.line(&format!("playground: {address} (press Ctrl-C to stop)"))?;
-                if let Some((_, class)) = &phones {
-                    terminal.line(&format!(
-                        "class:      {address}/class (project this page); phones: {}",
-                        class.join_url
-                    ))?;
+                if let Some((_, game)) = &phones {
+                    terminal
+                        .line(&format!("class:      {address}/class (project this page); phones: {}", game.join_url))?;
                 }
             }
-            let Some((phone_listener, class)) = phones else { match serve(listener, jobs, Router::new()).await {} };
+            let Some((phone_listener, game)) = phones else { match serve(listener, jobs, Router::new()).await {} };
             tokio::select! {
-                never = serve(listener, jobs, class.teacher) => match never {},
-                never = serve_with_limits(phone_listener, class.phones, &class::CONNECTION_LIMITS) => match never {},
+                never = serve(listener, jobs, game.teacher) => match never {},
+                never = serve_with_limits(phone_listener, game.phones, &game::CONNECTION_LIMITS) => match never {},
             }
         })
     }
 
     /// Listens for phones, only on the address in the join URL. The port is the playground's plus one, or any free port
     /// if `--port` is 0.
-    async fn open_class(&self, port: u16) -> Result<(TcpListener, class::ClassSession), CliError> {
+    async fn open_game(&self, port: u16) -> Result<(TcpListener, game::GameSession), CliError> {
         let phone_port = if self.port == 0 { 0 } else { port.checked_add(1).unwrap_or(0) };
         let host = match self.address {
             Some(address) => address.to_canonical(),
@@ -87,7 +85,7 @@ impl PlaygroundArgs {
         }
         let phone_listener = bind(host, phone_port).await?;
         let address = phone_listener.local_addr()?;
-        Ok((phone_listener, class::create_session(address, self.sale * 1000)))
+        Ok((phone_listener, game::create_session(address, self.sale * 1000)))
     }
 }
 

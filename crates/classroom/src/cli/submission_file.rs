@@ -1,7 +1,7 @@
-//! Submission files, written by `cargo classroom lesson` and read by `cargo classroom lesson grade`.
+//! Submission files, written by `schism lesson` and read by `schism lesson grade`.
 
 use crate::report::student_submission::Submission;
-use schism_cli::CliError;
+use schism_commands::CliError;
 use std::io::Read;
 use std::path::Path;
 

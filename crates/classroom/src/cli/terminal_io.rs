@@ -1,8 +1,8 @@
 //! Terminal input and output shared by lessons and case studies.
 
 use crate::lessons::model_trait::ValidationError;
-use schism_cli::warn::warn;
-use schism_cli::{CliError, Terminal};
+use schism_commands::warn::warn;
+use schism_commands::{CliError, Terminal};
 use std::io::{IsTerminal, stderr, stdin};
 
 /// Converts an invalid argument into a usage error.

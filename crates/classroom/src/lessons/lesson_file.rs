@@ -14,7 +14,7 @@ use std::sync::Arc;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-/// Returns all built-in lessons, as shown by `cargo classroom lesson list`.
+/// Returns all built-in lessons, as shown by `schism lesson list`.
 ///
 /// # Panics
 /// Panics if a built-in lesson file is invalid. A test parses every file.

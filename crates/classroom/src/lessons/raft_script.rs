@@ -8,7 +8,7 @@ use schism::fault::schedule::{Fault, Target};
 use schism::kv::{Key, Op};
 use schism::run::{CompletedRun, RunError, RunOptions, System, run};
 use schism::scenario::{LatencyConfig, Scenario, ScriptedOp, SiteConfig, TimingConfig, find_built_in};
-use schism_experiments::systems::{RAFT_PAPER, RAFT_PAPER_FIGURE_8};
+use schism_engines::systems::{RAFT_PAPER, RAFT_PAPER_FIGURE_8};
 
 /// The one-way latency within a site.
 pub(super) const LOCAL_MS: u64 = 50;
@@ -19,9 +19,17 @@ pub(super) const ELECTED_MS: u64 = 2 * LOCAL_MS + LOCAL_MS / 2;
 /// The only key.
 const KEY: Key = Key(0);
 
-/// Registers the systems that teach Raft, so that they can be selected by name.
-pub fn register_systems() {
-    System::register([RAFT_PAPER, RAFT_PAPER_FIGURE_8]);
+/// Returns the systems that lessons and the playground offer: the built-in ones and those that teach Raft.
+///
+/// The registry has more in a native build. They would make it differ from the WebAssembly build, and let a request to
+/// the playground start a third-party server.
+pub(crate) fn classroom_systems() -> Vec<System> {
+    [System::built_in(), &[RAFT_PAPER, RAFT_PAPER_FIGURE_8]].concat()
+}
+
+/// Returns the names of the [`classroom_systems`].
+pub(crate) fn classroom_system_names() -> Vec<&'static str> {
+    classroom_systems().into_iter().map(System::name).collect()
 }
 
 /// A scripted run. Times are in milliseconds, and nodes are numbered from 1. `n1` starts an election at time 0.

@@ -97,7 +97,7 @@ mod tests {
         let response = send(&request);
         assert_eq!(response["outcome"]["verdict"]["is_correct"], true, "{response}");
         assert!(response["outcome"]["ran"].as_str().unwrap().contains("served in time: 100.0 %. Good."), "{response}");
-        let command = format!("cargo classroom lesson service-is-slow --seed 7 --ask 6 --cause {wrong} --fix {fix}");
+        let command = format!("cargo run -- lesson service-is-slow --seed 7 --ask 6 --cause {wrong} --fix {fix}");
         assert_eq!(response["command"], command);
     }
 

@@ -12,7 +12,7 @@ use crate::report::lesson_view::{LessonPrompt, LessonReview, LessonRunsView};
 use crate::report::raft_replay::render_replays;
 use crate::report::student_submission::{Submission, parse_student_id};
 use schism::report::json_lines::to_json_line;
-use schism_viewer::Program;
+use schism_viewer::command_name;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::error::Error;
@@ -119,8 +119,7 @@ pub(super) fn grade(
     let comparison = compare_sequentially(&*lesson_file.model, lesson_file.model.variants(), seed, should_continue)?;
     let review = LessonReview::new(&lesson_file, &comparison, Some(&answer));
     let seed_option = request.student.as_ref().map_or(format!("--seed {seed}"), |id| format!("--student {id}"));
-    let command =
-        format!("{} lesson {} {seed_option} --answer {}", Program::CLASSROOM, lesson_file.name, answer.join(","));
+    let command = format!("{} lesson {} {seed_option} --answer {}", command_name(), lesson_file.name, answer.join(","));
     let file = request.student.as_ref().map(|id| Submission::new(&lesson_file, id, seed, answer, review.digest));
     let file = file.map(|file| json!({"name": file.file_name(), "text": file.to_json()}));
     let view = FlattenedPair { view: review, more: LessonRunsView::new(&lesson_file, &comparison) };

@@ -18,6 +18,7 @@ pub(crate) mod http_server;
 pub mod lesson_api;
 pub mod run_config;
 
+use crate::lessons::raft_script::{classroom_system_names, classroom_systems};
 use crate::report::case_study_view::CaseStudySteps;
 use fork_divergence::Divergence;
 use run_config::{JsonSeed, PlaygroundRunConfig};
@@ -197,7 +198,7 @@ pub(crate) fn error_response(message: &str) -> String {
 }
 
 fn dispatch(request: &EngineRequest, should_continue: &dyn Fn() -> bool) -> Result<String, Box<dyn Error>> {
-    crate::lessons::raft_script::register_systems();
+    System::register(classroom_systems());
     match request {
         EngineRequest::Catalogue => Ok(json_lines::to_json_line("catalogue", catalogue())),
         EngineRequest::Plan { config } => {
@@ -223,7 +224,7 @@ fn catalogue() -> CatalogueResponse {
         version: env!("CARGO_PKG_VERSION"),
         target: build_target(),
         scenarios: scenario::built_in_scenarios().iter().map(|scenario| plan(scenario, 0)).collect(),
-        systems: System::names(),
+        systems: classroom_system_names(),
         kinds: FaultKind::catalogue(),
     }
 }
@@ -231,7 +232,7 @@ fn catalogue() -> CatalogueResponse {
 fn plan(scenario: &Scenario, seed: u64) -> PlanResponse {
     let scenario = &scenario.sample_for_seed(seed);
     let topology = scenario.topology();
-    let named = System::names().into_iter().filter(|name| scenario.expect.contains_key(*name));
+    let named = classroom_system_names().into_iter().filter(|name| scenario.expect.contains_key(*name));
     let planned = materialize(scenario, seed);
     PlanResponse {
         scenario: scenario.name.clone(),

@@ -1,5 +1,6 @@
 //! The scenario, seed and edits that the playground page submits for a run.
 
+use crate::lessons::raft_script::{classroom_system_names, classroom_systems};
 use schism::fault::schedule::Fault;
 use schism::fault::timeline::max_flap_transitions;
 use schism::kv::{Key, Op};
@@ -276,8 +277,8 @@ pub(crate) fn parse_systems(names: &[String]) -> Result<Vec<System>, String> {
         return Err(format!("{} systems exceed the limit of {}", names.len(), limits::MAX_SYSTEMS));
     }
     let parse = |name: &String| {
-        name.parse::<System>()
-            .map_err(|_| format!("unknown system `{name}`; expected one of {}", System::names().join(", ")))
+        let known = classroom_systems().into_iter().find(|system| system.name() == name);
+        known.ok_or_else(|| format!("unknown system `{name}`; expected one of {}", classroom_system_names().join(", ")))
     };
     names.iter().map(parse).collect()
 }

@@ -55,7 +55,7 @@ impl CaseStudySteps {
             self.requested_evidence.iter().map(usize::to_string).reduce(|list, number| format!("{list},{number}"));
         let options = [("ask", &requested), ("cause", &self.cause), ("fix", &self.fix)];
         let given = options.into_iter().filter_map(|(name, value)| Some(format!(" --{name} {}", value.as_ref()?)));
-        format!("{} lesson {case} --seed {seed}{}", schism_viewer::Program::CLASSROOM, given.collect::<String>())
+        format!("{} lesson {case} --seed {seed}{}", schism_viewer::command_name(), given.collect::<String>())
     }
 }
 

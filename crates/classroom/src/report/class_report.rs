@@ -213,7 +213,7 @@ mod tests {
         render_class_report(
             &[&find_lesson("pool-exhaustion").unwrap()],
             submissions,
-            "cargo classroom lesson grade answers --html class.html",
+            "cargo run -- lesson grade answers --html class.html",
         )
     }
 

@@ -76,7 +76,7 @@ mod tests {
         let mut lesson_file = find_lesson("retry-storm").unwrap();
         lesson_file.title = title.into();
         let comparison = compare_variants(&*lesson_file.model, lesson_file.model.variants().iter().take(2), 7).unwrap();
-        render_lesson_report(&lesson_file, &comparison, "cargo classroom lesson retry-storm --seed 7 --reveal")
+        render_lesson_report(&lesson_file, &comparison, "cargo run -- lesson retry-storm --seed 7 --reveal")
     }
 
     #[test]

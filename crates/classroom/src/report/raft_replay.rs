@@ -4,7 +4,7 @@ use crate::lessons::LessonFile;
 use crate::lessons::raft_script::RaftScript;
 use schism::report::html::render_html_report;
 use schism::run::{CompletedRun, RunError};
-use schism_viewer::Program;
+use schism_viewer::command_name;
 use serde::Serialize;
 
 /// A page that shows one variant in the Raft view.
@@ -52,7 +52,7 @@ pub(crate) fn render_raft_report(file: &LessonFile, seed: u64) -> Result<Option<
 }
 
 fn render_page(file: &LessonFile, runs: &[CompletedRun], seed: u64) -> String {
-    render_html_report(runs, None, &format!("{} lesson {} --seed {seed} --reveal", Program::CLASSROOM, file.name))
+    render_html_report(runs, None, &format!("{} lesson {} --seed {seed} --reveal", command_name(), file.name))
 }
 
 /// Runs a script, and removes the events, operations and faults after `until_ms`.

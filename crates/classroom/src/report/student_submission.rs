@@ -1,5 +1,5 @@
-//! A student's submission. `cargo classroom lesson` and the playground produce identical files, and
-//! `cargo classroom lesson grade` reads them.
+//! A student's submission. `schism lesson` and the playground produce identical files, and
+//! `schism lesson grade` reads them.
 
 use crate::lessons::LessonFile;
 use schism::report::json_lines;

@@ -7,8 +7,8 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 fn files_command(dir: &TempDir, options: &[&str], commands: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_schism-files"));
-    command.args(options).arg(dir.path()).args(commands).current_dir("/");
+    let mut command = Command::new(schism_commands::launcher::complete_executable());
+    command.arg("mount").args(options).arg(dir.path()).args(commands).current_dir("/");
     command
 }
 

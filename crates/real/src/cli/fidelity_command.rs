@@ -8,7 +8,7 @@ use schism::report::json_lines;
 use schism::rng::seed_range::SeedRange;
 use schism::run::{RunOptions, build_plan, run};
 use schism::scenario::{self, Scenario};
-use schism_cli::{CliError, CommandStatus, Terminal, load_scenario};
+use schism_commands::{CliError, CommandStatus, Terminal, load_scenario};
 
 /// Arguments of `real fidelity`.
 #[derive(Args)]

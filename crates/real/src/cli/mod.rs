@@ -9,8 +9,8 @@ use crate::{CrashModelArg, RealRun, SystemUnderTest, builtin_node, supervisor};
 use clap::Subcommand;
 use schism::run::{CompletedRun, RunOptions, UnmetRequirement};
 use schism::scenario::Scenario;
-use schism_cli::help::example;
-use schism_cli::{CliError, CliExtension, CommandStatus, Terminal};
+use schism_commands::help::example;
+use schism_commands::{CliError, CliExtension, CommandStatus, Terminal};
 
 /// The subcommands for runs on real processes.
 #[derive(Subcommand)]
@@ -27,8 +27,6 @@ pub enum RealCommands {
 }
 
 impl CliExtension for RealCommands {
-    const ABOUT: &str = "Tests of unmodified stores, such as etcd and Redis, simulated or in real time";
-
     fn run(self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         match self {
             RealCommands::Real(real) => return real.run(terminal),
@@ -86,6 +84,6 @@ fn table_status(has_failed: bool, is_unreliable: bool) -> CommandStatus {
 mod tests {
     #[test]
     fn help_examples_parse() {
-        schism_cli::help::assert_examples_parse::<super::RealCommands>();
+        schism_commands::help::assert_examples_parse::<super::RealCommands>();
     }
 }

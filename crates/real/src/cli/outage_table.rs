@@ -8,7 +8,7 @@ use schism::rng::seed_range::SeedRange;
 use schism::run::compare::unmet_expectations;
 use schism::run::{CompletedRun, RunOptions, WriteOutage};
 use schism::scenario::Scenario;
-use schism_cli::{CliError, CommandStatus, Terminal};
+use schism_commands::{CliError, CommandStatus, Terminal};
 use serde::Serialize;
 
 const TABLE_HEADER: &str = "\

@@ -10,7 +10,7 @@ use schism::report::json_lines;
 use schism::rng::seed_range::SeedRange;
 use schism::run::RunOptions;
 use schism::scenario::Scenario;
-use schism_cli::{CliError, CommandStatus, Terminal};
+use schism_commands::{CliError, CommandStatus, Terminal};
 use serde::Serialize;
 use std::collections::BTreeMap;
 

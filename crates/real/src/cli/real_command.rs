@@ -9,14 +9,14 @@ use schism::report::html::render_html_report;
 use schism::report::json_lines;
 use schism::rng::seed_range::SeedRange;
 use schism::run;
-use schism_cli::help::example;
-use schism_cli::output_file_errors::DeferredWriteErrors;
-use schism_cli::overwrite_guard::ensure_no_overwrite;
-use schism_cli::report::RunReport;
-use schism_cli::report::system_comparison::ComparisonReport;
-use schism_cli::report::text_timeline;
-use schism_cli::{CliError, CommandStatus, ScenarioArgs, SeedArg, Terminal, comparison_exit, recording_files};
-use schism_viewer::Program;
+use schism_commands::help::example;
+use schism_commands::output_file_errors::DeferredWriteErrors;
+use schism_commands::overwrite_guard::ensure_no_overwrite;
+use schism_commands::report::RunReport;
+use schism_commands::report::system_comparison::ComparisonReport;
+use schism_commands::report::text_timeline;
+use schism_commands::{CliError, CommandStatus, ScenarioArgs, SeedArg, Terminal, comparison_exit, recording_files};
+use schism_viewer::command_name;
 use std::path::PathBuf;
 
 /// A node that cannot start exits once a second, so only the first exits are printed.
@@ -183,7 +183,7 @@ impl RealRunArgs {
         if let Some(path) = &self.html {
             let scenario = recording_files::portable_scenario_arg(&self.scenario.scenario);
             let spec = recording_files::portable_scenario_arg(&self.system_arg);
-            let command = Program::REAL.command_line(&format!("real {scenario} --system {spec} --seed {seed}"));
+            let command = format!("{} real {scenario} --system {spec} --seed {seed}", command_name());
             let page = render_html_report(std::slice::from_ref(run), None, &command);
             write_errors.warn_on_error(
                 recording_files::write_html_report(&page, path, terminal),
@@ -229,8 +229,8 @@ impl RealCompareArgs {
             let names: Vec<String> =
                 self.systems.iter().map(|name| recording_files::portable_scenario_arg(name)).collect();
             let scenario_arg = recording_files::portable_scenario_arg(&self.scenario.scenario);
-            let command = Program::REAL
-                .command_line(&format!("real compare {scenario_arg} --systems {} --seed {seed}", names.join(",")));
+            let command =
+                format!("{} real compare {scenario_arg} --systems {} --seed {seed}", command_name(), names.join(","));
             let page = render_html_report(&comparison.runs, Some(&comparison), &command);
             write_errors.warn_on_error(
                 recording_files::write_html_report(&page, path, terminal),

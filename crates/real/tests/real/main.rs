@@ -54,9 +54,9 @@ fn scenario_dir() -> TempDir {
     dir
 }
 
-/// Returns a `schism-real` command that runs in `dir`.
+/// Returns a `schism` command that runs in `dir`.
 fn command(dir: &TempDir, arguments: &str) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_schism-real"));
+    let mut command = Command::new(schism_commands::launcher::complete_executable());
     command.current_dir(dir.path()).args(arguments.split_whitespace());
     command.env_remove("SCHISM_SEED").env_remove("SCHISM_LOG");
     command

@@ -9,7 +9,7 @@ use std::sync::Mutex;
 
 /// A byte-addressable storage device.
 ///
-/// A database with its own storage trait needs only a thin adapter. See `crates/experiments/tests/database_crash_recovery.rs` for a
+/// A database with its own storage trait needs only a thin adapter. See `crates/engines/tests/database_crash_recovery.rs` for a
 /// redb example.
 pub trait BlockDevice: Debug + Send + Sync + 'static {
     /// Returns the size of the device in bytes.

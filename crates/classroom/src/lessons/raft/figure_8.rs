@@ -9,7 +9,7 @@ use crate::lessons::raft_script::{ELECTED_MS, LOCAL_MS, RaftScript};
 use crate::lessons::replication_helpers::{indicator, majority};
 use schism::run::RunError;
 use schism::trace::HostId;
-use schism_experiments::systems::RAFT_PAPER_FIGURE_8;
+use schism_engines::systems::RAFT_PAPER_FIGURE_8;
 use serde::{Deserialize, Serialize};
 
 const COUNTING: &str = "counting";

@@ -65,8 +65,8 @@ function renderForm() {
   // The title and description apply to the unedited scenario. The engine generates a title for an edited one.
   const [title, description] = isEdited(config) ? [config.title ?? `${plan.scenario}, edited`, ""] : [plan.title, plan.description];
   byId("title").textContent = `${title}. ${plan.duration_ms / 1000} simulated seconds, ${plan.operations} operations.`;
-  byId("story-text").replaceChildren(...description.trim().split(/\n\s*\n/).map((text) => createElement("p", { textContent: text })));
-  byId("story").hidden = !description.trim();
+  byId("description-text").replaceChildren(...description.trim().split(/\n\s*\n/).map((text) => createElement("p", { textContent: text })));
+  byId("description").hidden = !description.trim();
   byId("at").max = plan.duration_ms;
   byId("at").value = faultStartMs();
   renderSites();

@@ -1,0 +1,53 @@
+//! A classroom game in which each student's phone is a customer of a simulated store that sells theatre seats.
+//!
+//! A round is one run, paced in real time while students buy seats and the teacher injects faults. The round is then
+//! replayed under Raft with the same purchases and faults. A played round is an ordinary scenario.
+//!
+//! * [`players`]: the players and their rate limits.
+//! * [`sale_round`]: the state of one sale.
+//! * [`purchase_ledger`]: the outcome of each purchase and the final owner of each seat.
+//! * [`round_runner`]: runs and replays a round.
+//! * [`shared_state`]: the state shared by the HTTP servers and the run.
+//! * [`teacher_api`]: the projected page, served only to the local machine.
+//! * [`phone_api`]: the endpoints exposed to the room's network.
+
+pub(crate) mod phone_api;
+pub(crate) mod players;
+pub(crate) mod purchase_ledger;
+pub(crate) mod round_runner;
+pub(crate) mod sale_round;
+pub(crate) mod shared_state;
+pub(crate) mod teacher_api;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use phone_api::CONNECTION_LIMITS;
+
+use axum::Router;
+use rand::random_range;
+use std::net::SocketAddr;
+
+/// The letters used in join codes, excluding those that are easily confused.
+const JOIN_CODE_ALPHABET: &[u8] = b"abcdefghjkmnpqrstuvwxyz";
+const JOIN_CODE_LEN: usize = 5;
+
+/// The join URL and HTTP routers of a game.
+pub(crate) struct GameSession {
+    /// The URL for phones, including the join code.
+    pub join_url: String,
+    /// The teacher's routes. Must be served only to the local machine.
+    pub teacher: Router,
+    /// The routes served to the room's network.
+    pub phones: Router,
+}
+
+/// Creates a game with a random join code. Each sale lasts `length_ms` milliseconds. Phones connect to the socket
+/// address `join_url`.
+pub(crate) fn create_session(join_url: SocketAddr, length_ms: u64) -> GameSession {
+    let code: String =
+        (0..JOIN_CODE_LEN).map(|_| char::from(JOIN_CODE_ALPHABET[random_range(0..JOIN_CODE_ALPHABET.len())])).collect();
+    let join_url = format!("http://{join_url}/{code}");
+    let shared = shared_state::SharedGame::new(length_ms);
+    let teacher = teacher_api::router(shared.clone(), &join_url);
+    GameSession { join_url, teacher, phones: phone_api::router(shared, &code) }
+}

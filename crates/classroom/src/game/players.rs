@@ -1,0 +1,265 @@
+//! The players (phones, keyboard players and bots) and the limits on each phone.
+
+use rand::random;
+use schism::history::text_escaping::needs_escaping;
+use std::net::IpAddr;
+use std::time::{Duration, Instant};
+
+/// The maximum number of players. Matches the playground's client limit, so that a saved round can be opened there.
+pub(crate) const MAX_PLAYERS: usize = 64;
+/// The maximum number of phones per IP address. The limit stops one device from taking every slot, while leaving room
+/// for many phones behind one NAT router.
+const MAX_PLAYERS_PER_ADDRESS: usize = MAX_PLAYERS / 2;
+const MAX_NAME_CHARS: usize = 16;
+/// The idle time after which a phone can be evicted from a full class.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+/// The capacity of each phone's token bucket.
+const REQUEST_BURST: f64 = 20.0;
+const REQUESTS_PER_SECOND: f64 = 10.0;
+
+/// The key, name and side of each player at the teacher's keyboard. The west is on the left, as on the screen.
+const KEYBOARD_PLAYERS: [(char, &str, usize); 4] = [('a', "Ana", 1), ('s', "Sam", 1), ('k', "Kim", 0), ('l', "Leo", 0)];
+/// The names of the bots that fill up a small class.
+const BOT_NAMES: [&str; 20] = [
+    "Ada",
+    "Alan",
+    "Barbara",
+    "Butler",
+    "Donald",
+    "Edsger",
+    "Fran",
+    "Grace",
+    "Jim",
+    "John",
+    "Katherine",
+    "Ken",
+    "Leslie",
+    "Lynn",
+    "Margaret",
+    "Nancy",
+    "Niklaus",
+    "Radia",
+    "Shafi",
+    "Tony",
+];
+
+/// A participant in the game.
+#[derive(Debug, Clone)]
+pub(crate) struct Player {
+    /// An ID that is unique within the game.
+    pub id: u32,
+    /// A name that is unique among the current players.
+    pub name: String,
+    /// The index of the site at which the player buys.
+    pub side: usize,
+    /// The source of the player's input.
+    pub input: PlayerInput,
+}
+
+/// The source of a player's input.
+#[derive(Debug, Clone)]
+pub(crate) enum PlayerInput {
+    /// A phone in the room.
+    Phone(PhoneSession),
+    /// A key on the teacher's keyboard.
+    Key(char),
+    /// An automated player.
+    Bot,
+}
+
+/// The session of a phone.
+#[derive(Debug, Clone)]
+pub(crate) struct PhoneSession {
+    /// The secret that authenticates the phone's requests.
+    token: String,
+    address: IpAddr,
+    /// The time of the last request.
+    last_seen: Instant,
+    request_allowance: f64,
+}
+
+/// The reason why a phone's request is rejected.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum AuthError {
+    /// No player has this token.
+    UnknownToken,
+    /// The phone has exceeded its rate limit.
+    RateLimited,
+}
+
+/// The players of a game.
+#[derive(Default)]
+pub(crate) struct Players {
+    players: Vec<Player>,
+    last_id: u32,
+}
+
+impl Players {
+    /// Returns the players in the order in which they joined.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Player> {
+        self.players.iter()
+    }
+
+    /// Adds a phone to the side with fewer players and returns its token.
+    ///
+    /// # Errors
+    /// Returns a message for the user if the name is invalid, or if the class or the address has reached its limit.
+    pub(crate) fn join(&mut self, name: &str, address: IpAddr, now: Instant) -> Result<String, String> {
+        let name: String = name.split_whitespace().collect::<Vec<_>>().join(" ");
+        if name.chars().count() > MAX_NAME_CHARS || name.contains(needs_escaping) || !name.contains(char::is_alphabetic)
+        {
+            return Err(format!("Enter a name of 1 to {MAX_NAME_CHARS} characters."));
+        }
+        // Exempt the teacher's machine, which may test the game with many windows.
+        let is_local = address.is_loopback();
+        let phones = self.players.iter().filter_map(Player::phone);
+        if !is_local && phones.filter(|phone| phone.address == address).count() >= MAX_PLAYERS_PER_ADDRESS {
+            return Err("Too many players have joined from your address.".into());
+        }
+        if self.players.len() >= MAX_PLAYERS {
+            let is_idle = |player: &Player| player.phone().is_some_and(|phone| now - phone.last_seen > IDLE_TIMEOUT);
+            let idle = self.players.iter().position(is_idle).ok_or("The class is full.")?;
+            self.players.remove(idle);
+        }
+        let token = format!("{:016x}{:016x}", random::<u64>(), random::<u64>());
+        let phone = PhoneSession { token: token.clone(), address, last_seen: now, request_allowance: REQUEST_BURST };
+        let count_on = |side| self.players.iter().filter(|player| player.side == side).count();
+        let side = match count_on(0).cmp(&count_on(1)) {
+            std::cmp::Ordering::Less => 0,
+            std::cmp::Ordering::Equal => usize::from(random::<bool>()),
+            std::cmp::Ordering::Greater => 1,
+        };
+        self.add(&name, side, PlayerInput::Phone(phone));
+        Ok(token)
+    }
+
+    /// Authenticates a request, charges it to the phone's rate limit, and returns the player ID.
+    ///
+    /// # Errors
+    /// Returns an error if the token is unknown or the rate limit is exceeded.
+    pub(crate) fn authorize(&mut self, token: &str, now: Instant) -> Result<u32, AuthError> {
+        for player in &mut self.players {
+            if let PlayerInput::Phone(phone) = &mut player.input
+                && phone.token == token
+            {
+                let refill = (now - phone.last_seen).as_secs_f64() * REQUESTS_PER_SECOND;
+                phone.request_allowance = (phone.request_allowance + refill).min(REQUEST_BURST) - 1.0;
+                phone.last_seen = now;
+                if phone.request_allowance < 0.0 {
+                    phone.request_allowance = 0.0;
+                    return Err(AuthError::RateLimited);
+                }
+                return Ok(player.id);
+            }
+        }
+        Err(AuthError::UnknownToken)
+    }
+
+    /// Adds the keyboard players, or removes them if they are present.
+    pub(crate) fn toggle_keyboard(&mut self) {
+        let before = self.players.len();
+        self.players.retain(|player| !matches!(player.input, PlayerInput::Key(_)));
+        if self.players.len() == before {
+            for (key, name, side) in KEYBOARD_PLAYERS {
+                self.add(name, side, PlayerInput::Key(key));
+            }
+        }
+    }
+
+    /// Adds bots until there are twenty players, or removes all bots if there are any.
+    pub(crate) fn toggle_bots(&mut self) {
+        let before = self.players.len();
+        self.players.retain(|player| !matches!(player.input, PlayerInput::Bot));
+        if self.players.len() == before {
+            for name in BOT_NAMES.iter().skip(before) {
+                let west = self.players.iter().filter(|player| player.side == 1).count();
+                self.add(name, usize::from(west * 2 < self.players.len()), PlayerInput::Bot);
+            }
+        }
+    }
+
+    /// Removes a player. The phone must join again to continue.
+    pub(crate) fn remove(&mut self, id: u32) {
+        self.players.retain(|player| player.id != id);
+    }
+
+    fn add(&mut self, name: &str, side: usize, input: PlayerInput) {
+        if self.players.len() >= MAX_PLAYERS {
+            return;
+        }
+        let is_free = |name: &str| !self.players.iter().any(|player| player.name.to_lowercase() == name.to_lowercase());
+        let numbered = (2..).map(|number| format!("{name} {number}"));
+        let mut names = std::iter::once(name.to_owned()).chain(numbered);
+        let name = names.find(|name| is_free(name)).expect("the sequence of numbered names is infinite");
+        self.last_id += 1;
+        self.players.push(Player { id: self.last_id, name, side, input });
+    }
+}
+
+impl Player {
+    fn phone(&self) -> Option<&PhoneSession> {
+        match &self.input {
+            PlayerInput::Phone(phone) => Some(phone),
+            PlayerInput::Key(_) | PlayerInput::Bot => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn address(last: u8) -> IpAddr {
+        [192, 168, 0, last].into()
+    }
+
+    #[test]
+    fn sides_stay_balanced_and_names_are_unique() {
+        let mut players = Players::default();
+        let now = Instant::now();
+        for last in 0..10 {
+            players.join("  ana ", address(last), now).unwrap();
+        }
+        assert_eq!(players.iter().filter(|player| player.side == 0).count(), 5);
+        let names: std::collections::BTreeSet<&str> = players.iter().map(|player| player.name.as_str()).collect();
+        assert_eq!(names.len(), 10);
+        assert!(names.contains("ana") && names.contains("ana 10"));
+    }
+
+    #[test]
+    fn names_are_validated() {
+        let join = |name: &str| Players::default().join(name, address(1), Instant::now()).is_ok();
+        assert!(join("Zoë") && join("<b>Ana</b>") && join("张伟"), "any printable name is accepted");
+        assert!(!join("") && !join("  ") && !join("123") && !join("\u{202e}Ana") && !join("An\u{1b}a"));
+        assert!(!join("Anastasia Romanowa"), "too long");
+    }
+
+    #[test]
+    fn one_address_cannot_fill_the_class() {
+        let mut players = Players::default();
+        let now = Instant::now();
+        let joined = (0..100).filter(|_| players.join("Eve", address(1), now).is_ok()).count();
+        assert!((30..=MAX_PLAYERS / 2).contains(&joined), "one address can hold a class but at most half of all slots");
+        let others =
+            (0..MAX_PLAYERS - joined).filter(|last| players.join("Bob", address(2 + *last as u8), now).is_ok());
+        assert_eq!(others.count(), MAX_PLAYERS - joined);
+        assert_eq!(players.join("Ana", address(200), now), Err("The class is full.".into()));
+        // Idle phones are evicted.
+        let later = now + IDLE_TIMEOUT + Duration::from_secs(1);
+        assert!(players.join("Ana", address(200), later).is_ok());
+        assert_eq!(players.iter().count(), MAX_PLAYERS);
+    }
+
+    #[test]
+    fn requests_are_rate_limited_per_phone() {
+        let mut players = Players::default();
+        let now = Instant::now();
+        let [eve, bob] = ["Eve", "Bob"].map(|name| players.join(name, address(1), now).unwrap());
+        let accepted = (0..100).filter(|_| players.authorize(&eve, now).is_ok()).count();
+        assert_eq!(accepted, REQUEST_BURST as usize);
+        assert_eq!(players.authorize(&eve, now), Err(AuthError::RateLimited));
+        assert_eq!(players.authorize(&bob, now), Ok(2), "other phones are unaffected");
+        assert_eq!(players.authorize(&eve, now + Duration::from_secs(1)), Ok(1));
+        assert_eq!(players.authorize("0123", now), Err(AuthError::UnknownToken));
+    }
+}

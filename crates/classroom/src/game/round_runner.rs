@@ -1,0 +1,181 @@
+//! Runs a round in real time, and replays it under Raft.
+
+use super::purchase_ledger::PurchaseLedger;
+use super::sale_round::{BreakableComponent, Round};
+use super::shared_state::{GameState, RoundPhase, SharedGame};
+use schism::clients::InteractiveCustomers;
+use schism::fault::kinds::{Crash, Partition};
+use schism::fault::schedule::{FaultKind, Target};
+use schism::history::Operation;
+use schism::host::sim_state::SimState;
+use schism::kv::Key;
+use schism::run::{CompletedRun, RunError, RunOptions, System, run, run_interactive};
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// The interval between polls of the servers' status, in simulated milliseconds.
+const POLL_INTERVAL_MS: u64 = 20;
+
+/// Starts a round under dual-primary.
+///
+/// # Errors
+/// Returns a message for the teacher if the round cannot start.
+pub(crate) fn start_round(shared: &Arc<SharedGame>) -> Result<(), String> {
+    let scenario = shared.update(|game| {
+        if game.phase != RoundPhase::Joining {
+            return Err("A round is already in progress.".to_owned());
+        }
+        let number = game.rounds_started + 1;
+        let round = Round::new(&game.players, number, game.length_ms)?;
+        let scenario = round.scenario.clone();
+        (game.round, game.rounds_started, game.phase) = (Some(round), number, RoundPhase::Selling);
+        Ok((scenario, number))
+    })?;
+    let shared = Arc::clone(shared);
+    std::thread::spawn(move || {
+        let (scenario, number) = scenario;
+        let live_input = Rc::new(LiveInput {
+            shared: Arc::clone(&shared),
+            started: Instant::now(),
+            active_faults: RefCell::default(),
+        });
+        let play = || run_interactive(&scenario, System::DUAL_PRIMARY, number, &RunOptions::default(), live_input);
+        run_to_completion(&shared, play, RoundPhase::Closed);
+    });
+    Ok(())
+}
+
+/// Replays the round under Raft with the same purchases, timing and faults.
+pub(crate) fn replay_under_raft(shared: &Arc<SharedGame>) {
+    let recording = shared.update(|game| {
+        let recording =
+            game.runs.first().filter(|_| game.phase == RoundPhase::Closed).map(CompletedRun::to_recording)?;
+        game.phase = RoundPhase::Replaying;
+        Some((recording, game.round.as_ref()?.number))
+    });
+    let Some((scenario, number)) = recording else { return };
+    let shared = Arc::clone(shared);
+    std::thread::spawn(move || {
+        run_to_completion(
+            &shared,
+            || run(&scenario, System::RAFT, number, &RunOptions::default()),
+            RoundPhase::Compared,
+        );
+    });
+}
+
+/// Discards a finished round so that a new one can start.
+pub(crate) fn discard_round(game: &mut GameState) {
+    if matches!(game.phase, RoundPhase::Closed | RoundPhase::Compared) {
+        (game.round, game.runs, game.phase) = (None, Arc::default(), RoundPhase::Joining);
+    }
+}
+
+/// Executes a run and stores its ledger. If the run fails or panics, discards the round so that a new one can start.
+fn run_to_completion(
+    shared: &SharedGame,
+    play: impl FnOnce() -> Result<CompletedRun, RunError>,
+    next_phase: RoundPhase,
+) {
+    let result = catch_unwind(AssertUnwindSafe(play));
+    shared.update(|game| {
+        let GameState { round: Some(round), runs, .. } = game else { return };
+        let Ok(Ok(mut run)) = result else {
+            game.phase = RoundPhase::Closed;
+            return discard_round(game);
+        };
+        run.scenario.names.clone_from(&round.scenario.names);
+        round.close();
+        round.ledgers.push(PurchaseLedger::from_run(&run));
+        Arc::make_mut(runs).push(run);
+        game.phase = next_phase;
+    });
+}
+
+/// The source of live purchases and faults for a run.
+struct LiveInput {
+    shared: Arc<SharedGame>,
+    started: Instant,
+    /// The ID of the active fault for each broken component.
+    active_faults: RefCell<BTreeMap<BreakableComponent, u32>>,
+}
+
+impl InteractiveCustomers for LiveInput {
+    fn poll_purchases(&self, now: Duration, sim_state: &SimState) -> Vec<(u32, Key)> {
+        let is_closed = |game: &mut GameState| game.round.as_ref().is_none_or(|round| round.is_closed);
+        if !self.shared.with(is_closed) {
+            std::thread::sleep((self.started + now).saturating_duration_since(Instant::now()));
+        }
+        let now_ms = now.as_millis() as u64;
+        let mut has_changed = false;
+        let orders = self.shared.with(|game| {
+            let Some(round) = &mut game.round else { return Vec::new() };
+            let displayed_state = |round: &Round| (round.seat_on_sale(), round.remaining_s());
+            let before = displayed_state(round);
+            let orders = round.step(now_ms);
+            has_changed = before != displayed_state(round) || !orders.is_empty();
+            if round.is_closed && game.phase == RoundPhase::Selling {
+                game.phase = RoundPhase::Closing;
+            }
+            self.sync_faults(round, sim_state);
+            if now_ms.is_multiple_of(POLL_INTERVAL_MS) && !round.is_closed {
+                has_changed |= poll_servers(round, sim_state);
+            }
+            orders
+        });
+        if has_changed {
+            self.shared.notify();
+        }
+        orders
+    }
+
+    fn on_purchase_completed(&self, operation: &Operation) {
+        self.shared.update(|game| game.round.as_mut().map(|round| round.record_outcome(operation)));
+    }
+}
+
+impl LiveInput {
+    /// Starts and ends faults to match the teacher's selection.
+    fn sync_faults(&self, round: &Round, sim_state: &SimState) {
+        let mut active_faults = self.active_faults.borrow_mut();
+        active_faults.retain(|component, fault| {
+            let is_broken = round.broken.contains(component);
+            if !is_broken {
+                sim_state.end_fault(*fault);
+            }
+            is_broken
+        });
+        for component in &round.broken {
+            active_faults.entry(component.clone()).or_insert_with(|| {
+                sim_state.inject_fault(fault_for(component, round)).expect("the fault is valid for this cluster")
+            });
+        }
+    }
+}
+
+fn fault_for(component: &BreakableComponent, round: &Round) -> FaultKind {
+    match component {
+        BreakableComponent::Cable => {
+            let sites = round.scenario.sites.iter().map(|site| vec![Target::from(site.name.as_str())]);
+            Partition { groups: sites.collect() }.into()
+        }
+        BreakableComponent::Server(name) => Crash { target: name.as_str().into() }.into(),
+    }
+}
+
+/// Updates the status of each server. Returns `true` if any status changed.
+fn poll_servers(round: &mut Round, sim_state: &SimState) -> bool {
+    let mut has_changed = false;
+    for server in &mut round.servers {
+        let Some(host) = sim_state.host_by_name(&server.name) else { continue };
+        let is_up = !sim_state.is_down(host);
+        let status = (is_up, is_up && sim_state.recorder().is_leader(host));
+        has_changed |= status != (server.is_up, server.leads);
+        (server.is_up, server.leads) = status;
+    }
+    has_changed
+}

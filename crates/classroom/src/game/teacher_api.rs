@@ -1,0 +1,274 @@
+//! The teacher's page and API. Both are served by the playground server, which accepts only local connections.
+
+use super::players::PlayerInput;
+use super::purchase_ledger::{PurchaseLedger, PurchaseOutcome, clients_with_outcome, receipt_holders};
+use super::round_runner;
+use super::sale_round::{BreakableComponent, FaultSeverity, Round, ServerStatus};
+use super::shared_state::{GameState, RoundPhase, SharedGame, to_json};
+use crate::playground::http_server::{json_error_response, read_json_body, text_response};
+use axum::Router;
+use axum::extract::{Request, State};
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use axum::routing::{get, post};
+use qrcode::QrCode;
+use qrcode::render::svg;
+use schism::report::html::render_html_report;
+use schism::run::compare::compare_runs;
+use schism_viewer::command_name;
+use schism_viewer::html_page::escape_html;
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::sleep;
+
+const MAX_REQUEST_BYTES: usize = 256;
+/// The delay used to batch updates when many players buy at the same time.
+const UPDATE_BATCH_DELAY: Duration = Duration::from_millis(30);
+
+/// An action requested by the teacher's page.
+#[derive(Deserialize)]
+#[serde(tag = "do", rename_all = "snake_case", deny_unknown_fields)]
+enum TeacherAction {
+    /// Starts a round.
+    Begin,
+    /// Ends the round early.
+    End,
+    /// Discards the round so that players can join the next one.
+    Clear,
+    /// Partitions the sites, or heals the partition.
+    Cable,
+    /// Crashes or restarts a server.
+    Server { name: String },
+    /// Replays the round under Raft.
+    Raft,
+    /// Adds or removes the keyboard players.
+    Keyboard,
+    /// Adds or removes the bots.
+    Bots,
+    /// Buys the seat on sale for a keyboard player.
+    Buy { player: u32 },
+    /// Removes a player.
+    Remove { player: u32 },
+}
+
+#[derive(Serialize)]
+struct TeacherView<'a> {
+    phase: RoundPhase,
+    number: u64,
+    length_s: u64,
+    left_s: u64,
+    /// The seat on sale. `holders` lists the players with a receipt for it.
+    seat: Option<&'a str>,
+    holders: Vec<&'a str>,
+    is_partitioned: bool,
+    servers: &'a [ServerStatus],
+    players: Vec<PlayerView<'a>>,
+    /// The seats that were sold more than once.
+    twice: Vec<DoubleBooking<'a>>,
+    /// The results, available after the round.
+    sheet: Vec<ResultRow<'a>>,
+    max_severity: FaultSeverity,
+}
+
+#[derive(Serialize)]
+struct PlayerView<'a> {
+    id: u32,
+    name: &'a str,
+    side: usize,
+    key: Option<char>,
+    is_bot: bool,
+    /// The outcome of this player's purchase of the seat on sale.
+    outcome: Option<&'static str>,
+}
+
+#[derive(Serialize)]
+struct DoubleBooking<'a> {
+    seat: &'a str,
+    names: Vec<&'a str>,
+}
+
+/// The results for one seat under dual-primary and under Raft.
+#[derive(Serialize)]
+struct ResultRow<'a> {
+    seat: &'a str,
+    runs: Vec<SeatResult<'a>>,
+}
+
+#[derive(Serialize)]
+struct SeatResult<'a> {
+    /// The customers who hold a receipt.
+    receipts: Vec<&'a str>,
+    /// The owner according to the servers.
+    list: Option<&'a str>,
+    /// The customers who got no response.
+    waited: Vec<&'a str>,
+}
+
+/// Returns the teacher's routes. `address` is the join URL for phones.
+pub(crate) fn router(shared: Arc<SharedGame>, address: &str) -> Router {
+    let code = QrCode::new(address).expect("the URL fits in a QR code");
+    let qr_svg = code.render::<svg::Color>().min_dimensions(200, 200).build();
+    let qr_svg = qr_svg.split_once("?>").map_or(qr_svg.as_str(), |(_, svg)| svg).to_owned();
+    let html =
+        include_str!("page/projector.html").replace("{{address}}", &escape_html(address.trim_start_matches("http://")));
+    let html = html.replace("{{qr}}", &qr_svg);
+    let static_file = |media_type, text: &'static str| get(move || async move { text_response(media_type, text) });
+    Router::new()
+        .route("/class", get(move || async move { text_response("text/html", html) }))
+        .route("/projector.mjs", static_file("text/javascript", include_str!("page/projector.mjs")))
+        .route("/projector.css", static_file("text/css", include_str!("page/projector.css")))
+        .route("/class/news", get(poll_updates))
+        .route("/class/act", post(handle_action))
+        .route("/class/round.toml", get(serve_recording))
+        .route("/class/runs", get(serve_html_report))
+        .with_state(shared)
+}
+
+async fn poll_updates(State(shared): State<Arc<SharedGame>>, request: Request) -> Response {
+    let known_version = request.uri().query().unwrap_or_default();
+    if !known_version.is_empty() {
+        sleep(UPDATE_BATCH_DELAY).await;
+    }
+    text_response("application/json", shared.long_poll(known_version, |game| to_json(&teacher_view(game))).await)
+}
+
+async fn handle_action(State(shared): State<Arc<SharedGame>>, request: Request) -> Response {
+    let text = match read_json_body(request, MAX_REQUEST_BYTES, None).await {
+        Ok(text) => text,
+        Err((status, reason)) => return json_error_response(status, &reason),
+    };
+    let action = match serde_json::from_str(&text) {
+        Ok(action) => action,
+        Err(error) => return json_error_response(StatusCode::BAD_REQUEST, &format!("{error}")),
+    };
+    match apply_action(&shared, action) {
+        Ok(()) => text_response("application/json", "{}"),
+        // The page displays this error to the teacher, so respond with 200.
+        Err(reason) => json_error_response(StatusCode::OK, &reason),
+    }
+}
+
+fn apply_action(shared: &Arc<SharedGame>, action: TeacherAction) -> Result<(), String> {
+    let round = |action: &dyn Fn(&mut Round)| {
+        shared.update(|game| game.round.as_mut().map(action));
+    };
+    match action {
+        TeacherAction::Begin => return round_runner::start_round(shared),
+        TeacherAction::Raft => round_runner::replay_under_raft(shared),
+        TeacherAction::Clear => shared.update(round_runner::discard_round),
+        TeacherAction::End => round(&Round::close),
+        TeacherAction::Cable => round(&|round| round.toggle(BreakableComponent::Cable)),
+        TeacherAction::Server { name } => round(&|round| round.toggle(BreakableComponent::Server(name.clone()))),
+        TeacherAction::Buy { player } => round(&|round| round.buy_current_seat(player)),
+        TeacherAction::Keyboard => shared.update(|game| game.players.toggle_keyboard()),
+        TeacherAction::Bots => shared.update(|game| game.players.toggle_bots()),
+        TeacherAction::Remove { player } => {
+            shared.update(|game| game.players.remove(player));
+            round(&|round| round.anonymize(player));
+        }
+    }
+    Ok(())
+}
+
+/// Serves the round as a recording that replays with the same digest.
+async fn serve_recording(State(shared): State<Arc<SharedGame>>) -> Response {
+    let runs = shared.with(|game| Arc::clone(&game.runs));
+    let Some(run) = runs.first() else { return json_error_response(StatusCode::NOT_FOUND, "no round has been played") };
+    let disposition = format!("attachment; filename=\"{}.toml\"", run.scenario.name);
+    ([(header::CONTENT_DISPOSITION, disposition)], text_response("application/toml", run.to_recording().to_toml()))
+        .into_response()
+}
+
+/// Serves the HTML viewer for the round's runs.
+async fn serve_html_report(State(shared): State<Arc<SharedGame>>) -> Response {
+    let runs = shared.with(|game| Arc::clone(&game.runs));
+    let html = tokio::task::spawn_blocking(move || {
+        let scenario = &runs.first()?.scenario;
+        let comparison = (runs.len() > 1).then(|| compare_runs(scenario, runs.to_vec()));
+        Some(render_html_report(
+            &runs,
+            comparison.as_ref(),
+            &format!("{} replay {}.toml", command_name(), scenario.name),
+        ))
+    });
+    match html.await {
+        Ok(Some(html)) => text_response("text/html", html),
+        _ => json_error_response(StatusCode::NOT_FOUND, "no round has been played"),
+    }
+}
+
+fn teacher_view(game: &GameState) -> TeacherView<'_> {
+    let round = game.round.as_ref();
+    let on_sale = round.and_then(|round| Some((round, round.seat_on_sale()?)));
+    let players = game.players.iter().map(|player| {
+        let outcome = on_sale.and_then(|(round, seat)| round.outcomes.get(&(seat, round.client_index(player.id)?)));
+        PlayerView {
+            id: player.id,
+            name: &player.name,
+            side: player.side,
+            key: if let PlayerInput::Key(key) = player.input { Some(key) } else { None },
+            is_bot: matches!(player.input, PlayerInput::Bot),
+            outcome: outcome.map(|outcome| match outcome {
+                PurchaseOutcome::Pending => "asking",
+                PurchaseOutcome::Confirmed => "yours",
+                PurchaseOutcome::AlreadySold(_) => "sold",
+                PurchaseOutcome::Unknown => "unknown",
+            }),
+        }
+    });
+    TeacherView {
+        phase: game.phase,
+        number: game.rounds_started,
+        length_s: game.length_ms / 1000,
+        left_s: round.map_or(0, Round::remaining_s),
+        seat: on_sale.map(|(round, seat)| round.seat_name(seat)),
+        holders: on_sale
+            .map(|(round, seat)| customer_names(round, receipt_holders(&round.outcomes, seat)))
+            .unwrap_or_default(),
+        is_partitioned: round.is_some_and(|round| round.broken.contains(&BreakableComponent::Cable)),
+        servers: round.map_or(&[], |round| &round.servers),
+        players: players.collect(),
+        twice: round.map(double_bookings).unwrap_or_default(),
+        sheet: round.filter(|round| !round.ledgers.is_empty()).map(result_rows).unwrap_or_default(),
+        max_severity: round.map_or(FaultSeverity::None, |round| round.max_severity),
+    }
+}
+
+fn customer_names(round: &Round, clients: impl Iterator<Item = u32>) -> Vec<&str> {
+    clients.map(|client| round.customers[client as usize].name.as_str()).collect()
+}
+
+fn seats(round: &Round) -> impl Iterator<Item = u32> {
+    0..round.scenario.workload.keys
+}
+
+fn double_bookings(round: &Round) -> Vec<DoubleBooking<'_>> {
+    let sold = seats(round).map(|seat| DoubleBooking {
+        seat: round.seat_name(seat),
+        names: customer_names(round, receipt_holders(&round.outcomes, seat)),
+    });
+    sold.filter(|sold| sold.names.len() > 1).collect()
+}
+
+fn result_rows(round: &Round) -> Vec<ResultRow<'_>> {
+    let was_requested = |seat: &u32| round.outcomes.range((*seat, 0)..=(*seat, u32::MAX)).next().is_some();
+    seats(round)
+        .filter(was_requested)
+        .map(|seat| ResultRow {
+            seat: round.seat_name(seat),
+            runs: round.ledgers.iter().map(|ledger| seat_result(round, ledger, seat)).collect(),
+        })
+        .collect()
+}
+
+fn seat_result<'a>(round: &'a Round, ledger: &PurchaseLedger, seat: u32) -> SeatResult<'a> {
+    let names_with = |predicate: fn(PurchaseOutcome) -> bool| {
+        customer_names(round, clients_with_outcome(&ledger.outcomes, seat, predicate))
+    };
+    SeatResult {
+        receipts: names_with(|outcome| outcome == PurchaseOutcome::Confirmed),
+        list: ledger.owners[seat as usize].map(|client| round.customers[client as usize].name.as_str()),
+        waited: names_with(|outcome| outcome == PurchaseOutcome::Unknown),
+    }
+}

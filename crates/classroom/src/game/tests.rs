@@ -1,0 +1,141 @@
+//! Tests of access control and rate limits for phones, and of fault severity tracking.
+
+use super::sale_round::{BreakableComponent, FaultSeverity, Round};
+use super::shared_state::SharedGame;
+use super::{phone_api, teacher_api};
+use axum::Router;
+use axum::body::{Body, to_bytes};
+use axum::http::{Request, header};
+use std::sync::Arc;
+use tower::ServiceExt;
+
+const CODE: &str = "abcde";
+
+struct TestRequest<'a> {
+    path: &'a str,
+    cookie: &'a str,
+    /// The JSON body. If it is empty, a GET request is sent.
+    body: &'a str,
+}
+
+struct TestResponse {
+    status: u16,
+    body: String,
+    cookie: String,
+}
+
+fn send(router: &Router, TestRequest { path, cookie, body }: TestRequest<'_>) -> TestResponse {
+    let request = Request::builder().uri(path).header(header::COOKIE, cookie);
+    let request = match body.is_empty() {
+        true => request.body(Body::empty()),
+        false => request
+            .method("POST")
+            .header(header::CONTENT_TYPE, "application/json")
+            .header(header::CONTENT_LENGTH, body.len())
+            .body(Body::from(body.to_owned())),
+    };
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+    runtime.block_on(async {
+        let response = router.clone().oneshot(request.unwrap()).await.unwrap();
+        let cookie = response.headers().get(header::SET_COOKIE).map_or("", |cookie| cookie.to_str().unwrap());
+        let (status, cookie) = (response.status().as_u16(), cookie.split(';').next().unwrap().to_owned());
+        let body = to_bytes(response.into_body(), usize::MAX).await.unwrap();
+        TestResponse { status, body: String::from_utf8(body.into()).unwrap(), cookie }
+    })
+}
+
+fn new_class() -> (Arc<SharedGame>, Router) {
+    let shared = SharedGame::new(6000);
+    (shared.clone(), phone_api::router(shared, CODE))
+}
+
+fn join(router: &Router, name: &str) -> String {
+    let body = format!("{{\"name\":\"{name}\"}}");
+    send(router, TestRequest { path: "/abcde/join", cookie: "", body: &body }).cookie
+}
+
+#[test]
+fn phones_can_reach_only_game_routes_under_join_code() {
+    let (shared, phones) = new_class();
+    let teacher = teacher_api::router(shared, "http://192.168.0.1:7879/abcde");
+    let get = |router: &Router, path: &str| send(router, TestRequest { path, cookie: "", body: "" });
+    for path in ["/class", "/class/news", "/class/round.toml", "/class/runs"] {
+        assert_ne!(get(&teacher, path).body, "", "{path}: the teacher's router must serve it");
+        assert_eq!(get(&phones, path).status, 404, "{path}");
+    }
+    for path in ["/", "/ask", "/edcba", "/news", "/edcba/news", "/abcde/class", "/abcde/../class"] {
+        let response = get(&phones, path);
+        assert_eq!((response.status, response.body.as_str()), (404, ""), "{path}");
+    }
+    assert!(get(&phones, "/abcde").body.contains("Your first name"));
+}
+
+#[test]
+fn phone_cannot_act_for_another_player() {
+    let (shared, phones) = new_class();
+    let [ana, ben] = ["Ana", "Ben"].map(|name| join(&phones, name));
+    assert_ne!(ana, ben);
+    shared.with(|game| {
+        let mut round = Round::new(&game.players, 1, 6000).unwrap();
+        round.step(1500);
+        game.round = Some(round);
+    });
+    let buy = |cookie: &str, body: &str| send(&phones, TestRequest { path: "/abcde/buy", cookie, body }).status;
+    let buyers = || {
+        shared.with(|game| {
+            let round = game.round.as_ref().unwrap();
+            let name = |(_, client): &(u32, u32)| round.customers[*client as usize].name.clone();
+            round.outcomes.keys().map(name).collect::<Vec<_>>()
+        })
+    };
+    assert_eq!(buy("", r#"{"seat":"14A"}"#), 403);
+    assert_eq!(buy("player=00000000000000000000000000000000", r#"{"seat":"14A"}"#), 403);
+    assert_eq!(buy(&ben, r#"{"seat":"14A","player":1}"#), 400);
+    assert_eq!(buy(&ben, r#"{"seat":"14B"}"#), 200, "not on sale yet");
+    assert_eq!(buyers(), Vec::<String>::new());
+    assert_eq!(buy(&ben, r#"{"seat":"14A"}"#), 200);
+    assert_eq!(buyers(), ["Ben"]);
+    // A returning phone keeps its identity. A removed one loses it.
+    let poll = |cookie: &str| send(&phones, TestRequest { path: "/abcde/news", cookie, body: "" }).body;
+    assert!(poll(&ben).contains(r#""name":"Ben""#) && poll(&ben).contains(r#""how":"asking""#));
+    assert_eq!(join(&phones, "Eve").len(), ana.len());
+    let id = shared.with(|game| game.players.iter().find(|player| player.name == "Ben").unwrap().id);
+    shared.with(|game| game.players.remove(id));
+    assert!(poll(&ben).ends_with(r#""view":null}"#));
+}
+
+/// The explanation shown after a round depends on the worst fault, even if it was repaired.
+#[test]
+fn round_tracks_highest_fault_severity() {
+    let (shared, _) = new_class();
+    shared.update(|game| game.players.toggle_bots());
+    let severity = |components: &[&str]| {
+        let mut round = shared.with(|game| Round::new(&game.players, 1, 6000).unwrap());
+        for component in components {
+            round.toggle(if component.is_empty() {
+                BreakableComponent::Cable
+            } else {
+                BreakableComponent::Server((*component).to_owned())
+            });
+        }
+        round.max_severity
+    };
+    assert_eq!(severity(&[]), FaultSeverity::None);
+    assert_eq!(severity(&["n1", "n2"]), FaultSeverity::Crashed);
+    assert_eq!(severity(&["", "", "n1"]), FaultSeverity::Partitioned);
+    assert_eq!(severity(&["n1", "n2", "n3", "n3"]), FaultSeverity::NoMajority);
+    assert_eq!(severity(&["", "n1"]), FaultSeverity::NoMajority, "two on each side");
+}
+
+#[test]
+fn oversized_and_excessive_requests_are_rejected() {
+    let (_, phones) = new_class();
+    let ana = join(&phones, "Ana");
+    let long = format!("{{\"name\":\"{}\"}}", "a".repeat(300));
+    assert_eq!(send(&phones, TestRequest { path: "/abcde/join", cookie: "", body: &long }).status, 413);
+    let statuses = (0..50).map(|_| send(&phones, TestRequest { path: "/abcde/news", cookie: &ana, body: "" }).status);
+    let rejected = statuses.filter(|status| *status == 429).count();
+    assert!(rejected > 20, "{rejected}");
+    let ben = join(&phones, "Ben");
+    assert_eq!(send(&phones, TestRequest { path: "/abcde/news", cookie: &ben, body: "" }).status, 200);
+}

@@ -1,0 +1,62 @@
+//! The subcommands and systems that other crates add to `schism`.
+//!
+//! With these lists, the [launcher](super::launcher) prints help, lists the systems and reports misspelled names without
+//! compiling those crates. They are in the order of `crates/cli/src/main.rs`, and `crates/search/tests/launcher.rs`
+//! checks that the two executables agree.
+
+/// The name and description of each subcommand. Internal subcommands have no description.
+pub(crate) const SUBCOMMANDS: &[(&str, Option<&str>)] = &[
+    ("fuzz", Some("Search for failing fault schedules with coverage-guided fuzzing")),
+    ("table", Some("Compare systems across the scenarios listed in a table file")),
+    ("bugs", Some("List the injected bugs, or measure how many seeds are needed to detect each")),
+    ("upstream", Some("Show reproductions of real bugs in published consensus engines")),
+    ("lesson", Some("Run a lesson or a case study")),
+    ("playground", Some("Serve the interactive playground on localhost")),
+    ("course", Some("Show the course on writing distributed nodes, or grade submissions")),
+    ("course-grader", None),
+    ("real", Some("Run a scenario against real processes, such as third-party stores, in real time")),
+    ("real-supervisor", None),
+    ("real-node", None),
+    ("mount", Some("Run commands on a simulated disk, with a power loss between them")),
+];
+
+const ENGINES: &str =
+    "raft-rs raft-rs-fixed-timeout raft-paper raft-paper-figure-8 raft-0.10 raft-0.10-restored omnipaxos";
+
+const INJECTED_BUGS: &str = "\
+    acknowledged-before-backup acknowledged-before-commit acknowledged-before-sync acknowledged-by-index \
+    appended-members-forgotten applied-from-commit applied-index-first batch-compares-before blank-start \
+    cas-outside-log cas-under-leaders-lock closed-segment-not-synced commit-past-match early-takeover \
+    failed-install-taken failed-retry-succeeds flush-timeout-ignored grant-forgotten header-before-rows \
+    history-compared-by-length install-clears-first install-not-synced last-writer-wins late-duplicate-applied \
+    lease-by-wall-clock lease-from-answer lease-read log-cache-kept membership-not-saved old-members-dropped \
+    old-snapshot-restored old-writes-over-snapshot older-snapshot-kept own-grant-given-away purge-past-snapshot \
+    quorum-off-by-one raft-amnesia raft-unfenced read-after-restart read-before-noop read-not-awaited \
+    read-without-read-index refused-after-append released-by-anyone renewed-from-answer reply-to-wrong-request \
+    retry-answered-early retry-applied-again sessions-capped sessions-expire-by-clock sessions-lost-at-restart \
+    snapshot-behind-its-label snapshot-merged snapshot-of-newest-members snapshot-without-sessions \
+    stale-leader-cache sync-error-ignored term-from-log truncated-frame-accepted truncation-lost unconfirmed-shown \
+    unknown-cas-acknowledged value-cache-kept vote-compares-length vote-ignores-log vote-not-synced \
+    vote-rewritten-in-place vote-timeout-ignored whole-log-committed written-behind-torn \
+    raft-0.10-acknowledged-before-sync raft-0.10-amnesia raft-0.10-blank-start raft-0.10-read-without-read-index \
+    raft-0.10-refused-after-append raft-0.10-retry-applied-again raft-0.10-snapshot-without-sessions \
+    raft-0.10-sync-error-ignored raft-rs-acknowledged-before-sync raft-rs-amnesia raft-rs-blank-start \
+    raft-rs-read-without-read-index raft-rs-refused-after-append raft-rs-retry-applied-again \
+    raft-rs-snapshot-without-sessions raft-rs-sync-error-ignored";
+
+/// The embedded system files, which exist only on Linux.
+const STORES: &str = "\
+    etcd etcd-local-reads etcd-lock etcd-pre-vote mongodb mongodb-defaults mongodb-defaults-w1 mongodb-linearizable \
+    mongodb-w1 nats nats-alone nats-always postgres postgres-async rabbitmq redis redis-always redis-everysec \
+    redis-sentinel redis-sentinel-min-replicas zookeeper zookeeper-lock";
+
+/// Returns the names of the systems.
+pub(crate) fn system_names() -> impl Iterator<Item = &'static str> {
+    let stores = if cfg!(target_os = "linux") { STORES } else { "" };
+    [ENGINES, INJECTED_BUGS, stores].into_iter().flat_map(str::split_whitespace)
+}
+
+/// Returns `true` if `system` is the name of an injected bug.
+pub(crate) fn is_injected_bug(system: &str) -> bool {
+    INJECTED_BUGS.split_whitespace().any(|bug| bug == system)
+}

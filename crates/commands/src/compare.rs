@@ -1,0 +1,122 @@
+//! `schism compare`: runs several systems with the same faults and workload.
+
+use super::exit_status::{CliError, CommandStatus};
+use super::help::with_system_names;
+use super::output_file_errors::DeferredWriteErrors;
+use super::overwrite_guard::{ensure_no_overwrite, scenario_inputs};
+use super::recording_files::{self, shell_quote};
+use super::terminal::Terminal;
+use super::warn::warn;
+use super::{ScenarioArgs, SeedArg, SimArg, ensure_program_starts, parse_system, scenario_program};
+use crate::report::system_comparison::ComparisonReport;
+use clap::Args;
+use schism::report::html::render_html_report;
+use schism::report::recording_file::{recording_file_name, save_run};
+use schism::run::System;
+use schism::run::{SimulatorKind, SystemComparison, compare};
+use schism::scenario::Scenario;
+use schism_viewer::command_name;
+use std::path::PathBuf;
+
+/// Arguments of `schism compare`.
+#[derive(Args)]
+pub(crate) struct CompareArgs {
+    #[command(flatten)]
+    scenario_args: ScenarioArgs,
+    #[arg(long, value_delimiter = ',', value_parser = parse_system)]
+    #[arg(help = with_system_names("Comma-separated systems [default: those with an expectation in the scenario]"))]
+    systems: Vec<System>,
+    #[command(flatten)]
+    seed: SeedArg,
+    #[command(flatten)]
+    sim: SimArg,
+    /// Show all metrics, certificates and faults.
+    #[arg(long, short)]
+    verbose: bool,
+    /// Write a recording of each run to this directory.
+    #[arg(long, value_name = "DIR")]
+    out: Option<PathBuf>,
+    /// Write the comparison as a self-contained HTML report.
+    #[arg(long, value_name = "FILE")]
+    html: Option<PathBuf>,
+}
+
+impl CompareArgs {
+    /// Runs every system and prints the comparison.
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
+        let scenario = self.scenario_args.load()?;
+        let systems = if self.systems.is_empty() {
+            default_systems(&scenario)?
+        } else {
+            self.systems.iter().map(|system| ensure_program_starts(*system)).collect::<Result<_, _>>()?
+        };
+        let inputs = scenario_inputs(&self.scenario_args.scenario, &scenario, &systems);
+        ensure_no_overwrite(&inputs, &[("--html", &self.html)])?;
+        let seed = self.seed.resolve(&scenario);
+        let scenario = self.sim.apply(scenario, &systems)?;
+        let options = self.scenario_args.run_options().with_message_descriptions(self.html.is_some());
+        let comparison = compare(&scenario, &systems, seed, &options)?;
+        let mut write_errors = DeferredWriteErrors::default();
+        if let Some(dir) = &self.out {
+            // The name of a recording is known only after its run.
+            let paths: Vec<PathBuf> =
+                comparison.runs.iter().map(|run| dir.join(recording_file_name(&run.to_recording(), ""))).collect();
+            for path in &paths {
+                ensure_no_overwrite(&inputs, &[("--out", &Some(path.clone())), ("--html", &self.html)])?;
+            }
+            write_errors.warn_on_error(write_recordings(&comparison, &paths), "choose another directory with --out")?;
+        }
+        terminal.print_report(&ComparisonReport { comparison: &comparison, verbose: self.verbose })?;
+        if let Some(path) = &self.html {
+            let command = format!("{} {}", command_name(), self.reproduce_args(seed, scenario.simulator()));
+            let page = render_html_report(&comparison.runs, Some(&comparison), &command);
+            write_errors.warn_on_error(
+                recording_files::write_html_report(&page, path, terminal),
+                "choose another file with --html",
+            )?;
+        }
+        Ok(write_errors.final_status(comparison_status(&comparison)))
+    }
+
+    /// Returns the arguments that reproduce this comparison.
+    fn reproduce_args(&self, seed: u64, simulator: SimulatorKind) -> String {
+        let scenario = recording_files::portable_scenario_arg(&self.scenario_args.scenario);
+        let mut args = format!("compare {scenario} --seed {seed} --sim {simulator}");
+        if !self.systems.is_empty() {
+            let names: Vec<String> = self.systems.iter().map(|system| shell_quote(system.name())).collect();
+            args.push_str(&format!(" --systems {}", names.join(",")));
+        }
+        args
+    }
+}
+
+fn write_recordings(comparison: &SystemComparison, paths: &[PathBuf]) -> Result<(), CliError> {
+    for (run, path) in comparison.runs.iter().zip(paths) {
+        save_run(run, path)?;
+        warn(&format!("recorded: {}", recording_files::format_replay_command(path, &run.outcome.system)));
+    }
+    Ok(())
+}
+
+/// Returns the systems to compare by default. If the scenario has an external program, these are `raft` and that
+/// program. Otherwise, they are the systems for which the scenario states an expected result. If there are no such
+/// systems, they are `raft` and `dual-primary`.
+fn default_systems(scenario: &Scenario) -> Result<Vec<System>, CliError> {
+    if let Some(program) = scenario_program(scenario)? {
+        return Ok(vec![System::RAFT, program]);
+    }
+    let mut systems = System::all();
+    systems.retain(|system| scenario.expect.contains_key(system.name()));
+    Ok(if systems.is_empty() { vec![System::RAFT, System::DUAL_PRIMARY] } else { systems })
+}
+
+/// Returns the exit status of a comparison. An unmet expectation takes precedence over an inconclusive run.
+pub fn comparison_status(comparison: &SystemComparison) -> CommandStatus {
+    if comparison.as_expected {
+        CommandStatus::Expected
+    } else if comparison.unexpected.is_empty() {
+        CommandStatus::Inconclusive
+    } else {
+        CommandStatus::Violation
+    }
+}

@@ -1,0 +1,387 @@
+//! The `schism` command line: argument parsing, exit codes and progress output, with one module per subcommand.
+//!
+//! [`main`] runs the command line, with the subcommands that other crates add through [`CliExtension`]. The `schism`
+//! executable in `crates/cli` combines them all. In a checkout, `cargo run` starts the smaller [`launcher`].
+
+#[cfg(not(any(tokio_unstable, doc)))]
+compile_error!(
+    "schism must be built with `--cfg tokio_unstable`, or seeds do not replay. The repository's \
+     .cargo/config.toml sets it, but RUSTFLAGS or your own config overrides that, so add `--cfg tokio_unstable` \
+     there. Outside the repository, run: RUSTFLAGS=--cfg=tokio_unstable cargo install schism-cli"
+);
+
+mod catalogue;
+mod check;
+mod ci_reports;
+mod compare;
+mod determinism_check;
+mod exit_status;
+mod export;
+pub mod help;
+mod history_input;
+pub mod launcher;
+mod list;
+pub mod output_file_errors;
+pub mod overwrite_guard;
+pub mod recording_files;
+mod replay;
+mod replay_batch;
+pub mod report;
+mod run;
+mod run_output;
+mod seed_arg;
+mod seed_classification;
+mod seed_runner;
+mod shrink;
+pub mod stop_signals;
+mod sweep;
+mod sweep_limits;
+mod sweep_log_writer;
+mod sweep_merge;
+mod sweep_results;
+mod terminal;
+#[cfg(test)]
+mod test_fixtures;
+pub mod warn;
+mod worker_process;
+
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use clap::error::ErrorKind;
+use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
+use help::{example, with_system_names};
+use schism::run::{RunOptions, SimulatorKind, System, SystemError, create_target};
+use schism::scenario::name_suggestions::{allowed_names_help, similar_name};
+use schism::scenario::{NodeProgram, Scenario, is_system_file};
+use schism_viewer::terminal_style::wrap_with_prefix;
+use std::error::Error;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::process::ExitCode;
+
+pub use compare::comparison_status as comparison_exit;
+pub use exit_status::{CliError, CommandStatus};
+pub use seed_arg::SeedArg;
+pub use terminal::Terminal;
+#[cfg(target_os = "linux")]
+pub use worker_process::limit_memory;
+
+/// Subcommands that another crate adds to the command line.
+pub trait CliExtension: Subcommand {
+    /// Runs the subcommand.
+    ///
+    /// # Errors
+    /// Returns an error if the subcommand fails. The error determines the exit code.
+    fn run(self, terminal: &mut Terminal) -> Result<CommandStatus, CliError>;
+}
+
+#[derive(Parser)]
+#[command(name = "schism", bin_name = "schism", about = ABOUT, version, max_term_width = schism_viewer::terminal_style::LINE_WIDTH)]
+#[command(after_help = AFTER_HELP)]
+struct Cli<M: CliExtension> {
+    #[command(subcommand)]
+    command: Command<M>,
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+const ABOUT: &str = "A deterministic testbed for consensus and replication under network failures";
+
+const AFTER_HELP: &str = "\
+Seeds are decimal, 0x hex, or a 40-digit git SHA. Seed ranges are 0..500 (end
+excluded), 500 (a count), or 17+500 (a start and a count).
+Exit codes: 0 as expected, 1 violation, 2 inconclusive, 64 usage error, 65
+invalid input file, 70 nondeterminism or internal error.
+Set SCHISM_LOG=info (or a filter such as openraft=debug) to log to stderr, and
+NO_COLOR to disable colour.";
+
+#[derive(Subcommand)]
+enum Command<M: CliExtension> {
+    // The help lists the subcommands in this order.
+    /// List the scenarios and systems, or describe one scenario.
+    #[command(after_help = example("list split-brain"))]
+    List(list::ListArgs),
+    /// Run one system with one seed.
+    #[command(after_help = example("run split-brain --system raft --seed 7"))]
+    Run(run::RunArgs),
+    /// Run several systems with the same faults and workload, and compare the results.
+    #[command(after_help = example("compare split-brain --seed 7"))]
+    Compare(compare::CompareArgs),
+    /// Run one system with many seeds in parallel.
+    #[command(after_help = example("sweep chaos --system raft --seeds 0..100"))]
+    Sweep(sweep_merge::SweepOrMerge),
+    /// Run the seeds requested on standard input (used internally by sweep).
+    #[command(hide = true)]
+    Worker,
+    /// Replay a recording, or a directory of recordings, and report any divergence.
+    #[command(after_help = example("replay sims/regressions"))]
+    Replay(replay::ReplayArgs),
+    /// Minimize a failing run while the same check still fails.
+    #[command(after_help = example("shrink split-brain --system dual-primary"))]
+    Shrink(shrink::ShrinkArgs),
+    /// Check histories from any system for linearizability, and explain violations.
+    #[command(after_help = example("check history.edn --svg violation.svg"))]
+    Check(check::CheckArgs),
+    /// Convert a history to a format that other checkers read.
+    #[command(after_help = example("export history.jsonl --to jepsen"))]
+    Export(export::ExportArgs),
+    #[command(flatten)]
+    Extension(M),
+}
+
+/// Global output options.
+// Without a display order, their place in the help would depend on the number of subcommands.
+#[derive(Args, Clone, Copy)]
+struct OutputArgs {
+    /// Output format.
+    #[arg(long, global = true, display_order = 100, value_enum, default_value_t = OutputFormat::Text)]
+    format: OutputFormat,
+    /// Print only ASCII, regardless of the locale.
+    #[arg(long, global = true, display_order = 101)]
+    ascii: bool,
+}
+
+/// An output format.
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum OutputFormat {
+    /// Human-readable text.
+    Text,
+    /// One JSON object per line, with the summary last.
+    Json,
+}
+
+/// The arguments that select a scenario and its checker budget.
+#[derive(Args)]
+pub struct ScenarioArgs {
+    /// Name of a built-in scenario (see `schism list`), or path to a scenario file.
+    pub scenario: String,
+    /// Step limit for the search checker; reaching it makes the verdict inconclusive.
+    #[arg(long, value_name = "STEPS")]
+    pub check_steps: Option<u64>,
+}
+
+impl ScenarioArgs {
+    /// Loads the scenario.
+    ///
+    /// # Errors
+    /// Returns an error if the scenario does not exist or is invalid.
+    pub fn load(&self) -> Result<Scenario, CliError> {
+        load_scenario(&self.scenario)
+    }
+
+    /// Returns the run options for these arguments.
+    pub fn run_options(&self) -> RunOptions {
+        run_options(self.check_steps)
+    }
+}
+
+/// Loads a scenario by name or path.
+///
+/// # Errors
+/// Returns an error if the scenario does not exist, is invalid, or refers to an unknown system.
+pub fn load_scenario(name_or_path: &str) -> Result<Scenario, CliError> {
+    Ok(schism::scenario::load_for_systems(name_or_path, Some(&System::names()))?)
+}
+
+/// Returns the default run options, with the search checker's step limit set to `check_steps` if given.
+pub fn run_options(check_steps: Option<u64>) -> RunOptions {
+    let mut options = RunOptions::default();
+    options.budget.steps = check_steps.unwrap_or(options.budget.steps);
+    options
+}
+
+/// The `--sim` option.
+#[derive(Args, Clone, Copy)]
+pub(crate) struct SimArg {
+    /// Simulator to use [default: the one in the scenario or recording, otherwise turmoil].
+    #[arg(long, value_parser = simulator_parser())]
+    pub sim: Option<SimulatorKind>,
+}
+
+fn simulator_parser() -> impl TypedValueParser<Value = SimulatorKind> {
+    PossibleValuesParser::new(<SimulatorKind as strum::VariantNames>::VARIANTS).try_map(|name| name.parse())
+}
+
+impl SimArg {
+    /// Sets the scenario's simulator to the requested one, and returns the scenario. If no simulator was requested,
+    /// chooses one that can run all of `systems`. Adds the systems' own expectations, and warns if the scenario's
+    /// latencies are too high for one of them.
+    ///
+    /// # Errors
+    /// Returns an error if turmoil is requested for a system that cannot run on it.
+    pub(crate) fn apply(self, mut scenario: Scenario, systems: &[System]) -> Result<Scenario, CliError> {
+        launcher::hand_over_for(systems.iter().copied());
+        systems.iter().for_each(|system| system.add_expectation(&mut scenario));
+        systems.iter().for_each(|system| warn::warn_about_latency(&scenario, *system));
+        // Whether a cluster can use turmoil does not depend on the seed.
+        let needs_fast = |system: &&System| !create_target(&scenario, **system, 0).cluster.runs_on_turmoil();
+        let simulator = match (self.sim, systems.iter().find(needs_fast)) {
+            (Some(SimulatorKind::Turmoil), Some(system)) => {
+                return Err(CliError::Usage(format!("`{system}` cannot run on turmoil: omit --sim")));
+            }
+            (Some(simulator), _) => simulator,
+            (None, Some(_)) => SimulatorKind::Fast,
+            (None, None) => scenario.simulator(),
+        };
+        Ok(scenario.with_simulator(simulator))
+    }
+}
+
+/// The `--system` option.
+#[derive(Args, Clone, Copy)]
+pub struct SystemArg {
+    /// The system, if the option was given.
+    #[arg(long, value_parser = parse_system)]
+    #[arg(help = with_system_names("System to run [default: raft, unless the scenario or recording has its own]"))]
+    pub system: Option<System>,
+}
+
+impl SystemArg {
+    /// Returns the system to run. In order of precedence, this is the system given by `--system`, the system recorded
+    /// in the scenario, the scenario's external program, or `raft`.
+    ///
+    /// # Errors
+    /// Returns an error if the system is unknown or its program fails to start.
+    pub fn resolve(self, scenario: &Scenario) -> Result<System, CliError> {
+        let system = match (self.system, &scenario.explicit) {
+            (Some(system), _) => system,
+            (None, Some(explicit)) => recorded_system(&explicit.system)?,
+            (None, None) => scenario_program(scenario)?.unwrap_or(System::RAFT),
+        };
+        ensure_program_starts(system)
+    }
+}
+
+/// Looks up the system that a recording names. A system file is refused, because a recording from someone else could
+/// use one to run any program.
+fn recorded_system(name: &str) -> Result<System, CliError> {
+    if is_system_file(name) {
+        let option = recording_files::system_file_option(name);
+        return Err(CliError::Usage(format!(
+            "the recording needs the system file {name}; to run the programs in that file, pass{option}"
+        )));
+    }
+    let unknown = |_| CliError::input(format!("the recording uses the unknown system `{name}`"));
+    System::from_trusted_name(name).map_err(unknown)
+}
+
+/// Returns `system` after checking that its external program, if any, starts. Without this check, a broken program
+/// would only show up as crashes of all nodes in every run.
+///
+/// # Errors
+/// Returns an error if the system is an external program that fails to start.
+pub fn ensure_program_starts(system: System) -> Result<System, CliError> {
+    match system.program() {
+        Some(program) => (program.check_starts)().map(|()| system).map_err(|error| CliError::Usage(error.to_string())),
+        None => Ok(system),
+    }
+}
+
+/// Returns the scenario's external program as a system, if it has one.
+fn scenario_program(scenario: &Scenario) -> Result<Option<System>, CliError> {
+    let Some(NodeProgram { nodes, service }) = &scenario.program else { return Ok(None) };
+    let invalid = |error| CliError::input(format!("[program] of {}: {error}", scenario.name));
+    System::from_trusted_name(&format!("nodes/{service}:{nodes}")).map(Some).map_err(invalid)
+}
+
+/// The maximum of an option in seconds, about 30 years. Such a duration can be converted to nanoseconds.
+pub const MAX_SECONDS: u64 = 1_000_000_000;
+
+/// The maximum number of parallel jobs. Each needs a thread, and may need a process.
+const MAX_JOBS: i64 = 1024;
+
+/// The `--jobs` option.
+#[derive(Args, Clone, Copy)]
+pub struct JobsArg {
+    /// Number of parallel jobs; does not affect results [default: number of CPUs].
+    #[arg(long, env = "SCHISM_JOBS", value_parser = clap::value_parser!(u16).range(1..=MAX_JOBS))]
+    jobs: Option<u16>,
+}
+
+impl JobsArg {
+    /// Returns the number of parallel jobs.
+    pub fn count(self) -> usize {
+        let cores = || std::thread::available_parallelism().map_or(1, usize::from);
+        self.jobs.map_or_else(cores, usize::from)
+    }
+}
+
+/// Parses a system name. If the name is unknown, the error lists the known systems. The command line is trusted input,
+/// so the name may refer to an external program.
+fn parse_system(text: &str) -> Result<System, Box<dyn Error + Send + Sync>> {
+    System::from_trusted_name(text).map_err(|error| match error {
+        SystemError::Unknown(_) if !text.contains(':') => {
+            let similar = similar_name(text, &System::names());
+            let suggestion = similar.map_or(String::new(), |name| format!("did you mean `{name}`? "));
+            let help = format!("{suggestion}allowed: {}", help::system_summary());
+            format!("unknown system `{text}`\n{}", wrap_with_prefix("  ", &help, 2)).into()
+        }
+        error => error.into(),
+    })
+}
+
+/// Formats the error message for an unknown name on the command line. The text is wrapped here because clap does not
+/// wrap it.
+pub fn unknown_name_message(kind: &str, text: &str, names: Vec<&str>) -> String {
+    format!("unknown {kind} `{text}`\n{}", wrap_with_prefix("  ", &allowed_names_help(text, names), 2))
+}
+
+/// Parses the process's arguments and runs the subcommand. `M` holds the subcommands that other crates add.
+pub fn main<M: CliExtension>() -> ExitCode {
+    run_command_line::<M>(Cli::<M>::command())
+}
+
+/// Returns the systems that `--system` and `--systems` name.
+fn selected_systems(matches: &ArgMatches) -> impl Iterator<Item = System> {
+    let values = |option| matches.subcommand()?.1.try_get_many::<System>(option).ok()?;
+    ["system", "systems"].into_iter().filter_map(values).flatten().copied()
+}
+
+fn run_command_line<M: CliExtension>(mut parser: clap::Command) -> ExitCode {
+    let parsed = parser.try_get_matches_from_mut(std::env::args_os()).and_then(|matches| {
+        // Hand over before the scenario is read, because it may come from a pipe.
+        launcher::hand_over_for(selected_systems(&matches));
+        Cli::<M>::from_arg_matches(&matches).map_err(|error| error.format(&mut parser))
+    });
+    let cli = match parsed {
+        Ok(cli) => cli,
+        Err(error) => {
+            if let Some(SystemError::InvalidFile(message)) = error.source().and_then(<dyn Error>::downcast_ref) {
+                CliError::input(message).print();
+                return CommandStatus::Input.into();
+            }
+            // Printing fails only if the pipe is closed, in which case the error cannot be reported.
+            let _ = error.print();
+            let is_help_or_version = matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion);
+            return if is_help_or_version { CommandStatus::Expected } else { CommandStatus::Usage }.into();
+        }
+    };
+    // A panic on any thread is an internal error. Its message is already on stderr.
+    let result = catch_unwind(AssertUnwindSafe(|| dispatch(cli)));
+    let result = result.unwrap_or_else(|_| Err(CliError::Harness("schism panicked; see the message above".into())));
+    match result {
+        Ok(status) => status.into(),
+        Err(cli_error) => {
+            let status = cli_error.status();
+            cli_error.print();
+            status.into()
+        }
+    }
+}
+
+fn dispatch<M: CliExtension>(cli: Cli<M>) -> Result<CommandStatus, CliError> {
+    terminal::start_logging()?;
+    let mut terminal = Terminal::new(cli.output);
+    let terminal = &mut terminal;
+    let status = match cli.command {
+        Command::List(command) => command.run(terminal),
+        Command::Run(command) => command.run(terminal),
+        Command::Compare(command) => command.run(terminal),
+        Command::Sweep(command) => command.run(terminal),
+        Command::Worker => worker_process::serve(),
+        Command::Replay(command) => command.run(terminal),
+        Command::Shrink(command) => command.run(terminal),
+        Command::Check(command) => command.run(terminal),
+        Command::Export(command) => command.run(terminal),
+        Command::Extension(command) => command.run(terminal),
+    }?;
+    Ok(terminal.finish(status))
+}

@@ -1,0 +1,138 @@
+//! Saves and loads recordings, identifies the build that made them, and formats the commands that reproduce them.
+
+use super::exit_status::CliError;
+use super::terminal::Terminal;
+use schism::report::recording_file::{self, RecordedTrace};
+use schism::rng;
+use schism::run::{CompletedRun, SimulatorKind};
+use schism::scenario::{ExplicitRun, Scenario, is_system_file};
+use schism_viewer::command_name;
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+
+/// The default directory for recordings.
+pub const RECORDINGS_DIR: &str = "target/schism";
+/// The directory of regression recordings. The directory is part of the source tree, so it is only written to with
+/// `--save`, and never in CI.
+const REGRESSIONS_DIR: &str = "sims/regressions";
+
+/// Returns an ID for this executable: its version and a hash of its contents.
+pub(crate) fn build_id() -> &'static str {
+    static BUILD: OnceLock<String> = OnceLock::new();
+    BUILD.get_or_init(|| {
+        let bytes = std::env::current_exe().and_then(std::fs::read).unwrap_or_default();
+        format!("{}-{:016x}", env!("CARGO_PKG_VERSION"), rng::hash_bytes(0, &bytes))
+    })
+}
+
+/// Writes a recording and its trace to the default directory, and returns the recording's path.
+pub(crate) fn save_to_default_dir(run: &CompletedRun) -> Result<PathBuf, CliError> {
+    let path = Path::new(RECORDINGS_DIR).join(recording_file::recording_file_name(&run.to_recording(), ""));
+    save_with_trace(run, &path)?;
+    Ok(path)
+}
+
+/// Writes a recording to `path`, and its trace next to it.
+pub(crate) fn save_with_trace(run: &CompletedRun, path: &Path) -> Result<(), CliError> {
+    recording_file::save_run(run, path)?;
+    Ok(recording_file::save_trace(&run.trace, build_id(), &recording_file::trace_path(path))?)
+}
+
+/// Writes a recording and its trace to the regressions directory, which the tests replay.
+pub(crate) fn save_regression(run: &CompletedRun, label: &str) -> Result<PathBuf, CliError> {
+    reject_in_ci("--save", "; use --out FILE")?;
+    let path = Path::new(REGRESSIONS_DIR).join(recording_file::recording_file_name(&run.to_recording(), label));
+    save_with_trace(run, &path)?;
+    Ok(path)
+}
+
+/// Rejects `flag`, an option that writes to the source tree, if the `CI` environment variable is set. `hint` is
+/// appended to the message of the resulting usage error.
+pub(crate) fn reject_in_ci(flag: &str, hint: &str) -> Result<(), CliError> {
+    match std::env::var_os("CI") {
+        Some(_) => {
+            Err(CliError::Usage(format!("{flag} writes to the source tree, which is not allowed when CI is set{hint}")))
+        }
+        None => Ok(()),
+    }
+}
+
+/// Returns the recorded run in `scenario`, or an error that names `file` if the scenario is not a recording.
+pub(crate) fn recorded_run<'a>(scenario: &'a Scenario, file: &str) -> Result<&'a ExplicitRun, CliError> {
+    let help = "`run` saves a recording when a run fails or when --out is given";
+    scenario.explicit.as_ref().ok_or_else(|| CliError::input(format!("{file} is not a recording; {help}")))
+}
+
+/// Loads the trace stored next to the recording `file`. Returns `None` if there is no trace, and an error if the trace
+/// is invalid.
+pub(crate) fn load_trace_for(file: &Path) -> Result<Option<RecordedTrace>, CliError> {
+    let path = recording_file::trace_path(file);
+    if !path.exists() {
+        return Ok(None);
+    }
+    let help = "remove the file; it is only used to find the first differing event";
+    recording_file::load_trace(&path)
+        .map(Some)
+        .map_err(|error| CliError::input(format!("{}: {error}; {help}", path.display())))
+}
+
+/// Writes an HTML report and prints its path.
+///
+/// # Errors
+/// Returns an error if the file or the terminal cannot be written.
+pub fn write_html_report(html: &str, path: &Path, terminal: &mut Terminal) -> Result<(), CliError> {
+    recording_file::save_html(html, path)?;
+    terminal.print_note(&format!("report: {}", path.display()))
+}
+
+/// Returns a shell-quoted scenario argument for use on other machines. An absolute path is reduced to its file name.
+pub fn portable_scenario_arg(scenario: &str) -> String {
+    let path = Path::new(scenario);
+    let name = path.file_name().filter(|_| path.is_absolute()).and_then(|name| name.to_str());
+    shell_quote(name.unwrap_or(scenario))
+}
+
+/// Returns the shell command that runs one seed. `scenario` must already be shell-quoted.
+pub(crate) fn format_run_command(scenario: &str, system: &str, seed: u64, simulator: SimulatorKind) -> String {
+    format!("{} run {scenario} --system {} --seed {seed} --sim {simulator}", command_name(), shell_quote(system))
+}
+
+/// Returns the shell command that replays a recording of `system`.
+pub fn format_replay_command(path: &Path, system: &str) -> String {
+    format!("{} replay {}{}", command_name(), shell_quote(&path.display().to_string()), system_file_option(system))
+}
+
+/// Returns the shell command that shrinks a recording of `system`.
+pub(crate) fn format_shrink_command(path: &Path, system: &str) -> String {
+    format!("{} shrink {}{}", command_name(), shell_quote(&path.display().to_string()), system_file_option(system))
+}
+
+/// Returns the option, with a leading space, that a recording of a system file needs. It is empty for other systems.
+pub(crate) fn system_file_option(system: &str) -> String {
+    if is_system_file(system) { format!(" --system {}", shell_quote(system)) } else { String::new() }
+}
+
+/// Quotes `word` for the shell, if necessary.
+pub fn shell_quote(word: &str) -> String {
+    let is_safe =
+        |byte: u8| byte.is_ascii_alphanumeric() || b"-_./:=@+,".contains(&byte) || cfg!(windows) && byte == b'\\';
+    if !word.is_empty() && word.bytes().all(is_safe) {
+        return word.to_string();
+    }
+    if cfg!(windows) { format!("\"{word}\"") } else { format!("'{}'", word.replace('\'', "'\\''")) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn quotes_only_when_necessary() {
+        assert_eq!(shell_quote("sims/a-b.toml"), "sims/a-b.toml");
+        if !cfg!(windows) {
+            assert_eq!(shell_quote("my file's"), "'my file'\\''s'");
+            assert_eq!(shell_quote(""), "''");
+            assert_eq!(shell_quote(r"a\b"), r"'a\b'");
+        }
+    }
+}

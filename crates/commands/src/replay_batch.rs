@@ -1,0 +1,99 @@
+//! `schism replay` for several recordings, with one line of output for each.
+
+use super::exit_status::{CliError, CommandStatus};
+use super::overwrite_guard::ensure_no_overwrite;
+use super::recording_files::{self, load_trace_for, recorded_run};
+use super::terminal::Terminal;
+use super::{launcher, load_scenario, recorded_system};
+use crate::report::replay_result::{ReplayEntry, ReplayStatus, ReplayTotals, summarize_verdict};
+use schism::report::recording_file::trace_path;
+use schism::run::{CompletedRun, RunOptions, run};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::{Path, PathBuf};
+
+/// Replays the given files and directories. If `update` is set, overwrites each recording whose replay has different
+/// events but the same verdict.
+///
+/// The exit code is 1 if any verdict has changed, otherwise 70 if the harness failed, otherwise 65 if any file cannot be
+/// read, otherwise 0.
+pub(crate) fn replay_all(
+    paths: &[PathBuf],
+    options: &RunOptions,
+    update: bool,
+    terminal: &mut Terminal,
+) -> Result<CommandStatus, CliError> {
+    let recorded = |file: PathBuf| recorded_system(&load_scenario(file.to_str()?).ok()?.explicit?.system).ok();
+    launcher::hand_over_for(paths.iter().flat_map(|path| list_recordings(path)).flatten().filter_map(recorded));
+    let (mut totals, mut has_harness_error) = (ReplayTotals::default(), false);
+    for path in paths {
+        for file in list_recordings(path)? {
+            // A panic in one replay must not hide the results of the others.
+            let replayed = catch_unwind(AssertUnwindSafe(|| replay_file(&file, options)));
+            let panicked = |_| Err(CliError::Harness("the replay panicked; see the message above".into()));
+            let entry = match replayed.unwrap_or_else(panicked) {
+                Ok((entry, run)) if update && entry.result == ReplayStatus::Diverged => {
+                    ensure_no_overwrite([&file], &[("the trace of --update", &Some(trace_path(&file)))])?;
+                    recording_files::save_with_trace(&run, &file)?;
+                    ReplayEntry { updated: true, ..entry }
+                }
+                Ok((entry, _)) => entry,
+                Err(failure) => {
+                    has_harness_error |= failure.status() == CommandStatus::Harness;
+                    let (file, reason) = (file.display().to_string(), Some(failure.into_message()));
+                    ReplayEntry { file, reason, result: ReplayStatus::Unreadable, ..ReplayEntry::default() }
+                }
+            };
+            totals.add(&entry);
+            terminal.print_report(&entry)?;
+        }
+    }
+    terminal.print_report(&totals)?;
+    Ok(match (totals.changed, totals.unreadable) {
+        (1.., _) => CommandStatus::Violation,
+        _ if has_harness_error => CommandStatus::Harness,
+        (_, 1..) => CommandStatus::Input,
+        _ => CommandStatus::Expected,
+    })
+}
+
+/// Returns `path` if it is a file, or else the recordings in that directory, sorted by name. An empty directory is an
+/// error.
+fn list_recordings(path: &Path) -> Result<Vec<PathBuf>, CliError> {
+    if path.is_file() {
+        return Ok(vec![path.to_path_buf()]);
+    }
+    let invalid = |cause: &dyn std::fmt::Display| {
+        let path = path.display();
+        CliError::input(format!("{path}: {cause}; expected a directory of recordings, as written by `run --save`"))
+    };
+    let entries = std::fs::read_dir(path).map_err(|error| invalid(&error))?;
+    let mut files: Vec<PathBuf> = entries.map(|entry| Ok(entry?.path())).collect::<Result<_, std::io::Error>>()?;
+    files.retain(|path| path.extension().is_some_and(|extension| extension == "toml"));
+    files.sort();
+    if files.is_empty() { Err(invalid(&"no recordings found")) } else { Ok(files) }
+}
+
+fn replay_file(file: &Path, options: &RunOptions) -> Result<(ReplayEntry, CompletedRun), CliError> {
+    let name = file.display().to_string();
+    let scenario = load_scenario(&name)?;
+    let explicit = recorded_run(&scenario, "the file")?;
+    let replayed = run(&scenario, recorded_system(&explicit.system)?, explicit.seed, options)?;
+    // The trace only helps to explain a divergence, so an invalid trace must not prevent the verdict from being
+    // reported.
+    let (trace, error) = match load_trace_for(file) {
+        Ok(trace) => (trace, None),
+        Err(failure) => (None, Some(failure.into_message())),
+    };
+    let mut entry = ReplayEntry::new(&name, explicit, &replayed, trace);
+    let (expected, actual) = (
+        summarize_verdict(&explicit.verdict),
+        summarize_verdict(&replayed.to_recording().explicit.expect("a recording should have an explicit run").verdict),
+    );
+    entry.reason = match entry.result {
+        ReplayStatus::Identical => return Ok((entry, replayed)),
+        ReplayStatus::Diverged => Some(format!("the verdict is as recorded ({expected}), but the digest differs")),
+        _ => Some(format!("recorded: {expected}; now: {actual}")),
+    };
+    entry.first_diverging_event = entry.first_diverging_event.or(error);
+    Ok((entry, replayed))
+}

@@ -1,0 +1,53 @@
+//! Tests that output fits in 80 columns and that lines wrap only when the next word does not fit.
+
+use super::test_dir::TestDir;
+
+/// The commands that print lists of entries.
+const LISTS: [&str; 2] = ["list --ascii", "list --faults --ascii"];
+/// An upper bound on the width of an entry's name.
+const MAX_NAME_WIDTH: usize = 40;
+
+#[test]
+fn lists_and_help_fit_in_80_columns() {
+    let dir = TestDir::new();
+    let commands = "list run compare sweep replay shrink check export";
+    let helps = commands.split(' ').map(|command| format!("{command} --help"));
+    let all = LISTS.map(String::from).into_iter().chain(["--help".into()]).chain(helps);
+    for command in all {
+        let output = dir.run(&command);
+        assert_eq!(output.code, 0, "{command}: {}", output.err);
+        for line in output.out.lines() {
+            assert!(line.chars().count() <= 80, "{command}: `{line}`");
+        }
+    }
+}
+
+#[test]
+fn list_entries_wrap_only_when_necessary() {
+    let dir = TestDir::new();
+    for command in LISTS {
+        let out = dir.run(command).out;
+        let lines: Vec<&str> = out.lines().collect();
+        for pair in lines.windows(2) {
+            let indent = pair[1].len() - pair[1].trim_start().len();
+            if !(1..MAX_NAME_WIDTH).contains(&indent) {
+                continue;
+            }
+            let next = pair[1].split_whitespace().next().unwrap();
+            assert!(
+                pair[0].len() + 1 + next.len() > 80,
+                "{command}: `{next}` would fit on the previous line in\n{}\n{}",
+                pair[0],
+                pair[1]
+            );
+        }
+    }
+}
+
+#[test]
+fn every_fault_kind_is_listed() {
+    let out = TestDir::new().run("list --faults").out;
+    for name in schism::fault::kinds::FaultKind::NAMES {
+        assert!(out.lines().any(|line| line.starts_with(name)), "{name} is missing from\n{out}");
+    }
+}

@@ -1,0 +1,86 @@
+//! The `--course` option, which selects and loads a course.
+
+use crate::course::{Course, CourseStep, LoadedStep};
+use clap::Args;
+use schism::scenario::name_suggestions::allowed_names_help;
+use schism_commands::recording_files::shell_quote;
+use schism_commands::{CliError, load_scenario};
+use schism_viewer::command_name;
+use std::path::{Path, PathBuf};
+
+/// The path of the built-in course, relative to the repository root.
+const DEFAULT_COURSE_DIR: &str = "examples/course";
+/// The path of the course in a starter directory. It is never the default, because students can edit that copy.
+pub(crate) const STARTER_COURSE_DIR: &str = "course";
+/// The name of a course's manifest file.
+pub(crate) const COURSE_FILE: &str = "course.toml";
+
+/// The option that selects a course.
+#[derive(Args)]
+pub(crate) struct CourseDirArg {
+    /// Directory of the course.
+    #[arg(long, value_name = "DIR", default_value = DEFAULT_COURSE_DIR)]
+    pub course: PathBuf,
+}
+
+impl CourseDirArg {
+    /// Reads the course's manifest.
+    pub(crate) fn read(&self) -> Result<Course, CliError> {
+        let path = self.course.join(COURSE_FILE);
+        let display_path = path.display();
+        let text = std::fs::read_to_string(&path).map_err(|error| {
+            CliError::input(format!(
+                "cannot read {display_path}: {error}; use --course to select a course directory, such as \
+                 `{STARTER_COURSE_DIR}` in a starter directory or `{DEFAULT_COURSE_DIR}` in the schism repository"
+            ))
+        })?;
+        Course::parse(&text).map_err(|error| CliError::input(format!("{display_path}: {error}")))
+    }
+
+    /// Loads the named steps, or all steps if `names` is empty, with their scenarios.
+    pub(crate) fn load_steps<'a>(&self, course: &'a Course, names: &[String]) -> Result<Vec<LoadedStep<'a>>, CliError> {
+        for name in names {
+            find_step(course, name)?;
+        }
+        let steps = course.steps.iter().filter(|step| names.is_empty() || names.contains(&step.name));
+        steps
+            .map(|step| {
+                let trials = step
+                    .trials
+                    .iter()
+                    .map(|trial| Ok((trial, load_scenario(&self.course.join(&trial.scenario).display().to_string())?)));
+                Ok(LoadedStep { step, trials: trials.collect::<Result<_, CliError>>()? })
+            })
+            .collect()
+    }
+
+    /// Formats a shell command that runs a subcommand of `course` on this course, from the current directory.
+    /// `arguments` must already be quoted.
+    pub(crate) fn format_command(&self, arguments: &str) -> String {
+        // Unless cargo started the program, repeat its path, because it need not be on the PATH.
+        let program = match (command_name(), std::env::args_os().next()) {
+            ("schism", Some(path)) => quote_path(Path::new(&path)),
+            (command, _) => command.to_owned(),
+        };
+        match self.course == Path::new(DEFAULT_COURSE_DIR) {
+            true => format!("{program} course {arguments}"),
+            false => format!("{program} course {arguments} --course {}", quote_path(&self.course)),
+        }
+    }
+}
+
+/// Quotes a path for the shell, if necessary.
+pub(crate) fn quote_path(path: &Path) -> String {
+    shell_quote(&path.display().to_string())
+}
+
+/// Returns the step with the given name, or a usage error.
+pub(crate) fn find_step<'a>(course: &'a Course, name: &str) -> Result<&'a CourseStep, CliError> {
+    let names = || course.steps.iter().map(|step| step.name.as_str());
+    course.steps.iter().find(|step| step.name == name).ok_or_else(|| unknown_name_error("step", name, names()))
+}
+
+/// Returns the usage error for a name that is not one of `names`.
+pub(crate) fn unknown_name_error<'a>(kind: &str, name: &str, names: impl Iterator<Item = &'a str>) -> CliError {
+    CliError::Usage(format!("unknown {kind} `{name}`; {}", allowed_names_help(name, names.collect())))
+}

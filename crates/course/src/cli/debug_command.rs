@@ -1,0 +1,114 @@
+//! `course debug`: runs one seed of a trial, minimizes its failure and writes the report.
+
+use super::course_dir::{CourseDirArg, unknown_name_error};
+use super::feedback::{Feedback, format_debug_command};
+use super::grader_process::{Grader, GraderArgs, TrialSpec};
+use super::report_files::write_report;
+use super::student_submission::find_single_submission;
+use crate::course::SeedSet;
+use crate::course::diagnosis::FailureReason;
+use crate::course::minimizer::{Reduction, RunSize};
+use clap::Args;
+use schism::rng::seed_range::parse_seed;
+use schism_commands::report::{Report, TextBuilder};
+use schism_commands::{CliError, CommandStatus, MAX_SECONDS, Terminal};
+use schism_viewer::terminal_style::{format_seconds, pluralize};
+use serde::Serialize;
+use std::path::PathBuf;
+
+/// Arguments of `course debug`.
+#[derive(Args)]
+pub(crate) struct DebugArgs {
+    /// Directory of the submission.
+    dir: PathBuf,
+    #[command(flatten)]
+    course_dir: CourseDirArg,
+    /// Name of the step.
+    #[arg(long, value_name = "NAME")]
+    step: String,
+    /// Name of the trial.
+    #[arg(long, value_name = "NAME")]
+    trial: String,
+    /// Seed to run.
+    #[arg(long, value_parser = parse_seed)]
+    seed: u64,
+    /// Budget for minimizing, in simulated seconds. With 0, the seed runs only once.
+    #[arg(long, value_name = "SECONDS", default_value_t = 800)]
+    #[arg(value_parser = clap::value_parser!(u64).range(..=MAX_SECONDS))]
+    budget: u64,
+    #[command(flatten)]
+    grader: GraderArgs,
+}
+
+/// The result of `course debug`. If the seed passes, it is empty.
+#[derive(Default, Serialize)]
+struct DebugReport {
+    #[serde(flatten)]
+    feedback: Feedback,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    minimized: Option<Reduction>,
+}
+
+impl DebugArgs {
+    /// Runs the seed as `course grade` does, in the same sandbox, and prints the minimized failure.
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
+        let course = self.course_dir.read()?;
+        let loaded = self.course_dir.load_steps(&course, std::slice::from_ref(&self.step))?.remove(0);
+        let step = loaded.step;
+        let unknown = || unknown_name_error("trial", &self.trial, step.trials.iter().map(|trial| trial.name.as_str()));
+        let (trial, scenario) = loaded.trials.iter().find(|(trial, _)| trial.name == self.trial).ok_or_else(unknown)?;
+        let submission = find_single_submission(&self.dir)?;
+        let to_error = |(_, reason)| CliError::input(format!("{}: {reason}", self.dir.display()));
+        let system = submission.system_for(step).map_err(to_error)?;
+        let setup = self.grader.prepare(&[&self.dir, &self.course_dir.course])?.with_submission(&submission);
+        let mut grader = Grader::start(&setup).map_err(to_error)?;
+        grader.check_starts(system).map_err(to_error)?.map_err(CliError::input)?;
+
+        let spec =
+            TrialSpec::new(system, scenario, Some(format_debug_command(&self.course_dir, &submission, step, trial)));
+        let bar = terminal.progress_bar(None, "runs");
+        let result = grader.minimize(spec, self.seed, self.budget * 1000, || bar.inc(1));
+        bar.finish_and_clear();
+        let Some((failed, minimized)) = result.map_err(to_error)?.map_err(CliError::input)? else {
+            terminal.print_report(&DebugReport::default())?;
+            return Ok(CommandStatus::Expected);
+        };
+        // Without the salt, any other seed may be a held-out one.
+        let is_practice = trial.practice_seeds().is_ok_and(|seeds| seeds.contains(&self.seed));
+        let set = if is_practice { SeedSet::Practice } else { SeedSet::HeldOut };
+        let report =
+            write_report(&failed, &format!("{}-{}-{}", step.name, trial.name, self.seed), set, &submission, &[]);
+        let feedback = Feedback { report, ..Feedback::new(&failed, &course, step) };
+        terminal.print_report(&DebugReport { feedback, minimized })?;
+        Ok(match failed.diagnosis.reason {
+            FailureReason::Inconclusive(_) => CommandStatus::Inconclusive,
+            _ => CommandStatus::Violation,
+        })
+    }
+}
+
+impl Report for DebugReport {
+    const KIND: &'static str = "debug";
+
+    fn write_text(&self, text: &mut TextBuilder) {
+        if self.feedback.reason.is_none() {
+            return text.line("The seed passes.");
+        }
+        if let Some(Reduction { before, after, faults, finished }) = &self.minimized {
+            text.line(format!("Original:  {}\nMinimized: {}", format_size(before), format_size(after)));
+            faults.iter().for_each(|fault| text.prefixed_paragraph(None, "  ", fault, 4));
+            if !finished {
+                text.line("A larger --budget may give a smaller run.");
+            }
+            text.line("");
+        }
+        let feedback = self.feedback.to_terminal_text(text.style, 0);
+        text.line(feedback.trim_end());
+    }
+}
+
+fn format_size(&RunSize { faults, message_faults, operations, duration_ms }: &RunSize) -> String {
+    let counts = [(faults, "fault"), (message_faults, "message fault"), (operations, "operation")];
+    let counts = counts.map(|(count, noun)| pluralize(count as u64, noun));
+    format!("{} in {}", counts.join(", "), format_seconds(duration_ms * 1_000_000))
+}

@@ -1,0 +1,93 @@
+//! `course init`: creates a starter directory.
+
+use super::course_dir::{COURSE_FILE, CourseDirArg, STARTER_COURSE_DIR, quote_path, unknown_name_error};
+use super::student_submission::MANIFEST_FILE;
+use crate::course::starter::{Starter, StarterLanguage};
+use crate::course::{Course, format_toml_error};
+use clap::Args;
+use schism::report::atomic_file::write_atomic;
+use schism_commands::{CliError, CommandStatus, Terminal};
+use std::collections::BTreeMap;
+use std::path::{Component, Path, PathBuf};
+
+/// The subdirectory of a course that holds [`STARTER_FILE`].
+const STARTER_DIR: &str = "starter";
+/// The name of the file that specifies the starter directory.
+const STARTER_FILE: &str = "starter.toml";
+
+/// Arguments of `course init`.
+#[derive(Args)]
+pub(crate) struct InitArgs {
+    /// Directory to create. If it exists, none of its files is overwritten.
+    #[arg(default_value = "starter")]
+    dir: PathBuf,
+    /// Language of the program. The built-in course has python, javascript, go and java.
+    #[arg(long, value_name = "NAME", default_value = "python")]
+    lang: String,
+    #[command(flatten)]
+    course_dir: CourseDirArg,
+}
+
+impl InitArgs {
+    /// Writes the starter directory, and prints the commands that grade it.
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
+        let course = self.course_dir.read()?;
+        let path = self.starter_path(Path::new(STARTER_FILE));
+        let text = read_text(&path)?;
+        let starter: Starter = toml::from_str(&text)
+            .map_err(|error| CliError::input(format!("{}: {}", path.display(), format_toml_error(&text, &error))))?;
+        let unknown = || unknown_name_error("language", &self.lang, starter.languages.keys().map(String::as_str));
+        let language = starter.languages.get(&self.lang).ok_or_else(unknown)?;
+        let files = self.collect_files(&course, &starter, language)?;
+        if let Some(path) = files.keys().map(|name| self.dir.join(name)).find(|path| path.symlink_metadata().is_ok()) {
+            return Err(CliError::Usage(format!("{} already exists; choose another directory", path.display())));
+        }
+        for (name, text) in files {
+            write_atomic(&self.dir.join(name), text)?;
+        }
+        let dir = quote_path(&self.dir);
+        let build = language.build.as_ref().map_or(String::new(), |build| format!("  (cd {dir} && {build})\n"));
+        let grade = CourseDirArg { course: self.dir.join(STARTER_COURSE_DIR) }
+            .format_command(&format!("grade {dir} --step {}", course.steps[0].name));
+        terminal.print_note(&format!(
+            "Created {dir}.\nIts README.md has the assignments and the messages. To grade the first step:\n\
+             {build}  {grade}"
+        ))?;
+        Ok(CommandStatus::Expected)
+    }
+
+    fn starter_path(&self, path: &Path) -> PathBuf {
+        self.course_dir.course.join(STARTER_DIR).join(path)
+    }
+
+    /// Returns the contents of the starter directory, by relative path. Of the course directory, only the manifest and
+    /// the scenarios are included, so that no solution is.
+    fn collect_files(
+        &self,
+        course: &Course,
+        starter: &Starter,
+        language: &StarterLanguage,
+    ) -> Result<BTreeMap<PathBuf, String>, CliError> {
+        let read = |path: &Path| read_text(&self.starter_path(path));
+        let readme = starter.format_readme(course, &read(&starter.introduction)?, &read(&starter.reference)?);
+        let mut files =
+            BTreeMap::from([("README.md".into(), readme), (MANIFEST_FILE.into(), language.format_manifest())]);
+        for path in &language.files {
+            files.insert(path.file_name().unwrap_or_default().into(), read(path)?);
+        }
+        let scenarios = course.steps.iter().flat_map(|step| &step.trials).map(|trial| trial.scenario.as_str());
+        for name in scenarios.chain([COURSE_FILE]) {
+            if !Path::new(name).components().all(|part| matches!(part, Component::Normal(_) | Component::CurDir)) {
+                return Err(CliError::input(format!(
+                    "cannot copy the scenario {name}; move it into the course directory"
+                )));
+            }
+            files.insert(Path::new(STARTER_COURSE_DIR).join(name), read_text(&self.course_dir.course.join(name))?);
+        }
+        Ok(files)
+    }
+}
+
+fn read_text(path: &Path) -> Result<String, CliError> {
+    std::fs::read_to_string(path).map_err(|error| CliError::input(format!("cannot read {}: {error}", path.display())))
+}

@@ -1,0 +1,162 @@
+//! Student submissions: directories with a `nodes.toml` that specifies how to start a node.
+
+use crate::course::{CourseStep, format_toml_error};
+use schism::run::System;
+use schism_commands::CliError;
+use schism_commands::recording_files::RECORDINGS_DIR;
+use schism_node_protocol::{NodeProtocol, program_system};
+use serde::Deserialize;
+use std::collections::BTreeMap;
+use std::io::Read;
+use std::path::{Path, PathBuf};
+
+/// The name of the manifest file in a submission.
+pub(crate) const MANIFEST_FILE: &str = "nodes.toml";
+/// The maximum size of a manifest, in bytes.
+const MAX_MANIFEST_BYTES: u64 = 64 << 10;
+
+/// The contents of `nodes.toml`: the command lines that start a node.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct SubmissionManifest {
+    /// The default command line, for steps without an entry in `steps`.
+    node: Option<String>,
+    /// Command lines by step name.
+    #[serde(default)]
+    steps: BTreeMap<String, String>,
+}
+
+/// The reason why a submission cannot be run: the value for the `state` column of the grade row, and a message.
+type SubmissionProblem = (&'static str, String);
+
+/// A student's submission directory.
+pub(crate) struct Submission {
+    /// The name of the student's directory.
+    pub student: String,
+    /// The path of the student's directory, in the form in which the user gave it.
+    pub given_path: PathBuf,
+    /// The absolute path of the student's directory.
+    pub root: PathBuf,
+    /// The absolute path of the directory with the manifest: `root` or one of its subdirectories.
+    pub dir: PathBuf,
+    manifest: Result<SubmissionManifest, SubmissionProblem>,
+}
+
+impl Submission {
+    /// Returns the system whose nodes are the student's program for `step`.
+    pub(crate) fn system_for(&self, step: &CourseStep) -> Result<System, SubmissionProblem> {
+        let (manifest, name) = (self.manifest.as_ref().map_err(Clone::clone)?, &step.name);
+        let missing = || ("not_handed_in", format!("{MANIFEST_FILE} names no program for the step `{name}`"));
+        let command = manifest.steps.get(name).or(manifest.node.as_ref()).ok_or_else(missing)?;
+        program_system::from_command(command, step.service, NodeProtocol::Lockstep)
+            .map_err(|error| ("unreadable", format!("{MANIFEST_FILE}, step `{name}`: {error}")))
+    }
+
+    /// Returns the manifest and the paths that its command lines may refer to.
+    pub(crate) fn files(&self) -> impl Iterator<Item = PathBuf> {
+        let commands = self.manifest.iter().flat_map(|manifest| manifest.steps.values().chain(&manifest.node));
+        commands.flat_map(|command| command.split_whitespace()).chain([MANIFEST_FILE]).map(|name| self.dir.join(name))
+    }
+}
+
+/// Returns `dir` itself if it is a single submission, and otherwise its subdirectories, sorted by name.
+///
+/// # Errors
+/// Returns an error if the directory cannot be read.
+pub(crate) fn find_submissions(dir: &Path) -> Result<Vec<Submission>, CliError> {
+    let single = find_single_submission(dir)?;
+    let subdirs = list_subdirs(&single.root);
+    if has_manifest(&single.root) || subdirs.iter().all(|subdir| find_manifest_dirs(subdir).is_empty()) {
+        return Ok(vec![single]);
+    }
+    let read = |root: PathBuf| read_submission(dir.join(root.file_name().unwrap_or_default()), root);
+    Ok(subdirs.into_iter().map(read).collect())
+}
+
+/// Returns `dir` as the directory of one student.
+///
+/// # Errors
+/// Returns an error if the directory cannot be read.
+pub(crate) fn find_single_submission(dir: &Path) -> Result<Submission, CliError> {
+    let root = std::fs::read_dir(dir).and_then(|_| dir.canonicalize());
+    let root = root.map_err(|error| CliError::input(format!("cannot read {}: {error}", dir.display())))?;
+    Ok(read_submission(dir.to_owned(), root))
+}
+
+/// Returns the subdirectories of `dir`, sorted by name and including symbolic links, so that these can be reported.
+/// Omits hidden directories, the metadata that macOS adds to archives, and the directory of the grader's own reports.
+fn list_subdirs(dir: &Path) -> Vec<PathBuf> {
+    let is_ignored = |path: &Path| {
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        let has_reports = Path::new(RECORDINGS_DIR).starts_with(&*name) && !has_manifest(path);
+        name.starts_with('.') || name == "__MACOSX" || has_reports
+    };
+    let entries = std::fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
+    let mut subdirs: Vec<PathBuf> = entries.filter(|path| path.is_dir() && !is_ignored(path)).collect();
+    subdirs.sort();
+    subdirs
+}
+
+fn has_manifest(dir: &Path) -> bool {
+    dir.join(MANIFEST_FILE).symlink_metadata().is_ok()
+}
+
+/// Returns `root` if it has a manifest, and otherwise its subdirectories that have one.
+fn find_manifest_dirs(root: &Path) -> Vec<PathBuf> {
+    match has_manifest(root) {
+        true => vec![root.to_owned()],
+        false => list_subdirs(root).into_iter().filter(|subdir| has_manifest(subdir)).collect(),
+    }
+}
+
+fn read_submission(given_path: PathBuf, root: PathBuf) -> Submission {
+    let name =
+        |dir: &PathBuf| dir.file_name().map_or_else(|| "/".to_owned(), |name| name.to_string_lossy().into_owned());
+    let candidates = find_manifest_dirs(&root);
+    let dir = candidates.first().unwrap_or(&root).clone();
+    let manifest = if root.is_symlink() || dir.is_symlink() {
+        Err(("link", "the directory is a symbolic link, which may point to another student's submission".to_owned()))
+    } else if let [first, second, ..] = &candidates[..] {
+        let (first, second) = (name(first), name(second));
+        Err(("ambiguous", format!("both `{first}` and `{second}` contain a {MANIFEST_FILE}; submit only one of them")))
+    } else {
+        read_manifest(&dir.join(MANIFEST_FILE))
+    };
+    Submission { student: name(&root), given_path, root, dir, manifest }
+}
+
+fn read_manifest(path: &Path) -> Result<SubmissionManifest, SubmissionProblem> {
+    let Ok(metadata) = path.symlink_metadata() else {
+        return Err((
+            "missing",
+            format!(
+                "{MANIFEST_FILE} not found in the directory or one level below it; it must specify how to start a \
+                 node, for example node = \"python3 main.py\""
+            ),
+        ));
+    };
+    if metadata.is_symlink() {
+        return Err((
+            "link",
+            format!("{MANIFEST_FILE} is a symbolic link, which may point to another student's submission"),
+        ));
+    }
+    if !metadata.is_file() {
+        return Err(("unreadable", format!("{MANIFEST_FILE} is not a regular file")));
+    }
+    let unreadable = |reason: String| ("unreadable", format!("{MANIFEST_FILE}: {reason}"));
+    let file = std::fs::File::open(path).map_err(|error| unreadable(error.to_string()))?;
+    let mut text = String::new();
+    let length =
+        file.take(MAX_MANIFEST_BYTES + 1).read_to_string(&mut text).map_err(|error| unreadable(error.to_string()))?;
+    if length as u64 > MAX_MANIFEST_BYTES {
+        return Err((
+            "too_large",
+            format!(
+                "{MANIFEST_FILE} is larger than {} KiB; it should contain only command lines",
+                MAX_MANIFEST_BYTES >> 10
+            ),
+        ));
+    }
+    toml::from_str(&text).map_err(|error| unreadable(format_toml_error(&text, &error)))
+}

@@ -1,0 +1,214 @@
+//! Explains why a run did not pass, and decides whether the program is responsible.
+
+use schism::check::{Certificate, CheckName, Violation};
+use schism::run::{CompletedRun, RunError, UnmetRequirement};
+use schism::sim::SimulationError;
+use schism_node_protocol::abbreviate;
+use serde::{Deserialize, Serialize};
+
+/// The reason why a run did not pass. The two timeouts depend on the machine. Every other reason depends only on the
+/// program and the seed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum FailureReason {
+    /// A check failed.
+    Check(CheckName),
+    /// No client operation was acknowledged.
+    Unserved,
+    /// No check failed, but the run did not test enough.
+    Inconclusive(Responsibility),
+    /// A node responded differently when its events were replayed.
+    Nondeterministic,
+    /// A process did not respond to an event within the timeout.
+    NoResponse,
+    /// The run exceeded its limit on time or events.
+    TooSlow,
+}
+
+impl FailureReason {
+    /// The names of the reasons that are not checks.
+    pub(crate) const NON_CHECK_NAMES: &'static [&'static str] =
+        &["unserved", "inconclusive", "nondeterministic", "no_response", "too_slow"];
+
+    /// Returns the name used in files: the name of a check or one of [`Self::NON_CHECK_NAMES`].
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            FailureReason::Check(check) => check.name(),
+            FailureReason::Unserved => "unserved",
+            FailureReason::Inconclusive(_) => "inconclusive",
+            FailureReason::Nondeterministic => "nondeterministic",
+            FailureReason::NoResponse => "no_response",
+            FailureReason::TooSlow => "too_slow",
+        }
+    }
+
+    /// Returns `true` if the failure is a timeout. Further seeds would probably time out too, so they are skipped.
+    pub(crate) fn is_timeout(self) -> bool {
+        matches!(self, FailureReason::NoResponse | FailureReason::TooSlow)
+    }
+
+    /// Returns `true` if the failure concerns the order of events in a run, as opposed to a program that crashes,
+    /// hangs, serves nothing or does not report its state.
+    pub(crate) fn concerns_algorithm(self) -> bool {
+        match self {
+            FailureReason::Check(check) => !matches!(check, CheckName::Panic | CheckName::ReportedState),
+            reason => matches!(reason, FailureReason::Inconclusive(_)),
+        }
+    }
+}
+
+/// The side that caused an inconclusive run. If a run has several reasons, the greatest applies.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Responsibility {
+    /// The seed's faults or workload missed the situation that the scenario tests, or a checker gave up.
+    Grader,
+    /// One run cannot tell. Few operations are acknowledged if the program is slow to recover, but also if the faults
+    /// happen to leave it no time.
+    Unknown,
+    /// The program lacks something that the scenario needs under every seed.
+    Program,
+}
+
+impl Responsibility {
+    fn from_requirement(requirement: UnmetRequirement) -> Responsibility {
+        use UnmetRequirement::*;
+        match requirement {
+            // A program that never changes its leader misses `SecondLeader` under every seed, and so runs out of seeds.
+            _ if requirement.depends_on_seed() => Responsibility::Grader,
+            CheckerBudget | MachineLoad => Responsibility::Grader,
+            // `FaultEffective` means that a fault cannot affect this program at all, not that one missed by chance.
+            RoleReported | FaultEffective | Determinism | NodeRestarted => Responsibility::Program,
+            _ => Responsibility::Unknown,
+        }
+    }
+}
+
+/// The explanation of a run that did not pass.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Diagnosis {
+    /// The reason for the failure.
+    pub reason: FailureReason,
+    /// A description of the failure, with nodes, operations and times.
+    pub message: String,
+    /// The violation that clients observed, if `reason` is a rule that the nodes broke internally.
+    pub symptom: Option<String>,
+    /// The URL fragment, including `#`, that opens the run's report at the violation. Empty if there is no such time.
+    pub fragment: String,
+}
+
+impl Diagnosis {
+    /// Creates a diagnosis that does not refer to a time in the run.
+    fn new(reason: FailureReason, message: String) -> Diagnosis {
+        Diagnosis { reason, message, symptom: None, fragment: String::new() }
+    }
+
+    /// Returns the diagnosis of a run that ended with `error`, or `None` if the error is not a timeout.
+    pub(crate) fn from_timeout(error: &RunError) -> Option<Diagnosis> {
+        match error {
+            RunError::ExternalFailure(message) => Some(Diagnosis::new(FailureReason::NoResponse, message.clone())),
+            RunError::Simulation(SimulationError::Stopped) => {
+                Some(Diagnosis::new(FailureReason::TooSlow, "the run exceeded its time limit".to_owned()))
+            }
+            RunError::Simulation(SimulationError::TooManyEvents { after_s, .. }) => {
+                let message = format!("the run exceeded the limit on events after {after_s} simulated seconds");
+                Some(Diagnosis::new(FailureReason::TooSlow, message))
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns `true` if both failures have the same reason and, if they name one, the same Raft rule.
+    pub(crate) fn has_same_cause(&self, other: &Diagnosis) -> bool {
+        self.reason == other.reason && find_rule(&self.message) == find_rule(&other.message)
+    }
+
+    /// Returns the diagnosis of `run`, or `None` if it passed.
+    pub(crate) fn from_run(run: &CompletedRun) -> Option<Diagnosis> {
+        let (cause, symptom) = find_cause_and_symptom(&run.outcome.violations);
+        let operations = &run.history.operations;
+        if cause.is_none() && !operations.is_empty() && operations.iter().all(|op| op.outcome().is_none()) {
+            let message = format!("none of the {} client operations was acknowledged", operations.len());
+            return Some(Diagnosis::new(FailureReason::Unserved, message));
+        }
+        let Some(Violation { check, certificate }) = cause.or(symptom) else { return diagnose_inconclusive(run) };
+        // A process that has ended serves no client, which needs no explanation.
+        let symptom = symptom.filter(|_| cause.is_some() && *check != CheckName::Panic);
+        Some(Diagnosis {
+            reason: FailureReason::Check(*check),
+            message: certificate.explanation.clone(),
+            symptom: symptom
+                .map(|symptom| format!("{}: {}", symptom.check.name(), abbreviate(&symptom.certificate.explanation))),
+            fragment: format_fragment(run, certificate).unwrap_or_default(),
+        })
+    }
+}
+
+/// Returns the Raft rule with which a failure's message ends, if any. Several rules share one check.
+pub(crate) fn find_rule(message: &str) -> Option<&str> {
+    message.rsplit_once(". Rule: ").map(|(_, rule)| rule)
+}
+
+/// Returns the earliest violation inside the nodes, such as a broken Raft rule or a panic, and the first violation that
+/// clients observed. Later violations inside the nodes are usually consequences of the earliest.
+fn find_cause_and_symptom(violations: &[Violation]) -> (Option<&Violation>, Option<&Violation>) {
+    use CheckName::{Linearizability, LostWrite, Service, SplitBrain, Transactions};
+    let is_symptom = |Violation { check, .. }: &&Violation| {
+        !check.is_safety() || matches!(check, Linearizability | LostWrite | SplitBrain | Service | Transactions)
+    };
+    let internal = violations.iter().filter(|violation| !is_symptom(violation));
+    (internal.min_by_key(|cause| cause.certificate.at_ns.unwrap_or(u64::MAX)), violations.iter().find(is_symptom))
+}
+
+fn diagnose_inconclusive(run: &CompletedRun) -> Option<Diagnosis> {
+    if let Some(divergence) = run.reasons.iter().find(|reason| reason.requirement == UnmetRequirement::Determinism) {
+        return Some(Diagnosis::new(FailureReason::Nondeterministic, divergence.message.clone()));
+    }
+    let reasons = run.reasons.iter().map(|reason| (Responsibility::from_requirement(reason.requirement), reason));
+    let (responsibility, reason) = reasons.rev().max_by_key(|(responsibility, _)| *responsibility)?;
+    Some(Diagnosis::new(FailureReason::Inconclusive(responsibility), reason.message.clone()))
+}
+
+fn format_fragment(run: &CompletedRun, certificate: &Certificate) -> Option<String> {
+    let at_ns = certificate.at_ns?;
+    // Several nodes may act at the same instant.
+    let mut hosts = run.trace.events.iter().filter(|event| event.t_ns == at_ns).map(|event| event.host);
+    let node = hosts.rfind(|host| certificate.nodes.contains(host));
+    let node = node.map_or(String::new(), |node| format!("&node={node}"));
+    Some(format!("#view=raft&t={}{node}", at_ns as f64 / 1e9))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use CheckName::*;
+
+    fn find(violations: &[(CheckName, u64)]) -> (Option<CheckName>, Option<CheckName>) {
+        let violation = |&(check, at_ns): &(CheckName, u64)| Violation {
+            check,
+            certificate: Certificate { at_ns: Some(at_ns), ..Certificate::default() },
+        };
+        let violations: Vec<Violation> = violations.iter().map(violation).collect();
+        let (cause, symptom) = find_cause_and_symptom(&violations);
+        (cause.map(|cause| cause.check), symptom.map(|symptom| symptom.check))
+    }
+
+    #[test]
+    fn exceeding_the_event_limit_fails_only_the_run() {
+        let error = SimulationError::TooManyEvents { after_s: 1, duration_s: 4 }.into();
+        assert_eq!(Diagnosis::from_timeout(&error).map(|diagnosis| diagnosis.reason), Some(FailureReason::TooSlow));
+    }
+
+    #[test]
+    fn rules_of_one_check_are_different_causes() {
+        let broke = |message: &str| Diagnosis::new(FailureReason::Check(ElectionSafety), message.to_owned());
+        assert!(broke("n1 voted. Rule: a").has_same_cause(&broke("n2 voted. Rule: a")));
+        assert!(!broke("n1 voted. Rule: a").has_same_cause(&broke("n1 voted. Rule: b")));
+    }
+
+    #[test]
+    fn earliest_violation_inside_the_nodes_is_the_cause() {
+        let violations = [(LostWrite, 1), (LogMatching, 5), (CommitQuorum, 3), (Panic, 4), (Liveness, 9)];
+        assert_eq!(find(&violations), (Some(CommitQuorum), Some(LostWrite)));
+        assert_eq!(find(&[(LogMatching, 5), (Panic, 4)]), (Some(Panic), None));
+        assert_eq!(find(&[(SplitBrain, 5), (Liveness, 4)]), (None, Some(SplitBrain)));
+    }
+}

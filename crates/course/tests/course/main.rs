@@ -1,0 +1,7 @@
+//! Tests of the course, its grader and its sandbox. They need Python and Node.js.
+
+mod course;
+#[cfg(unix)]
+mod course_feedback;
+#[cfg(target_os = "linux")]
+mod sandbox;

@@ -1,0 +1,6 @@
+//! The integration tests of this crate, built as one binary.
+
+mod database_crash_recovery;
+mod injected_bugs;
+mod recording_replay;
+mod upstream_reproductions;

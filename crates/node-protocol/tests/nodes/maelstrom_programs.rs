@@ -1,0 +1,267 @@
+//! Tests of unmodified Maelstrom programs, which run as simulated processes.
+
+use super::maelstrom_compatibility::diagnostics;
+use super::{PARTITION, THREE_NODES, failed_checks, parse_scenario};
+use schism::check::CheckName;
+use schism::run::{CompletedRun, RunOptions, Verdict, run};
+use schism::trace::{EventKind, HostId};
+use schism_node_protocol::{NodeProtocol, NodeService, program_system};
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
+use std::process::Command;
+use tempfile::TempDir;
+
+/// A directory with the executable `node` and the scenario `brief.toml`.
+struct Project(TempDir);
+
+impl Project {
+    fn new(interpreter: &str, code: &str, scenario: &str) -> Project {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join("brief.toml"), scenario).unwrap();
+        fs::write(dir.path().join("node"), format!("#!/usr/bin/env {interpreter}\n{code}")).unwrap();
+        fs::set_permissions(dir.path().join("node"), Permissions::from_mode(0o755)).unwrap();
+        Project(dir)
+    }
+
+    /// Runs `schism` in the directory, asserts its exit code, and returns its output as one line.
+    fn schism(&self, args: &[&str], exit_code: i32) -> String {
+        let output = Command::new(schism_commands::launcher::complete_executable())
+            .current_dir(&self.0)
+            .args(args)
+            .output()
+            .unwrap();
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert_eq!(output.status.code(), Some(exit_code), "{args:?}: {text}");
+        text.split_whitespace().collect::<Vec<_>>().join(" ")
+    }
+
+    fn run(&self, service: NodeService) -> CompletedRun {
+        let scenario = parse_scenario(&fs::read_to_string(self.0.path().join("brief.toml")).unwrap());
+        let command = format!("'{}'", self.0.path().join("node").display());
+        let program = program_system::from_command(&command, service, NodeProtocol::Maelstrom).unwrap();
+        run(&scenario, program, 1, &RunOptions::default()).unwrap()
+    }
+}
+
+/// Returns [`THREE_NODES`] with a fault on `n1` during the third second.
+fn with_fault(fault: &str) -> String {
+    format!("{THREE_NODES}[[faults]]\nat_ms = 2000\nfor_ms = 1000\ntarget = 'n1'\n{fault}")
+}
+
+/// A broadcast node in Python. A thread gossips the messages that its neighbours may not have.
+const GOSSIP: &str = r#"
+import json, random, sys, threading, time
+
+lock, messages, unsent = threading.Lock(), set(), {}
+
+def send(dest, **body):
+    print(json.dumps({"src": name, "dest": dest, "body": body}), flush=True)
+
+def gossip():
+    while True:
+        time.sleep(random.uniform(0.1, 0.3))
+        with lock:
+            for peer, values in unsent.items():
+                send(peer, type="gossip", values=list(values))
+                if "--send-once" in sys.argv:
+                    values.clear()
+
+threading.Thread(target=gossip, daemon=True).start()
+for line in sys.stdin:
+    request = json.loads(line)
+    body, name, reply = request["body"], request["dest"], {}
+    with lock:
+        if body["type"] == "topology":
+            unsent = {peer: set() for peer in body["topology"][name]}
+        elif body["type"] == "read":
+            reply["messages"] = list(messages)
+        new = ({body["message"]} if "message" in body else set(body.get("values", []))) - messages
+        for values in [messages, *unsent.values()]:
+            values |= new
+        if "msg_id" in body:
+            send(request["src"], type=body["type"] + "_ok", in_reply_to=body["msg_id"], **reply)
+"#;
+
+#[test]
+fn correct_program_passes_and_broken_one_shrinks_and_replays() {
+    let project = Project::new("python3", GOSSIP, &format!("{THREE_NODES}{PARTITION}"));
+    let correct = "maelstrom/broadcast:python3 node";
+    project.schism(&["sweep", "brief.toml", "--system", correct, "--seeds", "2", "--expect", "pass"], 0);
+    let broken = "maelstrom/broadcast:./node --send-once";
+    project.schism(&["shrink", "brief.toml", "--system", broken, "--budget", "100", "--out", "shrunk.toml"], 0);
+    let shrunk = parse_scenario(&fs::read_to_string(project.0.path().join("shrunk.toml")).unwrap());
+    assert!(shrunk.explicit.unwrap().script.len() < 10);
+    let replayed = project.schism(&["replay", "shrunk.toml"], 1);
+    assert!(replayed.contains("identical: all events"), "{replayed}");
+}
+
+#[test]
+fn pause_stops_every_thread() {
+    let run = Project::new("python3", GOSSIP, &with_fault("fault = 'pause'")).run(NodeService::Broadcast);
+    assert_eq!(run.outcome.verdict, Verdict::Pass, "{}", diagnostics(&run));
+    let sends_in_second = |second: u64| {
+        let mut events = run.trace.events.iter().filter(|event| event.t_ns / 1_000_000_000 == second);
+        events.any(|event| event.host == HostId(1) && matches!(event.kind, EventKind::Send { .. }))
+    };
+    assert_eq!([0, 1, 2, 3].map(sends_in_second), [true, true, false, true]);
+}
+
+/// An ID generator in JavaScript that responds from a timer.
+const UNIQUE_IDS: &str = r#"
+let counter = 0;
+require("readline").createInterface({ input: process.stdin }).on("line", (line) => {
+  const { src, dest, body } = JSON.parse(line);
+  setTimeout(() => {
+    const reply = { type: body.type + "_ok", in_reply_to: body.msg_id, id: ID };
+    console.log(JSON.stringify({ src: dest, dest: src, body: reply }));
+  }, 10 * Math.random());
+});
+"#;
+
+#[test]
+fn crashes_and_clock_faults_expose_duplicate_ids() {
+    let run_with = |id: &str, fault: &str| {
+        Project::new("node", &UNIQUE_IDS.replace("ID", id), &with_fault(fault)).run(NodeService::UniqueIds)
+    };
+    let (crash, clock) = ("fault = 'crash'", "fault = 'clock'\noffset_ms = -1000");
+    let random = || run_with("require('crypto').randomUUID()", crash);
+    let correct = random();
+    assert_eq!(correct.outcome.verdict, Verdict::Pass, "{}", diagnostics(&correct));
+    assert_eq!(random().outcome.digest, correct.outcome.digest);
+    assert_eq!(failed_checks(&run_with("dest + ' ' + counter++", crash)), [CheckName::Service]);
+    // The sequence number starts again whenever the time differs from that of the last ID.
+    let timestamp =
+        "[dest, (counter = (Date.now() >> 9) == this.last ? counter + 1 : 0), (this.last = Date.now() >> 9)]";
+    assert_eq!(run_with(timestamp, crash).outcome.verdict, Verdict::Pass);
+    assert_eq!(failed_checks(&run_with(timestamp, clock)), [CheckName::Service]);
+}
+
+/// The start of a Maelstrom node that asserts what Maelstrom guarantees. During `init`, it calls a service without a
+/// `msg_id`, and `n0` waits for a message from each peer.
+const STRICT_SETUP: &str = r#"
+import json, sys, time
+
+def receive(*kinds):
+    message = json.loads(sys.stdin.readline())
+    if message["body"]["type"] == "hello":
+        greeted.append(message["src"])
+        return receive(*kinds) if kinds else None
+    assert message["body"]["type"] in kinds, message
+    return message
+
+def send(dest, **body):
+    print(json.dumps({"src": name, "dest": dest, "body": body}), flush=True)
+
+def reply(request, **body):
+    assert request["src"][0] == "c" and request["dest"] == name, request
+    send(request["src"], **{"type": request["body"]["type"] + "_ok", "in_reply_to": request["body"]["msg_id"], **body})
+
+greeted = []
+init = receive("init")
+name = init["body"]["node_id"]
+assert init["body"]["node_ids"] == ["n0", "n1", "n2"]
+send("lin-kv", type="write", key=name, value=1)
+receive("write_ok")
+if name != "n0":
+    send("n0", type="hello", msg_id="not a number")
+while name == "n0" and len(greeted) < 2:
+    receive()
+reply(init)
+"#;
+
+fn run_after_setup(service: NodeService, code: &str, scenario: &str) -> CompletedRun {
+    Project::new("python3", &format!("{STRICT_SETUP}{code}"), scenario).run(service)
+}
+
+#[test]
+fn requests_wait_for_the_setup() {
+    let code = r#"
+topology = receive("topology")
+assert topology["body"]["topology"] == {"n0": ["n2", "n1"], "n1": ["n0"], "n2": ["n0"]}
+# The clients start meanwhile.
+time.sleep(1.5)
+send("lin-kv", type="read", key=name)
+receive("read_ok")
+reply(topology)
+while True:
+    request = receive("read", "broadcast")
+    reply(request, messages=None) if request["body"]["type"] == "read" else reply(request)
+"#;
+    let run = run_after_setup(NodeService::Broadcast, code, THREE_NODES);
+    assert!(!failed_checks(&run).contains(&CheckName::Panic), "{}", diagnostics(&run));
+    assert!(run.outcome.acked > 0, "{}", diagnostics(&run));
+}
+
+#[test]
+fn node_must_accept_init() {
+    let run_with = |reply: &str| {
+        let code = STRICT_SETUP.replace("reply(init)", &format!("{reply}\nsys.stdin.read()"));
+        Project::new("python3", &code, THREE_NODES).run(NodeService::Echo)
+    };
+    let refused = diagnostics(&run_with("reply(init, type='error', code=10)"));
+    assert!(refused.contains("a message that is not `init_ok`"), "{refused}");
+    let ignored = run_with("send(init['src'], type='init_ok')");
+    assert_ne!(ignored.outcome.verdict, Verdict::Pass, "{}", diagnostics(&ignored));
+    assert!(diagnostics(&ignored).contains("n1 did not respond to `init`"), "{}", diagnostics(&ignored));
+}
+
+#[test]
+fn store_receives_only_requests_that_maelstrom_sends() {
+    let code = r#"
+while True:
+    request = receive("read", "write", "cas")
+    numbers = {field: value for field, value in request["body"].items() if field != "type"}
+    assert set(numbers) <= {"msg_id", "key", "value", "from", "to"}, request
+    assert all(0 <= value < 2**31 for value in numbers.values()), request
+    reply(request) if request["body"]["type"] == "write" else reply(request, type="error", code=20)
+"#;
+    let run = run_after_setup(NodeService::LinKv, code, &format!("{THREE_NODES}delete = 2\n"));
+    assert!(run.outcome.acked > 0 && !failed_checks(&run).contains(&CheckName::Panic), "{}", diagnostics(&run));
+}
+
+#[test]
+fn busy_polling_does_not_stall_the_simulation() {
+    let code = r#"
+import select
+while True:
+    polls = 0
+    while not select.select([sys.stdin], [], [], 0)[0]:
+        polls += 1
+        assert polls < 5000, "this is more than one poll per millisecond"
+    request = receive("echo")
+    reply(request, echo=request["body"]["echo"])
+"#;
+    let run = run_after_setup(NodeService::Echo, code, THREE_NODES);
+    assert_eq!(run.outcome.verdict, Verdict::Pass, "{}", diagnostics(&run));
+}
+
+#[test]
+fn exit_and_invalid_output_are_panics() {
+    let flood = r#"sys.stdout.write('{"dest":"c10000","body":{}}\n' * 100_001)"#;
+    for (code, expected) in [
+        ("sys.exit('out of ideas')", "ms; stderr: out of ideas"),
+        ("print('listening', flush=True)", "is not JSON (write diagnostics to standard error): `listening`"),
+        ("print('x' * 5_000_000)", "wrote a line of more than 4 MiB"),
+        (flood, "wrote more than 100000 lines"),
+    ] {
+        let code = format!("if name == 'n0':\n    {code}\nsys.stdin.read()");
+        let run = run_after_setup(NodeService::Echo, &code, THREE_NODES);
+        assert!(failed_checks(&run).contains(&CheckName::Panic), "{code}: {}", diagnostics(&run));
+        assert!(diagnostics(&run).contains(expected), "{code}: {}", diagnostics(&run));
+    }
+}
+
+#[test]
+fn program_that_cannot_run_gets_no_verdict() {
+    let project = Project::new("python3", "import sys\nfor line in sys.stdin:\n    print(line)", THREE_NODES);
+    for (command, exit_code, expected) in [
+        ("./missing", 64, "no such executable file"),
+        ("python3 missing.py", 64, "exited with status 2 at `init`; stderr:"),
+        ("./node", 64, "flushes standard output"),
+        ("sh -c 'kill -STOP $$'", 70, "does not support signals that stop a process"),
+    ] {
+        let output =
+            project.schism(&["run", "brief.toml", "--system", &format!("maelstrom/echo:{command}")], exit_code);
+        assert!(output.contains(expected), "{command}: {output}");
+    }
+}

@@ -1,0 +1,450 @@
+//! Tests of external programs as nodes: the protocol features, the handling of faulty programs, and the independence of
+//! verdicts from the machine. They need Python and Node.js. Tests that need other tools are ignored by default.
+
+mod maelstrom_compatibility;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod maelstrom_programs;
+#[cfg(target_os = "linux")]
+mod process_lifecycle;
+mod raft_reports;
+mod test_attribute;
+mod untested_requests;
+
+use schism::check::{Certificate, CheckName};
+use schism::run::System;
+use schism::run::{CompletedRun, RunError, RunOptions, UnmetRequirement, Verdict, run};
+use schism::scenario::Scenario;
+use schism_node_protocol::{NodeService, program_with_service};
+use std::path::Path;
+use std::process::Command;
+use tempfile::TempDir;
+
+/// One node for one second, which is enough to exercise a program's first events.
+const ONE_SECOND: &str = include_str!("one-second.toml");
+
+/// Three nodes in two data centres for a few seconds. Faults can be appended.
+const THREE_NODES: &str = r#"
+version = 1
+name = "brief"
+title = "Three nodes for a few seconds"
+
+[[sites]]
+name = "east"
+nodes = 2
+clients = 2
+
+[[sites]]
+name = "west"
+nodes = 1
+clients = 1
+
+[timing]
+tick_ms = 5
+duration_ms = 4000
+heartbeat_ms = 100
+election_min_ms = 300
+election_max_ms = 600
+attempt_timeout_ms = 300
+operation_timeout_ms = 900
+
+[latency]
+local_ms = 5
+wan_ms = 10
+
+[workload]
+operations = 120
+start_ms = 1000
+keys = 2
+"#;
+
+const PARTITION: &str = r#"
+[[faults]]
+at_ms = 2000
+for_ms = 1500
+fault = "partition"
+groups = [["east"], ["west"]]
+"#;
+
+const ONE_NODE: &str = r#"
+version = 1
+name = "one-node"
+title = "One node, which goes down"
+
+[[sites]]
+name = "here"
+nodes = 1
+clients = 3
+
+[timing]
+duration_ms = 3000
+heartbeat_ms = 40
+election_min_ms = 100
+election_max_ms = 200
+
+[workload]
+operations = 90
+start_ms = 300
+keys = 6
+delete = 0
+"#;
+
+fn parse_scenario(text: &str) -> Scenario {
+    Scenario::parse("a test", text).unwrap_or_else(|error| panic!("{}", error.to_plain_text()))
+}
+
+fn run_program(text: &str, command: &str, service: NodeService, seed: u64) -> Result<CompletedRun, RunError> {
+    run(&parse_scenario(text), program_with_service(service, command), seed, &RunOptions::default())
+}
+
+/// The path of a complete Raft, for [`example_path`].
+const COURSE_RAFT: &str = "../course/solutions/snapshots.py";
+
+fn example_path(file: &str) -> String {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/nodes").join(file).display().to_string()
+}
+
+/// Writes a Python program and the node library to a temporary directory. Returns the directory and the command line.
+fn write_python_program(code: &str) -> (TempDir, String) {
+    let dir = tempfile::tempdir().expect("cannot create the directory");
+    std::fs::copy(example_path("python/node.py"), dir.path().join("node.py")).expect("cannot copy the node library");
+    let file = dir.path().join("program.py");
+    let header = "import itertools, os, sys, time\nfrom node import Error, Node\nnode = Node()\n";
+    std::fs::write(&file, format!("{header}{code}\n")).expect("cannot write the file");
+    (dir, format!("python3 '{}'", file.display()))
+}
+
+fn failed_checks(run: &CompletedRun) -> Vec<CheckName> {
+    run.outcome.violations.iter().map(|violation| violation.check).collect()
+}
+
+#[test]
+fn python_raft_passes_where_dual_primary_fails() {
+    let text = format!("{THREE_NODES}{PARTITION}");
+    let run_file = |file: &str| {
+        run_program(&text, &format!("python3 '{}'", example_path(file)), NodeService::LinKv, 3).expect("the run failed")
+    };
+    let raft = run_file(COURSE_RAFT);
+    assert_eq!(raft.outcome.verdict, Verdict::Pass, "{:?} {:?}", raft.outcome.violations, raft.outcome.inconclusive);
+    let labels: Vec<_> = raft.trace.events.iter().filter_map(|event| raft.trace.labels.get(event)).collect();
+    assert!(
+        labels.contains(&"request_vote") && labels.contains(&"leader"),
+        "the program's message types and roles appear as labels"
+    );
+    let dual_primary = run_file("python/dual_primary.py");
+    let failed = failed_checks(&dual_primary);
+    assert!(failed.contains(&CheckName::SplitBrain) && failed.contains(&CheckName::LostWrite), "{failed:?}");
+    assert!(dual_primary.reasons.is_empty(), "{:?}", dual_primary.reasons);
+}
+
+/// Only key-value histories can be exported. For other services, the reads and writes in the history are just
+/// placeholders for the real requests.
+#[test]
+fn only_key_value_histories_can_be_exported() {
+    let dir = tempfile::tempdir().expect("cannot create the directory");
+    std::fs::write(dir.path().join("brief.toml"), THREE_NODES).expect("cannot write the file");
+    let schism = |args: &[&str]| {
+        let mut command = Command::new(schism_commands::launcher::complete_executable());
+        let output = command.args(args).current_dir(dir.path()).output().expect("cannot start the command");
+        (output.status.code(), String::from_utf8_lossy(&output.stderr).split_whitespace().collect::<Vec<_>>().join(" "))
+    };
+    let export = |service: &str, file: &str, format: &str| {
+        let system = format!("{service}:python3 '{}'", example_path(file));
+        schism(&["export", "brief.toml", "--system", &system, "--seed", "1", "--to", format, "--out", "history"])
+    };
+    assert_eq!(export("nodes", COURSE_RAFT, "jepsen").0, Some(0));
+    assert_eq!(schism(&["check", "history"]).0, Some(0));
+    for format in ["jepsen", "json", "porcupine"] {
+        let (code, stderr) = export("nodes/txn-list-append", "python/transactions.py", format);
+        assert!(code == Some(64) && stderr.contains("is not a key-value store"), "{format}: {stderr}");
+    }
+    assert_eq!(export("nodes/echo", "python/echo.py", "perfetto").0, Some(0));
+}
+
+#[test]
+fn javascript_register_passes() {
+    let command = format!("node '{}'", example_path("javascript/register.mjs"));
+    let run = run_program(ONE_NODE, &command, NodeService::LinKv, 3).expect("the run failed");
+    assert_eq!(run.outcome.verdict, Verdict::Pass, "{:?} {:?}", run.outcome.violations, run.outcome.inconclusive);
+}
+
+/// Compiles the given example sources and asserts that the resulting echo node passes.
+fn assert_compiled_echo_passes(compiler: &str, arguments: &[&str], sources: [&str; 2], command: &str) {
+    let status = Command::new(compiler).args(arguments).args(sources.map(example_path)).status();
+    assert!(status.unwrap_or_else(|error| panic!("install `{compiler}`: {error}")).success());
+    let run = run_program(THREE_NODES, command, NodeService::Echo, 1).expect("the run failed");
+    assert_eq!(run.outcome.verdict, Verdict::Pass, "{command}: {:?}", run.outcome.inconclusive);
+}
+
+#[test]
+#[ignore = "needs Go"]
+fn go_echo_passes() {
+    let dir = tempfile::tempdir().expect("cannot create the directory");
+    let out = dir.path().join("echo").display().to_string();
+    assert_compiled_echo_passes("go", &["build", "-o", &out], ["go/echo.go", "go/node.go"], &format!("'{out}'"));
+}
+
+#[test]
+#[ignore = "needs a JDK"]
+fn java_echo_passes() {
+    let dir = tempfile::tempdir().expect("cannot create the directory");
+    let out = dir.path().display().to_string();
+    let command = format!("java -cp '{out}' Echo");
+    assert_compiled_echo_passes("javac", &["-d", &out], ["java/Echo.java", "java/Node.java"], &command);
+}
+
+/// Writes a single-node store that saves every write and then executes the Python statement in `sync`.
+fn single_node_store(sync: &str) -> (TempDir, String) {
+    write_python_program(&format!(
+        r#"
+@node.on_init
+def start():
+    node.role("primary")
+
+@node.on("write")
+def write(message):
+    body = message["body"]
+    node.disk[str(body["key"])] = body["value"]
+    node.save(str(body["key"]), body["value"])
+    {sync}
+    node.reply(message, type="write_ok")
+
+@node.on("cas")
+def cas(message):
+    body = message["body"]
+    found = node.disk.get(str(body["key"]))
+    if found != body["from"]:
+        raise Error(Error.PRECONDITION_FAILED, found=found)
+    body["value"] = body["to"]
+    node.save(str(body["key"]), body["value"])
+    node.disk[str(body["key"])] = body["value"]
+    {sync}
+    node.reply(message, type="cas_ok")
+
+@node.on("read")
+def read(message):
+    node.reply(message, type="read_ok", value=node.disk.get(str(message["body"]["key"])))
+
+node.run()"#
+    ))
+}
+
+#[test]
+fn saved_data_survives_a_crash_and_synced_data_a_power_loss() {
+    let fault = |name: &str| {
+        format!("{ONE_NODE}\n[[faults]]\nat_ms = 1500\nfor_ms = 500\nfault = \"{name}\"\ntarget = \"n1\"\n")
+    };
+    let verdict = |sync: &str, name: &str| {
+        let (_dir, command) = single_node_store(sync);
+        let run = run_program(&fault(name), &command, NodeService::LinKv, 1).expect("the run failed");
+        assert!(
+            run.outcome.violations.is_empty() || failed_checks(&run).contains(&CheckName::LostWrite),
+            "{:?}",
+            failed_checks(&run)
+        );
+        (run.outcome.verdict, run.outcome.inconclusive.join("; "))
+    };
+    assert_eq!(verdict("node.sync()", "power_loss"), (Verdict::Pass, String::new()));
+    assert_eq!(verdict("pass", "crash"), (Verdict::Pass, String::new()));
+    assert_eq!(verdict("pass", "power_loss").0, Verdict::Violation);
+}
+
+#[test]
+fn program_errors_are_reported_with_the_offending_line() {
+    let cases = [
+        ("node.on('read')(lambda message: 1 / 0)\nnode.run()", "exited with status 1"),
+        ("node.on('read')(lambda message: 1 / 0)\nnode.run()", "ZeroDivisionError"),
+        ("node.on('read')(lambda message: print('hello'))\nnode.run()", "is not JSON"),
+        ("node.on('read')(lambda message: print('hello'))\nnode.run()", "`hello`"),
+        (
+            "node.on('read')(lambda message: node.send('n9', type='x'))\nnode.run()",
+            "`n9`, which is not a node, client or service",
+        ),
+        (
+            "node.on('read')(lambda message: node.reply(message, type='read_ok', value='a'))\nnode.run()",
+            r#"has an invalid `value` (invalid type: string "a", expected a non-negative integer)"#,
+        ),
+        ("node.on('read')(lambda message: [node.log('x') for _ in range(20000)])\nnode.run()", "more than 10000 lines"),
+        ("node.on('read')(lambda message: node.log('x' * 5000000))\nnode.run()", "more than 4 MiB"),
+        (
+            "node.on('a')(lambda message: node.send(node.id, type='a'))\nnode.on('read')(node._handlers['a'])\nnode.run()",
+            "to itself in an endless loop",
+        ),
+        ("print('{\"dset\": 1}', flush=True)\nnode.run()", "unknown field `dset`"),
+        (
+            "print('{\"src\": \"n9\", \"dest\": \"n1\", \"body\": {\"type\": \"x\"}}')\nnode.run()",
+            "sent a message with `src` set to `n9`, which is neither a node nor a client",
+        ),
+    ];
+    // Keep the run short, because the program is restarted every second.
+    let short = ONE_NODE.replace("duration_ms = 3000", "duration_ms = 900");
+    let mut messages = std::collections::BTreeMap::new();
+    for (code, expected) in cases {
+        let message = messages.entry(code).or_insert_with(|| {
+            let (_dir, command) = write_python_program(code);
+            let run = run_program(&short, &command, NodeService::LinKv, 1).expect("the run failed");
+            let panic = run.outcome.violations.iter().find(|violation| violation.check == CheckName::Panic);
+            panic.map(|violation| violation.certificate.explanation.clone()).unwrap_or_default()
+        });
+        assert!(message.contains(expected), "{code}: {message}");
+    }
+}
+
+#[test]
+fn nondeterministic_node_is_reported_with_the_first_difference() {
+    let responder = "node.on('echo')(lambda message: node.reply(message, type='echo_ok', echo=message['body']['echo'], at=time.time_ns()))\nnode.run()";
+    // The difference must be found even after a large amount of output.
+    let large_output = "for _ in range(17):\n    print('{\"log\": \"' + 'x' * 3_000_000 + '\"}', flush=True)\n";
+    for code in [responder.to_owned(), format!("{large_output}{responder}")] {
+        let (_dir, command) = write_python_program(&code);
+        let run = run_program(ONE_NODE, &command, NodeService::Echo, 1).expect("the run failed");
+        let reason = run
+            .reasons
+            .iter()
+            .find(|reason| reason.requirement == UnmetRequirement::Determinism)
+            .expect("nondeterminism was not reported");
+        assert!(reason.message.contains("n1 is nondeterministic: it responded to event 2"), "{}", reason.message);
+        assert!(reason.message.contains(r#""at":"#), "the output is quoted as written: {}", reason.message);
+        assert_eq!(run.outcome.verdict, Verdict::Inconclusive);
+    }
+}
+
+/// Replicas that gossip their state to each other.
+const GOSSIP: &str = "
+seen = {}
+@node.on_init
+def start():
+    node.after(100, 'gossip', gossip)
+def gossip():
+    node.broadcast(type='gossip', seen=seen)
+    node.after(100, 'gossip', gossip)
+@node.on('gossip')
+def merge(message):
+    for key, value in message['body']['seen'].items():
+        seen[key] = max(seen.get(key, 0), value)
+";
+
+/// Request handlers for gossiping sets and counters.
+const BROADCAST: &str = "
+@node.on('broadcast')
+def put(message):
+    seen[str(message['body']['message'])] = message['body']['message']
+    node.reply(message, type='broadcast_ok')
+@node.on('read')
+def read(message):
+    node.reply(message, type='read_ok', messages=list(seen.values()))
+node.run()";
+const SET: &str = "
+@node.on('add')
+def put(message):
+    seen[str(message['body']['element'])] = message['body']['element']
+    node.reply(message, type='add_ok')
+@node.on('read')
+def read(message):
+    node.reply(message, type='read_ok', value=list(seen.values()))
+node.run()";
+const COUNTER: &str = "
+@node.on('add')
+def add(message):
+    mine = seen.get(node.id, 0) + message['body']['delta']
+    seen[node.id] = mine
+    node.reply(message, type='add_ok')
+@node.on('read')
+def read(message):
+    node.reply(message, type='read_ok', value=sum(seen.values()))
+node.run()";
+
+/// Returns the source code of a counter that supports decrements. To allow them, it merges entries by version instead
+/// of by value.
+fn pn_counter() -> String {
+    let merge = GOSSIP.replace("max(seen.get(key, 0), value)", "max(seen.get(key, [0, 0]), value)");
+    let add = COUNTER.replace("seen.get(node.id, 0) + message['body']['delta']", "next_sum(message['body']['delta'])");
+    let sum = add.replace("sum(seen.values())", "sum(value for _, value in seen.values())");
+    format!(
+        "def next_sum(delta):\n    count, value = seen.get(node.id, [0, 0])\n    return [count + 1, value + delta]\n{merge}{sum}"
+    )
+}
+
+#[test]
+fn each_service_is_checked_against_its_own_model() {
+    let without_gossip = GOSSIP.replace("node.broadcast(type='gossip', seen=seen)", "pass");
+    let ids = |id: &str| {
+        format!(
+            "count = itertools.count()\nnode.on('generate')(lambda message: node.reply(message, type='generate_ok', id={id}))\nnode.run()"
+        )
+    };
+    let echo = |response: &str| {
+        format!("node.on('echo')(lambda message: node.reply(message, type='echo_ok', echo={response}))\nnode.run()")
+    };
+    let cases = [
+        (NodeService::Echo, echo("message['body']['echo']"), true),
+        (NodeService::Echo, echo("'Please echo 7'"), false),
+        (NodeService::UniqueIds, ids("f'{node.id}-{next(count)}'"), true),
+        (NodeService::UniqueIds, ids("next(count)"), false),
+        (NodeService::Broadcast, format!("{GOSSIP}{BROADCAST}"), true),
+        (NodeService::Broadcast, format!("{without_gossip}{BROADCAST}"), false),
+        (NodeService::GCounter, format!("{GOSSIP}{COUNTER}"), true),
+        (NodeService::GCounter, format!("{without_gossip}{COUNTER}"), false),
+        (NodeService::GSet, format!("{GOSSIP}{SET}"), true),
+        (NodeService::GSet, format!("{without_gossip}{SET}"), false),
+        (NodeService::PnCounter, pn_counter(), true),
+        (NodeService::PnCounter, format!("{GOSSIP}{COUNTER}"), false),
+    ];
+    for (service, code, is_correct) in cases {
+        let (_dir, command) = write_python_program(&code);
+        let run = run_program(THREE_NODES, &command, service, 2).expect("the run failed");
+        assert!(run.reasons.is_empty(), "{service:?}: {:?}", run.reasons);
+        let failed = failed_checks(&run);
+        assert_eq!(failed.is_empty(), is_correct, "{service:?}: {:?}\n{code}", run.outcome.violations);
+        assert!(is_correct || failed.contains(&CheckName::Service), "{failed:?}");
+    }
+}
+
+/// A replica that serves reads locally may lag. Whether that is a violation depends on the consistency model.
+#[test]
+fn transactions_are_checked_against_the_scenario_consistency() {
+    let violations = |file: &str, consistency: &str| {
+        let command = format!("python3 '{}'", example_path(file));
+        let text = format!("{THREE_NODES}{consistency}{PARTITION}");
+        let run = run_program(&text, &command, NodeService::TxnListAppend, 3).expect("the run failed");
+        assert!(run.reasons.is_empty(), "{file}: {:?}", run.reasons);
+        run.outcome.violations
+    };
+    assert_eq!(violations("python/transactions.py", ""), []);
+    assert_eq!(violations("python/transactions_local_reads.py", "consistency = \"serializable\"\n"), []);
+    let stale = violations("python/transactions_local_reads.py", "");
+    assert_eq!(stale.iter().map(|violation| violation.check).collect::<Vec<_>>(), [CheckName::Transactions]);
+    let Certificate { explanation, operations, .. } = &stale[0].certificate;
+    assert!(explanation.contains("G-single-realtime") && explanation.contains(" without "), "{explanation}");
+    assert!(operations.len() >= 2, "{operations:?}");
+}
+
+/// Regression test: with clock drift, the remaining time of a timer could round to zero and loop forever.
+#[test]
+fn timers_fire_under_clock_drift() {
+    let (_dir, command) = write_python_program(
+        "def tick():\n    node.after(7, 'tick', tick)\nnode.on_init(tick)\n\
+         node.on('echo')(lambda message: node.reply(message, type='echo_ok', echo=message['body']['echo']))\nnode.run()",
+    );
+    let drift = "\n[[faults]]\nat_ms = 500\nfor_ms = 2000\nfault = \"clock\"\ntarget = \"n1\"\ndrift_ppm = 33_333\n";
+    let run = run_program(&format!("{ONE_NODE}{drift}"), &command, NodeService::Echo, 1).expect("the run failed");
+    assert_eq!(run.outcome.verdict, Verdict::Pass, "{:?}", run.outcome.inconclusive);
+}
+
+#[test]
+fn missing_program_is_named_in_the_error() {
+    let error = run_program(ONE_NODE, "no-such-program raft.py", NodeService::LinKv, 1)
+        .expect_err("the program does not exist");
+    assert!(error.to_string().contains("program `no-such-program` not found"), "{error}");
+}
+
+/// Parsing a system name must not be able to start programs, because `parse` also handles untrusted names from
+/// playground requests and files.
+#[test]
+fn parsing_a_system_name_rejects_external_programs() {
+    schism_node_protocol::register_program_systems();
+    let name = "nodes:python3 raft.py";
+    assert!(name.parse::<System>().is_err());
+    assert_eq!(System::from_trusted_name(name).map(System::name), Ok(name));
+    assert_eq!(System::from_trusted_name("raft"), Ok(System::RAFT));
+    assert!(System::from_trusted_name("nodes/lists:x").unwrap_err().to_string().contains("expected one of lin-kv"));
+}

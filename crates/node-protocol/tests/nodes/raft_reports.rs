@@ -1,0 +1,122 @@
+//! Tests of the libraries' reports of Raft state. In each language, a single leader appends and commits one entry per
+//! request, and compacts all but the last of every four entries.
+
+use super::{ONE_SECOND, example_path, run_program, write_python_program};
+use schism::check::CheckName;
+use schism::run::Verdict;
+use schism::trace::EventKind;
+use schism_node_protocol::NodeService;
+use std::process::Command;
+use tempfile::TempDir;
+
+const PYTHON: &str = r#"
+s = dict(role="leader", term=1, voted_for="n1", log=[], commit_index=0, snapshot_index=0, snapshot_term=0)
+node.report_raft(lambda: s)
+@node.on("echo")
+def echo(m):
+    if len(s["log"]) == 4:
+        s.update(log=s["log"][3:], snapshot_index=s["snapshot_index"] + 3, snapshot_term=1)
+    s["log"].append([1, "x"])
+    s["commit_index"] += 1
+    node.reply(m, type="echo_ok", echo=m["body"]["echo"])
+node.run()"#;
+
+const JAVASCRIPT: &str = r#"
+import { Node } from "./node.mjs";
+const node = new Node();
+const s = { role: "leader", term: 1, voted_for: "n1", log: [], commit_index: 0, snapshot_index: 0, snapshot_term: 0 };
+node.reportRaft(() => s);
+node.on("echo", (m) => {
+  if (s.log.length === 4) (s.snapshot_index += s.log.splice(0, 3).length), (s.snapshot_term = 1);
+  s.log.push({ term: 1 }), s.commit_index++;
+  node.reply(m, { type: "echo_ok", echo: m.body.echo });
+});
+node.run();"#;
+
+const GO: &str = r#"package main
+func main() {
+    node, s := NewNode(), RaftState{Role: "leader", Term: 1, VotedFor: "n1"}
+    var log []struct{ Term int }
+    node.ReportRaft(func() RaftState { s.Log = log; return s })
+    node.On("echo", func(m Message) {
+        if len(log) == 4 { log, s.SnapshotIndex, s.SnapshotTerm = log[3:], s.SnapshotIndex+3, 1 }
+        log, s.CommitIndex = append(log, struct{ Term int }{1}), s.CommitIndex+1
+        node.Reply(m, Body{"type": "echo_ok", "echo": m.Body["echo"]})
+    })
+    node.Run()
+}"#;
+
+const JAVA: &str = r#"
+import java.util.*;
+public class Main {
+    static int base;
+    public static void main(String[] args) throws Exception {
+        var node = new Node();
+        var log = new ArrayList<List<Object>>();
+        node.reportRaft(() -> Node.body("role", "leader", "term", 1, "voted_for", "n1", "log", log,
+            "commit_index", base + log.size(), "snapshot_index", base, "snapshot_term", Math.min(base, 1)));
+        node.on("echo", m -> {
+            if (log.size() == 4) { log.subList(0, 3).clear(); base += 3; }
+            log.add(List.of(1, "x"));
+            node.reply(m, Node.body("type", "echo_ok", "echo", m.body().get("echo")));
+        });
+        node.run();
+    }
+}"#;
+
+/// Writes a program and a library to a temporary directory, and runs `compile` there unless it is empty.
+fn build(library: &str, file: &str, code: &str, compile: &[&str]) -> TempDir {
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::copy(example_path(library), dir.path().join(library.rsplit('/').next().unwrap())).unwrap();
+    std::fs::write(dir.path().join(file), code).unwrap();
+    if let [compiler, arguments @ ..] = compile {
+        assert!(Command::new(compiler).args(arguments).current_dir(&dir).status().unwrap().success());
+    }
+    dir
+}
+
+fn assert_reports_each_entry_once(command: &str) {
+    let run = run_program(ONE_SECOND, command, NodeService::Echo, 1).expect("the run failed");
+    assert_eq!(run.outcome.verdict, Verdict::Pass, "{:?}", run.outcome.violations);
+    let indices = |select: fn(EventKind) -> Option<u64>| -> Vec<u64> {
+        run.trace.events.iter().filter_map(|event| select(event.kind)).collect()
+    };
+    let requests = run.history.operations.len() as u64;
+    let appended = indices(|kind| if let EventKind::Append { at, .. } = kind { Some(at.index) } else { None });
+    let committed = indices(|kind| if let EventKind::Commit { upto } = kind { Some(upto.index) } else { None });
+    let purged = indices(|kind| if let EventKind::Purge { upto } = kind { Some(upto.index) } else { None });
+    assert_eq!((&appended, &committed), (&Vec::from_iter(1..=requests), &appended));
+    assert_eq!(purged[..3], [3, 6, 9]);
+}
+
+#[test]
+fn python_and_javascript_report_their_state() {
+    let (_dir, command) = write_python_program(PYTHON);
+    assert_reports_each_entry_once(&command);
+    let dir = build("javascript/node.mjs", "main.mjs", JAVASCRIPT, &[]);
+    assert_reports_each_entry_once(&format!("node '{}/main.mjs'", dir.path().display()));
+}
+
+#[test]
+#[ignore = "needs Go and a JDK"]
+fn go_and_java_report_their_state() {
+    let dir = build("go/node.go", "main.go", GO, &["go", "build", "-o", "main", "main.go", "node.go"]);
+    assert_reports_each_entry_once(&format!("'{}/main'", dir.path().display()));
+    let dir = build("java/Node.java", "Main.java", JAVA, &["javac", "Main.java", "Node.java"]);
+    assert_reports_each_entry_once(&format!("java -cp '{}' Main", dir.path().display()));
+}
+
+#[test]
+fn reports_must_account_for_acknowledged_writes() {
+    let (_dir, command) = write_python_program(
+        r#"node.report_raft(lambda: dict(role="leader", term=1, voted_for="n1"))
+node.on("write")(lambda message: node.reply(message, type="write_ok"))
+node.run()"#,
+    );
+    let first_check = |prefix: &str| {
+        let run = run_program(&format!("{prefix}{ONE_SECOND}"), &command, NodeService::LinKv, 1).unwrap();
+        run.outcome.violations.first().map(|violation| violation.check)
+    };
+    assert_eq!(first_check("requires_raft_state = true"), Some(CheckName::ReportedState));
+    assert_ne!(first_check(""), Some(CheckName::ReportedState));
+}

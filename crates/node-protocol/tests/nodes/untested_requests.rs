@@ -1,0 +1,137 @@
+//! Tests that a node cannot pass by refusing or ignoring requests, and that it need not use its links to pass.
+
+use super::{BROADCAST, GOSSIP, ONE_NODE, THREE_NODES, failed_checks, run_program, write_python_program};
+use schism::check::CheckName;
+use schism::report::violation_text::describe_system_difference;
+use schism::run::compare::compare_runs;
+use schism::run::{CompletedRun, Verdict};
+use schism_node_protocol::NodeService;
+
+fn run_code(scenario: &str, service: NodeService, code: &str) -> CompletedRun {
+    let (_dir, command) = write_python_program(code);
+    run_program(scenario, &command, service, 3).expect("the run failed")
+}
+
+/// Runs a single-node store whose `cas` handler starts with the Python statement `prelude`.
+fn run_store(prelude: &str) -> CompletedRun {
+    let code = format!(
+        r#"
+store = {{}}
+
+@node.on("read")
+def read(message):
+    node.reply(message, type="read_ok", value=store.get(message["body"]["key"]))
+
+@node.on("write")
+def write(message):
+    store[message["body"]["key"]] = message["body"]["value"]
+    node.reply(message, type="write_ok")
+
+@node.on("cas")
+def cas(message):
+    body = message["body"]
+    found = store.get(body["key"])
+    {prelude}
+    if found is None:
+        raise Error(Error.KEY_DOES_NOT_EXIST)
+    if found != body["from"]:
+        raise Error(Error.PRECONDITION_FAILED)
+    store[body["key"]] = body["to"]
+    node.reply(message, type="cas_ok")
+
+node.run()"#
+    );
+    run_code(&format!("{ONE_NODE}get = 1\nput = 5\ncas = 4\n"), NodeService::LinKv, &code)
+}
+
+#[test]
+fn cas_errors_are_checked_against_the_stored_value() {
+    let correct = run_store("").outcome;
+    assert_eq!((correct.verdict, correct.acked), (Verdict::Pass, 90), "a mismatch counts as acknowledged");
+    for prelude in [
+        "if found is not None: raise Error(22)",
+        "if found is not None: raise Error(20)",
+        "if found is not None and body['from'] is None: raise Error(20)",
+        "if found is None: raise Error(22)",
+    ] {
+        assert!(failed_checks(&run_store(prelude)).contains(&CheckName::Linearizability), "{prelude}");
+    }
+}
+
+#[test]
+fn store_whose_cas_never_succeeds_is_inconclusive() {
+    for prelude in ["raise Error(10)", "if found == body['from']: raise Error(13)"] {
+        let outcome = run_store(prelude).outcome;
+        assert_eq!(outcome.verdict, Verdict::Inconclusive, "{prelude}");
+        assert_eq!(outcome.inconclusive, ["no `cas` request succeeded"]);
+    }
+}
+
+#[test]
+fn store_whose_cas_only_creates_keys_is_inconclusive() {
+    let outcome = run_store(
+        "if body['from'] is not None: raise Error(30)
+    if found is None: store[body['key']] = body['to']; return node.reply(message, type='cas_ok')",
+    )
+    .outcome;
+    assert_eq!(outcome.inconclusive, ["no value-replacing `cas` request succeeded"]);
+}
+
+#[test]
+fn every_node_must_answer_a_final_read() {
+    let run_with = |condition: &str| {
+        let read = format!("def read(message):\n    if node.id == 'n2' and {condition}: return\n");
+        let code = format!("skips = iter(range(9))\n{GOSSIP}{}", BROADCAST.replace("def read(message):\n", &read));
+        run_code(THREE_NODES, NodeService::Broadcast, &code).outcome
+    };
+    let silent = run_with("node.now > 5000");
+    assert_eq!(silent.verdict, Verdict::Inconclusive);
+    assert_eq!(silent.inconclusive, ["convergence was not checked: n2 answered no final `read`"]);
+    let late = run_with("node.now > 5000 and next(skips, None) is not None");
+    assert_eq!(late.verdict, Verdict::Pass, "the final read is repeated at the same node: {:?}", late.inconclusive);
+}
+
+#[test]
+fn workload_without_an_answered_read_does_not_pass() {
+    // Liveness is not required, because the fault never ends.
+    let scenario =
+        format!("{ONE_NODE}get = 1\n[[faults]]\nat_ms = 500\nfault = \"clock\"\ntarget = \"n1\"\noffset_ms = 9\n");
+    let code = "
+@node.on('txn')
+def txn(message):
+    steps = message['body']['txn']
+    if any(step[0] == 'r' for step in steps):
+        raise Error(Error.NOT_SUPPORTED)
+    node.reply(message, type='txn_ok', txn=steps)
+node.run()";
+    let outcome = run_code(&scenario, NodeService::TxnListAppend, code).outcome;
+    assert_eq!(outcome.verdict, Verdict::Inconclusive);
+    assert!(outcome.inconclusive.contains(&"no read-only `txn` request succeeded".to_owned()), "{outcome:?}");
+}
+
+#[test]
+fn comparison_shows_the_request_that_one_node_refused() {
+    let run_with = |handler: &str| {
+        let code = format!("@node.on('echo')\ndef echo(message):\n    {handler}\nnode.run()");
+        run_code(ONE_NODE, NodeService::Echo, &code)
+    };
+    let answers = run_with("node.reply(message, type='echo_ok', echo=message['body']['echo'])");
+    let comparison = compare_runs(&answers.scenario.clone(), vec![answers, run_with("raise Error(10)")]);
+    let text = describe_system_difference(&comparison.first_availability_difference.unwrap());
+    assert!(text.contains(r#""type":"echo""#) && text.contains(" ok at n1"), "{text}");
+}
+
+#[test]
+fn node_that_needs_no_peers_passes_under_link_faults() {
+    let code = "count = itertools.count()
+node.on('generate')(lambda message: node.reply(message, type='generate_ok', id=[node.id, next(count)]))
+node.run()";
+    for fault in [
+        "fault = 'partition'\ngroups = [['n1'], ['n2', 'n3']]",
+        "fault = 'messages'\nfrom = ['n1']\nto = ['n2']\nloss_ppm = 500000",
+    ] {
+        let scenario = format!("{THREE_NODES}[[faults]]\nat_ms = 2000\nfor_ms = 1500\n{fault}");
+        let outcome = run_code(&scenario, NodeService::UniqueIds, code).outcome;
+        assert_eq!(outcome.verdict, Verdict::Pass, "{fault}: {:?}", outcome.inconclusive);
+    }
+}

@@ -1,0 +1,123 @@
+//! `schism table`: compares systems across scenarios.
+
+use crate::comparison_table::metrics::RunMetrics;
+use crate::comparison_table::{ComparisonTable, TableSpec, adapt_scenario};
+use clap::Args;
+use schism::report::atomic_file::write_atomic;
+use schism::report::json_lines;
+use schism::rng::seed_range::{SEEDS_ENV_VAR, SeedRange};
+use schism::run::{RunOptions, run};
+use schism::sweep::{SeedResult, SweepConfig, sweep};
+use schism_commands::overwrite_guard::ensure_no_overwrite;
+use schism_commands::warn::warn_about_latency;
+use schism_commands::{CliError, CommandStatus, JobsArg, Terminal};
+use schism_viewer::command_name;
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// The wall-clock time after which a run counts as hung.
+const SEED_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// The maximum number of seeds per cell. The metrics of every run are kept in memory.
+const MAX_SEEDS: u64 = 1_000_000;
+
+/// Arguments of `schism table`.
+#[derive(Args)]
+pub struct TableArgs {
+    /// File that lists the systems, scenarios and metrics (see sims/tables/ for examples).
+    file: PathBuf,
+    /// Seeds to run per cell: a range such as 0..5, or a count starting at 0 [default: the count in the file].
+    #[arg(long, env = SEEDS_ENV_VAR)]
+    seeds: Option<SeedRange>,
+    #[command(flatten)]
+    jobs: JobsArg,
+    /// Also write the table to FILE as Markdown.
+    #[arg(long, value_name = "FILE")]
+    markdown: Option<PathBuf>,
+}
+
+impl TableArgs {
+    /// Returns the seeds to run in each cell.
+    fn seeds(&self, spec: &TableSpec) -> Result<SeedRange, CliError> {
+        let too_many = format!("a table can have at most {MAX_SEEDS} seeds per cell");
+        match self.seeds {
+            Some(seeds) if seeds.count() > MAX_SEEDS => Err(CliError::Usage(format!("--seeds: {too_many}"))),
+            Some(seeds) => Ok(seeds),
+            None if spec.seeds > MAX_SEEDS => Err(CliError::input(format!("{}: {too_many}", self.file.display()))),
+            None => Ok(SeedRange::with_count(spec.seeds)),
+        }
+    }
+
+    /// Runs every cell and prints the table.
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
+        let (spec, scenarios) = TableSpec::read(&self.file)
+            .map_err(|error| CliError::input(format!("{}: {error}", self.file.display())))?;
+        let inputs =
+            spec.scenarios.iter().flat_map(|column| [self.file.with_file_name(&column.name), (&column.name).into()]);
+        ensure_no_overwrite(inputs.chain([self.file.clone()]), &[("--markdown", &self.markdown)])?;
+        let seeds = self.seeds(&spec)?;
+        let systems: Vec<_> = spec.systems.iter().map(|row| row.name).collect();
+        for scenario in &scenarios {
+            systems.iter().for_each(|system| warn_about_latency(scenario, *system));
+        }
+        let names: Vec<String> = scenarios.iter().map(|scenario| scenario.name.clone()).collect();
+        let mut table = ComparisonTable::new(spec, &scenarios, seeds.count());
+        // Runs are numbered by system, scenario and seed; the seed changes fastest.
+        let (first, seeds_per_cell, columns) = (seeds.iter().start, seeds.count(), scenarios.len());
+        let coordinates = move |number: u64| {
+            (
+                (number / seeds_per_cell) as usize / columns,
+                (number / seeds_per_cell) as usize % columns,
+                first + number % seeds_per_cell,
+            )
+        };
+        let rows = systems.clone();
+        let job = move |number| {
+            let (row, column, seed) = coordinates(number);
+            let scenario = adapt_scenario(&scenarios[column], rows[row]);
+            run(&scenario, rows[row], seed, &RunOptions::default()).map(|run| RunMetrics::from_run(&run))
+        };
+        let run_numbers = SeedRange::with_count(seeds_per_cell * table.cells().len() as u64);
+        let (bar, mut first_error) = (terminal.progress_bar(run_numbers.count(), "table"), None);
+        sweep(
+            run_numbers,
+            &SweepConfig { jobs: self.jobs.count(), seed_timeout: SEED_TIMEOUT },
+            job,
+            |number, result| {
+                bar.inc(1);
+                let (row, column, seed) = coordinates(number);
+                let problem = match result {
+                    SeedResult::Completed(Ok(metrics)) => return table.add(row, column, metrics),
+                    SeedResult::Completed(Err(error)) => error.to_string(),
+                    SeedResult::Panicked(message) => message,
+                    SeedResult::Hung => "the run hung".into(),
+                };
+                first_error.get_or_insert(format!("{} under {}, seed {seed}: {problem}", systems[row], names[column]));
+            },
+        );
+        bar.finish_and_clear();
+        if let Some(error) = first_error {
+            return Err(CliError::Harness(error));
+        }
+        if let Some(file) = &self.markdown {
+            let seeds = seeds.iter();
+            let command = format!(
+                "{} table {} --seeds {}..{} --markdown {}",
+                command_name(),
+                self.file.display(),
+                seeds.start,
+                seeds.end,
+                file.display()
+            );
+            write_atomic(file, table.to_markdown(&command))?;
+        }
+        if terminal.json {
+            for cell in table.cells() {
+                terminal.line(&json_lines::to_json_line("cell", cell))?;
+            }
+        } else {
+            terminal.print(&table.to_text(terminal.style))?;
+        }
+        Ok(if table.is_as_expected() { CommandStatus::Expected } else { CommandStatus::Violation })
+    }
+}

@@ -1,0 +1,46 @@
+//! The subcommands that this crate adds to `schism`.
+
+mod comparison_table;
+mod fuzz;
+mod injected_bugs;
+mod upstream_bugs;
+
+use clap::Subcommand;
+use schism_commands::help::example;
+use schism_commands::{CliError, CliExtension, CommandStatus, Terminal};
+
+/// Subcommands for fuzzing, bug detection and comparison tables.
+#[derive(Subcommand)]
+pub enum SearchCommand {
+    /// Search for failing fault schedules with coverage-guided fuzzing.
+    #[command(after_help = example("fuzz chaos --system raft --time-limit 5m"))]
+    Fuzz(fuzz::FuzzArgs),
+    /// Compare systems across the scenarios listed in a table file.
+    #[command(after_help = example("table sims/tables/replication-designs.toml --seeds 5"))]
+    Table(comparison_table::TableArgs),
+    /// List the injected bugs, or measure how many seeds are needed to detect each.
+    #[command(after_help = example("bugs lease-read --measure"))]
+    Bugs(injected_bugs::BugsArgs),
+    /// Show reproductions of real bugs in published consensus engines.
+    #[command(after_help = example("upstream list"))]
+    Upstream(upstream_bugs::UpstreamArgs),
+}
+
+impl CliExtension for SearchCommand {
+    fn run(self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
+        match self {
+            SearchCommand::Fuzz(command) => command.run(terminal),
+            SearchCommand::Table(command) => command.run(terminal),
+            SearchCommand::Bugs(command) => command.run(terminal),
+            SearchCommand::Upstream(command) => command.run(terminal),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn help_examples_parse() {
+        schism_commands::help::assert_examples_parse::<super::SearchCommand>();
+    }
+}

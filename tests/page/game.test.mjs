@@ -1,0 +1,176 @@
+// Browser tests of the class game: the teacher's page, and phones that buy seats during a partition.
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import fs from "node:fs";
+import os from "node:os";
+import path from "node:path";
+import { after, before, test } from "node:test";
+import { accessibilityViolations, schismBinary, launchBrowser, servePlayground, visit, waitUntil } from "./browser.mjs";
+
+const PHONES = 20;
+const GAMES = 10;
+const scratch = fs.mkdtempSync(path.join(os.tmpdir(), "schism-class-"));
+let [browser, server, teacher] = [];
+const phones = [];
+
+before(async () => {
+  browser = await launchBrowser();
+  server = await servePlayground("--class", "--address", "127.0.0.1");
+  teacher = await visit(browser, `${server.address}class`, { viewport: { width: 1280, height: 720 }, acceptDownloads: true });
+});
+after(async () => {
+  await browser?.close();
+  server?.stop();
+  fs.rmSync(scratch, { recursive: true });
+});
+
+const waitForButton = (button) => waitUntil(teacher.page, (id) => !document.getElementById(id).hidden, button, 60_000);
+const receiptsOf = (phone) => phone.page.locator("#receipts li").allTextContents();
+
+/** Runs in a phone's page and buys each seat on sale after a random delay. */
+const buyRandomly = () => setInterval(() => {
+  const buy = document.getElementById("buy");
+  if (!buy.hidden && Math.random() < 0.3) buy.click();
+}, 50);
+
+test("one person can play with bots and the keyboard, and crash a server", async () => {
+  const { page, errors } = teacher;
+  await page.click("#bots");
+  await page.click("#keyboard");
+  await page.getByRole("button", { name: "A Ana" }).waitFor();
+  await page.click("#begin");
+  await page.getByText(/is on sale|: sold to/).waitFor();
+  await page.keyboard.press("a");
+  await page.locator(".people [data-told]", { has: page.locator("kbd", { hasText: "A" }) }).waitFor();
+  await page.getByRole("button", { name: "n1, primary: crash it" }).click();
+  await page.getByRole("button", { name: "n1, crashed: restart it" }).waitFor();
+  await page.getByRole("button", { name: "n2, primary: crash it" }).waitFor();
+  await page.click("#end");
+  await waitForButton("raft");
+  for (const id of ["clear", "bots", "keyboard"]) await page.click(`#${id}`);
+  await page.getByText("Waiting for players").waitFor();
+  assert.deepEqual(errors, []);
+});
+
+test("phones join with unique names, and markup in a name is escaped", async () => {
+  await Promise.all(Array.from({ length: PHONES }, async (_, number) => {
+    const phone = await visit(browser, server.phones, { viewport: { width: 390, height: 800 }, hasTouch: true });
+    phones.push(phone);
+    if (!number) assert.deepEqual(await accessibilityViolations(phone.page), []);
+    await phone.page.fill("#name", number ? "Eva" : "<b>Zoë</b>");
+    await phone.page.click("#join button");
+    await phone.page.waitForSelector("#counter:not([hidden])");
+    await phone.page.evaluate(buyRandomly);
+  }));
+  await waitUntil(teacher.page, (count) => document.querySelectorAll(".people li").length === count, PHONES);
+  const names = await teacher.page.locator(".people li").allTextContents();
+  assert.equal(new Set(names).size, PHONES);
+  assert.ok(names.includes("<b>Zoë</b>"));
+  for (const side of [0, 1]) assert.equal(await teacher.page.locator(`#side-${side} .people li`).count(), PHONES / 2);
+  assert.deepEqual(await accessibilityViolations(teacher.page), []);
+});
+
+test("in every round a partition makes dual-primary sell a seat twice, and the Raft replay does not", async () => {
+  const { page } = teacher;
+  for (let game = 1; game <= GAMES; game += 1) {
+    await page.click("#begin");
+    await page.click("#cable:enabled");
+    await waitUntil(page, () => /was sold twice: .* both hold a receipt/.test(document.getElementById("twice").textContent), null, 60_000);
+    const [phone] = phones;
+    const receipts = await receiptsOf(phone);
+    await phone.page.reload();
+    await phone.page.waitForSelector("#counter:not([hidden])");
+    assert.deepEqual((await receiptsOf(phone)).slice(0, receipts.length), receipts, "a reloaded phone keeps its receipts");
+    await phone.page.evaluate(buyRandomly);
+    // The rest of the round is simulated immediately.
+    await page.click("#end");
+    await waitForButton("raft");
+    assert.equal(await page.locator("#link").textContent(), "Copy the link");
+    const lost = await page.locator("td.bad:not(:empty)").allTextContents();
+    assert.ok(lost.length, "each seat that was sold twice has one owner");
+    // A player who lost a seat sees the invalid receipt.
+    await Promise.any(phones.map((item) => item.page.waitForSelector("#receipts .bad")));
+    if (game === 1) await checkSavedRecording(page);
+    await page.click("#raft");
+    await waitUntil(page, () => !document.getElementById("why").hidden, null, 60_000);
+    assert.match(await page.locator("#why").textContent(), /The partition left a quorum on one side/);
+    assert.equal(await page.locator("td.good:nth-child(5)").count() > 0, true, "Raft sells at least one seat");
+    assert.deepEqual(await page.locator("td.bad:nth-child(6):not(:empty)").allTextContents(), [], "Raft loses no sold seat");
+    assert.equal(await page.locator("h1").textContent(), `Sold twice: ${lost.length} against 0`);
+    if (game === 1) await checkSharedLinks(page);
+    await page.click("#clear");
+    await waitForButton("begin");
+  }
+  for (const { errors } of [teacher, ...phones]) assert.deepEqual(errors, []);
+});
+
+test("a phone says that it is offline, whether its requests fail or hang, and recovers", async () => {
+  const [{ page, context }] = phones;
+  const expectOffline = async (isOffline) => {
+    await page.getByText("This phone is offline.").waitFor({ state: isOffline ? "visible" : "hidden" });
+    assert.equal(await page.locator("#counter").isVisible(), !isOffline);
+  };
+  for (const isOffline of [true, false]) {
+    await context.setOffline(isOffline);
+    await expectOffline(isOffline);
+  }
+  await page.route("**/news*", () => {});
+  await page.evaluate(() => document.dispatchEvent(new Event("visibilitychange")));
+  await expectOffline(true);
+  await page.unroute("**/news*");
+  await expectOffline(false);
+});
+
+test("the results of a full class fit on 1280 x 720, with totals and a note for each different buyer", async () => {
+  const [ana, ben, cem] = ["Anastasia-Marie", "Benedikt-Johann", "Cemal Muhammad 2"];
+  const others = Array.from({ length: 31 }, (_, number) => `Player ${number}`);
+  const result = (list, receipts, waited = []) => ({ list, receipts, waited });
+  const soldTwice = result(ben, [ana, ben]);
+  const rows = [
+    [soldTwice, result(cem, [cem], [ben])],
+    [soldTwice, result(cem, [cem], [ana, ben])],
+    [result(ana, [], [ana]), result(null, [], [ana])],
+    [result(null, [ana]), result(ana, [ana])],
+  ];
+  const { view } = await (await fetch(`${server.address}class/news`)).json();
+  for (const seats of [14, 29]) {
+    const sheet = Array.from({ length: seats }, (_, seat) => ({ seat: `${seat}A`, runs: rows[seat] ?? [soldTwice, result(ana, [ana], others)] }));
+    const page = await browser.newPage({ viewport: { width: 1280, height: 720 } });
+    const json = { name: "1", view: { ...view, phase: "compared", max_severity: "no_majority", sheet } };
+    await page.route("**/news*", (route) => route.request().url().endsWith("?") && route.fulfill({ json }));
+    await page.goto(`${server.address}class`);
+    await page.getByText(`Sold twice: ${seats - 2} against 0`).waitFor();
+    const texts = (selector) => page.locator(selector).allTextContents();
+    assert.deepEqual(await texts("tfoot td"), [`${seats - 1} sold`, `${seats - 1}`, "1", `${seats - 1} sold`, "0", `${4 + 31 * (seats - 4)}`]);
+    assert.deepEqual((await texts("tbody td:nth-child(5)")).slice(0, 5), [`${cem}*`, `${cem}†`, "unsold", ana, ana]);
+    assert.match(await page.locator("#why").textContent(), /\* .*reached the leader first.*† .*did not respond/);
+    const overflowing = await page.locator("html, #sheet, td").evaluateAll((all) =>
+      all.filter((item) => item.scrollWidth > item.clientWidth || item.scrollHeight > item.clientHeight).map((item) => item.id || item.tagName));
+    assert.deepEqual(overflowing, seats === 14 ? [] : ["sheet"], "only the table of a long sale scrolls");
+    assert.deepEqual(await accessibilityViolations(page), []);
+    await page.close();
+  }
+});
+
+/** Checks that the saved recording replays identically. */
+async function checkSavedRecording(page) {
+  const [download] = await Promise.all([page.waitForEvent("download"), page.click("#save")]);
+  const file = path.join(scratch, download.suggestedFilename());
+  await download.saveAs(file);
+  const { stdout, stderr } = spawnSync(schismBinary, ["replay", file], { encoding: "utf8" });
+  assert.match(stdout, /^identical: all events/m, stderr);
+}
+
+/** Checks that the runs open in the viewer, and that the copied link opens them in the playground. */
+async function checkSharedLinks(page) {
+  const [runs] = await Promise.all([page.waitForEvent("popup"), page.click("#open")]);
+  await runs.waitForSelector("html[data-ready=true]");
+  await runs.close();
+  await page.context().grantPermissions(["clipboard-read", "clipboard-write"]);
+  await page.click("#link");
+  await page.getByText("Copied").waitFor();
+  const opened = await visit(browser, await page.evaluate(() => navigator.clipboard.readText()));
+  await waitUntil(opened.page, () => /A class buys/.test(document.body.textContent));
+  assert.deepEqual(opened.errors, []);
+  await opened.context.close();
+}
