@@ -22,6 +22,7 @@ mod link_faults;
 mod livelock;
 mod maximal_integers;
 mod nondeterminism_detection;
+mod one_build;
 mod process_failures;
 mod safety_and_liveness_properties;
 mod scenario_errors;
