@@ -22,7 +22,7 @@ jobs:
             ~/.cargo/registry
             target
           key: schism-${{ runner.os }}-${{ hashFiles('Cargo.lock') }}
-      - run: cargo build --locked --release
+      - run: cargo build --locked --release --bin schism
       # Replay the minimized runs of earlier bugs.
       - run: target/release/schism replay sims/regressions
         if: matrix.shard == 1
@@ -53,7 +53,7 @@ jobs:
             ~/.cargo/registry
             target
           key: schism-${{ runner.os }}-${{ hashFiles('Cargo.lock') }}
-      - run: cargo build --locked --release
+      - run: cargo build --locked --release --bin schism
       - uses: actions/download-artifact@v4
         with:
           pattern: part-*
