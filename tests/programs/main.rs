@@ -158,9 +158,9 @@ fn failures_of_a_program_are_reported() {
 #[test]
 fn limits_are_not_verdicts() {
     for (test, case, reason) in [
-        ("generated", "missing", "without a verdict on the service: cannot simulate `no-such-program`"),
+        ("generated", "missing", "could not start: program `no-such-program` not found"),
         ("generated", "not started", "no-such-command: "),
-        ("generated", "placeholder", "unknown placeholder {port}; expected one of: address, data, node, number"),
+        ("generated", "placeholder", "unknown placeholder {port}; expected one of: address, data, dir, election_ms"),
         ("generated", "thread", "used host.data_dir() of n1, so the run cannot be repeated"),
         ("scripted", "varies", "this is a limit of the simulator, not a failure of the service"),
     ] {

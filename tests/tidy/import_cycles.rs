@@ -1,6 +1,7 @@
 //! Detects import cycles between files.
 //!
-//! Imports between a file and a `mod.rs` above it are ignored. A name that a `mod.rs` only re-exports is attributed to
+//! Imports between a file and a `mod.rs` above it are ignored, as are those within a group of directories that involve the
+//! `mod.rs` of one of them. A name that a `mod.rs` only re-exports is attributed to
 //! the file that defines it.
 
 use super::import_paths::{module_path, referenced_paths, resolve_internal_path};
@@ -41,7 +42,7 @@ fn find_reexport_source<'a>(paths_by_file: &Paths, files: &Files<'a>, dir: &str,
 }
 
 /// Returns one message per cycle, listing its files.
-pub(crate) fn find_cycles(tree: &FileTree) -> Vec<String> {
+pub(crate) fn find_cycles(tree: &FileTree, groups: &[Vec<String>]) -> Vec<String> {
     let files: Files = sources(tree).map(|(file, _)| (module_path(file), file.as_str())).collect();
     let paths_by_file: Paths = sources(tree).map(|(file, code)| (file.as_str(), referenced_paths(code))).collect();
     let mut graph: DiGraphMap<&str, ()> = DiGraphMap::new();
@@ -54,7 +55,13 @@ pub(crate) fn find_cycles(tree: &FileTree) -> Vec<String> {
                 target = find_reexport_source(&paths_by_file, &files, target, name).unwrap_or(target);
             }
             let (own, other) = (module_path(file), module_path(target));
-            let is_parent = |dir: &str, above: &str, below: &str| is_module_root(dir) && is_within(below, above);
+            let is_in_group = |above: &str, below: &str| {
+                let has_both = |group: &Vec<String>| {
+                    group.iter().any(|dir| dir == above) && group.iter().any(|dir| is_within(below, dir))
+                };
+                is_within(below, above) || groups.iter().any(has_both)
+            };
+            let is_parent = |dir: &str, above: &str, below: &str| is_module_root(dir) && is_in_group(above, below);
             if !is_parent(target, &other, &own) && !is_parent(file, &own, &other) {
                 graph.add_edge(file, target, ());
             }

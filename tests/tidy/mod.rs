@@ -85,7 +85,9 @@ fn is_source(file: &str) -> bool {
 }
 
 fn sources(tree: &FileTree) -> impl Iterator<Item = (&String, &String)> {
-    tree.iter().filter(|(file, _)| is_source(file) && file.ends_with(".rs") && !is_test(file))
+    // The paths in a macro's output are imports of the crate that uses it.
+    let is_checked = |file: &str| is_source(file) && !is_test(file) && !file.starts_with("crates/macros/");
+    tree.iter().filter(move |(file, _)| is_checked(file) && file.ends_with(".rs"))
 }
 
 /// Reports imports from a higher layer or from another group of the same layer.
@@ -254,7 +256,7 @@ fn repository_follows_architecture() {
     let mut errors = layer_violations(&tree, &rules);
     errors.extend(forbidden_names(&tree, &rules));
     errors.extend(undeclared_files(&tree));
-    errors.extend(find_cycles(&tree));
+    errors.extend(find_cycles(&tree, &rules.layers.concat()));
     errors.extend(missing_paths(&tree, &rules));
     errors.extend(unlisted_pages(&tree));
     errors.extend(stray_files(top.into_iter(), &rules));
@@ -294,7 +296,7 @@ fn downward_and_test_only_imports_are_allowed() {
         ("src/kv/store.rs", "#[cfg(test)]\nuse crate::run::run;\nfn f() {}"),
         ("src/kv/store.rs", "//! See crate::run::run.\nfn f() { \"crate::run::run\"; }"),
         ("src/systems/quorum/tests.rs", "use crate::run::run;"),
-        ("crates/cli/src/run.rs", "use schism::run::run; use super::exit::Exit;"),
+        ("crates/commands/src/run.rs", "use schism::run::run; use super::exit::Exit;"),
     ] {
         assert_eq!(check_file(file, code), Vec::<String>::new(), "{file}: {code}");
     }
@@ -327,7 +329,7 @@ fn import_cycles_are_reported() {
         ("src/a/three.rs", "fn f() { crate::a::one::g() }"),
         ("src/a/four.rs", "use super::one; use super::F;"),
     ]);
-    let found = find_cycles(&cycle);
+    let found = find_cycles(&cycle, &[]);
     assert_eq!(found.len(), 1, "{found:?}");
     assert!(["one", "two", "three"].iter().all(|name| found[0].contains(&format!("src/a/{name}.rs"))), "{found:?}");
     assert!(!found[0].contains("four"), "{found:?}");
@@ -337,7 +339,7 @@ fn import_cycles_are_reported() {
         ("src/b.rs", "#[cfg(test)]\nmod tests { use crate::a::one::g; }"),
     ]);
     assert_eq!(
-        find_cycles(&acyclic),
+        find_cycles(&acyclic, &[]),
         Vec::<String>::new(),
         "imports from a parent mod.rs and from tests should be ignored"
     );

@@ -31,7 +31,7 @@ pub use parse::ScenarioError;
 pub use parse::TomlDocument;
 pub use schism_sim::fault::nemesis::Nemesis;
 pub use swarm_testing::SwarmConfig;
-pub use system_names::is_system_file;
+pub use system_names::{is_program, is_system_file};
 
 use schism_check::history::list_append::ConsistencyLevel;
 use schism_sim::fault::message_chaos::MessageFault;

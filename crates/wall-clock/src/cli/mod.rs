@@ -8,9 +8,9 @@ use crate::{CrashModelArg, NamedStore, RealRun, supervisor};
 use clap::Subcommand;
 use schism::run::{CompletedRun, RunOptions, System, UnmetRequirement};
 use schism::scenario::Scenario;
-use schism::scenario::system_names::is_program;
-use schism_cli::help::example;
-use schism_cli::{CliError, CliExtension, CommandStatus, Terminal};
+use schism::scenario::is_program;
+use schism_commands::help::example;
+use schism_commands::{CliError, CliExtension, CommandStatus, Terminal};
 use schism_system_file::spec::SystemSpec;
 
 /// The subcommands for runs on real processes.
@@ -25,8 +25,6 @@ pub enum RealCommands {
 }
 
 impl CliExtension for RealCommands {
-    const ABOUT: &str = "Tests of unmodified stores, such as etcd and Redis, simulated or in real time";
-
     fn run(self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         match self {
             RealCommands::Real(real) => return real.run(terminal),
@@ -88,6 +86,6 @@ fn table_status(has_failed: bool, is_unreliable: bool) -> CommandStatus {
 mod tests {
     #[test]
     fn help_examples_parse() {
-        schism_cli::help::assert_examples_parse::<super::RealCommands>();
+        schism_commands::help::assert_examples_parse::<super::RealCommands>();
     }
 }

@@ -8,14 +8,16 @@ use schism::report::html::render_html_report;
 use schism::report::json_lines;
 use schism::rng::seed_range::SeedRange;
 use schism::run;
-use schism_cli::help::example;
-use schism_cli::output_file_errors::DeferredWriteErrors;
-use schism_cli::overwrite_guard::ensure_no_overwrite;
-use schism_cli::report::RunReport;
-use schism_cli::report::system_comparison::ComparisonReport;
-use schism_cli::report::text_timeline;
-use schism_cli::{CliError, CommandStatus, ScenarioArgs, SeedArg, Terminal, comparison_exit, recording_files};
-use schism_viewer::Program;
+use schism_commands::help::example;
+use schism_commands::output_file_errors::DeferredWriteErrors;
+use schism_commands::overwrite_guard::ensure_no_overwrite;
+use schism_commands::report::RunReport;
+use schism_commands::report::system_comparison::ComparisonReport;
+use schism_commands::report::text_timeline;
+use schism_commands::{
+    CliError, CommandStatus, ParameterArgs, ScenarioArgs, SeedArg, Terminal, comparison_exit, recording_files,
+};
+use schism_viewer::command_name;
 use std::path::PathBuf;
 
 /// A node that cannot start exits once a second, so only the first exits are printed.
@@ -49,6 +51,8 @@ pub struct RealRunArgs {
     #[arg(long = "system", value_name = "NAME|FILE", default_value = "etcd")]
     system_arg: String,
     #[command(flatten)]
+    parameters: ParameterArgs,
+    #[command(flatten)]
     seed: SeedArg,
     /// Crash model, which determines the unsynced data that a power loss discards
     #[arg(long, value_enum, default_value_t)]
@@ -69,6 +73,8 @@ pub struct RealCompareArgs {
     /// Comma-separated system names or paths, as for `real --system`
     #[arg(long, value_delimiter = ',', value_name = "NAME|FILE,...", default_value = "etcd,redis-sentinel")]
     systems: Vec<String>,
+    #[command(flatten)]
+    parameters: ParameterArgs,
     #[command(flatten)]
     seed: SeedArg,
     /// Run each of these seeds and print a Markdown table of write outages and leader overlaps by fault
@@ -160,8 +166,12 @@ fn print_fault_notes(real: &RealRun, terminal: &mut Terminal) -> Result<(), CliE
 
 impl RealRunArgs {
     fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
-        let (scenario, system) = (self.scenario.load()?, resolve_system(&self.system_arg)?);
-        ensure_no_overwrite([&self.scenario.scenario, &self.system_arg], &[("--html", &self.html)])?;
+        let name = self.parameters.apply_to_names(&[&self.system_arg])?.remove(0);
+        let (scenario, system) = (self.scenario.load()?, resolve_system(&name)?);
+        ensure_no_overwrite(
+            system.spec.path.clone().into_iter().chain([self.scenario.scenario.clone().into()]),
+            &[("--html", &self.html)],
+        )?;
         let seed = self.seed.resolve(&scenario);
         let real =
             run_with_progress(&self.scenario.run_options(), &scenario, &system, seed, self.crash_model, terminal)?;
@@ -175,8 +185,8 @@ impl RealRunArgs {
         print_run_notes(&real, terminal)?;
         if let Some(path) = &self.html {
             let scenario = recording_files::portable_scenario_arg(&self.scenario.scenario);
-            let spec = recording_files::portable_scenario_arg(&self.system_arg);
-            let command = Program::REAL.command_line(&format!("real {scenario} --system {spec} --seed {seed}"));
+            let spec = recording_files::portable_scenario_arg(&name);
+            let command = format!("{} real {scenario} --system {spec} --seed {seed}", command_name());
             let page = render_html_report(std::slice::from_ref(run), None, &command);
             write_errors.warn_on_error(
                 recording_files::write_html_report(&page, path, terminal),
@@ -193,8 +203,10 @@ impl RealRunArgs {
 impl RealCompareArgs {
     fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         let mut scenario = self.scenario.load()?;
-        let systems = self.systems.iter().map(|name| resolve_system(name)).collect::<Result<Vec<_>, _>>()?;
-        ensure_no_overwrite(self.systems.iter().chain([&self.scenario.scenario]), &[("--html", &self.html)])?;
+        let names = self.parameters.apply_to_names(&self.systems.iter().map(String::as_str).collect::<Vec<_>>())?;
+        let systems = names.iter().map(|name| resolve_system(name)).collect::<Result<Vec<_>, _>>()?;
+        let files = systems.iter().filter_map(|system| system.spec.path.clone());
+        ensure_no_overwrite(files.chain([self.scenario.scenario.clone().into()]), &[("--html", &self.html)])?;
         if let Some(seeds) = self.seeds {
             return outage_table::print_outage_table(
                 &self.scenario.run_options(),
@@ -219,11 +231,10 @@ impl RealCompareArgs {
         let mut write_errors = DeferredWriteErrors::default();
         terminal.print_report(&ComparisonReport { comparison: &comparison, verbose: self.verbose })?;
         if let Some(path) = &self.html {
-            let names: Vec<String> =
-                self.systems.iter().map(|name| recording_files::portable_scenario_arg(name)).collect();
+            let names: Vec<String> = names.iter().map(|name| recording_files::portable_scenario_arg(name)).collect();
             let scenario_arg = recording_files::portable_scenario_arg(&self.scenario.scenario);
-            let command = Program::REAL
-                .command_line(&format!("real compare {scenario_arg} --systems {} --seed {seed}", names.join(",")));
+            let command =
+                format!("{} real compare {scenario_arg} --systems {} --seed {seed}", command_name(), names.join(","));
             let page = render_html_report(&comparison.runs, Some(&comparison), &command);
             write_errors.warn_on_error(
                 recording_files::write_html_report(&page, path, terminal),

@@ -1,5 +1,6 @@
 //! End-to-end tests of the adapter protocol, using the store and adapter in `fake_store.py`.
 
+use super::fake_store::write_store;
 use super::{command, process_tree, stderr_text};
 use serde_json::Value;
 use std::process::{Command, Output, Stdio};
@@ -14,34 +15,6 @@ sites = [{ name = "here", nodes = 1, clients = 3 }]
 timing = { duration_ms = 3000, attempt_timeout_ms = 500 }
 workload = { operations = 120, start_ms = 100, keys = 2, get = 4, put = 3, delete = 1, cas = 2 }
 "#;
-
-const SYSTEM_FILE: &str = r#"
-version = 1
-name = "fake"
-title = "A store in memory"
-install = "install python3"
-single_node = true
-process = [{ command = ["python3", "STORE_DIR/fake_store.py", "server", "BUG"] }]
-
-[protocol]
-kind = "adapter"
-command = ["python3", "fake_store.py"]
-install = "pip install fake-client==1.0"
-settings = { bug = "BUG" }
-"#;
-
-/// Creates a directory with the scenario in `calm.toml`, and the fake store with the given bug in `store/fake.toml`.
-/// `prelude` is prepended to its source.
-pub(crate) fn write_store(bug: &str, prelude: &str, scenario: &str) -> TempDir {
-    let dir = tempfile::tempdir().unwrap();
-    let store = dir.path().join("store");
-    std::fs::create_dir(&store).unwrap();
-    let system = SYSTEM_FILE.replace("BUG", bug).replace("STORE_DIR", store.to_str().unwrap());
-    std::fs::write(store.join("fake.toml"), system).unwrap();
-    std::fs::write(store.join("fake_store.py"), format!("{prelude}\n{}", include_str!("fake_store.py"))).unwrap();
-    std::fs::write(dir.path().join("calm.toml"), scenario).unwrap();
-    dir
-}
 
 /// Returns a command that runs the fake store on the wall clock.
 fn prepare(bug: &str, prelude: &str, scenario: &str) -> (Command, TempDir) {
@@ -113,7 +86,7 @@ fn node_that_cannot_start_is_reported_with_its_error() {
     let with_fault = |kind: &str| {
         with_short_deadline() + &format!("faults = [{{ fault = '{kind}', target = 'n1', at_ms = 2000, for_ms = 100 }}]")
     };
-    let error = "`python3` on n1 exited (exit status: 1): the log is corrupt";
+    let error = "`python3` ended with exit status: 1; its last output: the log is corrupt";
     for verb in ["start", "restart"] {
         let output = run(&format!("cannot-{verb}"), "", &with_fault("crash"));
         let is_reported = stderr_text(&output).contains(&format!("n1 could not {verb}: {error}"));

@@ -1,9 +1,10 @@
-//! Short runs on real and simulated processes. Tests that need privileges run with `--include-ignored`.
+//! Short runs on real processes. Tests that need privileges run with `--include-ignored`.
 
 #![cfg(target_os = "linux")]
 
 mod adapter_protocol;
-mod simulated;
+#[path = "../../../system-file/tests/system_files/fake_store.rs"]
+mod fake_store;
 
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -47,16 +48,20 @@ fault = "partition"
 groups = [["east"], ["west"]]
 "#;
 
-/// Creates a temporary directory with the scenario above in `partition.toml`.
+/// Creates a temporary directory with the scenario above in `partition.toml`, and the Python example in `system.toml`.
 fn scenario_dir() -> TempDir {
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join("partition.toml"), PARTITION).unwrap();
+    for name in ["server.py", "system.toml"] {
+        let example = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/python-kv/");
+        std::fs::copy(format!("{example}{name}"), dir.path().join(name)).unwrap();
+    }
     dir
 }
 
-/// Returns a `schism-real` command that runs in `dir`.
+/// Returns a `schism` command that runs in `dir`.
 fn command(dir: &TempDir, arguments: &str) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_schism-real"));
+    let mut command = Command::new(schism_commands::launcher::complete_executable());
     command.current_dir(dir.path()).args(arguments.split_whitespace());
     command.env_remove("SCHISM_SEED").env_remove("SCHISM_LOG");
     command
@@ -68,24 +73,22 @@ fn stderr_text(output: &Output) -> String {
 }
 
 #[test]
-#[ignore = "needs user namespaces and /dev/net/tun"]
-fn partition_causes_split_brain_in_dual_primary() {
+#[ignore = "needs python3, user namespaces and /dev/net/tun"]
+fn partition_exposes_local_reads() {
     let dir = scenario_dir();
-    let arguments = "real partition.toml --system dual-primary --seed 1 --html page.html --format json";
-    let output = command(&dir, arguments).output().unwrap();
-    let outcome: Value =
-        serde_json::from_slice(&output.stdout).unwrap_or_else(|error| panic!("{error}: {}", stderr_text(&output)));
-    assert_eq!(
-        (output.status.code(), outcome["verdict"].as_str()),
-        (Some(1), Some("violation")),
-        "{}",
-        stderr_text(&output)
-    );
-    let split = outcome["violations"].as_array().unwrap().iter().find(|violation| violation["check"] == "split_brain");
-    assert_eq!(split.unwrap()["certificate"]["operations"].as_array().unwrap().len(), 2);
-    assert!(outcome["counters"]["messages_dropped"].as_u64().unwrap() > 0, "the partition dropped no packets");
-    let page = std::fs::read_to_string(dir.path().join("page.html")).unwrap();
-    assert!(stderr_text(&output).contains("routed: ") && page.contains("dual-primary"));
+    let run = |bug: &str| {
+        let arguments =
+            format!("real partition.toml --system system.toml --set bug={bug} --html page.html --format json");
+        let output = command(&dir, &arguments).output().unwrap();
+        let outcome: Value =
+            serde_json::from_slice(&output.stdout).unwrap_or_else(|error| panic!("{error}: {}", stderr_text(&output)));
+        assert!(outcome["counters"]["messages_dropped"].as_u64().unwrap() > 0, "the partition dropped no packets");
+        assert!(stderr_text(&output).contains("routed: "));
+        (output.status.code(), outcome["linearizable"].as_bool())
+    };
+    assert_eq!(run("none"), (Some(0), Some(true)));
+    assert_eq!(run("local-reads"), (Some(1), Some(false)));
+    assert!(std::fs::read_to_string(dir.path().join("page.html")).unwrap().contains("bug=local-reads"));
 }
 
 #[test]
@@ -93,7 +96,7 @@ fn outage_table_requires_a_scenario_with_faults() {
     let dir = scenario_dir();
     let without_faults = PARTITION.split_once("[[faults]]").unwrap().0;
     std::fs::write(dir.path().join("calm.toml"), without_faults).unwrap();
-    let output = command(&dir, "real compare calm.toml --systems raft --seeds 1").output().unwrap();
+    let output = command(&dir, "real compare calm.toml --systems etcd --seeds 1").output().unwrap();
     assert!(
         output.status.code() == Some(64) && stderr_text(&output).contains("use a scenario with [[faults]]"),
         "{}",
@@ -106,11 +109,11 @@ fn outage_table_requires_a_scenario_with_faults() {
 fn outage_table_reports_each_fault() {
     let dir = scenario_dir();
     let output =
-        command(&dir, "real compare partition.toml --systems dual-primary --seeds 1 --format json").output().unwrap();
+        command(&dir, "real compare partition.toml --systems system.toml --seeds 1 --format json").output().unwrap();
     let row: Value =
         serde_json::from_slice(&output.stdout).unwrap_or_else(|error| panic!("{error}: {}", stderr_text(&output)));
-    assert_eq!((&row["kind"], &row["runs"], &row["system"]), (&"outages".into(), &1.into(), &"dual-primary".into()));
-    assert!(row["two_leaders_ms"][0].as_u64().unwrap() > 0, "each site should have a primary: {row}");
+    assert_eq!((&row["kind"], &row["runs"], &row["system"]), (&"outages".into(), &1.into(), &"system".into()));
+    assert!(row["during_ms"][0].as_u64().unwrap() < 2000, "the majority should accept writes: {row}");
 }
 
 #[test]
@@ -121,8 +124,8 @@ fn power_loss_discards_unsynced_data() {
     let fault = "[[faults]]\nat_ms = 2500\nfor_ms = 500\nfault = \"power_loss\"\ntarget = ";
     let all = format!("{before}{fault}\"east.nodes\"\n{fault}\"west.nodes\"\n");
     std::fs::write(dir.path().join("power.toml"), all).unwrap();
-    let run = |system: &str| {
-        let arguments = format!("real power.toml --system {system} --seed 1 --format json");
+    let run = |bug: &str| {
+        let arguments = format!("real power.toml --system system.toml --set bug={bug} --seed 1 --format json");
         let output = command(&dir, &arguments).output().unwrap();
         let lines: Vec<Value> = String::from_utf8_lossy(&output.stdout)
             .lines()
@@ -133,8 +136,8 @@ fn power_loss_discards_unsynced_data() {
         let lost = lines[0]["lost_acked_writes"].as_u64().unwrap();
         (lines[0]["verdict"].as_str().unwrap().to_owned(), lost > 0)
     };
-    assert_eq!(run("raft"), ("pass".to_owned(), false));
-    assert_eq!(run("raft-memory"), ("violation".to_owned(), true), "raft-memory should persist nothing");
+    assert_eq!(run("none"), ("pass".to_owned(), false));
+    assert_eq!(run("no-sync"), ("violation".to_owned(), true));
 }
 
 /// Maps each process ID to its parent ID and its start time. The start time distinguishes a process from a later one
@@ -184,7 +187,7 @@ fn wait_for_nodes(child: &Child) -> Vec<(u32, String)> {
 fn killing_any_process_ends_all_others() {
     let dir = scenario_dir();
     for victim in 0..6 {
-        let mut command = command(&dir, "real partition.toml --system dual-primary");
+        let mut command = command(&dir, "real partition.toml --system system.toml");
         let mut child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
         let tree = wait_for_nodes(&child);
         let id = tree[victim].0.to_string();
@@ -213,14 +216,15 @@ fn assert_refused(system: &str, text: &str, code: i32, message: &str) {
 
 #[test]
 fn invalid_system_is_rejected_before_the_run() {
-    assert_refused("etdc", "", 65, "systems: etcd, etcd-local-reads, ");
+    assert_refused("etdc", "", 65, "did you mean `etcd`?");
+    assert_refused("raft", "", 64, "`raft` runs only in the simulator");
     let typo = "version = 1\nname = \"mine\"\ntitel = \"\"\n";
-    assert_refused("mine.toml", typo, 65, "mine.toml: TOML parse error at line 3");
+    assert_refused("mine.toml", typo, 65, "mine.toml:3:1: unknown field `titel`");
 }
 
 #[test]
 fn html_does_not_overwrite_the_scenario() {
-    for arguments in ["real partition.toml --system raft", "real compare partition.toml --systems raft"] {
+    for arguments in ["real partition.toml --system etcd", "real compare partition.toml --systems etcd"] {
         let dir = scenario_dir();
         let output = command(&dir, &format!("{arguments} --html partition.toml")).output().unwrap();
         assert!(output.status.code() == Some(64) && stderr_text(&output).contains("would overwrite"), "{output:?}");
@@ -232,5 +236,10 @@ fn html_does_not_overwrite_the_scenario() {
 fn missing_program_is_reported_with_install_instructions() {
     let system = "version = 1\nname = \"mine\"\ntitle = \"\"\ninstall = \"make it\"\n\
                    protocol = { kind = \"redis\", port = 1 }\n[[process]]\ncommand = [\"no-such-program\"]\n";
-    assert_refused("mine.toml", system, 70, "program `no-such-program` not found; to install it for mine: make it");
+    assert_refused(
+        "mine.toml",
+        system,
+        70,
+        "program `no-such-program` not found or not executable; to install it: make it",
+    );
 }

@@ -1,0 +1,49 @@
+//! `schism run`: runs one system with one seed.
+
+use super::determinism_check::DeterminismCheck;
+use super::exit_status::{CliError, CommandStatus};
+use super::overwrite_guard::scenario_inputs;
+use super::recording_files::{format_run_command, portable_scenario_arg};
+use super::replay::{ReplayOverrides, replay};
+use super::run_output::RunOutputArgs;
+use super::terminal::Terminal;
+use super::{ScenarioArgs, SeedArg, SimArg, SystemArg};
+use clap::Args;
+use schism::run::run;
+
+/// Arguments of `schism run`.
+#[derive(Args)]
+pub(crate) struct RunArgs {
+    #[command(flatten)]
+    scenario_args: ScenarioArgs,
+    #[command(flatten)]
+    system_arg: SystemArg,
+    #[command(flatten)]
+    seed: SeedArg,
+    #[command(flatten)]
+    sim: SimArg,
+    #[command(flatten)]
+    output: RunOutputArgs,
+}
+
+impl RunArgs {
+    /// Runs the scenario, prints the result and records it. If the scenario is a recording, replays it instead.
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
+        let (ScenarioArgs { scenario: argument, .. }, options) =
+            (&self.scenario_args, self.scenario_args.run_options());
+        let scenario = self.scenario_args.load()?;
+        if scenario.explicit.is_some() {
+            let overrides =
+                ReplayOverrides { system_arg: self.system_arg.clone(), seed: self.seed.explicit(), sim: self.sim };
+            return replay(argument, &overrides, &options, &self.output, terminal);
+        }
+        let (system, seed) = (self.system_arg.resolve(&scenario)?, self.seed.seed);
+        self.output.ensure_no_overwrite(scenario_inputs(argument, &scenario, &[system]))?;
+        let scenario = self.sim.apply(scenario, &[system])?;
+        let result = run(&scenario, system, seed, &options.with_message_descriptions(self.output.writes_html()))?;
+        let determinism = DeterminismCheck { scenario: &scenario, system, seed, options: &options };
+        let command = format_run_command(&portable_scenario_arg(argument), system.name(), seed, scenario.simulator());
+        let output_status = self.output.write_output(&result, &determinism, (&command, false), terminal)?;
+        Ok(output_status.status(result.outcome.verdict.into()))
+    }
+}

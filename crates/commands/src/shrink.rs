@@ -1,0 +1,274 @@
+//! `schism shrink`: reproduces a violation with fewer faults, message faults, operations and hosts.
+
+use super::exit_status::{CliError, CommandStatus};
+use super::help::with_system_names;
+use super::output_file_errors::DeferredWriteErrors;
+use super::overwrite_guard::{ensure_no_overwrite, scenario_inputs};
+use super::recording_files::{self, RECORDINGS_DIR};
+use super::stop_signals::InterruptFlag;
+use super::terminal::Terminal;
+use super::{JobsArg, MAX_SECONDS, ScenarioArgs, SeedArg, SimArg, SystemArg, recorded_system};
+use crate::report::shrink_result::{ShrinkReport, explicit_run};
+use clap::Args;
+use schism::report::recording_file;
+use schism::run::{RunError, System, run};
+use schism::scenario::program_hashes::describe_changed_programs;
+use schism::scenario::{Scenario, is_system_file};
+use schism::shrink::{
+    DEFAULT_MIN_INTERVAL_MS, FailedCheck, InProcessOracle, PANIC_CHECK, ShrinkLimits, ShrinkOracle, ShrinkResult,
+    TrialResult, join_check_names, shrink,
+};
+use schism::sim::SimulationError;
+use schism_viewer::terminal_style::{LINE_WIDTH, wrap_text};
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+use std::time::Instant;
+
+/// The suffix in the file name of a shrunk recording.
+const SHRUNK_SUFFIX: &str = "-shrunk";
+/// The shortest interval to remove from a run of simulated processes, where each candidate takes about a second.
+const SLOW_MIN_INTERVAL_MS: u64 = 1000;
+
+/// Arguments of `schism shrink`.
+#[derive(Args)]
+#[command(mut_arg("system", |arg| arg.help(with_system_names("System to run; a recording has its own"))))]
+pub(crate) struct ShrinkArgs {
+    #[command(flatten)]
+    scenario_args: ScenarioArgs,
+    #[command(flatten)]
+    system_arg: SystemArg,
+    #[command(flatten)]
+    seed: SeedArg,
+    #[command(flatten)]
+    sim: SimArg,
+    /// Check that must keep failing [default: the most severe one that fails].
+    #[arg(long, value_name = "NAME")]
+    check: Option<String>,
+    #[command(flatten)]
+    jobs: JobsArg,
+    /// Total budget for all candidates, in simulated seconds.
+    #[arg(long, value_name = "SECONDS", default_value_t = 14000)]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..=MAX_SECONDS))]
+    budget: u64,
+    /// Write the shrunk recording to this file [default: a new file in target/schism/].
+    #[arg(long, value_name = "FILE")]
+    out: Option<PathBuf>,
+    /// Also write the shrunk recording to sims/regressions/.
+    #[arg(long)]
+    save: bool,
+}
+
+impl ShrinkArgs {
+    /// Shrinks the run, writes the recording and prints the result.
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
+        if self.save {
+            // Fail before doing the work.
+            recording_files::reject_in_ci("--save", "; use --out FILE")?;
+        }
+        let (started, interrupt) = (Instant::now(), InterruptFlag::install()?);
+        let scenario = self.scenario_args.load()?;
+        let options = self.scenario_args.run_options();
+        let (system, seed) = self.system_and_seed(&scenario)?;
+        let trace = self.out.as_deref().map(recording_file::trace_path);
+        let inputs = scenario_inputs(&self.scenario_args.scenario, &scenario, &[system]);
+        ensure_no_overwrite(inputs, &[("--out", &self.out), ("the trace of --out", &trace)])?;
+        let scenario = self.sim.apply(scenario, &[system])?;
+        let oracle = InProcessOracle { system, options };
+        let recorded = if scenario.explicit.is_some() { scenario } else { scenario.to_explicit(system.name(), seed) };
+        // The first trial determines which check to preserve, and is reused as the starting point.
+        let first = match oracle.try_run(&recorded) {
+            Err(error) if error.is_external() => return Err(error.into()),
+            result => result.unwrap_or_else(TrialResult::from),
+        };
+        let Some(check) = self.check_to_preserve(&first)? else {
+            return self.report_no_failure(&recorded, &first, terminal);
+        };
+        let first =
+            CachedOracle { oracle, recorded: &recorded, trial: first, interrupt: &interrupt, limit: OnceLock::new() };
+        let limits = ShrinkLimits { jobs: self.jobs.count(), simulated_ms: self.budget * 1000 };
+        let shrunk =
+            shrink(&recorded, &check, &first, &limits).map_err(|error| CliError::Harness(error.to_string()))?;
+        if let Some(message) = first.limit.get() {
+            return Err(CliError::Harness(message.clone()));
+        }
+        let is_interrupted = interrupt.is_set();
+
+        let mut write_errors = DeferredWriteErrors::default();
+        let path = self.out.clone().unwrap_or_else(|| {
+            Path::new(RECORDINGS_DIR).join(recording_file::recording_file_name(&shrunk.scenario, SHRUNK_SUFFIX))
+        });
+        let (path, replay_s) = self.write_result(&shrunk, &check, &oracle, path, &mut write_errors, terminal)?;
+        let elapsed_s = started.elapsed().as_secs_f64();
+        terminal.print_report(&ShrinkReport {
+            check: &check,
+            shrunk: &shrunk,
+            is_interrupted,
+            elapsed_s,
+            replay_s,
+            file: &path,
+        })?;
+        Ok(write_errors.final_status(CommandStatus::Expected))
+    }
+
+    /// Reruns the shrunk scenario and writes its recording and trace. Returns the path and the duration of the rerun in
+    /// seconds. A run that panics has no trace or verdict, so only its scenario is written.
+    fn write_result(
+        &self,
+        shrunk: &ShrinkResult,
+        check: &str,
+        oracle: &InProcessOracle,
+        path: PathBuf,
+        write_errors: &mut DeferredWriteErrors,
+        terminal: &mut Terminal,
+    ) -> Result<(PathBuf, Option<f64>), CliError> {
+        if check == PANIC_CHECK {
+            let write = |path: &Path| Ok(recording_file::save_scenario(&shrunk.scenario, path)?);
+            return Ok((write_with_fallback(path, write, write_errors)?, None));
+        }
+        let started = Instant::now();
+        let rerun = run(&shrunk.scenario, oracle.system, explicit_run(&shrunk.scenario).seed, &oracle.options)?;
+        let replay_s = started.elapsed().as_secs_f64();
+        if rerun.to_recording() != shrunk.scenario {
+            return Err(CliError::Harness(
+                "the shrunk run is not deterministic: repeating it gave a different result".into(),
+            ));
+        }
+        let path = write_with_fallback(path, |path| recording_files::save_with_trace(&rerun, path), write_errors)?;
+        if self.save {
+            let saved = recording_files::save_regression(&rerun, SHRUNK_SUFFIX);
+            if let Some(saved) = write_errors.warn_on_error(saved, "use the file below instead")? {
+                terminal.print_note(&format!(
+                    "saved: {}",
+                    recording_files::format_replay_command(&saved, &rerun.outcome.system)
+                ))?;
+            }
+        }
+        Ok((path, Some(replay_s)))
+    }
+
+    /// Returns the system and seed, preferring those of a recording.
+    fn system_and_seed(&self, scenario: &Scenario) -> Result<(System, u64), CliError> {
+        let Some(explicit) = &scenario.explicit else {
+            return match self.system_arg.selected()? {
+                Some(system) => Ok((system, self.seed.seed)),
+                None if scenario.program.is_some() => Ok((self.system_arg.resolve(scenario)?, self.seed.seed)),
+                None => Err(CliError::Usage(format!(
+                    "{} is not a recording; select a run with --system and --seed",
+                    self.scenario_args.scenario
+                ))),
+            };
+        };
+        let recorded = explicit.system.as_str();
+        match self.system_arg.selected()? {
+            Some(system) if system.name() == recorded => Ok((system, explicit.seed)),
+            // A system file may have moved.
+            Some(system) if is_system_file(system.name()) && is_system_file(recorded) => Ok((system, explicit.seed)),
+            Some(_) => Err(CliError::Usage(format!(
+                "{} is a recording of {recorded}; omit --system, or shrink the original scenario",
+                self.scenario_args.scenario
+            ))),
+            None => Ok((recorded_system(recorded)?, explicit.seed)),
+        }
+    }
+
+    /// Returns the name of the check to preserve, or `None` if no check fails.
+    fn check_to_preserve(&self, first: &TrialResult) -> Result<Option<String>, CliError> {
+        let is_selected =
+            |failed: &&FailedCheck| self.check.as_ref().is_none_or(|requested| failed.check == *requested);
+        let selected = first.failed.iter().find(is_selected).map(|failed| failed.check.clone());
+        match &self.check {
+            Some(requested) if selected.is_none() && !first.failed.is_empty() => {
+                let failing_checks = join_check_names(&first.failed);
+                Err(CliError::Usage(format!(
+                    "`{requested}` does not fail in this run; failing checks: {failing_checks}"
+                )))
+            }
+            _ => Ok(selected),
+        }
+    }
+
+    /// Reports that there is nothing to shrink because the run does not fail. Returns an error if this build previously
+    /// recorded a violation for the same run, because the run is then nondeterministic.
+    fn report_no_failure(
+        &self,
+        recorded: &Scenario,
+        first: &TrialResult,
+        terminal: &mut Terminal,
+    ) -> Result<CommandStatus, CliError> {
+        let file = Path::new(&self.scenario_args.scenario);
+        let explicit = explicit_run(recorded);
+        // Programs can change independently of this build.
+        let paths = explicit.programs.keys().map(PathBuf::from).collect();
+        let changes = describe_changed_programs(&explicit.programs, &paths);
+        changes.iter().try_for_each(|change| terminal.print_note(change))?;
+        let must_recur = explicit.verdict.verdict == "violation" && changes.is_empty();
+        let same_build = || {
+            Ok::<_, CliError>(
+                recording_files::load_trace_for(file)?.is_some_and(|trace| trace.build == recording_files::build_id()),
+            )
+        };
+        if must_recur && file.exists() && same_build()? {
+            return Err(CliError::Harness(format!(
+                "{}: the run is not deterministic: the same build recorded a violation, but now the run {}",
+                file.display(),
+                first.verdict
+            )));
+        }
+        terminal.print_note(&wrap_text(&format!("nothing to shrink: the run {}", first.verdict), LINE_WIDTH, 2))?;
+        Ok(CommandStatus::Inconclusive)
+    }
+}
+
+/// An oracle that caches the result of the recorded run, and cancels the search on a stop signal or at a limit of
+/// the simulator.
+struct CachedOracle<'a> {
+    oracle: InProcessOracle,
+    recorded: &'a Scenario,
+    trial: TrialResult,
+    interrupt: &'a InterruptFlag,
+    /// The message of the first candidate that could not be simulated.
+    limit: OnceLock<String>,
+}
+
+impl ShrinkOracle for CachedOracle<'_> {
+    fn run(&self, candidate: &Scenario) -> TrialResult {
+        if candidate == self.recorded {
+            return self.trial.clone();
+        }
+        self.oracle.try_run(candidate).unwrap_or_else(|error| {
+            if let RunError::Simulation(SimulationError::Aborted(message)) = &error {
+                self.limit.get_or_init(|| message.clone());
+            }
+            error.into()
+        })
+    }
+
+    fn is_cancelled(&self) -> bool {
+        self.interrupt.is_set() || self.limit.get().is_some()
+    }
+
+    fn is_slow(&self) -> bool {
+        self.trial.explicit.as_ref().is_some_and(|recording| !explicit_run(recording).programs.is_empty())
+    }
+
+    fn min_interval_ms(&self) -> u64 {
+        if self.is_slow() { SLOW_MIN_INTERVAL_MS } else { DEFAULT_MIN_INTERVAL_MS }
+    }
+}
+
+/// Writes the result to `path` or, if that fails, to a temporary directory, so that a long search is not lost. Returns
+/// the path that was written.
+fn write_with_fallback(
+    path: PathBuf,
+    write: impl Fn(&Path) -> Result<(), CliError>,
+    write_errors: &mut DeferredWriteErrors,
+) -> Result<PathBuf, CliError> {
+    // Use a per-process directory, because other users can create files in the temporary directory.
+    let dir = std::env::temp_dir().join(format!("schism-{}", std::process::id()));
+    let fallback = dir.join(path.file_name().unwrap_or_default());
+    let hint = format!("writing to {} instead", fallback.display());
+    match write_errors.warn_on_error(write(&path), &hint)? {
+        Some(()) => Ok(path),
+        None => write(&fallback).map(|()| fallback),
+    }
+}

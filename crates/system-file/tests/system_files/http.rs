@@ -1,0 +1,111 @@
+//! The HTTP client, parameters and files, with the store in `http_store.py`.
+
+use super::{assert_prints, edit};
+use schism_system_file::{SystemFile, SystemFileError};
+use tempfile::TempDir;
+
+const SCENARIO: &str = r#"
+version = 1
+name = "calm"
+title = "Two nodes without faults"
+sites = [{ name = "here", nodes = 2, clients = 3 }]
+timing = { duration_ms = 2500, attempt_timeout_ms = 500, election_min_ms = 200, election_max_ms = 300 }
+workload = { operations = 80, start_ms = 300, keys = 2, get = 4, put = 2, delete = 1, cas = 3 }
+"#;
+
+const SYSTEM: &str = "store/http_store.toml";
+
+/// Creates a directory with the scenario in `calm.toml` and the store in `store/`.
+fn write_store() -> TempDir {
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::create_dir(dir.path().join("store")).unwrap();
+    let (server, system) = (include_str!("http_store.py"), include_str!("http_store.toml"));
+    for (name, text) in [("calm.toml", SCENARIO), ("store/http_store.py", server), (SYSTEM, system)] {
+        std::fs::write(dir.path().join(name), text).unwrap();
+    }
+    dir
+}
+
+#[track_caller]
+fn assert_run(dir: &TempDir, options: &str, code: i32, expected: &str) {
+    assert_prints(dir, &format!("run calm.toml --system {SYSTEM} {options}"), code, expected);
+}
+
+#[test]
+fn correct_store_passes_with_redirects_and_is_deterministic() {
+    let sweep = format!("sweep calm.toml --system {SYSTEM} --seeds 1 --format json");
+    let output = assert_prints(&write_store(), &sweep, 0, r#""acked":80,"#);
+    assert!(output.contains(r#""compared":1"#) && output.contains(r#""differing":[]"#), "{output}");
+}
+
+#[test]
+fn wrong_responses_are_violations() {
+    let dir = write_store();
+    assert_run(&dir, "--set bug=blind-cas", 1, "linearizability");
+    assert_run(&dir, "--set bug=garbage", 1, r#"{"value": "garbage"}}`, which no client wrote"#);
+}
+
+#[test]
+fn only_a_listed_status_is_definite() {
+    let dir = write_store();
+    assert_run(&dir, "--set bug=error-after-write", 0, "pass");
+    edit(&dir, SYSTEM, "headers", "refused = [500]\nheaders");
+    assert_run(&dir, "--set bug=error-after-write", 1, "linearizability");
+}
+
+#[test]
+fn requests_that_do_not_fit_the_store_are_explained() {
+    let dir = write_store();
+    assert_run(&dir, "--set token=wrong", 2, r#"/get returned 401 Unauthorized with the body `{"error": "no token"}`"#);
+    edit(&dir, SYSTEM, r#", value = "/item/value""#, "");
+    assert_run(&dir, "", 70, "`get` needs a JSON pointer");
+    edit(&dir, SYSTEM, "{node}/", "{node}:81/");
+    assert_run(&dir, "", 2, ":81/get failed: ");
+}
+
+#[test]
+fn files_are_written_only_before_the_first_start_on_a_disk() {
+    let dir = write_store();
+    let add_fault = |fault| {
+        let faults = format!("faults = [{{ {fault}, target = 'n1', at_ms = 1200, for_ms = 100 }}]");
+        std::fs::write(dir.path().join("calm.toml"), format!("{SCENARIO}{faults}")).unwrap();
+    };
+    add_fault("fault = 'crash'");
+    assert_run(&dir, "", 0, "pass");
+    // Without its file, the server would never start again.
+    add_fault("fault = 'wipe'");
+    assert_prints(&dir, &format!("run calm.toml --system {SYSTEM} --format json"), 1, r#""liveness":"ok""#);
+}
+
+#[test]
+fn parameters_are_part_of_the_name_in_every_command() {
+    let (dir, broken) = (write_store(), format!("{SYSTEM}:bug=blind-cas"));
+    assert_run(&dir, "--set bug=blind-cas --out failure.toml", 1, &format!("replay failure.toml --system {broken}"));
+    assert_prints(&dir, &format!("replay failure.toml --system {SYSTEM} --set bug=blind-cas"), 1, "identical");
+    assert_prints(&dir, &format!("replay failure.toml --system {SYSTEM}"), 0, "pass");
+    assert_prints(&dir, &format!("sweep calm.toml --system {SYSTEM} --set bug=blind-cas --seeds 1"), 1, &broken);
+    assert_prints(&dir, &format!("compare calm.toml --systems raft,{SYSTEM},{broken}"), 1, "linearizable yes yes no");
+    assert_prints(&dir, &format!("fuzz calm.toml --system {broken} --until-failure --runs 8"), 1, "first at run 0");
+    let table = "title = ''\ntext = ''\nseeds = 1\nmetrics = ['anomalies']\nscenarios = [{ name = '../calm.toml' }]\n\
+                 systems = [{ name = 'http_store.toml:bug=blind-cas' }]";
+    std::fs::write(dir.path().join("store/table.toml"), table).unwrap();
+    assert_prints(&dir, "table store/table.toml --format json", 0, &broken);
+    assert_prints(&dir, &format!("table store/table.toml --systems {SYSTEM} --format json"), 0, r#""anomalies":{}"#);
+    assert_run(&dir, "--set bugs=garbage", 65, "did you mean `bug`?");
+    assert_run(&dir, "--set bug", 64, "expected NAME=VALUE");
+    assert_prints(&dir, "run calm.toml --system raft --set bug=garbage", 64, "only a system file has parameters");
+}
+
+#[test]
+fn fuzzer_stops_at_a_program_that_cannot_start() {
+    let dir = write_store();
+    edit(&dir, SYSTEM, "http_store.py", "absent.py");
+    let output = assert_prints(&dir, &format!("fuzz --system {SYSTEM}"), 70, "can't open file");
+    assert_eq!(output.matches("could not start").count(), 1, "{output}");
+}
+
+/// The example of the guide, from `cargo test`.
+#[schism::test(seeds = 1)]
+fn replicated_python_store_is_linearizable() -> Result<SystemFile, SystemFileError> {
+    SystemFile::load("../../examples/python-kv/system.toml")
+}
