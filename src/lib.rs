@@ -7,7 +7,7 @@
 //! fault-injection test. The [`prelude`] exports the types that such a test needs. [`net`] provides sockets, [`host`]
 //! provides a node's clock and disk, and [`fault`] defines the faults that a scripted test can inject. [`sometimes!`]
 //! and [`buggify!`] instrument the service's own code. A node is either an unmodified binary
-//! (`docs/guides/test-a-binary.md` in the repository) or code in the test's process (`docs/guides/test-a-service.md`).
+//! (`docs/guides/existing-service.md` in the repository) or code in the test's process (`docs/guides/test-a-service.md`).
 //!
 //! # Run a built-in system
 //!

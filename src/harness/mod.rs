@@ -11,7 +11,7 @@
 //!
 //! Each seed runs the scenario once, with the service's nodes on simulated hosts, scripted clients, and injected
 //! faults. A failing run is minimized, saved to a file, and reported together with the command that reproduces it. See
-//! `docs/guides/test-a-binary.md` and `docs/guides/test-a-service.md` for tutorials.
+//! `docs/guides/existing-service.md` and `docs/guides/test-a-service.md` for tutorials.
 //!
 //! [`prelude`] exports the types that a test needs, and [`models`] provides models for common kinds of service.
 

@@ -81,7 +81,7 @@ fn tutorial_shows_the_actual_command_output() {
 
 #[test]
 fn tutorial_excerpts_match_the_source() {
-    let guides = [tutorial_path(), tutorial_path().with_file_name("test-a-binary.md")];
+    let guides = [tutorial_path(), tutorial_path().with_file_name("existing-service.md")];
     let text = guides.map(|path| std::fs::read_to_string(path).unwrap()).concat();
     let examples = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
     let code = [

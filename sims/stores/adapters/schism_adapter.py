@@ -1,4 +1,4 @@
-"""The adapter protocol of `schism` for Python clients. docs/guides/real-processes.md specifies the protocol.
+"""The adapter protocol of `schism` for Python clients. docs/reference/system-files.md specifies the protocol.
 
 An adapter passes two classes to `serve`. Each is constructed with a node's address and the `Config`, and has `close()`:
 
