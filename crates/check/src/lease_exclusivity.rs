@@ -28,8 +28,8 @@
 use super::leader_tenures::{LeaderTenure, tenures};
 use super::{Certificate, CheckName, Violation, format_seconds};
 use crate::cold_sort::ColdSort;
+use crate::sorted_map::SortedMap;
 use schism_trace::{EventKind, HostId, RECORDS_PER_LEASE, Trace};
-use std::collections::BTreeMap;
 
 /// The holder of a lease, its term, and its expiry time in nanoseconds on the grantor's clock.
 type Grant = (HostId, u64, u64);
@@ -47,7 +47,7 @@ pub fn check(trace: &Trace, first_clock_fault_ns: u64) -> Option<Violation> {
 fn check_mutual_exclusion(trace: &Trace, first_clock_fault_ns: u64) -> Option<Violation> {
     // For each node, the intervals of simulated time during which the node believed that it held a valid lease from any
     // grantor.
-    let mut claims: BTreeMap<HostId, Vec<(u64, u64)>> = BTreeMap::new();
+    let mut claims: SortedMap<HostId, Vec<(u64, u64)>> = SortedMap::new();
     for event in &trace.events {
         if let EventKind::Leased { local_ns, until_ns, .. } = event.kind {
             let expiry_ns = event.t_ns.saturating_add(until_ns.saturating_sub(local_ns));
@@ -93,7 +93,7 @@ fn check_mutual_exclusion(trace: &Trace, first_clock_fault_ns: u64) -> Option<Vi
 
 fn check_holders(trace: &Trace, first_clock_fault_ns: u64) -> Option<Violation> {
     // For each grantor: the holder, the lease duration, and the latest possible expiry in simulated time.
-    let mut grants: BTreeMap<HostId, (HostId, u64, u64)> = BTreeMap::new();
+    let mut grants: SortedMap<HostId, (HostId, u64, u64)> = SortedMap::new();
     for event in &trace.events {
         match event.kind {
             EventKind::Lease { to, local_ns, until_ns, .. } => {
@@ -134,10 +134,10 @@ fn check_holders(trace: &Trace, first_clock_fault_ns: u64) -> Option<Violation> 
 }
 
 fn check_grantors(trace: &Trace) -> Option<Violation> {
-    let mut granted: BTreeMap<HostId, Grant> = BTreeMap::new();
+    let mut granted: SortedMap<HostId, Grant> = SortedMap::new();
     // Maps each grantor to its previous lease until the grantor has notified the new holder. If the grantor restarts
     // before then, the previous lease is restored.
-    let mut previous: BTreeMap<HostId, Option<Grant>> = BTreeMap::new();
+    let mut previous: SortedMap<HostId, Option<Grant>> = SortedMap::new();
     for event in &trace.events {
         let host = event.host;
         let (to, term, requested, local_ns, until_ns) = match event.kind {
@@ -151,7 +151,9 @@ fn check_grantors(trace: &Trace) -> Option<Violation> {
             EventKind::Start => {
                 if let Some(last) = previous.remove(&host) {
                     granted.remove(&host);
-                    granted.extend(last.map(|last| (host, last)));
+                    if let Some(last) = last {
+                        granted.insert(host, last);
+                    }
                 }
                 continue;
             }

@@ -4,6 +4,7 @@ mod cold_sort;
 pub mod history;
 pub mod linearizability;
 pub mod models;
+mod sorted_map;
 pub mod transactions;
 
 // Checks of a simulated run, one property per file. They read the trace, so they are useful only to the testbed.

@@ -28,13 +28,13 @@ mod value_lineage;
 use super::{Certificate, CheckName, Violation, format_seconds};
 use crate::cold_sort::ColdSort;
 use crate::history::{History, Operation};
+use crate::sorted_map::SortedMap;
 use schism_trace::kv::{Key, Op};
-use std::collections::BTreeMap;
 use value_lineage::ValueFamilies;
 
 /// Returns a violation for each lost write in `history`, in order of invocation.
 pub fn check(history: &History) -> Vec<Violation> {
-    let mut keys: BTreeMap<Key, Vec<&Operation>> = BTreeMap::new();
+    let mut keys: SortedMap<Key, Vec<&Operation>> = SortedMap::new();
     for operation in &history.operations {
         keys.entry(operation.key()).or_default().push(operation);
     }

@@ -17,9 +17,9 @@ use super::leader_tenures::{LeaderTenure, tenures};
 use super::{Certificate, CheckName, Violation, format_seconds};
 use crate::cold_sort::ColdSort;
 use crate::history::{History, Operation};
+use crate::sorted_map::{SortedMap, SortedSet};
 use schism_trace::kv::{Key, RequestId};
 use schism_trace::{EventKind, HostId, MessageId, MessageKind, Trace};
-use std::collections::{BTreeMap, BTreeSet};
 
 /// A key whose history is not linearizable, with its witness.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -64,7 +64,7 @@ pub fn check(history: &History, trace: &Trace, suspects: &[NonLinearizableKey]) 
 /// Counts the distinct operations in the split-brain certificates among `violations`.
 pub fn count_conflicting_acks(violations: &[Violation]) -> u64 {
     let split = violations.iter().filter(|violation| violation.check == CheckName::SplitBrain);
-    let operations: BTreeSet<u32> = split.flat_map(|violation| &violation.certificate.operations).copied().collect();
+    let operations: SortedSet<u32> = split.flat_map(|violation| &violation.certificate.operations).copied().collect();
     operations.len() as u64
 }
 
@@ -72,18 +72,18 @@ pub fn count_conflicting_acks(violations: &[Violation]) -> u64 {
 struct ApplyLog<'a> {
     /// The fallback for runs without `Apply` events.
     causality: Option<HappenedBefore<'a>>,
-    acknowledged: BTreeMap<RequestId, Vec<(HostId, usize, u64, u64)>>,
-    applied: BTreeMap<(RequestId, HostId), usize>,
+    acknowledged: SortedMap<RequestId, Vec<(HostId, usize, u64, u64)>>,
+    applied: SortedMap<(RequestId, HostId), usize>,
 }
 
 impl<'a> ApplyLog<'a> {
     fn new(trace: &'a Trace, suspects: &[NonLinearizableKey]) -> Self {
-        let keys: BTreeSet<Key> = suspects.iter().map(|suspect| suspect.key).collect();
+        let keys: SortedSet<Key> = suspects.iter().map(|suspect| suspect.key).collect();
         let applies = trace.events.iter().any(|event| matches!(event.kind, EventKind::Apply { .. }));
         let causality = (!applies).then(|| HappenedBefore::new(trace));
-        let mut log = ApplyLog { causality, acknowledged: BTreeMap::new(), applied: BTreeMap::new() };
+        let mut log = ApplyLog { causality, acknowledged: SortedMap::new(), applied: SortedMap::new() };
         // The log index at which each command took effect. A snapshot at or after that index contains the command.
-        let mut effects = BTreeMap::<RequestId, u64>::new();
+        let mut effects = SortedMap::<RequestId, u64>::new();
         for (index, event) in trace.events.iter().enumerate() {
             match event.kind {
                 EventKind::SnapshotInstalled { upto: Some(upto), .. } => {
@@ -123,7 +123,7 @@ fn collect_acks<'a>(
     tenures: &[LeaderTenure],
     log: &ApplyLog,
 ) -> Vec<Ack<'a>> {
-    let witness: BTreeSet<u32> = suspect.operations.iter().copied().collect();
+    let witness: SortedSet<u32> = suspect.operations.iter().copied().collect();
     let mut acks = Vec::new();
     let writes = history.operations.iter().filter(|operation| operation.key() == suspect.key);
     for operation in writes.filter(|operation| operation.is_acknowledged_write()) {

@@ -5,8 +5,8 @@
 
 use crate::cold_sort::ColdSort;
 use crate::history::{Operation, OperationStatus};
+use crate::sorted_map::SortedMap;
 use schism_trace::kv::{Op, Value};
-use std::collections::BTreeMap;
 
 /// The completion time of an indeterminate write, later than any time in a history.
 const NEVER: u64 = u64::MAX;
@@ -29,7 +29,7 @@ struct ValueNode<'a> {
 /// The value families of one key, indexed for finding lost writes.
 pub(crate) struct ValueFamilies<'a> {
     nodes: Vec<ValueNode<'a>>,
-    by_value: BTreeMap<Value, usize>,
+    by_value: SortedMap<Value, usize>,
     /// The operations that observed absence, in order of invocation.
     absent: Vec<&'a Operation>,
     /// The deletes that may have taken effect, as sorted `(start, effective_end_ns)` pairs.
@@ -38,7 +38,7 @@ pub(crate) struct ValueFamilies<'a> {
     /// element is the latest invocation time of any operation that observed this node or an earlier one in the list.
     by_lineage_end: Vec<(u64, u64)>,
     /// The latest invocation of an observer of each family, by root index.
-    family_seen: BTreeMap<usize, u64>,
+    family_seen: SortedMap<usize, u64>,
     /// The roots of observed families that start with a cas expecting absence.
     from_absence: Vec<usize>,
 }
@@ -54,11 +54,11 @@ impl<'a> ValueFamilies<'a> {
     pub(crate) fn new(operations: &[&'a Operation]) -> Option<Self> {
         let mut families = ValueFamilies {
             nodes: Vec::new(),
-            by_value: BTreeMap::new(),
+            by_value: SortedMap::new(),
             absent: Vec::new(),
             deletes: Vec::new(),
             by_lineage_end: Vec::new(),
-            family_seen: BTreeMap::new(),
+            family_seen: SortedMap::new(),
             from_absence: Vec::new(),
         };
         families.collect(operations)?;

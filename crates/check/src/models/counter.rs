@@ -24,9 +24,10 @@ use crate::history::columnar::CompletionType;
 use crate::history::formats::{Edn, FormatError, RawOperation};
 use crate::linearizability::SearchBudget;
 use crate::linearizability::sequential_model::{Invocation, Model, ModelVerdict, ViolationEvidence};
+use crate::sorted_map::SortedSet;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
-use std::collections::{BTreeSet, BinaryHeap};
+use std::collections::BinaryHeap;
 
 /// A model of a counter that starts at 0 and only increases.
 ///
@@ -160,7 +161,7 @@ impl PnCounter {
         let (acknowledged, unknown): (Vec<IndexedAmount>, Vec<IndexedAmount>) =
             counter.adds.iter().partition(|(at, _)| timeline.is_ok(*at));
         let known = acknowledged.iter().fold(0i64, |sum, (_, delta)| sum.saturating_add(*delta));
-        let mut sums = BTreeSet::from([known]);
+        let mut sums = SortedSet::from_iter([known]);
         for (_, delta) in unknown {
             sums.extend(sums.iter().map(|sum| sum.saturating_add(delta)).collect::<Vec<_>>());
         }

@@ -8,8 +8,8 @@ use crate::linearizability::SearchBudget;
 use crate::linearizability::sequential_model::{
     Invocation, Model, ModelVerdict, SearchVerdict, ViolationEvidence, search_linearizations,
 };
+use crate::sorted_map::SortedSet;
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
 
 /// The reason given for an inconclusive search.
 pub(super) const BUDGET_EXHAUSTED: &str = "the search budget ran out (raise --check-steps or --check-memory)";
@@ -113,6 +113,6 @@ pub(super) fn find_breaking_response(
     // Indeterminate operations never complete, so rank them by invocation time.
     let last_ns = |at: usize| if end_ns(at) == NEVER_NS { timeline.spans[at].start_ns } else { end_ns(at) };
     near.cold_sort_by_key(|at| Reverse((*at == breaking, last_ns(*at))));
-    let operations: BTreeSet<usize> = near.into_iter().take(1 + CONTEXT_OPERATIONS).collect();
+    let operations: SortedSet<usize> = near.into_iter().take(1 + CONTEXT_OPERATIONS).collect();
     (breaking, operations.into_iter().collect())
 }

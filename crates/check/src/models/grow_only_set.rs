@@ -18,8 +18,9 @@ use crate::history::columnar::CompletionType;
 use crate::history::formats::{Edn, FormatError, RawOperation};
 use crate::linearizability::SearchBudget;
 use crate::linearizability::sequential_model::{Invocation, Model, ModelVerdict, ViolationEvidence};
+use crate::sorted_map::{SortedMap, SortedSet};
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// A model of a grow-only set. A read returns all elements in any order.
 #[derive(Debug, Clone, Copy, Default)]
@@ -113,9 +114,9 @@ impl Set {
         let adds = || (0..history.len()).filter_map(added);
         let seen = |at: usize| if let Some(SetResponse::Elements(seen)) = &history[at].ret { &seen[..] } else { &[] };
         // Iterate in reverse so that the first add of each element wins.
-        let first_adds: BTreeMap<u64, usize> = adds().rev().collect();
+        let first_adds: SortedMap<u64, usize> = adds().rev().collect();
         let unexpected = (0..history.len()).find_map(|at| {
-            let mut distinct = BTreeSet::new();
+            let mut distinct = SortedSet::new();
             seen(at).iter().find_map(|element| {
                 let is_added = first_adds.get(element).is_some_and(|add| timeline.start(*add) < timeline.end(at));
                 let anomaly = match (distinct.insert(*element), is_added) {
@@ -171,7 +172,7 @@ struct SetHistory<'a> {
     values: ValueInterner,
     /// The adds that did not fail, as `(operation, element)`.
     adds: Vec<(usize, u32)>,
-    failed: BTreeMap<u32, usize>,
+    failed: SortedMap<u32, usize>,
     reads: Vec<Read>,
 }
 
@@ -189,7 +190,7 @@ impl<'a> SetHistory<'a> {
             timeline,
             values: ValueInterner::default(),
             adds: Vec::new(),
-            failed: BTreeMap::new(),
+            failed: SortedMap::new(),
             reads: Vec::new(),
         }
     }
@@ -235,7 +236,7 @@ impl<'a> SetHistory<'a> {
         if let Some(evidence) = self.find_duplicate() {
             return ModelVerdict::Invalid(vec![evidence]);
         }
-        let added: BTreeMap<u32, usize> = self.adds.iter().map(|(at, element)| (*element, *at)).collect();
+        let added: SortedMap<u32, usize> = self.adds.iter().map(|(at, element)| (*element, *at)).collect();
         let repeated = added.len() < self.adds.len();
         match self.find_unexpected(&added).or_else(|| if repeated { None } else { self.order_violation(&added) }) {
             Some(evidence) => {
@@ -250,7 +251,7 @@ impl<'a> SetHistory<'a> {
     fn find_divergence(&self, final_reads: &[usize]) -> Option<ViolationEvidence> {
         let timeline = self.timeline;
         // Iterate in reverse so that the first add of each element wins.
-        let added: BTreeMap<u32, usize> = self.adds.iter().rev().map(|(at, element)| (*element, *at)).collect();
+        let added: SortedMap<u32, usize> = self.adds.iter().rev().map(|(at, element)| (*element, *at)).collect();
         let find_in = |read: &Read| {
             let mut adds = read.seen.iter().map(|element| (*element, added[element]));
             if let Some((element, add)) = adds.find(|(_, add)| timeline.end(read.at) < timeline.start(*add)) {
@@ -289,7 +290,7 @@ impl<'a> SetHistory<'a> {
     }
 
     /// Finds an element that was read but never successfully added.
-    fn find_unexpected(&self, added: &BTreeMap<u32, usize>) -> Option<ViolationEvidence> {
+    fn find_unexpected(&self, added: &SortedMap<u32, usize>) -> Option<ViolationEvidence> {
         self.reads.iter().find_map(|read| {
             let element = read.seen.iter().find(|element| !added.contains_key(element))?;
             let (client, name) = (self.timeline.describe(read.at), self.element_name(*element));
@@ -305,7 +306,7 @@ impl<'a> SetHistory<'a> {
     }
 
     /// Finds two operations whose implied order contradicts their real-time order.
-    fn order_violation(&self, added: &BTreeMap<u32, usize>) -> Option<ViolationEvidence> {
+    fn order_violation(&self, added: &SortedMap<u32, usize>) -> Option<ViolationEvidence> {
         let mut reads: Vec<&Read> = self.reads.iter().collect();
         reads.cold_sort_by_key(|read| read.seen.len());
         if let Some(pair) = reads.windows(2).find(|pair| first_missing(&pair[1].seen, &pair[0].seen).is_some()) {
@@ -426,7 +427,7 @@ impl<'a> SetHistory<'a> {
 
     /// Returns a description of Jepsen's weaker `set` model if the history satisfies that model. The model requires the
     /// last read to contain every acknowledged element, and no element that no client tried to add.
-    fn weaker_model(&self, added: &BTreeMap<u32, usize>) -> Option<String> {
+    fn weaker_model(&self, added: &SortedMap<u32, usize>) -> Option<String> {
         let last = self.reads.iter().max_by_key(|read| self.timeline.end(read.at))?;
         let acknowledged = self.adds.iter().filter(|(at, _)| self.timeline.is_ok(*at));
         let is_complete = acknowledged.clone().all(|(_, element)| last.seen.binary_search(element).is_ok());

@@ -4,7 +4,7 @@ use crate::format_seconds;
 use crate::history::columnar::{CompletionType, MAX_TIME_NS, NEVER_NS};
 use crate::history::formats::{Edn, RawHistory, RawOperation};
 use crate::linearizability::sequential_model::Invocation;
-use std::collections::BTreeMap;
+use crate::sorted_map::SortedMap;
 
 /// The client and the times of one operation.
 pub(super) struct OperationSpan {
@@ -89,7 +89,7 @@ impl<'a> OperationTimeline<'a> {
 /// Assigns IDs to values in order of first appearance, starting at 0.
 #[derive(Default)]
 pub(super) struct ValueInterner {
-    numbers: BTreeMap<String, u32>,
+    numbers: SortedMap<String, u32>,
     pub names: Vec<String>,
 }
 
@@ -106,10 +106,13 @@ impl ValueInterner {
 
     /// Returns the ID of the value with the given name.
     pub(crate) fn intern(&mut self, name: String) -> u32 {
-        *self.numbers.entry(name).or_insert_with_key(|name| {
-            self.names.push(name.clone());
-            self.names.len() as u32 - 1
-        })
+        if let Some(number) = self.numbers.get(&name) {
+            return *number;
+        }
+        let number = self.names.len() as u32;
+        self.names.push(name.clone());
+        self.numbers.insert(name, number);
+        number
     }
 
     pub(crate) fn name(&self, number: u32) -> &str {

@@ -19,16 +19,16 @@
 //!   installs a snapshot over a conflicting suffix.
 
 use super::{ClusterState, LeaderId, Property, format_seconds, violation};
+use crate::sorted_map::SortedMap;
 use crate::{CheckName, Violation};
 use schism_trace::{Event, EventKind, HostId, LogPosition};
-use std::collections::BTreeMap;
 
 /// Checker for the immutability of the committed entries tracked in [`ClusterState`].
 #[derive(Default)]
 pub(crate) struct CommittedImmutable {
     /// Truncations that are legal only if the node's next event installs a snapshot that covers them. Each value holds
     /// the last committed index that was removed, and the violation to report if no such snapshot follows.
-    uncovered: BTreeMap<HostId, (u64, Violation)>,
+    uncovered: SortedMap<HostId, (u64, Violation)>,
 }
 
 impl Property for CommittedImmutable {

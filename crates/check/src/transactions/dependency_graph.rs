@@ -12,11 +12,12 @@ use super::{Anomaly, DetectedAnomaly, Transaction, TransactionOutcome};
 use crate::cold_sort::ColdSort;
 use crate::format_seconds;
 use crate::history::list_append::ConsistencyLevel;
+use crate::sorted_map::{SortedMap, SortedSet};
 use petgraph::algo::kosaraju_scc;
 use petgraph::graph::{DiGraph, EdgeIndex, EdgeReference, NodeIndex};
 use petgraph::visit::{EdgeFiltered, EdgeRef};
 use schism_trace::kv::{Key, Value};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 /// The maximum number of starting edges to try in search of a shorter cycle, once a cycle has been found.
 const MAX_START_EDGES: usize = 256;
@@ -71,7 +72,7 @@ pub(super) struct PartialOrder<'a> {
     /// All transactions. The other fields refer to them by index.
     pub transactions: &'a [Transaction],
     /// The transactions that were acknowledged or whose writes were read.
-    pub took_effect: BTreeSet<usize>,
+    pub took_effect: SortedSet<usize>,
     /// Direct dependencies, as (source, dependency, target).
     pub dependencies: Vec<(usize, Dependency, usize)>,
     /// Dependencies on groups of unordered writes.
@@ -195,7 +196,7 @@ impl<'a> DependencyGraph<'a> {
                 self.add(back(at), back(at - 1), Dependency::Chain { value });
             }
         }
-        let own: BTreeMap<usize, usize> = writes.iter().enumerate().map(|(at, (writer, _))| (*writer, at)).collect();
+        let own: SortedMap<usize, usize> = writes.iter().enumerate().map(|(at, (writer, _))| (*writer, at)).collect();
         for &(from, dependency) in predecessors {
             let own = own.get(&from).copied();
             if let Some(before) = own.and_then(|own| own.checked_sub(1)) {

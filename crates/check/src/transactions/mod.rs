@@ -17,8 +17,8 @@ mod version_order;
 
 use super::{Certificate, CheckName, Violation};
 use crate::history::list_append::{ConsistencyLevel, MicroOp};
+use crate::sorted_map::SortedSet;
 use dependency_graph::worst_cycle;
-use std::collections::BTreeSet;
 use version_order::Observations;
 
 /// A transaction as observed by its client.
@@ -145,7 +145,7 @@ fn find_anomalies(transactions: &[Transaction], consistency: ConsistencyLevel) -
 /// not part of the version order.
 fn without_dirty_reads(transactions: &[Transaction]) -> Vec<Transaction> {
     let uncommitted = transactions.iter().filter(|transaction| transaction.outcome != TransactionOutcome::Committed);
-    let dirty: BTreeSet<_> = uncommitted
+    let dirty: SortedSet<_> = uncommitted
         .flat_map(|transaction| &transaction.micro_ops)
         .filter_map(|micro_op| if let MicroOp::Append { key, value } = micro_op { Some((*key, *value)) } else { None })
         .collect();

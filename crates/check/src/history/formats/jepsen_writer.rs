@@ -3,7 +3,7 @@
 use crate::cold_sort::ColdSort;
 use crate::history::ColumnarHistory;
 use crate::history::columnar::{CompletionType, InternedValue, NEVER_NS, NemesisEvent, RegisterCall};
-use std::collections::BTreeMap;
+use crate::sorted_map::SortedMap;
 use std::fmt::Write;
 
 /// Formats a history as Jepsen events with independent keys.
@@ -95,7 +95,7 @@ fn format_nemesis_event(NemesisEvent { at_ns, name: description }: &NemesisEvent
 #[derive(Default)]
 struct ProcessPool {
     next: u32,
-    free: BTreeMap<u32, Vec<u32>>,
+    free: SortedMap<u32, Vec<u32>>,
 }
 
 impl ProcessPool {

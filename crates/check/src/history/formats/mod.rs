@@ -22,6 +22,7 @@ mod register_conversion;
 use super::ColumnarHistory;
 use super::columnar::{InternTable, InternedValue, MAX_TIME_NS};
 use crate::cold_sort::ColdSort;
+use crate::sorted_map::SortedMap;
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -144,9 +145,9 @@ pub use raw_history::{RawHistory, RawOperation};
 /// interned.
 #[derive(Debug, Default)]
 struct Interner {
-    values: BTreeMap<InternedValue, u64>,
-    keys: BTreeMap<InternedValue, u32>,
-    clients: BTreeMap<InternedValue, u32>,
+    values: SortedMap<InternedValue, u64>,
+    keys: SortedMap<InternedValue, u32>,
+    clients: SortedMap<InternedValue, u32>,
 }
 
 impl Interner {
@@ -184,7 +185,7 @@ impl Interner {
     }
 
     fn into_table(self) -> InternTable {
-        fn by_number<N: Ord>(numbers: BTreeMap<InternedValue, N>) -> BTreeMap<N, InternedValue> {
+        fn by_number<N: Ord>(numbers: SortedMap<InternedValue, N>) -> BTreeMap<N, InternedValue> {
             numbers.into_iter().map(|(interned, number)| (number, interned)).collect()
         }
         InternTable { values: by_number(self.values), keys: by_number(self.keys), clients: by_number(self.clients) }

@@ -8,8 +8,9 @@ use super::edn_parser::Edn;
 use super::outcome_fields::{StateError, find_contradiction};
 use super::{FormatError, Interner, check_time};
 use crate::history::columnar::{CompletionType, InternedValue, NEVER_NS, NemesisEvent};
+use crate::sorted_map::{SortedMap, SortedSet};
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// A parsed history whose operations have not been interpreted by a model.
@@ -182,9 +183,9 @@ pub(super) struct HistoryBuilder {
     history: RawHistory,
     processes: Interner,
     /// The index of each process's pending operation.
-    pending: BTreeMap<u32, usize>,
+    pending: SortedMap<u32, usize>,
     /// The updates that have no value yet.
-    missing_values: BTreeSet<usize>,
+    missing_values: SortedSet<usize>,
     /// The nemesis action in progress. The next nemesis event with the same name completes it.
     pending_nemesis: Option<Arc<str>>,
     names: Vec<Arc<str>>,
@@ -285,7 +286,7 @@ impl HistoryBuilder {
         if let Some(error) = self.history.operations.iter().find_map(RawOperation::unsupported_workload_error) {
             return Err(error);
         }
-        if let Some(at) = self.missing_values.first() {
+        if let Some(at) = self.missing_values.iter().next() {
             let RawOperation { line, f, .. } = &self.history.operations[*at];
             return Err(FormatError::new(
                 *line,

@@ -28,7 +28,7 @@ pub fn merged_linearization(
     report: &LinearizabilityReport,
 ) -> Option<Vec<LinearizationPoint>> {
     let mut rows: Vec<(u32, usize)> = columns.ids.iter().copied().zip(0..).collect();
-    rows.sort_unstable();
+    rows.cold_sort();
     let start_ns = |id: u32| {
         let at = rows
             .binary_search_by_key(&id, |(id, _)| *id)

@@ -136,7 +136,7 @@ impl Timeline {
         let nemesis_events = &columns.nemesis_events
             [before.saturating_sub(1).max(until.saturating_sub(MAX_NEMESIS_EVENTS)).min(until)..until];
         instants.extend(nemesis_events.iter().map(|event| (event.at_ns, false)));
-        instants.sort_unstable();
+        instants.cold_sort();
         instants.dedup();
         let step = |instant| instants.binary_search(&instant).expect("every instant should be on the axis");
         let bar = |(row, point): (OperationRow, Option<u64>)| Bar {

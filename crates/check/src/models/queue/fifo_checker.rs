@@ -24,6 +24,7 @@ use crate::linearizability::SearchBudget;
 use crate::linearizability::sequential_model::{Model, ModelVerdict, ViolationEvidence};
 use crate::models::fallback_search::{self, IndexedCall};
 use crate::models::operation_intervals::{OperationTimeline, ValueInterner};
+use crate::sorted_map::SortedMap;
 use std::collections::{BTreeMap, VecDeque};
 
 /// The maximum number of values to list when explaining why the queue was not empty.
@@ -35,7 +36,7 @@ pub(super) struct QueueOps {
     pub values: ValueInterner,
     /// The enqueues that did not fail, as `(operation, value)`.
     pub enqueues: Vec<(usize, u32)>,
-    pub failed: BTreeMap<u32, usize>,
+    pub failed: SortedMap<u32, usize>,
     /// The dequeues, as `(operation, ordinal within a drain, value)`.
     pub dequeues: Vec<(usize, u32, u32)>,
     /// The operations that found the queue empty, each with the number of values that it dequeued first.

@@ -9,9 +9,10 @@ use crate::history::columnar::CompletionType;
 use crate::history::formats::{Edn, FormatError, RawOperation};
 use crate::linearizability::SearchBudget;
 use crate::linearizability::sequential_model::{Invocation, Model, ModelVerdict};
+use crate::sorted_map::SortedSet;
 use fifo_checker::{QueueHistory, QueueOps};
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 /// A model of a FIFO queue in which each item is dequeued exactly once. A dequeue whose response was lost may have
 /// removed an item.
@@ -160,9 +161,9 @@ fn find_batched_dequeue(events: &KeyEvents) -> Option<usize> {
     let mut lists = lists.peekable();
     lists.peek()?;
     let enqueues = events.operations.iter().filter(|operation| &*operation.f == "enqueue");
-    let enqueued: BTreeSet<&Edn> = enqueues.map(|enqueue| enqueue.update_value()).collect();
+    let enqueued: SortedSet<&Edn> = enqueues.map(|enqueue| enqueue.update_value()).collect();
     lists
-        .find(|(_, result, values)| !enqueued.contains(result) && values.iter().all(|value| enqueued.contains(value)))
+        .find(|(_, result, values)| !enqueued.contains(result) && values.iter().all(|value| enqueued.contains(&value)))
         .map(|(at, ..)| at)
 }
 

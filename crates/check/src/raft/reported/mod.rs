@@ -12,12 +12,13 @@ mod replication;
 mod tests;
 
 use super::{ClusterState, Property, committed_immutable, format_seconds, leader_completeness, log_matching};
+use crate::cold_sort::ColdSort;
 use crate::history::History;
+use crate::sorted_map::SortedMap;
 use crate::{CheckName, Violation};
 use observations::Observations;
 use schism_trace::kv::RequestId;
 use schism_trace::{Event, EventKind, HostId, Trace};
-use std::collections::BTreeMap;
 
 /// A rule, with its source, and the check under which it is reported.
 struct Rule(CheckName, &'static str);
@@ -73,7 +74,7 @@ fn invariants() -> [Invariant; 3] {
 /// whose writes must go through the log.
 pub fn check_reported(trace: &Trace, history: Option<&History>, is_required: bool) -> Option<Violation> {
     let operations = history.iter().flat_map(|history| &history.operations);
-    let writes: BTreeMap<RequestId, u64> = operations
+    let writes: SortedMap<RequestId, u64> = operations
         .filter(|operation| operation.op.is_write())
         .map(|operation| (operation.request_id, operation.start_ns))
         .collect();
@@ -109,7 +110,7 @@ fn check_invariant(
     }
     certificate.explanation.push_str(&format!(". Rule: {rule}"));
     // As in the other rules, the node that is at fault comes first.
-    certificate.nodes.sort_by_key(|node| *node != event.host);
+    certificate.nodes.cold_sort_by_key(|node| *node != event.host);
     certificate.terms.clear();
     Some(violation)
 }
@@ -118,7 +119,7 @@ fn check_invariant(
 fn check_completeness(
     event: &Event,
     seen: &Observations,
-    writes: &BTreeMap<RequestId, u64>,
+    writes: &SortedMap<RequestId, u64>,
     is_required: bool,
 ) -> Option<Violation> {
     match event.kind {

@@ -1,8 +1,8 @@
 //! What each node has done, and what it can know about the others from the messages that it has received.
 
 use crate::raft::replicas::{ClusterState, ReplicaState};
+use crate::sorted_map::{SortedMap, SortedSet};
 use schism_trace::{Event, EventKind, HostId, HostSet, LogPosition, MessageId, Role, Trace};
-use std::collections::{BTreeMap, BTreeSet};
 
 /// The observations about one process.
 #[derive(Default)]
@@ -18,9 +18,9 @@ pub(super) struct Process {
     /// The nodes that may have told the process of their vote for it in this term.
     pub voters: HostSet,
     /// The highest index that each node may have acknowledged to the process in this term.
-    pub acknowledged: BTreeMap<HostId, u64>,
+    pub acknowledged: SortedMap<HostId, u64>,
     /// The highest term in which each node has sent a message that the process received.
-    pub heard_terms: BTreeMap<HostId, u64>,
+    pub heard_terms: SortedMap<HostId, u64>,
     /// The term of the sender of the last message.
     pub last_heard_term: u64,
     /// The highest commit index of any sender.
@@ -32,9 +32,9 @@ pub(super) struct Process {
 /// The past actions of a node, which a restart does not undo.
 #[derive(Default)]
 struct NodeRecord {
-    votes: BTreeSet<(u64, HostId)>,
+    votes: SortedSet<(u64, HostId)>,
     /// For each term, the length of the longest prefix that the node shared with that term's leader during the term.
-    matched: BTreeMap<u64, u64>,
+    matched: SortedMap<u64, u64>,
     /// The latest vote on which another node may depend.
     promised_vote: Option<(u64, HostId)>,
 }
@@ -57,18 +57,18 @@ struct MessageFacts {
 pub(super) struct Observations {
     pub nodes: HostSet,
     /// The leader of each term.
-    pub leaders: BTreeMap<u64, HostId>,
+    pub leaders: SortedMap<u64, HostId>,
     /// The term and index of the last entry of each candidate, by term and candidate.
-    pub campaigns: BTreeMap<(u64, HostId), (u64, u64)>,
+    pub campaigns: SortedMap<(u64, HostId), (u64, u64)>,
     /// The time at which each entry was first appended.
-    pub created_ns: BTreeMap<LogPosition, u64>,
+    pub created_ns: SortedMap<LogPosition, u64>,
     /// The time at which the newest committed entry was first appended.
     pub newest_committed_ns: u64,
     processes: Vec<Process>,
     records: Vec<NodeRecord>,
     /// The log with which each former leader ended its term.
-    final_logs: BTreeMap<u64, ReplicaState>,
-    messages: BTreeMap<MessageId, MessageFacts>,
+    final_logs: SortedMap<u64, ReplicaState>,
+    messages: SortedMap<MessageId, MessageFacts>,
 }
 
 impl Observations {
