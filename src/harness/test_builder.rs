@@ -14,7 +14,8 @@ use crate::check::linearizability::SearchBudget;
 use crate::rng::seed_range::SEED_ENV_VAR;
 use crate::run::RunError;
 use crate::run::inconclusive::seed_tally::InconclusivePolicy;
-use crate::scenario::{self, Nemesis, Scenario};
+use crate::scenario::{self, Scenario};
+use schism_scenario::override_nemesis;
 use std::future::Future;
 use std::path::Path;
 use std::sync::Arc;
@@ -77,7 +78,7 @@ impl SimulationTest {
         SimulationTest { settings: TestSettings { budget, ..self.settings } }
     }
 
-    /// Overrides fields of the scenario's [`Nemesis`].
+    /// Overrides fields of the scenario's [`Nemesis`](scenario::Nemesis).
     ///
     /// `fields` is the contents of an inline TOML table, such as `faults = 4, ranges = { drift_ppm = 200 }`. Entries of
     /// `ranges` are overridden individually.
@@ -149,28 +150,9 @@ impl SimulationTest {
             return Ok(scripted_run::without_workload_and_faults(scenario));
         }
         if !nemesis.is_empty() {
-            scenario.nemesis = Some(self.override_nemesis(scenario.nemesis.unwrap_or_default())?);
+            scenario.nemesis = Some(override_nemesis(scenario.nemesis.unwrap_or_default(), self.settings.nemesis)?);
             scenario.validate().map_err(|error| error.to_plain_text())?;
         }
         Ok(scenario)
-    }
-
-    /// Applies the test's overrides to `nemesis`.
-    fn override_nemesis(&self, nemesis: Nemesis) -> Result<Nemesis, String> {
-        let fields = self.settings.nemesis;
-        let format_error = |error: &dyn std::fmt::Display| format!("nemesis = \"{fields}\": {error}");
-        let overrides: toml::Table =
-            toml::from_str(&format!("nemesis = {{ {fields} }}")).map_err(|error| format_error(&error.message()))?;
-        let mut fields = toml::Table::try_from(nemesis).map_err(|error| format_error(&error))?;
-        let toml::Value::Table(overrides) = &overrides["nemesis"] else {
-            unreachable!("an inline table should parse as a table")
-        };
-        for (name, value) in overrides {
-            match (fields.get_mut(name), value) {
-                (Some(toml::Value::Table(ranges)), toml::Value::Table(overrides)) => ranges.extend(overrides.clone()),
-                _ => drop(fields.insert(name.clone(), value.clone())),
-            }
-        }
-        fields.try_into().map_err(|error: toml::de::Error| format_error(&error.message()))
     }
 }

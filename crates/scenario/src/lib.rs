@@ -15,6 +15,7 @@ mod coverage_points;
 mod display_names;
 mod materialize;
 pub mod name_suggestions;
+mod nemesis_overrides;
 mod parse;
 pub mod program_hashes;
 mod serialize;
@@ -26,6 +27,8 @@ mod validation;
 pub use coverage_points::CoveragePoint;
 pub use display_names::DisplayNames;
 pub use materialize::{MaterializedRun, materialize};
+#[doc(hidden)]
+pub use nemesis_overrides::override_nemesis;
 pub use parse::ScenarioError;
 pub use parse::TomlDocument;
 pub use schism_sim::fault::nemesis::Nemesis;
