@@ -148,82 +148,82 @@ impl Drop for DropRecorder {
     }
 }
 
-#[schism::test(scenario = "tests/harness/crash-and-partition.toml", seeds = 4)]
+#[schism::test(scenario = "harness/crash-and-partition.toml", seeds = 4)]
 fn durable_server_passes() -> SingleServer {
     single_server(InjectedBug::None)
 }
 
-#[schism::test(scenario = "tests/harness/crash-and-partition.toml", seeds = 4, isolation = "thread")]
+#[schism::test(scenario = "harness/crash-and-partition.toml", seeds = 4, isolation = "thread")]
 fn durable_server_passes_with_thread_isolation() -> SingleServer {
     single_server(InjectedBug::None)
 }
 
-#[schism::test(scenario = "tests/harness/crash-and-partition.toml", seeds = 2)]
+#[schism::test(scenario = "harness/crash-and-partition.toml", seeds = 2)]
 fn runtime_tasks_replay_with_process_isolation() -> SingleServer {
     single_server(InjectedBug::SpawnsOnRuntime)
 }
 
-#[schism::test(scenario = "tests/harness/crash-and-partition.toml", seeds = 4)]
+#[schism::test(scenario = "harness/crash-and-partition.toml", seeds = 4)]
 #[ignore = "expected to fail; run as a subprocess by other tests"]
 fn loses_data() -> SingleServer {
     single_server(InjectedBug::LosesData)
 }
 
-#[schism::test(scenario = "tests/harness/crash-and-partition.toml", seeds = 4)]
+#[schism::test(scenario = "harness/crash-and-partition.toml", seeds = 4)]
 #[ignore = "expected to fail; run as a subprocess by other tests"]
 fn panicking() -> SingleServer {
     single_server(InjectedBug::Panics)
 }
 
-#[schism::test(scenario = "tests/harness/crash-and-partition.toml", seeds = 4, isolation = "thread")]
+#[schism::test(scenario = "harness/crash-and-partition.toml", seeds = 4, isolation = "thread")]
 #[ignore = "expected to fail; run as a subprocess by other tests"]
 fn panicking_on_a_thread() -> SingleServer {
     single_server(InjectedBug::Panics)
 }
 
-#[schism::test(scenario = "tests/harness/crash-and-partition.toml", seeds = 4)]
+#[schism::test(scenario = "harness/crash-and-partition.toml", seeds = 4)]
 #[ignore = "expected to fail; run as a subprocess by other tests"]
 fn exiting() -> SingleServer {
     single_server(InjectedBug::Exits)
 }
 
-#[schism::test(scenario = "tests/harness/crash-and-partition.toml", seeds = 4)]
+#[schism::test(scenario = "harness/crash-and-partition.toml", seeds = 4)]
 #[ignore = "expected to fail; run as a subprocess by other tests"]
 fn leaking_its_pid() -> SingleServer {
     single_server(InjectedBug::LeaksPid)
 }
 
-#[schism::test(scenario = "tests/harness/crash-and-partition.toml", seeds = 4, isolation = "thread")]
+#[schism::test(scenario = "harness/crash-and-partition.toml", seeds = 4, isolation = "thread")]
 #[ignore = "expected to fail; run as a subprocess by other tests"]
 fn spawning_on_a_thread() -> SingleServer {
     single_server(InjectedBug::SpawnsOnRuntime)
 }
 
-#[schism::test(scenario = "tests/harness/between-nodes.toml", seeds = 4)]
+#[schism::test(scenario = "harness/between-nodes.toml", seeds = 4)]
 #[ignore = "expected to fail; run as a subprocess by other tests"]
 fn ineffective() -> SingleServer {
     single_server(InjectedBug::None)
 }
 
-#[schism::test(scenario = "tests/harness/no-such-file.toml", seeds = 4)]
+#[schism::test(scenario = "harness/no-such-file.toml", seeds = 4)]
 #[ignore = "expected to fail; run as a subprocess by other tests"]
 fn without_a_scenario() -> SingleServer {
     single_server(InjectedBug::None)
 }
 
-#[schism::test(scenario = "tests/harness/typo.toml", seeds = 4)]
+#[schism::test(scenario = "harness/typo.toml", seeds = 4)]
 #[ignore = "expected to fail; run as a subprocess by other tests"]
 fn with_a_typo() -> SingleServer {
     single_server(InjectedBug::None)
 }
 
-#[schism::test(scenario = "tests/harness/leader.toml", seeds = 1)]
+#[schism::test(scenario = "harness/leader.toml", seeds = 1)]
 #[ignore = "expected to fail; run as a subprocess by other tests"]
 fn without_leader_reports() -> SingleServer {
     single_server(InjectedBug::LosesData)
 }
 
-#[schism::test(scenario = "tests/harness/duplicated.toml", seeds = 1)]
+#[schism::test(scenario = "harness/duplicated.toml", seeds = 1)]
 #[ignore = "expected to fail; run as a subprocess by other tests"]
 fn duplicated() -> SingleServer {
     single_server(InjectedBug::None)
@@ -256,8 +256,7 @@ fn failure_output(name: &str, variables: &[(&str, &str)]) -> Vec<String> {
 fn env_assignment(lines: &[String], label: &str) -> (String, String) {
     let line = lines.iter().find_map(|line| line.strip_prefix(label)).unwrap_or_else(|| panic!("{lines:#?}"));
     // The package's dev-dependency on itself enables these features. Testing the whole workspace may enable more.
-    let (_, flags) = line.split_once("cargo test -p schism --test schism --features ").expect(line);
-    assert!(flags.contains("openraft,proptest") && flags.contains(" -- --include-ignored --exact harness::"), "{line}");
+    assert!(line.contains("cargo test -p schism-tests --test schism -- --include-ignored --exact harness::"), "{line}");
     let (name, value) = line.trim().split(' ').next().unwrap().split_once('=').unwrap();
     (name.to_owned(), value.to_owned())
 }

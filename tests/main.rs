@@ -15,6 +15,7 @@ compile_error!(
 
 mod database_crash_recovery;
 mod disk_storage;
+mod dual_primary;
 mod event_format;
 mod fault_effects;
 mod harness;
@@ -22,7 +23,9 @@ mod link_faults;
 mod livelock;
 mod maximal_integers;
 mod nondeterminism_detection;
+mod primary_backup;
 mod process_failures;
+mod quorum;
 mod safety_and_liveness_properties;
 mod scenario_errors;
 mod scenario_files;

@@ -1,15 +1,15 @@
 //! Tests of the guarantees of each replication policy.
 
-use super::{PrimaryBackupCluster, ReplicationPolicy};
-use crate::check::CheckName;
-use crate::fault::kinds::{DiskErrors, Isolate, PowerLoss};
-use crate::fault::nemesis::Nemesis;
-use crate::fault::schedule::{Fault, FaultKind, MessageChaos, Target};
-use crate::rng::seed_range::SeedRange;
-use crate::run::{CompletedRun, RunOptions, RunTarget, Verdict, build_deployment, build_plan, run_target};
-use crate::scenario::{Scenario, load};
-use crate::systems::Cluster;
-use crate::trace::{EventKind, Role};
+use schism::check::CheckName;
+use schism::fault::kinds::{DiskErrors, Isolate, PowerLoss};
+use schism::fault::nemesis::Nemesis;
+use schism::fault::schedule::{Fault, FaultKind, MessageChaos, Target};
+use schism::rng::seed_range::SeedRange;
+use schism::run::{CompletedRun, RunOptions, RunTarget, Verdict, build_deployment, build_plan, run_target};
+use schism::scenario::{Scenario, load};
+use schism::systems::Cluster;
+use schism::systems::primary_backup::{PrimaryBackupCluster, ReplicationPolicy};
+use schism::trace::{EventKind, Role};
 
 /// Returns an eight-second scenario with two sites and no faults.
 fn fault_free_scenario() -> Scenario {

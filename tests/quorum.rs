@@ -1,16 +1,16 @@
 //! Tests of the guarantees and limits of overlapping quorums.
 
-use super::{QuorumCluster, QuorumRules};
-use crate::check::CheckName;
-use crate::fault::kinds::Isolate;
-use crate::fault::nemesis::Nemesis;
-use crate::fault::schedule::{Fault, Target};
-use crate::fault::topology::TargetRole;
-use crate::rng::seed_range::SeedRange;
-use crate::run::System;
-use crate::run::{CompletedRun, RunOptions, RunTarget, Verdict, build_deployment, build_plan, run, run_target};
-use crate::scenario::{Scenario, load};
-use crate::systems::Cluster;
+use schism::check::CheckName;
+use schism::fault::kinds::Isolate;
+use schism::fault::nemesis::Nemesis;
+use schism::fault::schedule::{Fault, Target};
+use schism::fault::topology::TargetRole;
+use schism::rng::seed_range::SeedRange;
+use schism::run::System;
+use schism::run::{CompletedRun, RunOptions, RunTarget, Verdict, build_deployment, build_plan, run, run_target};
+use schism::scenario::{Scenario, load};
+use schism::systems::Cluster;
+use schism::systems::quorum::{QuorumCluster, QuorumRules};
 
 fn assert_no_violation(scenario: &Scenario, seed: u64) -> CompletedRun {
     let run = run(scenario, System::QUORUM, seed, &RunOptions::default()).unwrap();

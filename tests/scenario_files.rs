@@ -73,7 +73,7 @@ fn builtin_scenarios_have_descriptions_and_expectations() {
 #[test]
 fn builtin_scenarios_load_by_path() {
     for (name, _) in built_in_sources() {
-        let path = format!("{}/sims/{name}.toml", env!("CARGO_MANIFEST_DIR"));
+        let path = format!("{}/../sims/{name}.toml", env!("CARGO_MANIFEST_DIR"));
         let copied = schism::scenario::load_for_systems(&path, Some(&schism::run::System::names()));
         assert!(copied.is_ok(), "{name}: {}", copied.unwrap_err().to_plain_text());
     }
@@ -81,7 +81,7 @@ fn builtin_scenarios_load_by_path() {
 
 #[test]
 fn sims_directory_matches_builtin_scenarios() {
-    let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/sims");
+    let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/../sims");
     let files = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
     let files: BTreeSet<String> = files
         .filter(|path| path.extension().is_some_and(|extension| extension == "toml"))
@@ -403,7 +403,8 @@ proptest! {
 /// The tables in `docs/` must list exactly the names that the code defines.
 #[test]
 fn docs_list_every_fault_trigger_event_and_coverage_point() {
-    let document = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference/faults.md")).unwrap();
+    let document =
+        std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/faults.md")).unwrap();
     let row = |line: &str| Some(line.strip_prefix("| `")?.split_once('`')?.0.to_owned());
     let rows: Vec<String> = document.lines().filter_map(row).collect();
     let points = CoveragePoint::ALL.iter().map(|point| point.name());
@@ -421,7 +422,7 @@ fn fields<T: serde::de::DeserializeOwned>() -> BTreeSet<String> {
 
 #[test]
 fn fault_reference_documents_every_field() {
-    let page = std::fs::read_to_string("docs/reference/faults.md").unwrap();
+    let page = std::fs::read_to_string("../docs/reference/faults.md").unwrap();
     let (_, rest) = page.split_once("## Scenario file format").unwrap();
     let (_, file) = rest.split_once("```toml\n").unwrap();
     let (file, _) = file.split_once("```").unwrap();

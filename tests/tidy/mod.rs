@@ -236,7 +236,7 @@ fn repository() -> (FileTree, Vec<String>) {
             }
         }
     }
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
     let mut tree = FileTree::new();
     walk(root, root, &mut tree);
     let top = std::fs::read_dir(root).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();

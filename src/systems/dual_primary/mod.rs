@@ -28,9 +28,6 @@ mod peer_table;
 mod replication;
 mod shard_layout;
 
-#[cfg(test)]
-mod tests;
-
 use super::{Cluster, Deployment, ProcessFuture, SystemCapabilities};
 use crate::host::{Host, lock};
 use crate::kv::{Key, Value};

@@ -37,9 +37,6 @@ mod replication;
 pub mod safety_rules;
 mod takeover;
 
-#[cfg(test)]
-mod tests;
-
 use super::storage::node_states::NodeStates;
 use super::{Cluster, Deployment, ProcessFuture, SystemCapabilities};
 use crate::host::Host;

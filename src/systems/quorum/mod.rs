@@ -24,9 +24,6 @@ mod coordinator;
 mod node;
 mod replica;
 
-#[cfg(test)]
-mod tests;
-
 use super::storage::node_states::NodeStates;
 use super::{Cluster, Deployment, ProcessFuture, SystemCapabilities};
 use crate::host::Host;
@@ -43,9 +40,9 @@ const STORAGE_FORMAT: &str = "schism quorum storage 1";
 
 /// The safety-critical behaviour of a node. Tests change it to verify that the checks detect the bug.
 #[derive(Clone, Copy)]
-struct QuorumRules {
+pub struct QuorumRules {
     /// Whether a read waits until a majority has the version that it returns.
-    awaits_repair: bool,
+    pub awaits_repair: bool,
 }
 
 /// The configuration shared by all nodes.
@@ -59,7 +56,7 @@ struct QuorumConfig {
 }
 
 /// A cluster of the leaderless quorum store.
-pub(crate) struct QuorumCluster {
+pub struct QuorumCluster {
     config: Rc<QuorumConfig>,
     states: NodeStates<Replica>,
 }
@@ -70,7 +67,8 @@ impl QuorumCluster {
         QuorumCluster::with_rules(deployment, QuorumRules { awaits_repair: true })
     }
 
-    fn with_rules(deployment: &Deployment, rules: QuorumRules) -> QuorumCluster {
+    /// Creates a cluster with empty disks whose nodes follow `rules`.
+    pub fn with_rules(deployment: &Deployment, rules: QuorumRules) -> QuorumCluster {
         let nodes: Vec<HostId> = deployment.nodes().collect();
         let states = NodeStates::new(&nodes);
         let (rpc_timeout, exchange_interval) = (deployment.takeover_after / 3, deployment.heartbeat * 2);
