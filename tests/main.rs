@@ -23,6 +23,7 @@ mod link_faults;
 mod livelock;
 mod maximal_integers;
 mod nondeterminism_detection;
+mod one_build;
 mod primary_backup;
 mod process_failures;
 mod quorum;
