@@ -1,4 +1,4 @@
-//! All integration tests, in one binary so that openraft is monomorphized only once.
+//! The integration tests of the Raft store, dual-primary, the simulators and the scenarios. See also `extended.rs`.
 
 #![allow(
     clippy::disallowed_types,
@@ -18,21 +18,15 @@ mod disk_storage;
 mod dual_primary;
 mod event_format;
 mod fault_effects;
-mod harness;
 mod link_faults;
 mod livelock;
 mod maximal_integers;
-mod nondeterminism_detection;
 mod one_build;
-mod primary_backup;
 mod process_failures;
-mod quorum;
 mod safety_and_liveness_properties;
 mod scenario_errors;
 mod scenario_files;
 mod simulator_agreement;
-mod socket_conformance;
-mod streams_and_datagrams;
 mod ticket_sale;
 mod tidy;
 mod triggered_faults;

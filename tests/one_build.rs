@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
 
 /// The commands that must compile only the core.
-const CORE_COMMANDS: [&str; 3] = ["run", "test", "test --test split_brain"];
+const CORE_COMMANDS: [&str; 4] = ["run", "test", "test --test extended", "test --test split_brain"];
 const OTHER_COMMANDS: [&str; 4] = [
     "build",
     "build --bin schism",
@@ -68,7 +68,8 @@ impl UnitGraph {
     fn from_command(command: &str) -> UnitGraph {
         let mut cargo = Command::new(env!("CARGO"));
         cargo.args(command.split(' ')).args(["--locked", "--unit-graph", "-Zunstable-options"]);
-        let output = cargo.env("RUSTC_BOOTSTRAP", "1").current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/..")).output().unwrap();
+        let output =
+            cargo.env("RUSTC_BOOTSTRAP", "1").current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/..")).output().unwrap();
         // Ignore the exit status, because `cargo run` prints the graph and then finds nothing to run.
         serde_json::from_slice(&output.stdout)
             .unwrap_or_else(|error| panic!("cargo {command}: {error}\n{}", String::from_utf8_lossy(&output.stderr)))

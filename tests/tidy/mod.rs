@@ -169,8 +169,15 @@ fn undeclared_files(tree: &FileTree) -> Vec<String> {
         let parents = [format!("{dir}/mod.rs"), format!("{dir}.rs"), format!("{dir}/lib.rs"), format!("{dir}/main.rs")];
         !parents.iter().any(|parent| declares(parent, name).is_some())
     };
-    let roots =
-        ["/lib.rs", "/main.rs", "src/playground/engine.rs", "tests/split_brain.rs", "/build.rs", "/benches/check.rs"];
+    let roots = [
+        "/lib.rs",
+        "/main.rs",
+        "/extended.rs",
+        "src/playground/engine.rs",
+        "tests/split_brain.rs",
+        "/build.rs",
+        "/benches/check.rs",
+    ];
     tree.keys()
         .filter(|file| file.ends_with(".rs") && ["src/", "tests/", "crates/"].iter().any(|top| file.starts_with(top)))
         .filter(|file| !roots.iter().any(|root| file.ends_with(root)))

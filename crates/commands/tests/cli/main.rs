@@ -1,21 +1,14 @@
-//! End-to-end tests of the command line: exit codes, JSON lines and recordings.
+//! End-to-end tests of the command line: exit codes, JSON lines and recordings. See also `extended.rs`.
 
-mod check_and_export;
-mod check_models;
 mod determinism_check;
 mod exit_codes_and_json;
-mod html_report;
-mod installed_binary;
-mod line_width;
-mod malicious_input;
-mod maximal_integers;
-mod overwrite_guard;
 mod readme_transcript;
 mod replay;
 mod replay_batch;
 mod shrink;
-mod sweep;
+#[allow(dead_code, reason = "two test binaries share this module")]
 mod test_dir;
+#[allow(dead_code, reason = "two test binaries share this module")]
 mod transcript;
 
 /// Returns the executable under test. These tests must use only what the launcher contains, or it would compile the rest.

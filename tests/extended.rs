@@ -1,0 +1,16 @@
+//! The integration tests of the harness for other services, of sockets, and of the additional built-in systems.
+//!
+//! A plain `cargo test` leaves them out to stay short. Run them with `cargo test --test extended`.
+
+#![allow(
+    clippy::disallowed_types,
+    clippy::disallowed_methods,
+    reason = "the services under test are ordinary tokio code"
+)]
+
+mod harness;
+mod nondeterminism_detection;
+mod primary_backup;
+mod quorum;
+mod socket_conformance;
+mod streams_and_datagrams;
