@@ -166,7 +166,7 @@ fn undeclared_files(tree: &FileTree) -> Vec<String> {
     let is_undeclared = |file: &&String| {
         let own = file.trim_end_matches(".rs").trim_end_matches("/mod");
         let (dir, name) = own.rsplit_once('/').unwrap_or(("", own));
-        let parents = [format!("{dir}/mod.rs"), format!("{dir}.rs"), format!("{dir}/lib.rs"), format!("{dir}/main.rs")];
+        let parents = ["/mod.rs", ".rs", "/lib.rs", "/main.rs", "/extended.rs"].map(|ending| format!("{dir}{ending}"));
         !parents.iter().any(|parent| declares(parent, name).is_some())
     };
     let roots = [
