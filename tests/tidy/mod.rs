@@ -166,11 +166,18 @@ fn undeclared_files(tree: &FileTree) -> Vec<String> {
     let is_undeclared = |file: &&String| {
         let own = file.trim_end_matches(".rs").trim_end_matches("/mod");
         let (dir, name) = own.rsplit_once('/').unwrap_or(("", own));
-        let parents = [format!("{dir}/mod.rs"), format!("{dir}.rs"), format!("{dir}/lib.rs"), format!("{dir}/main.rs")];
+        let parents = ["/mod.rs", ".rs", "/lib.rs", "/main.rs", "/extended.rs"].map(|ending| format!("{dir}{ending}"));
         !parents.iter().any(|parent| declares(parent, name).is_some())
     };
-    let roots =
-        ["/lib.rs", "/main.rs", "src/playground/engine.rs", "tests/split_brain.rs", "/build.rs", "/benches/check.rs"];
+    let roots = [
+        "/lib.rs",
+        "/main.rs",
+        "/extended.rs",
+        "src/playground/engine.rs",
+        "tests/split_brain.rs",
+        "/build.rs",
+        "/benches/check.rs",
+    ];
     tree.keys()
         .filter(|file| file.ends_with(".rs") && ["src/", "tests/", "crates/"].iter().any(|top| file.starts_with(top)))
         .filter(|file| !roots.iter().any(|root| file.ends_with(root)))
@@ -238,7 +245,7 @@ fn repository() -> (FileTree, Vec<String>) {
             }
         }
     }
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
     let mut tree = FileTree::new();
     walk(root, root, &mut tree);
     let top = std::fs::read_dir(root).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
@@ -295,7 +302,7 @@ fn downward_and_test_only_imports_are_allowed() {
         ("src/kv/store.rs", "#[cfg(test)]\nmod tests { use crate::run::run; }"),
         ("src/kv/store.rs", "#[cfg(test)]\nuse crate::run::run;\nfn f() {}"),
         ("src/kv/store.rs", "//! See crate::run::run.\nfn f() { \"crate::run::run\"; }"),
-        ("src/systems/quorum/tests.rs", "use crate::run::run;"),
+        ("crates/check/src/models/tests.rs", "use crate::run::run;"),
         ("crates/commands/src/run.rs", "use schism::run::run; use super::exit::Exit;"),
     ] {
         assert_eq!(check_file(file, code), Vec::<String>::new(), "{file}: {code}");

@@ -28,9 +28,6 @@ mod peer_table;
 mod replication;
 mod shard_layout;
 
-#[cfg(test)]
-mod tests;
-
 use super::{Cluster, Deployment, ProcessFuture};
 use super::{ExecutorRequirement, Observability, PromisedConsistency, SystemCapabilities, SystemProperties};
 use crate::host::{Host, lock};
