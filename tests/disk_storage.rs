@@ -5,17 +5,14 @@ use schism::executor::host_task::ProcessFuture;
 use schism::fault::kinds::{FaultKind, FullDisk, PowerLoss};
 use schism::fault::schedule::Fault;
 use schism::host::Host;
-use schism::host::block_device::{BlockDevice, FileDevice};
+use schism::host::block_device::{BlockDevice, MemoryDevice};
 use schism::run::{RunOptions, RunTarget, System, Verdict, build_plan, create_target, run, run_target};
 use schism::scenario::{Scenario, load};
 use schism::sim::simulate;
-use schism::systems::Cluster;
-use schism::systems::SystemProperties;
 use schism::systems::raft::state_types::RaftStateChange;
 use schism::systems::raft::type_config::TypeConfig;
 use schism::systems::storage::disk_layout;
-use std::fs::File;
-use std::path::Path;
+use schism::systems::{Cluster, SystemProperties};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -42,14 +39,9 @@ faults = [{faults}]
     simulate(&build_plan(&scenario, seed).spec, &Rc::new(node)).unwrap();
 }
 
-fn open_file_device(path: &Path) -> FileDevice {
-    let options = File::options().read(true).write(true).create(true).truncate(false).open(path);
-    FileDevice::new(options.unwrap()).unwrap()
-}
-
-/// Opens a node's storage in a file and saves a vote for each of `terms`.
-fn save_votes(path: &Path, terms: std::ops::Range<u64>) {
-    let database = disk_layout::open_database::<TypeConfig>(open_file_device(path)).unwrap();
+/// Opens a node's storage and saves a vote for each of `terms`.
+fn save_votes(device: &MemoryDevice, terms: std::ops::Range<u64>) {
+    let database = disk_layout::open_database::<TypeConfig>(device.clone()).unwrap();
     for term in terms {
         let vote = openraft::Vote::new(term, 3);
         disk_layout::write_changes::<TypeConfig>(
@@ -62,62 +54,52 @@ fn save_votes(path: &Path, terms: std::ops::Range<u64>) {
 }
 
 #[test]
-fn storage_round_trips_through_real_file() {
-    let dir = tempfile::tempdir().unwrap();
-    let path = dir.path().join("node");
+fn storage_round_trips_through_reopened_device() {
+    let device = MemoryDevice::default();
     for terms in [0..3, 3..2000, 2000..2001] {
         let last = terms.end - 1;
-        save_votes(&path, terms);
+        save_votes(&device, terms);
         let (disk, machine) = disk_layout::load_node_state::<TypeConfig>(
-            &disk_layout::open_database::<TypeConfig>(open_file_device(&path)).unwrap(),
+            &disk_layout::open_database::<TypeConfig>(device.clone()).unwrap(),
         )
         .unwrap();
         let found = (disk.vote, disk.log.len(), machine.applied);
         assert_eq!(found, (Some(openraft::Vote::new(last, 3)), 0, None));
     }
-    assert!(std::fs::metadata(&path).unwrap().len() < 200_000, "compaction should bound the file size");
+    assert!(device.len().unwrap() < 200_000, "compaction should bound the size");
 }
 
 #[test]
 fn foreign_data_is_rejected_and_left_unchanged() {
-    let dir = tempfile::tempdir().unwrap();
-    let open_error = |path: &Path| {
-        disk_layout::open_database::<TypeConfig>(open_file_device(path))
+    let open_error = |device: &MemoryDevice| {
+        disk_layout::open_database::<TypeConfig>(device.clone())
             .err()
             .expect("foreign data should be rejected")
             .to_string()
     };
-    let text_file = dir.path().join("letter.txt");
-    std::fs::write(&text_file, "Dear node, this is no database at all. ".repeat(200)).unwrap();
-    let other = dir.path().join("other");
-    drop(
-        schism::systems::storage::row_database::Database::open(open_file_device(&other), "schism quorum storage 1")
-            .unwrap(),
-    );
-    let zero_prefixed = dir.path().join("late");
-    std::fs::write(&zero_prefixed, [&[0; 5000][..], b"data behind an empty beginning"].concat()).unwrap();
-    for (path, found) in [(text_file, "Dear node"), (other, "schism quorum storage 1"), (zero_prefixed, "data behind")]
-    {
-        let before = std::fs::read(&path).unwrap();
-        let error = open_error(&path);
+    let text = MemoryDevice::new("Dear node, this is no database at all. ".repeat(200).into());
+    let other = MemoryDevice::default();
+    drop(schism::systems::storage::row_database::Database::open(other.clone(), "schism quorum storage 1").unwrap());
+    let zero_prefixed = MemoryDevice::new([&[0; 5000][..], b"data behind an empty beginning"].concat());
+    for (device, found) in [(text, "Dear node"), (other, "schism quorum storage 1"), (zero_prefixed, "data behind")] {
+        let before = device.to_bytes();
+        let error = open_error(&device);
         assert!(error.contains(found) && error.contains("use an empty disk"), "{error}");
-        assert!(std::fs::read(&path).unwrap() == before, "{found}");
+        assert!(device.to_bytes() == before, "{found}");
     }
 }
 
 /// A flipped bit in the middle of a journal is not a torn write, because later records were synced after it.
 #[test]
 fn corrupt_record_is_reported_and_torn_record_is_ignored() {
-    let dir = tempfile::tempdir().unwrap();
-    let path = dir.path().join("node");
-    save_votes(&path, 0..9);
-    let original = std::fs::read(&path).unwrap();
+    let device = MemoryDevice::default();
+    save_votes(&device, 0..9);
+    let original = device.to_bytes();
     let end = original.iter().rposition(|byte| *byte != 0).unwrap();
     let load_with_flipped_bit = |at: usize| {
         let mut bytes = original.clone();
         bytes[at] ^= 1;
-        std::fs::write(&path, bytes).unwrap();
-        disk_layout::open_database::<TypeConfig>(open_file_device(&path))
+        disk_layout::open_database::<TypeConfig>(MemoryDevice::new(bytes))
             .and_then(|database| disk_layout::load_node_state::<TypeConfig>(&database))
     };
     let error = load_with_flipped_bit(1024 + (end - 1024) / 2).unwrap_err().to_string();
@@ -139,12 +121,10 @@ impl Cluster for TornRecordDetector {
 
     fn node_process(&self, host: Host) -> ProcessFuture {
         if let Some(copy) = host.durable_disk_copy().filter(|copy| !copy.is_empty().unwrap()) {
-            let (file, mut bytes) = (tempfile::NamedTempFile::new().unwrap(), vec![0; copy.len().unwrap() as usize]);
-            copy.read(0, &mut bytes).unwrap();
-            std::fs::write(&file, &bytes).unwrap();
-            disk_layout::open_database::<TypeConfig>(open_file_device(file.path())).unwrap();
+            let bytes = copy.to_bytes();
+            disk_layout::open_database::<TypeConfig>(copy.clone()).unwrap();
             // Recovery erases whatever follows the journal: a torn record, or a much longer obsolete journal.
-            let erased = std::fs::read(&file).unwrap().iter().zip(&bytes).filter(|(new, old)| new != old).count();
+            let erased = copy.to_bytes().iter().zip(&bytes).filter(|(new, old)| new != old).count();
             self.has_found.fetch_or((1..8000).contains(&erased), Ordering::Relaxed);
         }
         self.cluster.node_process(host)

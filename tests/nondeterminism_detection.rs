@@ -11,8 +11,10 @@ use schism::run::{build_plan, determinism_check};
 use schism::scenario::Scenario;
 use schism::sim::simulate;
 use schism::systems::client_protocol::{ClientReply, ClientRequest};
-use schism::systems::{Cluster, ProcessFuture};
-use schism::systems::{ExecutorRequirement, Observability, PromisedConsistency, SystemCapabilities, SystemProperties};
+use schism::systems::{
+    Cluster, ExecutorRequirement, Observability, ProcessFuture, PromisedConsistency, SystemCapabilities,
+    SystemProperties,
+};
 use schism::trace::digest::{Digest, DigestHasher};
 use schism::trace::{EventKind, HostId, MessageKind, Trace};
 use std::collections::{BTreeMap, HashSet};

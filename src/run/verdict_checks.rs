@@ -349,8 +349,7 @@ mod tests {
     use crate::report::test_fixtures;
     use crate::run::System;
     use crate::run::{build_deployment, build_plan, run_target};
-    use crate::systems::SystemProperties;
-    use crate::systems::{Cluster, ProcessFuture};
+    use crate::systems::{Cluster, ProcessFuture, SystemProperties};
     use std::collections::BTreeMap;
     use std::sync::Arc;
     use std::time::Duration;

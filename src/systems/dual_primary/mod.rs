@@ -28,8 +28,10 @@ mod peer_table;
 mod replication;
 mod shard_layout;
 
-use super::{Cluster, Deployment, ProcessFuture};
-use super::{ExecutorRequirement, Observability, PromisedConsistency, SystemCapabilities, SystemProperties};
+use super::{
+    Cluster, Deployment, ExecutorRequirement, Observability, ProcessFuture, PromisedConsistency, SystemCapabilities,
+    SystemProperties,
+};
 use crate::host::{Host, lock};
 use crate::kv::{Key, Value};
 use crate::trace::HostId;

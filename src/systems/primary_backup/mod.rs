@@ -38,8 +38,10 @@ pub mod safety_rules;
 mod takeover;
 
 use super::storage::node_states::NodeStates;
-use super::{Cluster, Deployment, ProcessFuture};
-use super::{ExecutorRequirement, Observability, PromisedConsistency, SystemCapabilities, SystemProperties};
+use super::{
+    Cluster, Deployment, ExecutorRequirement, Observability, ProcessFuture, PromisedConsistency, SystemCapabilities,
+    SystemProperties,
+};
 use crate::host::Host;
 use crate::kv::{Key, Value};
 use crate::trace::HostId;

@@ -49,8 +49,10 @@ pub mod type_config;
 use super::client_protocol;
 use super::storage::node_supervisor;
 use super::storage::state_types::{LOGS_KEPT_AFTER_SNAPSHOT, LOGS_PER_SNAPSHOT, SNAPSHOT_LAG_THRESHOLD};
-use super::{Cluster, Deployment, ProcessFuture, ReconfigureFuture, ReconfigureRequest};
-use super::{ExecutorRequirement, Observability, PromisedConsistency, SystemCapabilities, SystemProperties};
+use super::{
+    Cluster, Deployment, ExecutorRequirement, Observability, ProcessFuture, PromisedConsistency, ReconfigureFuture,
+    ReconfigureRequest, SystemCapabilities, SystemProperties,
+};
 use crate::host::{Host, lock};
 use crate::kv::{Key, Value};
 use crate::trace::HostId;

@@ -47,9 +47,9 @@ use output_parser::NodeOutput;
 use raft_report::ReportedLog;
 use schism::host::{Host, lock};
 use schism::kv::Op;
-use schism::systems::{AttemptFuture, Cluster, Deployment, OperationAttempt, ProcessFuture};
 use schism::systems::{
-    ExecutorRequirement, Observability, OperationText, PromisedConsistency, SystemCapabilities, SystemProperties,
+    AttemptFuture, Cluster, Deployment, ExecutorRequirement, Observability, OperationAttempt, OperationText,
+    ProcessFuture, PromisedConsistency, SystemCapabilities, SystemProperties,
 };
 use schism::trace::HostId;
 use std::collections::{BTreeMap, BTreeSet};

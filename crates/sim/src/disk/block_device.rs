@@ -1,11 +1,10 @@
-//! The block device interface, with in-memory and file-backed implementations. See [`sim_disk`](super::sim_disk) for
+//! The block device interface, with an in-memory implementation. See [`sim_disk`](super::sim_disk) for
 //! the simulated implementation.
 
 use crate::host::lock;
 use std::fmt::Debug;
-use std::fs::File;
-use std::io::{self, Read, Seek, SeekFrom, Write};
-use std::sync::Mutex;
+use std::io;
+use std::sync::{Arc, Mutex};
 
 /// A byte-addressable storage device.
 ///
@@ -52,14 +51,19 @@ pub trait BlockDevice: Debug + Send + Sync + 'static {
     fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()>;
 }
 
-/// An in-memory block device.
-#[derive(Debug, Default)]
-pub struct MemoryDevice(Mutex<Vec<u8>>);
+/// An in-memory block device. Clones share the content.
+#[derive(Debug, Clone, Default)]
+pub struct MemoryDevice(Arc<Mutex<Vec<u8>>>);
 
 impl MemoryDevice {
     /// Creates a device with the given content.
     pub fn new(bytes: Vec<u8>) -> MemoryDevice {
-        MemoryDevice(Mutex::new(bytes))
+        MemoryDevice(Arc::new(Mutex::new(bytes)))
+    }
+
+    /// Returns a copy of the content.
+    pub fn to_bytes(&self) -> Vec<u8> {
+        lock(&self.0).clone()
     }
 }
 
@@ -89,46 +93,5 @@ impl BlockDevice for MemoryDevice {
         bytes.resize(end, 0);
         bytes[at..at + new.len()].copy_from_slice(new);
         Ok(())
-    }
-}
-
-/// A block device backed by an exclusively locked file.
-#[derive(Debug)]
-pub struct FileDevice(Mutex<File>);
-
-impl FileDevice {
-    /// Locks and wraps a file that is open for reading and writing.
-    ///
-    /// # Errors
-    /// Returns an error if the file cannot be locked, for example because another process holds the lock.
-    pub fn new(file: File) -> io::Result<FileDevice> {
-        file.try_lock()?;
-        Ok(FileDevice(Mutex::new(file)))
-    }
-}
-
-impl BlockDevice for FileDevice {
-    fn len(&self) -> io::Result<u64> {
-        Ok(lock(&self.0).metadata()?.len())
-    }
-
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        let mut file = lock(&self.0);
-        file.seek(SeekFrom::Start(offset))?;
-        file.read_exact(out)
-    }
-
-    fn set_len(&self, length: u64) -> io::Result<()> {
-        lock(&self.0).set_len(length)
-    }
-
-    fn sync_data(&self) -> io::Result<()> {
-        lock(&self.0).sync_data()
-    }
-
-    fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        let mut file = lock(&self.0);
-        file.seek(SeekFrom::Start(offset))?;
-        file.write_all(bytes)
     }
 }

@@ -43,8 +43,10 @@ use schism::kv::{Key, Value};
 use schism::systems::client_protocol;
 use schism::systems::storage::node_supervisor;
 use schism::systems::storage::state_types::{LOGS_KEPT_AFTER_SNAPSHOT, LOGS_PER_SNAPSHOT, SNAPSHOT_LAG_THRESHOLD};
-use schism::systems::{Cluster, Deployment, ProcessFuture, ReconfigureFuture, ReconfigureRequest};
-use schism::systems::{ExecutorRequirement, Observability, PromisedConsistency, SystemCapabilities, SystemProperties};
+use schism::systems::{
+    Cluster, Deployment, ExecutorRequirement, Observability, ProcessFuture, PromisedConsistency, ReconfigureFuture,
+    ReconfigureRequest, SystemCapabilities, SystemProperties,
+};
 use schism::trace::HostId;
 use std::collections::BTreeMap;
 use std::rc::Rc;

@@ -21,8 +21,10 @@ use crate::systems::engines::cluster_nodes::ClusterNodes;
 use driver::OmniPaxosDriver;
 use schism::host::Host;
 use schism::kv::{Key, Value};
-use schism::systems::{Cluster, Deployment, ProcessFuture};
-use schism::systems::{ExecutorRequirement, Observability, PromisedConsistency, SystemCapabilities, SystemProperties};
+use schism::systems::{
+    Cluster, Deployment, ExecutorRequirement, Observability, ProcessFuture, PromisedConsistency, SystemCapabilities,
+    SystemProperties,
+};
 use schism::trace::HostId;
 use std::collections::BTreeMap;
 use std::rc::Rc;
