@@ -46,55 +46,32 @@ compile_error!(
      variable overrides this setting)"
 );
 
-#[doc(hidden)]
-pub mod clients;
 pub mod harness;
-pub mod kv;
-#[doc(hidden)]
-pub mod report;
-pub mod run;
-pub mod scenario;
-#[doc(hidden)]
-pub mod shrink;
-#[cfg(feature = "proptest")]
-pub mod strategy;
-#[doc(hidden)]
-pub mod sweep;
-pub mod systems;
 
 pub use harness::prelude;
 #[doc(no_inline)]
 pub use schism_check::{self as check, history};
+#[doc(hidden)]
+pub use schism_core::{clients, clock, disk, executor, network, report, shrink, sim, sweep};
+#[doc(inline)]
+pub use schism_core::{fault, kv, run, scenario, systems};
 pub use schism_macros::test;
 #[doc(inline)]
-pub use schism_sim::net;
+pub use schism_sim::{buggify, net, sometimes};
+#[cfg(feature = "proptest")]
 #[doc(inline)]
-pub use schism_sim::{buggify, sometimes};
-#[doc(hidden)]
-pub use schism_sim::{clock, disk, executor, network, sim};
+pub use schism_strategy as strategy;
 #[doc(no_inline)]
 pub use schism_trace::{self as trace, rng};
 
-/// Fault definitions. See `docs/reference/faults.md` in the repository for a description of each kind.
-pub mod fault {
-    #[doc(inline)]
-    pub use schism_sim::fault::kinds;
-    #[doc(inline)]
-    pub use schism_sim::fault::schedule::{Fault, Target};
-    #[doc(hidden)]
-    pub use schism_sim::fault::*;
-}
-
 /// The interface between a node and the simulation: network, clock, disk, randomness and tasks.
 pub mod host {
-    #[doc(hidden)]
-    pub use schism_sim::host::*;
+    #[doc(inline)]
+    pub use schism_core::host::*;
     #[cfg(feature = "tonic")]
     #[doc(inline)]
     pub use schism_sim::net::grpc;
     #[cfg(feature = "hyper")]
     #[doc(inline)]
     pub use schism_sim::net::http;
-    #[doc(inline)]
-    pub use schism_sim::{disk::block_device, host::Host, network::datagram_socket, network::stream};
 }

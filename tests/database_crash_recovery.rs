@@ -2,9 +2,9 @@
 //! unsynced data that survives must be a prefix of the later writes.
 
 use crate::disk_storage::simulate_single_node;
-use schism::executor::host_task::ProcessFuture;
-use schism::host::Host;
-use schism::systems::storage::row_database::{Database, DatabaseOpenError, RowChange};
+use schism_core::executor::host_task::ProcessFuture;
+use schism_core::host::Host;
+use schism_core::systems::storage::row_database::{Database, DatabaseOpenError, RowChange};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 

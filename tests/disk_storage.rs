@@ -1,18 +1,18 @@
 //! Tests of on-disk storage: written data survives a crash, synced data survives a power loss, and foreign data is
 //! rejected instead of overwritten.
 
-use schism::executor::host_task::ProcessFuture;
-use schism::fault::kinds::{FaultKind, FullDisk, PowerLoss};
-use schism::fault::schedule::Fault;
-use schism::host::Host;
-use schism::host::block_device::{BlockDevice, MemoryDevice};
-use schism::run::{RunOptions, RunTarget, System, Verdict, build_plan, create_target, run, run_target};
-use schism::scenario::{Scenario, load};
-use schism::sim::simulate;
-use schism::systems::raft::state_types::RaftStateChange;
-use schism::systems::raft::type_config::TypeConfig;
-use schism::systems::storage::disk_layout;
-use schism::systems::{Cluster, SystemProperties};
+use schism_core::executor::host_task::ProcessFuture;
+use schism_core::fault::kinds::{FaultKind, FullDisk, PowerLoss};
+use schism_core::fault::schedule::Fault;
+use schism_core::host::Host;
+use schism_core::host::block_device::{BlockDevice, MemoryDevice};
+use schism_core::run::{RunOptions, RunTarget, System, Verdict, build_plan, create_target, run, run_target};
+use schism_core::scenario::{Scenario, load};
+use schism_core::sim::simulate;
+use schism_core::systems::raft::state_types::RaftStateChange;
+use schism_core::systems::raft::type_config::TypeConfig;
+use schism_core::systems::storage::disk_layout;
+use schism_core::systems::{Cluster, SystemProperties};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -79,7 +79,9 @@ fn foreign_data_is_rejected_and_left_unchanged() {
     };
     let text = MemoryDevice::new("Dear node, this is no database at all. ".repeat(200).into());
     let other = MemoryDevice::default();
-    drop(schism::systems::storage::row_database::Database::open(other.clone(), "schism quorum storage 1").unwrap());
+    drop(
+        schism_core::systems::storage::row_database::Database::open(other.clone(), "schism quorum storage 1").unwrap(),
+    );
     let zero_prefixed = MemoryDevice::new([&[0; 5000][..], b"data behind an empty beginning"].concat());
     for (device, found) in [(text, "Dear node"), (other, "schism quorum storage 1"), (zero_prefixed, "data behind")] {
         let before = device.to_bytes();

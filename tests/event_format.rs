@@ -1,8 +1,8 @@
 //! Tests of the text format of trace events.
 
-use schism::kv::{Key, RequestId};
-use schism::trace::*;
-use schism::trace::{EventKind, KeyScope, LogPosition, MessageId, MessageKind, Role};
+use schism_core::kv::{Key, RequestId};
+use schism_core::trace::*;
+use schism_core::trace::{EventKind, KeyScope, LogPosition, MessageId, MessageKind, Role};
 use schism_viewer::columnar_encoding::split_variant;
 use schism_viewer::event_format::*;
 
@@ -80,11 +80,11 @@ fn event_description_uses_names_from_trace() {
 /// Every placeholder in an event's description must refer to a field of that event.
 #[test]
 fn event_descriptions_have_no_unresolved_fields() {
-    let options = schism::run::RunOptions::default();
+    let options = schism_core::run::RunOptions::default();
     let mut kinds = std::collections::BTreeSet::new();
     for (scenario, system) in [("every-fault", "raft"), ("chaos", "dual-primary")] {
-        let scenario = schism::scenario::load(scenario).unwrap();
-        let trace = schism::run::run(&scenario, system.parse().unwrap(), 3, &options).unwrap().trace;
+        let scenario = schism_core::scenario::load(scenario).unwrap();
+        let trace = schism_core::run::run(&scenario, system.parse().unwrap(), 3, &options).unwrap().trace;
         for event in &trace.events {
             let line = format_event(&trace, event);
             assert!(!line.contains('?'), "{line}");

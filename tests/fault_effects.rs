@@ -1,11 +1,11 @@
 //! Tests of how overlapping faults combine to affect messages and disks.
 
-use schism::fault::kinds::DiskErrors;
-use schism::fault::schedule::{Fault, Target};
-use schism::run::System;
-use schism::run::{CompletedRun, RunOptions, Verdict, run};
-use schism::scenario::{Scenario, load};
-use schism::trace::{DropReason, EventKind, HostId, MessageId};
+use schism_core::fault::kinds::DiskErrors;
+use schism_core::fault::schedule::{Fault, Target};
+use schism_core::run::System;
+use schism_core::run::{CompletedRun, RunOptions, Verdict, run};
+use schism_core::scenario::{Scenario, load};
+use schism_core::trace::{DropReason, EventKind, HostId, MessageId};
 use std::collections::{BTreeMap, BTreeSet};
 
 const HOLD_AND_PARTITION: &str = r#"
@@ -75,7 +75,7 @@ fn partition_overrides_hold() {
 #[test]
 fn each_disk_error_fails_its_own_operation() {
     let count_crashes = |operations: &[u64]| {
-        let mut scenario = schism::scenario::load("every-fault").unwrap();
+        let mut scenario = schism_core::scenario::load("every-fault").unwrap();
         scenario.nemesis = None;
         scenario.timing.duration_ms = 8000;
         let error = |n: &u64| DiskErrors { target: Target("n2".into()), at_operation: Some(*n) }.into();
@@ -92,7 +92,7 @@ fn each_disk_error_fails_its_own_operation() {
 fn docs_list_default_nemesis_ranges() {
     let page = include_str!("../docs/reference/faults.md");
     let ranges = page.split("[nemesis.ranges]").nth(1).unwrap();
-    for (field, value) in toml::Table::try_from(schism::fault::nemesis_ranges::NemesisRanges::default()).unwrap() {
+    for (field, value) in toml::Table::try_from(schism_core::fault::nemesis_ranges::NemesisRanges::default()).unwrap() {
         assert!(ranges.contains(&format!("{field} = {value}")), "{field} = {value}");
     }
 }
@@ -100,9 +100,9 @@ fn docs_list_default_nemesis_ranges() {
 /// The schedule contains only a membership change and its reversal.
 #[test]
 fn membership_changes_and_reverts_by_joint_consensus() {
-    use schism::fault::kinds::Membership;
-    use schism::scenario::CoveragePoint;
-    use schism::trace::{EventKind, HostSet};
+    use schism_core::fault::kinds::Membership;
+    use schism_core::scenario::CoveragePoint;
+    use schism_core::trace::{EventKind, HostSet};
     let mut scenario = load("every-fault").unwrap();
     scenario.nemesis = None;
     scenario.workload.operations = 400;
@@ -132,7 +132,7 @@ fn membership_changes_and_reverts_by_joint_consensus() {
 
 #[test]
 fn missed_coverage_point_makes_run_inconclusive() {
-    use schism::scenario::CoveragePoint;
+    use schism_core::scenario::CoveragePoint;
     let mut scenario = load("split-brain").unwrap();
     scenario.workload.operations = 300;
     scenario.coverage = vec![CoveragePoint::SnapshotInstalled, CoveragePoint::LeaderPaused];
@@ -174,7 +174,7 @@ fn link_faults_can_connect_the_leader_and_a_follower() {
         let run_scenario = |scenario: &Scenario| run(scenario, System::RAFT, 1, &RunOptions::default()).unwrap();
         let run = run_scenario(&Scenario::parse("roles", &text).unwrap());
         assert_eq!(run.outcome.verdict, Verdict::Pass, "{faults}: {:?}", run.outcome.inconclusive);
-        let targets = schism::run::compare::resolved_role_targets(&run);
+        let targets = schism_core::run::compare::resolved_role_targets(&run);
         let leader = &targets[0].host;
         assert_ne!(leader, "n1");
         assert!(targets.chunks(2).all(|pair| pair[0].host == *leader && pair[1].host == "n1"), "{targets:?}");

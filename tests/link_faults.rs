@@ -1,14 +1,14 @@
 //! Tests of the effect of each link fault on frames, stream segments and datagrams.
 
-use schism::executor::host_task::ProcessFuture;
-use schism::fault::definition::FaultFamily;
-use schism::fault::schedule::FaultKind;
-use schism::host::Host;
-use schism::network::rpc_transport::RpcRequest;
-use schism::run::build_plan;
-use schism::scenario::Scenario;
-use schism::sim::{SimulatorKind, simulate};
-use schism::trace::{HostId, MessageKind};
+use schism_core::executor::host_task::ProcessFuture;
+use schism_core::fault::definition::FaultFamily;
+use schism_core::fault::schedule::FaultKind;
+use schism_core::host::Host;
+use schism_core::network::rpc_transport::RpcRequest;
+use schism_core::run::build_plan;
+use schism_core::scenario::Scenario;
+use schism_core::sim::{SimulatorKind, simulate};
+use schism_core::trace::{HostId, MessageKind};
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::Pin;
 use std::rc::Rc;
@@ -203,7 +203,7 @@ fn datagram_under_turmoil_is_an_error() {
             }
         })
     };
-    let scenario = schism::scenario::load("seat-14c").unwrap();
+    let scenario = schism_core::scenario::load("seat-14c").unwrap();
     let (output, ()) = simulate(&build_plan(&scenario, 3).spec, &Rc::new(sender)).unwrap();
     assert!(output.panics[0].message.contains("turmoil carries only"), "{:?}", output.panics);
 }

@@ -1,11 +1,11 @@
 //! Tests that a livelocked node is stopped without affecting other nodes.
 
-use schism::executor::host_task::ProcessFuture;
-use schism::fault::active_faults::{SiteSpec, Topology};
-use schism::fault::schedule::{FaultSchedule, MessageChaos};
-use schism::host::Host;
-use schism::sim::{SimulationError, SimulationSpec, simulate};
-use schism::trace::{EventKind, HostId};
+use schism_core::executor::host_task::ProcessFuture;
+use schism_core::fault::active_faults::{SiteSpec, Topology};
+use schism_core::fault::schedule::{FaultSchedule, MessageChaos};
+use schism_core::host::Host;
+use schism_core::sim::{SimulationError, SimulationSpec, simulate};
+use schism_core::trace::{EventKind, HostId};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ fn sim_config(duration_ms: u64) -> SimulationSpec {
     let site = SiteSpec { name: "here".into(), nodes: 2, has_clients: false, is_witness: false };
     let topology = Topology::from_sites([site]);
     SimulationSpec {
-        simulator: schism::sim::SimulatorKind::Turmoil,
+        simulator: schism_core::sim::SimulatorKind::Turmoil,
         seed: 1,
         tick_ms: 1,
         duration_ms,

@@ -22,7 +22,6 @@ mod link_faults;
 mod livelock;
 mod maximal_integers;
 mod one_build;
-mod process_failures;
 mod safety_and_liveness_properties;
 mod scenario_errors;
 mod scenario_files;

@@ -1,8 +1,8 @@
 //! Tests that the largest integers in a scenario or recording never cause a panic.
 
-use schism::check::CheckName;
-use schism::run::{RunOptions, System, run};
-use schism::scenario::Scenario;
+use schism_core::check::CheckName;
+use schism_core::run::{RunOptions, System, run};
+use schism_core::scenario::Scenario;
 
 const EXTREMES: [&str; 4] = ["4294967295", "9223372036854775807", "18446744073709551615", "-9223372036854775808"];
 

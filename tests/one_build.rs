@@ -10,21 +10,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
 
 /// The commands that must compile only the core.
-const CORE_COMMANDS: [&str; 4] = ["run", "test", "test --test extended", "test --test split_brain"];
+const CORE_COMMANDS: [&str; 3] = ["run", "test", "test --test split_brain"];
 const OTHER_COMMANDS: [&str; 4] = [
     "build",
     "build --bin schism",
     "test --workspace",
     // As in `.ci/steps`.
-    "test --workspace --exclude schism --exclude schism-check --exclude schism-commands --exclude schism-scenario \
+    "test --workspace --exclude schism-check-core --exclude schism-commands --exclude schism-core --exclude schism-scenario \
      --exclude schism-sim --exclude schism-tests --exclude schism-trace --exclude schism-viewer",
 ];
 /// The crates that only the complete executable needs, together with their many dependencies.
-const LARGE_CRATES: [&str; 7] = [
+const LARGE_CRATES: [&str; 9] = [
+    "schism_check",
     "schism_classroom",
     "schism_course",
     "schism_engines",
     "schism_node_protocol",
+    "schism_process",
     "schism_search",
     "schism_system_file",
     "schism_wall_clock",

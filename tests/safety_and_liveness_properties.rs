@@ -4,12 +4,12 @@
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::test_runner::TestCaseResult;
-use schism::check::CheckName;
-use schism::fault::schedule::MessageChaos;
-use schism::run::{CompletedRun, RunOptions, System, run};
-use schism::scenario::{Scenario, SiteConfig};
-use schism::strategy::{any_fault, assume_conclusive, config, record_failure};
-use schism::trace::{EventKind, HostId, MessageKind, Role};
+use schism_core::check::CheckName;
+use schism_core::fault::schedule::MessageChaos;
+use schism_core::run::{CompletedRun, RunOptions, System, run};
+use schism_core::scenario::{Scenario, SiteConfig};
+use schism_core::trace::{EventKind, HostId, MessageKind, Role};
+use schism_strategy::{any_fault, assume_conclusive, config, record_failure};
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -117,7 +117,7 @@ fn has_stale_delivery(run: &CompletedRun, kind: MessageKind) -> bool {
 
 #[test]
 fn stale_append_entries_and_votes_reach_openraft() {
-    let chaos = schism::scenario::load("chaos").unwrap();
+    let chaos = schism_core::scenario::load("chaos").unwrap();
     let runs = (0..8).map(|seed| run(&chaos, System::RAFT, seed, &RunOptions::default()).unwrap());
     let (mut append, mut vote) = (false, false);
     for run in runs {

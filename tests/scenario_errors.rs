@@ -1,6 +1,6 @@
 //! Tests that an invalid scenario file produces an error that points to the line and states what is allowed.
 
-use schism::scenario::{Scenario, load};
+use schism_core::scenario::{Scenario, load};
 
 /// A valid file that the tests break one line at a time.
 const VALID: &str = include_str!("scenario_errors/lesson.toml");

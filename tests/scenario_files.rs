@@ -1,25 +1,25 @@
 //! Tests that the built-in scenarios are valid and that every scenario round-trips through TOML.
 
 use proptest::prelude::*;
-use schism::fault::active_faults::{ActiveFaults, FaultTimeline, SiteSpec, Topology};
-use schism::fault::field_descriptor::FieldType;
-use schism::fault::field_validation::TargetValidator;
-use schism::fault::kinds::{Messages, OneWay, Partition};
-use schism::fault::message_chaos::{MessageFault, MessageFaultKind, MessageKey};
-use schism::fault::nemesis_ranges::NemesisRanges;
-use schism::fault::sampler::FaultParameterSampler;
-use schism::fault::schedule::{Fault, FaultKind, MessageChaos, Target};
-use schism::fault::trigger::TriggerEvent;
-use schism::history::list_append::ConsistencyLevel;
-use schism::kv::{Key, Op};
-use schism::scenario::{
+use schism_core::fault::active_faults::{ActiveFaults, FaultTimeline, SiteSpec, Topology};
+use schism_core::fault::field_descriptor::FieldType;
+use schism_core::fault::field_validation::TargetValidator;
+use schism_core::fault::kinds::{Messages, OneWay, Partition};
+use schism_core::fault::message_chaos::{MessageFault, MessageFaultKind, MessageKey};
+use schism_core::fault::nemesis_ranges::NemesisRanges;
+use schism_core::fault::sampler::FaultParameterSampler;
+use schism_core::fault::schedule::{Fault, FaultKind, MessageChaos, Target};
+use schism_core::fault::trigger::TriggerEvent;
+use schism_core::history::list_append::ConsistencyLevel;
+use schism_core::kv::{Key, Op};
+use schism_core::scenario::{
     AvailabilityBound, CoveragePoint, DisplayNames, ExpectedSafety, ExplicitRun, LatencyConfig, Nemesis, NodeProgram,
     RecordedVerdict, Scenario, ScriptedOp, SiteConfig, SitePairLatency, SwarmConfig, SweepTolerance, SystemExpectation,
     TimingConfig, WorkloadConfig, built_in_scenarios, built_in_sources, load, materialize,
 };
-use schism::sim::SimulatorKind;
-use schism::trace::digest::Digest;
-use schism::trace::{HostId, MessageKind};
+use schism_core::sim::SimulatorKind;
+use schism_core::trace::digest::Digest;
+use schism_core::trace::{HostId, MessageKind};
 use std::collections::BTreeSet;
 
 /// The scenarios that have no expectation for `dual-primary`. They either compare other replication designs or test
@@ -74,7 +74,7 @@ fn builtin_scenarios_have_descriptions_and_expectations() {
 fn builtin_scenarios_load_by_path() {
     for (name, _) in built_in_sources() {
         let path = format!("{}/../sims/{name}.toml", env!("CARGO_MANIFEST_DIR"));
-        let copied = schism::scenario::load_for_systems(&path, Some(&schism::run::System::names()));
+        let copied = schism_core::scenario::load_for_systems(&path, Some(&schism_core::run::System::names()));
         assert!(copied.is_ok(), "{name}: {}", copied.unwrap_err().to_plain_text());
     }
 }

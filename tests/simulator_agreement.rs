@@ -4,12 +4,12 @@
 //! `SCHISM_SEEDS=20 cargo test simulator_agreement -- --nocapture` runs more seeds, and prints the differences in
 //! availability.
 
-use schism::check::leader_tenures::tenures;
-use schism::rng::seed_range::SeedRange;
-use schism::run::compare::unmet_expectations;
-use schism::run::{CompletedRun, OperationCounts, RunOptions, SimulatorKind, System, run};
-use schism::scenario::{ExpectedSafety, Scenario, built_in_scenarios, load};
-use schism::trace::{DropReason, EventKind, HostId};
+use schism_core::check::leader_tenures::tenures;
+use schism_core::rng::seed_range::SeedRange;
+use schism_core::run::compare::unmet_expectations;
+use schism_core::run::{CompletedRun, OperationCounts, RunOptions, SimulatorKind, System, run};
+use schism_core::scenario::{ExpectedSafety, Scenario, built_in_scenarios, load};
+use schism_core::trace::{DropReason, EventKind, HostId};
 use std::collections::BTreeMap;
 
 const SIMULATORS: [SimulatorKind; 2] = [SimulatorKind::Turmoil, SimulatorKind::Fast];

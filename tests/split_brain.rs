@@ -15,12 +15,12 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::subsequence;
 use proptest::test_runner::{RngSeed, TestError, TestRunner};
-use schism::check::CheckName;
-use schism::fault::schedule::{Fault, FaultKind, MessageChaos};
-use schism::run::{CompletedRun, RunOptions, RunOutcome, SimulatorKind, System};
-use schism::scenario::{self, CoveragePoint, Scenario};
-use schism::strategy::{assume_conclusive, config, record_failure};
-use schism::strategy::{
+use schism_core::check::CheckName;
+use schism_core::fault::schedule::{Fault, FaultKind, MessageChaos};
+use schism_core::run::{CompletedRun, RunOptions, RunOutcome, SimulatorKind, System};
+use schism_core::scenario::{self, CoveragePoint, Scenario};
+use schism_strategy::{assume_conclusive, config, record_failure};
+use schism_strategy::{
     crash, leader_isolation, message_loss, one_way_partition, partition, reordering, site_partition,
 };
 use std::cell::RefCell;
@@ -63,7 +63,7 @@ fn schedule() -> impl Strategy<Value = Vec<Fault>> {
 fn run(system: System, faults: &[Fault], seed: u64) -> CompletedRun {
     let messages = MessageChaos { loss_ppm: 2_000, reorder_ppm: 10_000, reorder_ms: 30, ..MessageChaos::NONE };
     let scenario = Scenario { faults: faults.to_vec(), messages, ..cluster() };
-    let run = schism::run::run(&scenario, system, seed, &RunOptions::default()).unwrap();
+    let run = schism_core::run::run(&scenario, system, seed, &RunOptions::default()).unwrap();
     assert_eq!(run.outcome.sim, Some(SimulatorKind::Turmoil));
     run
 }

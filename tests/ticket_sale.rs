@@ -1,14 +1,14 @@
 //! Tests that a ticket sale with interactive customers replays identically from its recording.
 
-use schism::clients::InteractiveCustomers;
-use schism::fault::kinds::{Crash, Partition, Pause};
-use schism::fault::schedule::{FaultKind, Target};
-use schism::history::Operation;
-use schism::host::sim_state::SimState;
-use schism::kv::{Key, Response};
-use schism::rng;
-use schism::run::{CompletedRun, RunOptions, System, run, run_interactive};
-use schism::scenario::{Scenario, find_built_in};
+use schism_core::clients::InteractiveCustomers;
+use schism_core::fault::kinds::{Crash, Partition, Pause};
+use schism_core::fault::schedule::{FaultKind, Target};
+use schism_core::history::Operation;
+use schism_core::host::sim_state::SimState;
+use schism_core::kv::{Key, Response};
+use schism_core::rng;
+use schism_core::run::{CompletedRun, RunOptions, System, run, run_interactive};
+use schism_core::scenario::{Scenario, find_built_in};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;

@@ -1,13 +1,13 @@
 //! Tests of event-triggered faults. Such a fault must start when its trigger event occurs, and a recording of the run
 //! must replay without the trigger.
 
-use schism::fault::kinds::{Clock, Crash, FaultKind, Isolate, Messages, PowerLoss};
-use schism::fault::schedule::{Fault, MessageChaos, Target};
-use schism::fault::trigger::{Trigger, TriggerEvent};
-use schism::run::System;
-use schism::run::{CompletedRun, RunOptions, SimulatorKind, compare, run};
-use schism::scenario::{Scenario, load};
-use schism::trace::EventKind;
+use schism_core::fault::kinds::{Clock, Crash, FaultKind, Isolate, Messages, PowerLoss};
+use schism_core::fault::schedule::{Fault, MessageChaos, Target};
+use schism_core::fault::trigger::{Trigger, TriggerEvent};
+use schism_core::run::System;
+use schism_core::run::{CompletedRun, RunOptions, SimulatorKind, compare, run};
+use schism_core::scenario::{Scenario, load};
+use schism_core::trace::EventKind;
 
 /// Returns a four-second scenario with three nodes. The first leader is elected early in the run.
 fn small_scenario(faults: Vec<Fault>) -> Scenario {
@@ -108,7 +108,7 @@ fn every_trigger_event_is_reachable() {
     let unreached = |events: Vec<TriggerEvent>, system| {
         let mut scenario = load("every-fault").unwrap();
         scenario.timing.duration_ms = 12_000;
-        let slow = schism::fault::kinds::SlowDisk { target: Target("n1".into()), extra_ms: 100 };
+        let slow = schism_core::fault::kinds::SlowDisk { target: Target("n1".into()), extra_ms: 100 };
         let timed = |at_ms, for_ms, kind: FaultKind| Fault { at_ms, for_ms: Some(for_ms), kind, when: None };
         scenario.nemesis = None;
         scenario.faults = vec![
@@ -116,10 +116,14 @@ fn every_trigger_event_is_reachable() {
             timed(2000, 4000, Isolate { target: Target("n3".into()), from_clients: true }.into()),
             timed(5000, 2500, Isolate { target: Target("@leader".into()), from_clients: false }.into()),
             timed(8000, 500, Crash { target: Target("n2".into()) }.into()),
-            timed(9000, 2000, schism::fault::kinds::Membership { voters: vec![Target("east.nodes".into())] }.into()),
+            timed(
+                9000,
+                2000,
+                schism_core::fault::kinds::Membership { voters: vec![Target("east.nodes".into())] }.into(),
+            ),
         ];
         // A fault with negligible effect.
-        let harmless = || schism::fault::kinds::Latency {
+        let harmless = || schism_core::fault::kinds::Latency {
             a: vec![Target("n1".into())],
             b: vec![Target("n2".into())],
             extra_ms: 1,

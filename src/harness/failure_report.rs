@@ -4,10 +4,10 @@
 //! The report is limited to [`MAX_LINES`] lines so that it is easy to scan in a CI log. The commands come last.
 
 use super::repro_command::repro_command;
+use super::seed_tally::InconclusiveSeeds;
 use super::test_failure::{FailingRun, MinimizedRun, RunOrigin, TestFailure};
 use super::test_settings::{REPLAY_VAR, SAVE_VAR, SHRINK_VAR, TestSettings};
 use crate::rng::seed_range::SEED_ENV_VAR;
-use crate::run::inconclusive::seed_tally::InconclusiveSeeds;
 use crate::shrink::join_check_names;
 use schism_viewer::terminal_style::wrap_text;
 use std::path::Path;

@@ -34,6 +34,7 @@ mod repro_command;
 mod scripted_cluster;
 mod scripted_run;
 mod scripted_test_state;
+mod seed_tally;
 mod service_adapter;
 mod service_traits;
 mod site_coverage;
@@ -42,8 +43,6 @@ mod test_driver;
 mod test_failure;
 mod test_settings;
 
-#[doc(inline)]
-pub use crate::run::inconclusive::seed_tally::InconclusivePolicy;
 pub use cluster_layout::{ClusterLayout, InitialLeader};
 pub use consistency::{Consistency, ConvergentModel, Update};
 pub use models::KeyValue;
@@ -53,6 +52,8 @@ pub use program::Program;
 #[doc(hidden)]
 pub use program::{ExpandedProgram, PlaceholderDefinitions};
 pub use scripted_cluster::{Cluster, FaultHandle, HostNames, TestReturn};
+#[doc(inline)]
+pub use seed_tally::InconclusivePolicy;
 pub use service_adapter::TestTarget;
 #[doc(hidden)]
 pub use service_adapter::{TestInstance, run_target_for_service};

@@ -1,7 +1,7 @@
 //! The reasons for which a test can fail. The `failure_report` module formats them.
 
 use super::isolated_runner::RunResult;
-use crate::run::inconclusive::seed_tally::InconclusiveSeeds;
+use super::seed_tally::InconclusiveSeeds;
 use crate::shrink::ShrinkResult;
 use std::path::PathBuf;
 

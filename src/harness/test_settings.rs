@@ -1,7 +1,7 @@
 //! The settings of a test: its location, the arguments of its attribute, and the environment variables that it reads.
 
+use super::seed_tally::InconclusivePolicy;
 use crate::check::linearizability::SearchBudget;
-use crate::run::inconclusive::seed_tally::InconclusivePolicy;
 
 /// The environment variable that names a file to replay instead of running seeds.
 pub(super) const REPLAY_VAR: &str = "SCHISM_REPLAY";

@@ -48,7 +48,7 @@ fn server(program: Program) -> Server {
 }
 
 fn python_counter(syncs: bool) -> Program {
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/programs/counter.py");
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs/counter.py");
     Program::new("python3")
         .args(["-I", "-S", script, "{address}", "{data}/log"])
         .env("SYNC", syncs.to_string())

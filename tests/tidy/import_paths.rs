@@ -2,10 +2,15 @@
 
 use proc_macro2::{Delimiter, TokenStream, TokenTree};
 
-/// Returns the module path of a source file: `src/run/mod.rs` is `run`, `src/run/plan.rs` is `run/plan`, and
-/// `crates/node-protocol/src/cluster/mod.rs` is `node-protocol/cluster`.
+/// Returns the module path of a source file: `src/harness/mod.rs` is `harness`, and
+/// `crates/node-protocol/src/cluster/mod.rs` is `node-protocol/cluster`. The core's modules have no prefix, because the
+/// top-level package re-exports them.
 pub(crate) fn module_path(file: &str) -> String {
-    let path = file.trim_start_matches("crates/").trim_start_matches("src/").replacen("/src/", "/", 1);
+    let path = file
+        .trim_start_matches("crates/core/")
+        .trim_start_matches("crates/")
+        .trim_start_matches("src/")
+        .replacen("/src/", "/", 1);
     let path = path.trim_end_matches(".rs");
     path.trim_end_matches("/mod").trim_end_matches("/lib").to_string()
 }
@@ -13,8 +18,9 @@ pub(crate) fn module_path(file: &str) -> String {
 /// Returns the module path of the crate that the first path segment refers to. The top-level package is `""`.
 fn crate_root(file: &str, first: &str) -> Option<String> {
     match first {
+        "crate" if file.starts_with("crates/core/") => Some(String::new()),
         "crate" => Some(file.strip_prefix("crates/").and_then(|rest| rest.split('/').next()).unwrap_or("").into()),
-        "schism" => Some(String::new()),
+        "schism" | "schism_core" => Some(String::new()),
         _ => first.strip_prefix("schism_").filter(|name| *name != "macros").map(|name| name.replace('_', "-")),
     }
 }

@@ -235,7 +235,7 @@ fn repository() -> (FileTree, Vec<String>) {
     fn walk(dir: &Path, root: &Path, tree: &mut FileTree) {
         for entry in std::fs::read_dir(dir).unwrap().map(Result::unwrap) {
             let path = entry.path();
-            if path.is_dir() {
+            if entry.file_type().unwrap().is_dir() {
                 if ![".git", "target", "node_modules"].contains(&entry.file_name().to_str().unwrap()) {
                     walk(&path, root, tree);
                 }
@@ -280,11 +280,11 @@ fn check_file(file: &str, code: &str) -> Vec<String> {
 #[test]
 fn upward_and_sideways_imports_are_reported() {
     for (file, code) in [
-        ("src/kv/store.rs", "use crate::scenario::Scenario;"),
-        ("src/report/json_lines.rs", "fn f() { crate::harness::main() }"),
-        ("src/report/json_lines.rs", "use crate::sweep::Pool;"),
-        ("src/scenario/mod.rs", "use crate::{kv::Key, run::{Options, run}};"),
-        ("crates/check/src/history/mod.rs", "use crate::linearizability::check;"),
+        ("crates/core/src/kv/store.rs", "use crate::scenario::Scenario;"),
+        ("crates/core/src/report/json_lines.rs", "fn f() { crate::harness::main() }"),
+        ("crates/core/src/report/json_lines.rs", "use crate::sweep::Pool;"),
+        ("crates/core/src/scenario/mod.rs", "use crate::{kv::Key, run::{Options, run}};"),
+        ("crates/check-core/src/history/mod.rs", "use crate::linearizability::check;"),
         ("crates/sim/src/fault/schedule.rs", "use super::nemesis::Nemesis;"),
         ("crates/sim/src/fault/mod.rs", "pub use nemesis::Nemesis;"),
         ("crates/sim/src/host/mod.rs", "fn f() { assert!(crate::sim::world()) }"),
@@ -297,11 +297,11 @@ fn upward_and_sideways_imports_are_reported() {
 #[test]
 fn downward_and_test_only_imports_are_allowed() {
     for (file, code) in [
-        ("src/clients/mod.rs", "use crate::{kv::Key, history::History};"),
+        ("crates/core/src/clients/mod.rs", "use crate::{kv::Key, history::History};"),
         ("crates/sim/src/fault/nemesis.rs", "use super::schedule::Fault;"),
-        ("src/kv/store.rs", "#[cfg(test)]\nmod tests { use crate::run::run; }"),
-        ("src/kv/store.rs", "#[cfg(test)]\nuse crate::run::run;\nfn f() {}"),
-        ("src/kv/store.rs", "//! See crate::run::run.\nfn f() { \"crate::run::run\"; }"),
+        ("crates/core/src/kv/store.rs", "#[cfg(test)]\nmod tests { use crate::run::run; }"),
+        ("crates/core/src/kv/store.rs", "#[cfg(test)]\nuse crate::run::run;\nfn f() {}"),
+        ("crates/core/src/kv/store.rs", "//! See crate::run::run.\nfn f() { \"crate::run::run\"; }"),
         ("crates/check/src/models/tests.rs", "use crate::run::run;"),
         ("crates/commands/src/run.rs", "use schism::run::run; use super::exit::Exit;"),
     ] {
@@ -312,18 +312,18 @@ fn downward_and_test_only_imports_are_allowed() {
 #[test]
 fn forbidden_names_are_reported() {
     for (file, code) in [
-        ("src/systems/mod.rs", "use crate::check::Violation;"),
-        ("src/run/mod.rs", "use openraft::Vote;"),
-        ("src/systems/mod.rs", "use crate::fault::model::Fault;"),
-        ("src/systems/dual_primary/mod.rs", "use tokio::{net::TcpStream, time::sleep};"),
-        ("src/systems/dual_primary/mod.rs", "use openraft::Raft;"),
-        ("src/run/mod.rs", "fn f() { println!(\"x\"); }"),
+        ("crates/core/src/systems/mod.rs", "use crate::check::Violation;"),
+        ("crates/core/src/run/mod.rs", "use openraft::Vote;"),
+        ("crates/core/src/systems/mod.rs", "use crate::fault::model::Fault;"),
+        ("crates/core/src/systems/dual_primary/mod.rs", "use tokio::{net::TcpStream, time::sleep};"),
+        ("crates/core/src/systems/dual_primary/mod.rs", "use openraft::Raft;"),
+        ("crates/core/src/run/mod.rs", "fn f() { println!(\"x\"); }"),
         ("crates/sim/src/sim/boot.rs", "use schism_trace::kv::Key;"),
-        ("src/clients/client.rs", "fn f() { std::env::var(\"X\"); }"),
+        ("crates/core/src/clients/client.rs", "fn f() { std::env::var(\"X\"); }"),
     ] {
         assert!(!check_file(file, code).is_empty(), "{file}: {code}");
     }
-    assert_eq!(check_file("src/systems/raft/mod.rs", "use openraft::Raft;"), Vec::<String>::new());
+    assert_eq!(check_file("crates/core/src/systems/raft/mod.rs", "use openraft::Raft;"), Vec::<String>::new());
 }
 
 #[test]
@@ -357,11 +357,14 @@ fn undeclared_files_stray_files_and_broken_paths_are_reported() {
     let (mut tree, _) = repository();
     let rules = rules(&tree);
     assert_eq!(undeclared_files(&tree), Vec::<String>::new());
-    tree.insert("src/kv/orphan.rs".into(), String::new());
+    tree.insert("crates/core/src/kv/orphan.rs".into(), String::new());
     tree.insert("tests/orphan.rs".into(), String::new());
     assert_eq!(undeclared_files(&tree).len(), 2);
     let before = missing_paths(&tree, &rules).len();
-    tree.insert("docs/extra.md".into(), "See `src/kv/nothing.rs`, [this](missing.md) and `src/kv/store.rs`.".into());
+    tree.insert(
+        "docs/extra.md".into(),
+        "See `crates/core/src/kv/nothing.rs`, [this](missing.md) and `crates/core/src/kv/store.rs`.".into(),
+    );
     assert_eq!(missing_paths(&tree, &rules).len(), before + 2);
     assert_eq!(unlisted_pages(&tree), ["docs/extra.md is not in docs/SUMMARY.md"]);
     let names = ["src", "notes.txt"].map(String::from);

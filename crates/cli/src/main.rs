@@ -1,18 +1,28 @@
-//! The `schism` command, with all subcommands and all systems.
+//! The `schism` command, with all subcommands and all systems. It implements `check`, `export` and `mount` itself.
 //!
 //! `crates/commands/src/catalogue.rs` lists the same subcommands and systems, in the same order, for `cargo run`.
 
+mod check;
+mod export;
+mod history_input;
 #[cfg(not(target_os = "linux"))]
 mod linux_only;
 #[cfg(target_os = "linux")]
 mod mount_command;
 
 use clap::Subcommand;
+use schism_commands::help::example;
 use schism_commands::{CliError, CliExtension, CommandStatus, Terminal};
 use std::process::ExitCode;
 
 #[derive(Subcommand)]
 enum Command {
+    /// Check histories from any system for linearizability, and explain violations.
+    #[command(after_help = example("check history.edn --svg violation.svg"))]
+    Check(check::CheckArgs),
+    /// Convert a history to a format that other checkers read.
+    #[command(after_help = example("export history.jsonl --to jepsen"))]
+    Export(export::ExportArgs),
     #[command(flatten)]
     Search(schism_search::cli::SearchCommand),
     #[command(flatten)]
@@ -24,7 +34,7 @@ enum Command {
     Real(schism_wall_clock::cli::RealCommands),
     /// Run commands on a simulated disk, with a power loss between them.
     #[cfg(target_os = "linux")]
-    #[command(after_help = schism_commands::help::example("mount /mnt 'echo one > /mnt/a' 'ls /mnt'"))]
+    #[command(after_help = example("mount /mnt 'echo one > /mnt/a' 'ls /mnt'"))]
     Mount(mount_command::MountArgs),
     #[cfg(not(target_os = "linux"))]
     #[command(flatten)]
@@ -34,6 +44,8 @@ enum Command {
 impl CliExtension for Command {
     fn run(self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         match self {
+            Command::Check(command) => command.run(terminal),
+            Command::Export(command) => command.run(terminal),
             Command::Search(command) => command.run(terminal),
             Command::Classroom(command) => command.run(terminal),
             Command::Course(command) => command.run(terminal),

@@ -4,10 +4,12 @@
 //! compiling those crates. They are in the order of `crates/cli/src/main.rs`, and `crates/search/tests/launcher.rs`
 //! checks that the two executables agree.
 
-use schism::scenario::stores::SYSTEM_FILES;
+use schism_core::scenario::stores::SYSTEM_FILES;
 
 /// The name and description of each subcommand. Internal subcommands have no description.
 pub(crate) const SUBCOMMANDS: &[(&str, Option<&str>)] = &[
+    ("check", Some("Check histories from any system for linearizability, and explain violations")),
+    ("export", Some("Convert a history to a format that other checkers read")),
     ("fuzz", Some("Search for failing fault schedules with coverage-guided fuzzing")),
     ("table", Some("Compare systems across the scenarios listed in a table file")),
     ("bugs", Some("List the injected bugs, or measure how many seeds are needed to detect each")),

@@ -10,11 +10,11 @@ use super::warn::warn;
 use super::{ParameterArgs, ScenarioArgs, SeedArg, SimArg, ensure_program_starts, parse_system, scenario_program};
 use crate::report::system_comparison::ComparisonReport;
 use clap::Args;
-use schism::report::html::render_html_report;
-use schism::report::recording_file::{recording_file_name, save_run};
-use schism::run::System;
-use schism::run::{SimulatorKind, SystemComparison, compare};
-use schism::scenario::Scenario;
+use schism_core::report::html::render_html_report;
+use schism_core::report::recording_file::{recording_file_name, save_run};
+use schism_core::run::System;
+use schism_core::run::{SimulatorKind, SystemComparison, compare};
+use schism_core::scenario::Scenario;
 use schism_viewer::command_name;
 use std::path::PathBuf;
 

@@ -1,8 +1,8 @@
 //! Exit codes and the errors that map to them.
 
 use super::warn::warn;
-use schism::run::{RunError, Verdict};
-use schism::scenario::ScenarioError;
+use schism_core::run::{RunError, Verdict};
+use schism_core::scenario::ScenarioError;
 use schism_viewer::terminal_style::{LINE_WIDTH, wrap_text};
 use std::fmt;
 use std::process::ExitCode;

@@ -2,7 +2,7 @@
 
 use super::{Cli, CliExtension, catalogue};
 use clap::{Command, CommandFactory, Parser};
-use schism::run::System;
+use schism_core::run::System;
 use schism_viewer::command_name;
 
 const EXAMPLE_HEADING: &str = "Example:\n  ";

@@ -7,9 +7,9 @@
 use super::exit_status::CliError;
 use super::{Cli, OutputFormat, catalogue, run_command_line};
 use clap::{Command, CommandFactory, Subcommand, ValueEnum};
-use schism::run::System;
-use schism::run::system_registry::SystemDescriptor;
-use schism::scenario::{is_program, is_system_file};
+use schism_core::run::System;
+use schism_core::run::system_registry::SystemDescriptor;
+use schism_core::scenario::{is_program, is_system_file};
 use std::path::{Path, PathBuf};
 use std::process::{self, ExitCode};
 use std::sync::OnceLock;

@@ -11,14 +11,11 @@ compile_error!(
 );
 
 mod catalogue;
-mod check;
 mod ci_reports;
 mod compare;
 mod determinism_check;
 mod exit_status;
-mod export;
 pub mod help;
-mod history_input;
 pub mod launcher;
 mod list;
 pub mod output_file_errors;
@@ -50,10 +47,10 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::error::ErrorKind;
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use help::{example, with_system_names};
-use schism::run::{RunOptions, SimulatorKind, System, SystemError, create_target};
-use schism::scenario::name_suggestions::{allowed_names_help, similar_name};
-use schism::scenario::{NodeProgram, Scenario, is_system_file};
-use schism::systems::ExecutorRequirement;
+use schism_core::run::{RunOptions, SimulatorKind, System, SystemError, create_target};
+use schism_core::scenario::name_suggestions::{allowed_names_help, similar_name};
+use schism_core::scenario::{NodeProgram, Scenario, is_system_file};
+use schism_core::systems::ExecutorRequirement;
 use schism_viewer::terminal_style::wrap_with_prefix;
 use std::error::Error;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -120,12 +117,6 @@ enum Command<M: CliExtension> {
     /// Minimize a failing run while the same check still fails.
     #[command(after_help = example("shrink split-brain --system dual-primary"))]
     Shrink(shrink::ShrinkArgs),
-    /// Check histories from any system for linearizability, and explain violations.
-    #[command(after_help = example("check history.edn --svg violation.svg"))]
-    Check(check::CheckArgs),
-    /// Convert a history to a format that other checkers read.
-    #[command(after_help = example("export history.jsonl --to jepsen"))]
-    Export(export::ExportArgs),
     #[command(flatten)]
     Extension(M),
 }
@@ -181,7 +172,7 @@ impl ScenarioArgs {
 /// # Errors
 /// Returns an error if the scenario does not exist, is invalid, or refers to an unknown system.
 pub fn load_scenario(name_or_path: &str) -> Result<Scenario, CliError> {
-    Ok(schism::scenario::load_for_systems(name_or_path, Some(&System::names()))?)
+    Ok(schism_core::scenario::load_for_systems(name_or_path, Some(&System::names()))?)
 }
 
 /// Returns the default run options, with the search checker's step limit set to `check_steps` if given.
@@ -193,7 +184,7 @@ pub fn run_options(check_steps: Option<u64>) -> RunOptions {
 
 /// The `--sim` option.
 #[derive(Args, Clone, Copy)]
-pub(crate) struct SimArg {
+pub struct SimArg {
     /// Simulator to use [default: the one in the scenario or recording, otherwise turmoil].
     #[arg(long, value_parser = simulator_parser())]
     pub sim: Option<SimulatorKind>,
@@ -210,7 +201,7 @@ impl SimArg {
     ///
     /// # Errors
     /// Returns an error if turmoil is requested for a system that cannot run on it.
-    pub(crate) fn apply(self, mut scenario: Scenario, systems: &[System]) -> Result<Scenario, CliError> {
+    pub fn apply(self, mut scenario: Scenario, systems: &[System]) -> Result<Scenario, CliError> {
         launcher::hand_over_for(systems.iter().copied());
         systems.iter().for_each(|system| system.add_expectation(&mut scenario));
         systems.iter().for_each(|system| warn::warn_about_latency(&scenario, *system));
@@ -396,8 +387,6 @@ fn dispatch<M: CliExtension>(cli: Cli<M>) -> Result<CommandStatus, CliError> {
         Command::Worker => worker_process::serve(),
         Command::Replay(command) => command.run(terminal),
         Command::Shrink(command) => command.run(terminal),
-        Command::Check(command) => command.run(terminal),
-        Command::Export(command) => command.run(terminal),
         Command::Extension(command) => command.run(terminal),
     }?;
     Ok(terminal.finish(status))

@@ -2,10 +2,10 @@
 //! option for an output file calls [`ensure_no_overwrite`] before it starts its work.
 
 use super::exit_status::CliError;
-use schism::report::recording_file::trace_path;
-use schism::run::System;
-use schism::scenario::system_names::split_parameters;
-use schism::scenario::{Scenario, built_in_sources, is_system_file};
+use schism_core::report::recording_file::trace_path;
+use schism_core::run::System;
+use schism_core::scenario::system_names::split_parameters;
+use schism_core::scenario::{Scenario, built_in_sources, is_system_file};
 use std::path::{Component, Path, PathBuf};
 
 /// The maximum number of symbolic links to follow in one path, as on Linux.

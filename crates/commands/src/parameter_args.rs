@@ -2,9 +2,9 @@
 
 use super::exit_status::CliError;
 use clap::Args;
-use schism::run::System;
-use schism::scenario::is_system_file;
-use schism::scenario::system_names::split_parameters;
+use schism_core::run::System;
+use schism_core::scenario::is_system_file;
+use schism_core::scenario::system_names::split_parameters;
 
 /// The `--set` option.
 #[derive(Args, Clone, Default)]

@@ -2,10 +2,10 @@
 
 use super::exit_status::CliError;
 use super::terminal::Terminal;
-use schism::report::recording_file::{self, RecordedTrace};
-use schism::rng;
-use schism::run::{CompletedRun, SimulatorKind};
-use schism::scenario::{ExplicitRun, Scenario, is_system_file};
+use schism_core::report::recording_file::{self, RecordedTrace};
+use schism_core::rng;
+use schism_core::run::{CompletedRun, SimulatorKind};
+use schism_core::scenario::{ExplicitRun, Scenario, is_system_file};
 use schism_viewer::command_name;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;

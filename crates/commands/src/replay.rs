@@ -10,9 +10,9 @@ use super::terminal::Terminal;
 use super::{SimArg, SystemArg, load_scenario, recorded_system, run_options};
 use crate::report::replay_result::{ReplayEntry, ReplayStatus, ReplayVerdict, summarize_verdict};
 use clap::Args;
-use schism::rng::seed_range::parse_seed;
-use schism::run::{RunOptions, Verdict, run};
-use schism::scenario::is_system_file;
+use schism_core::rng::seed_range::parse_seed;
+use schism_core::run::{RunOptions, Verdict, run};
+use schism_core::scenario::is_system_file;
 use std::path::{Path, PathBuf};
 
 /// Arguments of `schism replay`.

@@ -6,8 +6,8 @@ use super::recording_files::{self, load_trace_for, recorded_run};
 use super::terminal::Terminal;
 use super::{launcher, load_scenario, recorded_system};
 use crate::report::replay_result::{ReplayEntry, ReplayStatus, ReplayTotals, summarize_verdict};
-use schism::report::recording_file::trace_path;
-use schism::run::{CompletedRun, RunOptions, run};
+use schism_core::report::recording_file::trace_path;
+use schism_core::run::{CompletedRun, RunOptions, run};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 

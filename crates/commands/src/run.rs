@@ -9,7 +9,7 @@ use super::run_output::RunOutputArgs;
 use super::terminal::Terminal;
 use super::{ScenarioArgs, SeedArg, SimArg, SystemArg};
 use clap::Args;
-use schism::run::run;
+use schism_core::run::run;
 
 /// Arguments of `schism run`.
 #[derive(Args)]

@@ -8,9 +8,9 @@ use super::recording_files;
 use super::terminal::Terminal;
 use crate::report::{RunReport, text_timeline};
 use clap::Args;
-use schism::report::html::render_html_report;
-use schism::report::recording_file;
-use schism::run::{CompletedRun, Verdict};
+use schism_core::report::html::render_html_report;
+use schism_core::report::recording_file;
+use schism_core::run::{CompletedRun, Verdict};
 use std::path::{Path, PathBuf};
 
 /// The output options for a single run.

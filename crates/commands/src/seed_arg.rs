@@ -2,8 +2,8 @@
 
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
-use schism::rng::seed_range::{SEED_ENV_VAR, parse_seed};
-use schism::scenario::Scenario;
+use schism_core::rng::seed_range::{SEED_ENV_VAR, parse_seed};
+use schism_core::scenario::Scenario;
 
 /// The name of the argument.
 const NAME: &str = "seed";

@@ -5,8 +5,8 @@ use crate::report::{Report, TextBuilder};
 use crate::sweep_results::SweepSummary;
 use crate::sweep_results::log::{ParsedLog, SeedEntry};
 use clap::ValueEnum;
-use schism::check::CheckName;
-use schism::run::{RunOutcome, Verdict};
+use schism_core::check::CheckName;
+use schism_core::run::{RunOutcome, Verdict};
 use serde::Serialize;
 
 /// The verdict that a sweep expects of every seed.
@@ -163,8 +163,8 @@ pub(crate) fn classify_log(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism::check::Violation;
-    use schism::scenario::SweepTolerance;
+    use schism_core::check::Violation;
+    use schism_core::scenario::SweepTolerance;
 
     /// Returns the exit status of a sweep with `seeds` seeds. `first` gives the results of the first few seeds: each
     /// entry is the check that the seed violates, or `None` for an inconclusive seed. The remaining seeds pass.

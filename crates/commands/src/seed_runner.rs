@@ -7,11 +7,11 @@
 use super::determinism_check::PROGRAM_NONDETERMINISM;
 use super::warn::warn;
 use super::worker_process::{self, SeedError, SeedRequest, SeedResponse, WorkerSetup};
-use schism::rng::seed_range::SeedRange;
-use schism::run::{RunOptions, RunOutcome, System};
-use schism::scenario::Scenario;
-use schism::sweep::worker_pool::WorkerPool;
-use schism::sweep::worker_process::WorkerError;
+use schism_core::rng::seed_range::SeedRange;
+use schism_core::run::{RunOptions, RunOutcome, System};
+use schism_core::scenario::Scenario;
+use schism_core::sweep::worker_pool::WorkerPool;
+use schism_core::sweep::worker_process::WorkerError;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -170,7 +170,7 @@ fn parse_reply(reply: Result<Result<SeedResponse, SeedError>, WorkerError>) -> R
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism::trace::digest::Digest;
+    use schism_core::trace::digest::Digest;
 
     #[test]
     fn sample_is_evenly_spread_and_includes_last_seed() {
@@ -190,11 +190,11 @@ mod tests {
     /// number of runs in its process as the digest.
     #[cfg(unix)]
     fn fake_runner(mode: IsolationMode, leaks: bool) -> SeedRunner {
-        let scenario = schism::scenario::load("split-brain").unwrap();
-        let mut outcome = schism::run::run(&scenario, System::RAFT, 0, &RunOptions::default()).unwrap().outcome;
+        let scenario = schism_core::scenario::load("split-brain").unwrap();
+        let mut outcome = schism_core::run::run(&scenario, System::RAFT, 0, &RunOptions::default()).unwrap().outcome;
         outcome.digest = Digest(0);
         let reply = SeedResponse {
-            outcome: schism::report::json_lines::outcome_to_json_line(&outcome),
+            outcome: schism_core::report::json_lines::outcome_to_json_line(&outcome),
             recording: None,
             trace: None,
             has_programs: false,
@@ -209,7 +209,7 @@ mod tests {
         let spawn = move || {
             let mut command = std::process::Command::new("sh");
             command.args(["-c", &script]).env("BEFORE", &before).env("AFTER", &after);
-            schism::sweep::worker_process::WorkerProcess::spawn(command, |_| ())
+            schism_core::sweep::worker_process::WorkerProcess::spawn(command, |_| ())
         };
         let sample = DeterminismSample::new(SeedRange::with_count(6), None);
         let limits = (Duration::from_secs(60), 4096);

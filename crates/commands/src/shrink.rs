@@ -10,15 +10,15 @@ use super::terminal::Terminal;
 use super::{JobsArg, MAX_SECONDS, ScenarioArgs, SeedArg, SimArg, SystemArg, recorded_system};
 use crate::report::shrink_result::{ShrinkReport, explicit_run};
 use clap::Args;
-use schism::report::recording_file;
-use schism::run::{RunError, System, run};
-use schism::scenario::program_hashes::describe_changed_programs;
-use schism::scenario::{Scenario, is_system_file};
-use schism::shrink::{
+use schism_core::report::recording_file;
+use schism_core::run::{RunError, System, run};
+use schism_core::scenario::program_hashes::describe_changed_programs;
+use schism_core::scenario::{Scenario, is_system_file};
+use schism_core::shrink::{
     DEFAULT_MIN_INTERVAL_MS, FailedCheck, InProcessOracle, PANIC_CHECK, ShrinkLimits, ShrinkOracle, ShrinkResult,
     TrialResult, join_check_names, shrink,
 };
-use schism::sim::SimulationError;
+use schism_core::sim::SimulationError;
 use schism_viewer::terminal_style::{LINE_WIDTH, wrap_text};
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;

@@ -3,8 +3,8 @@
 use super::exit_status::CliError;
 use crate::sweep_results::log::ShardInfo;
 use clap::Args;
-use schism::rng::seed_range::{SEEDS_ENV_VAR, SeedRange, SeedShard};
-use schism::sweep::SweepControl;
+use schism_core::rng::seed_range::{SEEDS_ENV_VAR, SeedRange, SeedShard};
+use schism_core::sweep::SweepControl;
 use schism_viewer::terminal_style::pluralize;
 use std::time::{Duration, Instant};
 
@@ -95,7 +95,9 @@ impl SweepLimits {
 /// Parses a shard whose index may come from a job scheduler's environment variable.
 fn parse_shard(text: &str) -> Result<SeedShard, String> {
     let variable = |name: &str| std::env::var(name).ok();
-    resolve_job_index(text, &variable)?.parse().map_err(|error: schism::rng::seed_range::ShardError| error.to_string())
+    resolve_job_index(text, &variable)?
+        .parse()
+        .map_err(|error: schism_core::rng::seed_range::ShardError| error.to_string())
 }
 
 fn resolve_job_index(text: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<String, String> {

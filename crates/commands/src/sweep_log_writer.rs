@@ -3,8 +3,8 @@
 use super::exit_status::CliError;
 use super::warn::warn;
 use crate::sweep_results::log::{AbortedSeed, LogHeader, MAX_LINE_BYTES, ParsedLog};
-use schism::report::atomic_file::{add_path_to_error, write_atomic};
-use schism::report::json_lines;
+use schism_core::report::atomic_file::{add_path_to_error, write_atomic};
+use schism_core::report::json_lines;
 use serde::Deserialize;
 use std::fs::{File, Metadata, OpenOptions, TryLockError};
 use std::io::{self, BufRead, BufReader, Read, Seek, Write};

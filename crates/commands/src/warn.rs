@@ -1,8 +1,8 @@
 //! Warnings and errors on stderr.
 
-use schism::history::text_escaping::escape_control_chars;
-use schism::run::{System, create_target};
-use schism::scenario::Scenario;
+use schism_core::history::text_escaping::escape_control_chars;
+use schism_core::run::{System, create_target};
+use schism_core::scenario::Scenario;
 use schism_viewer::terminal_style::{LINE_WIDTH, wrap_text};
 use std::io::{Write, stderr};
 

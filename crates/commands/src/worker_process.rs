@@ -6,11 +6,11 @@
 use super::exit_status::{CliError, CommandStatus};
 use super::run_options;
 use super::stop_signals::InterruptFlag;
-use schism::report::{json_lines, recording_file};
-use schism::run::{RunOptions, System, Verdict, run};
-use schism::scenario::Scenario;
-use schism::sweep::panic_message;
-use schism::sweep::worker_process::{self, WorkerError, WorkerProcess};
+use schism_core::report::{json_lines, recording_file};
+use schism_core::run::{RunOptions, System, Verdict, run};
+use schism_core::scenario::Scenario;
+use schism_core::sweep::panic_message;
+use schism_core::sweep::worker_process::{self, WorkerError, WorkerProcess};
 use serde::{Deserialize, Serialize};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::Command;
@@ -127,8 +127,8 @@ pub(crate) fn command() -> Command {
     let mut command = Command::new(program.unwrap_or_else(|_| "schism".into()));
     command
         .arg("worker")
-        .env_remove(schism::rng::seed_range::SEEDS_ENV_VAR)
-        .env_remove(schism::rng::seed_range::SEED_ENV_VAR);
+        .env_remove(schism_core::rng::seed_range::SEEDS_ENV_VAR)
+        .env_remove(schism_core::rng::seed_range::SEED_ENV_VAR);
     command
 }
 

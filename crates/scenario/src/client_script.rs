@@ -95,7 +95,7 @@ fn choose_operation(workload: &WorkloadConfig, key: Key, value: u64, random: u64
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism_check::history::list_append::ConsistencyLevel;
+    use schism_check_core::history::list_append::ConsistencyLevel;
     use std::collections::BTreeSet;
 
     const WORKLOAD: WorkloadConfig = WorkloadConfig {

@@ -36,7 +36,7 @@ pub use schism_sim::fault::nemesis::Nemesis;
 pub use swarm_testing::SwarmConfig;
 pub use system_names::{is_program, is_system_file};
 
-use schism_check::history::list_append::ConsistencyLevel;
+use schism_check_core::history::list_append::ConsistencyLevel;
 use schism_sim::fault::message_chaos::MessageFault;
 use schism_sim::fault::schedule::{Fault, MessageChaos, Target};
 use schism_sim::fault::topology::{SiteSpec, Topology};

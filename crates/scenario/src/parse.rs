@@ -5,7 +5,7 @@ use super::name_suggestions::allowed_names_help;
 use super::size_limits;
 use super::validation::{PathSegment, ValidationError, validate};
 use super::{ExplicitRun, FORMAT_VERSION, RecordedVerdict, Scenario};
-use schism_check::history::text_escaping::{escape_control_chars, mask_control_chars};
+use schism_check_core::history::text_escaping::{escape_control_chars, mask_control_chars};
 use schism_sim::fault::schedule::{Fault, FaultKind};
 use serde::Deserialize;
 use std::fmt;

@@ -9,7 +9,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use schism_check::history::text_escaping::escape_control_chars;
+use schism_check_core::history::text_escaping::escape_control_chars;
 use sha2::{Digest, Sha256};
 
 /// The HTML template, with `{{name}}` placeholders.

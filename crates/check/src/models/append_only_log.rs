@@ -12,12 +12,12 @@
 use super::ConsistencyModel;
 use super::check_by_model_name::{KeyEvents, NamedModel};
 use super::operation_intervals::{OperationTimeline, ValueInterner};
-use crate::cold_sort::ColdSort;
 use crate::history::columnar::CompletionType;
 use crate::history::formats::{Edn, FormatError, RawOperation};
 use crate::linearizability::SearchBudget;
 use crate::linearizability::sequential_model::{Invocation, Model, ModelVerdict, ViolationEvidence};
-use crate::sorted_map::SortedMap;
+use schism_check_core::cold_sort::ColdSort;
+use schism_check_core::sorted_map::SortedMap;
 use serde::{Deserialize, Serialize};
 
 /// A model of an append-only log.

@@ -15,7 +15,7 @@ use crate::history::formats::{Edn, FormatError, RawOperation};
 use crate::history::list_append::ConsistencyLevel;
 use crate::linearizability::SearchBudget;
 use crate::linearizability::sequential_model::{Invocation, Model, ModelVerdict, ViolationEvidence};
-use crate::sorted_map::SortedMap;
+use schism_check_core::sorted_map::SortedMap;
 use serde::{Deserialize, Serialize};
 
 /// A model of accounts with atomic transfers. No account can be overdrawn, and a read returns a consistent snapshot of

@@ -6,7 +6,7 @@ use crate::history::columnar::CompletionType;
 use crate::history::formats::{Edn, FormatError, RawHistory, RawOperation};
 use crate::linearizability::SearchBudget;
 use crate::linearizability::sequential_model::{ModelVerdict, ViolationEvidence};
-use crate::sorted_map::{SortedMap, SortedSet};
+use schism_check_core::sorted_map::{SortedMap, SortedSet};
 use std::ops::Deref;
 
 /// A model for events from a file, selected by `schism check --model`.

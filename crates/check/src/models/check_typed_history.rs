@@ -1,10 +1,10 @@
 //! Checks a typed history with the model's specialized checker, falling back to the search.
 
 use super::fallback_search::{BUDGET_EXHAUSTED, is_linearizable};
-use crate::cold_sort::ColdSort;
 use crate::format_seconds;
 use crate::linearizability::SearchBudget;
 use crate::linearizability::sequential_model::{Invocation, Model, ModelVerdict, ViolationEvidence};
+use schism_check_core::cold_sort::ColdSort;
 use std::cmp::Reverse;
 use std::fmt::Debug;
 

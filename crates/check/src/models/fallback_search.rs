@@ -2,13 +2,13 @@
 //! that breaks linearizability.
 
 use super::operation_intervals::OperationTimeline;
-use crate::cold_sort::ColdSort;
 use crate::history::columnar::NEVER_NS;
 use crate::linearizability::SearchBudget;
 use crate::linearizability::sequential_model::{
     Invocation, Model, ModelVerdict, SearchVerdict, ViolationEvidence, search_linearizations,
 };
-use crate::sorted_map::SortedSet;
+use schism_check_core::cold_sort::ColdSort;
+use schism_check_core::sorted_map::SortedSet;
 use std::cmp::Reverse;
 
 /// The reason given for an inconclusive search.

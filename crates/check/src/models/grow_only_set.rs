@@ -13,12 +13,12 @@ use super::ConsistencyModel;
 use super::check_by_model_name::{KeyEvents, NamedModel, has_distinct_adds, has_plain_acknowledgements};
 use super::fallback_search::{self, IndexedCall};
 use super::operation_intervals::{OperationTimeline, ValueInterner};
-use crate::cold_sort::ColdSort;
 use crate::history::columnar::CompletionType;
 use crate::history::formats::{Edn, FormatError, RawOperation};
 use crate::linearizability::SearchBudget;
 use crate::linearizability::sequential_model::{Invocation, Model, ModelVerdict, ViolationEvidence};
-use crate::sorted_map::{SortedMap, SortedSet};
+use schism_check_core::cold_sort::ColdSort;
+use schism_check_core::sorted_map::{SortedMap, SortedSet};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 

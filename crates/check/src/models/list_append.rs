@@ -3,14 +3,14 @@
 use super::ConsistencyModel;
 use super::check_by_model_name::{KeyEvents, NamedModel};
 use crate::Violation;
-use crate::cold_sort::ColdSort;
 use crate::history::columnar::{CompletionType, InternTable};
 use crate::history::formats::{Edn, FormatError, RawOperation};
 use crate::history::list_append::{ConsistencyLevel, MicroOp};
 use crate::linearizability::SearchBudget;
 use crate::linearizability::sequential_model::{ModelVerdict, ViolationEvidence};
-use crate::sorted_map::{SortedMap, SortedSet};
 use crate::transactions::{Transaction, TransactionOutcome, check};
+use schism_check_core::cold_sort::ColdSort;
+use schism_check_core::sorted_map::{SortedMap, SortedSet};
 use schism_trace::kv::{Key, Value};
 use std::cmp::Reverse;
 

@@ -9,12 +9,12 @@
 use super::ConsistencyModel;
 use super::check_by_model_name::{KeyEvents, NamedModel};
 use super::fallback_search::{self, IndexedCall as SearchCall};
-use crate::cold_sort::ColdSort;
 use crate::history::ColumnarHistory;
 use crate::history::columnar::{CompletionType, NEVER_NS, OperationRow, RegisterCall};
 use crate::history::formats::{Edn, FormatError, RawOperation};
 use crate::linearizability::sequential_model::{Model, ModelVerdict, ViolationEvidence};
 use crate::linearizability::{CheckOptions, LinearizabilityVerdict, SearchBudget, check_columns};
+use schism_check_core::cold_sort::ColdSort;
 
 pub(super) const MODEL: NamedModel = NamedModel {
     name: "mutex",

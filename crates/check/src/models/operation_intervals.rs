@@ -4,7 +4,7 @@ use crate::format_seconds;
 use crate::history::columnar::{CompletionType, MAX_TIME_NS, NEVER_NS};
 use crate::history::formats::{Edn, RawHistory, RawOperation};
 use crate::linearizability::sequential_model::Invocation;
-use crate::sorted_map::SortedMap;
+use schism_check_core::sorted_map::SortedMap;
 
 /// The client and the times of one operation.
 pub(super) struct OperationSpan {

@@ -3,6 +3,7 @@
 
 mod consistency_models;
 mod handwritten_histories;
+mod keyed_search;
 mod typed_models;
 
 use super::check_by_model_name::KeyEvents;

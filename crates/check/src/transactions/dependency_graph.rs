@@ -9,13 +9,13 @@
 //! [`UnorderedWrites`]).
 
 use super::{Anomaly, DetectedAnomaly, Transaction, TransactionOutcome};
-use crate::cold_sort::ColdSort;
 use crate::format_seconds;
 use crate::history::list_append::ConsistencyLevel;
-use crate::sorted_map::{SortedMap, SortedSet};
 use petgraph::algo::kosaraju_scc;
 use petgraph::graph::{DiGraph, EdgeIndex, EdgeReference, NodeIndex};
 use petgraph::visit::{EdgeFiltered, EdgeRef};
+use schism_check_core::cold_sort::ColdSort;
+use schism_check_core::sorted_map::{SortedMap, SortedSet};
 use schism_trace::kv::{Key, Value};
 use std::collections::VecDeque;
 

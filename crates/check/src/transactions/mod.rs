@@ -17,8 +17,8 @@ mod version_order;
 
 use super::{Certificate, CheckName, Violation};
 use crate::history::list_append::{ConsistencyLevel, MicroOp};
-use crate::sorted_map::SortedSet;
 use dependency_graph::worst_cycle;
+use schism_check_core::sorted_map::SortedSet;
 use version_order::Observations;
 
 /// A transaction as observed by its client.

@@ -4,7 +4,7 @@ use super::dependency_graph::{Dependency, PartialOrder, UnorderedWrites};
 use super::{Anomaly, DetectedAnomaly, Transaction, TransactionOutcome};
 use crate::format_seconds;
 use crate::history::list_append::{ConsistencyLevel, MicroOp};
-use crate::sorted_map::{SortedMap, SortedSet};
+use schism_check_core::sorted_map::{SortedMap, SortedSet};
 use schism_trace::kv::{Key, Value};
 
 /// The maximum length of a list that is printed in full.

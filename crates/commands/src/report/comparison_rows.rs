@@ -1,12 +1,12 @@
 //! The table of a comparison, with one row per metric and one column per system.
 
-use schism::check::CheckName;
-use schism::check::leader_tenures::{acks_during_overlaps, overlaps};
-use schism::report::availability::{
+use schism_core::check::CheckName;
+use schism_core::check::leader_tenures::{acks_during_overlaps, overlaps};
+use schism_core::report::availability::{
     self, describe_period, describe_site, format_served, format_short_seconds, main_period,
 };
-use schism::run::compare::unmet_expectations;
-use schism::run::{CompletedRun, Verdict, WriteOutage};
+use schism_core::run::compare::unmet_expectations;
+use schism_core::run::{CompletedRun, Verdict, WriteOutage};
 use schism_viewer::terminal_style::{Highlight, LINE_WIDTH, TerminalStyle, format_seconds, wrap_name, wrap_text};
 
 /// The width of the label column.
@@ -224,7 +224,7 @@ pub(super) fn describe_occurrence(duration_s: f64) -> String {
 mod tests {
     use super::*;
     use crate::test_fixtures;
-    use schism::check::Violation;
+    use schism_core::check::Violation;
 
     #[test]
     fn verdict_distinguishes_safety_liveness_and_availability() {

@@ -1,8 +1,8 @@
 //! Formats the kinds of fault as a list for the terminal and as the table in `docs/reference/faults.md`.
 
 use super::report_trait::{Report, TextBuilder};
-use schism::fault::definition::{FaultDescriptor, NemesisPolicy};
-use schism::fault::kinds::{FaultCatalogueEntry, FaultKind};
+use schism_core::fault::definition::{FaultDescriptor, NemesisPolicy};
+use schism_core::fault::kinds::{FaultCatalogueEntry, FaultKind};
 use schism_viewer::terminal_style::wrap_text;
 
 /// The marker at the start of the generated table.

@@ -9,11 +9,11 @@
 
 mod comparison_rows;
 pub(crate) mod fault_table;
-pub(crate) mod perfetto_export;
+pub mod perfetto_export;
 pub(crate) mod replay_result;
 mod report_trait;
 mod run_outcome;
-pub(crate) mod shiviz_export;
+pub mod shiviz_export;
 pub(crate) mod shrink_result;
 pub(crate) mod sweep_summary;
 pub mod system_comparison;

@@ -4,9 +4,9 @@
 //! thread per client, with operations as slices. A delivered message is a flow from the sender's slice to the
 //! receiver's. Times are in simulated microseconds.
 
-use schism::history::{Operation, OperationStatus};
-use schism::run::CompletedRun;
-use schism::trace::{Event, EventKind, HostId, KeyScope, MessageId, Role};
+use schism_core::history::{Operation, OperationStatus};
+use schism_core::run::CompletedRun;
+use schism_core::trace::{Event, EventKind, HostId, KeyScope, MessageId, Role};
 use schism_viewer::event_format::format_event;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,7 +21,7 @@ const FIRST_CLIENT_TID: u32 = 10;
 const MESSAGE_SLICE_US: f64 = 200.0;
 
 /// Returns the trace and history of a run as Chrome trace JSON.
-pub(crate) fn to_perfetto(run: &CompletedRun) -> String {
+pub fn to_perfetto(run: &CompletedRun) -> String {
     let trace = &run.trace;
     let mut slices = Vec::new();
     for (pid, name) in trace.names.iter().enumerate() {
@@ -170,7 +170,7 @@ mod tests {
         let mut run = crate::test_fixtures::failing_run();
         run.trace.events.retain(|event| !matches!(event.kind, EventKind::Send { .. } | EventKind::Deliver { .. }));
         let message = MessageId { host: HostId(1), number: 1 };
-        let class = schism::trace::MessageKind::Replicate;
+        let class = schism_core::trace::MessageKind::Replicate;
         let sent = EventKind::Send { to: HostId(2), message, class, cause: None, payload: 0 };
         let delivered = EventKind::Deliver { from: HostId(1), message, class };
         for (t_ns, host, kind) in [(5, 1, sent), (6, 2, delivered), (7, 2, delivered)] {

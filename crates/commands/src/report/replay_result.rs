@@ -2,10 +2,10 @@
 
 use super::report_trait::{Report, TextBuilder};
 use crate::recording_files::build_id;
-use schism::report::recording_file::RecordedTrace;
-use schism::run::{CompletedRun, RunOutcome, Verdict};
-use schism::scenario::program_hashes::describe_changed_programs;
-use schism::scenario::{ExplicitRun, RecordedVerdict};
+use schism_core::report::recording_file::RecordedTrace;
+use schism_core::run::{CompletedRun, RunOutcome, Verdict};
+use schism_core::scenario::program_hashes::describe_changed_programs;
+use schism_core::scenario::{ExplicitRun, RecordedVerdict};
 use schism_viewer::event_format;
 use schism_viewer::terminal_style::{Highlight, pluralize};
 use serde::Serialize;

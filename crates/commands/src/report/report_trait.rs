@@ -1,7 +1,7 @@
 //! The [`Report`] trait, which renders a command's result as text or JSON, and the [`TextBuilder`] for the text form.
 
-use schism::report::json_lines;
-use schism::run::SimulatorKind;
+use schism_core::report::json_lines;
+use schism_core::run::SimulatorKind;
 use schism_viewer::terminal_style::{Highlight, TerminalStyle, wrap_with_prefix};
 use serde::Serialize;
 

@@ -2,12 +2,12 @@
 
 use super::comparison_rows::{describe_occurrence, describe_two_writers};
 use super::report_trait::{Report, TextBuilder, simulator_suffix};
-use schism::check::{CheckName, Violation};
-use schism::report::availability::{
+use schism_core::check::{CheckName, Violation};
+use schism_core::report::availability::{
     self, describe_period, describe_site, format_served, format_short_seconds, main_period,
 };
-use schism::report::violation_text::{MAX_CERTIFICATES_SHOWN, format_certificates};
-use schism::run::{CompletedRun, LivenessResult, OperationCounts, RunCounters, RunOutcome, Verdict, WriteOutage};
+use schism_core::report::violation_text::{MAX_CERTIFICATES_SHOWN, format_certificates};
+use schism_core::run::{CompletedRun, LivenessResult, OperationCounts, RunCounters, RunOutcome, Verdict, WriteOutage};
 use schism_viewer::terminal_style::{Highlight, format_seconds, pluralize};
 use serde::{Serialize, Serializer};
 use std::cmp::Reverse;

@@ -7,7 +7,7 @@
 //! A host increments its own counter for each event, and the receiver of a message merges the clock that the sender had
 //! when sending it. This is Lamport's happened-before relation (1978), in the form of Fidge and Mattern (1988).
 
-use schism::trace::{EventKind, MessageId, Trace};
+use schism_core::trace::{EventKind, MessageId, Trace};
 use schism_viewer::event_format::format_event;
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ const HEADER: &str = "(?<event>.*)\\n(?<host>\\S*) (?<clock>{.*})\n\n";
 type VectorClock = Vec<u64>;
 
 /// Formats all events of a sorted trace with their vector clocks.
-pub(crate) fn to_shiviz(trace: &Trace) -> String {
+pub fn to_shiviz(trace: &Trace) -> String {
     let mut clocks: Vec<VectorClock> = vec![vec![0; trace.names.len()]; trace.names.len()];
     let mut sent: BTreeMap<MessageId, VectorClock> = BTreeMap::new();
     let mut text = HEADER.to_owned();
@@ -45,7 +45,7 @@ pub(crate) fn to_shiviz(trace: &Trace) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism::trace::{Event, HostId, MessageKind};
+    use schism_core::trace::{Event, HostId, MessageKind};
 
     #[test]
     fn receiver_merges_sender_clock_as_of_send() {

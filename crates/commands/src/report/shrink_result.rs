@@ -2,11 +2,11 @@
 
 use super::report_trait::{Report, TextBuilder};
 use crate::recording_files::format_replay_command;
-use schism::fault::format;
-use schism::kv::Op;
-use schism::run::{System, create_target};
-use schism::scenario::{ExplicitRun, Scenario, ScriptedOp};
-use schism::shrink::{FaultNecessity, ShrinkResult};
+use schism_core::fault::format;
+use schism_core::kv::Op;
+use schism_core::run::{System, create_target};
+use schism_core::scenario::{ExplicitRun, Scenario, ScriptedOp};
+use schism_core::shrink::{FaultNecessity, ShrinkResult};
 use schism_viewer::terminal_style::{Highlight, pluralize};
 use serde::{Serialize, Serializer};
 use serde_json::json;

@@ -3,7 +3,7 @@
 use super::report_trait::{Report, TextBuilder, simulator_suffix};
 use super::run_outcome::{format_fault_counters, format_message_counters};
 use crate::sweep_results::SweepSummary;
-use schism::history::text_escaping::escape_control_chars;
+use schism_core::history::text_escaping::escape_control_chars;
 use schism_viewer::terminal_style::{Highlight, pluralize};
 
 /// Returns one line per kind of result. Safety, liveness and availability are reported separately.

@@ -4,10 +4,10 @@ use super::comparison_rows::{MIN_DURATION_S, describe_two_writers, render_table}
 use super::report_trait::{Report, TextBuilder, simulator_suffix};
 use super::run_outcome::RunReport;
 use super::text_timeline::render_timeline;
-use schism::fault::schedule::Fault;
-use schism::report::violation_text::{MAX_CERTIFICATES_SHOWN, describe_system_difference, format_certificates};
-use schism::run::compare::resolved_role_targets;
-use schism::run::{CompletedRun, OperationDifference, RunOutcome, SystemComparison};
+use schism_core::fault::schedule::Fault;
+use schism_core::report::violation_text::{MAX_CERTIFICATES_SHOWN, describe_system_difference, format_certificates};
+use schism_core::run::compare::resolved_role_targets;
+use schism_core::run::{CompletedRun, OperationDifference, RunOutcome, SystemComparison};
 use schism_viewer::terminal_style::{Highlight, LINE_WIDTH, TerminalStyle, format_seconds, wrap_text};
 use serde::{Serialize, Serializer};
 use serde_json::json;
@@ -64,7 +64,7 @@ impl Report for ComparisonReport<'_> {
     /// Renders every outcome, followed by the comparison itself.
     fn to_json(&self) -> String {
         let outcomes = self.comparison.runs.iter().map(|run| RunReport(run).to_json() + "\n");
-        outcomes.collect::<String>() + &schism::report::json_lines::to_json_line(Self::KIND, self)
+        outcomes.collect::<String>() + &schism_core::report::json_lines::to_json_line(Self::KIND, self)
     }
 }
 
@@ -156,9 +156,9 @@ fn describe_faults(runs: &[CompletedRun]) -> Vec<String> {
 mod tests {
     use super::*;
     use crate::test_fixtures::{self, SPLIT_BRAIN};
-    use schism::run::compare::{compare, compare_runs};
-    use schism::run::{RunOptions, System};
-    use schism::scenario::Scenario;
+    use schism_core::run::compare::{compare, compare_runs};
+    use schism_core::run::{RunOptions, System};
+    use schism_core::scenario::Scenario;
     use snapbox::{assert_data_eq, file};
 
     fn text(comparison: &SystemComparison, verbose: bool) -> String {
@@ -181,7 +181,7 @@ mod tests {
     /// Returns the report for a variant of a short scenario that has two sites and two faults.
     fn small_text(systems: &[System], edit: impl FnOnce(&mut Scenario)) -> String {
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scenarios/small.toml");
-        let mut scenario = schism::scenario::load(path).unwrap().prefer_fast();
+        let mut scenario = schism_core::scenario::load(path).unwrap().prefer_fast();
         edit(&mut scenario);
         text(&compare(&scenario, systems, 0, &RunOptions::default()).unwrap(), false)
     }
@@ -230,7 +230,7 @@ mod tests {
     #[test]
     fn unmet_expectation_is_reported() {
         let mut run = test_fixtures::passing_run();
-        run.scenario.expect.get_mut("raft").unwrap().safety = schism::scenario::ExpectedSafety::SplitBrain;
+        run.scenario.expect.get_mut("raft").unwrap().safety = schism_core::scenario::ExpectedSafety::SplitBrain;
         let comparison = compare_runs(&run.scenario.clone(), vec![run]);
         assert!(!comparison.as_expected);
         let text = text(&comparison, false);

@@ -1,9 +1,9 @@
 //! An 80-column text timeline of a run, with faults at the top, one row per node, and violations marked.
 
-use schism::check::Certificate;
-use schism::check::leader_tenures::{LeaderTenure, tenures};
-use schism::run::CompletedRun;
-use schism::trace::{EventKind, HostId, KeyScope, Role};
+use schism_core::check::Certificate;
+use schism_core::check::leader_tenures::{LeaderTenure, tenures};
+use schism_core::run::CompletedRun;
+use schism_core::trace::{EventKind, HostId, KeyScope, Role};
 use schism_viewer::terminal_style::{Highlight, LINE_WIDTH, TerminalStyle};
 use std::collections::BTreeSet;
 
@@ -251,7 +251,7 @@ fn violation_row(run: &CompletedRun, scale: TimeScale, style: TerminalStyle) -> 
 mod tests {
     use super::*;
     use crate::test_fixtures;
-    use schism::trace::{Event, HostId};
+    use schism_core::trace::{Event, HostId};
 
     #[test]
     fn timeline_shows_roles_crashes_pauses_and_violations() {

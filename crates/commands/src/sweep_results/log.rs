@@ -5,10 +5,10 @@
 //! can only truncate the last line. [`ParsedLog::read`] reports the truncation and uses the other lines. Several logs
 //! of the same sweep are treated as one log, whether they are concatenated or read one by one.
 
-use schism::rng::seed_range::{SeedRange, SeedShard};
-use schism::run::{RunOutcome, SimulatorKind};
-use schism::scenario::SweepTolerance;
-use schism::trace::digest::Digest;
+use schism_core::rng::seed_range::{SeedRange, SeedShard};
+use schism_core::run::{RunOutcome, SimulatorKind};
+use schism_core::scenario::SweepTolerance;
+use schism_core::trace::digest::Digest;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, Read};
@@ -346,7 +346,7 @@ pub(super) fn test_header(first_seed: u64, seeds: u64) -> LogHeader {
     LogHeader {
         scenario: "split-brain".into(),
         argument: "split-brain".into(),
-        scenario_digest: schism::trace::digest::compute(&1),
+        scenario_digest: schism_core::trace::digest::compute(&1),
         system: "raft".into(),
         sim: SimulatorKind::Turmoil,
         tolerate: None,
@@ -363,8 +363,8 @@ pub(super) fn test_header(first_seed: u64, seeds: u64) -> LogHeader {
 mod tests {
     use super::*;
     use crate::test_fixtures::passing_outcome;
-    use schism::report::json_lines;
-    use schism::trace::digest;
+    use schism_core::report::json_lines;
+    use schism_core::trace::digest;
 
     fn log(header: &LogHeader, seeds: &[u64]) -> String {
         let lines = seeds.iter().map(|seed| json_lines::outcome_to_json_line(&passing_outcome(*seed)) + "\n");

@@ -4,7 +4,7 @@
 //! therefore be merged again, even with logs that it already contains.
 
 use super::log::{LogError, LogHeader, ParsedLog, ShardInfo};
-use schism::rng::seed_range::SeedShard;
+use schism_core::rng::seed_range::SeedShard;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::BufRead;
 use std::ops::Range;
@@ -139,9 +139,9 @@ mod tests {
     use super::*;
     use crate::sweep_results::log::{AbortReason, AbortedSeed, test_header};
     use crate::test_fixtures::passing_outcome;
-    use schism::report::json_lines;
-    use schism::run::RunOutcome;
-    use schism::trace::digest;
+    use schism_core::report::json_lines;
+    use schism_core::run::RunOutcome;
+    use schism_core::trace::digest;
 
     fn shard(index: u64, of: u64, total: u64) -> LogHeader {
         let part = ShardInfo { shard: SeedShard { index, of }, first_seed: 0, seeds: total };

@@ -1,9 +1,9 @@
 //! Aggregate statistics of a sweep.
 
 use super::log::{AbortReason, LogHeader};
-use schism::check::CheckName;
-use schism::run::{LivenessResult, RunCounters, RunOutcome, SimulatorKind, Verdict};
-use schism::scenario::{CoveragePoint, SweepTolerance};
+use schism_core::check::CheckName;
+use schism_core::run::{LivenessResult, RunCounters, RunOutcome, SimulatorKind, Verdict};
+use schism_core::scenario::{CoveragePoint, SweepTolerance};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! Tests of `schism check` and `schism export` with external history formats.
 
-use super::test_dir::TestDir;
+use super::test_dir::{TestDir, missing_fields};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use std::io::Write;
@@ -323,4 +323,17 @@ fn published_histories_script_detects_wrong_verdict() {
     let (code, stdout) = run_script(&dir);
     assert_eq!(code, Some(1));
     assert!(stdout.contains("good/stale.edn: exit code 1 instead of 0"), "{stdout}");
+}
+
+#[test]
+fn json_lines_have_documented_fields_and_summary_is_last() {
+    let dir = TestDir::new();
+    dir.write("one.jsonl", VALID);
+    for (files, kinds) in [("one.jsonl", &["check"][..]), ("one.jsonl one.jsonl", &["check", "check", "checks"])] {
+        let lines = dir.run(&format!("check {files} --format json")).lines();
+        assert_eq!(Vec::from_iter(lines.iter().map(|line| line["kind"].as_str().unwrap())), kinds);
+        for line in &lines {
+            assert_eq!((&line["schema"], missing_fields(line)), (&1.into(), Vec::new()), "{line}");
+        }
+    }
 }

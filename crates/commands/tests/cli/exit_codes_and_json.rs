@@ -27,9 +27,6 @@ fn json_lines_have_schema_and_documented_fields_and_summary_is_last() {
     assert_eq!(kinds(&format!("replay {recorded} --format json")), ["outcome", "replay"]);
     assert_eq!(kinds("shrink small.toml --system dual-primary --format json"), ["shrink"]);
     assert_eq!(kinds("replay target/schism --format json").pop().unwrap(), "replays");
-    dir.write("one.jsonl", "{\"key\":1,\"op\":\"get\",\"out\":7,\"start\":0,\"end\":9,\"status\":\"ok\"}\n");
-    assert_eq!(kinds("check one.jsonl --format json"), ["check"]);
-    assert_eq!(kinds("check one.jsonl one.jsonl --format json"), ["check", "check", "checks"]);
 }
 
 #[test]

@@ -16,7 +16,7 @@ mod test_dir;
 #[allow(dead_code, reason = "two test binaries share this module")]
 mod transcript;
 
-/// Returns the executable under test. These tests must use only what the launcher contains, or it would compile the rest.
+/// Returns the executable under test.
 fn program() -> &'static std::path::Path {
-    env!("CARGO_BIN_EXE_schism-launcher").as_ref()
+    schism_commands::launcher::complete_executable()
 }

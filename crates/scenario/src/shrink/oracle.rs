@@ -1,7 +1,7 @@
 //! The interface that the shrinker uses to test candidates.
 
 use crate::Scenario;
-use schism_check::Violation;
+use schism_check_core::Violation;
 use serde::{Deserialize, Serialize};
 
 /// A runner of shrink candidates. Called from multiple threads concurrently.
@@ -100,7 +100,7 @@ impl TrialResult {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism_check::{Certificate, CheckName};
+    use schism_check_core::{Certificate, CheckName};
 
     #[test]
     fn violations_are_grouped_by_check() {

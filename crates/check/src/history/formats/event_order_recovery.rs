@@ -10,7 +10,7 @@
 use super::FormatError;
 use super::edn_parser::Edn;
 use super::raw_history::EventType;
-use crate::cold_sort::ColdSort;
+use schism_check_core::cold_sort::ColdSort;
 
 /// The fields of an event that indicate its position in the history.
 #[derive(Debug, Clone, Default)]

@@ -2,7 +2,7 @@
 
 use crate::history::ColumnarHistory;
 use crate::history::columnar::{InternTable, InternedValue};
-use crate::sorted_map::SortedMap;
+use schism_check_core::sorted_map::SortedMap;
 use std::fmt;
 
 /// The value that a key holds before the first operation.

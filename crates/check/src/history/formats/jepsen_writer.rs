@@ -1,9 +1,9 @@
 //! Writer for Jepsen's EDN format. The `event_parser` module reads it.
 
-use crate::cold_sort::ColdSort;
 use crate::history::ColumnarHistory;
 use crate::history::columnar::{CompletionType, InternedValue, NEVER_NS, NemesisEvent, RegisterCall};
-use crate::sorted_map::SortedMap;
+use schism_check_core::cold_sort::ColdSort;
+use schism_check_core::sorted_map::SortedMap;
 use std::fmt::Write;
 
 /// Formats a history as Jepsen events with independent keys.

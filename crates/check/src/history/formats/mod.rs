@@ -21,8 +21,8 @@ mod register_conversion;
 
 use super::ColumnarHistory;
 use super::columnar::{InternTable, InternedValue, MAX_TIME_NS};
-use crate::cold_sort::ColdSort;
-use crate::sorted_map::SortedMap;
+use schism_check_core::cold_sort::ColdSort;
+use schism_check_core::sorted_map::SortedMap;
 use std::collections::BTreeMap;
 use std::fmt;
 

@@ -8,7 +8,7 @@ use super::edn_parser::Edn;
 use super::outcome_fields::{StateError, find_contradiction};
 use super::{FormatError, Interner, check_time};
 use crate::history::columnar::{CompletionType, InternedValue, NEVER_NS, NemesisEvent};
-use crate::sorted_map::{SortedMap, SortedSet};
+use schism_check_core::sorted_map::{SortedMap, SortedSet};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;

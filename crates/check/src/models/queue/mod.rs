@@ -9,8 +9,8 @@ use crate::history::columnar::CompletionType;
 use crate::history::formats::{Edn, FormatError, RawOperation};
 use crate::linearizability::SearchBudget;
 use crate::linearizability::sequential_model::{Invocation, Model, ModelVerdict};
-use crate::sorted_map::SortedSet;
 use fifo_checker::{QueueHistory, QueueOps};
+use schism_check_core::sorted_map::SortedSet;
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 

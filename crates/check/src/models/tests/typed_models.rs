@@ -99,7 +99,6 @@ fn log(records: &mut Vec<u64>, op: &LogOp) -> LogResponse {
 }
 
 #[test]
-#[ignore = "slow without optimization; .ci/run runs it"]
 fn built_in_models_detect_corrupted_histories() {
     let request: RequestFn<Register> =
         |value, _| value.map_or(kv::Op::Get { key: Key(0) }, |value| kv::Op::Put { key: Key(0), value });

@@ -72,7 +72,6 @@ fn log_of_two_tests_is_rejected() {
 }
 
 #[test]
-#[ignore = "slow without optimization; .ci/run runs it"]
 fn log_with_too_many_unclosed_brackets_is_rejected() {
     let log = logged(WRITE) + &"[\n".repeat(60) + &" ".repeat(2 << 20);
     assert!(parse_history(log.as_bytes(), None).unwrap_err().reason.contains("never closed"));

@@ -1,0 +1,577 @@
+//! Columnar (struct-of-arrays) histories, the input to the linearizability checker.
+//!
+//! One million operations take about 50 MB, with no allocation per operation. Keys and values that are not small
+//! integers are interned in [`InternTable`].
+//!
+//! External histories are also read into this form, so a row is more expressive than [`schism_trace::kv::Op`]. A row
+//! can also hold an append, a delete that reports whether the key existed, or a failed compare-and-set (cas) that does
+//! not report the value it found.
+
+use super::{History, OperationStatus};
+use schism_trace::kv::{Op, Response};
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::fmt;
+
+/// The completion time of an indeterminate operation, which may take effect at any later time.
+pub const NEVER_NS: u64 = u64::MAX;
+
+/// The maximum timestamp in a history, in nanoseconds (146 years). The limit leaves spare bits for breaking ties
+/// between equal timestamps.
+pub const MAX_TIME_NS: u64 = 1 << 62;
+
+/// The client ID of the synthetic writes that set initial values. See [`ColumnarHistory::add_initial_values`].
+pub(crate) const INITIAL_CLIENT: u32 = u32::MAX;
+
+/// A register operation together with its result.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum RegisterCall {
+    /// A read and its result, with `None` for an absent key. The value is meaningless if the outcome is indeterminate.
+    Get(Option<u64>),
+    /// A write.
+    Put(u64),
+    /// A delete that does not report whether the key existed.
+    Delete,
+    /// A delete that reports whether the key existed.
+    DeleteWithResult {
+        /// Whether the key held a value.
+        found: bool,
+    },
+    /// A cas that succeeded or whose outcome is indeterminate.
+    Cas {
+        /// The expected value, or `None` if the key was expected to be absent.
+        expected: Option<u64>,
+        /// The value written.
+        new: u64,
+    },
+    /// A cas that did not match and wrote nothing.
+    CasMismatch {
+        /// The expected value, which the key did not hold.
+        expected: Option<u64>,
+        /// The value that would have been written.
+        new: u64,
+        /// The actual value, if the store reported it. `Some(None)` means that the key was absent.
+        found: Option<Option<u64>>,
+    },
+    /// An append to a string value. The field is the interned ID of the appended string. An absent key counts as the
+    /// empty string.
+    Append(u64),
+}
+
+/// The completion type of an operation (Jepsen's `:type`), without its result.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum CompletionType {
+    /// The operation was acknowledged.
+    Ok,
+    /// The operation definitely did not take effect.
+    Fail,
+    /// The operation may take effect at any time after its invocation, or never.
+    Info,
+}
+
+/// One operation of a [`ColumnarHistory`], in unpacked form.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub struct OperationRow {
+    /// The operation ID. Unique within a history.
+    pub id: u32,
+    /// The client that invoked the operation.
+    pub client: u32,
+    /// The key that the operation accesses.
+    pub key: u32,
+    /// The request and its result.
+    pub call: RegisterCall,
+    /// The invocation time, in nanoseconds.
+    pub start_ns: u64,
+    /// The completion time in nanoseconds, or [`NEVER_NS`] if the outcome is indeterminate.
+    pub end_ns: u64,
+    /// The completion type.
+    pub completion: CompletionType,
+}
+
+/// The discriminant of a [`RegisterCall`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[repr(u8)]
+enum CallKind {
+    Get,
+    Put,
+    Delete,
+    DeleteWithResult,
+    Cas,
+    CasMismatch,
+    Append,
+}
+
+/// Bit flags that describe an operation's precondition and its effect on the register. The checking algorithms use only
+/// these flags.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) struct EffectFlags(u8);
+
+impl EffectFlags {
+    const OBSERVES: u8 = 1;
+    const OBSERVES_ABSENT: u8 = 2;
+    const NEGATED: u8 = 4;
+    const WRITES: u8 = 8;
+    const WRITES_ABSENT: u8 = 16;
+    const OPTIONAL: u8 = 32;
+    const FAILED: u8 = 64;
+    const SPECIAL: u8 = 128;
+
+    fn has(self, bit: u8) -> bool {
+        self.0 & bit != 0
+    }
+    /// Returns `true` if the operation observed the key's state, which is either the value in the `observed` column or
+    /// the absence of the key.
+    pub(crate) fn observes(self) -> bool {
+        self.has(Self::OBSERVES)
+    }
+    /// Returns `true` if the operation found the key absent. If [`EffectFlags::is_negated`] holds, `true` means instead
+    /// that the key was not absent.
+    pub(crate) fn observes_absent(self) -> bool {
+        self.has(Self::OBSERVES_ABSENT)
+    }
+    /// Returns `true` if the operation only excludes a state.
+    pub(crate) fn is_negated(self) -> bool {
+        self.has(Self::NEGATED)
+    }
+    /// Returns `true` if the operation either writes the value in the `written` column or deletes the key.
+    pub(crate) fn writes(self) -> bool {
+        self.has(Self::WRITES)
+    }
+    /// Returns `true` if the operation writes absence.
+    pub(crate) fn writes_absent(self) -> bool {
+        self.has(Self::WRITES_ABSENT)
+    }
+    /// Returns `true` if the operation may not have taken effect.
+    pub(crate) fn is_optional(self) -> bool {
+        self.has(Self::OPTIONAL)
+    }
+    /// Returns the same flags, marked as optional.
+    pub(crate) fn as_optional(self) -> EffectFlags {
+        EffectFlags(self.0 | Self::OPTIONAL)
+    }
+    /// Returns the flags of an unconditional write of the state that this operation observed.
+    pub(crate) fn as_write_of_observed(self) -> EffectFlags {
+        let absent = if self.observes_absent() { Self::WRITES_ABSENT } else { 0 };
+        EffectFlags(Self::WRITES | absent | self.0 & Self::OPTIONAL)
+    }
+    /// Returns the flags of a put that is optional if this operation is.
+    pub(crate) fn as_put(self) -> EffectFlags {
+        EffectFlags(Self::WRITES | self.0 & Self::OPTIONAL)
+    }
+    /// Returns the flags of a cas that took effect.
+    pub(crate) fn acknowledged_cas(expects_absence: bool) -> EffectFlags {
+        EffectFlags(Self::OBSERVES | Self::WRITES | if expects_absence { Self::OBSERVES_ABSENT } else { 0 })
+    }
+    /// Returns `true` if the operation definitely did not take effect.
+    pub(crate) fn is_failed(self) -> bool {
+        self.has(Self::FAILED)
+    }
+    /// Returns `true` if the operation is an append or has an impossible result. A result is impossible if a cas failed
+    /// even though it found its expected value.
+    pub(crate) fn is_special(self) -> bool {
+        self.has(Self::SPECIAL)
+    }
+}
+
+/// A nemesis action, shown on timelines.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NemesisEvent {
+    /// The start time, in nanoseconds.
+    pub at_ns: u64,
+    /// The name of the action.
+    pub name: String,
+}
+
+/// Interning tables for keys, clients and values that are not small integers.
+///
+/// Strings and numbers are always distinct: `"5"` and `5` are different values.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct InternTable {
+    /// Interned values.
+    pub values: BTreeMap<u64, InternedValue>,
+    /// Interned keys.
+    pub keys: BTreeMap<u32, InternedValue>,
+    /// Interned client names.
+    pub clients: BTreeMap<u32, InternedValue>,
+}
+
+/// An interned key, client name or value.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum InternedValue {
+    /// A string.
+    Text(String),
+    /// Any other value in its source form, such as a negative or large number, `true`, a keyword or a list.
+    Other(String),
+}
+
+impl InternedValue {
+    /// Returns the string, or the source form of any other value.
+    #[doc(hidden)]
+    pub fn as_str(&self) -> &str {
+        match self {
+            InternedValue::Text(text) | InternedValue::Other(text) => text,
+        }
+    }
+}
+
+impl fmt::Display for InternedValue {
+    /// Quotes strings that could be mistaken for another value.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            InternedValue::Text(text) => {
+                let is_plain = text.starts_with(|first: char| first.is_alphabetic() || first == '_');
+                let is_key_number =
+                    text.strip_prefix('k').is_some_and(|rest| rest.starts_with(|first: char| first.is_ascii_digit()));
+                let is_keyword = matches!(text.as_str(), "true" | "false" | "nil" | "null" | "absent" | "absence");
+                match is_plain
+                    && !is_key_number
+                    && !is_keyword
+                    && !text.contains(['"', '\\'])
+                    && !text.contains(char::is_control)
+                {
+                    true => f.write_str(text),
+                    false => write!(f, "{}", serde_json::Value::from(text.as_str())),
+                }
+            }
+            InternedValue::Other(spelling) => f.write_str(spelling),
+        }
+    }
+}
+
+impl InternTable {
+    /// The first ID of an interned value. Smaller numbers represent themselves.
+    pub const FIRST_ID: u64 = 1 << 63;
+
+    /// Interns a value and returns its ID. This takes linear time, so parsers use their own lookup table instead.
+    #[doc(hidden)]
+    pub fn intern_value(&mut self, label: InternedValue) -> u64 {
+        if let Some((number, _)) = self.values.iter().find(|(_, known)| **known == label) {
+            return *number;
+        }
+        let number = InternTable::FIRST_ID + self.values.len() as u64;
+        self.values.insert(number, label);
+        number
+    }
+
+    /// Returns the unquoted text of a value.
+    pub(crate) fn raw_text(&self, value: u64) -> Cow<'_, str> {
+        self.values.get(&value).map_or_else(|| value.to_string().into(), |label| label.as_str().into())
+    }
+
+    /// Parses `text` if it is the canonical decimal form of a number below [`InternTable::FIRST_ID`].
+    #[doc(hidden)]
+    pub fn parse_number(text: &str) -> Option<u64> {
+        let is_canonical = text == "0" || text.starts_with(|first: char| matches!(first, '1'..='9'));
+        text.parse().ok().filter(|number| is_canonical && *number < InternTable::FIRST_ID)
+    }
+}
+
+/// A register history stored as parallel arrays, in order of invocation.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct ColumnarHistory {
+    #[doc(hidden)]
+    pub ids: Vec<u32>,
+    #[doc(hidden)]
+    pub clients: Vec<u32>,
+    #[doc(hidden)]
+    pub keys: Vec<u32>,
+    kinds: Vec<CallKind>,
+    pub(crate) effects: Vec<EffectFlags>,
+    /// The observed values. Valid if [`EffectFlags::observes`] and not [`EffectFlags::observes_absent`].
+    pub(crate) observed: Vec<u64>,
+    /// The written values. Valid if [`EffectFlags::writes`] and not [`EffectFlags::writes_absent`].
+    #[doc(hidden)]
+    pub written: Vec<u64>,
+    /// The invocation times, in nanoseconds.
+    #[doc(hidden)]
+    pub starts: Vec<u64>,
+    /// The completion times in nanoseconds, or [`NEVER_NS`] for indeterminate operations.
+    #[doc(hidden)]
+    pub ends: Vec<u64>,
+    /// The arguments of failed cas operations as `(row, expected, new)`, sorted by row.
+    mismatches: Vec<(u32, Option<u64>, u64)>,
+    /// The interned keys, clients and values.
+    pub interned: InternTable,
+    /// The nemesis actions, in chronological order.
+    pub nemesis_events: Vec<NemesisEvent>,
+}
+
+impl ColumnarHistory {
+    /// Creates an empty history with capacity for the given number of operations.
+    pub fn with_capacity(operations: usize) -> Self {
+        ColumnarHistory {
+            ids: Vec::with_capacity(operations),
+            clients: Vec::with_capacity(operations),
+            keys: Vec::with_capacity(operations),
+            kinds: Vec::with_capacity(operations),
+            effects: Vec::with_capacity(operations),
+            observed: Vec::with_capacity(operations),
+            written: Vec::with_capacity(operations),
+            starts: Vec::with_capacity(operations),
+            ends: Vec::with_capacity(operations),
+            ..ColumnarHistory::default()
+        }
+    }
+
+    /// Returns the number of operations, including failed ones.
+    pub fn len(&self) -> usize {
+        self.ids.len()
+    }
+
+    /// Returns `true` if the history has no operations.
+    pub fn is_empty(&self) -> bool {
+        self.ids.is_empty()
+    }
+
+    /// Appends an operation.
+    ///
+    /// A completion time before the invocation time is clamped to the invocation time. The file parsers reject such
+    /// input instead.
+    pub fn push(&mut self, row: OperationRow) {
+        let absent = |value: Option<u64>, bit: u8| if value.is_none() { bit } else { 0 };
+        let (kind, mut effect, observed, written) = match row.call {
+            // An unacknowledged read has no result, regardless of the row's contents.
+            RegisterCall::Get(_) if row.completion != CompletionType::Ok => {
+                (CallKind::Get, EffectFlags::OBSERVES | EffectFlags::OBSERVES_ABSENT, 0, 0)
+            }
+            RegisterCall::Get(out) => {
+                (CallKind::Get, EffectFlags::OBSERVES | absent(out, EffectFlags::OBSERVES_ABSENT), out.unwrap_or(0), 0)
+            }
+            RegisterCall::Put(value) => (CallKind::Put, EffectFlags::WRITES, 0, value),
+            RegisterCall::Delete => (CallKind::Delete, EffectFlags::WRITES | EffectFlags::WRITES_ABSENT, 0, 0),
+            RegisterCall::DeleteWithResult { found: true } => {
+                let seen = EffectFlags::OBSERVES | EffectFlags::OBSERVES_ABSENT | EffectFlags::NEGATED;
+                (CallKind::DeleteWithResult, seen | EffectFlags::WRITES | EffectFlags::WRITES_ABSENT, 0, 0)
+            }
+            RegisterCall::DeleteWithResult { found: false } => {
+                (CallKind::DeleteWithResult, EffectFlags::OBSERVES | EffectFlags::OBSERVES_ABSENT, 0, 0)
+            }
+            RegisterCall::Cas { expected, new } => {
+                let seen = EffectFlags::OBSERVES | absent(expected, EffectFlags::OBSERVES_ABSENT);
+                (CallKind::Cas, seen | EffectFlags::WRITES, expected.unwrap_or(0), new)
+            }
+            RegisterCall::CasMismatch { expected, new, found } => {
+                self.mismatches.push((self.len() as u32, expected, new));
+                let seen = found.unwrap_or(expected);
+                let mut effect = EffectFlags::OBSERVES | absent(seen, EffectFlags::OBSERVES_ABSENT);
+                if found.is_none() {
+                    effect |= EffectFlags::NEGATED;
+                } else if found == Some(expected) {
+                    effect |= EffectFlags::SPECIAL;
+                }
+                (CallKind::CasMismatch, effect, seen.unwrap_or(0), new)
+            }
+            RegisterCall::Append(text) => (CallKind::Append, EffectFlags::WRITES | EffectFlags::SPECIAL, 0, text),
+        };
+        effect |= match row.completion {
+            CompletionType::Ok => 0,
+            CompletionType::Fail => EffectFlags::FAILED,
+            CompletionType::Info => EffectFlags::OPTIONAL,
+        };
+        self.ids.push(row.id);
+        self.clients.push(row.client);
+        self.keys.push(row.key);
+        self.kinds.push(kind);
+        self.effects.push(EffectFlags(effect));
+        self.observed.push(observed);
+        self.written.push(written);
+        let start = row.start_ns.min(MAX_TIME_NS);
+        self.starts.push(start);
+        self.ends.push(match row.completion {
+            CompletionType::Info => NEVER_NS,
+            CompletionType::Ok | CompletionType::Fail => row.end_ns.clamp(start, MAX_TIME_NS),
+        });
+    }
+
+    /// Returns the operation at `index`.
+    ///
+    /// # Panics
+    /// Panics if `index` is out of bounds.
+    pub fn row(&self, index: usize) -> OperationRow {
+        let effect = self.effects[index];
+        let observed = (!effect.observes_absent()).then_some(self.observed[index]);
+        let written = self.written[index];
+        let call = match self.kinds[index] {
+            CallKind::Get => RegisterCall::Get(observed),
+            CallKind::Put => RegisterCall::Put(written),
+            CallKind::Delete => RegisterCall::Delete,
+            CallKind::DeleteWithResult => RegisterCall::DeleteWithResult { found: effect.is_negated() },
+            CallKind::Cas => RegisterCall::Cas { expected: observed, new: written },
+            CallKind::CasMismatch => {
+                let at = self.mismatches.binary_search_by_key(&(index as u32), |entry| entry.0);
+                let (_, expected, new) = self.mismatches[at.expect("`push` should record every mismatch")];
+                RegisterCall::CasMismatch { expected, new, found: (!effect.is_negated()).then_some(observed) }
+            }
+            CallKind::Append => RegisterCall::Append(written),
+        };
+        let completion = match (effect.is_failed(), effect.is_optional()) {
+            (true, _) => CompletionType::Fail,
+            (_, true) => CompletionType::Info,
+            _ => CompletionType::Ok,
+        };
+        OperationRow {
+            id: self.ids[index],
+            client: self.clients[index],
+            key: self.keys[index],
+            call,
+            start_ns: self.starts[index],
+            end_ns: self.ends[index],
+            completion,
+        }
+    }
+
+    /// Returns an iterator over the operations, in order.
+    pub fn rows(&self) -> impl Iterator<Item = OperationRow> + '_ {
+        (0..self.len()).map(|index| self.row(index))
+    }
+
+    /// Returns the index of the operation with the given ID. Takes linear time unless IDs equal row indices.
+    pub fn index_of(&self, id: u32) -> Option<usize> {
+        if self.ids.get(id as usize) == Some(&id) {
+            return Some(id as usize);
+        }
+        self.ids.iter().position(|other| *other == id)
+    }
+
+    /// Sets the initial values of keys. Each value is added as an acknowledged write by [`INITIAL_CLIENT`] that
+    /// completes before the first operation starts.
+    ///
+    /// A history that starts at time 0 is shifted by one nanosecond to make room.
+    #[doc(hidden)]
+    pub fn add_initial_values(&mut self, initial: &[(u32, u64)]) {
+        if !initial.is_empty() && self.starts.contains(&0) {
+            let later = |ns: &mut u64| *ns = if *ns == NEVER_NS { NEVER_NS } else { (*ns + 1).min(MAX_TIME_NS) };
+            let nemesis_times = self.nemesis_events.iter_mut().map(|event| &mut event.at_ns);
+            self.starts.iter_mut().chain(&mut self.ends).chain(nemesis_times).for_each(later);
+        }
+        // If IDs equal row indices, the new IDs do too.
+        let mut id = self.ids.iter().max().map_or(0, |max| max.saturating_add(1));
+        for (key, value) in initial {
+            let call = RegisterCall::Put(*value);
+            self.push(OperationRow {
+                id,
+                client: INITIAL_CLIENT,
+                key: *key,
+                call,
+                start_ns: 0,
+                end_ns: 0,
+                completion: CompletionType::Ok,
+            });
+            id = id.saturating_add(1);
+        }
+    }
+
+    /// Formats a value as its interned text or its number. Distinct values have distinct output.
+    #[doc(hidden)]
+    pub fn format_value(&self, value: u64) -> String {
+        self.interned.values.get(&value).map_or_else(|| value.to_string(), InternedValue::to_string)
+    }
+
+    /// Formats a client, for example `client 3` or `client alice`.
+    #[doc(hidden)]
+    pub fn format_client(&self, client: u32) -> String {
+        let name = self.interned.clients.get(&client);
+        name.map_or_else(|| format!("client {client}"), |label| format!("client {label}"))
+    }
+
+    /// Formats a key as its interned text, or as `k7` for key 7. Distinct keys have distinct output.
+    pub fn format_key(&self, key: u32) -> String {
+        self.interned.keys.get(&key).map_or_else(|| format!("k{key}"), InternedValue::to_string)
+    }
+}
+
+impl From<&History> for ColumnarHistory {
+    fn from(history: &History) -> Self {
+        let mut columns = ColumnarHistory::with_capacity(history.operations.len());
+        for operation in &history.operations {
+            columns.push(OperationRow {
+                id: operation.id,
+                client: operation.client,
+                key: operation.key().0,
+                call: to_call(operation.op, operation.outcome()),
+                start_ns: operation.start_ns,
+                end_ns: operation.end_ns,
+                completion: match operation.status {
+                    OperationStatus::Ok { .. } => CompletionType::Ok,
+                    OperationStatus::Fail => CompletionType::Fail,
+                    OperationStatus::Info => CompletionType::Info,
+                },
+            });
+        }
+        columns
+    }
+}
+
+impl FromIterator<OperationRow> for ColumnarHistory {
+    fn from_iter<I: IntoIterator<Item = OperationRow>>(rows: I) -> Self {
+        let mut columns = ColumnarHistory::default();
+        rows.into_iter().for_each(|row| columns.push(row));
+        columns
+    }
+}
+
+fn to_call(op: Op, outcome: Option<Response>) -> RegisterCall {
+    match (op, outcome) {
+        (Op::Get { .. }, Some(Response::Value(value))) => RegisterCall::Get(value),
+        (Op::Get { .. }, _) | (Op::Cas { expected: None, .. }, Some(Response::Value(None))) => RegisterCall::Get(None),
+        (Op::Put { value, .. }, _) => RegisterCall::Put(value),
+        (Op::Delete { .. }, _) => RegisterCall::Delete,
+        (Op::Cas { expected, new, .. }, Some(Response::Mismatch { found })) => {
+            RegisterCall::CasMismatch { expected, new, found: Some(found) }
+        }
+        (Op::Cas { expected, new, .. }, Some(Response::Unmatched)) => {
+            RegisterCall::CasMismatch { expected, new, found: None }
+        }
+        (Op::Cas { expected, new, .. }, _) => RegisterCall::Cas { expected, new },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rows_round_trip_through_columns() {
+        let calls = [
+            RegisterCall::Get(None),
+            RegisterCall::Get(Some(4)),
+            RegisterCall::Put(9),
+            RegisterCall::Delete,
+            RegisterCall::DeleteWithResult { found: true },
+            RegisterCall::DeleteWithResult { found: false },
+            RegisterCall::Cas { expected: None, new: 3 },
+            RegisterCall::Cas { expected: Some(0), new: 3 },
+            RegisterCall::CasMismatch { expected: Some(1), new: 2, found: None },
+            RegisterCall::CasMismatch { expected: None, new: 2, found: Some(Some(5)) },
+            RegisterCall::CasMismatch { expected: Some(1), new: 2, found: Some(None) },
+            RegisterCall::Append(7),
+        ];
+        let rows: Vec<OperationRow> = calls
+            .iter()
+            .enumerate()
+            .flat_map(|(index, call)| {
+                [(CompletionType::Ok, 9), (CompletionType::Fail, 9), (CompletionType::Info, NEVER_NS)].map(
+                    |(completion, end_ns)| OperationRow {
+                        id: index as u32,
+                        client: 1,
+                        key: 2,
+                        call: *call,
+                        start_ns: 3,
+                        end_ns,
+                        completion,
+                    },
+                )
+            })
+            .collect();
+        let columns: ColumnarHistory = rows.iter().copied().collect();
+        let normalized = |row: &OperationRow| match row.call {
+            RegisterCall::Get(_) if row.completion != CompletionType::Ok => {
+                OperationRow { call: RegisterCall::Get(None), ..*row }
+            }
+            _ => *row,
+        };
+        for (at, row) in rows.iter().enumerate() {
+            assert_eq!(columns.row(at), normalized(row));
+        }
+    }
+}

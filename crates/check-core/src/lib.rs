@@ -1,0 +1,198 @@
+//! The checkers that every simulated run needs: histories, linearizability, and the checks of a trace.
+//!
+//! Use the `schism-check` crate, which re-exports them and adds file formats, models and transactions.
+
+#[doc(hidden)]
+pub mod cold_sort;
+pub mod history;
+pub mod linearizability;
+#[doc(hidden)]
+pub mod sorted_map;
+
+// Checks of a simulated run, one property per file. They read the trace, so they are useful only to the testbed.
+#[doc(hidden)]
+pub mod follower_catch_up;
+mod happened_before;
+#[doc(hidden)]
+pub mod leader_tenures;
+#[doc(hidden)]
+pub mod lease_exclusivity;
+#[doc(hidden)]
+pub mod liveness_after_faults;
+#[doc(hidden)]
+pub mod lost_write;
+#[doc(hidden)]
+pub mod majority_availability;
+#[doc(hidden)]
+pub mod majority_durability;
+#[doc(hidden)]
+pub mod one_leader_per_term;
+#[doc(hidden)]
+pub mod raft;
+#[doc(hidden)]
+pub mod replica_convergence;
+#[doc(hidden)]
+pub mod split_brain;
+
+pub use linearizability::SearchBudget;
+pub use linearizability::sequential_model::{Invocation, Model, ModelVerdict, OperationTimes, ViolationEvidence};
+
+use schism_trace::{Event, EventKind, HostId, MessageId, Trace};
+use serde::{Deserialize, Serialize};
+
+/// A violation of a checked property, with its evidence.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Violation {
+    /// The check that detected the violation.
+    pub check: CheckName,
+    /// The evidence for the violation.
+    pub certificate: Certificate,
+}
+
+impl Violation {
+    /// Creates a violation that occurred at the time of `event`.
+    fn from_event(check: CheckName, event: &Event, nodes: &[HostId], terms: &[u64], explanation: String) -> Violation {
+        let (nodes, terms, at_ns) = (nodes.to_vec(), terms.to_vec(), Some(event.t_ns));
+        Violation { check, certificate: Certificate { explanation, nodes, terms, at_ns, ..Certificate::default() } }
+    }
+}
+
+/// Evidence for a violation, sufficient to verify it manually.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct Certificate {
+    /// A one-sentence explanation of the violation.
+    pub explanation: String,
+    /// The IDs of the operations involved.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub operations: Vec<u32>,
+    /// The nodes involved.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub nodes: Vec<HostId>,
+    /// The terms or epochs in which the nodes acted, in the order of `nodes`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub terms: Vec<u64>,
+    /// The messages involved.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub messages: Vec<MessageId>,
+    /// The start of the violation in simulated nanoseconds, if it spans an interval. The interval ends at `at_ns`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub since_ns: Option<u64>,
+    /// The time at which the violation became certain, in simulated nanoseconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub at_ns: Option<u64>,
+    /// Whether the violation is only latent. A latent violation did not occur, but would have if a node had lost power
+    /// at that time.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_latent: bool,
+}
+
+/// Returns the cluster members at `instant_ns`, according to the latest configuration seen in any log. Returns all
+/// nodes if no configuration was recorded.
+fn members_at(trace: &Trace, instant_ns: u64) -> impl Iterator<Item = HostId> {
+    let configurations = trace.events.iter().take_while(|event| event.t_ns <= instant_ns).filter_map(|event| {
+        let EventKind::Members { at, voters, joint, learners } = event.kind else { return None };
+        Some((at, voters.union(joint).union(learners)))
+    });
+    let newest = configurations.max_by_key(|(at, _)| *at);
+    trace.node_ids().filter(move |node| newest.is_none_or(|(_, members)| members.contains(*node)))
+}
+
+/// The name of a check, as it appears in JSON output.
+#[derive(
+    Debug,
+    Clone,
+    Copy,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    Serialize,
+    Deserialize,
+    strum::IntoStaticStr,
+    strum::VariantNames,
+)]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+#[non_exhaustive]
+pub enum CheckName {
+    /// The history is linearizable.
+    Linearizability,
+    /// No acknowledged write is provably lost.
+    LostWrite,
+    /// No two nodes acknowledge conflicting operations while both act as leader.
+    SplitBrain,
+    /// Within a bounded time after the last fault, every client is served and the replicas converge.
+    Liveness,
+    /// All replicas hold the same state at the end of the run.
+    Convergence,
+    /// There is at most one leader per leader ID, and leaders are elected in order (Raft paper, section 5.2).
+    ElectionSafety,
+    /// Logs that contain an entry with the same index and leader are identical up to that entry (Raft paper, section
+    /// 5.3).
+    LogMatching,
+    /// A committed entry is in the log of every later leader (Raft paper, section 5.4).
+    LeaderCompleteness,
+    /// No two nodes apply different entries at the same index (Raft paper, section 5.4.3).
+    StateMachineSafety,
+    /// A committed entry never changes.
+    CommittedImmutable,
+    /// A node's vote, commit index and applied index never decrease.
+    Monotonic,
+    /// A committed entry is durable on a majority (Raft paper, sections 5.3 and 6).
+    CommitQuorum,
+    /// A node's log survives a restart unchanged (Raft paper, figure 2).
+    LogDurability,
+    /// A command takes effect exactly once, through the same entry on every node (Raft dissertation, section 6.3).
+    ExactlyOnce,
+    /// A leader serves a read from a state that includes every write acknowledged before the read arrived (Raft
+    /// dissertation, section 6.4).
+    ReadIndex,
+    /// A node does not grant a lease while another node still holds a lease from it (Gray and Cheriton, 1989).
+    LeaseExclusivity,
+    /// Any two states built from the same log prefix are equal, whether they are in a snapshot, on disk or in memory
+    /// (Raft paper, sections 2 and 7).
+    SnapshotAgreement,
+    /// No process panics.
+    Panic,
+    /// A service other than the built-in key-value store conforms to its model.
+    Service,
+    /// Transactions satisfy the isolation level that the store promises.
+    Transactions,
+    /// In an idle cluster, every member applies all committed entries within a bounded time.
+    CatchUp,
+    /// A node's storage returns the data that was written to it (Raft paper, figure 2 and section 7).
+    StorageContract,
+    /// In a leaderless system, every version returned to a client is durable on a majority (Attiya, Bar-Noy and Dolev,
+    /// 1995).
+    VersionQuorum,
+    /// While faults are active, a fully connected majority serves its clients within a bounded time.
+    ConnectedMajority,
+    /// The test's own assertions hold.
+    Assertion,
+    /// An external program reports its Raft state if required, and that state accounts for the acknowledged writes.
+    ReportedState,
+}
+
+/// Formats simulated nanoseconds as seconds, for example `1.250 s`.
+#[doc(hidden)]
+pub fn format_seconds(t_ns: u64) -> String {
+    format!("{:.3} s", t_ns as f64 / 1e9)
+}
+
+impl CheckName {
+    /// Returns the name used in files and JSON.
+    pub fn name(self) -> &'static str {
+        self.into()
+    }
+
+    /// Returns `true` if this is a safety check, meaning that no later event can undo a violation.
+    pub fn is_safety(self) -> bool {
+        !self.is_liveness() && self != CheckName::ConnectedMajority
+    }
+
+    /// Returns `true` if this is a check that the system recovers after all faults have ended.
+    pub fn is_liveness(self) -> bool {
+        matches!(self, CheckName::Liveness | CheckName::Convergence | CheckName::CatchUp)
+    }
+}

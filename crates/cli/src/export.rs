@@ -1,0 +1,128 @@
+//! `schism export`: converts a history for use with another checker, or a run for use with a trace viewer.
+
+use super::history_input::{HistoryInputArgs, history_error, input_path};
+use clap::{Args, ValueEnum};
+use schism::history::ColumnarHistory;
+use schism::history::formats::{self, FormatError, HistoryFileContents};
+use schism::report::atomic_file::write_atomic;
+use schism::run::System;
+use schism::run::{CompletedRun, RunOptions, create_target, run};
+use schism_commands::Terminal;
+use schism_commands::help::with_system_names;
+use schism_commands::overwrite_guard::{ensure_no_overwrite, scenario_inputs};
+use schism_commands::report::perfetto_export::to_perfetto;
+use schism_commands::report::shiviz_export::to_shiviz;
+use schism_commands::{CliError, CommandStatus};
+use schism_commands::{ParameterArgs, SeedArg, SimArg, SystemArg, load_scenario, parse_system};
+use std::path::PathBuf;
+
+/// Arguments of `schism export`.
+#[derive(Args)]
+pub(crate) struct ExportArgs {
+    /// History file to convert or, with --system, scenario to run.
+    source: String,
+    /// Output format.
+    #[arg(long, value_enum)]
+    to: ExportFormat,
+    #[arg(help = with_system_names("Run the scenario with this system and export the result; a recording has its own"))]
+    #[arg(long, value_parser = parse_system, conflicts_with_all = ["input_format", "input_limit"])]
+    system: Option<System>,
+    #[command(flatten)]
+    parameters: ParameterArgs,
+    #[command(flatten)]
+    seed: SeedArg,
+    #[command(flatten)]
+    sim: SimArg,
+    #[command(flatten)]
+    input: HistoryInputArgs,
+    /// Write to this file [default: standard output].
+    #[arg(long, value_name = "FILE")]
+    out: Option<PathBuf>,
+}
+
+/// An export format.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum ExportFormat {
+    /// Jepsen's EDN events with independent keys.
+    Jepsen,
+    /// Porcupine's operations as JSON.
+    Porcupine,
+    /// JSON lines, as read by `schism check`.
+    Json,
+    /// The entire run as a Chrome trace, for ui.perfetto.dev; requires --system.
+    Perfetto,
+    /// The entire run as a log with vector clocks, for ShiViz; requires --system.
+    Shiviz,
+}
+
+impl ExportFormat {
+    /// Returns `true` if the format holds only the client history, not the entire run.
+    fn is_history(self) -> bool {
+        matches!(self, ExportFormat::Jepsen | ExportFormat::Porcupine | ExportFormat::Json)
+    }
+}
+
+impl ExportArgs {
+    /// Writes the history or run in the requested format.
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
+        let system_arg = SystemArg { system: self.system, parameters: self.parameters.clone() };
+        let scenario = match system_arg.selected()? {
+            Some(_) => Some(load_scenario(&self.source)?),
+            None if self.source.ends_with(".toml") => {
+                Some(load_scenario(&self.source)?).filter(|scenario| scenario.explicit.is_some())
+            }
+            None => None,
+        };
+        let outputs = [("--out", &self.out)];
+        ensure_no_overwrite([input_path(&self.source)], &outputs)?;
+        let simulated = scenario.map(|scenario| {
+            let (system, seed) = (system_arg.resolve(&scenario)?, self.seed.resolve(&scenario));
+            ensure_no_overwrite(scenario_inputs(&self.source, &scenario, &[system]), &outputs)?;
+            let scenario = self.sim.apply(scenario, &[system])?;
+            // For systems other than key-value stores, the recorded reads and writes are only placeholders for the
+            // actual operations.
+            if self.to.is_history() && create_target(&scenario, system, seed).checker.is_some() {
+                return Err(CliError::Usage(format!(
+                    "{system} is not a key-value store, so its history cannot be exported; use `run` to check \
+                     it, or --to perfetto or --to shiviz to export the entire run"
+                )));
+            }
+            Ok::<_, CliError>(run(&scenario, system, seed, &RunOptions::default())?)
+        });
+        let simulated = simulated.transpose()?;
+        let columns = || match &simulated {
+            Some(run) => Ok(ColumnarHistory::from(&run.history)),
+            // The history is only converted, not checked.
+            None => match self.input.read(&self.source, terminal)? {
+                HistoryFileContents::Register(columns) => Ok(columns),
+                HistoryFileContents::Events(history) => {
+                    history.into_register(true).map_err(|FormatError { line, reason }| {
+                        let reason = format!("{reason}; only register histories can be converted");
+                        history_error(&self.source, FormatError { line, reason })
+                    })
+                }
+            },
+        };
+        let export_run = |format: fn(&CompletedRun) -> String| {
+            let run = simulated.as_ref();
+            run.map(format).ok_or_else(|| {
+                CliError::Usage(
+                    "this format requires a simulated run, not a history; pass a recording, or a scenario and --system"
+                        .into(),
+                )
+            })
+        };
+        let text = match self.to {
+            ExportFormat::Jepsen => formats::write_jepsen(&columns()?),
+            ExportFormat::Porcupine => formats::write_porcupine(&columns()?),
+            ExportFormat::Json => formats::write_json(&columns()?),
+            ExportFormat::Perfetto => export_run(to_perfetto)?,
+            ExportFormat::Shiviz => export_run(|run| to_shiviz(&run.trace))?,
+        };
+        match &self.out {
+            Some(path) => write_atomic(path, text)?,
+            None => terminal.print(&text)?,
+        }
+        Ok(CommandStatus::Expected)
+    }
+}

@@ -1,0 +1,43 @@
+//! A client that probes for stale reads. It runs on the same host as a node, and reads while that node is the leader.
+//!
+//! A leader may serve stale reads at the start of its term or after it has been deposed, but only a client that reads
+//! at that time can observe them. Regular clients may be partitioned from the leader or use another node. The probe
+//! reads as soon as its node becomes leader, and then backs off exponentially. Its reads are not part of the history.
+//! Instead, `crates/check-core/src/raft/read_index.rs` detects stale reads from the trace.
+
+use crate::host::Host;
+use crate::kv::{Command, Key, Op, RequestId};
+use crate::systems::client_protocol::ClientRequest;
+use crate::trace::postcard_encoding::encode;
+use crate::trace::{EventKind, MessageKind};
+use std::time::Duration;
+
+/// The initial interval between reads, and the interval at which leadership is polled.
+const MIN_INTERVAL: Duration = Duration::from_millis(10);
+/// The first session ID for probes. It is larger than those of all other clients.
+const FIRST_SESSION: u64 = 1 << 32;
+
+/// Reads each key in turn from the node on `host` until `until_ns`. The interval between reads doubles each time, up to
+/// `max_interval`.
+pub(crate) async fn run(host: Host, keys: u32, max_interval: Duration, until_ns: u64) {
+    let recorder = host.sim_state().recorder();
+    // Use a new session after each restart.
+    let session = FIRST_SESSION + (u64::from(host.id().0) << 40) + host.now_ns() / 1_000_000;
+    let (mut sequence, mut interval) = (0, MIN_INTERVAL);
+    while host.now_ns() < until_ns {
+        host.sleep(interval).await;
+        if !recorder.is_leader(host.id()) {
+            interval = MIN_INTERVAL;
+            continue;
+        }
+        sequence += 1;
+        let (request_id, key) = (RequestId { session, sequence }, Key(sequence as u32 % keys.max(1)));
+        host.record(EventKind::LocalRead { request_id, key });
+        let request = ClientRequest { command: Command { request_id, op: Op::Get { key } } };
+        let payload = encode(&request);
+        // The response is ignored, because the trace records what the node acknowledges.
+        let transport = host.transport();
+        drop(tokio::time::timeout(max_interval * 4, transport.call_local(MessageKind::Request, payload)).await);
+        interval = (interval * 2).min(max_interval);
+    }
+}

@@ -1,0 +1,42 @@
+//! The core of the schism testbed: the built-in systems, and the code that runs a system and decides its verdict.
+//!
+//! Use the `schism` crate, which re-exports these modules and adds the harness for other services. The core is a
+//! separate crate so that comparing the built-in systems does not compile that harness.
+
+#[doc(hidden)]
+pub mod clients;
+pub mod kv;
+#[doc(hidden)]
+pub mod report;
+pub mod run;
+pub mod scenario;
+#[doc(hidden)]
+pub mod shrink;
+#[doc(hidden)]
+pub mod sweep;
+pub mod systems;
+
+#[doc(no_inline)]
+pub use schism_check_core::{self as check, history};
+#[doc(hidden)]
+pub use schism_sim::{buggify, clock, disk, executor, net, network, sim, sometimes};
+#[doc(no_inline)]
+pub use schism_trace::{self as trace, rng};
+
+/// Fault definitions. See `docs/reference/faults.md` in the repository for a description of each kind.
+pub mod fault {
+    #[doc(inline)]
+    pub use schism_sim::fault::kinds;
+    #[doc(inline)]
+    pub use schism_sim::fault::schedule::{Fault, Target};
+    #[doc(hidden)]
+    pub use schism_sim::fault::*;
+}
+
+/// The interface between a node and the simulation: network, clock, disk, randomness and tasks.
+pub mod host {
+    #[doc(hidden)]
+    pub use schism_sim::host::*;
+    #[doc(inline)]
+    pub use schism_sim::{disk::block_device, host::Host, network::datagram_socket, network::stream};
+}

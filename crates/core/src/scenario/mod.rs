@@ -1,0 +1,120 @@
+//! Built-in scenarios from `sims/`, and functions that load a scenario by name or path. See `docs/reference/faults.md`
+//! for the file format.
+
+/// Embeds a file of `sims/`, whose location `build.rs` explains. The arguments are the parts of its path.
+#[cfg(not(packaged))]
+macro_rules! include_sim {
+    ($($part:literal),*) => { include_str!(concat!("../../../../sims/", $($part),*)) };
+}
+#[cfg(packaged)]
+macro_rules! include_sim {
+    ($($part:literal),*) => { include_str!(concat!("../../sims/", $($part),*)) };
+}
+
+#[doc(hidden)]
+pub mod stores;
+
+#[doc(hidden)]
+pub use schism_scenario::*;
+#[doc(inline)]
+pub use schism_scenario::{Nemesis, Scenario, ScenarioError};
+
+use std::path::Path;
+
+macro_rules! embed {
+    ($($name:literal),* $(,)?) => {
+        &[$(($name, include_sim!($name, ".toml"))),*]
+    };
+}
+
+/// Returns the built-in scenarios as (name, TOML source) pairs, in teaching order.
+pub fn built_in_sources() -> &'static [(&'static str, &'static str)] {
+    embed![
+        "seat-14c",
+        "split-brain",
+        "split-brain-witness",
+        "minority-partition",
+        "asymmetric-partition",
+        "partial-partition",
+        "flapping-link",
+        "lossy-wan",
+        "leader-isolation",
+        "deposed-leader",
+        "five-data-centres",
+        "stale-reads",
+        "power-loss",
+        "failover",
+        "silent-host",
+        "lock-holder",
+        "clock-drift",
+        "clock-set-back",
+        "rolling-restart",
+        "concurrent-cas",
+        "registers",
+        "chaos",
+        "service",
+        "every-fault",
+        "swarm",
+        "reference",
+        "raft-basics",
+    ]
+}
+
+/// Returns all built-in scenarios.
+///
+/// # Panics
+/// Panics if a built-in scenario is invalid, which the test suite rules out.
+pub fn built_in_scenarios() -> Vec<Scenario> {
+    built_in_sources().iter().map(parse_built_in).collect()
+}
+
+fn parse_built_in((name, text): &(&str, &str)) -> Scenario {
+    Scenario::parse(&format!("sims/{name}.toml"), text).expect("built-in scenarios should be valid")
+}
+
+/// Returns the built-in scenario called `name`, if there is one.
+///
+/// # Panics
+/// Panics if the built-in scenario is invalid, which the test suite rules out.
+pub fn find_built_in(name: &str) -> Option<Scenario> {
+    built_in_sources().iter().find(|(known, _)| *known == name).map(parse_built_in)
+}
+
+/// Loads the built-in scenario with the given name, or else the scenario file at the given path.
+///
+/// # Errors
+/// Returns an error if neither exists, or if the file is unreadable or invalid.
+pub fn load(name_or_path: &str) -> Result<Scenario, ScenarioError> {
+    load_for_systems(name_or_path, None)
+}
+
+/// Like [`load`], but the file's expectations and recordings may refer only to the given `systems`.
+///
+/// # Errors
+/// Returns an error if [`load`] would, or if the file names another system.
+pub fn load_for_systems(name_or_path: &str, systems: Option<&[&str]>) -> Result<Scenario, ScenarioError> {
+    if let Some((name, text)) = built_in_sources().iter().find(|(name, _)| *name == name_or_path) {
+        // Do not restrict systems here, because some built-in scenarios name systems that other crates register.
+        return Scenario::parse(&format!("sims/{name}.toml"), text);
+    }
+    let names: Vec<&str> = built_in_sources().iter().map(|(name, _)| *name).collect();
+    if !Path::new(name_or_path).exists() {
+        let problem = "no such scenario or file".to_string();
+        return Err(ScenarioError::without_location(
+            name_or_path,
+            problem,
+            name_suggestions::allowed_names_help(name_or_path, names),
+        ));
+    }
+    let text = size_limits::read_scenario_file(Path::new(name_or_path)).map_err(|error| {
+        let help = "specify a UTF-8 text file or the name of a built-in scenario".to_string();
+        ScenarioError::without_location(name_or_path, format!("cannot read the file: {error}"), help)
+    })?;
+    // Also allow the systems that are mentioned in built-in scenarios, so that a copy of a built-in scenario file can
+    // be loaded.
+    let built_in_systems: Vec<String> =
+        built_in_scenarios().into_iter().flat_map(|scenario| scenario.expect.into_keys()).collect();
+    let known = systems
+        .map(|systems| systems.iter().copied().chain(built_in_systems.iter().map(String::as_str)).collect::<Vec<_>>());
+    Scenario::parse_for_systems(name_or_path, &text, known.as_deref())
+}

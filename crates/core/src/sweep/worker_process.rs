@@ -1,0 +1,179 @@
+//! A child process that handles requests for its parent, so that a crash or hang affects only that work.
+//!
+//! Requests go to the worker's stdin and replies come from its stdout, as one line of JSON each. The parent uses
+//! [`WorkerProcess`]. The child uses [`read_setup_message`], [`read_requests`] and [`send_reply`].
+
+use super::stderr_tail::StderrTail;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::io::{self, BufRead, BufReader, Write};
+use std::process::{Child, Command, Stdio};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
+use std::time::{Duration, Instant};
+
+/// The number of stderr lines to keep.
+const TAIL_LINES: usize = 12;
+/// The time to wait for output that an exited worker left in its pipes.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
+/// The time that a worker may take to exit after finishing its work.
+const EXIT_GRACE_PERIOD: Duration = Duration::from_secs(6);
+
+/// The reason why a worker did not reply.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum WorkerError {
+    /// The process could not be started.
+    #[error("cannot start a worker process: {0}")]
+    Spawn(io::Error),
+    /// The process exited.
+    #[error("the worker process exited with {status}{}{stderr}", if .stderr.is_empty() { "" } else { ": " })]
+    Exited {
+        /// The exit status or signal.
+        status: String,
+        /// The last lines of stderr without backtraces, separated by semicolons.
+        stderr: String,
+    },
+    /// The reply did not arrive in time.
+    #[error("the worker process timed out")]
+    TimedOut,
+    /// The reply is not of the expected type.
+    #[error("invalid reply from the worker process: {0}")]
+    Protocol(#[from] serde_json::Error),
+}
+
+/// A handle to a worker process. Dropping it kills the process.
+pub struct WorkerProcess {
+    process: Child,
+    stdout: Receiver<String>,
+    stderr: StderrTail,
+}
+
+impl WorkerProcess {
+    /// Starts a worker. `on_stderr` receives each line of its stderr, including the line break.
+    ///
+    /// # Errors
+    /// Returns [`WorkerError::Spawn`] if the process cannot be started.
+    pub fn spawn(
+        mut command: Command,
+        on_stderr: impl Fn(&str) + Send + 'static,
+    ) -> Result<WorkerProcess, WorkerError> {
+        WorkerProcess::spawn_with_streams(command.stdin(Stdio::piped()).stdout(Stdio::piped()), on_stderr)
+    }
+
+    /// Like [`WorkerProcess::spawn`], but keeps the stdin and stdout configuration of `command`.
+    ///
+    /// # Errors
+    /// Returns [`WorkerError::Spawn`] if the process cannot be started.
+    #[expect(clippy::missing_panics_doc, reason = "stderr is always piped")]
+    pub fn spawn_with_streams(
+        command: &mut Command,
+        on_stderr: impl Fn(&str) + Send + 'static,
+    ) -> Result<WorkerProcess, WorkerError> {
+        let mut process = command.stderr(Stdio::piped()).spawn().map_err(WorkerError::Spawn)?;
+        let (sender, stdout) = channel();
+        if let Some(pipe) = process.stdout.take() {
+            let mut lines = BufReader::new(pipe).split(b'\n').map_while(Result::ok);
+            std::thread::spawn(move || lines.all(|line| sender.send(String::from_utf8_lossy(&line).into()).is_ok()));
+        }
+        let stderr =
+            StderrTail::spawn(process.stderr.take().expect("stderr should be piped"), TAIL_LINES, move |line| {
+                on_stderr(line);
+                // Omit backtraces, which would displace the error message.
+                let is_backtrace = [" ", "stack backtrace:", "note: "].iter().any(|start| line.starts_with(start));
+                Some(line.trim().to_owned()).filter(|line| !is_backtrace && !line.is_empty())
+            });
+        Ok(WorkerProcess { process, stdout, stderr })
+    }
+
+    /// Sends a request. If the worker has exited, the next [`WorkerProcess::receive`] reports the error.
+    pub fn send(&mut self, request: &impl Serialize) {
+        if let Some(stdin) = &mut self.process.stdin {
+            let _ = write_line(stdin, request);
+        }
+    }
+
+    /// Waits up to `timeout` of wall-clock time for the next reply.
+    ///
+    /// # Errors
+    /// Returns an error if the worker exits, times out, or sends an invalid reply. The worker must not be used
+    /// afterwards.
+    pub fn receive<T: DeserializeOwned>(&mut self, timeout: Duration) -> Result<T, WorkerError> {
+        match self.stdout.recv_timeout(timeout) {
+            Ok(line) => Ok(serde_json::from_str(&line)?),
+            Err(RecvTimeoutError::Timeout) => Err(WorkerError::TimedOut),
+            Err(RecvTimeoutError::Disconnected) => {
+                let (status, stderr) = self.kill();
+                Err(WorkerError::Exited { status, stderr })
+            }
+        }
+    }
+
+    /// Waits for the worker to exit and returns its stdout. The worker is killed [`EXIT_GRACE_PERIOD`] after `is_done`
+    /// first returns `true`.
+    pub fn wait(&mut self, is_done: impl Fn() -> bool) -> String {
+        let (started_at, mut done_at) = (Instant::now(), None);
+        while matches!(self.process.try_wait(), Ok(None))
+            && done_at.is_none_or(|at: Instant| at.elapsed() < EXIT_GRACE_PERIOD)
+        {
+            // Polling every millisecond would cost a tenth of a long run's CPU time.
+            std::thread::sleep((started_at.elapsed() / 32).clamp(Duration::from_millis(1), Duration::from_millis(50)));
+            done_at = done_at.or_else(|| is_done().then(Instant::now));
+        }
+        let _ = self.process.kill();
+        let deadline = Instant::now() + DRAIN_TIMEOUT;
+        let lines =
+            std::iter::from_fn(|| self.stdout.recv_timeout(deadline.checked_duration_since(Instant::now())?).ok());
+        lines.map(|line| line + "\n").collect()
+    }
+
+    /// Kills the worker if it is still running. Returns its exit status and stderr tail, as in [`WorkerError::Exited`].
+    pub fn kill(&mut self) -> (String, String) {
+        let _ = self.process.kill();
+        let status = self.process.wait().map_or_else(|error| error.to_string(), |status| status.to_string());
+        (status, self.stderr.wait_for_lines(DRAIN_TIMEOUT).join("; "))
+    }
+}
+
+impl Drop for WorkerProcess {
+    fn drop(&mut self) {
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
+}
+
+fn write_line(mut pipe: impl Write, message: &impl Serialize) -> io::Result<()> {
+    pipe.write_all((serde_json::to_string(message)? + "\n").as_bytes())?;
+    pipe.flush()
+}
+
+/// Reads the first message from stdin without starting a thread. Called by the worker.
+///
+/// # Errors
+/// Returns an error if stdin cannot be read or the message is not a valid `T`.
+pub fn read_setup_message<T: DeserializeOwned>() -> io::Result<T> {
+    let mut line = String::new();
+    io::stdin().read_line(&mut line)?;
+    Ok(serde_json::from_str(&line)?)
+}
+
+/// Returns an iterator over the remaining requests. Called by the worker.
+///
+/// This process exits as soon as stdin is closed, even in the middle of a request. A closed stdin means that the parent
+/// has finished or crashed.
+pub fn read_requests<T: DeserializeOwned>() -> impl Iterator<Item = serde_json::Result<T>> {
+    let (sender, lines) = channel();
+    std::thread::spawn(move || {
+        if io::stdin().lines().map_while(Result::ok).all(|line| sender.send(line).is_ok()) {
+            std::process::exit(0);
+        }
+    });
+    lines.into_iter().map(|line| serde_json::from_str(&line))
+}
+
+/// Writes a reply to stdout. Called by the worker.
+///
+/// # Errors
+/// Returns an error if the parent has closed the pipe.
+pub fn send_reply(message: &impl Serialize) -> io::Result<()> {
+    write_line(io::stdout().lock(), message)
+}
