@@ -253,7 +253,8 @@ impl IsolatedRunner {
             let run = || {
                 let scenario = explicit.as_ref().unwrap_or(&runner.scenario);
                 let TestInstance { target, driver } = (runner.factory)(scenario, seed)?;
-                let options = RunOptions { budget: runner.settings.budget, ..RunOptions::default() };
+                let mut options = RunOptions::default();
+                options.budget = runner.settings.budget;
                 let run = match driver {
                     Some(driver) => driver(scenario, &target, seed, &options),
                     None => run_target(scenario, &target, seed, &options),

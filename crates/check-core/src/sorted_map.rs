@@ -298,6 +298,10 @@ impl<T: Ord> SortedSet<T> {
         Self::default()
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
     pub fn len(&self) -> usize {
         self.0.len()
     }

@@ -13,7 +13,7 @@ pub fn example(arguments: &str) -> String {
 }
 
 /// Returns the help of an option that selects systems: `description`, followed by the most common values.
-pub(crate) fn with_system_names(description: &str) -> String {
+pub fn with_system_names(description: &str) -> String {
     let built_in = Vec::from_iter(System::built_in().iter().map(|system| system.name())).join(", ");
     format!("{description} [possible values: {built_in}, FILE.toml, nodes:COMMAND, and others (see `list`)]")
 }

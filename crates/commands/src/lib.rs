@@ -224,11 +224,13 @@ impl SimArg {
 /// The `--system` and `--set` options.
 #[derive(Args, Clone)]
 pub struct SystemArg {
+    /// The system, before `parameters` are applied to it.
     #[arg(long, value_parser = parse_system)]
     #[arg(help = with_system_names("System to run [default: raft, unless the scenario or recording has its own]"))]
-    system: Option<System>,
+    pub system: Option<System>,
+    /// The values for the parameters of a system file.
     #[command(flatten)]
-    parameters: ParameterArgs,
+    pub parameters: ParameterArgs,
 }
 
 impl SystemArg {

@@ -149,7 +149,6 @@ pub enum ModelVerdict {
 
 /// An explanation of a model violation, sufficient to verify it manually.
 #[derive(Debug, Clone, PartialEq)]
-#[non_exhaustive]
 pub struct ViolationEvidence {
     /// A one-sentence explanation.
     pub message: String,

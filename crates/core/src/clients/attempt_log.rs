@@ -22,11 +22,11 @@ pub struct AttemptRecord {
 
 /// The attempts of a run, in the order in which they started.
 #[derive(Default)]
-pub(crate) struct AttemptLog(RefCell<Vec<AttemptRecord>>);
+pub struct AttemptLog(RefCell<Vec<AttemptRecord>>);
 
 impl AttemptLog {
     /// Makes an attempt and records it.
-    pub(crate) async fn attempt(&self, cluster: &dyn Cluster, attempt: OperationAttempt<'_>) -> AttemptResult {
+    pub async fn attempt(&self, cluster: &dyn Cluster, attempt: OperationAttempt<'_>) -> AttemptResult {
         let OperationAttempt { client, node, operation, timeout, .. } = attempt;
         let (index, start_ns) = (self.0.borrow().len(), client.now_ns());
         let deadline_ns = start_ns + timeout.as_nanos() as u64;
@@ -37,7 +37,7 @@ impl AttemptLog {
     }
 
     /// Takes the records. Call this after the run.
-    pub(crate) fn take(&self) -> Vec<AttemptRecord> {
+    pub fn take(&self) -> Vec<AttemptRecord> {
         self.0.take()
     }
 }

@@ -64,7 +64,6 @@ impl WorkerProcess {
     ///
     /// # Errors
     /// Returns [`WorkerError::Spawn`] if the process cannot be started.
-    #[expect(clippy::missing_panics_doc, reason = "stderr is always piped")]
     pub fn spawn_with_streams(
         command: &mut Command,
         on_stderr: impl Fn(&str) + Send + 'static,

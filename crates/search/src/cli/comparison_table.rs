@@ -13,7 +13,7 @@ use schism_commands::recording_files::shell_quote;
 use schism_commands::warn::warn_about_latency;
 use schism_commands::{CliError, CommandStatus, JobsArg, ParameterArgs, Terminal, ensure_program_starts, parse_system};
 use schism_viewer::command_name;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// The wall-clock time after which a run counts as hung.
@@ -54,19 +54,32 @@ impl TableArgs {
         }
     }
 
-    /// Runs every cell and prints the table.
-    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
-        let invalid = |error| CliError::input(format!("{}: {error}", self.file.display()));
-        let (mut spec, scenarios) = TableSpec::read(&self.file).map_err(invalid)?;
+    /// Returns the systems of the rows. `--systems` replaces those in `spec`.
+    fn systems(&self, spec: &mut TableSpec) -> Result<Vec<System>, CliError> {
         let systems = if self.systems.is_empty() {
-            spec.load_systems(&self.file).map_err(invalid)?
+            spec.load_systems(&self.file)
+                .map_err(|error| CliError::input(format!("{}: {error}", self.file.display())))?
         } else {
             spec.systems =
                 self.systems.iter().map(|system| SystemRow { name: system.to_string(), note: None }).collect();
             self.systems.clone()
         };
-        let systems = self.parameters.apply(&systems)?;
-        systems.iter().try_for_each(|system| ensure_program_starts(*system).map(drop))?;
+        self.parameters.apply(&systems)?.into_iter().map(ensure_program_starts).collect()
+    }
+
+    /// Returns the command that writes the same table to `output`.
+    fn markdown_command(&self, systems: &[System], seeds: SeedRange, output: &Path) -> String {
+        let names: Vec<&str> = systems.iter().map(|system| system.name()).collect();
+        let option = (!self.systems.is_empty()).then(|| format!(" --systems {}", shell_quote(&names.join(","))));
+        let (input, option, seeds) = (self.file.display(), option.unwrap_or_default(), seeds.iter());
+        format!("{} table {input}{option} --seeds {seeds:?} --markdown {}", command_name(), output.display())
+    }
+
+    /// Runs every cell and prints the table.
+    pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
+        let invalid = |error| CliError::input(format!("{}: {error}", self.file.display()));
+        let (mut spec, scenarios) = TableSpec::read(&self.file).map_err(invalid)?;
+        let systems = self.systems(&mut spec)?;
         let inputs =
             spec.scenarios.iter().flat_map(|column| [self.file.with_file_name(&column.name), (&column.name).into()]);
         ensure_no_overwrite(
@@ -117,19 +130,7 @@ impl TableArgs {
             return Err(CliError::Harness(error));
         }
         if let Some(file) = &self.markdown {
-            let seeds = seeds.iter();
-            let names: Vec<&str> = systems.iter().map(|system| system.name()).collect();
-            let option = (!self.systems.is_empty()).then(|| format!(" --systems {}", shell_quote(&names.join(","))));
-            let command = format!(
-                "{} table {}{} --seeds {}..{} --markdown {}",
-                command_name(),
-                self.file.display(),
-                option.unwrap_or_default(),
-                seeds.start,
-                seeds.end,
-                file.display()
-            );
-            write_atomic(file, table.to_markdown(&command))?;
+            write_atomic(file, table.to_markdown(&self.markdown_command(&systems, seeds, file)))?;
         }
         if terminal.json {
             for cell in table.cells() {

@@ -113,9 +113,8 @@ impl FuzzArgs {
         let started = Instant::now();
         let time_limit = self.time_limit.or(self.runs.is_none().then_some(DEFAULT_TIME_LIMIT));
         let bar = terminal.progress_bar(self.runs, &format!("{name} {system}"));
-        let (mut first_violation, mut checks) = (None, BTreeMap::new());
-        let (mut report_error, mut last_reported) = (None, 0);
-        let (mut harness_errors, mut progress_reports) = (0, Vec::new());
+        let (mut first_violation, mut checks, mut report_error) = (None, BTreeMap::new(), None);
+        let (mut harness_errors, mut progress_reports, mut last_reported) = (0, Vec::new(), 0);
         fuzzer.run(
             &pool,
             |progress| {
