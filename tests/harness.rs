@@ -148,82 +148,82 @@ impl Drop for DropRecorder {
     }
 }
 
-#[schism::test(scenario = "harness/crash-and-partition.toml", seeds = 4)]
+#[schism::test(scenario = "tests/harness/crash-and-partition.toml", seeds = 4)]
 fn durable_server_passes() -> SingleServer {
     single_server(InjectedBug::None)
 }
 
-#[schism::test(scenario = "harness/crash-and-partition.toml", seeds = 4, isolation = "thread")]
+#[schism::test(scenario = "tests/harness/crash-and-partition.toml", seeds = 4, isolation = "thread")]
 fn durable_server_passes_with_thread_isolation() -> SingleServer {
     single_server(InjectedBug::None)
 }
 
-#[schism::test(scenario = "harness/crash-and-partition.toml", seeds = 2)]
+#[schism::test(scenario = "tests/harness/crash-and-partition.toml", seeds = 2)]
 fn runtime_tasks_replay_with_process_isolation() -> SingleServer {
     single_server(InjectedBug::SpawnsOnRuntime)
 }
 
-#[schism::test(scenario = "harness/crash-and-partition.toml", seeds = 4)]
+#[schism::test(scenario = "tests/harness/crash-and-partition.toml", seeds = 4)]
 #[ignore = "expected to fail; run as a subprocess by other tests"]
 fn loses_data() -> SingleServer {
     single_server(InjectedBug::LosesData)
 }
 
-#[schism::test(scenario = "harness/crash-and-partition.toml", seeds = 4)]
+#[schism::test(scenario = "tests/harness/crash-and-partition.toml", seeds = 4)]
 #[ignore = "expected to fail; run as a subprocess by other tests"]
 fn panicking() -> SingleServer {
     single_server(InjectedBug::Panics)
 }
 
-#[schism::test(scenario = "harness/crash-and-partition.toml", seeds = 4, isolation = "thread")]
+#[schism::test(scenario = "tests/harness/crash-and-partition.toml", seeds = 4, isolation = "thread")]
 #[ignore = "expected to fail; run as a subprocess by other tests"]
 fn panicking_on_a_thread() -> SingleServer {
     single_server(InjectedBug::Panics)
 }
 
-#[schism::test(scenario = "harness/crash-and-partition.toml", seeds = 4)]
+#[schism::test(scenario = "tests/harness/crash-and-partition.toml", seeds = 4)]
 #[ignore = "expected to fail; run as a subprocess by other tests"]
 fn exiting() -> SingleServer {
     single_server(InjectedBug::Exits)
 }
 
-#[schism::test(scenario = "harness/crash-and-partition.toml", seeds = 4)]
+#[schism::test(scenario = "tests/harness/crash-and-partition.toml", seeds = 4)]
 #[ignore = "expected to fail; run as a subprocess by other tests"]
 fn leaking_its_pid() -> SingleServer {
     single_server(InjectedBug::LeaksPid)
 }
 
-#[schism::test(scenario = "harness/crash-and-partition.toml", seeds = 4, isolation = "thread")]
+#[schism::test(scenario = "tests/harness/crash-and-partition.toml", seeds = 4, isolation = "thread")]
 #[ignore = "expected to fail; run as a subprocess by other tests"]
 fn spawning_on_a_thread() -> SingleServer {
     single_server(InjectedBug::SpawnsOnRuntime)
 }
 
-#[schism::test(scenario = "harness/between-nodes.toml", seeds = 4)]
+#[schism::test(scenario = "tests/harness/between-nodes.toml", seeds = 4)]
 #[ignore = "expected to fail; run as a subprocess by other tests"]
 fn ineffective() -> SingleServer {
     single_server(InjectedBug::None)
 }
 
-#[schism::test(scenario = "harness/no-such-file.toml", seeds = 4)]
+#[schism::test(scenario = "tests/harness/no-such-file.toml", seeds = 4)]
 #[ignore = "expected to fail; run as a subprocess by other tests"]
 fn without_a_scenario() -> SingleServer {
     single_server(InjectedBug::None)
 }
 
-#[schism::test(scenario = "harness/typo.toml", seeds = 4)]
+#[schism::test(scenario = "tests/harness/typo.toml", seeds = 4)]
 #[ignore = "expected to fail; run as a subprocess by other tests"]
 fn with_a_typo() -> SingleServer {
     single_server(InjectedBug::None)
 }
 
-#[schism::test(scenario = "harness/leader.toml", seeds = 1)]
+#[schism::test(scenario = "tests/harness/leader.toml", seeds = 1)]
 #[ignore = "expected to fail; run as a subprocess by other tests"]
 fn without_leader_reports() -> SingleServer {
     single_server(InjectedBug::LosesData)
 }
 
-#[schism::test(scenario = "harness/duplicated.toml", seeds = 1)]
+#[schism::test(scenario = "tests/harness/duplicated.toml", seeds = 1)]
 #[ignore = "expected to fail; run as a subprocess by other tests"]
 fn duplicated() -> SingleServer {
     single_server(InjectedBug::None)

@@ -69,12 +69,12 @@ fn apply(log: &mut Vec<u64>, op: LogOp) -> LogResponse {
     }
 }
 
-#[schism::test(scenario = "harness/crash-and-partition.toml", seeds = 4)]
+#[schism::test(scenario = "tests/harness/crash-and-partition.toml", seeds = 4)]
 fn durable_log_passes() -> LogService {
     LogService { log: Arc::default(), durability: Durability::Durable }
 }
 
-#[schism::test(scenario = "harness/crash-and-partition.toml", seeds = 4)]
+#[schism::test(scenario = "tests/harness/crash-and-partition.toml", seeds = 4)]
 #[ignore = "expected to fail; run as a subprocess by another test"]
 fn loses_records() -> LogService {
     LogService { log: Arc::default(), durability: Durability::Volatile }

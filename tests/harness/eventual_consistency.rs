@@ -151,7 +151,7 @@ fn key_value(bug: Bug) -> Gossip<KeyValue> {
 }
 
 fn scenario() -> Scenario {
-    schism::scenario::load("harness/gossip.toml").unwrap()
+    schism::scenario::load("tests/harness/gossip.toml").unwrap()
 }
 
 fn outcome(scenario: &Scenario, service: impl Service) -> RunOutcome {
@@ -167,17 +167,17 @@ fn assert_fails(service: impl Service, check: &str, text: &str) {
     assert!(first.check.name() == check && first.certificate.explanation.contains(text), "{first:?}");
 }
 
-#[schism::test(scenario = "harness/gossip.toml", seeds = 3)]
+#[schism::test(scenario = "tests/harness/gossip.toml", seeds = 3)]
 fn grow_only_set_passes() -> Gossip<Set> {
     set(Bug::None)
 }
 
-#[schism::test(scenario = "harness/gossip.toml", seeds = 3)]
+#[schism::test(scenario = "tests/harness/gossip.toml", seeds = 3)]
 fn grow_only_counter_passes() -> Gossip<Counter> {
     counter(Bug::None)
 }
 
-#[schism::test(scenario = "harness/gossip.toml", seeds = 3)]
+#[schism::test(scenario = "tests/harness/gossip.toml", seeds = 3)]
 fn last_writer_wins_store_passes() -> Gossip<KeyValue> {
     key_value(Bug::None)
 }

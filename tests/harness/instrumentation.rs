@@ -100,7 +100,7 @@ impl Service for Instrumented {
 }
 
 fn outcome(service: Instrumented, seed: u64) -> RunOutcome {
-    let scenario = schism::scenario::load("harness/no-faults.toml").unwrap();
+    let scenario = schism::scenario::load("tests/harness/no-faults.toml").unwrap();
     run_target(&scenario, &run_target_for_service("test", service, &scenario), seed, &RunOptions::default())
         .unwrap()
         .outcome
@@ -140,7 +140,7 @@ fn failed_invariant_and_final_state_are_violations() {
     }
 }
 
-#[schism::test(scenario = "harness/no-faults.toml", seeds = 4)]
+#[schism::test(scenario = "tests/harness/no-faults.toml", seeds = 4)]
 #[ignore = "run as a subprocess by another test"]
 fn correct() -> Instrumented {
     Instrumented::default()
@@ -161,7 +161,7 @@ fn summary_lists_sites_that_were_true_never_true_and_never_reached() {
     }
 }
 
-#[schism::test(scenario = "harness/no-faults.toml", seeds = 8)]
+#[schism::test(scenario = "tests/harness/no-faults.toml", seeds = 8)]
 #[ignore = "expected to fail; run as a subprocess by another test"]
 fn retries_twice() -> Instrumented {
     Instrumented { bug: Bug::AppliesTwice, has_no_fault_point: true, ..Default::default() }

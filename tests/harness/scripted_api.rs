@@ -263,7 +263,7 @@ async fn wipe_erases_synced_data(cluster: Cluster<DiskAppender>) {
     assert_eq!(*cluster.service().0.lock().unwrap(), [0, 0]);
 }
 
-#[schism::test(scenario = "harness/between-nodes.toml", seeds = 2)]
+#[schism::test(scenario = "tests/harness/between-nodes.toml", seeds = 2)]
 async fn scenario_provides_sites(cluster: Cluster<Log>) {
     assert_eq!(cluster.nodes(), ["n1", "n2"]);
     // The scenario's own partition, which starts at one second, does not apply to a scripted test.

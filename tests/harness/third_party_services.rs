@@ -99,30 +99,30 @@ impl Service for Counter {
     }
 }
 
-#[schism::test(scenario = "harness/late-responses.toml", seeds = 3)]
+#[schism::test(scenario = "tests/harness/late-responses.toml", seeds = 3)]
 fn non_idempotent_counter_passes_without_retries() -> Counter {
     Counter::default()
 }
 
-#[schism::test(scenario = "harness/late-responses.toml", seeds = 3)]
+#[schism::test(scenario = "tests/harness/late-responses.toml", seeds = 3)]
 #[ignore = "expected to fail; run as a subprocess by other tests"]
 fn retried() -> Counter {
     Counter { claims_idempotence: true, ..Counter::default() }
 }
 
-#[schism::test(scenario = "harness/late-responses.toml", seeds = 1, isolation = "thread")]
+#[schism::test(scenario = "tests/harness/late-responses.toml", seeds = 1, isolation = "thread")]
 #[ignore = "run as a subprocess by other tests"]
 fn printing() -> Counter {
     Counter { prints: true, ..Counter::default() }
 }
 
-#[schism::test(scenario = "harness/late-responses.toml", seeds = 2, check_steps = 1)]
+#[schism::test(scenario = "tests/harness/late-responses.toml", seeds = 2, check_steps = 1)]
 #[ignore = "expected to fail; run as a subprocess by other tests"]
 fn one_checker_step() -> Counter {
     Counter::default()
 }
 
-#[schism::test(scenario = "harness/late-responses.toml", seeds = 2, check_steps = 1, inconclusive = "allow")]
+#[schism::test(scenario = "tests/harness/late-responses.toml", seeds = 2, check_steps = 1, inconclusive = "allow")]
 fn inconclusive_test_passes_if_allowed() -> Counter {
     Counter::default()
 }
@@ -196,18 +196,18 @@ impl Service for FailoverCounter {
     }
 }
 
-#[schism::test(scenario = "harness/one-fault.toml", seeds = 8)]
+#[schism::test(scenario = "tests/harness/one-fault.toml", seeds = 8)]
 fn coverage_point_missed_by_some_seeds_does_not_fail() -> FailoverCounter {
     FailoverCounter::default()
 }
 
-#[schism::test(scenario = "harness/one-fault.toml", seeds = 3, nemesis = "kinds = [\"clock\"]")]
+#[schism::test(scenario = "tests/harness/one-fault.toml", seeds = 3, nemesis = "kinds = [\"clock\"]")]
 #[ignore = "expected to fail; run as a subprocess by other tests"]
 fn never_crashed() -> FailoverCounter {
     FailoverCounter::default()
 }
 
-#[schism::test(scenario = "harness/one-fault.toml", seeds = 3, nemesis = "ranges = { drift = 5 }")]
+#[schism::test(scenario = "tests/harness/one-fault.toml", seeds = 3, nemesis = "ranges = { drift = 5 }")]
 #[ignore = "expected to fail; run as a subprocess by other tests"]
 fn unknown_range() -> FailoverCounter {
     FailoverCounter::default()
@@ -337,7 +337,7 @@ impl Service for Locks {
 
 #[test]
 fn client_releases_lock_with_its_token() {
-    let scenario = schism::scenario::load("harness/locks.toml").unwrap();
+    let scenario = schism::scenario::load("tests/harness/locks.toml").unwrap();
     let locks = Locks::default();
     let released = locks.released.clone();
     let run = run_target(
@@ -374,7 +374,7 @@ fn host_provides_seeded_random_numbers() {
         }
     }
     let samples = |seed| {
-        let scenario = schism::scenario::load("harness/locks.toml").unwrap();
+        let scenario = schism::scenario::load("tests/harness/locks.toml").unwrap();
         let sampler = Sampler::default();
         let samples = sampler.0.clone();
         run_target(
