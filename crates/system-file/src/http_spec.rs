@@ -38,6 +38,9 @@ pub(crate) struct RequestTemplate {
     pub mismatch: Option<Vec<u16>>,
     /// The JSON pointer (RFC 6901) of the value in the response to a get. The default is the whole body.
     pub value: Option<String>,
+    /// Whether a response without that field means that the key is absent. Otherwise the pointer must be wrong.
+    #[serde(default)]
+    pub optional: bool,
 }
 
 /// The meaning of a status code.

@@ -142,7 +142,10 @@ impl SystemSpec {
 
 /// Replaces the general help of the scenario parser.
 fn with_format_help(mut error: SystemFileError) -> SystemFileError {
-    if error.help.as_ref().is_some_and(|help| help.contains("the scenarios shown")) {
+    if error.problem.ends_with("expected a sequence") {
+        error.help =
+            Some(r#"write a list, such as command = ["./server", "--port", "8080"] or refused = [503]"#.into());
+    } else if error.help.as_ref().is_some_and(|help| help.contains("the scenarios shown")) {
         error.help = Some(FORMAT_HELP.to_owned());
     }
     error
@@ -218,6 +221,9 @@ impl<'v, 'a> Parser<'v, 'a> {
             return self.error_at(self.root, "process", "a node needs a process", "add a [[process]] with a `command`");
         }
         processes.iter().try_for_each(|process| self.validate_process(process, &placeholders))?;
+        if let Some(path) = &spec.path {
+            processes.iter().try_for_each(|process| self.check_program_name(process, path))?;
+        }
         for (_, expectation) in entries(field(self.root, "expect")) {
             let percents = ["unavailable_percent", "inconclusive_percent"];
             for (tolerance, name) in
@@ -306,6 +312,18 @@ impl<'v, 'a> Parser<'v, 'a> {
         Ok(placeholders(definitions))
     }
 
+    /// Rejects the bare name of a program that is next to the system file at `path`, and not in `PATH`.
+    fn check_program_name(&self, process: &Value<'_>, path: &Path) -> Checked {
+        let name = elements(field(process, "command"))[0].get_ref().as_str().unwrap_or_default();
+        let search_path = std::env::var_os("PATH").unwrap_or_default();
+        let is_installed = || std::env::split_paths(&search_path).any(|directory| directory.join(name).is_file());
+        if name.contains('/') || !path.with_file_name(name).is_file() || is_installed() {
+            return Ok(());
+        }
+        let help = format!("write `./{name}` to run the file next to the system file");
+        self.error_at(process, "command", format!("there is no program `{name}` in PATH"), &help)
+    }
+
     fn check_command(&self, table: &Value<'_>) -> Checked {
         match elements(field(table, "command")).first().and_then(|program| program.get_ref().as_str()) {
             None | Some("") => {
@@ -358,9 +376,9 @@ impl<'v, 'a> Parser<'v, 'a> {
         self.check_statuses(self.protocol(), "refused", &mut Vec::new())?;
         for (name, op, unused_fields) in [
             ("get", Op::Get { key }, &["mismatch"][..]),
-            ("put", Op::Put { key, value: 1 }, &["absent", "mismatch", "value"]),
-            ("delete", Op::Delete { key }, &["mismatch", "value"]),
-            ("cas", Op::Cas { key, expected: Some(1), new: 2 }, &["value"]),
+            ("put", Op::Put { key, value: 1 }, &["absent", "mismatch", "value", "optional"]),
+            ("delete", Op::Delete { key }, &["mismatch", "value", "optional"]),
+            ("cas", Op::Cas { key, expected: Some(1), new: 2 }, &["value", "optional"]),
         ] {
             let Some((table, template)) = field(self.protocol(), name).zip(http.template(op)) else { continue };
             if let Some(unused) = unused_fields.iter().find(|unused| field(table, unused).is_some()) {

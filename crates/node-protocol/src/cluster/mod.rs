@@ -136,6 +136,16 @@ impl NodesCluster {
             .collect()
     }
 
+    /// Returns the operation ID of the last final read that was sent to each node that answered none, and its name.
+    pub(crate) fn unanswered_final_reads(&self) -> Vec<(u32, String)> {
+        let (answered, exchanges) = (self.answered_final_reads(), self.exchanges());
+        let reads = lock(&self.shared.final_reads);
+        let unanswered =
+            reads.iter().filter(|(read, node)| exchanges.contains_key(read) && !answered.contains_key(node));
+        let last_reads: BTreeMap<HostId, u32> = unanswered.map(|(read, node)| (*node, *read)).collect();
+        last_reads.into_iter().map(|(node, read)| (read, self.shared.router.describe_node(node))).collect()
+    }
+
     /// Returns the operation ID of the last final read that each node answered.
     fn answered_final_reads(&self) -> BTreeMap<HostId, u32> {
         let (exchanges, reads) = (self.exchanges(), lock(&self.shared.final_reads));

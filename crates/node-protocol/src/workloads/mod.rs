@@ -71,8 +71,14 @@ impl ModelChecker for WorkloadChecker {
     fn check(&self, history: &History, _budget: SearchBudget) -> ModelCheckResult {
         let (leaders, final_reads) = (self.cluster.leaders(), self.cluster.final_reads());
         let context = CheckContext { leaders, final_reads, consistency: self.consistency };
-        let violations = self.workload.check(&recorded_calls(history, &self.cluster.exchanges()), &context);
-        ModelCheckResult { linearizable: Some(violations.is_empty()), violations }
+        let mut violations = self.workload.check(&recorded_calls(history, &self.cluster.exchanges()), &context);
+        let linearizable = Some(violations.is_empty());
+        violations.extend(self.cluster.unanswered_final_reads().into_iter().map(|(read, node)| {
+            let explanation = format!("{node} did not respond to its final read");
+            let certificate = Certificate { explanation, operations: vec![read], ..Certificate::default() };
+            Violation { check: CheckName::Convergence, certificate }
+        }));
+        ModelCheckResult { linearizable, violations }
     }
 }
 
@@ -140,8 +146,14 @@ fn check_eventual_consistency<Op, Ret>(
     check: EventualCheck<Op, Ret>,
 ) -> Vec<Violation> {
     let (mut operations, mut history, mut final_reads) = (Vec::new(), Vec::new(), Vec::new());
-    for call in calls {
+    let is_final = |call: &&RecordedCall| context.final_reads.contains_key(&call.operation.id);
+    let first_start_ns = calls.iter().filter(is_final).map(|read| read.operation.start_ns).min().unwrap_or(u64::MAX);
+    let last_end_ns = calls.iter().filter(is_final).map(|read| read.operation.end_ns).max().unwrap_or(u64::MAX);
+    // The requests of the liveness check follow the final reads.
+    for call in calls.iter().filter(|call| call.operation.start_ns < last_end_ns || is_final(call)) {
         let Some((op, ret)) = parse_call(call) else { continue };
+        // A final read need not show an update that was still in flight.
+        let ret = ret.filter(|_| call.operation.end_ns <= first_start_ns || is_final(&call));
         final_reads.extend(context.final_reads.get(&call.operation.id).map(|node| (history.len(), node.clone())));
         operations.push(call.operation);
         history.push(Invocation::from_operation(call.operation, op, ret));

@@ -117,6 +117,6 @@ node.run()"#,
         let run = run_program(&format!("{prefix}{ONE_SECOND}"), &command, NodeService::LinKv, 1).unwrap();
         run.outcome.violations.first().map(|violation| violation.check)
     };
-    assert_eq!(first_check("requires_raft_state = true"), Some(CheckName::ReportedState));
+    assert_eq!(first_check("requires_raft_state = true\n"), Some(CheckName::ReportedState));
     assert_ne!(first_check(""), Some(CheckName::ReportedState));
 }

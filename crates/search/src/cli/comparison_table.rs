@@ -60,8 +60,11 @@ impl TableArgs {
             spec.load_systems(&self.file)
                 .map_err(|error| CliError::input(format!("{}: {error}", self.file.display())))?
         } else {
-            spec.systems =
-                self.systems.iter().map(|system| SystemRow { name: system.to_string(), note: None }).collect();
+            spec.systems = self
+                .systems
+                .iter()
+                .map(|system| SystemRow { name: toml::Spanned::new(0..0, system.to_string()), note: None })
+                .collect();
             self.systems.clone()
         };
         self.parameters.apply(&systems)?.into_iter().map(ensure_program_starts).collect()

@@ -20,7 +20,7 @@ struct Grid<'a> {
 
 impl ComparisonTable {
     fn grid(&self) -> Grid<'_> {
-        let systems: Vec<&str> = self.spec.systems.iter().map(|row| row.name.as_str()).collect();
+        let systems: Vec<&str> = self.spec.systems.iter().map(|row| row.name.get_ref().as_str()).collect();
         let scenarios: Vec<&str> = self.spec.scenarios.iter().map(|column| column.label()).collect();
         let cell = |system: usize, scenario: usize| &self.cells[system * scenarios.len() + scenario];
         if scenarios.len() > systems.len() {
@@ -102,7 +102,7 @@ impl ComparisonTable {
                 let _ = writeln!(page, "| `{name}` |{cells}");
             }
         }
-        let notes = spec.systems.iter().map(|row| (row.name.as_str(), &row.note));
+        let notes = spec.systems.iter().map(|row| (row.name.get_ref().as_str(), &row.note));
         let notes = notes.chain(spec.scenarios.iter().map(|column| (column.label(), &column.note)));
         let notes = notes.filter_map(|(name, note)| Some(format!("* `{name}`: {}", note.as_ref()?)));
         let notes: String = notes.map(|note| wrap_text(&note, MARKDOWN_WIDTH, 2) + "\n").collect();

@@ -12,6 +12,7 @@ use schism::run::{System, SystemError, create_target};
 use schism::scenario::{self, Scenario, ScenarioError, is_system_file};
 use serde::Deserialize;
 use std::path::Path;
+use toml::Spanned;
 
 /// The definition of a table, as read from a file in `sims/tables/`.
 #[derive(Debug, Clone, Deserialize)]
@@ -36,7 +37,7 @@ pub(crate) struct TableSpec {
 #[serde(deny_unknown_fields)]
 pub(crate) struct SystemRow {
     /// A name as for `--system`. The path of a system file is relative to the table file.
-    pub name: String,
+    pub name: Spanned<String>,
     /// A note on the system for the reader.
     pub note: Option<String>,
 }
@@ -66,8 +67,8 @@ pub(crate) enum TableSpecError {
     Syntax(#[from] toml::de::Error),
     #[error("{}", .0.to_plain_text())]
     Scenario(#[from] ScenarioError),
-    #[error(transparent)]
-    System(#[from] SystemError),
+    #[error("line {line}: {error}")]
+    System { line: usize, error: SystemError },
     #[error("`systems`, `scenarios` and `metrics` must not be empty")]
     Empty,
     #[error("cannot use `only` with {0}: the scenario has no nemesis")]
@@ -124,7 +125,12 @@ impl TableSpec {
     pub(crate) fn load_systems(&self, file: &Path) -> Result<Vec<System>, TableSpecError> {
         let dir = file.parent().unwrap_or(Path::new(""));
         let locate = |name: &str| if is_system_file(name) { dir.join(name).display().to_string() } else { name.into() };
-        self.systems.iter().map(|row| Ok(System::from_trusted_name(&locate(&row.name))?)).collect()
+        let text = std::fs::read_to_string(file)?;
+        let load = |SystemRow { name, .. }: &SystemRow| {
+            let line = text.bytes().take(name.span().start).filter(|byte| *byte == b'\n').count() + 1;
+            System::from_trusted_name(&locate(name.get_ref())).map_err(|error| TableSpecError::System { line, error })
+        };
+        self.systems.iter().map(load).collect()
     }
 }
 

@@ -30,6 +30,16 @@ pub(super) struct HttpClient {
     progress: [RefCell<Progress>; 2],
     /// The first sign that the system file does not fit the store.
     failure: OnceCell<String>,
+    /// The attempts to write each value.
+    writes: RefCell<BTreeMap<Value, WriteAttempts>>,
+}
+
+#[derive(Default)]
+struct WriteAttempts {
+    /// The number of requests that were sent and not refused.
+    unrefused: u32,
+    /// The last refused request, and its response.
+    refusal: String,
 }
 
 /// The furthest that any request of one kind has got, with the last such request and its result.
@@ -51,6 +61,8 @@ enum Stage {
 enum ValueError {
     /// It is a JSON object, so the system file must say where the value is.
     NeedsPointer,
+    /// It has no field at the pointer.
+    MissingField,
     /// No client writes such a value.
     Invalid,
 }
@@ -65,7 +77,8 @@ impl HttpClient {
         let for_node =
             |node| definitions.placeholders(node, layout, |_| DATA_DIR.to_owned()).expect("lists were validated");
         let placeholders = layout.nodes().into_iter().map(|node| (node, for_node(node))).collect();
-        HttpClient { hosts, spec: spec.clone(), placeholders, progress: Default::default(), failure: OnceCell::new() }
+        let (progress, failure, writes) = Default::default();
+        HttpClient { hosts, spec: spec.clone(), placeholders, progress, failure, writes }
     }
 
     fn find_node(&self, url: &Uri) -> Option<HostId> {
@@ -92,6 +105,50 @@ impl HttpClient {
         }
     }
 
+    fn record_write(&self, op: Op, update: impl FnOnce(&mut WriteAttempts)) {
+        if let Op::Put { value, .. } | Op::Cas { new: value, .. } = op {
+            update(self.writes.borrow_mut().entry(value).or_default());
+        }
+    }
+
+    /// Returns the value in the response to a get. `describe` returns the request and its response.
+    fn read_value(
+        &self,
+        body: &str,
+        pointer: Option<&str>,
+        describe: impl Fn() -> String,
+    ) -> Result<Option<Value>, StoreError> {
+        let misfit = |remedy: &str| Err(self.fail(format!("{}, {remedy}", describe())));
+        let value = match parse_value(body, pointer) {
+            Ok(value) => value,
+            Err(ValueError::MissingField) if self.spec.get.optional => None,
+            Err(ValueError::MissingField) => {
+                return misfit(&format!(
+                    "which has no field `{}`; correct `value` of `get`, or add `optional = true` if the store omits \
+                     the field for an absent key",
+                    pointer.unwrap_or_default()
+                ));
+            }
+            Err(ValueError::NeedsPointer) => {
+                return misfit(r#"so `get` needs a JSON pointer, such as value = "/value""#);
+            }
+            Err(ValueError::Invalid) => {
+                return Err(StoreError::Invalid(format!("{}, which no client wrote", describe())));
+            }
+        };
+        // The checkers would report only the consequences, and not that `refused` may be wrong.
+        match value.and_then(|value| {
+            self.writes.borrow().get(&value).filter(|write| write.unrefused == 0).map(|write| write.refusal.clone())
+        }) {
+            Some(refusal) => Err(StoreError::Invalid(format!(
+                "{}, although the write of that value was refused: {refusal}. If such a write can take effect, remove \
+                 the status from `refused`",
+                describe()
+            ))),
+            None => Ok(value),
+        }
+    }
+
     async fn execute(&self, invocation: &StoreInvocation) -> Result<StoreResponse, StoreError> {
         let op = invocation.op;
         let template = self.spec.template(op).ok_or_else(|| self.fail(format!("no request describes `{op}`")))?;
@@ -108,6 +165,7 @@ impl HttpClient {
             http_connection::connect(&*self.hosts, invocation.client_host, node, url.port_u16().unwrap_or(80));
         let mut connection = connected.await.map_err(|error| failed(Stage::Connecting, error, StoreError::Refused))?;
         invocation.is_sent.set(true);
+        self.record_write(op, |write| write.unrefused += 1);
         self.record_progress(op, Stage::Sent, || format!("{sent} got no response within {:?}", invocation.timeout));
         let response = http_connection::send(&mut connection, request).await;
         let response = response.map_err(|error| failed(Stage::Sent, error, StoreError::Indeterminate))?;
@@ -117,6 +175,7 @@ impl HttpClient {
         let outcome = match (self.spec.classify(template, op, response.status().as_u16()), op) {
             (StatusMeaning::Unknown, _) => return Err(StoreError::Indeterminate),
             (StatusMeaning::Refused, _) => {
+                self.record_write(op, |write| (write.unrefused, write.refusal) = (write.unrefused - 1, describe()));
                 let location = response.headers().get(LOCATION).and_then(|url| Uri::try_from(url.as_bytes()).ok());
                 return Err(location
                     .and_then(|url| self.find_node(&url))
@@ -125,12 +184,7 @@ impl HttpClient {
             (StatusMeaning::Success, Op::Get { .. }) => {
                 let pointer =
                     template.value.as_ref().map(|pointer| placeholders.expand(pointer).expect("it was validated"));
-                Response::Value(parse_value(response.body(), pointer.as_deref()).map_err(|error| match error {
-                    ValueError::NeedsPointer => {
-                        self.fail(format!("{}, so `get` needs a JSON pointer, such as value = \"/value\"", describe()))
-                    }
-                    ValueError::Invalid => StoreError::Invalid(format!("{}, which no client wrote", describe())),
-                })?)
+                Response::Value(self.read_value(response.body(), pointer.as_deref(), describe)?)
             }
             (_, Op::Get { .. }) => Response::Value(None),
             (StatusMeaning::Success, Op::Cas { .. }) => Response::Swapped,
@@ -153,6 +207,7 @@ fn parse_value(body: &str, pointer: Option<&str>) -> Result<Option<Value>, Value
     };
     match json.pointer(pointer.unwrap_or_default()) {
         None if !json.is_object() && !json.is_array() && !json.is_null() => Err(ValueError::Invalid),
+        None if !json.is_null() => Err(ValueError::MissingField),
         None | Some(Json::Null) => Ok(None),
         Some(Json::String(text)) if text.is_empty() => Ok(None),
         Some(Json::String(text)) => text.parse().map(Some).map_err(|_| ValueError::Invalid),
@@ -184,6 +239,9 @@ impl StoreClient for HttpClient {
     fn describe_unserved(&self) -> Option<String> {
         ["get", "put"].iter().zip(&self.progress).find_map(|(kind, progress)| match &*progress.borrow() {
             Progress(Stage::Unsent | Stage::Succeeded, _) => None,
+            Progress(Stage::Connecting, last) => {
+                Some(format!("no {kind} succeeded: {last}; a node must listen on that port of {{address}} or 0.0.0.0"))
+            }
             Progress(_, last) => Some(format!("no {kind} succeeded: {last}")),
         })
     }
@@ -202,7 +260,7 @@ mod tests {
             ("null", None, Ok(None)),
             (r#"{"kv": {"value": "7"}}"#, Some("/kv/value"), Ok(Some(7))),
             (r#"{"k1": ""}"#, Some("/k1"), Ok(None)),
-            ("{}", Some("/value"), Ok(None)),
+            ("{}", Some("/value"), Err(ValueError::MissingField)),
             (r#"{"value": 7}"#, None, Err(ValueError::NeedsPointer)),
             ("7", Some("/value"), Err(ValueError::Invalid)),
             ("7\0\0", None, Err(ValueError::Invalid)),

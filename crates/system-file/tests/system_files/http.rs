@@ -9,7 +9,7 @@ version = 1
 name = "calm"
 title = "Two nodes without faults"
 sites = [{ name = "here", nodes = 2, clients = 3 }]
-timing = { duration_ms = 2500, attempt_timeout_ms = 500, election_min_ms = 200, election_max_ms = 300 }
+timing = { duration_ms = 2500, attempt_timeout_ms = 500, heartbeat_ms = 50, election_min_ms = 200, election_max_ms = 300 }
 workload = { operations = 80, start_ms = 300, keys = 2, get = 4, put = 2, delete = 1, cas = 3 }
 "#;
 
@@ -50,17 +50,25 @@ fn only_a_listed_status_is_definite() {
     let dir = write_store();
     assert_run(&dir, "--set bug=error-after-write", 0, "pass");
     edit(&dir, SYSTEM, "headers", "refused = [500]\nheaders");
-    assert_run(&dir, "--set bug=error-after-write", 1, "linearizability");
+    assert_run(&dir, "--set bug=error-after-write", 1, "remove the status from `refused`");
 }
 
 #[test]
 fn requests_that_do_not_fit_the_store_are_explained() {
     let dir = write_store();
     assert_run(&dir, "--set token=wrong", 2, r#"/get returned 401 Unauthorized with the body `{"error": "no token"}`"#);
-    edit(&dir, SYSTEM, r#", value = "/item/value""#, "");
+    edit(&dir, SYSTEM, "/item/value", "/item/typo");
+    assert_run(&dir, "", 70, "which has no field `/item/typo`");
+    edit(&dir, SYSTEM, r#"typo""#, r#"typo", optional = true"#);
+    assert_run(&dir, "", 1, "lost_write");
+    edit(&dir, SYSTEM, r#", value = "/item/typo", optional = true"#, "");
     assert_run(&dir, "", 70, "`get` needs a JSON pointer");
     edit(&dir, SYSTEM, "{node}/", "{node}:81/");
     assert_run(&dir, "", 2, ":81/get failed: ");
+    edit(&dir, SYSTEM, r#""python3", "-I", "-S", "#, "");
+    assert_run(&dir, "", 65, "write `./http_store.py`");
+    edit(&dir, SYSTEM, r#"["http_store.py", "{address}", "{first}"]"#, r#""./server -v""#);
+    assert_run(&dir, "", 65, "write a list, such as command = ");
 }
 
 #[test]
