@@ -34,7 +34,7 @@ fn assert_run(dir: &TempDir, options: &str, code: i32, expected: &str) {
 #[test]
 fn correct_store_passes_with_redirects_and_is_deterministic() {
     let sweep = format!("sweep calm.toml --system {SYSTEM} --seeds 1 --format json");
-    let output = assert_prints(&write_store(), &sweep, 0, r#""acked":80,"#);
+    let output = assert_prints(&write_store(), &sweep, 0, r#""failed":0,"unknown":0,"#);
     assert!(output.contains(r#""compared":1"#) && output.contains(r#""differing":[]"#), "{output}");
 }
 
