@@ -53,6 +53,12 @@ fn violation_is_explained_in_text_and_svg() {
 }
 
 #[test]
+fn format_that_needs_a_run_is_refused_for_a_history() {
+    let output = TestDir::new().run("export history.jsonl --to shiviz");
+    assert!(output.code == 64 && output.err.contains("requires a simulated run"), "{}", output.err);
+}
+
+#[test]
 fn exhausted_budget_is_inconclusive() {
     let dir = TestDir::new();
     dir.write("twice.jsonl", &VALID.replace("\"val\":21", "\"val\":17").replace("\"out\":21", "\"out\":17"));

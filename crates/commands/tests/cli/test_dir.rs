@@ -80,6 +80,8 @@ impl TestDir {
         for variable in ["SCHISM_SEED", "SCHISM_SEEDS", "SCHISM_JOBS", "SCHISM_LOG", "CI", "NO_COLOR"] {
             command.env_remove(variable);
         }
+        // A test that needs the complete executable must fail with the launcher, even if an earlier build left one.
+        command.env("CARGO", "false");
         command
     }
 
