@@ -315,9 +315,7 @@ impl<'v, 'a> Parser<'v, 'a> {
     /// Rejects the bare name of a program that is next to the system file at `path`, and not in `PATH`.
     fn check_program_name(&self, process: &Value<'_>, path: &Path) -> Checked {
         let name = elements(field(process, "command"))[0].get_ref().as_str().unwrap_or_default();
-        let search_path = std::env::var_os("PATH").unwrap_or_default();
-        let is_installed = || std::env::split_paths(&search_path).any(|directory| directory.join(name).is_file());
-        if name.contains('/') || !path.with_file_name(name).is_file() || is_installed() {
+        if name.contains('/') || !path.with_file_name(name).is_file() || schism_process::Command::new(name).exists() {
             return Ok(());
         }
         let help = format!("write `./{name}` to run the file next to the system file");

@@ -70,7 +70,7 @@ impl RequestTracker {
     pub(crate) async fn attempt(&self, cluster: &ClusterState, attempt: OperationAttempt<'_>) -> AttemptResult {
         let OperationAttempt { client, node, command, client_id, operation, number, timeout } = attempt;
         let invocation = ClientInvocation { client: client_id, operation, op: command.op };
-        let (msg_id, mut body) = self.register_attempt(invocation, node, client.now_ns());
+        let (msg_id, mut body) = self.register_attempt(invocation);
         let sim_state = client.sim_state();
         if sim_state.is_down(node)
             && sim_state.is_link_open(client.id(), node)
@@ -141,7 +141,7 @@ impl RequestTracker {
 
     /// Registers an attempt and returns a fresh message ID and the request body. All attempts at an operation use the
     /// same body.
-    fn register_attempt(&self, invocation: ClientInvocation, addressee: HostId, now_ns: u64) -> (u64, Value) {
+    fn register_attempt(&self, invocation: ClientInvocation) -> (u64, Value) {
         let mut state = lock(&self.state);
         let msg_id = state.last_msg_ids.entry(invocation.client).or_default();
         *msg_id += 1;
@@ -150,12 +150,9 @@ impl RequestTracker {
         let exchange = exchange.or_insert_with(|| RequestExchange {
             request: self.workload.request(invocation),
             is_update: invocation.op.is_write(),
-            start_ns: now_ns,
             outcome: None,
-            addressee,
             response: None,
         });
-        exchange.addressee = addressee;
         (msg_id, exchange.request.clone())
     }
 
@@ -217,7 +214,7 @@ mod tests {
     fn error_codes_are_classified_as_in_maelstrom() {
         let requests = RequestTracker::new(Arc::new(LinKvWorkload));
         let invocation = ClientInvocation { client: 1, operation: 5, op: Op::Put { key: Key(3), value: 1 } };
-        assert_eq!(requests.register_attempt(invocation, HostId(1), 0).0, 1);
+        assert_eq!(requests.register_attempt(invocation).0, 1);
         let parse_reply = |body: &str| {
             let header: BodyHeader = serde_json::from_str(body).unwrap();
             let body = RawValue::from_string(body.to_owned()).unwrap();

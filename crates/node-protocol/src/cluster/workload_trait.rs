@@ -66,12 +66,8 @@ pub(crate) struct RequestExchange {
     pub request: Value,
     /// Whether the request is an update, as opposed to a read.
     pub is_update: bool,
-    /// The time of the first attempt, in nanoseconds.
-    pub start_ns: u64,
     /// The result recorded in the history, if the operation completed.
     pub outcome: Option<Response>,
-    /// The node to which the last attempt was sent. It may have forwarded the request.
-    pub addressee: HostId,
     /// The responding node and the response body.
     pub response: Option<(HostId, Box<str>)>,
 }

@@ -26,9 +26,8 @@ fn violations_with(service: NodeService, calls: &[(Value, Option<Value>)], conte
             .operations
             .push(Operation { id, ..Operation::new(0, Op::Get { key: Key(0) }, start_ns..end_ns, status) });
         let response = response.as_ref().map(|response| (HostId(1), response.to_string().into()));
-        let (request, addressee) = (request.clone(), HostId(1));
-        exchanges
-            .insert(id, RequestExchange { request, is_update: false, start_ns, outcome: None, addressee, response });
+        let request = request.clone();
+        exchanges.insert(id, RequestExchange { request, is_update: false, outcome: None, response });
     }
     let workload = find_checked_workload(service).expect("the service has its own checker");
     workload
