@@ -162,6 +162,6 @@ pub fn limit_memory(memory_mb: Option<u64>) -> Result<(), CliError> {
 }
 
 #[cfg(not(target_os = "linux"))]
-pub fn limit_memory(_memory_mb: Option<u64>) -> Result<(), CliError> {
+pub(crate) fn limit_memory(_memory_mb: Option<u64>) -> Result<(), CliError> {
     Ok(())
 }

@@ -279,7 +279,7 @@ pub struct ColumnarHistory {
     pub(crate) effects: Vec<EffectFlags>,
     /// The observed values. Valid if [`EffectFlags::observes`] and not [`EffectFlags::observes_absent`].
     pub(crate) observed: Vec<u64>,
-    /// The written values. Valid if [`EffectFlags::writes`] and not [`EffectFlags::writes_absent`].
+    /// The written values. Valid only for operations that write a value.
     #[doc(hidden)]
     pub written: Vec<u64>,
     /// The invocation times, in nanoseconds.

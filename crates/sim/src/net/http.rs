@@ -3,7 +3,7 @@
 //! * For a server, serve `TokioIo::new(listener.accept().await)` with `http1::Builder::new().auto_date_header(false)`.
 //!   The `Date` header must be disabled because it would contain the real time.
 //! * For a client, use [`send`], [`HttpConnector`] with `hyper_util`'s pooled client, or a
-//!   [`Stream`](super::stream::Stream) with `hyper::client::conn`.
+//!   [`Stream`](crate::network::stream::Stream) with `hyper::client::conn`.
 //! * For tonic, see `schism::net::grpc` (feature `tonic`).
 //!
 //! [`HostExecutor`] spawns the tasks of these libraries with [`Host::spawn`], so that a pause stops them.
