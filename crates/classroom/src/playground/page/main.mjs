@@ -348,7 +348,8 @@ async function forkCurrentRun({ edit }, ms, display = { t: ms, autoplay: true })
   } catch (error) {
     return showError(error.message);
   }
-  // Add a history entry, so that Back returns to the original run.
+  // Add a history entry, so that Back returns to the original run. Its position may not be in the URL yet.
+  await updateUrl();
   isNewEntry = true;
   loadConfig(fork);
   if (!(await refreshPlan())) return;
