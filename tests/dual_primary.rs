@@ -33,7 +33,7 @@ fn scenario(sites: &str, faults: &str) -> Scenario {
 fn run_to_recovery(scenario: &Scenario, seed: u64) -> CompletedRun {
     let run = run(scenario, System::DUAL_PRIMARY, seed, &RunOptions::default()).unwrap();
     let RunOutcome { liveness, converged, violations, .. } = &run.outcome;
-    assert!(*liveness == LivenessResult::Ok && *converged, "seed {seed}: {violations:?}");
+    assert!(*liveness == LivenessResult::Ok && *converged == Some(true), "seed {seed}: {violations:?}");
     run
 }
 

@@ -12,8 +12,8 @@ use schism::scenario::Scenario;
 use schism::sim::simulate;
 use schism::systems::client_protocol::{ClientReply, ClientRequest};
 use schism::systems::{
-    Cluster, ExecutorRequirement, Observability, ProcessFuture, PromisedConsistency, SystemCapabilities,
-    SystemProperties,
+    Cluster, ExecutorRequirement, Observability, ProcessFuture, PromisedAvailability, PromisedConsistency,
+    SystemCapabilities, SystemProperties,
 };
 use schism::trace::digest::{Digest, DigestHasher};
 use schism::trace::{EventKind, HostId, MessageKind, Trace};
@@ -74,7 +74,10 @@ impl Cluster for LeakyCluster {
     fn properties(&self) -> SystemProperties {
         SystemProperties {
             consistency: PromisedConsistency::Linearizable,
-            is_available_with_majority: false,
+            availability: PromisedAvailability::AfterFaults,
+            needs_warm_up: false,
+            exposes_state: true,
+            reads_consume: false,
             has_unique_terms: false,
             must_fail_over: true,
             deduplicates_requests: true,

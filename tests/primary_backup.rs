@@ -62,7 +62,7 @@ fn is_safe(run: &CompletedRun) -> bool {
 fn assert_clean(run: &CompletedRun) {
     let (seed, system) = (run.outcome.seed, &run.outcome.system);
     assert_ne!(run.outcome.verdict, Verdict::Violation, "{system}, seed {seed}: {:?}", run.outcome.violations);
-    assert!(run.outcome.converged, "{system}, seed {seed}");
+    assert_eq!(run.outcome.converged, Some(true), "{system}, seed {seed}");
 }
 
 const POLICIES: [ReplicationPolicy; 3] =

@@ -15,7 +15,7 @@ use schism::systems::quorum::{QuorumCluster, QuorumRules};
 fn assert_no_violation(scenario: &Scenario, seed: u64) -> CompletedRun {
     let run = run(scenario, System::QUORUM, seed, &RunOptions::default()).unwrap();
     assert_ne!(run.outcome.verdict, Verdict::Violation, "seed {seed}: {:?}", run.outcome.violations);
-    assert!(run.outcome.converged, "seed {seed}");
+    assert_eq!(run.outcome.converged, Some(true), "seed {seed}");
     run
 }
 

@@ -159,6 +159,7 @@ fn large_recording_is_readable_and_round_trips() {
         script: run.script.clone(),
         message_faults: None,
         verdict: RecordedVerdict { verdict: "pass".into(), checks: Vec::new(), digest: Digest(1) },
+        leaders: Vec::new(),
         programs: Default::default(),
     });
     let text = chaos.to_toml();
@@ -293,7 +294,8 @@ prop_compose! {
     ) -> ExplicitRun {
         let verdict = RecordedVerdict { verdict: "violation".into(), checks, digest: Digest(digest) };
         let programs = (0..seed % 3).map(|index| (format!("/opt/my \"store\"/{index}.py"), Digest(digest))).collect();
-        ExplicitRun { seed, system: "dual-primary".into(), schedule, script, message_faults, verdict, programs }
+        let leaders = (0..seed % 40).map(|index| ["", "n2"][index as usize % 2].to_owned()).collect();
+        ExplicitRun { seed, system: "dual-primary".into(), schedule, script, message_faults, verdict, leaders, programs }
     }
 }
 

@@ -4,9 +4,9 @@ use crate::host::Host;
 use crate::scenario::Scenario;
 use crate::trace::HostId;
 use serde::Deserialize;
-use std::cell::OnceCell;
-use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::cell::{Cell, OnceCell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
 
 /// The rule that selects the node that starts as the leader, for systems that are configured with one.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
@@ -71,20 +71,24 @@ impl ClusterLayout {
     }
 }
 
+type ReadOutput = Box<dyn Fn() -> String>;
+
 /// The state of a service's run that all its hosts share.
 pub(super) struct ServiceContext {
     pub layout: ClusterLayout,
     /// Whether any request has succeeded.
-    pub has_served: AtomicBool,
+    pub has_served: Cell<bool>,
+    /// For each node and program, a function that returns the end of its latest output.
+    pub outputs: RefCell<BTreeMap<(HostId, String), ReadOutput>>,
 }
 
 impl ServiceContext {
     /// Makes this context available through `host`.
-    pub(super) fn install(self: &Arc<Self>, host: &Host) {
-        host.run_local::<OnceCell<Arc<ServiceContext>>>().get_or_init(|| self.clone());
+    pub(super) fn install(self: &Rc<Self>, host: &Host) {
+        host.run_local::<OnceCell<Rc<ServiceContext>>>().get_or_init(|| self.clone());
     }
 
-    pub(super) fn from_host(host: &Host) -> Arc<ServiceContext> {
-        host.run_local::<OnceCell<Arc<ServiceContext>>>().get().expect("the host should belong to a service").clone()
+    pub(super) fn from_host(host: &Host) -> Rc<ServiceContext> {
+        host.run_local::<OnceCell<Rc<ServiceContext>>>().get().expect("the host should belong to a service").clone()
     }
 }

@@ -27,6 +27,10 @@ pub(super) struct ConvergenceChecker<M: WorkloadModel> {
 type Call<'a, M> = (&'a Operation, &'a CallRecord<M>);
 
 impl<M: WorkloadModel> ModelChecker for ConvergenceChecker<M> {
+    fn property(&self) -> CheckName {
+        CheckName::Service
+    }
+
     fn check(&self, history: &History, _: SearchBudget) -> ModelCheckResult {
         let (call_log, final_reads) = (lock(&self.calls), lock(&self.final_reads));
         let mut keys: BTreeMap<u64, Vec<Call<'_, M>>> = BTreeMap::new();

@@ -1,7 +1,7 @@
 //! Linearizability checking for models other than the key-value store.
 
 use super::service_traits::WorkloadModel;
-use crate::check::{CheckName, Invocation, ModelVerdict, SearchBudget, check};
+use crate::check::{Certificate, CheckName, Invocation, ModelVerdict, SearchBudget, Violation, check};
 use crate::history::{History, OperationStatus};
 use crate::host::lock;
 use crate::run::{ModelCheckResult, ModelChecker};
@@ -24,6 +24,10 @@ pub(super) struct LinearizabilityChecker<O: WorkloadModel> {
 }
 
 impl<O: WorkloadModel> ModelChecker for LinearizabilityChecker<O> {
+    fn property(&self) -> CheckName {
+        CheckName::Linearizability
+    }
+
     fn check(&self, history: &History, budget: SearchBudget) -> ModelCheckResult {
         let call_log = lock(&self.calls);
         let (mut operations, mut calls) = (Vec::new(), Vec::new());
@@ -41,6 +45,20 @@ impl<O: WorkloadModel> ModelChecker for LinearizabilityChecker<O> {
         };
         let violations =
             evidence.into_iter().map(|witness| witness.into_violation(CheckName::Linearizability, &operations));
-        ModelCheckResult { linearizable, violations: violations.collect() }
+        ModelCheckResult { linearizable, violations: violations.chain(self.check_progress(&call_log)).collect() }
+    }
+}
+
+impl<O: WorkloadModel> LinearizabilityChecker<O> {
+    /// Returns a violation if the service responded, but never made progress.
+    fn check_progress(&self, calls: &BTreeMap<u32, CallRecord<O>>) -> Option<Violation> {
+        let responses = || calls.values().filter_map(|call| call.ret.as_ref());
+        let first = responses().next().filter(|_| !responses().any(|ret| self.model.is_progress(ret)))?;
+        let explanation =
+            format!("none of the {} responses made progress; the first was `{first:?}`", responses().count());
+        Some(Violation {
+            check: CheckName::Liveness,
+            certificate: Certificate { explanation, ..Certificate::default() },
+        })
     }
 }

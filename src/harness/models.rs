@@ -58,6 +58,12 @@ impl WorkloadModel for Queue {
     fn map_operation(&self, op: &Op) -> QueueOp {
         op.written_value().map_or(QueueOp::Dequeue, QueueOp::Enqueue)
     }
+
+    fn to_kv_response(&self, ret: &QueueResponse) -> Response {
+        if let QueueResponse::Item(item) = *ret { Response::Value(Some(item)) } else { Response::Done }
+    }
+
+    const READS_CONSUME: bool = true;
 }
 
 /// If a client's last operation was an append, its next read starts at the appended record. Otherwise, the read starts
@@ -96,6 +102,10 @@ impl WorkloadModel for Lock {
             _ => LockOp::Acquire,
         }
     }
+
+    fn is_progress(&self, ret: &LockResponse) -> bool {
+        matches!(ret, LockResponse::Granted { .. })
+    }
 }
 
 impl<M: WorkloadModel> WorkloadModel for PerKey<M> {
@@ -110,4 +120,10 @@ impl<M: WorkloadModel> WorkloadModel for PerKey<M> {
     fn to_kv_response(&self, ret: &M::Ret) -> Response {
         self.0.to_kv_response(ret)
     }
+
+    fn is_progress(&self, ret: &M::Ret) -> bool {
+        self.0.is_progress(ret)
+    }
+
+    const READS_CONSUME: bool = M::READS_CONSUME;
 }

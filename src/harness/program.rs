@@ -4,7 +4,7 @@ use super::cluster_layout::{ClusterLayout, InitialLeader, ServiceContext};
 use crate::host::Host;
 use crate::network::ip_address::host_address;
 use crate::trace::HostId;
-use schism_process::{Command, DATA_DIR, Placeholders, UnknownPlaceholder, describe_exit};
+use schism_process::{Command, DATA_DIR, Placeholders, UnknownPlaceholder, last_lines};
 use serde::Deserialize;
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -47,6 +47,9 @@ pub struct Program {
     after_ms: u64,
     #[serde(default)]
     env: BTreeMap<String, String>,
+    /// The exit codes with which the program, or a process that it starts, intends to end.
+    #[serde(default)]
+    expected_exits: Vec<u8>,
     /// The contents of files in the data directory, by name.
     #[doc(hidden)]
     #[serde(default)]
@@ -162,10 +165,16 @@ impl Program {
         self
     }
 
+    /// Declares that the program, or a process that it starts, may exit with `code` without a fault that explains it.
+    pub fn expected_exit(mut self, code: u8) -> Program {
+        self.expected_exits.push(code);
+        self
+    }
+
     /// Runs the program on `host` until the node crashes. Call this from [`Service::run_node`](super::Service::run_node).
     ///
-    /// A fatal signal fails the run, as does a Rust panic in any thread or task. After any other exit, the node restarts
-    /// one second later.
+    /// An exit fails the run, unless it is [expected](Program::expected_exit) or a disk fault explains it. So does a crash of
+    /// any process that the program starts, and a Rust panic in any thread or task. The node restarts one second later.
     ///
     /// The run ends without a verdict if the program is misconfigured: it has an unknown placeholder, lacks a command or
     /// library, or exits before any fault and before the cluster has served a request. So does a limit of the simulator.
@@ -185,20 +194,26 @@ impl Program {
         }
         host.sleep(program.delay).await;
         let child = command.spawn(host);
-        let supervise = async {
+        let output = child.output_tail();
+        let read_output = Box::new(move || last_lines(&output.to_string()));
+        context.outputs.borrow_mut().insert((host.id(), self.command[0].clone()), read_output);
+        let expected_exits: Vec<i32> = self.expected_exits.iter().copied().map(i32::from).collect();
+        let check_start = async {
             let status = child.wait().await;
             let has_faults = host.sim_state().with_active_faults(|active| active.active_indices().next().is_some());
-            let is_starting = !guard.0.0.get() && !has_faults && !context.has_served.load(Ordering::Relaxed);
-            if schism_process::is_orderly_exit(status) && is_starting
+            let is_starting = !guard.0.0.get() && !has_faults && !context.has_served.get();
+            let is_expected = status.code().is_some_and(|code| expected_exits.contains(&code));
+            if schism_process::is_orderly_exit(status) && is_starting && !is_expected
                 || status.code().is_some_and(|code| NOT_STARTED_CODES.contains(&code))
             {
-                return abort(describe_exit(&program.command[0], status, &child.output()));
+                return abort(child.describe_exit(status));
             }
-            child.supervise().await
+            std::future::pending().await
         };
         tokio::select! {
             biased;
-            () = supervise => {}
+            () = check_start => {}
+            () = async { child.supervise(&expected_exits).await } => {}
             () = child.report_first_panic() => {}
         }
     }

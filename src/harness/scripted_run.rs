@@ -5,12 +5,13 @@ use super::scripted_cluster::{Cluster, TestReturn};
 use super::scripted_test_state::ScriptState;
 use super::service_adapter::{TestInstance, adapt_service};
 use super::service_traits::Service;
+use crate::clients::ClientReport;
 use crate::executor::process_table::NodePanic;
 use crate::history::{History, Operation};
 use crate::host::Host;
 use crate::host::event_recorder::EventRecorder;
 use crate::run::verdict_checks::check_run;
-use crate::run::{CompletedRun, RunOptions, RunPlan, RunTarget, UnmetRequirement, Verdict, build_plan};
+use crate::run::{CompletedRun, RunOptions, RunPlan, RunTarget, build_plan};
 use crate::scenario::{Scenario, ScriptedOp, SystemExpectation, WorkloadConfig as Load};
 use crate::sim::{SimWorkload, simulate};
 use crate::systems::{self, ProcessFuture};
@@ -73,8 +74,10 @@ where
         sim_output.panics.extend(state.failure());
         plan.spec.schedule = std::mem::take(&mut sim_output.schedule);
         let scenario = reconstruct_scenario(scenario, target, &mut plan, &history, sim_output.ended_ns);
-        let run = check_run(&scenario, target, plan, sim_output, history, options);
-        Ok(drop_coverage_reasons(CompletedRun { attempts: state.attempts.take(), ..run }))
+        let invalid_response = target.cluster.invalid_response();
+        let report = ClientReport { invalid_response, is_scripted: true, ..ClientReport::default() };
+        let run = check_run(&scenario, target, plan, (sim_output, history, report), options);
+        Ok(CompletedRun { attempts: state.attempts.take(), ..run })
     };
     TestInstance { target, driver: Some(Box::new(driver)) }
 }
@@ -167,22 +170,4 @@ fn reconstruct_scenario(
         .expect
         .insert(target.name.clone(), SystemExpectation { live: Some(false), ..SystemExpectation::default() });
     scenario
-}
-
-/// Removes the reasons for an inconclusive verdict that concern coverage, because the author of a scripted test decides
-/// what it covers. Keeps the reasons that report an ineffective fault or an unfinished check.
-fn drop_coverage_reasons(mut run: CompletedRun) -> CompletedRun {
-    let started_kinds = run.outcome.fault_kinds.clone();
-    run.reasons.retain(|reason| match reason.requirement {
-        UnmetRequirement::CheckerBudget => true,
-        UnmetRequirement::RoleReported | UnmetRequirement::FaultEffective => {
-            reason.fault_kind.as_ref().is_none_or(|kind| started_kinds.contains(kind))
-        }
-        _ => false,
-    });
-    run.outcome.inconclusive = run.reasons.iter().map(|reason| reason.message.clone()).collect();
-    if run.outcome.verdict == Verdict::Inconclusive && run.reasons.is_empty() {
-        run.outcome.verdict = Verdict::Pass;
-    }
-    run
 }

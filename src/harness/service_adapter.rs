@@ -21,7 +21,7 @@ use crate::trace::HostId;
 use std::any::Any;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
-use std::sync::atomic::Ordering;
+use std::rc::Rc;
 use std::sync::{Arc, Mutex, OnceLock};
 
 /// A type that can be tested: a [`Service`], a named [`System`] such as an external program, or a `Result` of either.
@@ -74,10 +74,11 @@ pub(super) struct ServiceCluster<S: Service> {
     pub service: Arc<S>,
     model: Arc<S::Model>,
     calls: CallLog<S::Model>,
-    context: Arc<ServiceContext>,
+    context: Rc<ServiceContext>,
     last_responses: LastResponses<S::Model>,
     final_reads: FinalReads,
-    /// The first invalid response, or panic in `call` or `check_invariants`.
+    invalid_response: OnceLock<NodePanic>,
+    /// The first panic in `call` or `check_invariants`.
     first_failure: OnceLock<NodePanic>,
     /// The panic in the last call of `check_final_state`.
     final_failure: Mutex<Option<NodePanic>>,
@@ -119,7 +120,7 @@ impl<S: Service> ServiceCluster<S> {
         call: CallRequest<'_, <S::Model as Model>::Op>,
     ) -> CallResult<<S::Model as Model>::Ret> {
         catch_future_panic(self.service.call(client, call)).await.unwrap_or_else(|panic| {
-            self.first_failure.get_or_init(|| method_failure("call", client.now_ns(), panic));
+            self.first_failure.get_or_init(|| method_failure("call", client.scenario_ns(), panic));
             CallResult::Unknown
         })
     }
@@ -141,9 +142,9 @@ impl<S: Service> ServiceCluster<S> {
             }
             CallResult::Unknown => ClientReply::Unknown.into(),
             CallResult::Invalid(message) => {
-                self.first_failure.get_or_init(|| NodePanic {
+                self.invalid_response.get_or_init(|| NodePanic {
                     host: HostId::WORLD,
-                    t_ns: attempt.client.now_ns(),
+                    t_ns: attempt.client.scenario_ns(),
                     message,
                 });
                 ClientReply::Unknown.into()
@@ -158,7 +159,7 @@ impl<S: Service> ServiceCluster<S> {
         acknowledged_by: HostId,
         term: u64,
     ) -> AttemptResult {
-        self.context.has_served.store(true, Ordering::Relaxed);
+        self.context.has_served.set(true);
         let reply = ClientReply::Ok { outcome: self.model.to_kv_response(&ret), acknowledged_by, term };
         // Serializing the response would be slow, because generic code is compiled with the test, usually without
         // optimization.
@@ -202,8 +203,21 @@ impl<S: Service> Cluster for ServiceCluster<S> {
         Some(OperationText { key: self.model.key(op), request: format!("{op:?}"), response })
     }
 
-    fn describe_unready(&self, at_ns: u64) -> Option<String> {
-        self.service.describe_unready(at_ns)
+    fn describe_unready(&self, node: HostId) -> Option<String> {
+        self.service.describe_unready(&node.to_string())
+    }
+
+    fn diagnose_warm_up(&self) -> String {
+        let outputs = self.context.outputs.borrow();
+        let outputs = outputs.iter().map(|((node, program), read)| match read() {
+            output if output.is_empty() => format!("`{program}` on {node} printed nothing"),
+            output => format!("the last output of `{program}` on {node}:\n{output}"),
+        });
+        self.service.describe_unserved().into_iter().chain(outputs).map(|text| text + "\n").collect()
+    }
+
+    fn invalid_response(&self) -> Option<NodePanic> {
+        self.invalid_response.get().cloned()
     }
 
     fn adapt_operation(&self, op: kv::Op) -> kv::Op {
@@ -272,9 +286,14 @@ pub(super) fn adapt_service<S: Service>(
         service: Arc::new(service),
         model,
         calls,
-        context: Arc::new(ServiceContext { layout: ClusterLayout::new(scenario), has_served: false.into() }),
+        context: Rc::new(ServiceContext {
+            layout: ClusterLayout::new(scenario),
+            has_served: false.into(),
+            outputs: Default::default(),
+        }),
         last_responses: Mutex::default(),
         final_reads,
+        invalid_response: OnceLock::new(),
         first_failure: OnceLock::new(),
         final_failure: Mutex::default(),
     });

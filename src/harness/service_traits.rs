@@ -4,7 +4,7 @@ use super::consistency::Consistency;
 use crate::check::linearizability::sequential_model::Model;
 use crate::host::Host;
 use crate::kv::{self, RequestId, Response};
-use crate::systems::{ExecutorRequirement, Observability, SystemCapabilities, SystemProperties};
+use crate::systems::{ExecutorRequirement, Observability, PromisedAvailability, SystemCapabilities, SystemProperties};
 use std::fmt::Debug;
 use std::future::Future;
 use std::io;
@@ -67,7 +67,10 @@ pub trait Service: 'static {
     fn properties(&self) -> SystemProperties {
         SystemProperties {
             consistency: self.consistency().promise(),
-            is_available_with_majority: false,
+            availability: PromisedAvailability::EventuallyWithMajority,
+            needs_warm_up: self.needs_warm_up(),
+            exposes_state: false,
+            reads_consume: Self::Model::READS_CONSUME,
             has_unique_terms: true,
             must_fail_over: false,
             deduplicates_requests: false,
@@ -80,9 +83,20 @@ pub trait Service: 'static {
         }
     }
 
-    /// Explains why the cluster had not formed by `at_ns`, the simulated time of the first fault, or returns `None` if it
-    /// had. Called after the run. An explanation makes the run inconclusive.
-    fn describe_unready(&self, _at_ns: u64) -> Option<String> {
+    /// Returns `true` if the scenario should begin only once a write and a read have succeeded. Return `true` if the nodes
+    /// have their own start-up time or election timeout, as most unmodified programs do.
+    fn needs_warm_up(&self) -> bool {
+        false
+    }
+
+    /// Explains why the node with this name is not ready to take part in the cluster, if the service can tell. The
+    /// warm-up waits for every node, and every node must be ready again after the faults.
+    fn describe_unready(&self, _node: &str) -> Option<String> {
+        None
+    }
+
+    /// Returns what the client knows about why no request succeeds. It is shown if the warm-up fails.
+    fn describe_unserved(&self) -> Option<String> {
         None
     }
 
@@ -127,6 +141,16 @@ pub trait WorkloadModel: Model<Op: Clone + Debug, Ret: Clone + Debug> + 'static 
     fn to_kv_response(&self, _ret: &Self::Ret) -> Response {
         Response::Done
     }
+
+    /// Returns `false` for a response that a service could give to every request without violating the model, such as
+    /// "the lock is busy". A run in which all responses are of this kind fails the liveness check.
+    fn is_progress(&self, _ret: &Self::Ret) -> bool {
+        true
+    }
+
+    /// Whether a read removes what it returns, as in a queue. The final reads then continue for as long as
+    /// [`WorkloadModel::to_kv_response`] returns a value.
+    const READS_CONSUME: bool = false;
 
     /// Whether this is the key-value model, for which faster and more precise checks exist.
     const IS_KEY_VALUE: bool = false;

@@ -4,12 +4,13 @@ use super::coverage_summary::CoverageSummary;
 use super::failure_report;
 use super::isolated_runner::{CaptureOptions, HANG_CHECK, HarnessOracle, IsolatedRunner, RunInput, RunResult};
 use super::progress_line::ProgressLine;
-use super::seed_tally::InconclusiveTally;
+use super::seed_tally::{InconclusivePolicy, InconclusiveTally};
 use super::test_failure::{FailingRun, MinimizedRun, RunOrigin, TestFailure};
 use super::test_settings::{Isolation, JOBS_VAR, REPLAY_VAR, SAVE_VAR, SHRINK_VAR, TestSettings};
 use crate::report::atomic_file::write_atomic;
 use crate::report::recording_file::{self, file_name_with_hash};
 use crate::rng::seed_range::{SEED_ENV_VAR, SeedRange};
+use crate::run::UnmetRequirement;
 use crate::scenario::program_hashes::describe_changed_programs;
 use crate::scenario::{self, Scenario};
 use crate::shrink::{ScenarioSize, ShrinkLimits, ShrinkResult, recheck_minimized, shrink};
@@ -142,6 +143,11 @@ impl TestDriver {
         let capture = CaptureOptions { echo: matches!(origin, RunOrigin::Replay(_)), ..CaptureOptions::default() };
         let result = self.runner.run(RunInput::Explicit(&scenario), capture).map_err(TestFailure::Harness)?;
         if result.failed.is_empty() {
+            let other_leader =
+                result.reasons.iter().find(|reason| reason.requirement == UnmetRequirement::RequiredLeader);
+            if let Some(reason) = other_leader.filter(|_| self.settings().inconclusive != InconclusivePolicy::Allow) {
+                return Err(TestFailure::Harness(format!("{} is inconclusive: {}", file.display(), reason.message)));
+            }
             let recorded = scenario.explicit.map(|explicit| explicit.programs).unwrap_or_default();
             for change in describe_changed_programs(&recorded, &result.programs) {
                 failure_report::print_note(self.settings(), &format!("{change}, so this was a different run"));

@@ -42,7 +42,7 @@ pub fn check(history: &History, trace: &Trace, params: &CatchUpParams) -> Option
 }
 
 /// Returns the start of the first idle period that lasts at least `limit_ns`.
-fn first_idle_period(history: &History, trace: &Trace, params: &CatchUpParams) -> Option<u64> {
+pub fn first_idle_period(history: &History, trace: &Trace, params: &CatchUpParams) -> Option<u64> {
     let mut operations: Vec<(u64, u64)> =
         history.operations.iter().map(|operation| (operation.start_ns, operation.end_ns)).collect();
     operations.sort_unstable();

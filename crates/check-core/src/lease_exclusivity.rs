@@ -19,8 +19,8 @@
 //! it if the clock is set back.
 //!
 //! **Mutual exclusion.** No two nodes believe that they hold the lease at the same time. This belief lasts from a
-//! node's `Role` event until the lease expires on the node's own clock. The rule needs no events from grantors, so it
-//! applies to clients of third-party lock services as well as to the built-in systems.
+//! node's `Role` event until the lease expires on the node's own clock. The rule applies only until the first clock
+//! fault. The clients of a lock service measure their sessions in true time, so for them it always applies.
 //!
 //! A lease counts as granted once the grantor's response is in flight. If the grantor crashes before sending it, the
 //! grant is void and the previous lease still applies.
@@ -41,6 +41,34 @@ pub fn check(trace: &Trace, first_clock_fault_ns: u64) -> Option<Violation> {
     check_grantors(trace)
         .or_else(|| check_holders(trace, first_clock_fault_ns))
         .or_else(|| check_mutual_exclusion(trace, first_clock_fault_ns))
+        .or_else(|| check_lock_holders(trace))
+}
+
+/// Finds the first time at which two clients of a lock service both believe that they hold the lock.
+fn check_lock_holders(trace: &Trace) -> Option<Violation> {
+    // The intervals between a client's events, during which it holds the lock, and the latest interval of each client.
+    let (mut holds, mut latest) = (Vec::<(u32, u64, u64)>::new(), SortedMap::<u32, usize>::new());
+    for event in &trace.events {
+        let EventKind::Lock { client, remaining_ns } = event.kind else { continue };
+        if let Some(previous) = latest.insert(client, holds.len()) {
+            holds[previous].2 = holds[previous].2.min(event.t_ns);
+        }
+        holds.push((client, event.t_ns, event.t_ns.saturating_add(remaining_ns)));
+    }
+    holds.retain(|(_, from_ns, until_ns)| from_ns < until_ns);
+    // The intervals are sorted by their start, so the first overlap is one of neighbours.
+    let [(first, _, first_until_ns), (second, from_ns, until_ns)] =
+        *holds.windows(2).find(|pair| pair[1].1 < pair[0].2)?
+    else {
+        return None;
+    };
+    let until_ns = until_ns.min(first_until_ns);
+    let (from, until) = (format_seconds(from_ns), format_seconds(until_ns));
+    let explanation =
+        format!("clients {first} and {second} both believed that they held the lock from {from} to {until}");
+    let certificate =
+        Certificate { explanation, since_ns: Some(from_ns), at_ns: Some(until_ns), ..Certificate::default() };
+    Some(Violation { check: CheckName::LeaseExclusivity, certificate })
 }
 
 /// Finds the first time at which two nodes both believe that they hold the same lease.

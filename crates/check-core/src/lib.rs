@@ -153,7 +153,7 @@ pub enum CheckName {
     /// Any two states built from the same log prefix are equal, whether they are in a snapshot, on disk or in memory
     /// (Raft paper, sections 2 and 7).
     SnapshotAgreement,
-    /// No process panics.
+    /// No process panics, crashes or exits, unless a fault explains it or the system intends it.
     Panic,
     /// A service other than the built-in key-value store conforms to its model.
     Service,
@@ -172,6 +172,12 @@ pub enum CheckName {
     Assertion,
     /// An external program reports its Raft state if required, and that state accounts for the acknowledged writes.
     ReportedState,
+    /// Every response is well formed, and holds only values of the kind that clients write.
+    ValidResponse,
+    /// The faults took effect in the situation that the scenario describes, and clients could have observed any harm.
+    FaultCoverage,
+    /// A node responds to the same events in the same way.
+    Determinism,
 }
 
 /// Formats simulated nanoseconds as seconds, for example `1.250 s`.

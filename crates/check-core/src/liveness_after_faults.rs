@@ -22,6 +22,9 @@ pub struct LivenessParams {
     pub clients: u32,
     /// Whether liveness is required, which is the case if the faults left a quorum with intact disks.
     pub required: bool,
+    /// Whether a fault never ends. The replicas may then differ, and `history` should have only the clients that can
+    /// reach a connected majority.
+    pub has_permanent_fault: bool,
 }
 
 /// The result of the liveness check.
@@ -70,11 +73,14 @@ pub fn check(history: &History, trace: &Trace, params: &LivenessParams) -> Liven
     let inactive = (params.clients as usize).saturating_sub(clients.len());
     let limit_s = params.limit_ns as f64 / 1e9;
     let since_s = params.last_fault_end_ns as f64 / 1e9;
-    let diverged = replica_convergence::check(trace);
+    let (diverged, circumstances) = match params.has_permanent_fault {
+        true => (None, "they could reach a connected majority from"),
+        false => (replica_convergence::check(trace), "the last scheduled fault had ended by"),
+    };
     let explanation = match (unserved.first(), inactive, &diverged) {
         (Some(client), _, _) => Some(format!(
             "{} of {} clients, including client {client}, did not have each kind of request acknowledged \
-             within {limit_s:.1} s, although the last scheduled fault had ended by {since_s:.3} s",
+             within {limit_s:.1} s, although {circumstances} {since_s:.3} s",
             unserved.len() + inactive,
             params.clients.max(clients.len() as u32),
         )),
@@ -87,7 +93,7 @@ pub fn check(history: &History, trace: &Trace, params: &LivenessParams) -> Liven
     let recovered_ns = last_ack.filter(|_| inactive == 0).map(|ack| ack - params.last_fault_end_ns);
     let live = explanation.is_none();
     let violation = explanation.filter(|_| params.required).map(|explanation| Violation {
-        check: CheckName::Liveness,
+        check: if unserved.is_empty() && inactive == 0 { CheckName::Convergence } else { CheckName::Liveness },
         certificate: Certificate {
             explanation,
             at_ns: Some(params.last_fault_end_ns + params.limit_ns),
@@ -104,7 +110,8 @@ mod tests {
     use schism_trace::kv::{Key, RequestId, Response};
     use schism_trace::{Event, EventKind, HostId};
 
-    const PARAMS: LivenessParams = LivenessParams { last_fault_end_ns: 100, limit_ns: 50, clients: 2, required: true };
+    const PARAMS: LivenessParams =
+        LivenessParams { last_fault_end_ns: 100, limit_ns: 50, clients: 2, required: true, has_permanent_fault: false };
 
     /// Creates a put of `client` if `write` is set, and a get otherwise.
     fn operation(client: u32, write: bool, start_ns: u64, end_ns: u64, acked: bool) -> Operation {
@@ -179,8 +186,7 @@ mod tests {
 
     #[test]
     fn certificate_counts_unserved_clients() {
-        let params =
-            LivenessParams { last_fault_end_ns: 3_000_000_000, limit_ns: 2_000_000_000, clients: 5, required: true };
+        let params = LivenessParams { last_fault_end_ns: 3_000_000_000, limit_ns: 2_000_000_000, clients: 5, ..PARAMS };
         let operations = [operation(1, true, 4_000_000_000, 4_000_000_001, false), operation(2, true, 0, 1, true)];
         let Certificate { explanation, at_ns, .. } =
             run_check(&operations, [7, 7], &params).violation.unwrap().certificate;

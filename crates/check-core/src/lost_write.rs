@@ -44,6 +44,25 @@ pub fn check(history: &History) -> Vec<Violation> {
     lost.into_iter().map(|(write, proof)| violation(write, proof)).collect()
 }
 
+/// Returns `true` if a replica that merely lagged would explain this violation of [`check`]: the proof is a read at
+/// another node, which acknowledged no write until the key was overwritten. The write may have survived elsewhere.
+pub fn may_be_stale_read(violation: &Violation, history: &History) -> bool {
+    let find = |id: &u32| history.operations.iter().find(|operation| operation.id == *id);
+    let [Some(write), Some(proof)] = [0, 1].map(|index| violation.certificate.operations.get(index).and_then(find))
+    else {
+        return false;
+    };
+    let node = |operation: &Operation| operation.acknowledger().map(|by| by.node);
+    let writes = || history.operations.iter().filter(|other| other.is_acknowledged_write() && other.id != write.id);
+    let overwrites = writes().filter(|other| other.key() == write.key() && other.start_ns > write.end_ns);
+    let Some(until_ns) = overwrites.map(|other| other.end_ns).min().map(|ns| ns.max(proof.end_ns)) else {
+        return false;
+    };
+    let accepts_writes =
+        writes().any(|other| node(other) == node(proof) && other.start_ns > write.end_ns && other.end_ns <= until_ns);
+    !proof.is_acknowledged_write() && node(proof) != node(write) && !accepts_writes
+}
+
 /// Returns the lost writes among the operations on one key, each with the earliest operation that proves the loss.
 fn find_lost_writes<'a>(operations: &[&'a Operation]) -> Vec<(&'a Operation, &'a Operation)> {
     let Some(families) = ValueFamilies::new(operations) else { return Vec::new() };
@@ -53,7 +72,7 @@ fn find_lost_writes<'a>(operations: &[&'a Operation]) -> Vec<(&'a Operation, &'a
 
 fn violation(write: &Operation, proof: &Operation) -> Violation {
     let format_acknowledger = |operation: &Operation, preposition: &str| match operation.acknowledger() {
-        Some(format_acknowledger) => format!(" {preposition} {}", format_acknowledger.node),
+        Some(by) => format!(" {preposition} {}", by.node),
         None => String::new(),
     };
     let description = match write.op {
@@ -77,14 +96,14 @@ fn violation(write: &Operation, proof: &Operation) -> Violation {
         format_seconds(write.end_ns),
         proof.client,
         format_acknowledger(proof, "at"),
-        format_seconds(proof.start_ns),
+        format_seconds(proof.end_ns),
     );
     let acknowledgers = [write, proof].map(|operation| operation.acknowledger());
     let certificate = Certificate {
         explanation,
         operations: vec![write.id, proof.id],
-        nodes: acknowledgers.iter().flatten().map(|format_acknowledger| format_acknowledger.node).collect(),
-        terms: acknowledgers.iter().flatten().map(|format_acknowledger| format_acknowledger.term).collect(),
+        nodes: acknowledgers.iter().flatten().map(|by| by.node).collect(),
+        terms: acknowledgers.iter().flatten().map(|by| by.term).collect(),
         at_ns: Some(proof.end_ns),
         ..Certificate::default()
     };

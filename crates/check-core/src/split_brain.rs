@@ -8,6 +8,9 @@
 //!
 //! Third-party nodes do not record what they apply. For them, the second condition is replaced by a stronger one: no
 //! chain of messages could have informed either node of the other's write in time (see the `happened_before` module).
+//! If they do not record acknowledgements either, the clients' responses take their place. If they report no roles, a
+//! node acts as leader while it keeps acknowledging writes. The second write must then follow the first, because
+//! leaderless systems legitimately accept concurrent writes at different nodes.
 //!
 //! A stale read alone violates linearizability but is not split-brain. Two nodes that both believe they are leader are
 //! not split-brain either, if one of them acknowledges nothing.
@@ -19,7 +22,7 @@ use crate::cold_sort::ColdSort;
 use crate::history::{History, Operation};
 use crate::sorted_map::{SortedMap, SortedSet};
 use schism_trace::kv::{Key, RequestId};
-use schism_trace::{EventKind, HostId, MessageId, MessageKind, Trace};
+use schism_trace::{EventKind, HostId, KeyScope, MessageId, MessageKind, Trace};
 
 /// A key whose history is not linearizable, with its witness.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -33,6 +36,8 @@ pub struct NonLinearizableKey {
 /// The maximum number of operation pairs to examine per key. Far more than a typical run contains. Reaching
 /// the limit cannot make a run pass, because the key has already failed the linearizability check.
 const MAX_PAIRS: usize = 2_000_000;
+/// The longest time between two writes of a node that reports no role, for it to count as leader in between.
+const MAX_WRITE_GAP_NS: u64 = 2_000_000_000;
 
 /// The acknowledgement of a write.
 #[derive(Debug, Clone, Copy)]
@@ -52,13 +57,48 @@ pub fn check(history: &History, trace: &Trace, suspects: &[NonLinearizableKey]) 
     if suspects.is_empty() {
         return Vec::new();
     }
-    let tenures = tenures(trace);
     let log = ApplyLog::new(trace, suspects);
+    let has_roles = trace.events.iter().any(|event| matches!(event.kind, EventKind::Role { .. }));
+    let tenures = if has_roles { tenures(trace) } else { writing_periods(history, trace) };
     let certificate = |suspect: &NonLinearizableKey| {
-        let acks = collect_acks(history, suspect, &tenures, &log);
-        find_conflicting_pair(&acks, &log).map(|(a, b)| build_violation(a, b, trace))
+        let acks = collect_acks(history, trace, suspect, &tenures, &log);
+        find_conflicting_pair(&acks, &log, has_roles).map(|(a, b)| build_violation(a, b, trace))
     };
     suspects.iter().filter_map(certificate).collect()
+}
+
+/// Returns the periods in which a node acknowledged one write after another without a crash.
+fn writing_periods(history: &History, trace: &Trace) -> Vec<LeaderTenure> {
+    let crashes: Vec<_> = trace.events.iter().filter(|event| event.kind == EventKind::Crash).collect();
+    let mut periods: Vec<LeaderTenure> = Vec::new();
+    for write in history.operations.iter().filter(|operation| operation.is_acknowledged_write()) {
+        let Some(by) = write.acknowledger() else { continue };
+        let is_continued = |period: &&mut LeaderTenure| {
+            let gap = period.until_ns..write.end_ns;
+            write.end_ns < period.until_ns + MAX_WRITE_GAP_NS
+                && !crashes.iter().any(|crash| crash.host == by.node && gap.contains(&crash.t_ns))
+        };
+        match periods.iter_mut().rfind(|period| period.node == by.node).filter(is_continued) {
+            Some(period) => period.until_ns = period.until_ns.max(write.end_ns),
+            None => {
+                let (node, term, from_ns, until_ns) = (by.node, by.term, write.end_ns, write.end_ns);
+                periods.push(LeaderTenure { node, scope: KeyScope::All, term, from_ns, until_ns });
+            }
+        }
+    }
+    periods
+}
+
+/// Returns the acknowledgement that a client's response implies, as an entry of [`ApplyLog::acknowledged`]. Returns
+/// `None` if the trace does not confirm that the node responded, because a client may follow redirects unnoticed.
+fn implied_ack(operation: &Operation, trace: &Trace) -> Option<(HostId, usize, u64, u64)> {
+    let by = operation.acknowledger()?;
+    let [first, end] =
+        [operation.start_ns, operation.end_ns + 1].map(|ns| trace.events.partition_point(|event| event.t_ns < ns));
+    let has_responded = trace.events[first..end].iter().any(|event| {
+        event.host == by.node && matches!(event.kind, EventKind::Send { to, .. } if to.index() > trace.nodes)
+    });
+    has_responded.then_some((by.node, end, by.term, operation.end_ns))
 }
 
 /// Counts the distinct operations in the split-brain certificates among `violations`.
@@ -119,6 +159,7 @@ impl<'a> ApplyLog<'a> {
 
 fn collect_acks<'a>(
     history: &'a History,
+    trace: &Trace,
     suspect: &NonLinearizableKey,
     tenures: &[LeaderTenure],
     log: &ApplyLog,
@@ -128,7 +169,10 @@ fn collect_acks<'a>(
     let writes = history.operations.iter().filter(|operation| operation.key() == suspect.key);
     for operation in writes.filter(|operation| operation.is_acknowledged_write()) {
         let by = operation.acknowledger().map(|by| by.node);
-        for (node, event, term, t_ns) in log.acknowledged.get(&operation.request_id).into_iter().flatten() {
+        let implied = log.acknowledged.is_empty().then(|| implied_ack(operation, trace)).flatten();
+        for (node, event, term, t_ns) in
+            log.acknowledged.get(&operation.request_id).into_iter().flatten().chain(&implied)
+        {
             if by.is_some_and(|by| by != *node) {
                 continue;
             }
@@ -150,10 +194,11 @@ fn collect_acks<'a>(
 }
 
 /// Returns the first conflicting pair, preferring pairs with more operations in the witness.
-fn find_conflicting_pair<'a>(acks: &[Ack<'a>], log: &ApplyLog) -> Option<(Ack<'a>, Ack<'a>)> {
+fn find_conflicting_pair<'a>(acks: &[Ack<'a>], log: &ApplyLog, has_roles: bool) -> Option<(Ack<'a>, Ack<'a>)> {
     let conflict = |a: &Ack, b: &Ack| {
         a.node != b.node
             && a.operation.id != b.operation.id
+            && (has_roles || a.operation.end_ns < b.operation.start_ns)
             && a.tenure.scope == b.tenure.scope
             && a.tenure.from_ns < b.tenure.until_ns
             && b.tenure.from_ns < a.tenure.until_ns

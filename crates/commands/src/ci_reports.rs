@@ -93,6 +93,10 @@ fn render_junit(summary: &SweepSummary, results: &SeedResults) -> String {
         status.set_message(escape_control_chars(&failure.reason)).set_description(failure.replay.as_str());
         case(failure.seed, status);
     }
+    for (check, statuses) in &summary.properties {
+        let counts = statuses.iter().map(|(status, seeds)| format!("{status} in {}", pluralize(*seeds, "seed")));
+        suite.add_property((check.name(), Vec::from_iter(counts).join(", ").as_str()));
+    }
     let mut report = Report::new("schism sweep");
     report.add_test_suite(suite);
     report.to_string().expect("the report should serialize to a string")

@@ -116,12 +116,14 @@ impl DeterminismCheck<'_> {
         let (digest, trace) = self.run_in_fresh_process(&[])?;
         let fresh = report_repetition(first, "in a fresh process", digest, &trace, terminal)?;
         let mut factors = ENV_FACTORS.to_vec();
+        let mut description = CHANGED_ENV_DESCRIPTION;
         if self.system.program().is_some() {
+            description = "in a fresh process with a different time zone and locale, on one CPU, with logging";
             // Keep these factors unchanged. They determine which executable is started for the external program.
             factors.retain(|(varied, _)| !matches!(varied, EnvFactor::Home | EnvFactor::Path | EnvFactor::WorkingDir));
         }
         let (digest, trace) = self.run_in_fresh_process(&factors)?;
-        let changed_env = report_repetition(first, CHANGED_ENV_DESCRIPTION, digest, &trace, terminal)?;
+        let changed_env = report_repetition(first, description, digest, &trace, terminal)?;
         let mut culprits = Vec::new();
         for varied in factors.into_iter().filter(|_| fresh && !changed_env) {
             let (digest, _) = self.run_in_fresh_process(&[varied])?;

@@ -37,7 +37,7 @@ pub fn ensure_no_overwrite(
 }
 
 /// Returns the files that may be read to run `scenario`, which was loaded from `argument`, with `systems`: the scenario
-/// file, the trace of a recording, system files, and the files that the command line of an external program names.
+/// file, the trace of a recording, system files, and the files that the commands of their programs name.
 pub fn scenario_inputs(argument: &str, scenario: &Scenario, systems: &[System]) -> Vec<PathBuf> {
     let file = built_in_sources().iter().all(|(name, _)| *name != argument).then(|| PathBuf::from(argument));
     let trace = scenario.explicit.as_ref().map(|_| trace_path(Path::new(argument)));
@@ -48,7 +48,8 @@ pub fn scenario_inputs(argument: &str, scenario: &Scenario, systems: &[System]) 
         .filter(|name| is_system_file(name))
         .map(|name| split_parameters(name).0);
     let named = commands.flat_map(str::split_whitespace).chain(system_files);
-    file.into_iter().chain(trace).chain(named.map(PathBuf::from)).collect()
+    let programs = systems.iter().filter_map(|system| system.program()).flat_map(|program| program.inputs.clone());
+    file.into_iter().chain(trace).chain(named.map(PathBuf::from)).chain(programs).collect()
 }
 
 /// The identity of a regular file that may not exist yet.

@@ -57,15 +57,12 @@ impl ReplayArgs {
         let options = run_options(self.check_steps);
         let is_single_file = self.files.len() == 1 && !self.files[0].is_dir();
         let ReplayOverrides { system_arg, seed, sim } = &self.overrides;
-        let has_default_options = self.show == RunOutputArgs::default()
-            && system_arg.selected()?.is_none()
-            && seed.is_none()
-            && sim.sim.is_none();
+        let has_default_options = self.show == RunOutputArgs::default() && seed.is_none() && sim.sim.is_none();
         match (is_single_file, has_default_options) {
             (true, _) if !self.update => {
                 replay(&self.files[0].display().to_string(), &self.overrides, &options, &self.show, terminal)
             }
-            (_, true) => replay_batch::replay_all(&self.files, &options, self.update, terminal),
+            (_, true) => replay_batch::replay_all(&self.files, system_arg.selected()?, &options, self.update, terminal),
             _ => Err(CliError::Usage(
                 "options for a single replay cannot be used with multiple recordings or with --update".into(),
             )),
@@ -99,7 +96,18 @@ pub(crate) fn replay(
         command += &format!("{system} --seed {seed} --sim {}", scenario.simulator());
     }
     let output_status = output.write_output(&replayed, &determinism, (&command, !is_overridden), terminal)?;
-    let entry = ReplayEntry::new(file, explicit, &replayed, trace);
+    let mut entry = ReplayEntry::new(file, explicit, &replayed, trace);
+    // The hashes cover only executables and scripts, so a second replay must show which kind of difference this is.
+    let is_suspect = entry.result != ReplayStatus::Identical && entry.same_build == Some(true);
+    if is_suspect
+        && system.program().is_some()
+        && run(&scenario, system, seed, options)?.outcome.digest == replayed.outcome.digest
+    {
+        entry.same_build = Some(false);
+        entry
+            .changed_programs
+            .push("two replays agree: a module, library or variable that the programs use has changed".into());
+    }
     let status = replay_status(entry.result, entry.same_build, replayed.outcome.verdict);
     let mut recorded = summarize_verdict(&explicit.verdict);
     if is_overridden {

@@ -7,28 +7,32 @@ use super::terminal::Terminal;
 use super::{launcher, load_scenario, recorded_system};
 use crate::report::replay_result::{ReplayEntry, ReplayStatus, ReplayTotals, summarize_verdict};
 use schism_core::report::recording_file::trace_path;
-use schism_core::run::{CompletedRun, RunOptions, run};
+use schism_core::run::{CompletedRun, RunOptions, System, run};
+use schism_core::scenario::is_system_file;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 
-/// Replays the given files and directories. If `update` is set, overwrites each recording whose replay has different
+/// Replays the given files and directories, with `system` or else the recorded ones. If `update` is set, overwrites each recording whose replay has different
 /// events but the same verdict.
 ///
 /// The exit code is 1 if any verdict has changed, otherwise 70 if the harness failed, otherwise 65 if any file cannot be
 /// read, otherwise 0.
 pub(crate) fn replay_all(
     paths: &[PathBuf],
+    system: Option<System>,
     options: &RunOptions,
     update: bool,
     terminal: &mut Terminal,
 ) -> Result<CommandStatus, CliError> {
     let recorded = |file: PathBuf| recorded_system(&load_scenario(file.to_str()?).ok()?.explicit?.system).ok();
-    launcher::hand_over_for(paths.iter().flat_map(|path| list_recordings(path)).flatten().filter_map(recorded));
+    launcher::hand_over_for(
+        paths.iter().flat_map(|path| list_recordings(path)).flatten().filter_map(recorded).chain(system),
+    );
     let (mut totals, mut has_harness_error) = (ReplayTotals::default(), false);
     for path in paths {
         for file in list_recordings(path)? {
             // A panic in one replay must not hide the results of the others.
-            let replayed = catch_unwind(AssertUnwindSafe(|| replay_file(&file, options)));
+            let replayed = catch_unwind(AssertUnwindSafe(|| replay_file(&file, system, options)));
             let panicked = |_| Err(CliError::Harness("the replay panicked; see the message above".into()));
             let entry = match replayed.unwrap_or_else(panicked) {
                 Ok((entry, run)) if update && entry.result == ReplayStatus::Diverged => {
@@ -73,11 +77,20 @@ fn list_recordings(path: &Path) -> Result<Vec<PathBuf>, CliError> {
     if files.is_empty() { Err(invalid(&"no recordings found")) } else { Ok(files) }
 }
 
-fn replay_file(file: &Path, options: &RunOptions) -> Result<(ReplayEntry, CompletedRun), CliError> {
+fn replay_file(
+    file: &Path,
+    system: Option<System>,
+    options: &RunOptions,
+) -> Result<(ReplayEntry, CompletedRun), CliError> {
     let name = file.display().to_string();
     let scenario = load_scenario(&name)?;
     let explicit = recorded_run(&scenario, "the file")?;
-    let replayed = run(&scenario, recorded_system(&explicit.system)?, explicit.seed, options)?;
+    let system = system.map_or_else(|| recorded_system(&explicit.system), Ok)?;
+    // `--update` would otherwise replace the recording with one of another system.
+    if system.name() != explicit.system && !is_system_file(&explicit.system) {
+        return Err(CliError::input(format!("the recording is of {}, not of {system}", explicit.system)));
+    }
+    let replayed = run(&scenario, system, explicit.seed, options)?;
     // The trace only helps to explain a divergence, so an invalid trace must not prevent the verdict from being
     // reported.
     let (trace, error) = match load_trace_for(file) {

@@ -23,7 +23,7 @@ pub(crate) struct RunOutputArgs {
     /// digest differs, print the first differing event and exit with code 70.
     #[arg(long)]
     check_determinism: bool,
-    /// Write a recording of the run to this file.
+    /// Write a recording of the run to this file, and its trace next to it.
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
     /// Write a recording of the run to sims/regressions/.
@@ -61,7 +61,18 @@ impl RunOutputArgs {
 
     /// Returns an error if an output would overwrite one of `inputs` or another output.
     pub(crate) fn ensure_no_overwrite(&self, inputs: Vec<PathBuf>) -> Result<(), CliError> {
-        ensure_no_overwrite(inputs, &[("--trace-out", &self.trace_out), ("--out", &self.out), ("--html", &self.html)])
+        let (trace_out, trace) = (("--trace-out", &self.trace_out), self.recording_trace_path());
+        ensure_no_overwrite(
+            inputs,
+            &[trace_out, ("--out", &self.out), ("the trace of --out", &trace), ("--html", &self.html)],
+        )
+    }
+
+    /// Returns the path of the trace that accompanies `--out`, unless `--trace-out` names another or the recording is not
+    /// a regular file.
+    fn recording_trace_path(&self) -> Option<PathBuf> {
+        let out = self.out.as_ref().filter(|out| self.trace_out.is_none() && (out.is_file() || !out.exists()))?;
+        Some(recording_file::trace_path(out))
     }
 
     /// Prints a run and writes the requested files. `determinism_check` holds the run's parameters, and `command` is
@@ -92,7 +103,10 @@ impl RunOutputArgs {
         let replay_command = |path: &Path| recording_files::format_replay_command(path, system);
         let mut is_recorded = is_recorded || self.no_record || run.outcome.verdict != Verdict::Violation;
         if let Some(path) = &self.out {
-            let written = recording_file::save_run(run, path).map_err(CliError::from);
+            let written = match self.recording_trace_path() {
+                Some(_) => recording_files::save_with_trace(run, path),
+                None => recording_file::save_run(run, path).map_err(CliError::from),
+            };
             if write_errors.warn_on_error(written, "choose another file with --out")?.is_some() {
                 terminal.print_note(&format!("recorded: {}", replay_command(path)))?;
                 is_recorded = true;

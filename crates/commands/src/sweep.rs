@@ -72,7 +72,7 @@ pub(crate) struct SweepArgs {
     /// plus 1 for every 50 seeds, up to 5].
     #[arg(long, value_name = "COUNT")]
     determinism_samples: Option<u64>,
-    /// Wall-clock time limit per seed, in seconds.
+    /// Wall-clock time for which a seed may make no progress, in seconds.
     #[arg(long, value_name = "SECONDS", default_value_t = 120)]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=MAX_SECONDS))]
     seed_timeout: u64,
@@ -108,10 +108,8 @@ impl SweepArgs {
         let jobs = self.jobs.count();
         let runner = Arc::new(self.seed_runner(scenario, system, seeds)?);
         let seed_timeout = Duration::from_secs(self.seed_timeout);
-        // With worker processes, the thread that waits for a worker already enforces the seed timeout, so this limit is
-        // only a fallback. A seed in the determinism sample waits for a worker up to four times, so the fallback is
-        // five times the seed timeout.
-        let config = SweepConfig { jobs, seed_timeout: if self.in_process { seed_timeout } else { seed_timeout * 5 } };
+        // With worker processes, the thread that waits for a worker enforces the timeout.
+        let config = SweepConfig { jobs, seed_timeout: if self.in_process { seed_timeout } else { Duration::MAX } };
         let interrupt = InterruptFlag::install()?;
         let header = self.header(scenario, system, seeds);
         let (log, previous) = self.open_log(&header)?.unzip();
@@ -280,7 +278,7 @@ impl SweepState<'_> {
                 (AbortReason::Crashed, format!("harness: {reason}{hint}"))
             }
             SeedResult::Hung | SeedResult::Completed(Err(SeedError::TimedOut)) => {
-                (AbortReason::TimedOut, format!("timed out after {} s", self.sweep.seed_timeout))
+                (AbortReason::TimedOut, format!("timed out after {} s without progress", self.sweep.seed_timeout))
             }
         };
         self.summary.add_aborted(cause);

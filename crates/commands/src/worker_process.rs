@@ -140,6 +140,7 @@ pub(crate) fn serve() -> Result<CommandStatus, CliError> {
     let scenario = Scenario::parse("the scenario of the sweep", &setup.scenario)?;
     let system = System::from_trusted_name(&setup.system).map_err(CliError::input)?;
     let options = run_options(Some(setup.check_steps));
+    worker_process::send_heartbeats();
     for request in worker_process::read_requests::<SeedRequest>() {
         worker_process::send_reply(&request.map_err(CliError::input)?.run(&scenario, system, &options))?;
     }

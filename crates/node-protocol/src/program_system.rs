@@ -107,6 +107,7 @@ fn intern(program: NodeProgram) -> System {
         factory: Box::leak(Box::new(factory)),
         expectations_from: None,
         program: Some(system_registry::ExternalProgram {
+            inputs: Vec::new(),
             check_starts: Box::leak(Box::new(check_startup)),
             expectations: BTreeMap::new(),
         }),

@@ -1,7 +1,7 @@
 //! The handle of a running program.
 
 use crate::exit_description::{describe_event, describe_exit, is_orderly_exit};
-use crate::output::Output;
+use crate::output::{Output, OutputTail};
 use crate::pipe::{PipeReader, PipeWriter, pipe};
 use schism_sim::host::Host;
 use std::process::ExitStatus;
@@ -16,7 +16,6 @@ pub struct Child {
     /// The program's standard output, if the command is [piped](crate::Command::piped).
     pub stdout: Option<PipeReader>,
     host: Host,
-    program: String,
     output: Rc<Output>,
     status: watch::Receiver<Option<ExitStatus>>,
 }
@@ -30,13 +29,13 @@ pub(crate) struct ChildEnds {
 }
 
 impl Child {
-    pub(crate) fn new(host: &Host, program: &str, is_piped: bool) -> (Child, ChildEnds) {
+    pub(crate) fn new(host: &Host, program: String, is_piped: bool) -> (Child, ChildEnds) {
         let ((stdin_reader, stdin_writer), (stdout_reader, stdout_writer)) = (pipe(), pipe());
-        let (output, (sender, status)) = (Rc::new(Output::new(host)), watch::channel(None));
+        let (output, (sender, status)) = (Rc::new(Output::new(host, program)), watch::channel(None));
         let stdout = is_piped.then_some(stdout_writer);
         let ends = ChildEnds { stdin: stdin_reader, stdout, output: output.clone(), status: sender };
         let (stdin, stdout) = (is_piped.then_some(stdin_writer), is_piped.then_some(stdout_reader));
-        (Child { stdin, stdout, host: host.clone(), program: program.to_owned(), output, status }, ends)
+        (Child { stdin, stdout, host: host.clone(), output, status }, ends)
     }
 
     /// Waits for the program to exit. This never completes if the program could not be simulated.
@@ -50,21 +49,44 @@ impl Child {
 
     /// Returns the last 64 KiB of the program's standard error and, unless it is piped, its standard output.
     pub fn output(&self) -> String {
-        self.output.tail()
+        self.output.tail.to_string()
     }
 
-    /// Waits for the program to exit, and then ends the node's other processes, as a service manager would. The node
-    /// restarts one second later.
+    /// Returns a handle to [`Child::output`] that outlives the program.
+    pub fn output_tail(&self) -> OutputTail {
+        self.output.tail.clone()
+    }
+
+    /// Describes the program's exit in one line, followed by the relevant part of its output.
+    pub fn describe_exit(&self, status: ExitStatus) -> String {
+        describe_exit(&self.output.program.borrow(), status, &self.output())
+    }
+
+    /// Waits for the program to exit or for one of its descendants to crash, and then ends the node's other processes, as
+    /// a service manager would. The node restarts one second later.
     ///
-    /// A fatal signal or a Rust panic fails the run. Any other exit is treated like [`Host::exit`].
+    /// This fails the run, unless the exit code is one of `expected_exits` or a disk fault explains it.
     ///
     /// # Panics
     /// Panics if the host is not a node.
-    pub async fn supervise(&self) -> ! {
-        let status = self.wait().await;
-        let reason = describe_exit(&self.program, status, &self.output());
-        if is_orderly_exit(status) {
-            self.host.exit(reason)
+    pub async fn supervise(&self, expected_exits: &[i32]) -> ! {
+        let is_expected = |status: &ExitStatus| status.code().is_some_and(|code| expected_exits.contains(&code));
+        let descendant = async {
+            let mut failures = self.output.failed_descendants.subscribe();
+            loop {
+                if let Some(failure) = failures.borrow().iter().find(|(status, _)| !is_expected(status)) {
+                    return failure.clone();
+                }
+                failures.changed().await.expect("`self` holds the sender");
+            }
+        };
+        let (status, reason) = tokio::select! {
+            biased;
+            failure = descendant => failure,
+            status = self.wait() => (status, self.describe_exit(status)),
+        };
+        if is_orderly_exit(status) || is_expected(&status) {
+            self.host.end_process(reason, is_expected(&status))
         }
         self.host.sim_state().report_panic(self.host.id(), reason);
         std::future::pending().await
@@ -76,8 +98,9 @@ impl Child {
         self.output.panicked.notified().await;
         // Let the thread print the rest of its message.
         tokio::time::sleep(Duration::from_millis(1)).await;
-        self.host
-            .sim_state()
-            .report_panic(self.host.id(), describe_event(&self.program, "printed a panic message", &self.output()));
+        self.host.sim_state().report_panic(
+            self.host.id(),
+            describe_event(&self.output.program.borrow(), "printed a panic message", &self.output()),
+        );
     }
 }

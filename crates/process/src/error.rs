@@ -40,7 +40,7 @@ pub enum ProcessError {
     )]
     Spinning(u64),
     /// A thread waited in the kernel for this many seconds.
-    #[error("a thread waited in the kernel for {0} s, on a file that is not simulated, such as a named pipe")]
+    #[error("a thread waited in the kernel for {0} s, on a file that is not simulated")]
     Blocked(u64),
     /// Something outside the simulation killed a process.
     #[error("the process was killed from outside the simulation; the machine may be out of memory")]
@@ -54,6 +54,6 @@ pub(crate) fn cannot<E: Into<io::Error>>(action: &'static str) -> impl FnOnce(E)
 
 /// Ends the run because `program` cannot be simulated.
 pub(crate) fn abort_run(host: &Host, program: &str, error: &ProcessError) {
-    let (name, seconds) = (host.name(), host.now_ns() as f64 / 1e9);
+    let (name, seconds) = (host.name(), host.scenario_ns() as f64 / 1e9);
     host.sim_state().abort(format!("cannot simulate `{program}` on {name} at {seconds:.3} s: {error}"));
 }

@@ -1,6 +1,7 @@
 //! Describes how a program ended, in the simulator or on the wall clock.
 
 use std::fmt::Display;
+use std::path::Path;
 use std::process::ExitStatus;
 
 /// The exit code of a Rust program whose main thread has panicked.
@@ -10,6 +11,27 @@ const REPORTED_LINES: usize = 8;
 /// Lower-case text that marks the line with the cause of an exit, for programs that print a stack trace, their usage or
 /// shutdown messages after it: Go, MongoDB, PostgreSQL and others.
 const ERROR_MARKERS: [&str; 5] = ["panic: ", "flag provided but not defined", r#""s":"e""#, r#""s":"f""#, "fatal"];
+/// The starts of the lines with which Go, Java and Python begin to report an error that nothing has handled.
+const STACK_TRACE_MARKERS: [&str; 4] = ["panic: ", "fatal error: ", "Exception in thread ", PYTHON_TRACEBACK];
+const PYTHON_TRACEBACK: &str = "Traceback (most recent call last):";
+
+pub(crate) fn file_name(program: impl AsRef<Path>) -> String {
+    program.as_ref().file_name().unwrap_or_default().to_string_lossy().into_owned()
+}
+
+/// Returns `true` if `line` is the first of a stack trace.
+pub(crate) fn has_stack_trace(line: &str) -> bool {
+    STACK_TRACE_MARKERS.iter().any(|marker| line.starts_with(marker))
+}
+
+/// Returns `true` if a process ended with a signal that reports a bug, as opposed to a request to end.
+pub(crate) fn is_crash(status: ExitStatus) -> bool {
+    // SIGILL, SIGTRAP, SIGABRT, SIGBUS, SIGFPE, SIGSEGV and SIGSYS.
+    #[cfg(unix)]
+    return matches!(std::os::unix::process::ExitStatusExt::signal(&status), Some(4..=8 | 11 | 31));
+    #[cfg(not(unix))]
+    return status.code().is_none();
+}
 
 /// Returns `true` if a program chose to exit, as opposed to ending with a signal or a Rust panic.
 pub fn is_orderly_exit(status: ExitStatus) -> bool {
@@ -25,11 +47,23 @@ pub(crate) fn describe_event(program: &str, event: impl Display, output: &str) -
     format!("`{program}` {event}; its last output:\n{}", last_lines(output))
 }
 
-/// Returns the last lines of a program's output, preceded by its [`error_line`] if that came earlier.
+/// Returns the part of a program's output that explains its end: the start of a final stack trace, or else the last
+/// lines, preceded by the [`error_line`] if that came earlier.
 pub fn last_lines(output: &str) -> String {
     let lines: Vec<&str> = output.lines().collect();
+    if let Some(start) = lines.iter().rposition(|line| has_stack_trace(line)) {
+        let trace = &lines[start..];
+        // Python prints the innermost frame and the exception last. It also goes on running after some tracebacks.
+        if trace[0] != PYTHON_TRACEBACK {
+            return trace[..trace.len().min(REPORTED_LINES)].join("\n");
+        }
+    }
     let last = &lines[lines.len().saturating_sub(REPORTED_LINES)..];
-    match error_line(output).filter(|error| !last.contains(error)) {
+    let traceback = lines.iter().rposition(|line| *line == PYTHON_TRACEBACK);
+    let frames = traceback.map(|start| lines[start + 1..].iter().skip_while(|line| line.starts_with(' ')));
+    let is_final_traceback = frames.is_some_and(|after_frames| after_frames.count() == 1);
+    let cause = if is_final_traceback { Some(PYTHON_TRACEBACK) } else { error_line(output) };
+    match cause.filter(|error| !last.contains(error)) {
         Some(error) => format!("{error}\n...\n{}", last.join("\n")),
         None => last.join("\n"),
     }

@@ -11,7 +11,7 @@
 //!
 //! async fn run_node(host: Host) {
 //!     let server = Command::new("redis-server").args(["--protected-mode", "no"]).spawn(&host);
-//!     server.supervise().await
+//!     server.supervise(&[]).await
 //! }
 //! ```
 //!
@@ -38,6 +38,7 @@ pub use child::Child;
 pub use command::{Command, DATA_DIR, TEMP_DIR};
 pub use error::ProcessError;
 pub use exit_description::{describe_exit, error_line, is_orderly_exit, last_lines};
+pub use output::OutputTail;
 pub use pipe::{PipeReader, PipeWriter};
 pub use placeholders::{Placeholders, UnknownPlaceholder};
 

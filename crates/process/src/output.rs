@@ -1,15 +1,20 @@
 //! The output of a program, and the log for debugging.
 
+use crate::exit_description::{describe_exit, has_stack_trace, is_crash};
 use schism_sim::executor::output_attribution;
 use schism_sim::host::Host;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::fmt::Display;
+use std::process::ExitStatus;
+use std::rc::Rc;
 use std::sync::LazyLock;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 
 /// The number of bytes of output that are kept.
 const TAIL_BYTES: usize = 64 << 10;
+/// The time that a process may take from the start of a stack trace to its exit, in nanoseconds.
+const STACK_TRACE_NS: u64 = 100_000_000;
 
 /// The value of `SCHISM_PROCESS_LOG`. Any value prints the output of programs, and `syscalls` also their system calls.
 static LOG_LEVEL: LazyLock<Option<String>> = LazyLock::new(|| std::env::var("SCHISM_PROCESS_LOG").ok());
@@ -24,32 +29,55 @@ pub(crate) fn log(host: &Host, line: impl Display) {
     if output_attribution::is_enabled() {
         eprintln!("{line}");
     } else {
-        eprintln!("[{} {:.3} s] {line}", host.name(), host.now_ns() as f64 / 1e9);
+        eprintln!("[{} {:.3} s] {line}", host.name(), host.scenario_ns() as f64 / 1e9);
     }
 }
 
-/// The end of what a program has written to its standard output and error.
+/// The last 64 KiB that a program has written to its standard output and error. It displays as text.
+#[derive(Clone, Default)]
+pub struct OutputTail(Rc<RefCell<VecDeque<u8>>>);
+
+impl Display for OutputTail {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&String::from_utf8_lossy(self.0.borrow_mut().make_contiguous()))
+    }
+}
+
+/// What can be observed of a program and of the processes that it starts.
 pub(crate) struct Output {
     host: Host,
-    tail: RefCell<VecDeque<u8>>,
+    /// The name of the program. It changes if a wrapper such as `env` executes another one.
+    pub program: RefCell<String>,
+    pub tail: OutputTail,
     /// The start of a line that has not ended yet.
     partial_line: RefCell<Vec<u8>>,
+    /// The time at which a stack trace last started, in nanoseconds.
+    stack_trace_ns: Cell<Option<u64>>,
     /// Notified when the program prints the message of a Rust panic.
     pub panicked: Notify,
+    /// The failures of descendants, each with its description.
+    pub failed_descendants: watch::Sender<Vec<(ExitStatus, String)>>,
 }
 
 impl Output {
-    pub(crate) fn new(host: &Host) -> Output {
-        Output {
-            host: host.clone(),
-            tail: RefCell::default(),
-            partial_line: RefCell::default(),
-            panicked: Notify::new(),
+    pub(crate) fn new(host: &Host, program: String) -> Output {
+        let (tail, partial_line, stack_trace_ns, panicked, failed_descendants) = Default::default();
+        let (host, program) = (host.clone(), program.into());
+        Output { host, program, tail, partial_line, stack_trace_ns, panicked, failed_descendants }
+    }
+
+    /// Records the end of a descendant, if it crashed or printed a stack trace first. An exit code alone is not a failure,
+    /// because helpers such as `grep` return their results in it.
+    pub(crate) fn on_descendant_exit(&self, program: &str, status: ExitStatus) {
+        let follows_trace = self.stack_trace_ns.get().is_some_and(|ns| self.host.now_ns() < ns + STACK_TRACE_NS);
+        if is_crash(status) || follows_trace && status.code().is_some_and(|code| code != 0) {
+            let description = describe_exit(program, status, &self.tail.to_string());
+            self.failed_descendants.send_modify(|failures| failures.push((status, description)));
         }
     }
 
     pub(crate) fn write(&self, bytes: &[u8]) {
-        let mut tail = self.tail.borrow_mut();
+        let mut tail = self.tail.0.borrow_mut();
         tail.extend(bytes);
         let excess = tail.len().saturating_sub(TAIL_BYTES);
         tail.drain(..excess);
@@ -61,14 +89,13 @@ impl Output {
             if line.starts_with("thread '") && line.contains(" panicked at ") {
                 self.panicked.notify_one();
             }
+            if has_stack_trace(line) {
+                self.stack_trace_ns.set(Some(self.host.now_ns()));
+            }
             if LOG_LEVEL.is_some() || output_attribution::is_enabled() {
                 log(&self.host, line);
             }
         }
         pending.drain(..end);
-    }
-
-    pub(crate) fn tail(&self) -> String {
-        String::from_utf8_lossy(self.tail.borrow_mut().make_contiguous()).into_owned()
     }
 }

@@ -1,6 +1,7 @@
 //! Starts commands.
 
 use crate::error::abort_run;
+use crate::exit_description::file_name;
 use crate::python::resolve_interpreter;
 use crate::{Child, Command, ProcessError, linux};
 use schism_sim::host::Host;
@@ -30,8 +31,7 @@ impl Command {
     /// # Panics
     /// Panics if called outside a task of `host`.
     pub fn spawn(&self, host: &Host) -> Child {
-        let program = self.program.file_name().unwrap_or_default().to_string_lossy();
-        let (child, ends) = Child::new(host, &program, self.is_piped);
+        let (child, ends) = Child::new(host, file_name(&self.program), self.is_piped);
         if let Err(error) = self.find_program().and_then(|path| linux::spawn(host, &self.resolve(&path), ends)) {
             abort_run(host, &self.program.to_string_lossy(), &error);
         }

@@ -359,6 +359,10 @@ pub struct ExplicitRun {
     pub message_faults: Option<Vec<MessageFault>>,
     /// The result of the recorded run.
     pub verdict: RecordedVerdict,
+    /// For each fault that led to a violation, the node that was leader at its start, or an empty string. A replay under
+    /// other leaders cannot show that the violation is fixed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub leaders: Vec<String>,
     /// The programs that ran as simulated processes.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub programs: program_hashes::ProgramHashes,

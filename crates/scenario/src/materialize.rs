@@ -47,8 +47,8 @@ impl Scenario {
         let verdict =
             RecordedVerdict { verdict: "inconclusive".into(), checks: Vec::new(), digest: digest::compute("") };
         let (system, schedule) = (system.to_owned(), schedule.faults);
-        let programs = Default::default();
-        let explicit = Some(ExplicitRun { seed, system, schedule, script, message_faults, verdict, programs });
+        let (leaders, programs) = Default::default();
+        let explicit = Some(ExplicitRun { seed, system, schedule, script, message_faults, verdict, leaders, programs });
         Scenario { explicit, sim: Some(self.simulator()), ..sampled }
     }
 }

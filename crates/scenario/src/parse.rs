@@ -138,6 +138,8 @@ struct ExplicitHead {
     system: String,
     verdict: RecordedVerdict,
     #[serde(default)]
+    leaders: Vec<String>,
+    #[serde(default)]
     programs: crate::program_hashes::ProgramHashes,
     // Parsed separately. Listed here so that "unknown field" errors suggest them.
     #[serde(default, rename = "seed")]
@@ -271,6 +273,7 @@ impl TomlDocument<'_> {
             script: script.collect::<Result<_, _>>()?,
             message_faults: message_faults.transpose()?,
             verdict: head.verdict,
+            leaders: head.leaders,
             programs: head.programs,
         })
     }

@@ -27,6 +27,13 @@ impl Scenario {
         }
         writeln!(out, "system = {}", to_inline_toml(&explicit.system))?;
         writeln!(out, "verdict = {}", to_inline_toml(&explicit.verdict))?;
+        if !explicit.leaders.is_empty() {
+            out.push_str("# The leader at the start of each fault.\nleaders = [\n");
+            for leaders in explicit.leaders.chunks(16) {
+                writeln!(out, "  {},", Vec::from_iter(leaders.iter().map(to_inline_toml)).join(", "))?;
+            }
+            out.push_str("]\n");
+        }
         out.push_str("schedule = [\n");
         for fault in &explicit.schedule {
             writeln!(out, "  {},", to_inline_toml(fault))?;

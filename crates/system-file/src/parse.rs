@@ -45,6 +45,7 @@ struct Fields {
     version_command: Vec<String>,
     #[serde(default)]
     single_node: bool,
+    failover: Option<bool>,
     election_ms: Option<u64>,
     #[serde(default)]
     initial_leader: InitialLeader,
@@ -123,6 +124,8 @@ impl SystemSpec {
             version_command: fields.version_command,
             single_node: fields.single_node,
             expect: fields.expect,
+            failover: fields.failover.unwrap_or(true),
+            inputs: directory.map(|directory| parser.named_files(directory)).unwrap_or_default(),
             election_timeout: fields.election_ms.map(Duration::from_millis),
             install: fields.install,
             definitions: PlaceholderDefinitions {
@@ -310,6 +313,15 @@ impl<'v, 'a> Parser<'v, 'a> {
             self.check_text(item, &without_lists)?;
         }
         Ok(placeholders(definitions))
+    }
+
+    /// Returns the files in `directory` that a word of a command names, as a path or as a Python module.
+    fn named_files(&self, directory: &Path) -> Vec<PathBuf> {
+        let tables = elements(field(self.root, "process")).iter().chain(field(self.root, "protocol"));
+        let words =
+            tables.flat_map(|table| elements(field(table, "command"))).filter_map(|word| word.get_ref().as_str());
+        let paths = words.map(|word| directory.join(word.trim_start_matches("{dir}/")));
+        paths.flat_map(|path| [path.with_extension("py"), path]).filter(|path| path.is_file()).collect()
     }
 
     /// Rejects the bare name of a program that is next to the system file at `path`, and not in `PATH`.

@@ -13,9 +13,16 @@ use std::collections::BTreeSet;
 pub(crate) struct QueueChecker;
 
 impl ModelChecker for QueueChecker {
+    fn property(&self) -> CheckName {
+        CheckName::Linearizability
+    }
+
     fn check(&self, history: &History, budget: SearchBudget) -> ModelCheckResult {
-        let violations = lost_items(history);
-        if !violations.is_empty() {
+        let mut violations = lost_items(history);
+        if let Some(first) = violations.first() {
+            let explanation = "no order of the operations explains why an item is missing".to_owned();
+            let certificate = Certificate { explanation, ..first.certificate.clone() };
+            violations.push(Violation { check: CheckName::Linearizability, certificate });
             return ModelCheckResult { linearizable: Some(false), violations };
         }
         let operations: Vec<&Operation> =
@@ -99,7 +106,7 @@ fn lost_item_violation(enqueue: &Operation, item: Value, empty: &Operation, inde
         seconds(enqueue.end_ns),
         empty.client,
         by(empty, "at"),
-        seconds(empty.start_ns),
+        seconds(empty.end_ns),
     );
     let nodes = [enqueue, empty].iter().filter_map(|operation| operation.acknowledger()).map(|by| by.node).collect();
     let (operations, at_ns) = (vec![enqueue.id, empty.id], Some(empty.end_ns));

@@ -1,9 +1,9 @@
-//! Polls the status of third-party nodes, to record their roles and to determine when they have formed a cluster.
+//! Polls the status of third-party nodes, to record their roles and to determine whether they are ready.
 
 use crate::clients::{NodeStatus, StoreClient};
 use schism::fault::active_faults::ProcessState;
 use schism::host::sim_state::SimState;
-use schism::trace::{EventKind, HostId, KeyScope, Role};
+use schism::trace::{EventKind, HostId, KeyScope};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -15,25 +15,28 @@ const STATUS_TIMEOUT: Duration = Duration::from_millis(300);
 pub struct RoleMonitor {
     /// The client that queries the nodes.
     pub store: Rc<dyn StoreClient>,
-    /// The last status of each node or, if it has not responded since it started, the last error.
-    statuses: RefCell<BTreeMap<HostId, Result<NodeStatus, String>>>,
+    /// The last status of each node that has responded since it started.
+    statuses: RefCell<BTreeMap<HostId, NodeStatus>>,
+    /// The problem of each node whose last query did not find it ready.
+    problems: RefCell<BTreeMap<HostId, String>>,
 }
 
 impl RoleMonitor {
     /// Creates a monitor of nodes that have not responded yet.
     pub fn new(store: Rc<dyn StoreClient>, nodes: impl Iterator<Item = HostId>) -> RoleMonitor {
-        let monitor = RoleMonitor { store, statuses: RefCell::default() };
+        let monitor = RoleMonitor { store, statuses: RefCell::default(), problems: RefCell::default() };
         nodes.for_each(|node| monitor.forget(node));
         monitor
     }
 
     /// Discards the status of a node whose processes have ended.
     pub fn forget(&self, node: HostId) {
-        self.statuses.borrow_mut().insert(node, Err("no response".to_owned()));
+        self.statuses.borrow_mut().remove(&node);
+        self.problems.borrow_mut().insert(node, "it has not reported its status".to_owned());
     }
 
     fn status(&self, node: HostId) -> Option<NodeStatus> {
-        self.statuses.borrow()[&node].as_ref().ok().copied()
+        self.statuses.borrow().get(&node).copied()
     }
 
     /// Returns `true` if `node` has responded since it last started.
@@ -43,13 +46,18 @@ impl RoleMonitor {
 
     /// Queries `node` once, and records a change of its role or term. A node that does not respond keeps its status.
     pub async fn poll(&self, sim_state: &SimState, node: HostId) {
-        let Ok(result) = tokio::time::timeout(STATUS_TIMEOUT, self.store.status(node)).await else { return };
+        let result = tokio::time::timeout(STATUS_TIMEOUT, self.store.status(node)).await;
+        let result = result.unwrap_or_else(|_| Err(std::io::ErrorKind::TimedOut.into()));
         let previous = self.status(node);
-        let is_running = sim_state.with_active_faults(|active| active.process_state(node)) == ProcessState::Running;
-        if !is_running || result.is_err() && previous.is_some() {
+        if sim_state.with_active_faults(|active| active.process_state(node)) != ProcessState::Running {
             return;
         }
-        self.statuses.borrow_mut().insert(node, result.map_err(|error| error.to_string()));
+        match &result {
+            Ok(NodeStatus { is_ready: true, .. }) => self.problems.borrow_mut().remove(&node),
+            Ok(_) => self.problems.borrow_mut().insert(node, "it reports that it is not ready".to_owned()),
+            Err(error) => self.problems.borrow_mut().insert(node, format!("it does not report its status ({error})")),
+        };
+        self.statuses.borrow_mut().extend(result.map(|status| (node, status)));
         let role_and_term = |status: NodeStatus| (status.role, status.term);
         if previous.map(role_and_term) != self.status(node).map(role_and_term) {
             self.record_role(sim_state, node);
@@ -63,22 +71,8 @@ impl RoleMonitor {
         }
     }
 
-    /// Returns the first node that is not ready.
-    pub fn unready_node(&self) -> Option<HostId> {
-        let statuses = self.statuses.borrow();
-        statuses.keys().copied().find(|node| !self.status(*node).is_some_and(|status| status.is_ready))
-    }
-
-    /// Explains why the nodes are not a cluster yet. Returns `None` if all are ready and, if they report roles,
-    /// exactly one is the leader.
-    pub fn describe_unready(&self) -> Option<String> {
-        let statuses = self.statuses.borrow();
-        let leaders = statuses.values().flatten().filter(|status| status.role == Some(Role::Leader)).count();
-        let has_roles = statuses.values().flatten().any(|status| status.role.is_some());
-        match self.unready_node().map(|node| (node, &statuses[&node])) {
-            Some((node, Ok(_))) => Some(format!("{node} reports that it is not ready")),
-            Some((node, Err(error))) => Some(format!("{node} has not reported its status ({error})")),
-            None => (has_roles && leaders != 1).then(|| format!("{leaders} nodes report being the leader")),
-        }
+    /// Explains why the node with this name was not ready when it was last queried, or returns `None` if it was.
+    pub fn describe_unready(&self, node: &str) -> Option<String> {
+        self.problems.borrow().iter().find(|(known, _)| known.to_string() == node).map(|(_, problem)| problem.clone())
     }
 }

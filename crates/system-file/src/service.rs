@@ -5,7 +5,6 @@ use crate::clients::{self, LocalBoxFuture, StoreClient, StoreClients};
 use crate::role_monitor::RoleMonitor;
 use crate::simulated_hosts::SimulatedHosts;
 use crate::spec::SystemSpec;
-use schism::check::format_seconds;
 use schism::harness::{CallRequest, CallResult, ClusterLayout, Consistency, KeyValue, Service, run_target_for_service};
 use schism::host::Host;
 use schism::kv::{Op, Response};
@@ -40,7 +39,7 @@ pub fn register_systems() {
 /// Loads a system. It keeps `name`, so that other processes and printed commands can find it again.
 fn load_system(name: &str) -> Result<System, SystemError> {
     let spec = SystemSpec::load(name).map_err(|error| SystemError::InvalidFile(error.to_plain_text()))?;
-    let expectations = spec.expect.clone();
+    let (expectations, inputs) = (spec.expect.clone(), spec.inputs.clone());
     let factory = move |scenario: &Scenario, _: &Deployment| {
         let service = SystemFile { spec: spec.clone(), run: OnceCell::new() };
         let RunTarget { cluster, checker, .. } = run_target_for_service(&spec.name, service, scenario);
@@ -51,7 +50,7 @@ fn load_system(name: &str) -> Result<System, SystemError> {
         factory: Box::leak(Box::new(factory)),
         expectations_from: None,
         // Only a run shows whether the programs start, and it reports the error itself.
-        program: Some(ExternalProgram { check_starts: &|| Ok(()), expectations }),
+        program: Some(ExternalProgram { check_starts: &|| Ok(()), expectations, inputs }),
     }))))
 }
 
@@ -64,8 +63,6 @@ pub struct SystemFile {
 struct RunState {
     clients: StoreClients,
     monitor: RoleMonitor,
-    /// The time at which the nodes first formed a cluster.
-    ready_ns: OnceCell<u64>,
 }
 
 /// The start of the store client on a client host, until it has completed. It outlives an attempt that times out.
@@ -97,7 +94,7 @@ impl SystemFile {
             self.spec.check_node_count(&layout).unwrap_or_else(|reason| host.sim_state().abort(reason));
             let clients = StoreClients::new(&self.spec, &layout, Rc::new(SimulatedHosts));
             let monitor = RoleMonitor::new(clients.store.clone(), layout.nodes().into_iter());
-            RunState { clients, monitor, ready_ns: OnceCell::new() }
+            RunState { clients, monitor }
         })
     }
 }
@@ -119,7 +116,7 @@ impl Service for SystemFile {
 
     /// Starts the programs of a node, and then monitors it.
     async fn run_node(self: Arc<Self>, host: Host) {
-        let (RunState { monitor, ready_ns, .. }, sim_state) = (self.run_state(&host), host.sim_state());
+        let (RunState { monitor, .. }, sim_state) = (self.run_state(&host), host.sim_state());
         self.spec.path.iter().for_each(|path| sim_state.record_program(path));
         monitor.forget(host.id());
         host.sleep(Duration::from_millis(host.random_below(MAX_START_DELAY_MS))).await;
@@ -135,9 +132,6 @@ impl Service for SystemFile {
             tokio::time::sleep(STATUS_INTERVAL).await;
             monitor.poll(sim_state, host.id()).await;
             check_health(&*monitor.store, &host);
-            if ready_ns.get().is_none() && monitor.describe_unready().is_none() {
-                ready_ns.get_or_init(|| host.now_ns());
-            }
         }
     }
 
@@ -160,25 +154,14 @@ impl Service for SystemFile {
         clients::adapt_operation(&self.spec.protocol, op)
     }
 
-    fn describe_unready(&self, at_ns: u64) -> Option<String> {
-        let RunState { monitor, ready_ns, .. } = self.run.get()?;
-        let problem = match ready_ns.get() {
-            _ if !self.spec.protocol.reports_roles() => monitor.store.describe_unserved()?,
-            None => monitor.describe_unready().unwrap_or_default() + "; start the faults later if it is only slow",
-            Some(ready_ns) if *ready_ns <= at_ns => return None,
-            Some(ready_ns) => {
-                return Some(format!(
-                    "the cluster was not ready when the first fault started at {}, but only at {}; start the faults \
-                     later (`at_ms`, or `start_ms` of the nemesis), or make the system start faster",
-                    format_seconds(at_ns),
-                    format_seconds(*ready_ns)
-                ));
-            }
-        };
-        Some(format!(
-            "the cluster never became ready: {problem}; check the system file and the output of its programs \
-             (SCHISM_PROCESS_LOG=output)"
-        ))
+    fn describe_unready(&self, node: &str) -> Option<String> {
+        let monitor = self.run.get().map(|run| &run.monitor);
+        let problem = monitor.map_or(Some("it has not started".to_owned()), |monitor| monitor.describe_unready(node));
+        problem.filter(|_| self.spec.protocol.reports_roles())
+    }
+
+    fn describe_unserved(&self) -> Option<String> {
+        self.run.get()?.monitor.store.describe_unserved()
     }
 }
 

@@ -3,7 +3,9 @@
 use crate::http_spec::HttpSpec;
 use schism::harness::{ClusterLayout, PlaceholderDefinitions, Program};
 use schism::scenario::{Scenario, SystemExpectation};
-use schism::systems::{ExecutorRequirement, Observability, PromisedConsistency, SystemCapabilities, SystemProperties};
+use schism::systems::{
+    ExecutorRequirement, Observability, PromisedAvailability, PromisedConsistency, SystemCapabilities, SystemProperties,
+};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -24,6 +26,10 @@ pub struct SystemSpec {
     pub single_node: bool,
     /// The expected results by scenario name.
     pub expect: BTreeMap<String, SystemExpectation>,
+    /// Whether the system keeps serving when a minority of its nodes is lost.
+    pub(crate) failover: bool,
+    /// The files next to the system file that its commands name.
+    pub(crate) inputs: Vec<PathBuf>,
     pub(crate) election_timeout: Option<Duration>,
     pub(crate) install: Option<String>,
     pub(crate) definitions: PlaceholderDefinitions,
@@ -111,6 +117,10 @@ impl ClientProtocol {
         }
     }
 
+    pub(crate) fn is_queue(&self) -> bool {
+        matches!(self, ClientProtocol::Adapter(config) if config.model == DataModel::Queue)
+    }
+
     /// Returns `true` if the client can ask a node whether it is the leader.
     pub(crate) fn reports_roles(&self) -> bool {
         !matches!(self, ClientProtocol::Http(_))
@@ -134,15 +144,23 @@ impl SystemSpec {
     pub fn properties(&self) -> SystemProperties {
         SystemProperties {
             consistency: PromisedConsistency::Linearizable,
-            is_available_with_majority: false,
-            // Roles are polled, and a store's term need not be a Raft term.
-            has_unique_terms: false,
-            must_fail_over: self.protocol.reports_roles() && !self.single_node,
+            availability: if self.failover {
+                PromisedAvailability::WithMajority
+            } else {
+                PromisedAvailability::AfterFaults
+            },
+            needs_warm_up: true,
+            exposes_state: false,
+            reads_consume: self.protocol.is_queue(),
+            // etcd 3.4 reports the term of its last applied entry, and the epoch of Redis is that of a sentinel.
+            has_unique_terms: matches!(self.protocol, ClientProtocol::Adapter(_)),
+            must_fail_over: self.protocol.reports_roles() && !self.single_node && self.failover,
             deduplicates_requests: false,
             capabilities: SystemCapabilities { disks: true, members: false, leader: true },
             observability: Observability::Events,
             executor: ExecutorRequirement::Fast,
-            election_timeout: self.election_timeout,
+            // A lock becomes available only when the session of its last holder has expired.
+            election_timeout: self.election_timeout.max(self.protocol.lock_session().map(|session| session / 4)),
             append_timeout: None,
         }
     }

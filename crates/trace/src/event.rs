@@ -530,4 +530,11 @@ pub enum EventKind {
         /// The highest index known to be replicated on the follower.
         match_index: u64,
     },
+    /// A client of a lock service acquired the lock, extended its session while holding it, or released it.
+    Lock {
+        /// The client's number.
+        client: u32,
+        /// The time for which the client now believes that it holds the lock, in nanoseconds. 0 after a release.
+        remaining_ns: u64,
+    },
 }

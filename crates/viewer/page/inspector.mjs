@@ -80,7 +80,7 @@ function diskText({ synced, lost, log }, raft) {
 */
 function storesTable(run, states) {
   const keys = [...new Set(states.flatMap(({ store }) => [...store.keys()]))].sort((a, b) => a - b);
-  if (!keys.length) return buildElement("p", { class: "faint" }, "Every store is empty.");
+  if (!keys.length) return buildElement("p", { class: "faint" }, "No node has reported a stored value.");
   const rows = keys.map((key) => {
     const values = states.map(({ store }) => store.get(key) ?? null);
     const differ = new Set(values.filter((_, i) => states[i].up)).size > 1;

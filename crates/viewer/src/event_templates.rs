@@ -94,6 +94,7 @@ pub fn event_template(kind: &EventKind) -> &'static str {
         EventKind::State { .. } => concat!("holds state {state:hash} after ", entry!("at")),
         EventKind::Lease { to, requested, .. } => lease_template(*to, *requested),
         EventKind::Leased { .. } => "relies on {by:host}'s lease until {until_ns:seconds} by its own clock",
+        EventKind::Lock { .. } => "client {client} relies on the lock for another {remaining_ns:seconds}",
         EventKind::Version { counter, returned, .. } => version_template(*counter, *returned),
         EventKind::Misread { item, found, .. } => misread_template(*item, found.is_some()),
         EventKind::Members { joint, learners, .. } => members_template(!joint.is_empty(), !learners.is_empty()),

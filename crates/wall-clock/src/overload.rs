@@ -20,7 +20,9 @@ pub(crate) fn excuse_delayed_results(run: &mut CompletedRun, delay: &SchedulingD
     run.outcome.violations.retain(|violation| {
         let overload = explain_violation(violation, delay, recovery_ns, lease_ns);
         let result = format!("{} failed ({})", violation.check.name(), violation.certificate.explanation);
-        messages.extend(overload.as_ref().map(|overload| format!("{overload}, which may be why {result}")));
+        messages.extend(
+            overload.as_ref().map(|overload| (violation.check, format!("{overload}, which may be why {result}"))),
+        );
         overload.is_none()
     });
     if run.outcome.violations.is_empty()
@@ -28,14 +30,10 @@ pub(crate) fn excuse_delayed_results(run: &mut CompletedRun, delay: &SchedulingD
         && let Some(unmet) = unmet_expectations(&run.scenario, &run.outcome).first()
         && let Some(overload) = describe_overload(delay, &(0..u64::MAX), u64::MAX)
     {
-        messages.push(format!("{overload}, which may be why {unmet}"));
+        messages.push((CheckName::FaultCoverage, format!("{overload}, which may be why {unmet}")));
     }
-    if run.outcome.violations.is_empty() {
-        // For a lock, this field reflects the lease check.
-        run.outcome.linearizable.take_if(|is_linearizable| !*is_linearizable);
-    }
-    for message in messages {
-        run.add_inconclusive_reason(InconclusiveReason::new(UnmetRequirement::MachineLoad, message));
+    for (check, message) in messages {
+        run.add_inconclusive_reason(InconclusiveReason::new(UnmetRequirement::Evidence(check), message));
         run.outcome.overloaded = true;
     }
 }

@@ -27,6 +27,8 @@ const STEP_INTERVAL: Duration = Duration::from_millis(2);
 const STATUS_INTERVAL: Duration = Duration::from_millis(50);
 /// The time that the nodes may take to become ready.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(120);
+/// The time that a write and a read may take to succeed after that.
+const WARM_UP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The state of a run on real processes.
 pub(crate) struct RunDriver<'a> {
@@ -55,7 +57,7 @@ impl RunDriver<'_> {
     /// Returns an error if a process cannot be started or exits unexpectedly, or if the nodes do not become ready.
     pub(crate) async fn run(self: Rc<Self>, clients: &ClusterSimulation) -> Result<(), RealRunError> {
         self.update_disk_faults();
-        self.start_nodes().await?;
+        self.start_nodes(clients).await?;
         for node in self.spec.topology.node_ids() {
             self.sim_state.recorder().record(node, EventKind::Start);
             self.monitor.record_role(&self.sim_state, node);
@@ -74,9 +76,9 @@ impl RunDriver<'_> {
     ///
     /// # Errors
     /// Returns an error if a process cannot be started or exits, or if the nodes do not become ready.
-    async fn start_nodes(&self) -> Result<(), RealRunError> {
+    async fn start_nodes(&self, clients: &ClusterSimulation) -> Result<(), RealRunError> {
         self.nodes.borrow_mut().iter_mut().for_each(NodeProcesses::start);
-        self.wait_until_ready().await?;
+        self.wait_until_ready(clients).await?;
         // Sync the disks as if the store had been installed long ago. Stores do not sync the directory entry of
         // their own data directory.
         self.nodes.borrow().iter().for_each(NodeProcesses::sync_disk);
@@ -84,23 +86,32 @@ impl RunDriver<'_> {
         Ok(())
     }
 
-    /// Waits until all nodes are ready and exactly one is the leader.
-    async fn wait_until_ready(&self) -> Result<(), RealRunError> {
-        let monitor = &self.monitor;
+    /// Waits until all nodes report that they are ready, and the clients have completed their warm-up.
+    async fn wait_until_ready(&self, clients: &ClusterSimulation) -> Result<(), RealRunError> {
         let deadline = tokio::time::Instant::now() + STARTUP_TIMEOUT;
+        let (mut warm_up, nodes) = (None, || self.spec.topology.node_ids());
         loop {
             self.poll_nodes(false)?;
-            for node in self.spec.topology.node_ids() {
-                monitor.poll(&self.sim_state, node).await;
+            for node in nodes() {
+                self.monitor.poll(&self.sim_state, node).await;
             }
-            let Some(mut reason) = monitor.describe_unready() else { return Ok(()) };
-            if tokio::time::Instant::now() >= deadline {
-                if let Some(node) = monitor.unready_node() {
-                    reason += &format!("\n{}", self.nodes.borrow()[node.index() - 1].describe_failure());
+            let unready = nodes().find_map(|node| Some((node, self.monitor.describe_unready(&node.to_string())?)));
+            let describe_failure = |node: HostId| self.nodes.borrow()[node.index() - 1].describe_failure();
+            match (unready, clients.warm_up_host()) {
+                (Some((node, problem)), _) if tokio::time::Instant::now() >= deadline => {
+                    return Err(RealRunError::NotReady(format!("{node}: {problem}\n{}", describe_failure(node))));
                 }
-                return Err(RealRunError::NotReady(reason));
+                (Some(_), _) => tokio::time::sleep(STATUS_INTERVAL).await,
+                (None, None) => return Ok(()),
+                (None, Some(id)) => {
+                    let host = Host::new(id, self.sim_state.clone());
+                    let task = warm_up.get_or_insert_with(|| host.spawn(clients.warm_up(&host, WARM_UP_TIMEOUT)));
+                    let Ok(result) = tokio::time::timeout(STATUS_INTERVAL, task).await else { continue };
+                    let result = result.map_err(|_| RealRunError::Harness("a client panicked".to_owned()))?;
+                    return result
+                        .map_err(|reason| RealRunError::Node(format!("{reason}\n{}", describe_failure(HostId(1)))));
+                }
             }
-            tokio::time::sleep(STATUS_INTERVAL).await;
         }
     }
 
@@ -112,8 +123,8 @@ impl RunDriver<'_> {
     ) -> Result<(), RealRunError> {
         let mut transitions = self.spec.timeline().transitions.into_iter().peekable();
         let quiet_ns = self.spec.quiet_period_start_ns();
-        let limit_ns = quiet_ns + clients.drain_timeout().as_nanos() as u64;
         loop {
+            let limit_ns = quiet_ns + clients.drain_timeout().as_nanos() as u64;
             let now_ns = self.sim_state.recorder().now_ns();
             clients.begin_instant(Duration::from_nanos(now_ns), &self.sim_state);
             while let Some(transition) = transitions.next_if(|transition| transition.t_ns <= now_ns) {

@@ -8,6 +8,7 @@ use super::running_store::RunningStore;
 use super::scheduling_delay::SchedulingDelay;
 use super::supervisor::{self, RunRequest, SupervisorOutput, plan_run};
 use super::unsupported_faults;
+use schism::check::CheckName;
 use schism::disk::linux_namespaces::{format_namespace_error, sandboxed_command};
 use schism::fault::message_chaos::MessageFault;
 use schism::harness::{ClusterLayout, run_target_for_service};
@@ -77,16 +78,17 @@ pub(crate) fn run_on_real_processes(
             .filter(|fault| !skipped.iter().any(|known| known.kind == fault.kind))
             .collect(),
         disk_failures: output.disk_failures,
-        panics: output.invalid_response.into_iter().collect(),
+        panics: Vec::new(),
+        limits: Default::default(),
         exits: Vec::new(),
         ended_ns: output.ended_ns,
         bytes_between_nodes: output.bytes_between_nodes,
     };
     let run_target = run_target_for_service(&spec.name, RunningStore { spec: spec.clone(), clients: None }, &scenario);
-    let mut run = check_run(&scenario, &run_target, plan, sim_output, output.history, options);
+    let mut run = check_run(&scenario, &run_target, plan, (sim_output, output.history, output.clients), options);
     run.outcome.system_version = Some(output.version);
     for message in output.restart_failures {
-        run.add_inconclusive_reason(InconclusiveReason::new(UnmetRequirement::NodeRestarted, message));
+        run.add_inconclusive_reason(InconclusiveReason::new(UnmetRequirement::Evidence(CheckName::Liveness), message));
     }
     let session = spec.protocol.lock_session();
     let lease_ms = session.map_or(scenario.takeover_timeout_ms(), |session| session.as_millis() as u64);

@@ -37,6 +37,10 @@ impl Service for RunningStore {
         self.clients.as_ref().expect("the run should not be over").call(client, call).await
     }
 
+    fn describe_unserved(&self) -> Option<String> {
+        self.clients.as_ref()?.store.describe_unserved()
+    }
+
     fn adapt_operation(&self, op: Op) -> Op {
         clients::adapt_operation(&self.spec.protocol, op)
     }

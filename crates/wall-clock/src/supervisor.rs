@@ -15,8 +15,7 @@ use super::running_store::RunningStore;
 use super::scheduling_delay::{DelaySampler, SchedulingDelay};
 use super::unsupported_faults;
 use nix::mount::{MsFlags, mount};
-use schism::clients::ClusterSimulation;
-use schism::executor::process_table::NodePanic;
+use schism::clients::{ClientReport, ClusterSimulation};
 use schism::fault::active_faults::Topology;
 use schism::fault::message_chaos::MessageFault;
 use schism::fault::schedule::IneffectiveFault;
@@ -81,8 +80,8 @@ pub(crate) struct SupervisorOutput {
     pub ineffective: Vec<IneffectiveFault>,
     /// The time in nanoseconds and the host of each injected disk failure.
     pub disk_failures: Vec<(u64, HostId)>,
-    /// The first response that no correct store gives.
-    pub invalid_response: Option<NodePanic>,
+    /// What the clients have observed apart from the history.
+    pub clients: ClientReport,
     /// The time at which the run ended, in nanoseconds.
     pub ended_ns: u64,
     /// The total size of the packets between nodes in bytes, including headers.
@@ -136,7 +135,7 @@ async fn run(
     plan: &RunPlan,
 ) -> Result<SupervisorOutput, RealRunError> {
     let (driver, cluster) = set_up(request, spec, scenario, plan).await?;
-    let clients = ClusterSimulation::new(&plan.spec, &plan.load, cluster.clone(), None);
+    let clients = ClusterSimulation::new(&plan.spec, &plan.load, cluster, None);
     let (sim_state, router) = (driver.sim_state.clone(), driver.router.clone());
     for reason in unsupported_faults::classify_unsupported(scenario, &plan.spec).0 {
         sim_state.report_ineffective_fault(reason);
@@ -145,15 +144,12 @@ async fn run(
     let sampler = DelaySampler::start(driver.clock.clone());
     driver.clone().run(&clients).await?;
     let disks = has_disk_faults(plan).then(|| driver.disk_stats.take());
-    let invalid_response = cluster.failed_assertion();
-    let output = SupervisorOutput { invalid_response, disks, ..collect_output(&sim_state, &router, &clients) };
+    let output =
+        SupervisorOutput { clients: clients.take_report(), disks, ..collect_output(&sim_state, &router, &clients) };
     let (scheduling_delay, restart_failures) = (sampler.finish(), driver.describe_restart_failures());
     // Without this check, an adapter that hangs would look like a store that never recovers.
     for host in all_hosts(&plan.spec.topology) {
         driver.monitor.store.ping(host, RESPONSE_TIMEOUT).await?;
-    }
-    if let Some(problem) = driver.monitor.store.describe_unserved() {
-        return Err(RealRunError::NotReady(problem));
     }
     let version = query_version(spec, &expand_programs(spec, &ClusterLayout::new(scenario), HostId(1))[0]);
     Ok(SupervisorOutput { scheduling_delay, restart_failures, version, ..output })

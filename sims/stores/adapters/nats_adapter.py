@@ -12,7 +12,7 @@ import threading
 import nats
 from nats.js.errors import APIError
 
-from schism_adapter import TIMEOUT_S, Refused, http_json, serve
+from schism_adapter import TIMEOUT_S, Refused, http_json, parse_value, serve
 
 STREAM = "KV_schism"
 NO_MESSAGE, NO_STREAM = 10037, 10059
@@ -46,7 +46,7 @@ class Client:
             if error.err_code == NO_MESSAGE:
                 return 0, None
             raise Refused(str(error)) from error
-        return message.seq, int(message.data) if message.data else None
+        return message.seq, parse_value(message.data) if message.data else None
 
     def publish(self, key, text, headers=None):
         wait(self.stream.publish(f"{STREAM}.{key}", text.encode(), headers=headers))

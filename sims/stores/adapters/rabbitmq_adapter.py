@@ -7,7 +7,7 @@ import base64
 
 import pika
 
-from schism_adapter import TIMEOUT_S, Refused, http_json, serve
+from schism_adapter import TIMEOUT_S, Refused, http_json, parse_value, serve
 
 QUEUE = "schism"
 HEADERS = {"authorization": "Basic " + base64.b64encode(b"guest:guest").decode(), "content-type": "application/json"}
@@ -31,7 +31,7 @@ class Client:
 
     def dequeue(self):
         method, _, body = self.channel.basic_get(QUEUE, auto_ack=True)
-        return int(body) if method else None
+        return parse_value(body) if method else None
 
     def close(self):
         self.connection.close()

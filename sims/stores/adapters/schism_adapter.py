@@ -4,7 +4,7 @@ An adapter passes two classes to `serve`. Each is constructed with a node's addr
 
 * the client has `get(key)`, `put(key, value)`, `delete(key)` and `cas(key, expected, value)`, or `enqueue(value)` and
   `dequeue()`. It may set `self.node` to the address of the node that responded;
-* the monitor has `status()`, which returns a dictionary with `leader`, `ready` and optionally `term`.
+* the monitor, which is optional, has `status()`. It returns a dictionary with any of `leader`, `ready` and `term`.
 
 An instance serves one request at a time and is closed after an error. Its methods must not repeat a write whose outcome
 is unknown, and must raise an error eventually if the store does not respond.
@@ -43,7 +43,13 @@ def http_json(node, port, path, method="GET", body=None, headers=None):
     return json.loads(text or "null")
 
 
-def serve(client, monitor, errors=(), session=None):
+def parse_value(data):
+    """Returns the number that a client wrote as `data`. Any other bytes are returned as text, which fails the run."""
+    is_number = data.isdigit() and b"%d" % int(data) == data
+    return int(data) if is_number else data.decode(errors="backslashreplace")
+
+
+def serve(client, monitor=None, errors=(), session=None):
     """Serves requests until standard input ends.
 
     `errors` are the exceptions by which the library reports a failure of the store or the network. They and OSError
@@ -94,7 +100,7 @@ class _Server:
         if request["f"] == "init":
             self.config = Config(request["nodes"], request["timeout_ms"] / 1000, request["settings"])
             return {}
-        if request["f"] == "ping":
+        if request["f"] == "ping" or request["f"] == "status" and self.monitor is None:
             return {}
         if "session" in request:
             return self.in_session(request)

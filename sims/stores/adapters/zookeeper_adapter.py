@@ -11,7 +11,7 @@ from kazoo.exceptions import BadVersionError, KazooException, NodeExistsError, N
 from kazoo.handlers.threading import KazooTimeoutError
 from kazoo.retry import KazooRetry
 
-from schism_adapter import TIMEOUT_S, serve
+from schism_adapter import TIMEOUT_S, parse_value, serve
 
 LOCK = "/lock"
 
@@ -34,7 +34,7 @@ class Client:
             data, stat = self.zk.get(f"/{key}")
         except NoNodeError:
             return None, None
-        return int(data) if data else None, stat.version
+        return parse_value(data) if data else None, stat.version
 
     def get(self, key):
         return self.read(key)[0]

@@ -71,27 +71,6 @@ pub fn check(trace: &Trace) -> Vec<Violation> {
     violations
 }
 
-/// Returns the checks that do not apply to `trace`.
-///
-/// Some protocols, such as Paxos, replicate a log but record no appends because their entries do not belong to a
-/// leader. Applied entries are still checked.
-pub fn inapplicable_checks(trace: &Trace) -> &'static [CheckName] {
-    let has = |predicate: fn(&EventKind) -> bool| trace.events.iter().any(|event| predicate(&event.kind));
-    let is_other_protocol = has(|kind| matches!(kind, EventKind::ApplyEntry { .. }))
-        && !has(|kind| matches!(kind, EventKind::Append { .. }));
-    match is_other_protocol {
-        true => &[
-            CheckName::ElectionSafety,
-            CheckName::LogMatching,
-            CheckName::LeaderCompleteness,
-            CheckName::CommitQuorum,
-            CheckName::LogDurability,
-            CheckName::StorageContract,
-        ],
-        false => &[],
-    }
-}
-
 /// Returns `true` if any property uses this kind of event. Most events in a trace are messages, which no property uses.
 fn is_raft_event(kind: &EventKind) -> bool {
     matches!(
@@ -243,13 +222,6 @@ mod tests {
     #[test]
     fn log_without_appends_is_checked_only_for_applied_entries() {
         let applied = [(1, apply(at(0, 0, 1), 10)), (2, apply(at(0, 0, 1), 10))];
-        assert!(inapplicable_checks(&trace(&applied)).contains(&CheckName::LogMatching));
-        assert_eq!(inapplicable_checks(&trace(&[(1, append(at(1, 1, 1), 10)), (1, apply(at(1, 1, 1), 10))])), []);
-        assert_eq!(
-            inapplicable_checks(&trace(&[(1, vote(1, 1, true))])),
-            [],
-            "nothing was applied, so there may be no log"
-        );
         assert_eq!(violated(&applied), []);
         let (other, promise, lower) = (apply(at(0, 0, 1), 11), vote(2, 1, false), vote(1, 2, false));
         assert_eq!(

@@ -6,7 +6,7 @@ use schism_core::report::availability::{
     self, describe_period, describe_site, format_served, format_short_seconds, main_period,
 };
 use schism_core::run::compare::unmet_expectations;
-use schism_core::run::{CompletedRun, Verdict, WriteOutage};
+use schism_core::run::{CompletedRun, PropertyStatus, Verdict, WriteOutage};
 use schism_viewer::terminal_style::{Highlight, LINE_WIDTH, TerminalStyle, format_seconds, wrap_name, wrap_text};
 
 /// The width of the label column.
@@ -91,17 +91,14 @@ impl Table<'_> {
 
     /// Adds a row that only a key-value store has.
     fn add_store_row(&mut self, label: &str, cell: impl Fn(&CompletedRun) -> Cell) {
-        self.add_row(label, |run| if run.requests.is_empty() { cell(run) } else { Cell::plain("not applicable") });
+        let is_store = |run: &CompletedRun| run.outcome.properties.0.contains_key(&CheckName::SplitBrain);
+        self.add_row(label, |run| if is_store(run) { cell(run) } else { Cell::plain("not applicable") });
     }
 
     fn add_summary(&mut self) {
         self.add_row("", |run| Cell(run.outcome.system.clone(), Some(Highlight::Strong)));
         self.add_row("verdict", verdict_cell);
-        self.add_store_row("linearizable", |run| match run.outcome.linearizable {
-            Some(true) => Cell::rated("yes", false),
-            Some(false) => Cell::rated("no", true),
-            None => Cell("unknown,\nout of budget".into(), Some(Highlight::Warn)),
-        });
+        self.add_row("linearizable", |run| property_cell(run, CheckName::Linearizability));
         self.add_store_row("two leaders serving writes", two_writers_cell);
         self.add_store_row("acknowledged writes lost", |run| {
             Cell::rated(run.outcome.lost_acked_writes, run.outcome.lost_acked_writes > 0)
@@ -154,9 +151,7 @@ impl Table<'_> {
         self.add_store_row("conflicting writes", |run| {
             Cell::rated(run.outcome.conflicting_acks, run.outcome.conflicting_acks > 0)
         });
-        self.add_row("replicas equal at the end", |run| {
-            Cell::rated(if run.outcome.converged { "yes" } else { "no" }, !run.outcome.converged)
-        });
+        self.add_row("replicas equal at the end", |run| property_cell(run, CheckName::Convergence));
         self.add_row("leader changes", |run| Cell::plain(run.outcome.leader_changes));
         self.add_row("two nodes claiming to lead", |run| {
             let overlap_s = run.outcome.leader_overlap_s;
@@ -199,6 +194,17 @@ fn verdict_cell(run: &CompletedRun) -> Cell {
     let name = if violated.is_empty() { "pass".into() } else { violated.join(" and ") };
     let expected = unmet_expectations(&run.scenario, outcome).is_empty();
     Cell::rated(format!("{name},\n{}as expected", if expected { "" } else { "not " }), !expected)
+}
+
+/// Returns whether a property held, or else its status.
+fn property_cell(run: &CompletedRun, check: CheckName) -> Cell {
+    match run.outcome.properties.0.get(&check) {
+        Some(PropertyStatus::Held { .. }) => Cell::rated("yes", false),
+        Some(PropertyStatus::Violated { .. }) => Cell::rated("no", true),
+        Some(PropertyStatus::NotChecked { .. }) => Cell("not checked".into(), Some(Highlight::Warn)),
+        Some(PropertyStatus::NotObservable { .. }) => Cell::plain("not observable"),
+        Some(PropertyStatus::NotApplicable { .. }) | None => Cell::plain("not applicable"),
+    }
 }
 
 fn two_writers_cell(run: &CompletedRun) -> Cell {

@@ -2,16 +2,15 @@
 
 use super::comparison_rows::{describe_occurrence, describe_two_writers};
 use super::report_trait::{Report, TextBuilder, simulator_suffix};
-use schism_core::check::{CheckName, Violation};
+use schism_core::check::CheckName;
 use schism_core::report::availability::{
     self, describe_period, describe_site, format_served, format_short_seconds, main_period,
 };
-use schism_core::report::violation_text::{MAX_CERTIFICATES_SHOWN, format_certificates};
-use schism_core::run::{CompletedRun, LivenessResult, OperationCounts, RunCounters, RunOutcome, Verdict, WriteOutage};
+use schism_core::report::violation_text::{MAX_CERTIFICATES_SHOWN, format_certificates, format_properties};
+use schism_core::run::{CompletedRun, OperationCounts, RunCounters, RunOutcome, Verdict, WriteOutage};
 use schism_viewer::terminal_style::{Highlight, format_seconds, pluralize};
 use serde::{Serialize, Serializer};
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
 
 /// The column at which the value of a metric starts.
 const VALUE_COLUMN: usize = 17;
@@ -44,52 +43,37 @@ impl Report for RunReport<'_> {
         outcome.inconclusive.iter().for_each(|reason| text.list_item(Highlight::Warn, reason));
         let mut metric = |name: &str, value: String| text.row(VALUE_COLUMN, &format!("  {name}"), value);
         outcome.system_version.iter().for_each(|version| metric("version", version.clone()));
-        metric("safety", describe_safety(outcome));
-        metric("liveness", describe_liveness(outcome));
+        for rows in format_properties(&outcome.properties).chunk_by(|(left, _), (right, _)| left == right) {
+            metric(&rows[0].0, rows[0].1.clone());
+            rows[1..].iter().for_each(|(_, properties)| metric("", properties.clone()));
+        }
         let period = main_period(run);
         metric("availability", describe_period(run, period));
         for entry in availability::sites(run, period) {
             metric("", format!("{}: {}", describe_site(run, &entry.site), format_served(entry.served)));
         }
         metric("", availability::definition(run));
-        if outcome.violates(CheckName::ConnectedMajority) {
-            metric("", "violated: unavailable despite a connected majority".into());
-        }
         metric("requests", describe_requests(run));
         let nodes: Vec<String> = outcome.acks_by_node.iter().map(|(node, acks)| format!("{acks} by {node}")).collect();
         metric("served", nodes.join(", "));
-        if run.requests.is_empty() {
+        if outcome.properties.0.contains_key(&CheckName::LostWrite) {
             let RunOutcome { lost_acked_writes: lost, conflicting_acks: conflicting, .. } = outcome;
             metric("writes", format!("{lost} acknowledged but lost, {conflicting} conflicting"));
         }
         longest_outages(&outcome.outages).into_iter().for_each(|found| metric("write stall", describe_outage(found)));
         metric("leaders", describe_leaders(run));
-        if !outcome.inapplicable.is_empty() {
-            let names: Vec<&str> = outcome.inapplicable.iter().map(|check| check.name()).collect();
-            metric("not applicable", names.join(", "));
-        }
         metric("messages", format_message_counters(&outcome.counters));
         metric("faults", format_fault_counters(&outcome.counters));
+        outcome.exits.iter().take(MAX_CERTIFICATES_SHOWN).for_each(|exit| metric("exit", exit.clone()));
+        if outcome.verdict != Verdict::Pass && !outcome.refused_calls.is_empty() {
+            let calls = Vec::from_iter(outcome.refused_calls.iter().cloned()).join(", ");
+            metric("simulator", format!("refused these system calls, which it does not implement: {calls}"));
+        }
+        if outcome.hardware_randomness {
+            metric("simulator", "cannot hide `rdrand` on this processor; the seed does not control it".into());
+        }
         metric("digest", outcome.digest.to_string());
     }
-}
-
-/// Returns `violated: ` followed by the names of the failed checks, or `None` if there are none.
-fn format_violated_checks<'a>(violations: impl Iterator<Item = &'a Violation>) -> Option<String> {
-    let checks: BTreeSet<&str> = violations.map(|violation| violation.check.name()).collect();
-    (!checks.is_empty()).then(|| format!("violated: {}", Vec::from_iter(checks).join(", ")))
-}
-
-fn describe_safety(outcome: &RunOutcome) -> String {
-    format_violated_checks(outcome.safety_violations()).unwrap_or_else(|| "no violation found".into())
-}
-
-fn describe_liveness(outcome: &RunOutcome) -> String {
-    format_violated_checks(outcome.liveness_violations()).unwrap_or_else(|| match outcome.liveness {
-        LivenessResult::Failed => "a client was not served in time after the faults".into(),
-        LivenessResult::Ok => "every client was served at the end of the run".into(),
-        LivenessResult::NotRequired => "not required, because no quorum remained".into(),
-    })
 }
 
 /// Returns the longest outages, at most [`MAX_CERTIFICATES_SHOWN`], in chronological order.
@@ -130,6 +114,9 @@ fn describe_leaders(run: &CompletedRun) -> String {
 
 /// Formats the message counters of a run or sweep.
 pub(super) fn format_message_counters(counters: &RunCounters) -> String {
+    if counters.segments_sent == counters.messages_sent && counters.messages_sent > 0 {
+        return format!("{} TCP segments, which faults delay until they are retransmitted", counters.segments_sent);
+    }
     format!(
         "{} sent, {} dropped, {} reordered, {} duplicated",
         counters.messages_sent, counters.messages_dropped, counters.messages_reordered, counters.messages_duplicated

@@ -59,6 +59,10 @@ impl Report for SweepSummary {
             "failed",
             format_list("", self.checks.iter().map(|(check, n)| format!("{} in {}", check.name(), seeds(*n)))),
         );
+        for (status, label) in [("not_checked", "not checked"), ("not_observable", "unobservable")] {
+            let checks = self.properties.iter().filter_map(|(check, counts)| Some((check.name(), counts.get(status)?)));
+            metric(label, format_list("", checks.map(|(check, n)| format!("{check} in {}", seeds(*n)))));
+        }
         let SweepSummary { operations, acked, failed, unknown, conflicting_acks, lost_acked_writes, .. } = self;
         let anomalies = format!("{conflicting_acks} conflicting, {lost_acked_writes} lost");
         metric(

@@ -2,7 +2,7 @@
 
 use super::log::{AbortReason, LogHeader};
 use schism_core::check::CheckName;
-use schism_core::run::{LivenessResult, RunCounters, RunOutcome, SimulatorKind, Verdict};
+use schism_core::run::{RunCounters, RunOutcome, SimulatorKind, Verdict};
 use schism_core::scenario::{CoveragePoint, SweepTolerance};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -36,9 +36,11 @@ pub(crate) struct SweepSummary {
     pub liveness_failures: u64,
     /// The number of seeds in which each check failed.
     pub checks: BTreeMap<CheckName, u64>,
+    /// For each property, the number of seeds with each status.
+    pub properties: BTreeMap<CheckName, BTreeMap<&'static str, u64>>,
     /// The number of seeds in which the harness panicked or returned an error.
     pub panics: u64,
-    /// The number of seeds that exceeded their wall-clock timeout.
+    /// The number of seeds that stopped advancing.
     pub hangs: u64,
     /// The number of seeds that crashed their worker process, for example through an abort, a stack overflow or memory
     /// exhaustion.
@@ -188,8 +190,10 @@ impl SweepSummary {
         self.violations += u64::from(outcome.verdict == Verdict::Violation);
         self.inconclusive += u64::from(outcome.verdict == Verdict::Inconclusive);
         self.safety_violations += u64::from(outcome.safety_violations().next().is_some());
-        let is_live = outcome.liveness != LivenessResult::Failed && outcome.liveness_violations().next().is_none();
-        self.liveness_failures += u64::from(!is_live);
+        self.liveness_failures += u64::from(outcome.liveness_violations().next().is_some());
+        for (check, status) in &outcome.properties.0 {
+            *self.properties.entry(*check).or_default().entry(status.name()).or_default() += 1;
+        }
         self.unavailable += u64::from(outcome.violates(CheckName::ConnectedMajority));
         let failed: BTreeSet<CheckName> = outcome.violations.iter().map(|violation| violation.check).collect();
         for check in failed {
@@ -290,6 +294,7 @@ fn uncovered_pairs(sets: &BTreeSet<BTreeSet<String>>) -> Vec<[String; 2]> {
 mod tests {
     use super::*;
     use crate::test_fixtures;
+    use schism_core::check::Violation;
 
     #[test]
     fn summary_counts_seeds_by_result() {
@@ -298,7 +303,7 @@ mod tests {
         failing.violations.retain(|violation| violation.check == CheckName::SplitBrain);
         (0..3).for_each(|_| summary.add(&failing));
         let mut passing = RunOutcome { leader_changes: 1, ..test_fixtures::passing_outcome(3) };
-        passing.liveness = LivenessResult::Failed;
+        passing.violations.push(Violation { check: CheckName::Liveness, certificate: Default::default() });
         summary.add(&passing);
         summary.add_aborted(AbortReason::HarnessError);
         summary.add_aborted(AbortReason::TimedOut);
@@ -310,7 +315,8 @@ mod tests {
         assert_eq!((summary.differing.as_slice(), summary.harness_errors()), ([1].as_slice(), 4));
         assert_eq!((summary.seeds, summary.violations, summary.panics, summary.hangs), (7, 3, 1, 1));
         assert_eq!(summary.liveness_failures, 1);
-        assert_eq!(summary.checks, BTreeMap::from([(CheckName::SplitBrain, 3)]));
+        assert_eq!(summary.checks, BTreeMap::from([(CheckName::SplitBrain, 3), (CheckName::Liveness, 1)]));
+        assert_eq!(summary.properties[&CheckName::SplitBrain], BTreeMap::from([("held", 1), ("violated", 3)]));
         let operations = |outcome: &RunOutcome| outcome.acked + outcome.failed + outcome.unknown;
         assert_eq!(summary.operations, 3 * operations(&failing) + operations(&passing));
         assert_eq!(summary.seeds_per_minute, 210.0);

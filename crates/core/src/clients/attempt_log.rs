@@ -5,7 +5,7 @@ use crate::systems::{AttemptResult, Cluster, OperationAttempt};
 use crate::trace::HostId;
 use std::cell::RefCell;
 
-/// One attempt of an operation. Times are in simulated nanoseconds.
+/// One attempt of an operation. Times are in nanoseconds of scenario time.
 #[derive(Debug, Clone, Copy)]
 pub struct AttemptRecord {
     /// The ID of the operation in the history.
@@ -28,12 +28,17 @@ impl AttemptLog {
     /// Makes an attempt and records it.
     pub async fn attempt(&self, cluster: &dyn Cluster, attempt: OperationAttempt<'_>) -> AttemptResult {
         let OperationAttempt { client, node, operation, timeout, .. } = attempt;
-        let (index, start_ns) = (self.0.borrow().len(), client.now_ns());
+        let (index, start_ns) = (self.0.borrow().len(), client.scenario_ns());
         let deadline_ns = start_ns + timeout.as_nanos() as u64;
         self.0.borrow_mut().push(AttemptRecord { operation, node, start_ns, deadline_ns, reply: None });
         let result = cluster.attempt(attempt).await;
-        self.0.borrow_mut()[index].reply = Some((result.reply, client.now_ns()));
+        self.0.borrow_mut()[index].reply = Some((result.reply, client.scenario_ns()));
         result
+    }
+
+    /// Returns `true` if `predicate` holds for an attempt that started at `from_ns` or later.
+    pub(super) fn any_since(&self, from_ns: u64, predicate: impl Fn(&AttemptRecord) -> bool) -> bool {
+        self.0.borrow().iter().rev().take_while(|attempt| attempt.start_ns >= from_ns).any(predicate)
     }
 
     /// Takes the records. Call this after the run.

@@ -3,10 +3,6 @@
 //! A client prefers the nodes of its own site, retries with the same request ID, and follows leader hints. After an
 //! unknown outcome, it continues as a new process with a new session. A command that may have been executed is retried
 //! only if the system deduplicates requests.
-//!
-//! Once the script and the faults have ended, each client checks liveness with a get and a put. The get comes first,
-//! because the put could hide a lost write. Finally, every key is read through every node. If the system is only
-//! eventually consistent, these reads come first.
 
 use super::shared_state::SharedClientState;
 use crate::history::{Acknowledger, Operation, OperationStatus};
@@ -23,29 +19,24 @@ use tokio::sync::mpsc;
 
 /// The delay before retrying after a refusal without a leader hint.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
-/// The delay between attempts of a final get or put.
-const PROBE_RETRY_DELAY: Duration = Duration::from_millis(100);
-/// The first value used for probe writes. It is larger than any scripted value.
-const FIRST_PROBE_VALUE: Value = 1 << 40;
-/// The number of operation IDs reserved for each client's probes.
-const IDS_PER_CLIENT: u32 = 10_000;
+/// The interval at which a client checks whether the warm-up has ended.
+const WARM_UP_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 pub(crate) struct Client {
-    id: u32,
-    host: Host,
-    shared: Rc<SharedClientState>,
+    pub id: u32,
+    pub host: Host,
+    pub shared: Rc<SharedClientState>,
     script: OperationSource,
     /// The nodes in order of preference, starting with those of the client's own site.
-    nodes: Vec<HostId>,
+    pub nodes: Vec<HostId>,
     /// The index in `nodes` of the node that receives the next request.
-    preferred: usize,
+    pub preferred: usize,
     /// The nodes through which this client reads every key at the end.
-    final_read_nodes: Vec<HostId>,
+    pub final_read_nodes: Vec<HostId>,
     /// The current session and its next sequence number.
-    request_id: RequestId,
+    pub request_id: RequestId,
     /// The last value observed for each key, which the next CAS uses as its expected value.
     seen: BTreeMap<Key, Option<Value>>,
-    next_id: u32,
 }
 
 /// The source of a client's operations.
@@ -76,27 +67,18 @@ impl Client {
         final_read_nodes: Vec<HostId>,
     ) -> Client {
         let request_id = RequestId { session: u64::from(id) + 1, sequence: 1 };
-        let next_id = shared.first_free_id + id * IDS_PER_CLIENT;
-        Client {
-            id,
-            host,
-            shared,
-            script,
-            nodes,
-            preferred: 0,
-            final_read_nodes,
-            request_id,
-            seen: BTreeMap::new(),
-            next_id,
-        }
+        Client { id, host, shared, script, nodes, preferred: 0, final_read_nodes, request_id, seen: BTreeMap::new() }
     }
 
-    /// Runs the script, the liveness probes, and the final reads.
-    pub(crate) async fn run(mut self) {
+    /// Waits for the end of the warm-up, and runs the script.
+    pub(super) async fn run_script(&mut self) {
+        while self.host.sim_state().recorder().scenario_start().is_none() {
+            self.host.sleep(WARM_UP_POLL_INTERVAL).await;
+        }
         while let Some(scripted) = self.next_operation().await {
             // If the client is behind schedule when the faults end, drop its remaining operations. The liveness check
             // measures new operations, and a backlog would only delay them.
-            if self.host.now_ns() >= self.shared.quiet_from_ns {
+            if self.host.scenario_ns() >= self.shared.quiet_from_ns {
                 break;
             }
             let op = match scripted.op {
@@ -107,76 +89,6 @@ impl Client {
             };
             self.perform(scripted.id, scripted.at_us * 1000, op).await;
         }
-        if let Some(converged_from_ns) = self.shared.converged_from_ns {
-            self.sleep_until(converged_from_ns).await;
-            self.read_each_replica().await;
-            self.shared.mark_ready();
-            self.wait_until_all_ready().await;
-            self.probe_liveness().await;
-        } else {
-            self.sleep_until(self.shared.quiet_from_ns).await;
-            self.probe_liveness().await;
-            self.shared.mark_ready();
-            if !self.final_read_nodes.is_empty() {
-                self.wait_until_all_ready().await;
-                // Recorded runs depend on this timer, which orders the reads after other tasks of the same instant.
-                self.host.sleep(Duration::ZERO).await;
-                self.read_every_key().await;
-            }
-        }
-        self.shared.mark_finished();
-    }
-
-    async fn wait_until_all_ready(&self) {
-        while !self.shared.all_ready() {
-            self.host.sleep(PROBE_RETRY_DELAY).await;
-        }
-    }
-
-    /// Returns the key of the client's liveness probes. In a sale, it is an extra key so that no seat is overwritten.
-    fn probe_key(&self) -> Key {
-        Key(if self.shared.sale.is_some() { self.shared.keys } else { self.id % self.shared.keys.max(1) })
-    }
-
-    /// Repeats a get and then a put until each is acknowledged.
-    async fn probe_liveness(&mut self) {
-        let key = self.probe_key();
-        while !self.probe(Op::Get { key }).await {}
-        let mut value = FIRST_PROBE_VALUE + u64::from(self.id) * u64::from(IDS_PER_CLIENT);
-        loop {
-            value += 1;
-            if self.probe(Op::Put { key, value }).await {
-                break;
-            }
-        }
-    }
-
-    /// Reads every key through each of the client's final read nodes.
-    async fn read_every_key(&mut self) {
-        for node in std::mem::take(&mut self.final_read_nodes) {
-            for key in (0..self.shared.keys).map(Key) {
-                self.preferred = self.nodes.iter().position(|known| *known == node).unwrap_or(0);
-                while !self.probe(Op::Get { key }).await {}
-            }
-        }
-    }
-
-    /// Reads every key at each node in `final_read_nodes` until that node responds. Eventually consistent replicas can
-    /// differ, so a retry at another node is no substitute.
-    async fn read_each_replica(&mut self) {
-        let nodes = std::mem::take(&mut self.nodes);
-        for node in self.final_read_nodes.clone() {
-            (self.nodes, self.preferred) = (vec![node], 0);
-            for key in (0..self.shared.keys).map(Key) {
-                loop {
-                    self.shared.cluster.record_final_read(self.next_id, node);
-                    if self.probe(Op::Get { key }).await {
-                        break;
-                    }
-                }
-            }
-        }
-        self.nodes = nodes;
     }
 
     /// Waits until the next operation is due and returns it.
@@ -191,35 +103,24 @@ impl Client {
         }
     }
 
-    async fn sleep_until(&self, t_ns: u64) {
-        let now_ns = self.host.now_ns();
+    pub(super) async fn sleep_until(&self, t_ns: u64) {
+        let now_ns = self.host.scenario_ns();
         if t_ns > now_ns {
             self.host.sleep(Duration::from_nanos(t_ns - now_ns)).await;
         }
     }
 
-    /// Performs an unscripted operation once. Returns `true` if it was acknowledged.
-    async fn probe(&mut self, op: Op) -> bool {
-        let id = self.next_id;
-        self.next_id += 1;
-        let now_ns = self.host.now_ns();
-        let acknowledged = matches!(self.perform(id, now_ns, op).await, OperationStatus::Ok { .. });
-        if !acknowledged {
-            self.host.sleep(PROBE_RETRY_DELAY).await;
-        }
-        acknowledged
-    }
-
     /// Runs an operation to completion and records it in the history.
-    async fn perform(&mut self, id: u32, planned_ns: u64, op: Op) -> OperationStatus {
+    pub(super) async fn perform(&mut self, id: u32, planned_ns: u64, op: Op) -> Operation {
         let op = self.shared.cluster.adapt_operation(op);
-        let (request_id, start_ns) = (self.request_id, self.host.now_ns());
+        let (request_id, start_ns) = (self.request_id, self.host.scenario_ns());
         let (end_ns, status, attempts) = (u64::MAX, OperationStatus::Info, 0);
         let invoked = Operation { id, client: self.id, request_id, op, planned_ns, start_ns, end_ns, status, attempts };
         let entry = self.shared.record_invocation(invoked);
         self.host.record(EventKind::Invoke { operation: id, client: self.id, request_id });
         let OperationResult { status, hash, attempts } = self.send_with_retries(id, Command { request_id, op }).await;
-        self.shared.record_completion(entry, Operation { status, attempts, end_ns: self.host.now_ns(), ..invoked });
+        let completed = Operation { status, attempts, end_ns: self.host.scenario_ns(), ..invoked };
+        self.shared.record_completion(entry, completed);
         match status {
             OperationStatus::Ok { outcome, .. } => {
                 self.update_seen(&op, outcome);
@@ -236,7 +137,7 @@ impl Client {
                     RequestId { session: request_id.session + u64::from(self.shared.clients), sequence: 1 };
             }
         }
-        status
+        completed
     }
 
     fn update_seen(&mut self, op: &Op, outcome: Response) {

@@ -4,6 +4,8 @@
 //! * [`workload_config`]: the client configuration and script.
 //! * [`attempt_log`]: every attempt and its reply.
 //! * `client`: a single client.
+//! * `final_requests`: the warm-up, and the requests that follow the faults.
+//! * `node_recovery`: decides whether each node serves again.
 //! * `shared_state`: the state shared by all clients.
 //! * `stale_read_probe`: a client co-located with a node that probes for stale reads.
 //! * [`ticket_sale`]: the ticket sale workload, optionally driven by interactive customers.
@@ -11,7 +13,9 @@
 
 pub mod attempt_log;
 mod client;
+mod final_requests;
 mod membership_admin;
+mod node_recovery;
 mod shared_state;
 mod stale_read_probe;
 pub mod ticket_sale;
@@ -20,6 +24,7 @@ pub mod workload_config;
 pub use ticket_sale::InteractiveCustomers;
 pub use workload_config::ClientLoadConfig;
 
+use crate::executor::process_table::NodePanic;
 use crate::fault::schedule::FaultKind;
 use crate::fault::topology::Topology;
 use crate::history::History;
@@ -32,6 +37,7 @@ use crate::sim::{SimWorkload, SimulationSpec};
 use crate::systems::{Cluster, ExecutorRequirement, Observability, ProcessFuture};
 use crate::trace::{EventKind, HostId, digest};
 use client::{Client, OperationSource};
+use serde::{Deserialize, Serialize};
 use shared_state::SharedClientState;
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -42,6 +48,21 @@ use ticket_sale::SaleDispatcher;
 
 /// The interval at which node states are compared after all clients have finished.
 const CONVERGENCE_POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// The simulated time that a cluster may take to become ready.
+const WARM_UP_TIMEOUT: Duration = Duration::from_secs(60);
+/// The first session of the warm-up. It is larger than those of the scripted clients.
+const WARM_UP_SESSION: u64 = 1 << 31;
+
+/// What the clients of a run have observed, apart from the history.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct ClientReport {
+    /// The nodes that did not serve after the faults, each with its problem.
+    pub unserving_nodes: Vec<(HostId, String)>,
+    /// The first response that no correct system gives.
+    pub invalid_response: Option<NodePanic>,
+    /// Whether a test function drove the clients. Its author then decides what the run must cover.
+    pub is_scripted: bool,
+}
 
 /// The simulation workload that consists of a cluster and its clients.
 pub struct ClusterSimulation {
@@ -51,6 +72,7 @@ pub struct ClusterSimulation {
     /// The client host that runs the admin task, if the schedule has membership faults.
     administrator: Option<HostId>,
     next_poll_ns: Cell<u64>,
+    is_warmed_up: Rc<Cell<bool>>,
     /// See [`SimWorkload::describes_messages`].
     pub describes_messages: bool,
 }
@@ -70,6 +92,7 @@ impl ClusterSimulation {
         ClusterSimulation {
             topology: spec.topology.clone(),
             load: load.clone(),
+            is_warmed_up: Rc::new(Cell::new(!shared.properties.needs_warm_up)),
             shared,
             administrator,
             next_poll_ns: Cell::new(0),
@@ -106,6 +129,43 @@ impl ClusterSimulation {
             Client::new(id, host.clone(), self.shared.clone(), script, nodes, final_read_nodes)
         };
         (0..u32::from(self.load.clients[site])).map(client).collect()
+    }
+
+    /// Returns the host that performs the warm-up.
+    pub fn warm_up_host(&self) -> Option<HostId> {
+        self.topology.client_hosts().find(|(site, _)| self.load.clients[*site] > 0).map(|(_, host)| host)
+    }
+
+    /// Returns the task of [`ClusterSimulation::warm_up_host`] that waits until the cluster serves requests.
+    ///
+    /// # Errors
+    /// The task returns an explanation if that takes longer than `timeout`.
+    pub fn warm_up(&self, host: &Host, timeout: Duration) -> impl Future<Output = Result<(), String>> + use<> {
+        let (shared, is_warmed_up) = (self.shared.clone(), self.is_warmed_up.clone());
+        let (script, nodes) = (OperationSource::Planned(Default::default()), Vec::from_iter(self.topology.node_ids()));
+        let mut client = Client::new(0, host.clone(), shared.clone(), script, nodes.clone(), Vec::new());
+        client.request_id.session = WARM_UP_SESSION;
+        async move {
+            let (result, cluster) = (tokio::time::timeout(timeout, client.warm_up()).await, &shared.cluster);
+            // An invalid response is a violation, which the run must report.
+            if result.is_ok() || cluster.invalid_response().is_some() {
+                is_warmed_up.set(true);
+                return Ok(());
+            }
+            let unready = nodes.iter().find_map(|node| Some(format!("{node}: {}", cluster.describe_unready(*node)?)));
+            let problem = unready.unwrap_or_else(|| "no write and read succeeded".to_owned());
+            let (seconds, diagnosis) = (timeout.as_secs(), cluster.diagnose_warm_up());
+            Err(format!("the cluster did not become ready within {seconds} s: {problem}\n{diagnosis}")
+                .trim_end()
+                .into())
+        }
+    }
+
+    /// Takes what the clients have observed apart from the history. Call this after the run.
+    pub fn take_report(&self) -> ClientReport {
+        let (unserving_nodes, invalid_response) =
+            (self.shared.recovery.take_failures(), self.shared.cluster.invalid_response());
+        ClientReport { unserving_nodes, invalid_response, is_scripted: false }
     }
 
     /// Takes the purchases that were made in a ticket sale. Returns an empty list for other workloads.
@@ -153,13 +213,27 @@ impl SimWorkload for ClusterSimulation {
         let clients = self.create_site_clients(site, &host);
         let administrator = (self.administrator == Some(host.id()))
             .then(|| membership_admin::run_admin(host.clone(), self.shared.cluster.clone()));
+        let warms_up = !self.is_warmed_up() && self.warm_up_host() == Some(host.id());
+        let warm_up = warms_up.then(|| self.warm_up(&host, WARM_UP_TIMEOUT));
+        let run = |mut client: Client| async move {
+            client.run_script().await;
+            client.finish().await;
+            client.shared.mark_finished();
+        };
         Box::pin(async move {
+            if let Some(warm_up) = warm_up {
+                warm_up.await.unwrap_or_else(|reason| host.sim_state().abort(reason));
+            }
             administrator.map(|administrator| host.spawn(administrator));
-            let running: Vec<_> = clients.into_iter().map(|client| host.spawn(client.run())).collect();
+            let running: Vec<_> = clients.into_iter().map(|client| host.spawn(run(client))).collect();
             for client in running {
                 client.await.expect("a client panic should have ended the run");
             }
         })
+    }
+
+    fn is_warmed_up(&self) -> bool {
+        self.is_warmed_up.get() || self.warm_up_host().is_none()
     }
 
     fn describes_messages(&self) -> bool {
@@ -192,12 +266,14 @@ impl SimWorkload for ClusterSimulation {
     }
 
     fn drain_timeout(&self) -> Duration {
-        let recovery = Duration::from_millis(self.load.recovery_ms);
-        let Some(converged_from_ns) = self.shared.converged_from_ns else {
-            return recovery;
-        };
-        let final_reads = self.shared.attempt_timeout * self.load.keys * self.topology.node_count as u32;
-        Duration::from_nanos(converged_from_ns - self.shared.quiet_from_ns) + final_reads + recovery
+        let SharedClientState { properties, quiet_from_ns, recovery_ns, progress_ns, operation_timeout, .. } =
+            &*self.shared;
+        if properties.exposes_state {
+            return Duration::from_nanos(*recovery_ns);
+        }
+        // The clients keep their own deadlines, but each may have a last operation in flight for every node.
+        let last_operations = *operation_timeout * (self.topology.node_count as u32 + 2);
+        Duration::from_nanos(progress_ns.get() - quiet_from_ns + recovery_ns) + last_operations
     }
 
     fn finish(&self, recorder: &EventRecorder) -> History {

@@ -1,30 +1,46 @@
 //! The state shared by the clients of a run: the cluster, the history, and their progress.
 
 use super::attempt_log::AttemptLog;
+use super::node_recovery::NodeRecovery;
 use super::ticket_sale::{InteractiveCustomers, SaleDispatcher};
 use super::workload_config::ClientLoadConfig;
 use crate::history::{History, Operation};
 use crate::sim::SimulationSpec;
 use crate::systems::{Cluster, PromisedConsistency, SystemProperties};
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, Ref, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
+
+/// The number of operation IDs and of values that are reserved for each client's unscripted operations.
+pub(super) const IDS_PER_CLIENT: u32 = 10_000;
 
 pub(crate) struct SharedClientState {
     pub cluster: Arc<dyn Cluster>,
     pub properties: SystemProperties,
     pub attempts: AttemptLog,
+    pub recovery: NodeRecovery,
     /// The first ID available for unscripted operations.
-    pub first_free_id: u32,
+    first_free_id: u32,
+    /// The next such ID in the range of each client, and in the range that they share.
+    next_ids: Vec<Cell<u32>>,
+    /// An upper bound on the number of writes before the final reads.
+    pub max_writes: usize,
     /// The number of clients.
     pub clients: u32,
     /// The number of keys.
     pub keys: u32,
     /// The time at which the script and all finite faults have ended.
     pub quiet_from_ns: u64,
-    /// The time by which the replicas must have converged, if the system is eventually consistent and all faults end.
-    pub converged_from_ns: Option<u64>,
+    pub all_faults_end: bool,
+    /// Whether the final reads must agree, because the system is eventually consistent and all faults end.
+    pub compares_final_reads: bool,
+    /// The time at which the final reads start.
+    pub final_reads_from_ns: u64,
+    /// The time that the system may take to recover, in nanoseconds.
+    pub recovery_ns: u64,
+    /// The time at which the final requests last made progress.
+    pub progress_ns: Cell<u64>,
     /// The timeout for a single attempt.
     pub attempt_timeout: Duration,
     /// The timeout for an operation, including retries.
@@ -46,22 +62,30 @@ impl SharedClientState {
     ) -> SharedClientState {
         let quiet_from_ns = spec.quiet_period_start_ns();
         let properties = cluster.properties();
-        let converged_from_ns = match properties.consistency {
+        let (all_faults_end, recovery_ns) = (spec.schedule.all_faults_end(), load.recovery_ms * 1_000_000);
+        let convergence_ns = match properties.consistency {
             // A request that a partition has delayed can still arrive during the recovery time.
-            PromisedConsistency::Eventual { within } if spec.schedule.all_faults_end() => {
-                Some(quiet_from_ns + (Duration::from_millis(load.recovery_ms) + within).as_nanos() as u64)
-            }
+            PromisedConsistency::Eventual { within } if all_faults_end => Some(recovery_ns + within.as_nanos() as u64),
             PromisedConsistency::Eventual { .. } | PromisedConsistency::Linearizable => None,
         };
+        let final_reads_from_ns = quiet_from_ns + convergence_ns.unwrap_or(0);
+        let first_id = |client: u32| Cell::new(load.first_free_id() + client * IDS_PER_CLIENT);
         SharedClientState {
             cluster,
             properties,
             attempts: AttemptLog::default(),
+            recovery: NodeRecovery::default(),
             first_free_id: load.first_free_id(),
+            next_ids: (0..=load.client_count()).map(first_id).collect(),
+            max_writes: load.expected_operations(),
             clients: load.client_count(),
             keys: load.keys,
             quiet_from_ns,
-            converged_from_ns,
+            all_faults_end,
+            compares_final_reads: convergence_ns.is_some(),
+            final_reads_from_ns,
+            recovery_ns,
+            progress_ns: Cell::new(final_reads_from_ns + recovery_ns),
             attempt_timeout: Duration::from_millis(load.attempt_timeout_ms),
             operation_timeout: Duration::from_millis(load.operation_timeout_ms),
             sale: load.is_ticket_sale.then(|| SaleDispatcher::new(&load.script, customers)),
@@ -69,6 +93,24 @@ impl SharedClientState {
             ready: Cell::new(0),
             finished: Cell::new(0),
         }
+    }
+
+    /// Returns the ID for an unscripted operation of `client`. A client that has used up its range, for example to drain
+    /// a queue, continues in a shared one.
+    pub(crate) fn allocate_id(&self, client: u32) -> u32 {
+        let (own, shared) = (&self.next_ids[client as usize], &self.next_ids[self.clients as usize]);
+        let is_used_up = own.get() + 1 == self.first_free_id + (client + 1) * IDS_PER_CLIENT;
+        let next = if is_used_up { shared } else { own };
+        next.replace(next.get() + 1)
+    }
+
+    /// Extends the time that the final requests may take.
+    pub(crate) fn record_progress(&self, now_ns: u64) {
+        self.progress_ns.set(self.progress_ns.get().max(now_ns));
+    }
+
+    pub(crate) fn history(&self) -> Ref<'_, History> {
+        self.history.borrow()
     }
 
     /// Records an invocation and returns its index in the history.

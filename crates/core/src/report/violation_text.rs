@@ -2,8 +2,8 @@
 
 use crate::kv;
 use crate::run::compare::{CompletionStatus, ObservedResult};
-use crate::run::{OperationDifference, RunOutcome};
-use schism_viewer::terminal_style::format_seconds;
+use crate::run::{OperationDifference, PropertyStatus, PropertyTable, RunOutcome};
+use schism_viewer::terminal_style::{format_seconds, pluralize};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
@@ -29,6 +29,29 @@ pub fn format_certificates(outcome: &RunOutcome, max_per_check: usize, max_check
         }
     }
     texts
+}
+
+/// Returns the rows of a table of properties, worst first. Each has a status, such as `not checked`, and the properties
+/// that have it for the same evidence or reason. The reports list certificates and unmet requirements separately.
+pub fn format_properties(table: &PropertyTable) -> Vec<(String, String)> {
+    let mut rows: Vec<(u8, &str, String, Vec<&str>)> = Vec::new();
+    for (check, status) in &table.0 {
+        let (rank, detail) = match status {
+            PropertyStatus::Violated { .. } => (0, String::new()),
+            PropertyStatus::NotChecked { .. } => (1, String::new()),
+            PropertyStatus::Held { count, unit } => (2, format!(": {}", pluralize(*count, unit))),
+            PropertyStatus::NotObservable { reason } => (3, format!(": {reason}")),
+            PropertyStatus::NotApplicable { reason } => (4, format!(": {reason}")),
+        };
+        match rows.iter_mut().find(|row| row.0 == rank && row.2 == detail) {
+            Some((.., checks)) => checks.push(check.name()),
+            None => rows
+                .insert(rows.partition_point(|row| row.0 <= rank), (rank, status.name(), detail, vec![check.name()])),
+        }
+    }
+    rows.into_iter()
+        .map(|(_, status, detail, checks)| (status.replace('_', " "), checks.join(", ") + &detail))
+        .collect()
 }
 
 /// Describes how systems handled an operation differently, for example `#267 of client 3, put k0=12 at 9.480 s: raft

@@ -299,7 +299,7 @@ pub fn unmet_expectations(scenario: &Scenario, outcome: &RunOutcome) -> Vec<Stri
         }
         (Some(true), LivenessResult::NotRequired) => {
             unmet.push(format!(
-                "{system} was expected to be live, but liveness was not checked because the faults left no quorum"
+                "{system} was expected to be live, but liveness was not checked because the faults left no connected majority"
             ));
         }
         (Some(false), LivenessResult::Ok) => {

@@ -85,6 +85,17 @@ pub(crate) fn find_connected_majorities(
     Ok(majorities)
 }
 
+/// Returns the client hosts that can reach a connected majority after the last change of the faults, or `None` if there
+/// is no such majority.
+pub(crate) fn find_final_clients(
+    spec: &SimulationSpec,
+    trace: &Trace,
+    slack_ns: u64,
+) -> Result<Option<HostSet>, SearchLimitReached> {
+    let majority = connectivity_intervals(spec, trace, slack_ns).last().map(Connectivity::find_majority).transpose()?;
+    Ok(majority.flatten().map(|(_, clients)| clients))
+}
+
 /// Returns the connectivity of each interval between fault changes, starting at the first fault.
 fn connectivity_intervals(spec: &SimulationSpec, trace: &Trace, slack_ns: u64) -> Vec<Connectivity> {
     let Ok(mut active) = spec.initial_fault_state() else { return Vec::new() };

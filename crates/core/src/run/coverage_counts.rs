@@ -12,7 +12,20 @@ use crate::sim::SimulationSpec;
 use crate::trace::{Event, EventKind, HostId, HostSet, MessageKind, Role, Trace};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Returns the hit count of every coverage point, including those with no hits.
+/// The coverage points that only the events of a replicated log can reveal.
+pub(crate) const LOG_POINTS: [CoveragePoint; 8] = [
+    CoveragePoint::LeaderPartitionedMidCommit,
+    CoveragePoint::SplitVote,
+    CoveragePoint::EntriesTruncated,
+    CoveragePoint::SnapshotInstalled,
+    CoveragePoint::ElectionDuringSnapshotInstall,
+    CoveragePoint::MembersChanged,
+    CoveragePoint::JointConfigDuringPartition,
+    CoveragePoint::LearnerBySnapshot,
+];
+
+/// Returns the hit count of every coverage point, including those with no hits. [`CoveragePoint::NodeStopped`] is left
+/// to the caller, because the trace does not show why a process ended.
 pub(crate) fn count_coverage_points(
     spec: &SimulationSpec,
     trace: &Trace,
@@ -176,8 +189,6 @@ impl CoverageTracker<'_> {
             EventKind::PowerOff { lost } => self.on_power_off(index, lost),
             EventKind::Crash => {
                 self.hit_if(self.nodes[index].is_leader, CoveragePoint::LeaderCrashed);
-                // If no active fault crashed the node, it stopped on its own.
-                self.hit_if(!self.active.process_state(event.host).is_down(), CoveragePoint::NodeStopped);
                 (self.nodes[index].is_leader, self.nodes[index].is_receiving_snapshot) = (false, false);
             }
             EventKind::Pause => self.hit_if(self.nodes[index].is_leader, CoveragePoint::LeaderPaused),

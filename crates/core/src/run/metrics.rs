@@ -5,7 +5,7 @@ use super::plan::RunPlan;
 use crate::fault::schedule::{FaultKind, FaultSchedule};
 use crate::history::History;
 use crate::scenario::Scenario;
-use crate::trace::{EventKind, HostId, MessageId, Trace};
+use crate::trace::{EventKind, HostId, MessageId, MessageKind, Trace};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Counts message, link and process events.
@@ -18,7 +18,10 @@ pub(crate) fn count_events(trace: &Trace, schedule: &FaultSchedule) -> RunCounte
     let mut without_power = BTreeSet::new();
     for event in &trace.events {
         match event.kind {
-            EventKind::Send { .. } => counters.messages_sent += 1,
+            EventKind::Send { class, .. } => {
+                counters.messages_sent += 1;
+                counters.segments_sent += u64::from(class == MessageKind::Segment);
+            }
             EventKind::Drop { .. } => counters.messages_dropped += 1,
             EventKind::Deliver { from, message, .. } => {
                 let newest = newest.entry((from, event.host)).or_default();

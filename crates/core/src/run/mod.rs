@@ -4,6 +4,7 @@
 // * `plan`: the faults and operations generated for a seed.
 // * `verdict_checks`: runs all checks and determines the verdict.
 // * `process_failures`: checks of panics and of nodes that cannot start.
+// * `promised_properties`, `property_table`: the evidence for each property, and the verdict that follows.
 // * `inconclusive`: determines whether a run is inconclusive.
 // * `fault_spans`: the interval during which each fault was active.
 // * `connected_majorities`: the majorities that stayed connected despite faults.
@@ -32,6 +33,8 @@ mod outcome;
 #[doc(hidden)]
 pub mod plan;
 mod process_failures;
+mod promised_properties;
+mod property_table;
 #[doc(hidden)]
 pub mod request_spans;
 #[doc(hidden)]
@@ -46,10 +49,11 @@ pub use compare::{OperationDifference, SystemComparison, compare, compare_while}
 #[doc(inline)]
 pub use inconclusive::{InconclusiveReason, UnmetRequirement};
 pub use outcome::{
-    CompletedRun, LivenessResult, OperationCounts, RunCounters, RunOutcome, SiteAvailability, Verdict, WriteOutage,
+    CompletedRun, LivenessResult, OperationCounts, RunCounters, RunOutcome, SiteAvailability, WriteOutage,
 };
 #[doc(hidden)]
 pub use plan::{RunPlan, build_deployment, build_plan};
+pub use property_table::{PropertyStatus, PropertyTable, Verdict};
 #[doc(inline)]
 pub use system_registry::{System, SystemError};
 pub use target_and_checker::RunOptions;
@@ -188,7 +192,7 @@ fn run_plan(
     let cluster = &target.cluster;
     let keep_running = || should_continue() && cluster.external_failure().is_none();
     let simulated = simulate_while(&plan.spec, &clients, &keep_running);
-    let (purchases, attempts) = (clients.take_sale_script(), clients.take_attempts());
+    let (purchases, attempts, report) = (clients.take_sale_script(), clients.take_attempts(), clients.take_report());
     drop(clients);
     if is_interactive {
         plan.load.script = purchases;
@@ -201,7 +205,9 @@ fn run_plan(
     }
     let (mut output, history) = simulated?;
     plan.spec.schedule = std::mem::take(&mut output.schedule);
-    let run = verdict_checks::check_run(scenario, target, plan, output, history, options);
+    let refused_calls = process_failures::suspect_calls(&output, &history);
+    let run = verdict_checks::check_run(scenario, target, plan, (output, history, report), options);
     check_external_failure()?;
+    process_failures::check_blame(&run.outcome.violations, &refused_calls).map_err(RunError::ExternalFailure)?;
     Ok(CompletedRun { attempts, ..run })
 }

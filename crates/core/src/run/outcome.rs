@@ -1,7 +1,9 @@
 //! The results of a run.
 
 use super::inconclusive::InconclusiveReason;
+use super::inconclusive::required_leader::reported_leaders;
 use super::plan::RunPlan;
+use super::property_table::{PropertyTable, Verdict};
 use crate::check::{CheckName, Violation};
 use crate::clients::attempt_log::AttemptRecord;
 use crate::fault::message_chaos::MessageFault;
@@ -47,16 +49,16 @@ impl CompletedRun {
     /// Adds a reason after the checks have run. The verdict becomes inconclusive unless there is a violation.
     #[doc(hidden)]
     pub fn add_inconclusive_reason(&mut self, reason: InconclusiveReason) {
-        self.outcome.inconclusive.push(reason.message.clone());
         self.reasons.push(reason);
-        if self.outcome.violations.is_empty() {
-            self.outcome.verdict = Verdict::Inconclusive;
-        }
+        self.outcome.decide(&self.reasons);
     }
 
     /// Returns a scenario in explicit form that replays this run. This reads the run's programs to hash them.
     pub fn to_recording(&self) -> Scenario {
         let outcome = &self.outcome;
+        let violated_ns =
+            outcome.violations.iter().map(|violation| violation.certificate.at_ns.unwrap_or(u64::MAX)).min();
+        let leaders = violated_ns.map(|until_ns| reported_leaders(self.plan.faults(), &self.trace, until_ns));
         let explicit = ExplicitRun {
             seed: outcome.seed,
             system: outcome.system.clone(),
@@ -68,29 +70,10 @@ impl CompletedRun {
                 checks: outcome.failed_checks(),
                 digest: outcome.digest,
             },
+            leaders: leaders.filter(|leaders| leaders.iter().any(|leader| !leader.is_empty())).unwrap_or_default(),
             programs: hash_programs(&self.programs),
         };
         Scenario { explicit: Some(explicit), ..self.scenario.clone() }
-    }
-}
-
-/// The overall result of checking a run.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, strum::IntoStaticStr)]
-#[serde(rename_all = "snake_case")]
-#[strum(serialize_all = "snake_case")]
-pub enum Verdict {
-    /// All checks passed, and the run is conclusive.
-    Pass,
-    /// A safety check or a required liveness check failed.
-    Violation,
-    /// No check failed, but the checker ran out of budget or the run did not exercise the system enough.
-    Inconclusive,
-}
-
-impl Verdict {
-    /// Returns the name used in files and JSON.
-    pub fn name(self) -> &'static str {
-        self.into()
     }
 }
 
@@ -163,6 +146,9 @@ pub struct WriteOutage {
 pub struct RunCounters {
     /// Frames sent.
     pub messages_sent: u64,
+    /// The frames sent that are segments of byte streams, which are retransmitted instead of dropped.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub segments_sent: u64,
     /// Frames that never reached a handler.
     pub messages_dropped: u64,
     /// Frames delivered after a later frame on the same directed link.
@@ -173,7 +159,7 @@ pub struct RunCounters {
     pub partitions: u64,
     /// One-way partitions, which are also included in `partitions`.
     pub one_way_partitions: u64,
-    /// Process crashes, excluding power losses.
+    /// Crashes that faults caused, excluding power losses.
     pub crashes: u64,
     /// Process pauses.
     pub pauses: u64,
@@ -181,9 +167,14 @@ pub struct RunCounters {
     pub power_losses: u64,
 }
 
+fn is_zero(count: &u64) -> bool {
+    *count == 0
+}
+
 impl std::ops::AddAssign for RunCounters {
     fn add_assign(&mut self, other: RunCounters) {
         self.messages_sent += other.messages_sent;
+        self.segments_sent += other.segments_sent;
         self.messages_dropped += other.messages_dropped;
         self.messages_reordered += other.messages_reordered;
         self.messages_duplicated += other.messages_duplicated;
@@ -209,8 +200,14 @@ pub struct RunOutcome {
     pub seed: u64,
     /// The simulator, or `None` for real processes and for a user's service.
     pub sim: Option<SimulatorKind>,
-    /// The overall verdict.
+    /// The overall verdict, which follows from `properties`.
     pub verdict: Verdict,
+    /// The status of each property that the system promises.
+    #[serde(default)]
+    pub properties: PropertyTable,
+    /// The property against which the history was checked.
+    #[serde(default = "default_model")]
+    pub model: CheckName,
     /// The violations that were found.
     pub violations: Vec<Violation>,
     /// The reasons why the run is inconclusive, if any.
@@ -219,13 +216,19 @@ pub struct RunOutcome {
     /// processes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub overloaded: bool,
-    /// The checks that do not apply to this kind of system.
+    /// The exits of nodes that were intended or that a fault explains.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub inapplicable: Vec<CheckName>,
+    pub exits: Vec<String>,
+    /// The system calls that the simulator refused, because it does not implement them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub refused_calls: BTreeSet<String>,
+    /// Whether programs could get random numbers from the processor, which the seed does not control.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub hardware_randomness: bool,
     /// Whether the system recovered after the last fault.
     pub liveness: LivenessResult,
-    /// Whether all nodes held the same state at the end.
-    pub converged: bool,
+    /// Whether all nodes held the same state at the end, or `None` if they were not compared.
+    pub converged: Option<bool>,
     /// The digest of the trace, history, verdict and counters.
     pub digest: Digest,
     /// The digest of the fault schedule, which is the same for all systems.
@@ -242,7 +245,7 @@ pub struct RunOutcome {
     pub lost_acked_writes: u64,
     /// The number of operations in split-brain certificates.
     pub conflicting_acks: u64,
-    /// Whether the history is linearizable, or `None` if the checker ran out of budget.
+    /// Whether the history is linearizable, or `None` if that was not decided.
     pub linearizable: Option<bool>,
     /// The number of times that leadership moved to another node.
     pub leader_changes: u64,
@@ -271,11 +274,24 @@ pub struct RunOutcome {
     /// The kinds of fault in the schedule.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub fault_kinds: BTreeSet<String>,
-    /// The hit count of each coverage point.
+    /// The hit count of each coverage point that can be observed for the system.
     pub coverage: BTreeMap<CoveragePoint, u64>,
 }
 
+fn default_model() -> CheckName {
+    CheckName::Linearizability
+}
+
 impl RunOutcome {
+    /// Enters `reasons` and the violations in the table of properties, and derives the summary fields from that table.
+    pub(super) fn decide(&mut self, reasons: &[InconclusiveReason]) {
+        self.properties.apply(reasons, self.model, &self.violations);
+        self.verdict = self.properties.verdict();
+        self.inconclusive = reasons.iter().map(|reason| reason.message.clone()).collect();
+        self.converged = self.properties.has_held(CheckName::Convergence);
+        self.linearizable = self.properties.has_held(CheckName::Linearizability);
+    }
+
     /// Returns the operation counts for a period (see [`SiteAvailability::during`]), summed over all sites.
     pub fn operation_counts(&self, during: &str) -> OperationCounts {
         let mut total = OperationCounts::default();

@@ -1,8 +1,11 @@
-//! Checks of processes that ended without a fault crashing them: panics, and nodes that cannot start.
+//! Checks of processes that ended without a fault crashing them: panics, exits, and nodes that cannot start.
 
 use super::fault_spans::fault_spans;
 use crate::check::{Certificate, CheckName, Violation, format_seconds};
-use crate::executor::process_table::NodePanic;
+use crate::executor::process_table::{NodeExit, NodePanic, RefusedCall};
+use crate::fault::kinds::FaultKind;
+use crate::fault::schedule::Fault;
+use crate::history::History;
 use crate::sim::SimOutput;
 use crate::trace::{EventKind, HostId};
 use std::collections::BTreeSet;
@@ -21,21 +24,22 @@ fn start_times(output: &SimOutput, node: HostId) -> impl Iterator<Item = u64> {
     events.filter(move |event| event.host == node && event.kind == EventKind::Start).map(|event| event.t_ns)
 }
 
-/// Returns whether the disk of the panicking node returned an injected error between `from_ns` and the panic.
-fn follows_disk_error(output: &SimOutput, panic: &NodePanic, from_ns: u64) -> bool {
+/// Returns whether the disk of `node` returned an injected error between `from_ns` and the end of its process at `end_ns`.
+fn follows_disk_error(output: &SimOutput, node: HostId, from_ns: u64, end_ns: u64) -> bool {
     // The errors of a data directory are recorded after the step in which they occur, which precedes any restart.
-    let restart_ns = start_times(output, panic.host).take_while(|start_ns| *start_ns > panic.t_ns).last();
+    let restart_ns = start_times(output, node).take_while(|start_ns| *start_ns > end_ns).last();
     let until_ns = restart_ns.unwrap_or(u64::MAX);
-    output.disk_failures.iter().any(|(t_ns, host)| *host == panic.host && (from_ns..until_ns).contains(t_ns))
+    output.disk_failures.iter().any(|(t_ns, host)| *host == node && (from_ns..until_ns).contains(t_ns))
 }
 
 /// Converts the first of the nodes' `panics` into a violation that also lists the locations of the others. Panics that
 /// stop a process on an injected disk error are not violations.
 pub(super) fn check_panics(output: &SimOutput, panics: &[NodePanic]) -> Option<Violation> {
-    let is_fail_stop =
-        |panic: &NodePanic| follows_disk_error(output, panic, panic.t_ns.saturating_sub(FAIL_STOP_WINDOW_NS));
+    let is_fail_stop = |panic: &NodePanic| {
+        follows_disk_error(output, panic.host, panic.t_ns.saturating_sub(FAIL_STOP_WINDOW_NS), panic.t_ns)
+    };
     let panics: Vec<&NodePanic> = panics.iter().filter(|panic| !is_fail_stop(panic)).collect();
-    let first @ NodePanic { host, t_ns, message } = *panics.first()?;
+    let NodePanic { host, t_ns, message } = *panics.first()?;
     let location = |panic: &&NodePanic| panic.message.split(": ").next().unwrap_or_default().to_owned();
     // The message of an external program starts with its command in backticks, and has no source location.
     let is_other_location = |location: &String| !location.starts_with('`') && !message.starts_with(location.as_str());
@@ -48,13 +52,86 @@ pub(super) fn check_panics(output: &SimOutput, panics: &[NodePanic]) -> Option<V
     let mut starts = start_times(output, *host).filter(|start_ns| start_ns <= t_ns);
     let (start_ns, is_restart) = (starts.next().unwrap_or(0), starts.next().is_some());
     let subject = if is_restart && start_ns == *t_ns { format!("{host} cannot start: it") } else { host.to_string() };
-    let remedy = match follows_disk_error(output, first, start_ns) {
+    let remedy = match follows_disk_error(output, *host, start_ns, *t_ns) && !message.starts_with('`') {
         true => "; this process had received an injected disk error: to stop because of it, call `host.exit(error)`",
         false => "",
     };
-    let explanation = format!("{subject} panicked at {}: {message}{more}{remedy}", format_seconds(*t_ns));
+    let explanation = match message.starts_with('`') {
+        true => format!("{subject} panicked at {}{more}: {message}", format_seconds(*t_ns)),
+        false => format!("{subject} panicked at {}: {message}{more}{remedy}", format_seconds(*t_ns)),
+    };
     let certificate = Certificate { explanation, nodes: vec![*host], at_ns: Some(*t_ns), ..Certificate::default() };
     Some(Violation { check: CheckName::Panic, certificate })
+}
+
+/// Returns `true` if the system intended `exit`, or if a disk fault explains it: the process had an injected error, or
+/// the disk has been wiped or has ignored a sync.
+pub(super) fn is_explained(output: &SimOutput, faults: &[Fault], exit: &NodeExit) -> bool {
+    let start_ns = start_times(output, exit.host).find(|start_ns| *start_ns <= exit.t_ns).unwrap_or(0);
+    let mut earlier = output.trace.events.iter().take_while(|event| event.t_ns <= exit.t_ns);
+    exit.is_intended
+        || follows_disk_error(output, exit.host, start_ns, exit.t_ns)
+        || earlier.any(|event| match event.kind {
+            EventKind::Wipe => event.host == exit.host,
+            EventKind::FaultStart { fault, .. } => matches!(faults[fault as usize].kind, FaultKind::LostSync(_)),
+            _ => false,
+        })
+}
+
+/// Returns a violation for the first exit that nothing explains.
+pub(super) fn check_exits(output: &SimOutput, faults: &[Fault]) -> Option<Violation> {
+    let exits: Vec<&NodeExit> = output.exits.iter().filter(|exit| !is_explained(output, faults, exit)).collect();
+    let NodeExit { host, t_ns, reason, .. } = *exits.first()?;
+    let more = if exits.len() > 1 { format!("{} such exits in total; ", exits.len()) } else { String::new() };
+    let explanation = format!(
+        "{host} exited at {}, and no fault explains it ({more}list intended exit codes in `expected_exits`): {reason}",
+        format_seconds(*t_ns)
+    );
+    let certificate = Certificate { explanation, nodes: vec![*host], at_ns: Some(*t_ns), ..Certificate::default() };
+    Some(Violation { check: CheckName::Panic, certificate })
+}
+
+/// Counts the processes that a panic or an exit ended, at most `tick_ns` later.
+pub(super) fn count_own_stops(output: &SimOutput, tick_ns: u64) -> u64 {
+    let exits = output.exits.iter().map(|exit| (exit.host, exit.t_ns));
+    let stops: Vec<(HostId, u64)> = exits.chain(output.panics.iter().map(|panic| (panic.host, panic.t_ns))).collect();
+    let crashes = output.trace.events.iter().filter(|event| event.kind == EventKind::Crash);
+    crashes
+        .filter(|crash| {
+            stops.iter().any(|(host, t_ns)| *host == crash.host && (*t_ns..=t_ns + tick_ns).contains(&crash.t_ns))
+        })
+        .count() as u64
+}
+
+/// Returns the refused system calls that the program may depend on: no process acknowledged a request after it had made
+/// such a call.
+pub(super) fn suspect_calls(output: &SimOutput, history: &History) -> BTreeSet<&'static str> {
+    let is_tolerated = |call: &&RefusedCall| {
+        let mut crashes =
+            output.trace.events.iter().filter(|event| event.host == call.host && event.kind == EventKind::Crash);
+        let until_ns = crashes.find(|crash| crash.t_ns >= call.t_ns).map_or(u64::MAX, |crash| crash.t_ns);
+        call.has_fallback
+            || history.operations.iter().any(|operation| {
+                operation.acknowledger().is_some_and(|by| by.node == call.host)
+                    && (call.t_ns..until_ns).contains(&operation.start_ns)
+            })
+    };
+    let calls = &output.limits.refused_calls;
+    let tolerated: BTreeSet<&str> = calls.iter().filter(is_tolerated).map(|call| call.name).collect();
+    calls.iter().map(|call| call.name).filter(|name| !tolerated.contains(name)).collect()
+}
+
+/// Returns an error if `suspect_calls` may have caused all `violations`. They cannot excuse a wrong response.
+pub(super) fn check_blame(violations: &[Violation], suspect_calls: &BTreeSet<&str>) -> Result<(), String> {
+    let may_be_caused = |violation: &Violation| violation.check == CheckName::Panic || !violation.check.is_safety();
+    match violations.first().filter(|_| !suspect_calls.is_empty() && violations.iter().all(may_be_caused)) {
+        Some(first) => Err(format!(
+            "no verdict: the simulator refused system calls that it does not implement ({}), which may be why {}",
+            Vec::from_iter(suspect_calls.iter().copied()).join(", "),
+            first.certificate.explanation
+        )),
+        None => Ok(()),
+    }
 }
 
 /// Returns a liveness violation for the first node that, at the end of the run, repeatedly exits while it starts.

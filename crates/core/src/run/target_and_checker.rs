@@ -1,10 +1,9 @@
 //! The target of a run, and the checker for its history.
 
-use crate::check::Violation;
 use crate::check::linearizability::SearchBudget;
+use crate::check::{CheckName, Violation};
 use crate::history::History;
 use crate::systems::Cluster;
-use crate::trace::Trace;
 use std::sync::Arc;
 
 /// A cluster to run, together with the checker for its history.
@@ -22,10 +21,8 @@ pub trait ModelChecker {
     /// Checks `history` within `budget`.
     fn check(&self, history: &History, budget: SearchBudget) -> ModelCheckResult;
 
-    /// Returns `false` if `trace` shows that the object is not linearizable, although the responses do not show it.
-    fn is_trace_linearizable(&self, _trace: &Trace) -> bool {
-        true
-    }
+    /// Returns the property that this checker decides.
+    fn property(&self) -> CheckName;
 }
 
 /// The result of a [`ModelChecker`].

@@ -1,18 +1,21 @@
 //! Runs all checks on the output of a simulation and determines the verdict.
 
 use super::connected_majorities::SearchLimitReached;
-use super::fault_spans::fault_spans;
 use super::inconclusive::{self, CheckInput, InconclusiveReason, UnmetRequirement};
-use super::outcome::{CompletedRun, LivenessResult, RunOutcome, Verdict};
+use super::outcome::{CompletedRun, LivenessResult, RunCounters, RunOutcome};
 use super::plan::RunPlan;
+use super::promised_properties::{self, RecoveryEvidence};
+use super::property_table::{PropertyTable, Verdict};
 use super::target_and_checker::{ModelCheckResult, RunOptions, RunTarget};
 use super::{connected_majorities, coverage_counts, metrics, process_failures, write_outages};
 use crate::check::{self, Certificate, CheckName, Violation, linearizability};
+use crate::clients::ClientReport;
 use crate::executor::process_table::NodePanic;
 use crate::fault::kinds::FaultKind;
 use crate::history::{History, OperationStatus};
 use crate::scenario::{CoveragePoint, Scenario};
 use crate::sim::SimOutput;
+use crate::systems::PromisedAvailability;
 use crate::trace::{EventKind, HostId, Trace, digest};
 use std::collections::BTreeMap;
 
@@ -21,8 +24,7 @@ pub fn check_run(
     scenario: &Scenario,
     target: &RunTarget,
     plan: RunPlan,
-    output: SimOutput,
-    history: History,
+    (output, history, clients): (SimOutput, History, ClientReport),
     options: &RunOptions,
 ) -> CompletedRun {
     let input = CheckInput {
@@ -32,22 +34,23 @@ pub fn check_run(
         plan: &plan,
         output: &output,
         history: &history,
+        clients: &clients,
     };
-    let mut results = input.run_checks(options);
-    let coverage = coverage_counts::count_coverage_points(&plan.spec, &output.trace, &history);
-    let mut reasons = inconclusive::find_reasons(&input, results.linearizable.is_some(), &coverage);
+    let results = input.run_checks(options);
+    let coverage = input.count_coverage_points();
+    let mut reasons = inconclusive::find_reasons(&input, results.is_model_checked, &coverage);
     if !results.is_majority_checked {
         let message = "not checked: the search for a connected majority reached its limit; use fewer nodes or fewer \
                        simultaneous link faults";
-        reasons.push(InconclusiveReason::new(UnmetRequirement::CheckerBudget, message.to_owned()));
+        let requirement = UnmetRequirement::Evidence(CheckName::ConnectedMajority);
+        reasons.push(InconclusiveReason::new(requirement, message.to_owned()));
     }
-    let first_fault_ns = fault_spans(&output.trace).values().map(|span| span.from_ns).min();
-    if let Some(message) = target.cluster.describe_unready(first_fault_ns.unwrap_or(output.ended_ns)) {
-        // A system makes no promises while it is being set up, except that it does not crash.
-        results.violations.retain(|violation| violation.check == CheckName::Panic);
-        reasons = vec![InconclusiveReason::new(UnmetRequirement::ClusterReady, message)];
-    }
-    let outcome = input.build_outcome(results, &reasons, coverage);
+    let (mut table, unsupported) = promised_properties::list(&input, &results.evidence);
+    // Too few acknowledgements already explain why evidence is missing.
+    let is_explained = reasons.iter().any(|reason| reason.requirement == UnmetRequirement::Acknowledgements);
+    table.apply(&unsupported, input.model_property(), &[]);
+    reasons.extend(unsupported.into_iter().filter(|_| !is_explained));
+    let outcome = input.build_outcome(results, table, &reasons, coverage);
     let SimOutput { simulator, trace, message_faults, bytes_between_nodes, programs, .. } = output;
     let scenario = Scenario { sim: simulator, ..scenario.clone() };
     let placeholders = history.operations.iter().filter(|_| target.checker.is_some());
@@ -72,8 +75,9 @@ pub fn check_run(
 }
 
 struct CheckResults {
-    linearizable: Option<bool>,
+    is_model_checked: bool,
     is_majority_checked: bool,
+    evidence: RecoveryEvidence,
     violations: Vec<Violation>,
     liveness: LivenessResult,
     recovered_ms: Option<u64>,
@@ -83,11 +87,7 @@ impl CheckInput<'_> {
     fn run_checks(&self, options: &RunOptions) -> CheckResults {
         let (history, trace) = (self.history, &self.output.trace);
         let ModelCheckResult { linearizable, mut violations } = match &self.target.checker {
-            Some(checker) => {
-                let result = checker.check(history, options.budget);
-                let linearizable = if checker.is_trace_linearizable(trace) { result.linearizable } else { Some(false) };
-                ModelCheckResult { linearizable, ..result }
-            }
+            Some(checker) => checker.check(history, options.budget),
             None => {
                 let report = linearizability::check(history, options.budget);
                 let mut violations = client_visible_violations(history, trace, &report);
@@ -113,6 +113,9 @@ impl CheckInput<'_> {
         let (node_panics, test_panics): (Vec<NodePanic>, Vec<NodePanic>) =
             self.output.panics.iter().cloned().partition(|panic| all_nodes.contains(panic.host));
         violations.extend(process_failures::check_panics(self.output, &node_panics));
+        violations.extend(process_failures::check_exits(self.output, self.plan.faults()));
+        let invalid = self.clients.invalid_response.iter().map(|invalid| assertion_violation(invalid, history));
+        violations.splice(0..0, invalid.map(|violation| Violation { check: CheckName::ValidResponse, ..violation }));
         // Report the test's own assertion failures first.
         violations.splice(0..0, test_panics.iter().map(|panic| assertion_violation(panic, history)));
         if let Some(panic) = self.target.cluster.failed_assertion() {
@@ -120,10 +123,38 @@ impl CheckInput<'_> {
             let is_consequence = node_panics.iter().any(|node_panic| node_panic.t_ns <= panic.t_ns);
             violations.insert(if is_consequence { violations.len() } else { 0 }, assertion_violation(&panic, history));
         }
-        violations.extend(self.check_catch_up());
-        let is_majority_checked = self.check_connected_majority().map(|found| violations.extend(found)).is_ok();
-        let (liveness, recovered_ms) = self.check_liveness(&mut violations);
-        CheckResults { linearizable, is_majority_checked, violations, liveness, recovered_ms }
+        let catch_up = self.catch_up_params();
+        violations.extend(check::follower_catch_up::check(history, trace, &catch_up));
+        let majorities = self.check_connected_majority(&mut violations);
+        let requirement = self.liveness_requirement();
+        let is_majority_checked = majorities.is_ok() && requirement.is_ok();
+        let (liveness, served_clients, recovered_ms) =
+            self.check_liveness(requirement.unwrap_or(None), &mut violations);
+        let evidence = RecoveryEvidence {
+            served_clients,
+            majorities: majorities.unwrap_or(0),
+            has_idle_period: catch_up.required
+                && check::follower_catch_up::first_idle_period(history, trace, &catch_up).is_some(),
+            is_linearizable: linearizable == Some(true),
+        };
+        let is_model_checked = linearizable.is_some();
+        CheckResults { is_model_checked, is_majority_checked, evidence, violations, liveness, recovered_ms }
+    }
+
+    /// Counts the coverage points that can be observed for the system.
+    fn count_coverage_points(&self) -> BTreeMap<CoveragePoint, u64> {
+        let (spec, trace) = (&self.plan.spec, &self.output.trace);
+        let mut coverage = coverage_counts::count_coverage_points(spec, trace, self.history);
+        coverage.insert(
+            CoveragePoint::NodeStopped,
+            process_failures::count_own_stops(self.output, spec.tick_ms * 1_000_000),
+        );
+        if !self.properties.exposes_state
+            && !trace.events.iter().any(|event| matches!(event.kind, EventKind::Append { .. }))
+        {
+            coverage.retain(|point, hits| *hits > 0 || !coverage_counts::LOG_POINTS.contains(point));
+        }
+        coverage
     }
 
     /// Returns the start time of the first clock fault, or `u64::MAX` if there is none.
@@ -135,44 +166,56 @@ impl CheckInput<'_> {
         first.map_or(u64::MAX, |event| event.t_ns)
     }
 
-    fn check_catch_up(&self) -> Option<Violation> {
+    fn catch_up_params(&self) -> check::follower_catch_up::CatchUpParams {
         let RunPlan { spec, load } = self.plan;
-        let params = check::follower_catch_up::CatchUpParams {
+        check::follower_catch_up::CatchUpParams {
             last_fault_end_ns: spec.timeline().last_end_ns().unwrap_or(0),
             limit_ns: load.recovery_ms * 1_000_000,
             // External programs do not report which entries they have applied.
             required: spec.schedule.all_faults_end() && !self.uses_node_protocol(),
-        };
-        check::follower_catch_up::check(self.history, &self.output.trace, &params)
+        }
     }
 
-    /// Checks that a connected majority makes progress.
+    /// Returns the largest delay that does not make a link or a node unhealthy, in nanoseconds.
+    fn negligible_delay_ns(&self) -> u64 {
+        let timing = &self.scenario.timing;
+        timing.election_min_ms.min(timing.attempt_timeout_ms) * 1_000_000
+            / connected_majorities::NEGLIGIBLE_DELAY_DIVISOR
+    }
+
+    /// Returns the host of each client.
+    fn client_hosts(&self) -> Vec<HostId> {
+        let sites = self.scenario.client_sites().into_iter();
+        sites.filter_map(|site| self.plan.spec.topology.sites[site].client_host).collect()
+    }
+
+    /// Checks that a connected majority makes progress, and returns the number of such majorities.
     ///
     /// The time limit is the sum of:
     /// * one lease period, to detect the loss of the leader;
     /// * one randomized election timeout;
     /// * three more election timeouts, for split votes and candidates with outdated logs;
     /// * time for each client to time out once at every node.
-    fn check_connected_majority(&self) -> Result<Option<Violation>, SearchLimitReached> {
-        if !self.properties.is_available_with_majority {
-            return Ok(None);
+    fn check_connected_majority(&self, violations: &mut Vec<Violation>) -> Result<usize, SearchLimitReached> {
+        if self.properties.availability != PromisedAvailability::WithMajority {
+            return Ok(0);
         }
         let (timing, topology) = (&self.scenario.timing, &self.plan.spec.topology);
-        let lease_ms = timing.election_max_ms.max(self.scenario.takeover_timeout_ms());
+        let own_ms =
+            self.properties.election_timeout.filter(|_| !self.properties.exposes_state).unwrap_or_default().as_millis()
+                as u64;
+        let lease_ms = timing.election_max_ms.max(self.scenario.takeover_timeout_ms()).max(own_ms);
         let limit_ns = (5 * lease_ms + topology.node_count as u64 * timing.attempt_timeout_ms) * 1_000_000;
-        let slack_ns = timing.election_min_ms.min(timing.attempt_timeout_ms) * 1_000_000
-            / connected_majorities::NEGLIGIBLE_DELAY_DIVISOR;
+        let slack_ns = self.negligible_delay_ns();
         let majorities =
             connected_majorities::find_connected_majorities(&self.plan.spec, &self.output.trace, limit_ns, slack_ns)?;
-        let sites = self.scenario.client_sites().into_iter();
-        let client_hosts: Vec<HostId> = sites.filter_map(|site| topology.sites[site].client_host).collect();
         let params = check::majority_availability::ConnectedMajorityParams {
             majorities: &majorities,
-            client_hosts: &client_hosts,
+            client_hosts: &self.client_hosts(),
             limit_ns,
         };
         let Some(mut violation) = check::majority_availability::check(self.history, &self.output.trace, &params) else {
-            return Ok(None);
+            return Ok(majorities.len());
         };
         let Certificate { explanation, since_ns, at_ns, .. } = &mut violation.certificate;
         let slow_leader = since_ns.zip(*at_ns).and_then(|(from_ns, until_ns)| {
@@ -181,45 +224,90 @@ impl CheckInput<'_> {
         if let Some(reason) = slow_leader {
             explanation.push_str(&format!("; {reason}"));
         }
-        Ok(Some(violation))
+        violations.push(violation);
+        Ok(majorities.len())
     }
 
-    fn check_liveness(&self, violations: &mut Vec<Violation>) -> (LivenessResult, Option<u64>) {
+    /// Returns the clients that must be served under a fault that never ends, or `None` if there is no such fault, the
+    /// system does not promise this, or no connected majority remains.
+    fn liveness_requirement(&self) -> Result<Option<Vec<u32>>, SearchLimitReached> {
+        let spec = &self.plan.spec;
+        if spec.schedule.all_faults_end() || self.properties.availability == PromisedAvailability::AfterFaults {
+            return Ok(None);
+        }
+        let hosts = connected_majorities::find_final_clients(spec, &self.output.trace, self.negligible_delay_ns())?;
+        let clients = (0..).zip(self.client_hosts());
+        Ok(hosts.map(|hosts| clients.filter(|(_, host)| hosts.contains(*host)).map(|(client, _)| client).collect()))
+    }
+
+    /// Checks recovery after the faults. Also returns [`RecoveryEvidence::served_clients`] and the time to recover.
+    fn check_liveness(
+        &self,
+        majority_clients: Option<Vec<u32>>,
+        violations: &mut Vec<Violation>,
+    ) -> (LivenessResult, Result<usize, &'static str>, Option<u64>) {
         let RunPlan { spec, load } = self.plan;
         let expected = self.scenario.expect.get(&self.target.name).and_then(|expectation| expectation.live);
-        let required = expected.unwrap_or_else(|| spec.schedule.all_faults_end());
+        let majority_clients = majority_clients.filter(|_| expected.is_none());
+        let required = expected.unwrap_or(spec.schedule.all_faults_end() || majority_clients.is_some());
+        let majority_history = majority_clients.as_ref().map(|clients| {
+            let mut history = self.history.clone();
+            history.operations.retain(|operation| clients.contains(&operation.client));
+            history
+        });
         let params = check::liveness_after_faults::LivenessParams {
             last_fault_end_ns: spec.quiet_period_start_ns(),
             limit_ns: load.recovery_ms * 1_000_000,
-            clients: load.client_count(),
+            clients: majority_clients.as_ref().map_or(load.client_count(), |clients| clients.len() as u32),
             required,
+            has_permanent_fault: majority_clients.is_some(),
         };
-        let report = check::liveness_after_faults::check(self.history, &self.output.trace, &params);
+        let history = majority_history.as_ref().unwrap_or(self.history);
+        let report = check::liveness_after_faults::check(history, &self.output.trace, &params);
         let failed_start = process_failures::check_starts(self.output, report.live).filter(|_| required);
-        let is_live = report.live && failed_start.is_none();
-        violations.extend(failed_start.into_iter().chain(report.violation));
-        let liveness = match (is_live, required) {
-            (true, _) => LivenessResult::Ok,
-            (false, true) => LivenessResult::Failed,
-            (false, false) => LivenessResult::NotRequired,
+        // If no client is served, that says more than a list of all nodes.
+        let unserving = self.clients.unserving_nodes.first().filter(|_| report.live).map(|(node, problem)| {
+            let explanation =
+                format!("{node} does not serve {} s after the faults: {problem}", load.recovery_ms / 1000);
+            let at_ns = Some(params.last_fault_end_ns + params.limit_ns);
+            let certificate = Certificate { explanation, nodes: vec![*node], at_ns, ..Certificate::default() };
+            Violation { check: CheckName::Liveness, certificate }
+        });
+        let node_failure = failed_start.or(unserving);
+        let is_live = report.live && node_failure.is_none();
+        violations.extend(node_failure.filter(|_| required).into_iter().chain(report.violation));
+        let served = Ok(params.clients as usize);
+        let (liveness, served_clients) = match (is_live, required, expected) {
+            (true, ..) => (LivenessResult::Ok, served),
+            (false, true, _) if violations.iter().any(|violation| violation.check == CheckName::Liveness) => {
+                (LivenessResult::Failed, Err("the cluster did not recover"))
+            }
+            (false, true, _) => (LivenessResult::Failed, served),
+            (_, _, Some(_)) => (LivenessResult::NotRequired, Err("the scenario does not require recovery")),
+            _ if self.properties.availability == PromisedAvailability::AfterFaults => {
+                (LivenessResult::NotRequired, Err("a fault never ends, and the system does not promise failover"))
+            }
+            _ => (LivenessResult::NotRequired, Err("a fault that never ends leaves no connected majority")),
         };
-        (liveness, report.recovered_ns.map(|ns| ns / 1_000_000))
+        (liveness, served_clients, report.recovered_ns.map(|ns| ns / 1_000_000))
     }
 
     /// Computes the verdict and the metrics.
     fn build_outcome(
         &self,
         results: CheckResults,
+        properties: PropertyTable,
         reasons: &[InconclusiveReason],
         coverage: BTreeMap<CoveragePoint, u64>,
     ) -> RunOutcome {
         let (RunPlan { spec, load }, trace, history) = (self.plan, &self.output.trace, self.history);
-        let CheckResults { linearizable, violations, liveness, recovered_ms, .. } = results;
-        let verdict = match (violations.is_empty(), reasons.is_empty()) {
-            (false, _) => Verdict::Violation,
-            (true, false) => Verdict::Inconclusive,
-            (true, true) => Verdict::Pass,
-        };
+        let CheckResults { violations, liveness, recovered_ms, .. } = results;
+        let explained = self
+            .output
+            .exits
+            .iter()
+            .filter(|exit| process_failures::is_explained(self.output, self.plan.faults(), exit));
+        let counters = metrics::count_events(trace, &spec.schedule);
         let scripted = self.scripted_history();
         let count = |predicate: fn(&OperationStatus) -> bool| {
             scripted.operations.iter().filter(|operation| predicate(&operation.status)).count() as u64
@@ -232,12 +320,20 @@ impl CheckInput<'_> {
             system_version: None,
             seed: spec.seed,
             sim: self.output.simulator,
-            verdict,
+            // `decide` sets the next four fields.
+            verdict: Verdict::Inconclusive,
+            inconclusive: Vec::new(),
+            converged: None,
+            linearizable: None,
+            properties,
+            model: self.model_property(),
             overloaded: false,
-            inapplicable: check::raft::inapplicable_checks(&self.output.trace).to_vec(),
-            inconclusive: reasons.iter().map(|reason| reason.message.clone()).collect(),
+            exits: explained
+                .map(|exit| format!("{} at {}: {}", exit.host, check::format_seconds(exit.t_ns), exit.reason))
+                .collect(),
+            refused_calls: self.output.limits.refused_calls.iter().map(|call| call.name.to_owned()).collect(),
+            hardware_randomness: self.output.limits.has_hardware_randomness,
             liveness,
-            converged: check::replica_convergence::check(trace).is_none(),
             digest: digest::compute(""),
             // Hash the JSON form, because postcard cannot encode flattened fields.
             schedule_digest: digest::compute(
@@ -250,7 +346,6 @@ impl CheckInput<'_> {
             lost_acked_writes: violations.iter().filter(is_lost_write).count() as u64,
             conflicting_acks: check::split_brain::count_conflicting_acks(&violations),
             violations,
-            linearizable,
             leader_changes: check::leader_tenures::count_leader_changes(trace),
             leader_overlap_s: check::leader_tenures::total_duration_ns(&overlaps) as f64 / 1e9,
             two_writers_s: check::leader_tenures::concurrent_writers_ns(&overlaps, history) as f64 / 1e9,
@@ -262,10 +357,14 @@ impl CheckInput<'_> {
             tick_ms: spec.tick_ms,
             nodes: spec.topology.node_count,
             hosts: spec.topology.host_count() - 1,
-            counters: metrics::count_events(trace, &spec.schedule),
+            counters: RunCounters {
+                crashes: counters.crashes.saturating_sub(coverage[&CoveragePoint::NodeStopped]),
+                ..counters
+            },
             fault_kinds: self.plan.faults().iter().map(|fault| fault.kind.name().to_owned()).collect(),
             coverage,
         };
+        outcome.decide(reasons);
         outcome.digest = run_digest(&outcome, trace, history);
         outcome
     }
@@ -297,6 +396,7 @@ fn client_visible_violations(
         return Vec::new();
     }
     let mut violations = check::split_brain::check(history, trace, &suspects);
+    let has_two_writers = !violations.is_empty();
     violations.extend(report.witnesses().map(|witness| Violation {
         check: CheckName::Linearizability,
         certificate: Certificate {
@@ -306,7 +406,8 @@ fn client_visible_violations(
             ..Certificate::default()
         },
     }));
-    violations.extend(check::lost_write::check(history));
+    let is_lost = |violation: &Violation| has_two_writers || !check::lost_write::may_be_stale_read(violation, history);
+    violations.extend(check::lost_write::check(history).into_iter().filter(is_lost));
     violations
 }
 

@@ -10,6 +10,7 @@ pub mod worker_process;
 
 use crate::host::lock;
 use crate::rng::seed_range::SeedRange;
+use crate::sim::StepCounter;
 use std::any::Any;
 use std::collections::BTreeMap;
 use std::iter::Peekable;
@@ -23,7 +24,7 @@ use std::time::{Duration, Instant};
 pub struct SweepConfig {
     /// The number of seeds to run in parallel. Must be at least 1.
     pub jobs: usize,
-    /// The wall-clock time after which a seed is considered hung.
+    /// The wall-clock time without a step of the simulator after which a seed is considered hung.
     pub seed_timeout: Duration,
 }
 
@@ -42,7 +43,10 @@ pub enum SeedResult<T> {
 /// finishes just as it times out is reported exactly once.
 #[derive(Default)]
 struct WorkerSlot {
+    /// The seed, and the time at which it was last seen to advance.
     current: Option<(u64, Instant)>,
+    steps: Arc<StepCounter>,
+    last_step: Option<u64>,
     abandoned: bool,
 }
 
@@ -79,7 +83,8 @@ impl SeedQueue {
 struct SweepState<T, F> {
     job: F,
     queue: Mutex<SeedQueue>,
-    results: SyncSender<(u64, SeedResult<T>)>,
+    /// Each result comes with a sender that its worker waits to be dropped.
+    results: SyncSender<(u64, SeedResult<T>, Option<SyncSender<()>>)>,
 }
 
 /// Runs `job` for every seed, and passes each result to `on_result` on the calling thread, in seed order.
@@ -118,8 +123,7 @@ pub fn sweep_unordered<T, F>(
     F: Fn(u64) -> T + Send + Sync + 'static,
 {
     let jobs = seeds.size_hint().1.map_or(config.jobs, |max| config.jobs.min(max)).max(1);
-    // Use a rendezvous channel, so that a worker starts its next seed only once its last result is received. This
-    // limits wasted work when the sweep stops.
+    // A worker starts its next seed only once its last result has been handled, which may end the sweep.
     let (results, receiver) = sync_channel(0);
     let seeds: Box<dyn Iterator<Item = u64> + Send> = Box::new(seeds);
     let queue = Mutex::new(SeedQueue { seeds: seeds.peekable(), started: 0, is_closed: false });
@@ -144,8 +148,10 @@ pub fn sweep_unordered<T, F>(
         } else {
             completed.extend(receiver.recv_timeout(poll_interval));
         }
-        completed.extend(replace_hung_workers(&mut slots, config, &shared));
-        for (seed, result) in completed {
+        completed.extend(
+            replace_hung_workers(&mut slots, config, &shared).into_iter().map(|seed| (seed, SeedResult::Hung, None)),
+        );
+        for (seed, result, _worker_guard) in completed {
             completed_count += 1;
             match on_result(seed, result) {
                 SweepControl::Continue => {}
@@ -167,7 +173,7 @@ fn replace_hung_workers<T, F>(
     slots: &mut [Arc<Mutex<WorkerSlot>>],
     config: &SweepConfig,
     shared: &Arc<SweepState<T, F>>,
-) -> Vec<(u64, SeedResult<T>)>
+) -> Vec<u64>
 where
     T: Send + 'static,
     F: Fn(u64) -> T + Send + Sync + 'static,
@@ -176,12 +182,16 @@ where
     for slot in slots {
         let late = {
             let mut slot = lock(slot);
+            let step = slot.steps.current_step();
+            if std::mem::replace(&mut slot.last_step, step) != step {
+                slot.current.iter_mut().for_each(|(_, advanced)| *advanced = Instant::now());
+            }
             let late = slot.current.filter(|(_, started)| started.elapsed() > config.seed_timeout);
             slot.abandoned |= late.is_some();
             late
         };
         if let Some((seed, _)) = late {
-            hung.push((seed, SeedResult::Hung));
+            hung.push(seed);
             *slot = spawn_worker(shared);
         }
     }
@@ -200,6 +210,7 @@ where
 }
 
 fn run_worker<T, F: Fn(u64) -> T>(shared: &SweepState<T, F>, slot: &Mutex<WorkerSlot>) {
+    lock(slot).steps.clone().install();
     loop {
         let Some(seed) = lock(&shared.queue).take() else { return };
         lock(slot).current = Some((seed, Instant::now()));
@@ -215,9 +226,11 @@ fn run_worker<T, F: Fn(u64) -> T>(shared: &SweepState<T, F>, slot: &Mutex<Worker
             }
             slot.current = None;
         }
-        if shared.results.send((seed, fate)).is_err() {
+        let (guard, handled) = sync_channel(0);
+        if shared.results.send((seed, fate, Some(guard))).is_err() {
             return;
         }
+        let _ = handled.recv();
     }
 }
 

@@ -4,15 +4,19 @@
 //! [`WorkerProcess`]. The child uses [`read_setup_message`], [`read_requests`] and [`send_reply`].
 
 use super::stderr_tail::StderrTail;
+use crate::sim::StepCounter;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::io::{self, BufRead, BufReader, Write};
 use std::process::{Child, Command, Stdio};
+use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
 /// The number of stderr lines to keep.
 const TAIL_LINES: usize = 12;
+/// The interval between heartbeats. It is well below the shortest timeout, which is one second.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(250);
 /// The time to wait for output that an exited worker left in its pipes.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 /// The time that a worker may take to exit after finishing its work.
@@ -91,13 +95,17 @@ impl WorkerProcess {
         }
     }
 
-    /// Waits up to `timeout` of wall-clock time for the next reply.
+    /// Waits for the next reply, for up to `timeout` of wall-clock time since the last [heartbeat](send_heartbeats).
     ///
     /// # Errors
     /// Returns an error if the worker exits, times out, or sends an invalid reply. The worker must not be used
     /// afterwards.
     pub fn receive<T: DeserializeOwned>(&mut self, timeout: Duration) -> Result<T, WorkerError> {
-        match self.stdout.recv_timeout(timeout) {
+        let mut line = self.stdout.recv_timeout(timeout);
+        while line.as_ref().is_ok_and(String::is_empty) {
+            line = self.stdout.recv_timeout(timeout);
+        }
+        match line {
             Ok(line) => Ok(serde_json::from_str(&line)?),
             Err(RecvTimeoutError::Timeout) => Err(WorkerError::TimedOut),
             Err(RecvTimeoutError::Disconnected) => {
@@ -167,6 +175,22 @@ pub fn read_requests<T: DeserializeOwned>() -> impl Iterator<Item = serde_json::
         }
     });
     lines.into_iter().map(|line| serde_json::from_str(&line))
+}
+
+/// Writes empty lines to stdout for as long as the simulations of this thread advance, so that the parent does not take
+/// a slow run for a hung one. Called by the worker.
+pub fn send_heartbeats() {
+    let (steps, mut last_step) = (Arc::<StepCounter>::default(), None);
+    steps.clone().install();
+    std::thread::spawn(move || {
+        loop {
+            std::thread::sleep(HEARTBEAT_INTERVAL);
+            let step = steps.current_step();
+            if std::mem::replace(&mut last_step, step) != step && writeln!(io::stdout()).is_err() {
+                return;
+            }
+        }
+    });
 }
 
 /// Writes a reply to stdout. Called by the worker.

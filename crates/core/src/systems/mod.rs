@@ -43,7 +43,9 @@ use std::time::Duration;
 
 pub use crate::executor::host_task::ProcessFuture;
 use client_protocol::{ClientReply, ClientRequest};
-pub use properties::{ExecutorRequirement, Observability, PromisedConsistency, SystemCapabilities, SystemProperties};
+pub use properties::{
+    ExecutorRequirement, Observability, PromisedAvailability, PromisedConsistency, SystemCapabilities, SystemProperties,
+};
 
 /// A cluster under test, which owns the state that outlives processes, such as disks.
 ///
@@ -86,9 +88,19 @@ pub trait Cluster {
         None
     }
 
-    /// Explains why the cluster had not formed at `at_ns`, or returns `None` if it had. Called after the run with the
-    /// time of the first fault. The run is then inconclusive, whatever the checks find.
-    fn describe_unready(&self, _at_ns: u64) -> Option<String> {
+    /// Explains why `node` is not ready to take part in the cluster, if the system can tell. The warm-up and the end of
+    /// the run wait for every node.
+    fn describe_unready(&self, _node: HostId) -> Option<String> {
+        None
+    }
+
+    /// Returns what may explain why no request succeeds, such as the output of the nodes. Each line ends with a newline.
+    fn diagnose_warm_up(&self) -> String {
+        String::new()
+    }
+
+    /// Returns the first response that no correct system gives.
+    fn invalid_response(&self) -> Option<NodePanic> {
         None
     }
 

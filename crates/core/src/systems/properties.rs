@@ -10,8 +10,15 @@ use std::time::Duration;
 pub struct SystemProperties {
     /// The consistency against which the history is checked.
     pub consistency: PromisedConsistency,
-    /// Whether the system must serve requests whenever a majority of its nodes is running and connected.
-    pub is_available_with_majority: bool,
+    /// The circumstances in which the system must serve requests.
+    pub availability: PromisedAvailability,
+    /// Whether the nodes need time to start. If so, the scenario begins once a write and a read have succeeded.
+    pub needs_warm_up: bool,
+    /// Whether [`Cluster::node_state`](super::Cluster::node_state) returns the state of each replica. Otherwise, clients
+    /// compare the replicas by reading them.
+    pub exposes_state: bool,
+    /// Whether a read removes the value that it returns, as in a queue. The final reads then continue until none is left.
+    pub reads_consume: bool,
     /// Whether at most one node may report that it leads a given term. Dual-primary, for example, counts takeovers per
     /// node instead. Raft's own checks cover the systems that record a log.
     pub has_unique_terms: bool,
@@ -47,6 +54,17 @@ pub enum PromisedConsistency {
         /// The time allowed for convergence, after the scenario's recovery time.
         within: Duration,
     },
+}
+
+/// The circumstances in which a system promises to serve requests. Each includes the earlier ones.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum PromisedAvailability {
+    /// After all faults have ended.
+    AfterFaults,
+    /// At the end of the run, if a fault never ends but a majority of the nodes is running and connected.
+    EventuallyWithMajority,
+    /// Within a few election timeouts, whenever a majority of the nodes is running and connected.
+    WithMajority,
 }
 
 /// The optional features of a system that faults can target.

@@ -24,11 +24,11 @@ fn partitions_and_crashes_lose_no_writes_and_runs_replay() {
         for scenario in ["split-brain", "power-loss"] {
             let outcome = run_scenario(scenario, system, 3).outcome;
             assert_eq!(outcome.verdict, Verdict::Pass, "{scenario} under {system}: {:?}", outcome.violations);
-            assert!(outcome.acked > 0 && outcome.converged, "{scenario} under {system}");
+            assert!(outcome.acked > 0 && outcome.converged == Some(true), "{scenario} under {system}");
         }
         let [first, second] = [(); 2].map(|()| run_scenario("failover", system, 5).outcome);
         assert_eq!((first.verdict, first.digest), (Verdict::Pass, second.digest), "{system}: {:?}", first.violations);
-        assert!(first.acked > 0 && first.converged, "{system}");
+        assert!(first.acked > 0 && first.converged == Some(true), "{system}");
     }
 }
 
@@ -39,7 +39,7 @@ fn has_event(run: &CompletedRun, predicate: fn(&EventKind) -> bool) -> bool {
 #[track_caller]
 fn assert_raft_checks_apply(run: &CompletedRun) {
     assert_eq!(run.outcome.failed_checks(), Vec::<String>::new());
-    assert_eq!(run.outcome.inapplicable, []);
+    assert_eq!(run.outcome.properties.has_held(CheckName::LogMatching), Some(true));
     assert!(has_event(run, |kind| matches!(kind, EventKind::Vote { committed: true, .. })));
     assert!(has_event(run, |kind| matches!(kind, EventKind::Role { role: Role::Leader, .. })));
     assert!(has_event(run, |kind| matches!(kind, EventKind::Append { at, .. } if at.leader.0 > 0)));
@@ -71,8 +71,8 @@ fn raft_0_10_records_every_event_needed_by_raft_checks() {
 #[test]
 fn raft_log_checks_are_inapplicable_to_omnipaxos() {
     let run = run_scenario("failover", systems::OMNIPAXOS, 1);
-    assert!(run.outcome.inapplicable.contains(&CheckName::LogMatching));
-    assert!(!run.outcome.inapplicable.contains(&CheckName::Linearizability));
+    assert_eq!(run.outcome.properties.0[&CheckName::LogMatching].name(), "not_applicable");
+    assert_eq!(run.outcome.properties.has_held(CheckName::Linearizability), Some(true));
     assert!(has_event(&run, |kind| matches!(kind, EventKind::ApplyEntry { .. })));
     assert!(has_event(&run, |kind| matches!(kind, EventKind::Vote { .. })));
 }

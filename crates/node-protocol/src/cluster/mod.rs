@@ -49,7 +49,7 @@ use schism::host::{Host, lock};
 use schism::kv::Op;
 use schism::systems::{
     AttemptFuture, Cluster, Deployment, ExecutorRequirement, Observability, OperationAttempt, OperationText,
-    ProcessFuture, PromisedConsistency, SystemCapabilities, SystemProperties,
+    ProcessFuture, PromisedAvailability, PromisedConsistency, SystemCapabilities, SystemProperties,
 };
 use schism::trace::HostId;
 use std::collections::{BTreeMap, BTreeSet};
@@ -208,7 +208,10 @@ impl Cluster for NodesCluster {
         };
         SystemProperties {
             consistency,
-            is_available_with_majority: false,
+            availability: PromisedAvailability::EventuallyWithMajority,
+            needs_warm_up: false,
+            exposes_state: false,
+            reads_consume: false,
             has_unique_terms: false,
             must_fail_over: true,
             deduplicates_requests: false,

@@ -2,6 +2,7 @@
 
 use super::{CheckContext, CheckedWorkload, RecordedCall, Violation};
 use crate::cluster::workload_trait::{ClientInvocation, NodeWorkload, response_field};
+use schism::check::CheckName;
 use schism::check::transactions::{self, Transaction, TransactionOutcome};
 use schism::history::list_append::{MicroOp, derive_transaction};
 use schism::history::{Operation, OperationStatus};
@@ -52,6 +53,10 @@ impl NodeWorkload for ListAppendWorkload {
 }
 
 impl CheckedWorkload for ListAppendWorkload {
+    fn property(&self) -> CheckName {
+        CheckName::Transactions
+    }
+
     fn check(&self, calls: &[RecordedCall], context: &CheckContext) -> Vec<Violation> {
         transactions::check(&calls.iter().map(to_transaction).collect::<Vec<_>>(), context.consistency)
     }

@@ -45,6 +45,11 @@ pub(crate) fn find_checked_workload(service: NodeService) -> Option<Arc<dyn Chec
 pub(crate) trait CheckedWorkload: NodeWorkload {
     /// Returns the first violation of each kind, in history order.
     fn check(&self, calls: &[RecordedCall], context: &CheckContext) -> Vec<Violation>;
+
+    /// Returns the property that [`CheckedWorkload::check`] decides.
+    fn property(&self) -> CheckName {
+        CheckName::Service
+    }
 }
 
 /// The information that a checker needs in addition to the responses.
@@ -68,6 +73,10 @@ pub(crate) struct WorkloadChecker {
 }
 
 impl ModelChecker for WorkloadChecker {
+    fn property(&self) -> CheckName {
+        self.workload.property()
+    }
+
     fn check(&self, history: &History, _budget: SearchBudget) -> ModelCheckResult {
         let (leaders, final_reads) = (self.cluster.leaders(), self.cluster.final_reads());
         let context = CheckContext { leaders, final_reads, consistency: self.consistency };

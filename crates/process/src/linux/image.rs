@@ -18,8 +18,9 @@ use syscalls::Sysno;
 /// The code segment of 64-bit programs.
 const USER_CODE_SEGMENT: u64 = 0x33;
 
-/// Prepares a process that is at [`Stop::Exec`](super::tracee::Stop::Exec).
-pub(super) fn prepare(tracee: Tracee, random_bytes: [u8; 16]) -> Result<(), ProcessError> {
+/// Prepares a process that is at [`Stop::Exec`](super::tracee::Stop::Exec). Returns `false` if the processor
+/// will offer `rdrand` to the program, because it cannot trap `cpuid`.
+pub(super) fn prepare(tracee: Tracee, random_bytes: [u8; 16]) -> Result<bool, ProcessError> {
     tracee.finish_syscall()?;
     if tracee.registers()?.cs != USER_CODE_SEGMENT {
         return Err(ProcessError::Unsupported("32-bit programs".into()));
@@ -35,12 +36,12 @@ pub(super) fn prepare(tracee: Tracee, random_bytes: [u8; 16]) -> Result<(), Proc
     let protection = libc::PROT_READ | libc::PROT_WRITE | libc::PROT_EXEC;
     let code = call(Sysno::mmap, &[0, 2 * PAGE_BYTES as i64, protection.into(), libc::MAP_SHARED.into(), fd].map(Int))?;
     call(Sysno::close, &[Int(fd)])?;
-    // Not every processor can do this. Programs that use `rdrand` are then not reproducible, which sweeps detect.
-    let _ = call(Sysno::arch_prctl, &[Int(ARCH_SET_CPUID.into()), Int(0)]);
+    let hides_rdrand = call(Sysno::arch_prctl, &[Int(ARCH_SET_CPUID.into()), Int(0)]).is_ok()
+        || !std::arch::is_x86_feature_detected!("rdrand");
     injector.restore()?;
 
     // A program without a vDSO makes system calls instead.
-    let Some([_, vdso]) = entries.find(|[key, _]| *key == libc::AT_SYSINFO_EHDR) else { return Ok(()) };
+    let Some([_, vdso]) = entries.find(|[key, _]| *key == libc::AT_SYSINFO_EHDR) else { return Ok(hides_rdrand) };
     for (function, offset) in find_vdso_functions(tracee, vdso).map_err(cannot("parse the vDSO"))? {
         const JUMP_OPCODE: u64 = 0xe9;
         const JUMP_BYTES: u64 = 5;
@@ -48,7 +49,7 @@ pub(super) fn prepare(tracee: Tracee, random_bytes: [u8; 16]) -> Result<(), Proc
         let following = tracee.read_code(function)? & u64::MAX << (8 * JUMP_BYTES);
         tracee.write_code(function, JUMP_OPCODE | u64::from(distance) << 8 | following)?;
     }
-    Ok(())
+    Ok(hides_rdrand)
 }
 
 /// Returns the address of each function to replace in the vDSO at `base`, and the offset of its replacement.

@@ -11,6 +11,7 @@ use super::tracee::signal_bit;
 use crate::child::ChildEnds;
 use crate::command::ResolvedCommand;
 use crate::error::cannot;
+use crate::exit_description::file_name;
 use crate::wait_queue::WaitQueue;
 use crate::{DATA_DIR, ProcessError};
 use nix::libc::{CLOCK_REALTIME, SIGKILL};
@@ -110,9 +111,10 @@ impl Machine {
         scripts.filter(|path| path.is_file()).for_each(|path| self.record_program(&path));
         let ChildEnds { stdin, stdout, output, status } = ends;
         let stdout = stdout.map_or_else(|| Object::Output(output.clone()), |writer| Object::Pipe(writer.into()));
-        let streams = [Object::Pipe(stdin.into()), stdout, Object::Output(output)];
+        let streams = [Object::Pipe(stdin.into()), stdout, Object::Output(output.clone())];
         let descriptors = (0..).zip(streams.map(|object| Descriptor::new(object, false))).collect();
-        let process = Process { status: Some(status), ..Process::new(self.sandbox.exec(command)?, descriptors) };
+        let process =
+            Process { status: Some(status), ..Process::new(self.sandbox.exec(command)?, descriptors, output) };
         let process = self.add_process(process);
         self.on_exec(&process).inspect_err(|_| self.end_process(&process, None))?;
         Ok(process)
@@ -135,14 +137,19 @@ impl Machine {
         let tracee = process.leader;
         let program = tracee.proc_path("exe").read_link().map_err(cannot("identify a program"))?;
         self.record_program(&program);
-        process.program.replace(program.display().to_string());
+        let is_replacement = !process.program.replace(program.display().to_string()).is_empty();
+        if is_replacement && process.status.is_some() {
+            process.output.program.replace(file_name(&program));
+        }
         process.descriptors.borrow_mut().retain(|fd, _| tracee.has_descriptor(*fd));
         process.fault_action.take();
         process.is_independent.set(true);
         self.process_events.notify();
         let mut random_bytes = [0; 16];
         self.fill_random(&mut random_bytes);
-        image::prepare(tracee, random_bytes)
+        let hides_rdrand = image::prepare(tracee, random_bytes)?;
+        self.host.sim_state().with_limits(|limits| limits.has_hardware_randomness |= !hides_rdrand);
+        Ok(())
     }
 
     /// Kills a process unless it has ended, and waits until it is gone. `wait_status` is `None` if the simulator ends
@@ -163,8 +170,10 @@ impl Machine {
         process.descriptors.take();
         process.alarm.take();
         process.is_independent.set(true);
-        if let Some(sender) = &process.status {
-            sender.send_replace(wait_status.map(ExitStatus::from_raw));
+        match (&process.status, wait_status.map(ExitStatus::from_raw)) {
+            (Some(sender), status) => drop(sender.send_replace(status)),
+            (None, Some(status)) => process.output.on_descendant_exit(&file_name(&*process.program.borrow()), status),
+            (None, None) => {}
         }
         self.exit_count.set(self.exit_count.get() + 1);
         self.futexes.wake_shared();

@@ -3,6 +3,7 @@
 use super::clock::Timer;
 use super::descriptor::{Descriptor, OpenFile};
 use super::tracee::Tracee;
+use crate::output::Output;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::process::ExitStatus;
@@ -27,10 +28,12 @@ pub(super) struct Process {
     pub is_independent: Cell<bool>,
     /// The sender of the exit status, if a [`Command`](crate::Command) started the process.
     pub status: Option<watch::Sender<Option<ExitStatus>>>,
+    /// The output of the command that this process or an ancestor runs.
+    pub output: Rc<Output>,
 }
 
 impl Process {
-    pub(super) fn new(leader: Tracee, descriptors: BTreeMap<i32, Descriptor>) -> Process {
+    pub(super) fn new(leader: Tracee, descriptors: BTreeMap<i32, Descriptor>, output: Rc<Output>) -> Process {
         Process {
             leader,
             program: RefCell::default(),
@@ -40,13 +43,14 @@ impl Process {
             fault_action: Cell::default(),
             is_independent: Cell::new(false),
             status: None,
+            output,
         }
     }
 
     /// Returns the state of a new child process.
     pub(super) fn fork(&self, child: Tracee) -> Process {
         let (program, fault_action) = (self.program.clone(), self.fault_action.clone());
-        Process { program, fault_action, ..Process::new(child, self.descriptors.borrow().clone()) }
+        Process { program, fault_action, ..Process::new(child, self.descriptors.borrow().clone(), self.output.clone()) }
     }
 
     pub(super) fn descriptor(&self, fd: u64) -> Option<Descriptor> {

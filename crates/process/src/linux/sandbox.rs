@@ -1,7 +1,7 @@
 //! The namespaces and mounts of a host.
 //!
 //! A sandbox gives programs the same process IDs, paths and limits in every run, a read-only view of the machine's
-//! files, and no network. Its first process never runs code of its own: the simulator injects system calls into it to
+//! files, only harmless devices, and no network. Its first process never runs code of its own: the simulator injects system calls into it to
 //! mount file systems and to start programs. When that process dies, the kernel kills the others and removes the
 //! mounts. It dies with the simulator's thread (`PTRACE_O_EXITKILL`).
 
@@ -38,6 +38,12 @@ const RESOURCE_LIMITS: [(i64, u64, u64); 3] = [
     // Unlike 0, a limit of 1 also disables core dumps to a handler such as systemd-coredump.
     (libc::RLIMIT_CORE as i64, 1, 1),
 ];
+
+/// The devices of the machine that programs may open. None of them holds data or reaches outside the sandbox.
+const DEVICES: [&str; 6] = ["full", "fuse", "null", "random", "urandom", "zero"];
+/// The symbolic links in `/dev`, with their targets.
+const DEVICE_LINKS: [(&str, &str); 4] =
+    [("fd", "/proc/self/fd"), ("stdin", "fd/0"), ("stdout", "fd/1"), ("stderr", "fd/2")];
 
 /// The namespaces of a host. All other processes in them must have been reaped before this is dropped.
 pub(super) struct Sandbox {
@@ -82,11 +88,10 @@ impl Sandbox {
     fn mount_file_systems(&self, hosts: &str) -> Result<(), ProcessError> {
         self.mount("", "/", libc::MS_REC | libc::MS_PRIVATE, "").map_err(forbidden)?;
         // A program that wrote outside the sandbox, as Python does with its bytecode cache, would change the next run.
-        let read_only = [libc::MOUNT_ATTR_RDONLY, 0, 0, 0];
-        let attributes = Bytes(bytemuck::cast_slice(&read_only));
-        let args = [Int(libc::AT_FDCWD.into()), Str("/"), Int(libc::AT_RECURSIVE.into()), attributes, Int(32)];
-        self.init.call("make files read-only, which needs Linux 5.12", Sysno::mount_setattr, &args)?;
+        self.change_mounts("/", libc::MOUNT_ATTR_RDONLY | libc::MOUNT_ATTR_NODEV, 0)
+            .map_err(cannot("make files read-only, which needs Linux 5.12"))?;
         let mount_all = || {
+            self.mount_dev()?;
             self.mount("tmpfs", WRITABLE_ROOT, 0, "size=4g,nr_inodes=1m")?;
             self.mount_sys()?;
             self.mount("proc", "/proc", libc::MS_NOSUID | libc::MS_NODEV | libc::MS_NOEXEC, "subset=pid")?;
@@ -101,6 +106,32 @@ impl Sandbox {
             Ok::<_, io::Error>(())
         };
         mount_all().map_err(cannot("mount the file systems of a host"))
+    }
+
+    /// Sets and clears attributes of the mounts at and below `path`. See mount_setattr(2).
+    fn change_mounts(&self, path: &str, set: u64, clear: u64) -> io::Result<()> {
+        let attributes = [set, clear, 0, 0];
+        let attributes = Bytes(bytemuck::cast_slice(&attributes));
+        let args = [Int(libc::AT_FDCWD.into()), Str(path), Int(libc::AT_RECURSIVE.into()), attributes, Int(32)];
+        self.init.run(Sysno::mount_setattr, &args).map(drop)
+    }
+
+    /// Replaces `/dev` with one that has only [`DEVICES`]. A read-only mount does not prevent writes to a device.
+    fn mount_dev(&self) -> io::Result<()> {
+        // Relative paths still lead to the machine's devices after the mount.
+        self.init.run(Sysno::chdir, &[Str("/dev")])?;
+        self.mount("tmpfs", "/dev", 0, "size=64k,mode=755")?;
+        for name in DEVICES.into_iter().filter(|name| Path::new("/dev").join(name).exists()) {
+            let path = format!("/dev/{name}");
+            File::create(self.outside_path(&path))?;
+            self.mount(name, &path, libc::MS_BIND, "")?;
+            self.change_mounts(&path, 0, libc::MOUNT_ATTR_NODEV)?;
+        }
+        for (name, target) in DEVICE_LINKS {
+            std::os::unix::fs::symlink(target, self.outside_path("/dev").join(name))?;
+        }
+        fs::create_dir(self.outside_path(WRITABLE_ROOT))?;
+        self.change_mounts("/dev", libc::MOUNT_ATTR_RDONLY, 0)
     }
 
     /// Replaces `/sys` with one that lists only the CPUs.

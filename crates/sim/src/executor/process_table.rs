@@ -17,7 +17,7 @@ use tokio::sync::mpsc;
 pub struct NodePanic {
     /// The node.
     pub host: HostId,
-    /// The time of the panic, in nanoseconds since the start of the run.
+    /// The time of the panic, in nanoseconds of scenario time.
     pub t_ns: u64,
     /// The source location and message.
     pub message: String,
@@ -28,10 +28,44 @@ pub struct NodePanic {
 pub struct NodeExit {
     /// The node.
     pub host: HostId,
-    /// The time of the exit, in nanoseconds since the start of the run.
+    /// The time of the exit, in nanoseconds of scenario time.
     pub t_ns: u64,
     /// The reason that the process gave.
     pub reason: String,
+    /// Whether the system has declared that it may exit in this way.
+    pub is_intended: bool,
+}
+
+/// A system call that the simulator does not implement, and that it answered with an error.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RefusedCall {
+    /// The host of the calling process.
+    pub host: HostId,
+    /// The time of the call, in nanoseconds of scenario time.
+    pub t_ns: u64,
+    /// The name of the call.
+    pub name: &'static str,
+    /// Whether the C library and the common runtimes use another call instead, so that no program sees the error.
+    pub has_fallback: bool,
+}
+
+/// The ways in which the simulator has treated the programs of a run differently from Linux.
+#[derive(Debug, Clone, Default)]
+pub struct SimulatorLimits {
+    /// The refused system calls. A call that a host repeats is listed once per second.
+    pub refused_calls: Vec<RefusedCall>,
+    /// Whether programs could get random numbers from the processor, which the seed does not control.
+    pub has_hardware_randomness: bool,
+}
+
+impl SimulatorLimits {
+    /// Records a refused call.
+    pub fn add_refused_call(&mut self, call: RefusedCall) {
+        let mut recent = self.refused_calls.iter().rev().take_while(|known| known.t_ns + 1_000_000_000 > call.t_ns);
+        if !recent.any(|known| (known.host, known.name) == (call.host, call.name)) {
+            self.refused_calls.push(call);
+        }
+    }
 }
 
 /// A change of process states that test code has made.

@@ -1,6 +1,9 @@
 //! The event log shared by all hosts of a run.
 //!
 //! Events are timestamped with simulated time or, if the hosts are real processes, with a [`RecorderClock`].
+//!
+//! A run may begin with a *warm-up*, during which the cluster starts. The scenario, the trace and the history use
+//! *scenario time*, which is 0 throughout the warm-up and advances with simulated time afterwards.
 
 use super::lock;
 use crate::executor::livelock_detection::LivelockDetector;
@@ -8,6 +11,7 @@ use schism_trace::{Event, EventKind, HostId, KeyScope, MessageId, Role, Trace};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 use tokio::time::Instant;
 
 /// A source of time other than the simulator's.
@@ -50,6 +54,8 @@ pub struct EventRecorder {
     offsets_ns: Vec<AtomicU64>,
     /// A clock that replaces simulated time.
     clock: Option<Arc<dyn RecorderClock>>,
+    /// The simulated time at which the warm-up ended, or [`UNKNOWN_TIME`] until then.
+    scenario_start_ns: AtomicU64,
 }
 
 /// A sentinel for an unknown time.
@@ -68,6 +74,8 @@ struct Log {
     /// The running node that last acknowledged a client's write.
     last_writer: Option<HostId>,
     write_ack_count: u64,
+    /// The number of events of the warm-up. They have the same scenario time, so they must not be sorted again.
+    warm_up_events: usize,
 }
 
 impl Log {
@@ -101,6 +109,7 @@ impl EventRecorder {
             has_roles: false,
             last_writer: None,
             write_ack_count: 0,
+            warm_up_events: 0,
         };
         EventRecorder {
             log: Mutex::new(log),
@@ -113,7 +122,32 @@ impl EventRecorder {
             epoch: Instant::now(),
             offsets_ns: (0..hosts).map(|_| AtomicU64::new(0)).collect(),
             clock: None,
+            scenario_start_ns: AtomicU64::new(0),
         }
+    }
+
+    /// Keeps scenario time at 0 until [`EventRecorder::end_warm_up`] is called.
+    pub(crate) fn start_warm_up(&self) {
+        self.scenario_start_ns.store(UNKNOWN_TIME, Ordering::Relaxed);
+    }
+
+    /// Starts scenario time. Call this between two steps.
+    pub(crate) fn end_warm_up(&self) {
+        self.scenario_start_ns.store(self.now_ns(), Ordering::Relaxed);
+        let mut log = lock(&self.log);
+        log.trace.sort();
+        log.trace.events.iter_mut().for_each(|event| event.t_ns = 0);
+        log.warm_up_events = log.trace.events.len();
+    }
+
+    /// Returns the simulated time at which the scenario started, or `None` during the warm-up.
+    pub fn scenario_start(&self) -> Option<Duration> {
+        Some(self.scenario_start_ns.load(Ordering::Relaxed)).filter(|ns| *ns != UNKNOWN_TIME).map(Duration::from_nanos)
+    }
+
+    /// Returns the scenario time, in nanoseconds.
+    pub fn scenario_ns(&self) -> u64 {
+        self.now_ns().saturating_sub(self.scenario_start_ns.load(Ordering::Relaxed))
     }
 
     /// Uses `clock` instead of simulated time.
@@ -227,7 +261,8 @@ impl EventRecorder {
         // finite, so they cannot indicate a livelock.
         let by_process = !self.is_between_steps.load(Ordering::Relaxed);
         let mut log = lock(&self.log);
-        log.push(t_ns, host, kind);
+        // The events of the warm-up keep their simulated time until it ends.
+        log.push(t_ns.checked_sub(self.scenario_start_ns.load(Ordering::Relaxed)).unwrap_or(t_ns), host, kind);
         if by_process && let Some(events) = log.livelock.count_event(host, t_ns, &kind) {
             let name = log.trace.names.get(host.index()).cloned().unwrap_or_default();
             drop(log);
@@ -306,8 +341,11 @@ impl EventRecorder {
 
     /// Takes the trace, sorted into canonical order.
     pub fn take_trace(&self) -> Trace {
-        let mut trace = std::mem::take(&mut lock(&self.log).trace);
+        let mut log = lock(&self.log);
+        let mut trace = std::mem::take(&mut log.trace);
+        let warm_up: Vec<Event> = trace.events.drain(..log.warm_up_events).collect();
         trace.sort();
+        trace.events.splice(0..0, warm_up);
         trace
     }
 }

@@ -124,7 +124,7 @@ impl Site {
         assert!((0.0..=1.0).contains(&probability), "the probability of `{}` must be between 0 and 1", self.name);
         let Some(host) = host_task::try_current_host().filter(|host| !host.is_halted()) else { return false };
         let (sim_state, ppm) = (host.sim_state(), (probability * 1e6) as u32);
-        let fires = sim_state.fault_points().decide(sim_state.seed(), (host.id(), self.name), host.now_ns(), ppm);
+        let fires = sim_state.fault_points().decide(sim_state.seed(), (host.id(), self.name), host.scenario_ns(), ppm);
         self.record(fires);
         fires
     }

@@ -147,6 +147,11 @@ impl Host {
         self.inner.sim_state.recorder().now_ns()
     }
 
+    /// Returns the time of the scenario and of reports, in nanoseconds. It is 0 until the cluster has warmed up.
+    pub fn scenario_ns(&self) -> u64 {
+        self.sim_state().recorder().scenario_ns()
+    }
+
     /// Returns the next number from this host's seeded random stream.
     pub fn random(&self) -> u64 {
         self.with_rng(rand::Rng::next_u64)
@@ -209,8 +214,15 @@ impl Host {
     /// # Panics
     /// Panics if this host is not a node.
     pub fn exit(&self, reason: impl Display) -> ! {
+        self.end_process(reason.to_string(), true)
+    }
+
+    /// Like [`Host::exit`], but an exit that is not intended fails the run unless a fault explains it.
+    #[doc(hidden)]
+    pub fn end_process(&self, reason: String, is_intended: bool) -> ! {
         assert!(self.sim_state().is_node(self.id()), "only a node can exit, but {} is a client host", self.name());
-        self.record_exit(reason);
+        let exit = NodeExit { host: self.id(), t_ns: self.scenario_ns(), reason, is_intended };
+        self.sim_state().processes().record_exit(exit);
         // A detached disk does not report the activity of the current step.
         self.end_step();
         self.detach_disk();
@@ -220,7 +232,8 @@ impl Host {
 
     /// Records why this node's process ends. Intended for systems that restart themselves; others call [`Host::exit`].
     pub fn record_exit(&self, reason: impl Display) {
-        let exit = NodeExit { host: self.id(), t_ns: self.now_ns(), reason: reason.to_string() };
+        let exit =
+            NodeExit { host: self.id(), t_ns: self.scenario_ns(), reason: reason.to_string(), is_intended: true };
         self.sim_state().processes().record_exit(exit);
     }
 

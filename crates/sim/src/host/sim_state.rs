@@ -11,7 +11,7 @@ use super::fault_points::FaultPoints;
 use super::lock;
 use crate::clock::local_clock::Clocks;
 use crate::executor::host_task::PauseGate;
-use crate::executor::process_table::{NodePanic, ProcessTable};
+use crate::executor::process_table::{NodePanic, ProcessTable, SimulatorLimits};
 use crate::fault::active_faults::{ActiveFaults, LinkStatus};
 use crate::fault::message_chaos::{DeliveryDecision, MessageFault};
 use crate::fault::schedule::IneffectiveFault;
@@ -64,6 +64,9 @@ pub struct SimState {
     disk_failures: Mutex<Vec<(u64, HostId)>>,
     /// The number of payload bytes sent between nodes.
     bytes_between_nodes: AtomicU64,
+    /// For each host, the number of messages with a payload that it has sent to client hosts.
+    responses: Vec<AtomicU64>,
+    limits: Mutex<SimulatorLimits>,
     /// Whether requests and replies travel on an external network.
     has_external_network: bool,
     describes_messages: bool,
@@ -107,6 +110,8 @@ impl SimState {
             node_count: config.active_faults.topology().node_count,
             network: Network::new(recorder.clone(), &config.latency_ns),
             processes: ProcessTable::new(host_names.len(), config.seed),
+            responses: host_names.iter().map(|_| AtomicU64::new(0)).collect(),
+            limits: Mutex::default(),
             host_names,
             latency_ns: config.latency_ns,
             recorder,
@@ -237,7 +242,7 @@ impl SimState {
             return;
         }
         self.recorder.record(host, EventKind::Panic);
-        self.processes.report_panic(NodePanic { host, t_ns: self.recorder.now_ns(), message });
+        self.processes.report_panic(NodePanic { host, t_ns: self.recorder.scenario_ns(), message });
     }
 
     /// Ends the run without a verdict, because the simulator cannot continue. Only the first reason is kept.
@@ -282,7 +287,7 @@ impl SimState {
 
     /// Records that a fault made the disk of `host` fail or return corrupt data.
     pub fn report_disk_failure(&self, host: HostId) {
-        let failure = (self.recorder.now_ns(), host);
+        let failure = (self.recorder.scenario_ns(), host);
         let mut failures = lock(&self.disk_failures);
         if failures.last() != Some(&failure) {
             failures.push(failure);
@@ -343,11 +348,23 @@ impl SimState {
         let OutgoingMessage { from, to, class, cause, payload, attempt_number } = outgoing;
         if self.is_node(from) && self.is_node(to) {
             self.bytes_between_nodes.fetch_add(payload.len() as u64, Ordering::Relaxed);
+        } else if to != HostId::WORLD && !self.is_node(to) && !payload.is_empty() {
+            self.responses[from.index()].fetch_add(1, Ordering::Relaxed);
         }
         let message = self.recorder.next_message_id(from);
         self.recorder.record(from, EventKind::Send { to, message, class, cause, payload: rng::hash_bytes(0, payload) });
         let (decision, jitter_ns) = self.decide(from, to, class, attempt_number);
         SentMessage { meta: MessageMeta { from, to, message, class }, decision, jitter_ns }
+    }
+
+    /// Returns the number of messages with a payload that `node` has sent to clients.
+    pub fn response_count(&self, node: HostId) -> u64 {
+        self.responses[node.index()].load(Ordering::Relaxed)
+    }
+
+    /// Calls `f` with the limits of the simulator that the run has met.
+    pub fn with_limits<T>(&self, f: impl FnOnce(&mut SimulatorLimits) -> T) -> T {
+        f(&mut lock(&self.limits))
     }
 
     /// Returns the number of payload bytes sent between nodes.

@@ -74,10 +74,12 @@ impl FaultInjector {
         for fault in self.sim_state.processes().take_power_losses() {
             self.update_faults(processes, |active, _| active.apply_deferred_power_loss(fault));
         }
-        self.schedule_reactions(now);
-        let now_ns = now.as_nanos() as u64;
-        while let Some(transition) = self.transitions.pop_if(|transition| transition.t_ns <= now_ns) {
-            self.apply(processes, &transition);
+        if let Some(start) = self.sim_state.recorder().scenario_start() {
+            self.schedule_reactions(now - start);
+            let elapsed_ns = (now - start).as_nanos() as u64;
+            while let Some(transition) = self.transitions.pop_if(|transition| transition.t_ns <= elapsed_ns) {
+                self.apply(processes, &transition);
+            }
         }
         for panic in self.sim_state.processes().take_panics() {
             self.update_faults(processes, |_, panicked| panicked.extend([(panic.host, now + RESTART_DELAY)]));
@@ -97,13 +99,15 @@ impl FaultInjector {
 
     /// Returns the time of the next scheduled change.
     pub(crate) fn next_change(&self, now: Duration) -> Option<Duration> {
-        let transition = self.transitions.last().map(|transition| Duration::from_nanos(transition.t_ns));
         let restart = self.restart_times.values().min().copied();
-        let pattern = self.patterns.is_active().then_some(now);
-        [transition, restart, pattern, self.triggers.next_check(&self.sim_state, now)].into_iter().flatten().min()
+        let Some(start) = self.sim_state.recorder().scenario_start() else { return restart };
+        let transition = self.transitions.last().map(|transition| Duration::from_nanos(transition.t_ns));
+        let pattern = self.patterns.is_active().then_some(now - start);
+        let scheduled = [transition, pattern, self.triggers.next_check(&self.sim_state, now - start)];
+        scheduled.into_iter().flatten().map(|elapsed| start + elapsed).chain(restart).min()
     }
 
-    /// Adds the transitions of the triggered faults that fire now, and those of the current pattern.
+    /// Adds the transitions of the triggered faults that fire at scenario time `now`, and those of the current pattern.
     fn schedule_reactions(&mut self, now: Duration) {
         let fired = self.triggers.take_fired(&self.sim_state, &self.hosts, now);
         let from_pattern = self.patterns.poll(now);

@@ -29,7 +29,7 @@ pub use simulation_spec::{SimulationSpec, SimulatorKind};
 pub use workload::SimWorkload;
 
 use crate::clock::interpose;
-use crate::executor::process_table::{NodeExit, NodePanic};
+use crate::executor::process_table::{NodeExit, NodePanic, SimulatorLimits};
 use crate::fault::message_chaos::MessageFault;
 use crate::fault::schedule::{FaultSchedule, IneffectiveFault};
 use crate::host::Host;
@@ -84,7 +84,9 @@ pub struct SimOutput {
     pub panics: Vec<NodePanic>,
     /// The processes that ended by their own decision.
     pub exits: Vec<NodeExit>,
-    /// The time at which the simulation ended, in nanoseconds.
+    /// The limits of the simulator that programs met.
+    pub limits: SimulatorLimits,
+    /// The scenario time at which the simulation ended, in nanoseconds.
     pub ended_ns: u64,
     /// The number of bytes sent between nodes. The digest excludes this count, but includes the hash of each message.
     pub bytes_between_nodes: u64,
@@ -166,6 +168,9 @@ pub fn simulate_while<W: SimWorkload + 'static>(
     let names = spec.topology.host_names.clone();
     let recorder = EventRecorder::new(names.clone(), spec.topology.node_count)
         .with_expected_operations(workload.expected_operations());
+    if !workload.is_warmed_up() {
+        recorder.start_warm_up();
+    }
     let config = SimStateConfig {
         seed: spec.seed,
         latency_ns: spec.latency_ns.clone(),
@@ -191,7 +196,7 @@ pub fn simulate_while<W: SimWorkload + 'static>(
             return Err(SimulationError::Stopped);
         }
         if sim_state.recorder().event_count() > MAX_EVENTS {
-            let after_s = sim_state.recorder().now_ns() / 1_000_000_000;
+            let after_s = sim_state.recorder().scenario_ns() / 1_000_000_000;
             return Err(SimulationError::TooManyEvents { after_s, duration_s: spec.duration_ms / 1000 });
         }
         progress.start_step();
@@ -254,6 +259,7 @@ fn finish<W: SimWorkload>(
         disk_failures: sim_state.take_disk_failures(),
         panics: injector.into_panics(),
         exits: sim_state.processes().take_exits(),
+        limits: sim_state.with_limits(std::mem::take),
         ended_ns: ended_at.as_nanos() as u64,
         bytes_between_nodes: sim_state.bytes_between_nodes(),
         programs: sim_state.take_programs(),

@@ -11,7 +11,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The interval at which the workload is polled for completion during the quiet period.
+/// The interval at which the workload is polled during the warm-up and the quiet period.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The controller of one run.
@@ -22,9 +22,9 @@ pub(crate) struct RunController<W> {
     quiet_from: Duration,
     /// The time at which the workload was last polled.
     last_poll: Duration,
-    /// The time at which the workload has requested to be called next.
+    /// The scenario time at which the workload has requested to be called next.
     workload_deadline: Option<Duration>,
-    /// The time at which the run ended, or [`Duration::MAX`] while it is running.
+    /// The scenario time at which the run ended, or [`Duration::MAX`] while it is running.
     pub ended_at: Duration,
 }
 
@@ -50,24 +50,33 @@ impl<W: SimWorkload> RunController<W> {
 
     /// Applies everything that is due at `now`, before the hosts run. Returns `true` if the run has ended.
     pub(crate) fn begin_instant(&mut self, processes: &mut impl ProcessControl, now: Duration) -> bool {
-        let now_ns = now.as_nanos() as u64;
-        self.sim_state.advance_to(now_ns);
-        self.workload_deadline = self.workload.begin_instant(now, &self.sim_state);
+        self.sim_state.advance_to(now.as_nanos() as u64);
+        let recorder = self.sim_state.recorder();
+        if recorder.scenario_start().is_none() && self.workload.is_warmed_up() {
+            recorder.end_warm_up();
+        }
+        let elapsed = recorder.scenario_start().map(|start| now - start);
+        self.workload_deadline = elapsed.and_then(|elapsed| self.workload.begin_instant(elapsed, &self.sim_state));
         self.injector.apply_due(processes, now);
         self.last_poll = now;
-        let is_timed_out = now >= self.quiet_from + self.workload.drain_timeout();
-        if is_timed_out || now >= self.quiet_from && self.workload.is_done(now_ns) {
-            self.ended_at = now;
+        if let Some(elapsed) = elapsed.filter(|elapsed| *elapsed >= self.quiet_from)
+            && (elapsed >= self.quiet_from + self.workload.drain_timeout()
+                || self.workload.is_done(elapsed.as_nanos() as u64))
+        {
+            self.ended_at = elapsed;
             return true;
         }
-        self.sim_state.recorder().start_step();
+        recorder.start_step();
         false
     }
 
     /// Returns the next time at which the controller must run.
     pub(crate) fn next_wakeup(&self, now: Duration) -> Duration {
-        let quiet = if now < self.quiet_from { self.quiet_from } else { self.last_poll + POLL_INTERVAL };
-        let others = [self.workload_deadline, self.injector.next_change(now), self.sim_state.next_departure()];
+        let start = self.sim_state.recorder().scenario_start();
+        let quiet_from = start.map(|start| start + self.quiet_from).filter(|quiet_from| now < *quiet_from);
+        let quiet = quiet_from.unwrap_or(self.last_poll + POLL_INTERVAL);
+        let deadline = start.zip(self.workload_deadline).map(|(start, deadline)| start + deadline);
+        let others = [deadline, self.injector.next_change(now), self.sim_state.next_departure()];
         others.into_iter().flatten().fold(quiet, Duration::min).max(now + Duration::from_millis(1))
     }
 }

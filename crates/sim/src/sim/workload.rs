@@ -39,6 +39,12 @@ pub trait SimWorkload {
         0
     }
 
+    /// Returns `true` once the scenario may start. Until then, scenario time is 0 and there are no faults. All times in
+    /// this trait are scenario times.
+    fn is_warmed_up(&self) -> bool {
+        true
+    }
+
     /// Applies external input at the start of an instant. Returns the latest time at which this method must be called
     /// again.
     fn begin_instant(&self, _now: Duration, _sim_state: &SimState) -> Option<Duration> {

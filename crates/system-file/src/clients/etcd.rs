@@ -2,7 +2,10 @@
 
 use super::http_connection::{self, Connection};
 use super::lock_workload::{LockRequest, LockResponse, LockSession};
-use super::{ClientHosts, LocalBoxFuture, NodeStatus, StoreClient, StoreError, StoreInvocation, StoreResponse};
+use super::{
+    ClientHosts, LocalBoxFuture, NodeStatus, StoreClient, StoreError, StoreInvocation, StoreResponse, invalid_value,
+    parse_written_value,
+};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use hyper::Request;
@@ -53,7 +56,11 @@ impl EtcdClient {
         // No error is definite. For example, etcd 3.5.16 stores some puts that fail with "database space exceeded".
         let response = post(&mut connection, path, &body).await.map_err(|_| StoreError::Indeterminate)?;
         self.idle_connections.borrow_mut().insert((client, node), connection);
-        let (outcome, term) = parse_outcome(&invocation.op, &response).ok_or(StoreError::Indeterminate)?;
+        let (outcome, term) = parse_outcome(&invocation.op, &response).ok_or_else(|| {
+            let range = response.pointer("/responses/0/response_range").unwrap_or(&response);
+            let value = range["kvs"][0]["value"].as_str().and_then(|value| STANDARD.decode(value).ok());
+            invalid_value(node, invocation.op, &value.unwrap_or_else(|| response.to_string().into_bytes()))
+        })?;
         Ok(StoreResponse { outcome, responder: invocation.node, term })
     }
 
@@ -147,7 +154,7 @@ fn parse_outcome(op: &Op, response: &Json) -> Option<(Response, u64)> {
 fn parse_range_value(range: &Json) -> Option<Option<Value>> {
     let Some(first) = range["kvs"].get(0) else { return Some(None) };
     let bytes = STANDARD.decode(first["value"].as_str()?).ok()?;
-    Some(Some(String::from_utf8(bytes).ok()?.parse().ok()?))
+    parse_written_value(&bytes).map(Some)
 }
 
 /// Parses a 64-bit number. The gateway encodes these as strings and omits zeros.

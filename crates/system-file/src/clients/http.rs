@@ -5,7 +5,7 @@
 
 use super::{
     ClientFailure, ClientHosts, LocalBoxFuture, NodeStatus, StoreClient, StoreError, StoreInvocation, StoreResponse,
-    http_connection,
+    http_connection, parse_written_value,
 };
 use crate::http_spec::{HttpSpec, StatusMeaning, with_operation};
 use hyper::Uri;
@@ -210,7 +210,7 @@ fn parse_value(body: &str, pointer: Option<&str>) -> Result<Option<Value>, Value
         None if !json.is_null() => Err(ValueError::MissingField),
         None | Some(Json::Null) => Ok(None),
         Some(Json::String(text)) if text.is_empty() => Ok(None),
-        Some(Json::String(text)) => text.parse().map(Some).map_err(|_| ValueError::Invalid),
+        Some(Json::String(text)) => parse_written_value(text.as_bytes()).map(Some).ok_or(ValueError::Invalid),
         Some(value) => value.as_u64().map(Some).ok_or(ValueError::Invalid),
     }
 }

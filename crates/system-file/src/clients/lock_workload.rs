@@ -1,18 +1,18 @@
 //! A lock workload. Clients acquire, hold and release a lock, and assume that they hold it while their session is
 //! valid.
 //!
-//! The clients of a site act as a single contender for the lock, as one application server would. A write acquires the
-//! lock and a read releases it. A lock holder records the same events as a leader with a lease (`Role` and `Leased`),
-//! so the lease checker also applies to locks.
+//! Each client is a contender with its own session. A write acquires the lock and a read releases it. The store's
+//! responses do not show who holds the lock, because it is also released when a session expires. Clients therefore record
+//! for how long they believe that they hold it, and `lease_exclusivity` compares those events.
 
 use super::{ClientHosts, LocalBoxFuture, StoreClient, StoreError, StoreInvocation, StoreResponse};
-use schism::check::{SearchBudget, lease_exclusivity};
+use schism::check::{CheckName, SearchBudget};
 use schism::history::History;
 use schism::host::Host;
 use schism::host::sim_state::SimState;
 use schism::kv::Response;
 use schism::run::{ModelCheckResult, ModelChecker};
-use schism::trace::{EventKind, HostId, KeyScope, Role, Trace};
+use schism::trace::{EventKind, HostId};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io;
@@ -51,11 +51,7 @@ pub trait LockSession {
 /// A lock request and the channel for its result.
 type QueuedRequest = (LockRequest, oneshot::Sender<bool>);
 
-/// The checker for a lock.
-///
-/// The store's responses do not show who holds the lock, because the lock is also released when a session expires. The
-/// checker therefore finds the intervals during which each client believed that it held the lock, and checks them as
-/// leases.
+/// The checker for the history of a lock, which leaves everything to the check of the trace.
 pub(crate) struct LockChecker;
 
 impl ModelChecker for LockChecker {
@@ -63,8 +59,8 @@ impl ModelChecker for LockChecker {
         ModelCheckResult { linearizable: Some(true), violations: Vec::new() }
     }
 
-    fn is_trace_linearizable(&self, trace: &Trace) -> bool {
-        lease_exclusivity::check(trace, u64::MAX).is_none()
+    fn property(&self) -> CheckName {
+        CheckName::LeaseExclusivity
     }
 }
 
@@ -74,10 +70,11 @@ pub(crate) struct LockWorkload {
     hosts: Rc<dyn ClientHosts>,
     session_timeout: Duration,
     /// The request queue of each contender's session.
-    sessions: RefCell<BTreeMap<HostId, mpsc::UnboundedSender<QueuedRequest>>>,
+    sessions: RefCell<BTreeMap<u32, mpsc::UnboundedSender<QueuedRequest>>>,
 }
 
 struct SessionContext {
+    client: u32,
     store: Rc<dyn StoreClient>,
     sim_state: Arc<SimState>,
     session_timeout: Duration,
@@ -101,13 +98,18 @@ impl LockWorkload {
     ) -> Result<StoreResponse, StoreError> {
         let request = if invocation.op.is_write() { LockRequest::Acquire } else { LockRequest::Release };
         let existing =
-            self.sessions.borrow().get(&invocation.client_host).filter(|session| !session.is_closed()).cloned();
+            self.sessions.borrow().get(&invocation.client_index).filter(|session| !session.is_closed()).cloned();
         let session = existing.unwrap_or_else(|| {
             let (session, requests) = mpsc::unbounded_channel();
             let (store, sim_state) = (self.store.clone(), client.sim_state().clone());
-            let context = SessionContext { store, sim_state, session_timeout: self.session_timeout };
+            let context = SessionContext {
+                client: invocation.client_index,
+                store,
+                sim_state,
+                session_timeout: self.session_timeout,
+            };
             self.hosts.spawn(Box::pin(context.run_session(invocation.client_host, invocation.node, requests)));
-            self.sessions.borrow_mut().insert(invocation.client_host, session.clone());
+            self.sessions.borrow_mut().insert(invocation.client_index, session.clone());
             session
         });
         let (result_tx, result_rx) = oneshot::channel();
@@ -116,7 +118,7 @@ impl LockWorkload {
         // succeeds.
         let outcome = match result_rx.await {
             Ok(true) if request == LockRequest::Release => Response::Value(None),
-            Ok(true) => Response::Done,
+            Ok(true) => Response::Swapped,
             // Another contender holds the lock, which is a valid result.
             Ok(false) => Response::Unmatched,
             Err(_) => return Err(StoreError::Refused),
@@ -133,7 +135,6 @@ impl SessionContext {
             return;
         };
         let (mut holds_lock, mut renew_at) = (false, Instant::now() + self.session_timeout / 3);
-        self.record_lease(host, node, expires_at);
         loop {
             let received = tokio::time::timeout_at(renew_at, requests.recv()).await;
             let (request, result_tx) = match received {
@@ -148,7 +149,7 @@ impl SessionContext {
             }
             if request == LockRequest::Release {
                 holds_lock = false;
-                self.record_role(host, Role::Follower);
+                self.record_hold(host, Duration::ZERO);
             }
             let Ok(Ok(LockResponse { is_granted, valid_until: renewed_until })) =
                 tokio::time::timeout_at(expires_at, session.request(request)).await
@@ -157,28 +158,20 @@ impl SessionContext {
             };
             if let Some(renewed_until) = renewed_until {
                 (expires_at, renew_at) = (renewed_until, Instant::now() + self.session_timeout / 3);
-                self.record_lease(host, node, expires_at);
             }
-            if request == LockRequest::Acquire && is_granted {
-                holds_lock = true;
-                self.record_role(host, Role::Leader);
+            holds_lock |= request == LockRequest::Acquire && is_granted;
+            if holds_lock {
+                self.record_hold(host, expires_at.saturating_duration_since(Instant::now()));
             }
             result_tx.map(|result_tx| result_tx.send(is_granted));
         }
         if holds_lock {
-            self.record_role(host, Role::Follower);
+            self.record_hold(host, Duration::ZERO);
         }
     }
 
-    fn record_role(&self, host: HostId, role: Role) {
-        self.sim_state.recorder().record(host, EventKind::Role { role, scope: KeyScope::Shard(0), term: 0 });
-    }
-
-    fn record_lease(&self, host: HostId, node: HostId, until: Instant) {
-        let local_ns = self.sim_state.recorder().now_ns();
-        let remaining_ns = until.saturating_duration_since(Instant::now()).as_nanos() as u64;
-        self.sim_state
-            .recorder()
-            .record(host, EventKind::Leased { by: node, local_ns, until_ns: local_ns + remaining_ns });
+    fn record_hold(&self, host: HostId, remaining: Duration) {
+        let remaining_ns = remaining.as_nanos() as u64;
+        self.sim_state.recorder().record(host, EventKind::Lock { client: self.client, remaining_ns });
     }
 }

@@ -11,13 +11,13 @@ mod lock_workload;
 mod redis_client;
 
 use crate::queue_checker::QueueChecker;
-use crate::spec::{AdapterConfig, ClientProtocol, DataModel, SystemSpec};
+use crate::spec::{AdapterConfig, ClientProtocol, SystemSpec};
 use adapter::AdapterPipes;
 use lock_workload::{LockChecker, LockWorkload};
 pub use lock_workload::{LockRequest, LockResponse, LockSession};
 use schism::harness::{CallRequest, CallResult, ClusterLayout, Consistency, KeyValue};
 use schism::host::Host;
-use schism::kv::{Op, Response};
+use schism::kv::{Op, Response, Value};
 use schism::trace::{HostId, Role};
 use std::cell::Cell;
 use std::future::Future;
@@ -168,9 +168,7 @@ pub trait StoreClient {
 /// Returns the check of a store's history. Queues and locks encode their operations as those of a key-value store.
 pub fn consistency(protocol: &ClientProtocol) -> Consistency<KeyValue> {
     match protocol {
-        ClientProtocol::Adapter(config) if config.model == DataModel::Queue => {
-            Consistency::with_checker(Arc::new(QueueChecker))
-        }
+        _ if protocol.is_queue() => Consistency::with_checker(Arc::new(QueueChecker)),
         _ if protocol.lock_session().is_some() => Consistency::with_checker(Arc::new(LockChecker)),
         _ => Consistency::linearizable(),
     }
@@ -180,8 +178,25 @@ pub fn consistency(protocol: &ClientProtocol) -> Consistency<KeyValue> {
 pub fn adapt_operation(protocol: &ClientProtocol, op: Op) -> Op {
     match protocol {
         ClientProtocol::Http(http) => http.adapt_operation(op),
+        // Like a compare-and-set, an attempt to acquire a lock can complete without an effect.
+        _ if protocol.lock_session().is_some() && op.is_write() => {
+            Op::Cas { key: op.key(), expected: None, new: op.written_value().unwrap_or(0) }
+        }
         ClientProtocol::Etcd(_) | ClientProtocol::Redis(_) | ClientProtocol::Adapter(_) => op,
     }
+}
+
+/// Parses a value that a store has returned. Clients write only numbers in their shortest decimal form.
+fn parse_written_value(bytes: &[u8]) -> Option<Value> {
+    str::from_utf8(bytes).ok()?.parse().ok().filter(|value: &Value| value.to_string().as_bytes() == bytes)
+}
+
+/// Returns the error for a response of `node` to `op` that holds something that no client writes.
+fn invalid_value(node: HostId, op: Op, value: &[u8]) -> StoreError {
+    StoreError::Invalid(format!(
+        "{node} responded to `{op}` with `{:.200}`, which no client wrote",
+        value.escape_ascii().to_string()
+    ))
 }
 
 /// The clients of a store in one run.

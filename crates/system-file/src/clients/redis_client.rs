@@ -3,7 +3,10 @@
 //! With Sentinel, the client follows the documented procedure. It queries a sentinel for the leader and keeps its
 //! connection to that server. It queries again when the connection fails or the server reports that it is a replica.
 
-use super::{ClientHosts, LocalBoxFuture, NodeStatus, StoreClient, StoreError, StoreInvocation, StoreResponse};
+use super::{
+    ClientHosts, LocalBoxFuture, NodeStatus, StoreClient, StoreError, StoreInvocation, StoreResponse, invalid_value,
+    parse_written_value,
+};
 use redis::aio::MultiplexedConnection;
 use redis::{AsyncConnectionConfig, Cmd, ErrorKind, FromRedisValue, RedisConnectionInfo, RedisError, RedisResult, cmd};
 use schism::kv::{Op, Response, Value};
@@ -80,9 +83,11 @@ impl RedisClient {
             }
         };
         invocation.is_sent.set(true);
-        match send(&mut connection, &invocation.op).await {
-            Ok(outcome) => {
+        match build_command(&invocation.op).query_async(&mut connection).await {
+            Ok(reply) => {
                 self.connections.borrow_mut().insert(invocation.client_index, (leader, connection));
+                let outcome =
+                    parse_reply(invocation.op, reply).map_err(|value| invalid_value(leader, invocation.op, &value))?;
                 Ok(StoreResponse { outcome, responder: leader, term: 0 })
             }
             Err(error) if is_refusal(&error) => Err(StoreError::Refused),
@@ -130,19 +135,20 @@ impl StoreClient for RedisClient {
     }
 }
 
-async fn send(connection: &mut MultiplexedConnection, op: &Op) -> RedisResult<Response> {
-    let command = build_command(op);
-    Ok(match op {
-        Op::Get { .. } => Response::Value(command.query_async::<Option<Value>>(connection).await?),
-        Op::Put { .. } | Op::Delete { .. } => {
-            command.query_async::<redis::Value>(connection).await?;
-            Response::Done
-        }
-        Op::Cas { .. } => match command.query_async::<(u8, Option<Value>)>(connection).await? {
-            (0, found) => Response::Mismatch { found },
-            _ => Response::Swapped,
-        },
-    })
+/// Returns the result of `op`, or the part of `reply` that is invalid.
+fn parse_reply(op: Op, reply: redis::Value) -> Result<Response, Vec<u8>> {
+    let parse_value = |value: &redis::Value| match value {
+        redis::Value::Nil => Ok(None),
+        redis::Value::BulkString(bytes) => parse_written_value(bytes).map(Some).ok_or_else(|| bytes.clone()),
+        other => Value::from_redis_value_ref(other).map(Some).map_err(|_| format!("{other:?}").into_bytes()),
+    };
+    match (op, reply.as_sequence()) {
+        (Op::Get { .. }, _) => Ok(Response::Value(parse_value(&reply)?)),
+        (Op::Put { .. } | Op::Delete { .. }, _) => Ok(Response::Done),
+        (Op::Cas { .. }, Some([redis::Value::Int(0), found])) => Ok(Response::Mismatch { found: parse_value(found)? }),
+        (Op::Cas { .. }, Some([redis::Value::Int(1), _])) => Ok(Response::Swapped),
+        (Op::Cas { .. }, _) => Err(format!("{reply:?}").into_bytes()),
+    }
 }
 
 fn build_command(op: &Op) -> Cmd {

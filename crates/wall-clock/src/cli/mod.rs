@@ -65,7 +65,7 @@ fn run_with_progress(
 fn warn_if_unreliable(run: &CompletedRun, terminal: &mut Terminal) -> Result<bool, CliError> {
     let mut is_unreliable = false;
     for reason in &run.reasons {
-        if matches!(reason.requirement, UnmetRequirement::MachineLoad | UnmetRequirement::NodeRestarted) {
+        if matches!(reason.requirement, UnmetRequirement::Evidence(_)) {
             terminal.print_note(&format!("{}, seed {}: {}", run.outcome.system, run.outcome.seed, reason.message))?;
             is_unreliable = true;
         }

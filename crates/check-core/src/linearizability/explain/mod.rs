@@ -247,13 +247,22 @@ impl Explainer<'_> {
             _ => self.cluster_value(&row),
         };
         let failed = self.columns.rows().find(|other| {
-            let wrote =
-                matches!(other.call, RegisterCall::Put(new) | RegisterCall::Cas { new, .. } if Some(new) == value);
-            other.key == row.key && wrote && other.completion == CompletionType::Fail
+            let wrote = match other.call {
+                RegisterCall::Put(new) | RegisterCall::Cas { new, .. } => {
+                    Some(new) == value && other.completion == CompletionType::Fail
+                }
+                RegisterCall::CasMismatch { new, .. } => Some(new) == value,
+                _ => false,
+            };
+            other.key == row.key && wrote
         });
+        let is_own_value = matches!(row.call, RegisterCall::CasMismatch { new, .. } if Some(new) == value);
         let (action, time_text, value) =
             (self.describe_action(&row), self.describe_interval(&row), self.format_state(value));
         match failed {
+            Some(_) if is_own_value => format!(
+                "{action} ({time_text}), which is its own new value: the cas took effect, and was then executed again."
+            ),
             Some(failed) => format!(
                 "{action} ({time_text}), but the only write of {value}, by {} at {}, had failed.",
                 self.columns.format_client(failed.client),

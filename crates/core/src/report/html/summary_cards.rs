@@ -3,7 +3,7 @@
 
 use crate::check::Violation;
 use crate::report::availability::{self, describe_period, describe_site, format_served, main_period};
-use crate::report::violation_text::format_certificates;
+use crate::report::violation_text::{format_certificates, format_properties};
 use crate::run::compare::unmet_expectations;
 use crate::run::{CompletedRun, RunOutcome, SystemComparison, Verdict};
 use schism_viewer::html_page::escape_html;
@@ -75,13 +75,20 @@ fn render_card(run: &CompletedRun) -> String {
         "<section class=\"card {verdict}\" data-system=\"{system}\" data-verdict=\"{verdict}\"><h2>{system} \
          <span class=\"badge\">{mark} {verdict}{expected}</span> \
          <span class=\"digest\">digest <code title=\"{digest}\">{short}</code></span></h2>\
-         <p class=\"sentence\">{explanation}</p>{availability}{because}{witness}{more}</section>",
+         <p class=\"sentence\">{explanation}</p>{availability}{because}{witness}{more}{properties}</section>",
         system = escape_html(&outcome.system),
         explanation = escape_html(&summarize(outcome)),
         more = render_other_certificates(run),
+        properties = render_properties(outcome),
         digest = outcome.digest,
         short = &outcome.digest.to_string()[..12],
     )
+}
+
+fn render_properties(outcome: &RunOutcome) -> String {
+    let row = |(status, text): &(String, String)| format!("<li><b>{status}</b> {}</li>", escape_html(text));
+    let rows: String = format_properties(&outcome.properties).iter().map(row).collect();
+    format!("<details class=\"properties\"><summary>Properties</summary><ul>{rows}</ul></details>")
 }
 
 /// Returns `true` if the scenario has an expectation for the run's system. Without one, no result is unexpected.

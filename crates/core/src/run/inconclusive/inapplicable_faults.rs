@@ -50,7 +50,7 @@ pub fn check(spec: &SimulationSpec, trace: &Trace, is_external: bool) -> Vec<Inc
     // links.
     let mut used_link_classes = BTreeSet::new();
     let (role_help, disk_help) =
-        if is_external { (EXTERNAL_ROLE_HELP, "`save`") } else { (ROLE_HELP, "Host::data_dir, Host::disk") };
+        if is_external { (EXTERNAL_ROLE_HELP, "`save`") } else { (ROLE_HELP, "its data directory, or Host::disk") };
     let (mut has_leader, mut has_disk, mut has_streams_only) = (false, false, true);
     let faults = &spec.schedule.faults;
     for event in &trace.events {

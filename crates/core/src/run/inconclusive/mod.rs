@@ -11,7 +11,7 @@
 pub mod inapplicable_faults;
 mod no_effect_faults;
 mod reason;
-mod required_leader;
+pub(super) mod required_leader;
 mod too_few_acks;
 mod unexercised_faults;
 
@@ -19,6 +19,8 @@ pub use reason::{InconclusiveReason, UnmetRequirement};
 
 use super::plan::RunPlan;
 use super::target_and_checker::RunTarget;
+use crate::check::CheckName;
+use crate::clients::ClientReport;
 use crate::history::{History, Operation};
 use crate::scenario::{CoveragePoint, Scenario};
 use crate::sim::SimOutput;
@@ -37,9 +39,15 @@ pub(super) struct CheckInput<'a> {
     pub plan: &'a RunPlan,
     pub output: &'a SimOutput,
     pub history: &'a History,
+    pub clients: &'a ClientReport,
 }
 
 impl CheckInput<'_> {
+    /// Returns the property against which the history is checked.
+    pub(super) fn model_property(&self) -> CheckName {
+        self.target.checker.as_ref().map_or(CheckName::Linearizability, |checker| checker.property())
+    }
+
     /// Returns `true` if the nodes are external programs that use the node protocol.
     pub(super) fn uses_node_protocol(&self) -> bool {
         self.properties.observability == Observability::NodeProtocol
@@ -52,7 +60,7 @@ pub(super) fn find_reasons(
     is_checked: bool,
     coverage: &BTreeMap<CoveragePoint, u64>,
 ) -> Vec<InconclusiveReason> {
-    let CheckInput { scenario, target, properties, plan, output, history } = *input;
+    let CheckInput { scenario, target, properties, plan, output, history, clients } = *input;
     let mut reasons = Vec::from_iter(
         (!is_checked)
             .then(|| InconclusiveReason::new(UnmetRequirement::CheckerBudget, BUDGET_EXHAUSTED_MESSAGE.into())),
@@ -70,7 +78,7 @@ pub(super) fn find_reasons(
     reasons.extend(too_few_acks::check(history, &params));
     if properties.consistency != PromisedConsistency::Linearizable && !plan.spec.schedule.all_faults_end() {
         let message = "convergence was not checked, because a fault never ends; give each fault a `for_ms`";
-        reasons.push(InconclusiveReason::new(UnmetRequirement::Acknowledgements, message.into()));
+        reasons.push(InconclusiveReason::new(UnmetRequirement::Evidence(CheckName::Convergence), message.into()));
     }
     let mut untested = target.cluster.find_untested();
     // An external program reports these itself, under the names of its requests.
@@ -90,6 +98,11 @@ pub(super) fn find_reasons(
         && history.operations.iter().any(Operation::is_acknowledged_write)
         && !output.trace.events.iter().any(|event| matches!(event.kind, EventKind::Role { .. }));
     let mut inapplicable = inapplicable_faults::check(&plan.spec, &output.trace, is_external);
+    // A program may keep its data in a mapped file, whose writes reach the simulated disk only when it syncs them.
+    let is_power_loss = |reason: &InconclusiveReason| {
+        reason.requirement == UnmetRequirement::FaultEffective && reason.fault_kind.as_deref() == Some("power_loss")
+    };
+    inapplicable.retain(|reason| output.programs.is_empty() || !is_power_loss(reason));
     inapplicable.retain(|reason| !(infers_leader && reason.requirement == UnmetRequirement::RoleReported));
     let faults = reported.chain(inapplicable);
     let capabilities = properties.capabilities;
@@ -99,10 +112,10 @@ pub(super) fn find_reasons(
     if !is_replay {
         let not_fired = no_effect_faults::find(&plan.spec, output, is_external);
         reasons.extend(unexercised_faults::check(scenario, plan, history, target.checker.is_none(), &not_fired));
-        reasons.extend(required_leader::check(input));
     }
+    reasons.extend(required_leader::check(input).or_else(|| required_leader::check_replay(input)));
 
-    for point in scenario.coverage.iter().filter(|point| coverage[*point] == 0) {
+    for point in scenario.coverage.iter().filter(|point| coverage.get(*point).is_none_or(|hits| *hits == 0)) {
         let message = format!("required coverage point {} was not hit", point.name());
         reasons.push(InconclusiveReason::new(UnmetRequirement::Coverage(*point), message));
     }
@@ -112,5 +125,14 @@ pub(super) fn find_reasons(
             .find_nondeterminism()
             .map(|message| InconclusiveReason::new(UnmetRequirement::Determinism, message)),
     );
+    if clients.is_scripted {
+        let is_started = |kind: &String| plan.faults().iter().any(|fault| fault.kind.name() == kind);
+        reasons.retain(|reason| match reason.requirement {
+            UnmetRequirement::RoleReported | UnmetRequirement::FaultEffective => {
+                reason.fault_kind.as_ref().is_none_or(is_started)
+            }
+            requirement => requirement == UnmetRequirement::CheckerBudget,
+        });
+    }
     reasons
 }

@@ -9,7 +9,7 @@ use crate::fault::effect::{FaultEffect, TargetResolver};
 use crate::fault::kinds::FaultKind;
 use crate::fault::topology::RoleHolders;
 use crate::run::fault_spans::{FaultSpan, fault_spans};
-use crate::sim::{SimOutput, SimulationSpec};
+use crate::sim::{SimOutput, SimulationSpec, SimulatorKind};
 use crate::trace::{Event, EventKind, HostId, MessageKind};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -56,6 +56,13 @@ pub(super) fn find(spec: &SimulationSpec, output: &SimOutput, is_external: bool)
         false => (fault, "had no effect"),
     };
     let mut reasons: BTreeMap<usize, &str> = not_fired.chain(redundant.iter().map(|fault| reason(*fault))).collect();
+    // turmoil changes its links only between ticks.
+    let is_within_tick = |fault: &&usize| {
+        let flaps = spec.schedule.faults[**fault].kind.flap_intervals();
+        output.simulator == Some(SimulatorKind::Turmoil) && flaps.is_some_and(|flaps| flaps.down_ms < spec.tick_ms)
+    };
+    let too_short = "`down_ms` is shorter than a tick of turmoil; lower `tick_ms`, or use `--sim fast`";
+    reasons.extend(started.keys().filter(is_within_tick).map(|fault| (*fault, too_short)));
     // It depends on the seed whether any node holds a role when a fault starts. A fault that found no node in its
     // target role is therefore reported only if no other fault took effect.
     if reasons.len() < started.len() {

@@ -1,5 +1,6 @@
 //! The reasons for which a run is inconclusive.
 
+use crate::check::CheckName;
 use crate::fault::schedule::IneffectiveFault;
 use crate::scenario::CoveragePoint;
 use serde::{Deserialize, Serialize};
@@ -51,17 +52,23 @@ pub enum UnmetRequirement {
     FaultExercised,
     /// A node responded differently to the same events, so it is not deterministic.
     Determinism,
-    /// The machine was too overloaded for a result that depends on timing to be attributed to real processes.
-    MachineLoad,
-    /// A real process did not start again after the faults.
-    NodeRestarted,
-    /// The first fault started under another leader than the scenario requires.
+    /// A fault started under another leader than the scenario requires, or than in the recording.
     RequiredLeader,
-    /// The first fault started before the nodes had formed a cluster.
-    ClusterReady,
+    /// The run lacks the evidence for this property.
+    Evidence(CheckName),
 }
 
 impl UnmetRequirement {
+    /// Returns the property that was not checked as a result. `model` is the property of the clients' history.
+    pub(crate) fn property(self, model: CheckName) -> CheckName {
+        match self {
+            UnmetRequirement::CheckerBudget | UnmetRequirement::Acknowledgements => model,
+            UnmetRequirement::Evidence(check) => check,
+            UnmetRequirement::Determinism => CheckName::Determinism,
+            _ => CheckName::FaultCoverage,
+        }
+    }
+
     /// Returns `true` if a run can miss this requirement by chance, so that another seed may meet it.
     pub fn depends_on_seed(self) -> bool {
         matches!(

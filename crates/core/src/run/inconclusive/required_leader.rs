@@ -4,8 +4,9 @@
 use super::{CheckInput, InconclusiveReason, UnmetRequirement};
 use crate::check::{format_seconds, leader_tenures};
 use crate::fault::effect::TargetResolver;
+use crate::fault::schedule::Fault;
 use crate::run::fault_spans::fault_spans;
-use crate::trace::HostSet;
+use crate::trace::{HostSet, Trace};
 
 /// Returns a reason if the scenario requires a leader and the run had another one, or none.
 pub(super) fn check(input: &CheckInput<'_>) -> Option<InconclusiveReason> {
@@ -22,6 +23,37 @@ pub(super) fn check(input: &CheckInput<'_>) -> Option<InconclusiveReason> {
         );
         InconclusiveReason::new(UnmetRequirement::RequiredLeader, message)
     })
+}
+
+/// Returns a reason if a run replays a violation, and a fault started under another leader than in the recording.
+pub(super) fn check_replay(input: &CheckInput<'_>) -> Option<InconclusiveReason> {
+    let (explicit, faults) = (input.scenario.explicit.as_ref()?, input.plan.faults());
+    // The leaders say nothing about another system, or about a schedule that has been edited or shrunk.
+    if explicit.system != input.target.name || explicit.leaders.len() != faults.len() {
+        return None;
+    }
+    let leaders = reported_leaders(faults, &input.output.trace, u64::MAX);
+    let mut rows = faults.iter().zip(explicit.leaders.iter().zip(&leaders));
+    let (fault, (recorded, actual)) =
+        rows.find(|(_, (recorded, actual))| !recorded.is_empty() && recorded != actual)?;
+    let actual = if actual.is_empty() { "no node" } else { actual };
+    let message = format!(
+        "the replay did not reach the recorded situation: {actual} instead of {recorded} was the leader at the start \
+         of {fault}; run more seeds to test a fix"
+    );
+    Some(InconclusiveReason::new(UnmetRequirement::RequiredLeader, message))
+}
+
+/// Returns, for each fault, the name of the newest leader at its start. The name is empty if no node reported that it
+/// was leader, if the fault targets a role, or if it starts after `until_ns`.
+pub(crate) fn reported_leaders(faults: &[Fault], trace: &Trace, until_ns: u64) -> Vec<String> {
+    let tenures = leader_tenures::tenures(trace);
+    let leader = |fault: &Fault| {
+        let at_ns = Some(fault.at_ms * 1_000_000).filter(|at_ns| *at_ns <= until_ns && fault.kind.role().is_none())?;
+        let current = tenures.iter().filter(|tenure| (tenure.from_ns..=tenure.until_ns).contains(&at_ns));
+        Some(current.max_by_key(|tenure| tenure.from_ns)?.node.to_string())
+    };
+    faults.iter().map(|fault| leader(fault).unwrap_or_default()).collect()
 }
 
 /// Returns the leaders at `at_ns`. If the system reports no roles, that is the last node to acknowledge a write.

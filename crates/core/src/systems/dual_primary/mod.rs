@@ -29,8 +29,8 @@ mod replication;
 mod shard_layout;
 
 use super::{
-    Cluster, Deployment, ExecutorRequirement, Observability, ProcessFuture, PromisedConsistency, SystemCapabilities,
-    SystemProperties,
+    Cluster, Deployment, ExecutorRequirement, Observability, ProcessFuture, PromisedAvailability, PromisedConsistency,
+    SystemCapabilities, SystemProperties,
 };
 use crate::host::{Host, lock};
 use crate::kv::{Key, Value};
@@ -62,7 +62,10 @@ impl Cluster for DualPrimaryCluster {
     fn properties(&self) -> SystemProperties {
         SystemProperties {
             consistency: PromisedConsistency::Linearizable,
-            is_available_with_majority: false,
+            availability: PromisedAvailability::AfterFaults,
+            needs_warm_up: false,
+            exposes_state: true,
+            reads_consume: false,
             has_unique_terms: false,
             must_fail_over: true,
             deduplicates_requests: true,

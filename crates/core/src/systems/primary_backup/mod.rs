@@ -39,8 +39,8 @@ mod takeover;
 
 use super::storage::node_states::NodeStates;
 use super::{
-    Cluster, Deployment, ExecutorRequirement, Observability, ProcessFuture, PromisedConsistency, SystemCapabilities,
-    SystemProperties,
+    Cluster, Deployment, ExecutorRequirement, Observability, ProcessFuture, PromisedAvailability, PromisedConsistency,
+    SystemCapabilities, SystemProperties,
 };
 use crate::host::Host;
 use crate::kv::{Key, Value};
@@ -106,7 +106,13 @@ impl Cluster for PrimaryBackupCluster {
     fn properties(&self) -> SystemProperties {
         SystemProperties {
             consistency: PromisedConsistency::Linearizable,
-            is_available_with_majority: self.config.policy == ReplicationPolicy::Lease,
+            availability: match self.config.policy {
+                ReplicationPolicy::Lease => PromisedAvailability::WithMajority,
+                ReplicationPolicy::Asynchronous | ReplicationPolicy::Synchronous => PromisedAvailability::AfterFaults,
+            },
+            needs_warm_up: false,
+            exposes_state: true,
+            reads_consume: false,
             has_unique_terms: false,
             must_fail_over: true,
             deduplicates_requests: true,

@@ -26,8 +26,8 @@ mod replica;
 
 use super::storage::node_states::NodeStates;
 use super::{
-    Cluster, Deployment, ExecutorRequirement, Observability, ProcessFuture, PromisedConsistency, SystemCapabilities,
-    SystemProperties,
+    Cluster, Deployment, ExecutorRequirement, Observability, ProcessFuture, PromisedAvailability, PromisedConsistency,
+    SystemCapabilities, SystemProperties,
 };
 use crate::host::Host;
 use crate::kv::{Key, Value};
@@ -83,7 +83,10 @@ impl Cluster for QuorumCluster {
     fn properties(&self) -> SystemProperties {
         SystemProperties {
             consistency: PromisedConsistency::Linearizable,
-            is_available_with_majority: true,
+            availability: PromisedAvailability::WithMajority,
+            needs_warm_up: false,
+            exposes_state: true,
+            reads_consume: false,
             has_unique_terms: false,
             must_fail_over: true,
             deduplicates_requests: true,

@@ -50,8 +50,8 @@ use super::client_protocol;
 use super::storage::node_supervisor;
 use super::storage::state_types::{LOGS_KEPT_AFTER_SNAPSHOT, LOGS_PER_SNAPSHOT, SNAPSHOT_LAG_THRESHOLD};
 use super::{
-    Cluster, Deployment, ExecutorRequirement, Observability, ProcessFuture, PromisedConsistency, ReconfigureFuture,
-    ReconfigureRequest, SystemCapabilities, SystemProperties,
+    Cluster, Deployment, ExecutorRequirement, Observability, ProcessFuture, PromisedAvailability, PromisedConsistency,
+    ReconfigureFuture, ReconfigureRequest, SystemCapabilities, SystemProperties,
 };
 use crate::host::{Host, lock};
 use crate::kv::{Key, Value};
@@ -116,7 +116,10 @@ impl Cluster for RaftCluster {
     fn properties(&self) -> SystemProperties {
         SystemProperties {
             consistency: PromisedConsistency::Linearizable,
-            is_available_with_majority: true,
+            availability: PromisedAvailability::WithMajority,
+            needs_warm_up: false,
+            exposes_state: true,
+            reads_consume: false,
             has_unique_terms: false,
             must_fail_over: true,
             deduplicates_requests: true,

@@ -44,8 +44,8 @@ use schism::systems::client_protocol;
 use schism::systems::storage::node_supervisor;
 use schism::systems::storage::state_types::{LOGS_KEPT_AFTER_SNAPSHOT, LOGS_PER_SNAPSHOT, SNAPSHOT_LAG_THRESHOLD};
 use schism::systems::{
-    Cluster, Deployment, ExecutorRequirement, Observability, ProcessFuture, PromisedConsistency, ReconfigureFuture,
-    ReconfigureRequest, SystemCapabilities, SystemProperties,
+    Cluster, Deployment, ExecutorRequirement, Observability, ProcessFuture, PromisedAvailability, PromisedConsistency,
+    ReconfigureFuture, ReconfigureRequest, SystemCapabilities, SystemProperties,
 };
 use schism::trace::HostId;
 use std::collections::BTreeMap;
@@ -117,7 +117,10 @@ impl Cluster for Raft010Cluster {
     fn properties(&self) -> SystemProperties {
         SystemProperties {
             consistency: PromisedConsistency::Linearizable,
-            is_available_with_majority: true,
+            availability: PromisedAvailability::WithMajority,
+            needs_warm_up: false,
+            exposes_state: true,
+            reads_consume: false,
             has_unique_terms: false,
             must_fail_over: true,
             deduplicates_requests: true,

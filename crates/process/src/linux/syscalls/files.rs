@@ -9,7 +9,7 @@ use crate::pipe::pipe;
 use nix::errno::Errno;
 use nix::libc;
 use schism_trace::EventKind;
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use syscalls::Sysno;
 
 /// The entries of a process's directory in `/proc` that do not depend on the load of the machine.
@@ -17,13 +17,24 @@ const STABLE_PROC_ENTRIES: [&str; 9] =
     ["maps", "exe", "fd", "cmdline", "comm", "environ", "uid_map", "gid_map", "setgroups"];
 /// The interval between attempts to lock a file, in nanoseconds.
 const LOCK_RETRY_NS: u64 = 10_000_000;
+/// The device numbers of `/dev/random` and `/dev/urandom`.
+const RANDOM_DEVICES: [u64; 2] = [libc::makedev(1, 8), libc::makedev(1, 9)];
+
+/// Returns the entry in a thread's directory in `/proc` that leads to `path`, which may be relative to `dir_fd`.
+fn proc_entry(dir_fd: i32, path: &str) -> String {
+    match dir_fd {
+        _ if path.starts_with('/') => format!("root{path}"),
+        libc::AT_FDCWD => format!("cwd/{path}"),
+        fd => format!("fd/{fd}/{path}"),
+    }
+}
 
 impl Thread {
     pub(super) fn open(&self, syscall: Sysno, args @ [a, b, c, ..]: [u64; 6]) -> SyscallResult {
-        let (path, flags) = match syscall {
-            Sysno::open => (a, b as i32),
-            Sysno::openat => (b, c as i32),
-            _ => (a, libc::O_WRONLY),
+        let (dir_fd, path, flags) = match syscall {
+            Sysno::open => (libc::AT_FDCWD, a, b as i32),
+            Sysno::openat => (a as i32, b, c as i32),
+            _ => (libc::AT_FDCWD, a, libc::O_WRONLY),
         };
         let path = self.tracee.read_path(path)?;
         if let Some(contents) = hardware::proc_file(&path) {
@@ -44,7 +55,13 @@ impl Thread {
             let command = if flags & libc::O_CLOEXEC != 0 { libc::F_DUPFD_CLOEXEC } else { libc::F_DUPFD };
             return self.duplicate(Sysno::fcntl, [fd, command as u64, 0, 0, 0, 0]);
         }
-        let is_random = matches!(path.as_str(), "/dev/random" | "/dev/urandom");
+        let target = self.tracee.proc_path(&proc_entry(dir_fd, &path)).metadata().ok();
+        // Programs cannot create named pipes, so this one belongs to the machine. A read-only mount does not protect it.
+        if target.as_ref().is_some_and(|target| target.file_type().is_fifo()) {
+            return Err(Errno::EACCES.into());
+        }
+        let is_random =
+            target.is_some_and(|target| target.file_type().is_char_device() && RANDOM_DEVICES.contains(&target.rdev()));
         if !is_random && flags & libc::O_ACCMODE == libc::O_RDONLY {
             return Ok(Outcome::Passthrough);
         }
@@ -79,12 +96,7 @@ impl Thread {
     /// for the current one.
     pub(super) fn set_times(&self, dir_fd: u64, path: u64) -> SyscallResult {
         let path = if path == 0 { String::new() } else { self.tracee.read_path(path)? };
-        let entry = match dir_fd as i32 {
-            _ if path.starts_with('/') => format!("root{path}"),
-            libc::AT_FDCWD => format!("cwd/{path}"),
-            fd => format!("fd/{fd}/{path}"),
-        };
-        if let Some(file) = self.memory_file(entry.trim_end_matches('/')) {
+        if let Some(file) = self.memory_file(proc_entry(dir_fd as i32, &path).trim_end_matches('/')) {
             self.machine.file_times.set_modified(file.ino(), self.machine.clock.read(libc::CLOCK_REALTIME as u64));
         }
         Ok(Outcome::Passthrough)

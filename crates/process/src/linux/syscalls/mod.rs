@@ -19,6 +19,7 @@ use crate::error::abort_run;
 use crate::{ProcessError, output};
 use nix::errno::Errno;
 use nix::libc::{self, user_regs_struct};
+use schism_sim::executor::process_table::RefusedCall;
 use std::rc::Rc;
 use syscalls::Sysno;
 
@@ -139,6 +140,14 @@ impl Thread {
         output::log(&self.machine.host, format_args!("{program}[{thread}] {name}({a:#x}, {b:#x}, {c:#x}) = {result}"));
     }
 
+    /// Fails a call that the simulator does not implement, and records this for the report.
+    fn refuse(&self, syscall: Sysno, errno: Errno, has_fallback: bool) -> SyscallResult {
+        let host = &self.machine.host;
+        let call = RefusedCall { host: host.id(), t_ns: host.scenario_ns(), name: syscall.name(), has_fallback };
+        host.sim_state().with_limits(|limits| limits.add_refused_call(call));
+        Err(errno.into())
+    }
+
     async fn dispatch(&mut self, syscall: Sysno, args @ [a, b, c, d, ..]: [u64; 6]) -> SyscallResult {
         use Sysno::*;
         match syscall {
@@ -198,13 +207,12 @@ impl Thread {
                 SUCCESS
             }
 
-            // Programs must expect these errors from older kernels, and use other calls instead.
-            clone3 | rseq | statx | openat2 | fchmodat2 | preadv2 | pwritev2 | copy_file_range | io_uring_setup
-            | io_setup | pidfd_open | pkey_alloc | timer_create | inotify_init | inotify_init1 | get_mempolicy
-            | set_mempolicy | mbind | sched_getattr | sched_setattr | perf_event_open | mincore => {
-                Err(Errno::ENOSYS.into())
-            }
-            sendfile | splice => Err(Errno::EINVAL.into()),
+            // Older kernels lack these calls, so libraries use others instead.
+            clone3 | rseq | statx | openat2 | fchmodat2 | preadv2 | pwritev2 | pkey_alloc | get_mempolicy
+            | set_mempolicy | mbind => self.refuse(syscall, Errno::ENOSYS, true),
+            copy_file_range | io_uring_setup | io_setup | pidfd_open | timer_create | inotify_init | inotify_init1
+            | sched_getattr | sched_setattr | perf_event_open | mincore => self.refuse(syscall, Errno::ENOSYS, false),
+            sendfile | splice => self.refuse(syscall, Errno::EINVAL, false),
             _ => Err(unsupported(format!("the system call `{}`", syscall.name()))),
         }
     }

@@ -12,6 +12,7 @@ pub use process::AdapterPipes;
 use super::lock_workload::{LockRequest, LockResponse, LockSession};
 use super::{
     ClientFailure, ClientHosts, LocalBoxFuture, NodeStatus, StoreClient, StoreError, StoreInvocation, StoreResponse,
+    invalid_value,
 };
 use crate::spec::{AdapterConfig, DataModel};
 use process::{AdapterProcess, AdapterResponse, CompletionStatus};
@@ -60,11 +61,11 @@ struct Acknowledgement {
     term: u64,
 }
 
-/// The value of a response to `status`.
-#[derive(Deserialize)]
+/// The value of a response to `status`. An adapter may omit any field, or the whole value.
+#[derive(Default, Deserialize)]
 struct StatusResponse {
-    leader: bool,
-    ready: bool,
+    leader: Option<bool>,
+    ready: Option<bool>,
     #[serde(default)]
     term: u64,
 }
@@ -126,6 +127,19 @@ impl AdapterClient {
             CompletionStatus::Fail => Err(StoreError::Refused),
             CompletionStatus::Info => Err(StoreError::Indeterminate),
             CompletionStatus::Ok => {
+                let returns_value = match (self.config.model, invocation.op) {
+                    (DataModel::Queue, op) => op.written_value().is_none(),
+                    (DataModel::Kv, op) => matches!(op, Op::Get { .. } | Op::Cas { .. }),
+                };
+                if let Some(value) =
+                    completion.fields.get("value").filter(|value| returns_value && !value.is_null() && !value.is_u64())
+                {
+                    return Err(invalid_value(
+                        invocation.node,
+                        invocation.op,
+                        value.to_string().replace('"', "").as_bytes(),
+                    ));
+                }
                 self.parse_response(process, invocation, &completion).ok_or(StoreError::Indeterminate)
             }
         }
@@ -178,8 +192,11 @@ impl StoreClient for AdapterClient {
         Box::pin(async move {
             let process = &self.process(node);
             let completion = call(process, json!({ "f": "status", "node": host_address(node) })).await?;
-            let StatusResponse { leader, ready, term } = required_field(process, &completion, "value")?;
-            Ok(NodeStatus { role: Some(if leader { Role::Leader } else { Role::Follower }), term, is_ready: ready })
+            let has_value = completion.fields.get("value").is_some_and(|value| !value.is_null());
+            let StatusResponse { leader, ready, term } =
+                if has_value { required_field(process, &completion, "value")? } else { StatusResponse::default() };
+            let role = leader.map(|is_leader| if is_leader { Role::Leader } else { Role::Follower });
+            Ok(NodeStatus { role, term, is_ready: ready.unwrap_or(true) })
         })
     }
 

@@ -22,8 +22,8 @@ use driver::OmniPaxosDriver;
 use schism::host::Host;
 use schism::kv::{Key, Value};
 use schism::systems::{
-    Cluster, Deployment, ExecutorRequirement, Observability, ProcessFuture, PromisedConsistency, SystemCapabilities,
-    SystemProperties,
+    Cluster, Deployment, ExecutorRequirement, Observability, ProcessFuture, PromisedAvailability, PromisedConsistency,
+    SystemCapabilities, SystemProperties,
 };
 use schism::trace::HostId;
 use std::collections::BTreeMap;
@@ -75,7 +75,10 @@ impl Cluster for OmniPaxosCluster {
     fn properties(&self) -> SystemProperties {
         SystemProperties {
             consistency: PromisedConsistency::Linearizable,
-            is_available_with_majority: true,
+            availability: PromisedAvailability::WithMajority,
+            needs_warm_up: false,
+            exposes_state: true,
+            reads_consume: false,
             has_unique_terms: false,
             must_fail_over: true,
             deduplicates_requests: true,

@@ -39,8 +39,8 @@ use schism::kv::{Key, Value};
 use schism::systems::client_protocol;
 use schism::systems::storage::state_types::{LOGS_KEPT_AFTER_SNAPSHOT, LOGS_PER_SNAPSHOT};
 use schism::systems::{
-    Cluster, Deployment, ExecutorRequirement, Observability, ProcessFuture, PromisedConsistency, ReconfigureFuture,
-    ReconfigureRequest, SystemCapabilities, SystemProperties,
+    Cluster, Deployment, ExecutorRequirement, Observability, ProcessFuture, PromisedAvailability, PromisedConsistency,
+    ReconfigureFuture, ReconfigureRequest, SystemCapabilities, SystemProperties,
 };
 use schism::trace::HostId;
 use std::cell::OnceCell;
@@ -167,7 +167,10 @@ impl Cluster for RaftRsCluster {
     fn properties(&self) -> SystemProperties {
         SystemProperties {
             consistency: PromisedConsistency::Linearizable,
-            is_available_with_majority: true,
+            availability: PromisedAvailability::WithMajority,
+            needs_warm_up: false,
+            exposes_state: true,
+            reads_consume: false,
             has_unique_terms: false,
             must_fail_over: true,
             deduplicates_requests: true,

@@ -1,0 +1,156 @@
+//! The requests that a client makes outside its script: the warm-up, and the checks after the last fault.
+//!
+//! After the faults, one client of each site reads every key through each node. Only then does every client check
+//! liveness with a write, which could hide a lost write or a difference between replicas. If the system exposes its
+//! state, the replicas are compared directly, and the reads come last.
+
+use super::client::Client;
+use super::shared_state::IDS_PER_CLIENT;
+use crate::history::Operation;
+use crate::kv::{Key, Op, Response, Value};
+use crate::trace::HostId;
+use std::time::Duration;
+
+/// The delay between two attempts of an unscripted operation.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
+/// The first value of unscripted writes. It is larger than any scripted value.
+const FIRST_VALUE: Value = 1 << 40;
+
+impl Client {
+    /// Waits until every node is ready, a write and a read have succeeded, and each node has been sent a read.
+    pub(super) async fn warm_up(mut self) {
+        let shared = self.shared.clone();
+        while self.nodes.iter().any(|node| shared.cluster.describe_unready(*node).is_some()) {
+            self.host.sleep(RETRY_DELAY).await;
+        }
+        let key = self.probe_key();
+        // The read comes first, because a write with an unknown outcome would weaken the checks of the whole run.
+        while self.probe(Op::Get { key }, None).await.outcome().is_none() {}
+        let mut value = FIRST_VALUE - u64::from(IDS_PER_CLIENT);
+        while self.probe(Op::Put { key, value }, None).await.outcome().is_none() {
+            value += 1;
+        }
+        for preferred in 0..self.nodes.len() {
+            self.preferred = preferred;
+            self.probe(Op::Get { key }, None).await;
+        }
+    }
+
+    /// Makes the requests that follow the script and the faults.
+    pub(super) async fn finish(&mut self) {
+        let shared = self.shared.clone();
+        self.sleep_until(shared.final_reads_from_ns).await;
+        if shared.properties.exposes_state {
+            self.probe_liveness(u64::MAX).await;
+            shared.mark_ready();
+            if !self.final_read_nodes.is_empty() {
+                self.wait_until_all_ready().await;
+                // Recorded runs depend on this timer, which orders the reads after other tasks of the same instant.
+                self.host.sleep(Duration::ZERO).await;
+                for node in self.final_read_nodes.clone() {
+                    self.read_every_key(node, u64::MAX).await;
+                }
+            }
+            return;
+        }
+        shared.recovery.begin(&self.host, &shared.history());
+        for node in self.final_read_nodes.clone() {
+            self.read_replica(node, shared.final_reads_from_ns + shared.recovery_ns).await;
+        }
+        shared.mark_ready();
+        self.wait_until_all_ready().await;
+        shared.record_progress(self.host.scenario_ns());
+        let deadline_ns = self.host.scenario_ns() + shared.recovery_ns;
+        self.probe_liveness(deadline_ns).await;
+        // This read verifies the write. In a lock workload, it releases the lock for the next client.
+        self.read(self.probe_key(), None, deadline_ns).await;
+    }
+
+    async fn wait_until_all_ready(&self) {
+        while !self.shared.all_ready() {
+            self.host.sleep(RETRY_DELAY).await;
+        }
+    }
+
+    /// Returns the key of the client's liveness probes. In a sale, it is an extra key so that no seat is overwritten.
+    fn probe_key(&self) -> Key {
+        Key(if self.shared.sale.is_some() { self.shared.keys } else { self.id % self.shared.keys.max(1) })
+    }
+
+    /// Repeats a get and then a put until each has succeeded, or until `deadline_ns`.
+    async fn probe_liveness(&mut self, deadline_ns: u64) {
+        let key = self.probe_key();
+        self.read(key, None, deadline_ns).await;
+        let mut value = FIRST_VALUE + u64::from(self.id) * u64::from(IDS_PER_CLIENT);
+        loop {
+            value += 1;
+            let write = self.probe(Op::Put { key, value }, None).await;
+            if write.is_acknowledged_write() || self.host.scenario_ns() >= deadline_ns {
+                return;
+            }
+            // Another client holds the lock.
+            if write.outcome().is_some() {
+                self.host.sleep(RETRY_DELAY).await;
+            }
+        }
+    }
+
+    /// Reads every key through `node`, again and again until that node serves requests or `deadline_ns` has passed.
+    async fn read_replica(&mut self, node: HostId, deadline_ns: u64) {
+        let shared = self.shared.clone();
+        loop {
+            let is_last_pass = self.host.scenario_ns() >= deadline_ns;
+            self.read_every_key(node, deadline_ns).await;
+            let problem = shared.recovery.describe_unserving(node, &self.host, &*shared.cluster, &shared.attempts);
+            match problem.filter(|_| shared.all_faults_end) {
+                Some(problem) if is_last_pass => return shared.recovery.record_failure(node, problem),
+                Some(_) => self.host.sleep(RETRY_DELAY).await,
+                None => return,
+            }
+        }
+    }
+
+    /// Reads every key through `node`, and drains it if reads consume values.
+    async fn read_every_key(&mut self, node: HostId, deadline_ns: u64) {
+        let all_nodes = self.nodes.clone();
+        // Eventually consistent replicas can differ, so a retry at another node is no substitute.
+        let replica = self.shared.compares_final_reads.then_some(node);
+        if replica.is_some() {
+            self.nodes = vec![node];
+        }
+        'keys: for key in (0..self.shared.keys).map(Key) {
+            self.preferred = self.nodes.iter().position(|known| *known == node).unwrap_or(0);
+            // A queue that returns more items than were ever written is broken, and may never become empty.
+            let max_items = if self.shared.properties.reads_consume { self.shared.max_writes } else { 0 };
+            for _ in 0..=max_items {
+                let Some(response) = self.read(key, replica, deadline_ns).await else { break 'keys };
+                self.shared.record_progress(self.host.scenario_ns());
+                if !matches!(response, Response::Value(Some(_))) {
+                    break;
+                }
+            }
+        }
+        self.nodes = all_nodes;
+    }
+
+    /// Repeats a get until it is acknowledged, or until `deadline_ns`.
+    async fn read(&mut self, key: Key, replica: Option<HostId>, deadline_ns: u64) -> Option<Response> {
+        loop {
+            let response = self.probe(Op::Get { key }, replica).await.outcome();
+            if response.is_some() || self.host.scenario_ns() >= deadline_ns {
+                return response;
+            }
+        }
+    }
+
+    /// Performs an unscripted operation once. `replica` is the node whose converged state it reads, if any.
+    async fn probe(&mut self, op: Op, replica: Option<HostId>) -> Operation {
+        let id = self.shared.allocate_id(self.id);
+        replica.into_iter().for_each(|node| self.shared.cluster.record_final_read(id, node));
+        let operation = self.perform(id, self.host.scenario_ns(), op).await;
+        if operation.outcome().is_none() {
+            self.host.sleep(RETRY_DELAY).await;
+        }
+        operation
+    }
+}

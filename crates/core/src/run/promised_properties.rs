@@ -1,0 +1,173 @@
+//! Lists the properties that a system promises, and counts the evidence that a run has for each.
+//!
+//! The evidence is counted independently of the checks. A promised property without any is not checked.
+
+use super::fault_spans::fault_spans;
+use super::inconclusive::{CheckInput, InconclusiveReason, UnmetRequirement};
+use super::property_table::{PropertyStatus, PropertyTable};
+use crate::check::CheckName::{self, *};
+use crate::history::Operation;
+use crate::systems::{Observability, PromisedAvailability, PromisedConsistency};
+use crate::trace::{EventKind, HostSet, Role};
+
+/// How much of a run the checks of recovery have covered.
+pub(super) struct RecoveryEvidence {
+    /// The number of clients that were served after the faults, or the reason why they did not have to be.
+    pub served_clients: Result<usize, &'static str>,
+    /// The number of connected majorities that lasted long enough to be checked.
+    pub majorities: usize,
+    /// Whether the run had an idle period in which the members had to catch up.
+    pub has_idle_period: bool,
+    /// Whether the history is linearizable, so that the final reads of all nodes agree.
+    pub is_linearizable: bool,
+}
+
+struct TableBuilder<'a> {
+    input: &'a CheckInput<'a>,
+    table: PropertyTable,
+    reasons: Vec<InconclusiveReason>,
+}
+
+/// Returns the table as it is if no check fails, and a reason for each promised property that lacks evidence.
+pub(super) fn list(input: &CheckInput<'_>, recovery: &RecoveryEvidence) -> (PropertyTable, Vec<InconclusiveReason>) {
+    let mut builder = TableBuilder { input, table: PropertyTable::default(), reasons: Vec::new() };
+    builder.add_history_properties();
+    builder.add_protocol_properties();
+    builder.add_recovery_properties(recovery);
+    builder.require(&[Panic], builder.count_events(|kind| *kind == EventKind::Start), "node start");
+    builder.add_if_observed(&[FaultCoverage], fault_spans(&input.output.trace).len(), "fault");
+    (builder.table, builder.reasons)
+}
+
+impl TableBuilder<'_> {
+    fn count_events(&self, predicate: fn(&EventKind) -> bool) -> usize {
+        self.input.output.trace.events.iter().filter(|event| predicate(&event.kind)).count()
+    }
+
+    fn set(&mut self, checks: &[CheckName], status: &PropertyStatus) {
+        self.table.0.extend(checks.iter().map(|check| (*check, status.clone())));
+    }
+
+    fn not_applicable(&mut self, checks: &[CheckName], reason: &str) {
+        self.set(checks, &PropertyStatus::NotApplicable { reason: reason.to_owned() });
+    }
+
+    fn not_observable(&mut self, check: CheckName, reason: &str) {
+        self.set(&[check], &PropertyStatus::NotObservable { reason: reason.to_owned() });
+    }
+
+    /// Adds properties that a system promises by recording their evidence.
+    fn add_if_observed(&mut self, checks: &[CheckName], count: usize, unit: &str) {
+        if count > 0 {
+            self.set(checks, &PropertyStatus::Held { count: count as u64, unit: unit.to_owned() });
+        }
+    }
+
+    /// Adds properties for which a run must have evidence.
+    fn require(&mut self, checks: &[CheckName], count: usize, unit: &str) {
+        self.add_if_observed(checks, count, unit);
+        match (count, self.input.clients.is_scripted) {
+            (0, true) => self.not_applicable(checks, &format!("the test has no {unit}")),
+            (0, false) => self.reasons.extend(checks.iter().map(|check| {
+                let message = format!("{} was not checked, because the run has no {unit}", check.name());
+                InconclusiveReason::new(UnmetRequirement::Evidence(*check), message)
+            })),
+            _ => {}
+        }
+    }
+
+    fn add_history_properties(&mut self) {
+        let CheckInput { target, history, plan, .. } = *self.input;
+        let responses = history.operations.iter().filter(|operation| operation.outcome().is_some()).count();
+        self.require(&[ValidResponse], responses, "response");
+        if self.input.model_property() == LeaseExclusivity {
+            let holder = |kind: EventKind| if let EventKind::Lock { client, .. } = kind { Some(client) } else { None };
+            let holders: Vec<u32> =
+                self.input.output.trace.events.iter().filter_map(|event| holder(event.kind)).collect();
+            let handovers = holders.windows(2).filter(|pair| pair[0] != pair[1]).count();
+            return self.require(&[LeaseExclusivity], handovers, "lock handover");
+        }
+        self.require(&[self.input.model_property()], responses, "response");
+        if target.checker.is_none() {
+            let writes = history.operations.iter().filter(|operation| operation.is_acknowledged_write()).count();
+            self.require(&[LostWrite, SplitBrain], writes, "acknowledged write");
+            if plan.spec.topology.node_count == 1 {
+                self.not_applicable(&[SplitBrain], "there is only one node");
+            }
+        }
+    }
+
+    fn add_protocol_properties(&mut self) {
+        let CheckInput { scenario, history, properties, .. } = *self.input;
+        let appended = self.count_events(|kind| matches!(kind, EventKind::Append { .. }));
+        let applied = self.count_events(|kind| matches!(kind, EventKind::ApplyEntry { .. }));
+        let log_checks = [LogMatching, LeaderCompleteness, CommitQuorum, LogDurability, CommittedImmutable, Monotonic];
+        if appended == 0 && applied > 0 {
+            // The entries of Paxos, for example, do not belong to a leader.
+            self.not_applicable(&[ElectionSafety, StorageContract], "the log is not a Raft log");
+            self.not_applicable(&log_checks, "the log is not a Raft log");
+            self.add_if_observed(&[CommittedImmutable, Monotonic], applied, "log application");
+        } else if appended > 0 || properties.has_unique_terms {
+            let elections =
+                self.count_events(|kind| matches!(kind, EventKind::Role { role: Role::Leader, term: 1.., .. }));
+            self.not_observable(ElectionSafety, "no leader reports its term");
+            self.add_if_observed(&[ElectionSafety], elections, "election");
+        } else if !properties.exposes_state && properties.capabilities.leader {
+            self.not_observable(ElectionSafety, "the nodes do not report the terms of their elections");
+        }
+        self.add_if_observed(&log_checks, appended, "log append");
+        self.add_if_observed(
+            &[if self.input.uses_node_protocol() { ReportedState } else { StorageContract }],
+            appended,
+            "log append",
+        );
+        if !self.input.uses_node_protocol() {
+            self.add_if_observed(&[StateMachineSafety, ExactlyOnce], applied, "log application");
+        }
+        let states =
+            self.count_events(|kind| matches!(kind, EventKind::State { .. } | EventKind::SnapshotBuilt { .. }));
+        self.add_if_observed(&[SnapshotAgreement], states, "recorded state");
+        if properties.observability == Observability::AppliedLog {
+            let is_read = |operation: &&Operation| !operation.op.is_write() && operation.outcome().is_some();
+            self.add_if_observed(&[ReadIndex], history.operations.iter().filter(is_read).count(), "read");
+        } else if scenario.workload.reads_at_leaders {
+            self.not_observable(ReadIndex, "`reads_at_leaders` needs nodes that record the entries that they apply");
+        }
+        let leases = self.count_events(|kind| matches!(kind, EventKind::Lease { .. } | EventKind::Leased { .. }));
+        self.add_if_observed(&[LeaseExclusivity], leases, "lease renewal");
+        let versions = self.count_events(|kind| matches!(kind, EventKind::Version { returned: true, .. }));
+        self.add_if_observed(&[VersionQuorum], versions, "returned version");
+    }
+
+    fn add_recovery_properties(&mut self, recovery: &RecoveryEvidence) {
+        let CheckInput { plan, history, properties, .. } = *self.input;
+        if properties.availability == PromisedAvailability::WithMajority {
+            self.not_applicable(&[ConnectedMajority], "no majority stayed connected for long enough during faults");
+            self.add_if_observed(&[ConnectedMajority], recovery.majorities, "period");
+        }
+        if recovery.has_idle_period && !self.input.uses_node_protocol() {
+            let commits = self.count_events(|kind| matches!(kind, EventKind::Commit { .. }));
+            self.add_if_observed(&[CatchUp], commits, "commit");
+        }
+        match recovery.served_clients {
+            Ok(clients) => self.require(&[Liveness], clients, "served client"),
+            Err(reason) => return self.not_applicable(&[Liveness, Convergence], reason),
+        }
+        let final_reads = history.operations.iter().filter(|read| read.start_ns >= plan.spec.quiet_period_start_ns());
+        let responders: HostSet = final_reads.filter_map(|read| Some(read.acknowledger()?.node)).collect();
+        let replicas = self.count_events(|kind| matches!(kind, EventKind::Final { .. })).max(responders.len());
+        if plan.spec.topology.node_count == 1 {
+            self.not_applicable(&[Convergence], "there is only one node");
+        } else if !plan.spec.schedule.all_faults_end() {
+            self.not_applicable(&[Convergence], "a fault never ends");
+        } else if properties.exposes_state || properties.consistency != PromisedConsistency::Linearizable {
+            self.require(&[Convergence], replicas, "replica");
+        } else if replicas < 2 || self.input.model_property() != Linearizability || properties.reads_consume {
+            self.not_observable(Convergence, "the responses do not show the state of more than one replica");
+        } else if recovery.is_linearizable {
+            self.require(&[Convergence], replicas, "replica");
+        } else {
+            self.not_observable(Convergence, "only a linearizable history shows that the replicas agree");
+        }
+    }
+}

@@ -1,0 +1,126 @@
+//! The table of properties from which the verdict of a run, and every report of it, is derived.
+
+use super::inconclusive::InconclusiveReason;
+use crate::check::{Certificate, CheckName, Violation};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// The overall result of checking a run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, strum::IntoStaticStr)]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+pub enum Verdict {
+    /// Every promised property that applies and can be observed has held.
+    Pass,
+    /// A property was violated.
+    Violation,
+    /// No property was violated, but one was not checked.
+    Inconclusive,
+}
+
+impl Verdict {
+    /// Returns the name used in files and JSON.
+    pub fn name(self) -> &'static str {
+        self.into()
+    }
+}
+
+/// What a run shows about one property.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, strum::IntoStaticStr)]
+#[serde(tag = "status", rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+pub enum PropertyStatus {
+    /// The check examined this much evidence, and found no violation.
+    Held {
+        /// The amount of evidence, which is at least 1.
+        count: u64,
+        /// What was counted, as a singular noun.
+        unit: String,
+    },
+    /// The check found a violation.
+    Violated {
+        /// The certificate of the first violation.
+        certificate: Certificate,
+    },
+    /// The run should have checked the property but did not, so it cannot pass.
+    NotChecked {
+        /// The explanation.
+        reason: String,
+    },
+    /// The property cannot be observed for this kind of system.
+    NotObservable {
+        /// The explanation.
+        reason: String,
+    },
+    /// The property requires nothing of this run.
+    NotApplicable {
+        /// The explanation.
+        reason: String,
+    },
+}
+
+impl PropertyStatus {
+    /// Returns the name used in JSON.
+    pub fn name(&self) -> &'static str {
+        self.into()
+    }
+}
+
+/// The status of each property that a system promises.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct PropertyTable(pub BTreeMap<CheckName, PropertyStatus>);
+
+impl PropertyTable {
+    /// Marks the properties that `reasons` concern as not checked, and then those of `violations` as violated.
+    pub(super) fn apply(&mut self, reasons: &[InconclusiveReason], model: CheckName, violations: &[Violation]) {
+        for InconclusiveReason { requirement, message, .. } in reasons.iter().rev() {
+            self.0.insert(requirement.property(model), PropertyStatus::NotChecked { reason: message.clone() });
+        }
+        for Violation { check, certificate } in violations.iter().rev() {
+            self.0.insert(*check, PropertyStatus::Violated { certificate: certificate.clone() });
+        }
+    }
+
+    /// Returns the verdict. A table in which nothing has held is inconclusive.
+    pub fn verdict(&self) -> Verdict {
+        let has = |is_match: fn(&PropertyStatus) -> bool| self.0.values().any(is_match);
+        if has(|status| matches!(status, PropertyStatus::Violated { .. })) {
+            Verdict::Violation
+        } else if has(|status| matches!(status, PropertyStatus::NotChecked { .. }))
+            || !has(|status| matches!(status, PropertyStatus::Held { .. }))
+        {
+            Verdict::Inconclusive
+        } else {
+            Verdict::Pass
+        }
+    }
+
+    /// Returns `Some(true)` if `check` held, `Some(false)` if it was violated, and `None` otherwise.
+    pub fn has_held(&self, check: CheckName) -> Option<bool> {
+        match self.0.get(&check)? {
+            PropertyStatus::Held { .. } => Some(true),
+            PropertyStatus::Violated { .. } => Some(false),
+            _ => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::run::UnmetRequirement;
+
+    #[test]
+    fn violation_overrides_a_reason_and_a_reason_overrides_evidence() {
+        let (model, mut table) = (CheckName::Linearizability, PropertyTable::default());
+        assert_eq!(table.verdict(), Verdict::Inconclusive);
+        table.0.insert(model, PropertyStatus::Held { count: 3, unit: "operation".into() });
+        assert_eq!((table.verdict(), table.has_held(model)), (Verdict::Pass, Some(true)));
+        let reasons = [InconclusiveReason::new(UnmetRequirement::Acknowledgements, "too few".into())];
+        table.apply(&reasons, model, &[]);
+        assert_eq!((table.verdict(), table.has_held(model)), (Verdict::Inconclusive, None));
+        table.apply(&reasons, model, &[Violation { check: model, certificate: Certificate::default() }]);
+        assert_eq!((table.verdict(), table.has_held(model)), (Verdict::Violation, Some(false)));
+    }
+}
