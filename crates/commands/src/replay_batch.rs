@@ -87,7 +87,7 @@ fn replay_file(
     let explicit = recorded_run(&scenario, "the file")?;
     let system = system.map_or_else(|| recorded_system(&explicit.system), Ok)?;
     // `--update` would otherwise replace the recording with one of another system.
-    if system.name() != explicit.system && !is_system_file(&explicit.system) {
+    if system.name() != explicit.system && !(is_system_file(&explicit.system) && is_system_file(system.name())) {
         return Err(CliError::input(format!("the recording is of {}, not of {system}", explicit.system)));
     }
     let replayed = run(&scenario, system, explicit.seed, options)?;

@@ -162,6 +162,20 @@ pub struct TomlDocument<'a> {
 }
 
 impl TomlDocument<'_> {
+    /// Validates the entry `name` of the `expect` table in `root`, for a file that is not a scenario.
+    ///
+    /// # Errors
+    /// Returns an error that points to the first value that is out of range.
+    pub fn check_expectation(
+        &self,
+        root: &DeTable,
+        name: &str,
+        expectation: &crate::SystemExpectation,
+    ) -> Result<(), ScenarioError> {
+        crate::validation::validate_expectation(name, expectation, None)
+            .map_err(|error| self.convert_validation_error(root, error))
+    }
+
     /// Creates an error that points to the byte range `span`.
     pub fn error(&self, span: Range<usize>, problem: impl Into<String>, help: impl Into<String>) -> ScenarioError {
         ScenarioError::with_span(self.file, self.text, span, problem.into(), Some(help.into()))

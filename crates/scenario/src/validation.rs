@@ -143,7 +143,7 @@ pub(super) fn validate(scenario: &Scenario, systems: Option<&[&str]>) -> Validat
     }
     for (system, expectation) in &scenario.expect {
         validate_system_name(system, systems, || path!["expect", system.clone()])?;
-        validate_expectation(system, expectation, &scenario.sites)?;
+        validate_expectation(system, expectation, Some(&scenario.sites))?;
     }
     match &scenario.explicit {
         Some(recorded) => {
@@ -468,7 +468,12 @@ fn validate_nemesis(nemesis: &Nemesis, topology: &Topology, duration_ms: u64) ->
     Ok(())
 }
 
-fn validate_expectation(system: &str, expectation: &SystemExpectation, sites: &[SiteConfig]) -> ValidationResult {
+/// Validates the entry `system` of an `expect` table. Site names are checked only if `sites` is given.
+pub(crate) fn validate_expectation(
+    system: &str,
+    expectation: &SystemExpectation,
+    sites: Option<&[SiteConfig]>,
+) -> ValidationResult {
     if let Some(tolerance) = &expectation.tolerate {
         let field_path = |field: &'static str| path!["expect", system.to_string(), "tolerate", field];
         let percentages = [
@@ -482,8 +487,8 @@ fn validate_expectation(system: &str, expectation: &SystemExpectation, sites: &[
     for (index, bound) in expectation.availability.iter().enumerate() {
         let field_path = |field: &'static str| path!["expect", system.to_string(), "availability", index, field];
         let client_sites: Vec<&str> =
-            sites.iter().filter(|site| site.clients > 0).map(|site| site.name.as_str()).collect();
-        if !client_sites.contains(&bound.site.as_str()) {
+            sites.into_iter().flatten().filter(|site| site.clients > 0).map(|site| site.name.as_str()).collect();
+        if sites.is_some() && !client_sites.contains(&bound.site.as_str()) {
             let problem = format!("site `{}` does not exist or has no clients", bound.site);
             return invalid(field_path("site"), problem, allowed_names_help(&bound.site, client_sites));
         }

@@ -139,6 +139,8 @@ impl SystemSpec {
             path,
         };
         parser.validate(&spec)?;
+        let table = root.get_ref().as_table().expect("the root is a table");
+        spec.expect.iter().try_for_each(|(name, expectation)| document.check_expectation(table, name, expectation))?;
         Ok(spec)
     }
 }

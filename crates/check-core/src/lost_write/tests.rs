@@ -140,6 +140,23 @@ fn cas_from_absence_proves_earlier_write_lost() {
 }
 
 #[test]
+fn read_at_a_node_that_accepts_no_writes_may_be_stale() {
+    let at =
+        |node: u16, outcome| OperationStatus::Ok { outcome, by: Some(Acknowledger { node: HostId(node), term: 1 }) };
+    let may_be_stale = |reader: u16, next_writer: u16| {
+        let operations = vec![
+            operation(0, put(17).0, (0, 1), put(17).1),
+            operation(1, put(21).0, (2, 3), put(21).1),
+            operation(2, get(None).0, (4, 5), at(reader, Response::Value(Some(17)))),
+            operation(3, put(30).0, (6, 7), at(next_writer, Response::Done)),
+        ];
+        let history = History { operations };
+        may_be_stale_read(&check(&history)[0], &history)
+    };
+    assert_eq!([may_be_stale(2, 1), may_be_stale(1, 1), may_be_stale(2, 2)], [true, false, false]);
+}
+
+#[test]
 fn certificate_names_clients_times_and_nodes() {
     let history = History {
         operations: vec![
@@ -153,7 +170,7 @@ fn certificate_names_clients_times_and_nodes() {
     assert_eq!((certificate.terms.len(), certificate.at_ns), (2, Some(9_900_000_000)));
     assert_eq!(
         certificate.explanation,
-        "client 1's put k7=21, acknowledged by n1 at 4.210 s, was lost: client 2 read 17 at n1 at 9.800 s although nothing overwrote it"
+        "client 1's put k7=21, acknowledged by n1 at 4.210 s, was lost: client 2 read 17 at n1 at 9.900 s although nothing overwrote it"
     );
 }
 

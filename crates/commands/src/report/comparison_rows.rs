@@ -257,7 +257,7 @@ mod tests {
     #[test]
     fn only_a_store_is_called_linearizable() {
         let mut run = test_fixtures::passing_run();
-        run.requests.insert(0, "broadcast 1".into());
+        run.outcome.properties.0.remove(&CheckName::Linearizability);
         let lines = render_table(&[run, test_fixtures::passing_run()], false, TerminalStyle::PLAIN);
         assert_eq!(lines[2], "linearizable                not applicable            yes");
     }

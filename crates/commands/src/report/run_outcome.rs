@@ -3,6 +3,7 @@
 use super::comparison_rows::{describe_occurrence, describe_two_writers};
 use super::report_trait::{Report, TextBuilder, simulator_suffix};
 use schism_core::check::CheckName;
+use schism_core::history::text_escaping::escape_control_chars;
 use schism_core::report::availability::{
     self, describe_period, describe_site, format_served, format_short_seconds, main_period,
 };
@@ -37,9 +38,12 @@ impl Report for RunReport<'_> {
         let RunOutcome { scenario, system, seed, sim, .. } = outcome;
         let title = format!("{scenario} under {system}, seed {seed}{}: ", simulator_suffix(*sim));
         text.prefixed_paragraph(highlight, &title, outcome.verdict.name(), 2);
-        format_certificates(outcome, MAX_CERTIFICATES_SHOWN, usize::MAX)
-            .iter()
-            .for_each(|certificate| text.list_item(Highlight::Bad, certificate));
+        for certificate in format_certificates(outcome, MAX_CERTIFICATES_SHOWN, usize::MAX) {
+            // The lines after the first are the output of a program.
+            let mut lines = certificate.lines();
+            text.list_item(Highlight::Bad, lines.next().unwrap_or_default());
+            lines.for_each(|line| text.line(format!("    | {}", escape_control_chars(&line.replace('\t', "    ")))));
+        }
         outcome.inconclusive.iter().for_each(|reason| text.list_item(Highlight::Warn, reason));
         let mut metric = |name: &str, value: String| text.row(VALUE_COLUMN, &format!("  {name}"), value);
         outcome.system_version.iter().for_each(|version| metric("version", version.clone()));
@@ -64,7 +68,11 @@ impl Report for RunReport<'_> {
         metric("leaders", describe_leaders(run));
         metric("messages", format_message_counters(&outcome.counters));
         metric("faults", format_fault_counters(&outcome.counters));
-        outcome.exits.iter().take(MAX_CERTIFICATES_SHOWN).for_each(|exit| metric("exit", exit.clone()));
+        outcome
+            .exits
+            .iter()
+            .take(MAX_CERTIFICATES_SHOWN)
+            .for_each(|exit| metric("exit", exit.split("; its last output").next().unwrap_or_default().into()));
         if outcome.verdict != Verdict::Pass && !outcome.refused_calls.is_empty() {
             let calls = Vec::from_iter(outcome.refused_calls.iter().cloned()).join(", ");
             metric("simulator", format!("refused these system calls, which it does not implement: {calls}"));

@@ -15,7 +15,9 @@ fn dir_with_recordings() -> (TestDir, String) {
     // Simulate the digest of another build.
     let digest = text.split("digest = \"").nth(1).unwrap().split('"').next().unwrap().to_string();
     dir.write("sims/regressions/diverged.toml", &text.replace(&digest, &"0".repeat(32)));
-    dir.write("sims/regressions/changed.toml", &text.replace("for_ms = 2000", "for_ms = 20"));
+    // With one leader too many, the recorded leaders are ignored.
+    let changed = text.replace("for_ms = 2000", "for_ms = 20").replace("leaders = [", "leaders = ['',");
+    dir.write("sims/regressions/changed.toml", &changed);
     dir.write("sims/regressions/half.toml", &text[..text.len() / 2]);
     dir.write("sims/regressions/unreadable.toml", "version = 99\n");
     (dir, saved)
@@ -26,6 +28,14 @@ fn results(output: &CommandOutput) -> Vec<(String, String)> {
     let lines = lines.iter().filter(|line| line["kind"] == "replay");
     let text = |value: &serde_json::Value| value.as_str().unwrap().rsplit('/').next().unwrap().to_string();
     lines.map(|line| (text(&line["file"]), text(&line["result"]))).collect()
+}
+
+#[test]
+fn replay_under_another_leader_does_not_pass() {
+    let (dir, original) = dir_with_recordings();
+    dir.write("shorter.toml", &dir.read(&original).replace("for_ms = 2000", "for_ms = 20"));
+    let output = dir.run("replay shorter.toml");
+    assert!(output.code == 2 && output.out.contains("did not reach the recorded situation"), "{}", output.out);
 }
 
 #[test]

@@ -121,15 +121,19 @@ fn every_failure_prints_a_replay_command() {
 }
 
 #[test]
-fn timeout_is_attributed_to_its_seed() {
+fn slow_seed_that_advances_is_not_a_hang() {
     // Ten simulated hours take more than one second of wall-clock time.
     let dir = TestDir::new();
     let endless = BRIEF.replace("duration_ms = 8000", "duration_ms = 36_000_000");
     dir.write("endless.toml", &endless);
-    for flags in ["", " --processes", " --in-process"] {
-        let output = dir.run(&format!("sweep endless.toml --seeds 1 --seed-timeout 1{flags}"));
-        assert_eq!(output.code, 70, "{}{}", output.out, output.err);
-        assert!(output.out.contains("seed 0: timed out after 1 s\n  schism run endless.toml"), "{}", output.out);
+    for flags in ["", " --in-process"] {
+        let mut command = dir.command(&format!("sweep endless.toml --seeds 1 --seed-timeout 2{flags}"));
+        let mut sweep = command.stdout(Stdio::null()).spawn().unwrap();
+        std::thread::sleep(Duration::from_secs(5));
+        let status = sweep.try_wait().unwrap();
+        sweep.kill().unwrap();
+        sweep.wait().unwrap();
+        assert_eq!(status, None, "{flags}");
     }
 }
 

@@ -35,7 +35,7 @@ use crate::kv::{Key, Value};
 use crate::scenario::ScriptedOp;
 use crate::sim::{SimWorkload, SimulationSpec};
 use crate::systems::{Cluster, ExecutorRequirement, Observability, ProcessFuture};
-use crate::trace::{EventKind, HostId, digest};
+use crate::trace::{Event, EventKind, HostId, digest};
 use client::{Client, OperationSource};
 use serde::{Deserialize, Serialize};
 use shared_state::SharedClientState;
@@ -141,14 +141,19 @@ impl ClusterSimulation {
     /// # Errors
     /// The task returns an explanation if that takes longer than `timeout`.
     pub fn warm_up(&self, host: &Host, timeout: Duration) -> impl Future<Output = Result<(), String>> + use<> {
-        let (shared, is_warmed_up) = (self.shared.clone(), self.is_warmed_up.clone());
+        let (shared, is_warmed_up, sim_state) =
+            (self.shared.clone(), self.is_warmed_up.clone(), host.sim_state().clone());
         let (script, nodes) = (OperationSource::Planned(Default::default()), Vec::from_iter(self.topology.node_ids()));
         let mut client = Client::new(0, host.clone(), shared.clone(), script, nodes.clone(), Vec::new());
         client.request_id.session = WARM_UP_SESSION;
         async move {
             let (result, cluster) = (tokio::time::timeout(timeout, client.warm_up()).await, &shared.cluster);
-            // An invalid response is a violation, which the run must report.
-            if result.is_ok() || cluster.invalid_response().is_some() {
+            // An invalid response or a panic is a violation, which the run must report.
+            let has_panic = |events: &[Event]| events.iter().any(|event| event.kind == EventKind::Panic);
+            if result.is_ok()
+                || cluster.invalid_response().is_some()
+                || sim_state.recorder().with_events_since(0, has_panic)
+            {
                 is_warmed_up.set(true);
                 return Ok(());
             }

@@ -3,10 +3,10 @@
 use super::fault_spans::fault_spans;
 use crate::check::{Certificate, CheckName, Violation, format_seconds};
 use crate::executor::process_table::{NodeExit, NodePanic, RefusedCall};
+use crate::fault::effect::TargetResolver;
 use crate::fault::kinds::FaultKind;
-use crate::fault::schedule::Fault;
 use crate::history::History;
-use crate::sim::SimOutput;
+use crate::sim::{SimOutput, SimulationSpec};
 use crate::trace::{EventKind, HostId};
 use std::collections::BTreeSet;
 
@@ -66,21 +66,25 @@ pub(super) fn check_panics(output: &SimOutput, panics: &[NodePanic]) -> Option<V
 
 /// Returns `true` if the system intended `exit`, or if a disk fault explains it: the process had an injected error, or
 /// the disk has been wiped or has ignored a sync.
-pub(super) fn is_explained(output: &SimOutput, faults: &[Fault], exit: &NodeExit) -> bool {
+pub(super) fn is_explained(output: &SimOutput, spec: &SimulationSpec, exit: &NodeExit) -> bool {
     let start_ns = start_times(output, exit.host).find(|start_ns| *start_ns <= exit.t_ns).unwrap_or(0);
     let mut earlier = output.trace.events.iter().take_while(|event| event.t_ns <= exit.t_ns);
     exit.is_intended
         || follows_disk_error(output, exit.host, start_ns, exit.t_ns)
         || earlier.any(|event| match event.kind {
             EventKind::Wipe => event.host == exit.host,
-            EventKind::FaultStart { fault, .. } => matches!(faults[fault as usize].kind, FaultKind::LostSync(_)),
+            EventKind::FaultStart { fault, resolved } => {
+                let kind = &spec.schedule.faults[fault as usize].kind;
+                let resolver = TargetResolver { topology: &spec.topology, role_holders: resolved.into() };
+                matches!(kind, FaultKind::LostSync(_)) && kind.effect(&resolver).nodes().contains(exit.host)
+            }
             _ => false,
         })
 }
 
 /// Returns a violation for the first exit that nothing explains.
-pub(super) fn check_exits(output: &SimOutput, faults: &[Fault]) -> Option<Violation> {
-    let exits: Vec<&NodeExit> = output.exits.iter().filter(|exit| !is_explained(output, faults, exit)).collect();
+pub(super) fn check_exits(output: &SimOutput, spec: &SimulationSpec) -> Option<Violation> {
+    let exits: Vec<&NodeExit> = output.exits.iter().filter(|exit| !is_explained(output, spec, exit)).collect();
     let NodeExit { host, t_ns, reason, .. } = *exits.first()?;
     let more = if exits.len() > 1 { format!("{} such exits in total; ", exits.len()) } else { String::new() };
     let explanation = format!(
@@ -103,9 +107,9 @@ pub(super) fn count_own_stops(output: &SimOutput, tick_ns: u64) -> u64 {
         .count() as u64
 }
 
-/// Returns the refused system calls that the program may depend on: no process acknowledged a request after it had made
+/// Returns the refused system calls that a node may depend on: no process acknowledged a request after it had made
 /// such a call.
-pub(super) fn suspect_calls(output: &SimOutput, history: &History) -> BTreeSet<&'static str> {
+pub(super) fn suspect_calls(output: &SimOutput, history: &History) -> Vec<RefusedCall> {
     let is_tolerated = |call: &&RefusedCall| {
         let mut crashes =
             output.trace.events.iter().filter(|event| event.host == call.host && event.kind == EventKind::Crash);
@@ -118,16 +122,24 @@ pub(super) fn suspect_calls(output: &SimOutput, history: &History) -> BTreeSet<&
     };
     let calls = &output.limits.refused_calls;
     let tolerated: BTreeSet<&str> = calls.iter().filter(is_tolerated).map(|call| call.name).collect();
-    calls.iter().map(|call| call.name).filter(|name| !tolerated.contains(name)).collect()
+    calls
+        .iter()
+        .filter(|call| call.host.index() <= output.trace.nodes && !tolerated.contains(call.name))
+        .copied()
+        .collect()
 }
 
 /// Returns an error if `suspect_calls` may have caused all `violations`. They cannot excuse a wrong response.
-pub(super) fn check_blame(violations: &[Violation], suspect_calls: &BTreeSet<&str>) -> Result<(), String> {
-    let may_be_caused = |violation: &Violation| violation.check == CheckName::Panic || !violation.check.is_safety();
-    match violations.first().filter(|_| !suspect_calls.is_empty() && violations.iter().all(may_be_caused)) {
+pub(super) fn check_blame(violations: &[Violation], suspect_calls: &[RefusedCall]) -> Result<(), String> {
+    let may_be_caused = |Violation { check, certificate }: &Violation| {
+        let is_concerned = |call: &RefusedCall| certificate.nodes.is_empty() || certificate.nodes.contains(&call.host);
+        (*check == CheckName::Panic || !check.is_safety()) && suspect_calls.iter().any(is_concerned)
+    };
+    let names: BTreeSet<&str> = suspect_calls.iter().map(|call| call.name).collect();
+    match violations.first().filter(|_| violations.iter().all(may_be_caused)) {
         Some(first) => Err(format!(
             "no verdict: the simulator refused system calls that it does not implement ({}), which may be why {}",
-            Vec::from_iter(suspect_calls.iter().copied()).join(", "),
+            Vec::from_iter(names).join(", "),
             first.certificate.explanation
         )),
         None => Ok(()),

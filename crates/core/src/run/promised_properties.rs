@@ -18,8 +18,8 @@ pub(super) struct RecoveryEvidence {
     pub majorities: usize,
     /// Whether the run had an idle period in which the members had to catch up.
     pub has_idle_period: bool,
-    /// Whether the history is linearizable, so that the final reads of all nodes agree.
-    pub is_linearizable: bool,
+    /// Whether the history conforms to its model, so that the final reads of all nodes agree.
+    pub conforms_to_model: bool,
 }
 
 struct TableBuilder<'a> {
@@ -80,6 +80,10 @@ impl TableBuilder<'_> {
         let CheckInput { target, history, plan, .. } = *self.input;
         let responses = history.operations.iter().filter(|operation| operation.outcome().is_some()).count();
         self.require(&[ValidResponse], responses, "response");
+        if self.input.clients.invalid_response.is_some() {
+            let reason = "the history lacks the invalid responses".to_owned();
+            return self.set(&[self.input.model_property()], &PropertyStatus::NotChecked { reason });
+        }
         if self.input.model_property() == LeaseExclusivity {
             let holder = |kind: EventKind| if let EventKind::Lock { client, .. } = kind { Some(client) } else { None };
             let holders: Vec<u32> =
@@ -153,21 +157,24 @@ impl TableBuilder<'_> {
             Ok(clients) => self.require(&[Liveness], clients, "served client"),
             Err(reason) => return self.not_applicable(&[Liveness, Convergence], reason),
         }
-        let final_reads = history.operations.iter().filter(|read| read.start_ns >= plan.spec.quiet_period_start_ns());
+        let quiet_from_ns = plan.spec.quiet_period_start_ns();
+        let final_reads =
+            history.operations.iter().filter(|read| !read.op.is_write() && read.start_ns >= quiet_from_ns);
         let responders: HostSet = final_reads.filter_map(|read| Some(read.acknowledger()?.node)).collect();
         let replicas = self.count_events(|kind| matches!(kind, EventKind::Final { .. })).max(responders.len());
         if plan.spec.topology.node_count == 1 {
             self.not_applicable(&[Convergence], "there is only one node");
         } else if !plan.spec.schedule.all_faults_end() {
             self.not_applicable(&[Convergence], "a fault never ends");
-        } else if properties.exposes_state || properties.consistency != PromisedConsistency::Linearizable {
-            self.require(&[Convergence], replicas, "replica");
-        } else if replicas < 2 || self.input.model_property() != Linearizability || properties.reads_consume {
-            self.not_observable(Convergence, "the responses do not show the state of more than one replica");
-        } else if recovery.is_linearizable {
+        } else if !properties.exposes_state && !recovery.conforms_to_model {
+            self.not_observable(Convergence, "only a valid history shows that the replicas agree");
+        } else if properties.exposes_state
+            || properties.consistency != PromisedConsistency::Linearizable
+            || replicas > 1 && self.input.model_property() == Linearizability && !properties.reads_consume
+        {
             self.require(&[Convergence], replicas, "replica");
         } else {
-            self.not_observable(Convergence, "only a linearizable history shows that the replicas agree");
+            self.not_observable(Convergence, "the responses do not show the state of more than one replica");
         }
     }
 }

@@ -113,7 +113,7 @@ impl CheckInput<'_> {
         let (node_panics, test_panics): (Vec<NodePanic>, Vec<NodePanic>) =
             self.output.panics.iter().cloned().partition(|panic| all_nodes.contains(panic.host));
         violations.extend(process_failures::check_panics(self.output, &node_panics));
-        violations.extend(process_failures::check_exits(self.output, self.plan.faults()));
+        violations.extend(process_failures::check_exits(self.output, &self.plan.spec));
         let invalid = self.clients.invalid_response.iter().map(|invalid| assertion_violation(invalid, history));
         violations.splice(0..0, invalid.map(|violation| Violation { check: CheckName::ValidResponse, ..violation }));
         // Report the test's own assertion failures first.
@@ -135,7 +135,7 @@ impl CheckInput<'_> {
             majorities: majorities.unwrap_or(0),
             has_idle_period: catch_up.required
                 && check::follower_catch_up::first_idle_period(history, trace, &catch_up).is_some(),
-            is_linearizable: linearizable == Some(true),
+            conforms_to_model: linearizable == Some(true) && self.clients.invalid_response.is_none(),
         };
         let is_model_checked = linearizable.is_some();
         CheckResults { is_model_checked, is_majority_checked, evidence, violations, liveness, recovered_ms }
@@ -268,7 +268,7 @@ impl CheckInput<'_> {
         // If no client is served, that says more than a list of all nodes.
         let unserving = self.clients.unserving_nodes.first().filter(|_| report.live).map(|(node, problem)| {
             let explanation =
-                format!("{node} does not serve {} s after the faults: {problem}", load.recovery_ms / 1000);
+                format!("{node} does not serve {:.1} s after the faults: {problem}", load.recovery_ms as f64 / 1e3);
             let at_ns = Some(params.last_fault_end_ns + params.limit_ns);
             let certificate = Certificate { explanation, nodes: vec![*node], at_ns, ..Certificate::default() };
             Violation { check: CheckName::Liveness, certificate }
@@ -302,11 +302,7 @@ impl CheckInput<'_> {
     ) -> RunOutcome {
         let (RunPlan { spec, load }, trace, history) = (self.plan, &self.output.trace, self.history);
         let CheckResults { violations, liveness, recovered_ms, .. } = results;
-        let explained = self
-            .output
-            .exits
-            .iter()
-            .filter(|exit| process_failures::is_explained(self.output, self.plan.faults(), exit));
+        let explained = self.output.exits.iter().filter(|exit| process_failures::is_explained(self.output, spec, exit));
         let counters = metrics::count_events(trace, &spec.schedule);
         let scripted = self.scripted_history();
         let count = |predicate: fn(&OperationStatus) -> bool| {

@@ -74,9 +74,9 @@ impl Responsibility {
         match requirement {
             // A program that never changes its leader misses `SecondLeader` under every seed, and so runs out of seeds.
             _ if requirement.depends_on_seed() => Responsibility::Grader,
-            CheckerBudget | MachineLoad => Responsibility::Grader,
+            CheckerBudget => Responsibility::Grader,
             // `FaultEffective` means that a fault cannot affect this program at all, not that one missed by chance.
-            RoleReported | FaultEffective | Determinism | NodeRestarted => Responsibility::Program,
+            RoleReported | FaultEffective | Determinism => Responsibility::Program,
             _ => Responsibility::Unknown,
         }
     }

@@ -35,11 +35,16 @@ fn spinning_thread_is_detected() {
 }
 
 #[test]
-fn thread_blocked_in_the_kernel_is_detected() {
-    let program = Executable::compile("limits.c", &[]);
-    let fifo = format!("{}.fifo", program.path());
+fn only_harmless_devices_and_no_named_pipes_can_be_opened() {
+    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let fifo = dir.path().join("fifo").display().to_string();
     stdout(Command::new("mkfifo").arg(&fifo));
-    assert_aborts(&Run::new(&[&program.path(), "open", &fifo]), "waited in the kernel for 10 s");
+    let script = format!(
+        "ls /dev; echo > /dev/null && echo null; ln -s {fifo} link; for f in {fifo} link; do (: <> $f) 2> /dev/null || echo refused; done"
+    );
+    let output = Run::new(&["sh", "-c", &script]).try_output().unwrap().replace("fuse\n", "");
+    let expected = "fd full null random shm stderr stdin stdout urandom zero null refused refused";
+    assert_eq!(Vec::from_iter(output.split_whitespace()).join(" "), expected);
 }
 
 /// Kills the program (1) or its child (2). The sandbox's first process precedes them.

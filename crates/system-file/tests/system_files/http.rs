@@ -56,7 +56,12 @@ fn only_a_listed_status_is_definite() {
 #[test]
 fn requests_that_do_not_fit_the_store_are_explained() {
     let dir = write_store();
-    assert_run(&dir, "--set token=wrong", 2, r#"/get returned 401 Unauthorized with the body `{"error": "no token"}`"#);
+    assert_run(
+        &dir,
+        "--set token=wrong",
+        70,
+        r#"/get returned 401 Unauthorized with the body `{"error": "no token"}`"#,
+    );
     edit(&dir, SYSTEM, "/item/value", "/item/typo");
     assert_run(&dir, "", 70, "which has no field `/item/typo`");
     edit(&dir, SYSTEM, r#"typo""#, r#"typo", optional = true"#);
@@ -64,7 +69,7 @@ fn requests_that_do_not_fit_the_store_are_explained() {
     edit(&dir, SYSTEM, r#", value = "/item/typo", optional = true"#, "");
     assert_run(&dir, "", 70, "`get` needs a JSON pointer");
     edit(&dir, SYSTEM, "{node}/", "{node}:81/");
-    assert_run(&dir, "", 2, ":81/get failed: ");
+    assert_run(&dir, "", 70, ":81/get failed: ");
     edit(&dir, SYSTEM, r#""python3", "-I", "-S", "#, "");
     assert_run(&dir, "", 65, "write `./http_store.py`");
     edit(&dir, SYSTEM, r#"["http_store.py", "{address}", "{first}"]"#, r#""./server -v""#);

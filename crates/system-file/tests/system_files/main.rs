@@ -4,6 +4,7 @@
 mod adapter;
 mod fake_store;
 mod http;
+mod verdicts;
 
 use std::process::Command;
 use tempfile::TempDir;

@@ -14,7 +14,6 @@ int main(int count, char **args) {
     if (!fork()) idle(NULL);
     if (!strcmp(args[1], "syscall")) syscall(SYS_kcmp);
     if (!strcmp(args[1], "spin")) for (;;) {}
-    if (!strcmp(args[1], "open")) open(args[2], O_RDONLY);
     if (!strcmp(args[1], "stop")) raise(SIGSTOP);
     // Keep a file open, and tell the test that the program is running.
     write(creat("file", 0600), "x", 1), write(1, "ready\n", 6);

@@ -1,0 +1,163 @@
+//! A canary that runs in the test's process. n1 owns the data, and the other nodes redirect clients to it.
+
+use crate::{Defect, GARBAGE, PERIOD};
+use schism::harness::run_target_for_service;
+use schism::host::lock;
+use schism::prelude::*;
+use schism::run::RunTarget;
+use schism::scenario::Scenario;
+use serde::{Serialize, de::DeserializeOwned};
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+
+const PORT: u16 = 7000;
+const LEASE: Duration = Duration::from_millis(1000);
+
+pub(crate) fn create(scenario: &Scenario, model: crate::Model, defect: Defect) -> RunTarget {
+    let stores = Arc::default();
+    match model {
+        crate::Model::KeyValue => {
+            let canary = Canary { model: KeyValue, execute: Store::execute_on_key, defect, stores };
+            run_target_for_service("canary", canary, scenario)
+        }
+        crate::Model::Queue => {
+            let canary = Canary { model: Queue, execute: Store::execute_on_queue, defect, stores };
+            run_target_for_service("canary", canary, scenario)
+        }
+        crate::Model::Lock => {
+            let canary = Canary { model: Lock { lease: Some(LEASE) }, execute: Store::execute_on_lock, defect, stores };
+            run_target_for_service("canary", canary, scenario)
+        }
+        crate::Model::Set => unreachable!("only `node.py` implements the set"),
+    }
+}
+
+/// The durable state of one node.
+#[derive(Default)]
+struct Store {
+    defect: Option<Defect>,
+    opportunities: u64,
+    now_ns: u64,
+    /// The current and the previous value of each key.
+    values: BTreeMap<kv::Key, (Option<u64>, Option<u64>)>,
+    items: VecDeque<u64>,
+    token: u64,
+    held_until_ns: u64,
+}
+
+impl Store {
+    fn triggers(&mut self, defect: Defect) -> bool {
+        self.opportunities += u64::from(self.defect == Some(defect));
+        self.defect == Some(defect) && self.opportunities.is_multiple_of(PERIOD)
+    }
+
+    fn execute_on_key(&mut self, op: Op) -> Response {
+        let (found, previous) = self.values.get(&op.key()).copied().unwrap_or_default();
+        let (value, response) = match op {
+            Op::Get { .. } if self.triggers(Defect::StaleRead) => return Response::Value(previous),
+            Op::Get { .. } if self.triggers(Defect::Garbage) => return Response::Value(Some(GARBAGE)),
+            Op::Get { .. } if self.triggers(Defect::AppliedTwice) => (previous, Response::Value(previous)),
+            Op::Get { .. } => return Response::Value(found),
+            Op::Cas { expected, .. } if expected != found => return Response::Mismatch { found },
+            Op::Cas { new, .. } => (Some(new), Response::Swapped),
+            Op::Put { .. } | Op::Delete { .. } => (op.written_value(), Response::Done),
+        };
+        if !self.triggers(Defect::LostWrite) {
+            self.values.insert(op.key(), (value, found));
+        }
+        response
+    }
+
+    fn execute_on_queue(&mut self, op: QueueOp) -> QueueResponse {
+        match op {
+            QueueOp::Dequeue if self.triggers(Defect::Garbage) => return QueueResponse::Item(GARBAGE),
+            QueueOp::Dequeue => return self.items.pop_front().map_or(QueueResponse::Empty, QueueResponse::Item),
+            QueueOp::Enqueue(_) if self.triggers(Defect::DroppedItem) => {}
+            QueueOp::Enqueue(item) if self.triggers(Defect::AppliedTwice) => self.items.extend([item, item]),
+            QueueOp::Enqueue(item) => self.items.push_back(item),
+        }
+        QueueResponse::Enqueued
+    }
+
+    fn execute_on_lock(&mut self, op: LockOp) -> LockResponse {
+        let is_held = self.now_ns < self.held_until_ns;
+        match op {
+            LockOp::Acquire if is_held && !self.triggers(Defect::DoubleGrant) => LockResponse::Busy,
+            LockOp::Acquire => {
+                (self.token, self.held_until_ns) = (self.token + 1, self.now_ns + LEASE.as_nanos() as u64);
+                LockResponse::Granted { token: self.token }
+            }
+            LockOp::Release { token } if is_held && token == self.token => {
+                self.held_until_ns = 0;
+                LockResponse::Released
+            }
+            LockOp::Release { .. } => LockResponse::NotHeld,
+        }
+    }
+}
+
+struct Canary<M: Model> {
+    model: M,
+    execute: fn(&mut Store, M::Op) -> M::Ret,
+    defect: Defect,
+    /// The store of each node that has started.
+    stores: Arc<Mutex<BTreeMap<String, Store>>>,
+}
+
+impl<M: WorkloadModel + Copy> Service for Canary<M>
+where
+    M::Op: Serialize + DeserializeOwned,
+    M::Ret: Serialize + DeserializeOwned,
+{
+    type Model = M;
+
+    fn model(&self) -> M {
+        self.model
+    }
+
+    async fn run_node(self: Arc<Self>, host: Host) {
+        let (name, defect, execute) = (host.name().to_owned(), self.defect, self.execute);
+        let is_restart = lock(&self.stores).contains_key(&name);
+        if !is_restart || defect == Defect::EmptyDisk {
+            lock(&self.stores).insert(name.clone(), Store { defect: Some(defect), ..Store::default() });
+        }
+        if defect == Defect::DeadNode && name == "n3" && is_restart {
+            return;
+        }
+        let is_owner = name == "n1" || defect == Defect::Divergence && name == "n3";
+        let listener = host.listen(PORT).unwrap();
+        for connections in 1..=u32::MAX {
+            let (mut stream, stores, node) = (listener.accept().await, self.stores.clone(), host.clone());
+            assert!(defect != Defect::Crash || name != "n2" || connections < 2, "the planted crash");
+            host.spawn(async move {
+                let Some(request) = read_line(&mut stream).await else { return };
+                // `None` redirects the client.
+                let response = serde_json::to_string(&is_owner.then(|| {
+                    let mut stores = lock(&stores);
+                    let store = stores.get_mut(node.name()).unwrap();
+                    store.now_ns = node.now_ns();
+                    execute(store, serde_json::from_str(&request).unwrap())
+                }));
+                let line = response.unwrap() + "\n";
+                stream.write_all(line.as_bytes()).await.unwrap_or_default();
+            });
+        }
+    }
+
+    async fn call(&self, client: &Host, call: CallRequest<'_, M::Op>) -> CallResult<M::Ret> {
+        let Ok(mut stream) = client.connect(call.node, PORT).await else { return CallResult::refused() };
+        let request = serde_json::to_string(call.op).unwrap() + "\n";
+        stream.write_all(request.as_bytes()).await.unwrap_or_default();
+        let Some(response) = read_line(&mut stream).await else { return CallResult::Unknown };
+        let response: Option<M::Ret> = serde_json::from_str(&response).unwrap();
+        response.map_or(CallResult::Refused { leader_hint: Some("n1".to_owned()) }, CallResult::Ok)
+    }
+}
+
+async fn read_line(stream: &mut Stream) -> Option<String> {
+    let mut line = String::new();
+    BufReader::new(stream).read_line(&mut line).await.ok()?;
+    line.ends_with('\n').then_some(line)
+}

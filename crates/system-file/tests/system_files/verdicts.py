@@ -1,0 +1,51 @@
+"""A key-value store without replication. The first argument selects its behaviour."""
+
+import os
+import socket
+import sys
+import time
+
+mode, address = sys.argv[1:]
+is_restart = os.path.exists("log")
+log = open("log", "a+")
+log.seek(0)
+data = dict(line.split() for line in log)
+if mode == "slow-start":
+    time.sleep(20)
+if mode == "never-ready":
+    print("waiting for a licence", flush=True)
+    time.sleep(1000)
+if mode == "sendfile" and is_restart:
+    os.sendfile(os.open("backup", os.O_WRONLY | os.O_CREAT), log.fileno(), 0, 100)
+if mode == "dead" and is_restart:
+    time.sleep(1000)
+if mode == "module":
+    try:
+        from patch import mode
+    except ImportError:
+        mode = "forgetful"
+
+
+def respond(method, key, value):
+    if mode != "independent" and address != "10.0.0.1":
+        return 503, ""
+    if method == "GET":
+        return (200, data[key]) if key in data else (404, "")
+    if mode != "forgetful":
+        data[key] = value
+        print(key, value, file=log, flush=True)
+    if value == "41" and mode == "exit":
+        sys.exit(3)
+    if value == "41" and mode == "child-crash" and os.fork() == 0:
+        os.abort()
+    return 200, ""
+
+
+listener = socket.create_server((address, 80))
+while True:
+    with listener.accept()[0] as connection:
+        request = connection.recv(4096).decode()
+        if request:
+            method, path = request.split()[:2]
+            status, body = respond(method, *path[1:].partition("=")[::2])
+            connection.sendall(f"HTTP/1.0 {status} -\r\n\r\n{body}".encode())

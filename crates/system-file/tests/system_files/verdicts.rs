@@ -1,0 +1,108 @@
+//! Evidence that must not be overlooked, and failures that must not be blamed on the store in `verdicts.py`.
+
+use super::{assert_prints, edit};
+use tempfile::TempDir;
+
+const SYSTEM: &str = r#"
+version = 1
+parameters = { mode = "correct" }
+
+[[process]]
+command = ["python3", "-S", "verdicts.py", "{mode}", "{address}"]
+
+[protocol]
+kind = "http"
+get = { url = "http://{address}/{key}" }
+put = { url = "http://{address}/{key}={value}", body = "" }
+refused = [503]
+"#;
+
+/// Creates a directory with the store, and a scenario with the given faults.
+fn write_store(faults: &str) -> TempDir {
+    let scenario = format!(
+        r#"version = 1
+        name = "short"
+        title = "Three nodes"
+        sites = [{{ name = "here", nodes = 3, clients = 3 }}]
+        timing = {{ duration_ms = 3000, attempt_timeout_ms = 400, heartbeat_ms = 50, election_min_ms = 200, election_max_ms = 300 }}
+        workload = {{ operations = 90, start_ms = 0, keys = 2, get = 1, put = 30, cas = 0 }}
+        faults = [{faults}]"#
+    );
+    let dir = tempfile::tempdir().unwrap();
+    for (name, text) in
+        [("short.toml", &*scenario), ("store.toml", SYSTEM), ("verdicts.py", include_str!("verdicts.py"))]
+    {
+        std::fs::write(dir.path().join(name), text).unwrap();
+    }
+    dir
+}
+
+#[track_caller]
+fn assert_run(dir: &TempDir, mode: &str, code: i32, expected: &str) -> String {
+    assert_prints(dir, &format!("run short.toml --system store.toml --set mode={mode}"), code, expected)
+}
+
+#[test]
+fn scenario_starts_when_the_cluster_is_ready() {
+    let dir = write_store("");
+    assert_run(&dir, "slow-start", 0, "90 in all: 90 served");
+    assert_run(&dir, "never-ready", 70, "on n1: waiting for a licence");
+}
+
+#[test]
+fn exit_and_crash_of_a_child_fail_the_run_unless_they_are_expected() {
+    let dir = write_store("");
+    edit(&dir, "short.toml", "get = 1,", "get = 0,");
+    assert_run(&dir, "exit", 1, "no fault explains it");
+    edit(&dir, "store.toml", "[protocol]", "expected_exits = [3]\n[protocol]");
+    assert_run(&dir, "exit", 0, "exit n1 at");
+    assert_run(&dir, "child-crash", 1, "SIGABRT");
+}
+
+#[test]
+fn every_node_must_respond_after_the_faults() {
+    let dir = write_store("{ fault = 'crash', target = 'n2', at_ms = 1000, for_ms = 100 }");
+    edit(&dir, "short.toml", "get = 1,", "get = 30,");
+    assert_run(&dir, "correct", 0, "not observable convergence");
+    assert_run(&dir, "dead", 1, "n2 does not serve");
+    assert_run(&dir, "sendfile", 70, "does not implement (sendfile)");
+}
+
+#[test]
+fn majority_must_serve_under_a_fault_that_never_ends() {
+    let dir = write_store("{ fault = 'crash', target = 'n1', at_ms = 2500 }");
+    edit(&dir, "short.toml", "get = 1,", "get = 30,");
+    assert_run(&dir, "correct", 1, "although they could reach a connected majority");
+    edit(&dir, "store.toml", "version = 1", "version = 1\nfailover = false");
+    assert_run(&dir, "correct", 2, "the system does not promise failover");
+}
+
+#[test]
+fn split_brain_is_certified_without_roles() {
+    let dir = write_store("");
+    assert_run(&dir, "independent", 1, "neither knew of the other's operation");
+    assert!(!assert_run(&dir, "forgetful", 1, "linearizability").contains("neither knew"));
+}
+
+#[test]
+fn changed_module_is_not_nondeterminism() {
+    let dir = write_store("");
+    assert_run(&dir, "module --out failures/first.toml", 1, "lost");
+    let system = "--system store.toml --set mode=module";
+    assert_prints(&dir, &format!("replay failures {system}"), 0, "1 identical");
+    std::fs::write(dir.path().join("patch.py"), "mode = 'correct'").unwrap();
+    assert_prints(&dir, &format!("replay failures/first.toml {system}"), 0, "two replays agree");
+}
+
+#[test]
+fn system_file_and_its_programs_are_protected_from_mistakes() {
+    let dir = write_store("");
+    assert_run(&dir, "correct --html verdicts.py", 64, "would overwrite");
+    edit(
+        &dir,
+        "store.toml",
+        "version = 1",
+        "version = 1\nexpect.short.availability = [{ site = 'here', at_least = 7.0 }]",
+    );
+    assert_run(&dir, "correct", 65, "store.toml:3:");
+}
