@@ -19,12 +19,6 @@ impl ModelChecker for QueueChecker {
 
     fn check(&self, history: &History, budget: SearchBudget) -> ModelCheckResult {
         let mut violations = lost_items(history);
-        if let Some(first) = violations.first() {
-            let explanation = "no order of the operations explains why an item is missing".to_owned();
-            let certificate = Certificate { explanation, ..first.certificate.clone() };
-            violations.push(Violation { check: CheckName::Linearizability, certificate });
-            return ModelCheckResult { linearizable: Some(false), violations };
-        }
         let operations: Vec<&Operation> =
             history.operations.iter().filter(|operation| operation.status != OperationStatus::Fail).collect();
         let queue_calls: Vec<_> = operations.iter().map(|operation| to_queue_call(operation)).collect();
@@ -32,17 +26,17 @@ impl ModelChecker for QueueChecker {
             .iter()
             .zip(&queue_calls)
             .map(|(operation, (op, ret))| Invocation::from_operation(operation, op, ret.as_ref()));
-        match Queue.fast_check(&calls.collect::<Vec<_>>(), budget) {
-            Some(ModelVerdict::Valid) => ModelCheckResult { linearizable: Some(true), violations },
+        let linearizable = match Queue.fast_check(&calls.collect::<Vec<_>>(), budget) {
+            Some(ModelVerdict::Valid) => Some(true),
             Some(ModelVerdict::Invalid(evidence)) => {
-                let violations = evidence
-                    .into_iter()
-                    .map(|item| item.into_violation(CheckName::Linearizability, &operations))
-                    .collect();
-                ModelCheckResult { linearizable: Some(false), violations }
+                violations.extend(
+                    evidence.into_iter().map(|item| item.into_violation(CheckName::Linearizability, &operations)),
+                );
+                Some(false)
             }
-            Some(ModelVerdict::Inconclusive(_)) | None => ModelCheckResult { linearizable: None, violations },
-        }
+            Some(ModelVerdict::Inconclusive(_)) | None => None,
+        };
+        ModelCheckResult { linearizable, violations }
     }
 }
 
@@ -156,7 +150,8 @@ mod tests {
     #[test]
     fn every_item_that_is_never_dequeued_is_lost() {
         assert_eq!(check(&[enqueued(7), enqueued(8), dequeued(7), dequeued(8), EMPTY]).linearizable, Some(true));
-        let lost = check(&[enqueued(7), enqueued(8), enqueued(9), dequeued(8), EMPTY]).violations;
+        let mut lost = check(&[enqueued(7), enqueued(8), enqueued(9), dequeued(8), EMPTY]).violations;
+        lost.retain(|violation| violation.check == CheckName::LostWrite);
         let messages: Vec<&str> = lost.iter().map(|lost| lost.certificate.explanation.as_str()).collect();
         assert_eq!(messages.len(), 2);
         assert_eq!(
@@ -169,7 +164,11 @@ mod tests {
     #[test]
     fn indeterminate_dequeue_may_account_for_one_item() {
         assert_eq!(check(&[enqueued(7), (None, None), EMPTY]).linearizable, Some(true));
-        assert_eq!(check(&[enqueued(7), enqueued(8), (None, None), EMPTY]).violations.len(), 1);
+        let violations = check(&[enqueued(7), enqueued(8), (None, None), EMPTY]).violations;
+        assert_eq!(
+            Vec::from_iter(violations.iter().map(|found| found.check)),
+            [CheckName::LostWrite, CheckName::Linearizability]
+        );
         assert!(
             check(&[enqueued(7), (Some(8), None), dequeued(7), EMPTY]).violations.is_empty(),
             "item 8 was not acknowledged"

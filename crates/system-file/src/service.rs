@@ -150,6 +150,10 @@ impl Service for SystemFile {
         result
     }
 
+    fn is_idempotent(&self, op: &Op) -> bool {
+        clients::is_idempotent(&self.spec.protocol, op)
+    }
+
     fn adapt_operation(&self, op: Op) -> Op {
         clients::adapt_operation(&self.spec.protocol, op)
     }

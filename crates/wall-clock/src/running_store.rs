@@ -41,6 +41,10 @@ impl Service for RunningStore {
         self.clients.as_ref()?.store.describe_unserved()
     }
 
+    fn is_idempotent(&self, op: &Op) -> bool {
+        clients::is_idempotent(&self.spec.protocol, op)
+    }
+
     fn adapt_operation(&self, op: Op) -> Op {
         clients::adapt_operation(&self.spec.protocol, op)
     }

@@ -13,7 +13,7 @@ use schism::host::sim_state::SimState;
 use schism::kv::Response;
 use schism::run::{ModelCheckResult, ModelChecker};
 use schism::trace::{EventKind, HostId};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::io;
 use std::rc::Rc;
@@ -69,12 +69,20 @@ pub(crate) struct LockWorkload {
     store: Rc<dyn StoreClient>,
     hosts: Rc<dyn ClientHosts>,
     session_timeout: Duration,
-    /// The request queue of each contender's session.
-    sessions: RefCell<BTreeMap<u32, mpsc::UnboundedSender<QueuedRequest>>>,
+    /// The session of each contender.
+    sessions: RefCell<BTreeMap<u32, SessionHandle>>,
+}
+
+#[derive(Clone)]
+struct SessionHandle {
+    node: HostId,
+    requests: mpsc::UnboundedSender<QueuedRequest>,
+    holds_lock: Rc<Cell<bool>>,
 }
 
 struct SessionContext {
     client: u32,
+    holds_lock: Rc<Cell<bool>>,
     store: Rc<dyn StoreClient>,
     sim_state: Arc<SimState>,
     session_timeout: Duration,
@@ -97,23 +105,23 @@ impl LockWorkload {
         invocation: &StoreInvocation,
     ) -> Result<StoreResponse, StoreError> {
         let request = if invocation.op.is_write() { LockRequest::Acquire } else { LockRequest::Release };
-        let existing =
-            self.sessions.borrow().get(&invocation.client_index).filter(|session| !session.is_closed()).cloned();
+        // A contender that does not hold the lock follows its client to another node, so that every node is tested.
+        let is_usable = |session: &&SessionHandle| {
+            !session.requests.is_closed() && (session.node == invocation.node || session.holds_lock.get())
+        };
+        let existing = self.sessions.borrow().get(&invocation.client_index).filter(is_usable).cloned();
         let session = existing.unwrap_or_else(|| {
-            let (session, requests) = mpsc::unbounded_channel();
-            let (store, sim_state) = (self.store.clone(), client.sim_state().clone());
-            let context = SessionContext {
-                client: invocation.client_index,
-                store,
-                sim_state,
-                session_timeout: self.session_timeout,
-            };
+            let ((sender, requests), holds_lock) = (mpsc::unbounded_channel(), Rc::<Cell<bool>>::default());
+            let session = SessionHandle { node: invocation.node, requests: sender, holds_lock: holds_lock.clone() };
+            let (store, sim_state, client) = (self.store.clone(), client.sim_state().clone(), invocation.client_index);
+            let context =
+                SessionContext { client, holds_lock, store, sim_state, session_timeout: self.session_timeout };
             self.hosts.spawn(Box::pin(context.run_session(invocation.client_host, invocation.node, requests)));
-            self.sessions.borrow_mut().insert(invocation.client_index, session.clone());
+            self.sessions.borrow_mut().insert(client, session.clone());
             session
         });
         let (result_tx, result_rx) = oneshot::channel();
-        session.send((request, result_tx)).map_err(|_| StoreError::Refused)?;
+        session.requests.send((request, result_tx)).map_err(|_| StoreError::Refused)?;
         // If the lock is acquired after the caller has timed out, the contender still holds it, and its next acquire
         // succeeds.
         let outcome = match result_rx.await {
@@ -123,7 +131,7 @@ impl LockWorkload {
             Ok(false) => Response::Unmatched,
             Err(_) => return Err(StoreError::Refused),
         };
-        Ok(StoreResponse { outcome, responder: invocation.node, term: 0 })
+        Ok(StoreResponse { outcome, responder: session.node, term: 0 })
     }
 }
 
@@ -134,7 +142,7 @@ impl SessionContext {
         let Ok(Ok((mut session, mut expires_at))) = tokio::time::timeout(self.session_timeout, opened).await else {
             return;
         };
-        let (mut holds_lock, mut renew_at) = (false, Instant::now() + self.session_timeout / 3);
+        let (holds_lock, mut renew_at) = (&self.holds_lock, Instant::now() + self.session_timeout / 3);
         loop {
             let received = tokio::time::timeout_at(renew_at, requests.recv()).await;
             let (request, result_tx) = match received {
@@ -143,12 +151,12 @@ impl SessionContext {
                 Err(_) => (LockRequest::Renew, None),
             };
             // The contender is already in the requested state, so do not contact the store.
-            if (request == LockRequest::Acquire) == holds_lock && request != LockRequest::Renew {
+            if (request == LockRequest::Acquire) == holds_lock.get() && request != LockRequest::Renew {
                 result_tx.map(|result_tx| result_tx.send(true));
                 continue;
             }
             if request == LockRequest::Release {
-                holds_lock = false;
+                holds_lock.set(false);
                 self.record_hold(host, Duration::ZERO);
             }
             let Ok(Ok(LockResponse { is_granted, valid_until: renewed_until })) =
@@ -159,13 +167,13 @@ impl SessionContext {
             if let Some(renewed_until) = renewed_until {
                 (expires_at, renew_at) = (renewed_until, Instant::now() + self.session_timeout / 3);
             }
-            holds_lock |= request == LockRequest::Acquire && is_granted;
-            if holds_lock {
+            holds_lock.set(holds_lock.get() || request == LockRequest::Acquire && is_granted);
+            if holds_lock.get() {
                 self.record_hold(host, expires_at.saturating_duration_since(Instant::now()));
             }
             result_tx.map(|result_tx| result_tx.send(is_granted));
         }
-        if holds_lock {
+        if holds_lock.get() {
             self.record_hold(host, Duration::ZERO);
         }
     }

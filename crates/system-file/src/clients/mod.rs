@@ -174,6 +174,11 @@ pub fn consistency(protocol: &ClientProtocol) -> Consistency<KeyValue> {
     }
 }
 
+/// Returns `true` if a client may retry `op` after an attempt with an unknown outcome.
+pub fn is_idempotent(protocol: &ClientProtocol, op: &Op) -> bool {
+    !op.is_write() && !protocol.is_queue()
+}
+
 /// Replaces an operation that the protocol does not have.
 pub fn adapt_operation(protocol: &ClientProtocol, op: Op) -> Op {
     match protocol {

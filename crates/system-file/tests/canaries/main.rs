@@ -11,8 +11,8 @@ use schism::check::CheckName::{self, *};
 use schism::run::{PropertyTable, RunOptions, RunTarget, Verdict, run_target};
 use serde_json::Value as Json;
 
-/// The default seed of `schism run`.
-const SEED: u64 = 0;
+/// The number of seeds that a cell may use, starting with the default. In some seeds, the faults do not expose a defect.
+const SEEDS: u64 = 4;
 /// A value that no client writes.
 const GARBAGE: u64 = 987_654_321;
 /// A defect in an operation occurs once in this many opportunities.
@@ -112,35 +112,47 @@ fn assert_cells(cells: impl IntoIterator<Item = (Kind, Model, Defect)>) {
     assert!(failures.is_empty(), "{} cells have the wrong result:\n\n{}", failures.len(), failures.join("\n\n"));
 }
 
-fn check_cell((kind, model, defect): (Kind, Model, Defect)) -> Result<(), String> {
+/// Runs seeds until one has the right result. A violation without a defect is wrong in any seed.
+fn check_cell(cell @ (.., defect): (Kind, Model, Defect)) -> Result<(), String> {
+    let expected = DEFECTS.into_iter().find(|row| row.0 == defect).unwrap().2;
+    let mut table = PropertyTable::default();
+    for seed in 0..SEEDS {
+        table = run_cell(cell, seed)?;
+        match (defect, table.verdict()) {
+            (Defect::None, Verdict::Pass) => return Ok(()),
+            (Defect::None, Verdict::Violation) => break,
+            _ if expected.iter().any(|check| table.has_held(*check) == Some(false)) => return Ok(()),
+            _ => {}
+        }
+    }
+    Err(format!("the expected violations are {expected:?}, but got {table:?}"))
+}
+
+fn run_cell((kind, model, defect): (Kind, Model, Defect), seed: u64) -> Result<PropertyTable, String> {
     let scenario = schism::scenario::load("service").unwrap();
     let run = |target: RunTarget| {
-        let result = run_target(&scenario, &target, SEED, &RunOptions::default());
+        let result = run_target(&scenario, &target, seed, &RunOptions::default());
         result.map(|run| run.outcome.properties).map_err(|error| error.to_string())
     };
-    let table = match kind {
-        Kind::SystemFile(name) => run_command(&format!("{name}.toml:defect={defect:?}"))?,
-        Kind::NodeProgram(name) => run_command(&format!("nodes/{name}:python3 -BES node.py {defect:?}"))?,
-        Kind::InProcess => run(service::create(&scenario, model, defect))?,
-        Kind::Raft => run(raft::create(&scenario, defect))?,
-    };
-    let expected = DEFECTS.into_iter().find(|row| row.0 == defect).unwrap().2;
-    let is_detected = expected.iter().any(|check| table.has_held(*check) == Some(false));
-    let is_right = if defect == Defect::None { table.verdict() == Verdict::Pass } else { is_detected };
-    if is_right { Ok(()) } else { Err(format!("the expected violations are {expected:?}, but got {table:?}")) }
+    match kind {
+        Kind::SystemFile(name) => run_command(&format!("{name}.toml:defect={defect:?}"), seed),
+        Kind::NodeProgram(name) => run_command(&format!("nodes/{name}:python3 -BES node.py {defect:?}"), seed),
+        Kind::InProcess => run(service::create(&scenario, model, defect)),
+        Kind::Raft => run(raft::create(&scenario, seed, defect)),
+    }
 }
 
 /// Runs `system` with the complete executable. Returns its properties, if they agree with the exit code.
-fn run_command(system: &str) -> Result<PropertyTable, String> {
+fn run_command(system: &str, seed: u64) -> Result<PropertyTable, String> {
     let mut command = std::process::Command::new(schism_commands::launcher::complete_executable());
     command.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/canaries"));
     command.args(["run", "service", "--system", system, "--no-record", "--format", "json"]);
-    let output = command.env_remove("SCHISM_SEED").env_remove("SCHISM_LOG").output().unwrap();
+    let output = command.env("SCHISM_SEED", seed.to_string()).env_remove("SCHISM_LOG").output().unwrap();
     let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     let outcome: Json = serde_json::from_str(stdout.lines().next().unwrap_or_default()).unwrap_or_default();
     let table = serde_json::from_value::<PropertyTable>(outcome["properties"].clone()).unwrap_or_default();
     match (table.verdict(), output.status.code()) {
-        (Verdict::Pass, Some(0)) | (Verdict::Violation, Some(1)) => Ok(table),
+        (Verdict::Pass, Some(0)) | (Verdict::Violation, Some(1)) | (Verdict::Inconclusive, Some(2)) => Ok(table),
         _ => Err(format!("{}\n{stdout}{stderr}", output.status)),
     }
 }

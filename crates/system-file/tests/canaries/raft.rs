@@ -1,6 +1,6 @@
 //! A wrapper that plants a defect in the built-in Raft store.
 
-use crate::{Defect, GARBAGE, PERIOD, SEED};
+use crate::{Defect, GARBAGE, PERIOD};
 use schism::host::Host;
 use schism::host::block_device::BlockDevice;
 use schism::kv::{Command, Key, Op, RequestId, Response, Value};
@@ -15,8 +15,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 #[allow(clippy::arc_with_non_send_sync, reason = "`RunTarget` requires an `Arc`")]
-pub(crate) fn create(scenario: &Scenario, defect: Defect) -> RunTarget {
-    let RunTarget { name, cluster: raft, checker } = create_target(scenario, System::RAFT, SEED);
+pub(crate) fn create(scenario: &Scenario, seed: u64, defect: Defect) -> RunTarget {
+    let RunTarget { name, cluster: raft, checker } = create_target(scenario, System::RAFT, seed);
     let canary = Canary { raft, defect, started: RefCell::default(), first_puts: RefCell::default() };
     RunTarget { name, cluster: Arc::new(canary), checker }
 }
