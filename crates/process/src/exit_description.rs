@@ -44,7 +44,10 @@ pub fn describe_exit(program: &str, status: ExitStatus, output: &str) -> String 
 }
 
 pub(crate) fn describe_event(program: &str, event: impl Display, output: &str) -> String {
-    format!("`{program}` {event}; its last output:\n{}", last_lines(output))
+    match last_lines(output).as_str() {
+        "" => format!("`{program}` {event}, without any output"),
+        lines => format!("`{program}` {event}; its last output:\n{lines}"),
+    }
 }
 
 /// Returns the part of a program's output that explains its end: the start of a final stack trace, or else the last
@@ -93,8 +96,8 @@ mod tests {
     #[test]
     fn error_is_shown_even_if_a_long_stack_trace_follows() {
         let shown = last_lines(&format!("panic: log is corrupt\n{}", "\t/main.go:7\n".repeat(30)));
-        assert!(shown.starts_with("panic: log is corrupt\n...\n"), "{shown}");
-        assert_eq!(shown.lines().count(), 2 + REPORTED_LINES);
+        assert!(shown.starts_with("panic: log is corrupt\n\t/main.go"), "{shown}");
+        assert_eq!(shown.lines().count(), REPORTED_LINES);
         assert_eq!(last_lines("first\nlast\n"), "first\nlast");
     }
 }

@@ -15,6 +15,8 @@ use tokio::sync::{Notify, watch};
 const TAIL_BYTES: usize = 64 << 10;
 /// The time that a process may take from the start of a stack trace to its exit, in nanoseconds.
 const STACK_TRACE_NS: u64 = 100_000_000;
+/// The time in which a starting program may run helpers that fail, such as a test for an optional module.
+const STARTUP_NS: u64 = 1_000_000_000;
 
 /// The value of `SCHISM_PROCESS_LOG`. Any value prints the output of programs, and `syscalls` also their system calls.
 static LOG_LEVEL: LazyLock<Option<String>> = LazyLock::new(|| std::env::var("SCHISM_PROCESS_LOG").ok());
@@ -51,8 +53,10 @@ pub(crate) struct Output {
     pub tail: OutputTail,
     /// The start of a line that has not ended yet.
     partial_line: RefCell<Vec<u8>>,
-    /// The time at which a stack trace last started, in nanoseconds.
-    stack_trace_ns: Cell<Option<u64>>,
+    /// The time at which the program started, in nanoseconds.
+    start_ns: u64,
+    /// The number of stack traces so far.
+    pub stack_traces: Cell<u64>,
     /// Notified when the program prints the message of a Rust panic.
     pub panicked: Notify,
     /// The failures of descendants, each with its description.
@@ -61,15 +65,16 @@ pub(crate) struct Output {
 
 impl Output {
     pub(crate) fn new(host: &Host, program: String) -> Output {
-        let (tail, partial_line, stack_trace_ns, panicked, failed_descendants) = Default::default();
-        let (host, program) = (host.clone(), program.into());
-        Output { host, program, tail, partial_line, stack_trace_ns, panicked, failed_descendants }
+        let (tail, partial_line, stack_traces, panicked, failed_descendants) = Default::default();
+        let (start_ns, host, program) = (host.now_ns(), host.clone(), program.into());
+        Output { host, program, tail, partial_line, start_ns, stack_traces, panicked, failed_descendants }
     }
 
     /// Records the end of a descendant, if it crashed or printed a stack trace first. An exit code alone is not a failure,
-    /// because helpers such as `grep` return their results in it.
-    pub(crate) fn on_descendant_exit(&self, program: &str, status: ExitStatus) {
-        let follows_trace = self.stack_trace_ns.get().is_some_and(|ns| self.host.now_ns() < ns + STACK_TRACE_NS);
+    /// because helpers such as `grep` return their results in it. `stack_trace_ns` is the time of its last stack trace.
+    pub(crate) fn on_descendant_exit(&self, program: &str, status: ExitStatus, stack_trace_ns: Option<u64>) {
+        let follows_trace = stack_trace_ns
+            .is_some_and(|ns| ns >= self.start_ns + STARTUP_NS && self.host.now_ns() < ns + STACK_TRACE_NS);
         if is_crash(status) || follows_trace && status.code().is_some_and(|code| code != 0) {
             let description = describe_exit(program, status, &self.tail.to_string());
             self.failed_descendants.send_modify(|failures| failures.push((status, description)));
@@ -90,7 +95,7 @@ impl Output {
                 self.panicked.notify_one();
             }
             if has_stack_trace(line) {
-                self.stack_trace_ns.set(Some(self.host.now_ns()));
+                self.stack_traces.update(|count| count + 1);
             }
             if LOG_LEVEL.is_some() || output_attribution::is_enabled() {
                 log(&self.host, line);

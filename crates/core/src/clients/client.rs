@@ -35,6 +35,8 @@ pub(crate) struct Client {
     pub final_read_nodes: Vec<HostId>,
     /// The current session and its next sequence number.
     pub request_id: RequestId,
+    /// The number of writes that the client has made after its script.
+    pub unscripted_writes: u64,
     /// The last value observed for each key, which the next CAS uses as its expected value.
     seen: BTreeMap<Key, Option<Value>>,
 }
@@ -67,7 +69,18 @@ impl Client {
         final_read_nodes: Vec<HostId>,
     ) -> Client {
         let request_id = RequestId { session: u64::from(id) + 1, sequence: 1 };
-        Client { id, host, shared, script, nodes, preferred: 0, final_read_nodes, request_id, seen: BTreeMap::new() }
+        Client {
+            id,
+            host,
+            shared,
+            script,
+            nodes,
+            preferred: 0,
+            final_read_nodes,
+            request_id,
+            unscripted_writes: 0,
+            seen: BTreeMap::new(),
+        }
     }
 
     /// Waits for the end of the warm-up, and runs the script.
@@ -83,7 +96,7 @@ impl Client {
             }
             let op = match scripted.op {
                 Op::Cas { key, new, .. } if !scripted.fixed_expectation => {
-                    Op::Cas { key, expected: self.seen.get(&key).copied().flatten(), new }
+                    Op::Cas { key, expected: self.last_seen(key), new }
                 }
                 op => op,
             };
@@ -138,6 +151,10 @@ impl Client {
             }
         }
         completed
+    }
+
+    pub(super) fn last_seen(&self, key: Key) -> Option<Value> {
+        self.seen.get(&key).copied().flatten()
     }
 
     fn update_seen(&mut self, op: &Op, outcome: Response) {

@@ -5,6 +5,7 @@
 //! state, the replicas are compared directly, and the reads come last.
 
 use super::client::Client;
+use super::node_recovery::EarlierWrite;
 use super::shared_state::IDS_PER_CLIENT;
 use crate::history::Operation;
 use crate::kv::{Key, Op, Response, Value};
@@ -17,7 +18,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 const FIRST_VALUE: Value = 1 << 40;
 
 impl Client {
-    /// Waits until every node is ready, a write and a read have succeeded, and each node has been sent a read.
+    /// Waits until every node is ready, a write and a read have succeeded, and each node has been sent a read. Each node
+    /// that acknowledges its read is also sent a write.
     pub(super) async fn warm_up(mut self) {
         let shared = self.shared.clone();
         while self.nodes.iter().any(|node| shared.cluster.describe_unready(*node).is_some()) {
@@ -32,7 +34,13 @@ impl Client {
         }
         for preferred in 0..self.nodes.len() {
             self.preferred = preferred;
-            self.probe(Op::Get { key }, None).await;
+            if self.probe(Op::Get { key }, None).await.acknowledger().is_some_and(|by| by.node == self.nodes[preferred])
+            {
+                value += 1;
+                self.probe(Op::Put { key, value }, None).await;
+                // In a lock workload, this releases the lock.
+                self.probe(Op::Get { key }, None).await;
+            }
         }
     }
 
@@ -64,6 +72,52 @@ impl Client {
         self.probe_liveness(deadline_ns).await;
         // This read verifies the write. In a lock workload, it releases the lock for the next client.
         self.read(self.probe_key(), None, deadline_ns).await;
+        if shared.all_faults_end && self.host.scenario_ns() < deadline_ns {
+            self.repeat_earlier_writes().await;
+        }
+    }
+
+    /// Checks that each kind of write that succeeded before the faults succeeds again, through each node.
+    async fn repeat_earlier_writes(&mut self) {
+        let (shared, key) = (self.shared.clone(), self.probe_key());
+        for node in self.final_read_nodes.clone() {
+            for EarlierWrite { example, do_all_nodes_acknowledge } in shared.recovery.earlier_writes() {
+                shared.record_progress(self.host.scenario_ns());
+                let deadline_ns = self.host.scenario_ns() + shared.recovery_ns;
+                loop {
+                    let (value, is_last_attempt) = (self.next_value(), self.host.scenario_ns() >= deadline_ns);
+                    let (op, name) = match example {
+                        Op::Delete { .. } => (Op::Delete { key }, "delete"),
+                        Op::Cas { .. } => (Op::Cas { key, expected: self.last_seen(key), new: value }, "cas"),
+                        _ => (Op::Put { key, value }, "put"),
+                    };
+                    self.prefer(node);
+                    let acknowledger = self.probe(op, None).await.acknowledger();
+                    if acknowledger.is_some() {
+                        self.read(key, None, deadline_ns).await;
+                    }
+                    if acknowledger.is_some_and(|by| by.node == node || !do_all_nodes_acknowledge) {
+                        break;
+                    }
+                    if is_last_attempt {
+                        return shared
+                            .recovery
+                            .record_failure(node, format!("a {name} that is sent to it no longer succeeds"));
+                    }
+                    self.host.sleep(RETRY_DELAY).await;
+                }
+            }
+        }
+    }
+
+    fn prefer(&mut self, node: HostId) {
+        self.preferred = self.nodes.iter().position(|known| *known == node).unwrap_or(0);
+    }
+
+    /// Returns a value that no client has written.
+    fn next_value(&mut self) -> Value {
+        self.unscripted_writes += 1;
+        FIRST_VALUE + u64::from(self.id) * u64::from(IDS_PER_CLIENT) + self.unscripted_writes
     }
 
     async fn wait_until_all_ready(&self) {
@@ -81,9 +135,8 @@ impl Client {
     async fn probe_liveness(&mut self, deadline_ns: u64) {
         let key = self.probe_key();
         self.read(key, None, deadline_ns).await;
-        let mut value = FIRST_VALUE + u64::from(self.id) * u64::from(IDS_PER_CLIENT);
         loop {
-            value += 1;
+            let value = self.next_value();
             let write = self.probe(Op::Put { key, value }, None).await;
             if write.is_acknowledged_write() || self.host.scenario_ns() >= deadline_ns {
                 return;
@@ -119,7 +172,7 @@ impl Client {
             self.nodes = vec![node];
         }
         'keys: for key in (0..self.shared.keys).map(Key) {
-            self.preferred = self.nodes.iter().position(|known| *known == node).unwrap_or(0);
+            self.prefer(node);
             // A queue that returns more items than were ever written is broken, and may never become empty.
             let max_items = if self.shared.properties.reads_consume { self.shared.max_writes } else { 0 };
             for _ in 0..=max_items {

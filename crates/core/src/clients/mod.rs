@@ -276,6 +276,9 @@ impl SimWorkload for ClusterSimulation {
         if properties.exposes_state {
             return Duration::from_nanos(*recovery_ns);
         }
+        if self.shared.all_finished() {
+            return Duration::from_nanos(self.shared.final_reads_from_ns + recovery_ns - quiet_from_ns);
+        }
         // The clients keep their own deadlines, but each may have a last operation in flight for every node.
         let last_operations = *operation_timeout * (self.topology.node_count as u32 + 2);
         Duration::from_nanos(progress_ns.get() - quiet_from_ns + recovery_ns) + last_operations

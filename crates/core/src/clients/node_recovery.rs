@@ -2,14 +2,18 @@
 //!
 //! What a node must do follows from what it did before. If every node acknowledged requests before the first fault, each
 //! must do so again. Otherwise, a node that has ever responded to a client must respond again, even if only to refuse.
+//! The same holds for each kind of write, which the cluster must acknowledge again in any case.
 
 use super::attempt_log::AttemptLog;
 use crate::history::History;
 use crate::host::Host;
+use crate::host::sim_state::ClientTraffic;
+use crate::kv::Op;
 use crate::systems::Cluster;
 use crate::systems::client_protocol::ClientReply;
 use crate::trace::{EventKind, HostId, HostSet};
 use std::cell::{OnceCell, RefCell};
+use std::mem::discriminant;
 
 #[derive(Default)]
 pub(crate) struct NodeRecovery {
@@ -21,8 +25,16 @@ pub(crate) struct NodeRecovery {
 struct Baseline {
     until_ns: u64,
     do_all_nodes_acknowledge: bool,
-    /// The number of responses of each node, starting with `n1`.
-    responses: Vec<u64>,
+    /// The traffic of each node, starting with `n1`.
+    traffic: Vec<ClientTraffic>,
+    writes: Vec<EarlierWrite>,
+}
+
+/// A kind of write that was acknowledged before the first fault.
+#[derive(Clone, Copy)]
+pub(super) struct EarlierWrite {
+    pub example: Op,
+    pub do_all_nodes_acknowledge: bool,
 }
 
 impl NodeRecovery {
@@ -35,11 +47,23 @@ impl NodeRecovery {
                 first.map_or(u64::MAX, |event| event.t_ns)
             });
             let early = history.operations.iter().filter(|operation| operation.end_ns <= first_fault_ns);
-            let acknowledgers: HostSet = early.filter_map(|operation| Some(operation.acknowledger()?.node)).collect();
             let nodes = (1..).map(HostId).take_while(|node| sim_state.is_node(*node));
-            let responses: Vec<u64> = nodes.map(|node| sim_state.response_count(node)).collect();
-            let do_all_nodes_acknowledge = acknowledgers.len() == responses.len();
-            Baseline { until_ns: host.scenario_ns(), do_all_nodes_acknowledge, responses }
+            let traffic: Vec<ClientTraffic> = nodes.map(|node| sim_state.client_traffic(node)).collect();
+            let early: Vec<(Op, HostId)> =
+                early.filter_map(|operation| Some((operation.op, operation.acknowledger()?.node))).collect();
+            let do_all_acknowledge = |is_selected: &dyn Fn(&Op) -> bool| {
+                let selected = early.iter().filter(|(op, _)| is_selected(op));
+                selected.map(|(_, node)| *node).collect::<HostSet>().len() == traffic.len()
+            };
+            let mut writes: Vec<EarlierWrite> = Vec::new();
+            for (example, _) in early.iter().copied().filter(|(op, _)| op.is_write()) {
+                let is_same_kind = |op: &Op| discriminant(op) == discriminant(&example);
+                if !writes.iter().any(|known| is_same_kind(&known.example)) {
+                    writes.push(EarlierWrite { example, do_all_nodes_acknowledge: do_all_acknowledge(&is_same_kind) });
+                }
+            }
+            let do_all_nodes_acknowledge = do_all_acknowledge(&|_| true);
+            Baseline { until_ns: host.scenario_ns(), do_all_nodes_acknowledge, traffic, writes }
         });
     }
 
@@ -51,7 +75,7 @@ impl NodeRecovery {
         cluster: &dyn Cluster,
         attempts: &AttemptLog,
     ) -> Option<String> {
-        let Baseline { until_ns, do_all_nodes_acknowledge, responses } = self.baseline.get()?;
+        let Baseline { until_ns, do_all_nodes_acknowledge, traffic, .. } = self.baseline.get()?;
         // A client library may send a request to another node than the one that it was given.
         let has_succeeded = attempts.any_since(*until_ns, |attempt| match attempt.reply {
             Some((ClientReply::Ok { acknowledged_by, .. }, _)) => {
@@ -59,13 +83,19 @@ impl NodeRecovery {
             }
             _ => false,
         });
-        let earlier_responses = responses[node.index() - 1];
-        let is_silent = earlier_responses > 0 && client.sim_state().response_count(node) == earlier_responses;
+        let (earlier, now) = (traffic[node.index() - 1], client.sim_state().client_traffic(node));
+        let is_silent = earlier.responses > 0 && now.responses == earlier.responses && now.contacts > earlier.contacts;
         cluster.describe_unready(node).or_else(|| match (has_succeeded, is_silent, do_all_nodes_acknowledge) {
             (false, true, _) => Some("it no longer responds to clients".to_owned()),
-            (false, _, true) => Some("it acknowledges no read, although every node did before the faults".to_owned()),
+            (false, _, true) => {
+                Some("it acknowledges no read, although every node acknowledged requests before".to_owned())
+            }
             _ => None,
         })
+    }
+
+    pub(super) fn earlier_writes(&self) -> &[EarlierWrite] {
+        self.baseline.get().map_or(&[], |baseline| &baseline.writes)
     }
 
     pub(super) fn record_failure(&self, node: HostId, problem: String) {

@@ -172,7 +172,10 @@ impl Machine {
         process.is_independent.set(true);
         match (&process.status, wait_status.map(ExitStatus::from_raw)) {
             (Some(sender), status) => drop(sender.send_replace(status)),
-            (None, Some(status)) => process.output.on_descendant_exit(&file_name(&*process.program.borrow()), status),
+            (None, Some(status)) => {
+                let program = file_name(&*process.program.borrow());
+                process.output.on_descendant_exit(&program, status, process.stack_trace_ns.get());
+            }
             (None, None) => {}
         }
         self.exit_count.set(self.exit_count.get() + 1);

@@ -30,6 +30,8 @@ pub(super) struct Process {
     pub status: Option<watch::Sender<Option<ExitStatus>>>,
     /// The output of the command that this process or an ancestor runs.
     pub output: Rc<Output>,
+    /// The time at which the process last wrote a stack trace to `output`, in nanoseconds.
+    pub stack_trace_ns: Cell<Option<u64>>,
 }
 
 impl Process {
@@ -44,6 +46,7 @@ impl Process {
             is_independent: Cell::new(false),
             status: None,
             output,
+            stack_trace_ns: Cell::default(),
         }
     }
 

@@ -41,6 +41,15 @@ pub struct SimStateConfig {
     pub message_faults: Option<Vec<MessageFault>>,
 }
 
+/// The traffic between a node and the clients.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct ClientTraffic {
+    /// The number of messages and connection attempts that clients have sent.
+    pub contacts: u64,
+    /// The number of messages with a payload that the node has sent.
+    pub responses: u64,
+}
+
 /// The network, clocks, processes, faults and event log that all hosts of a run share.
 pub struct SimState {
     seed: u64,
@@ -64,8 +73,7 @@ pub struct SimState {
     disk_failures: Mutex<Vec<(u64, HostId)>>,
     /// The number of payload bytes sent between nodes.
     bytes_between_nodes: AtomicU64,
-    /// For each host, the number of messages with a payload that it has sent to client hosts.
-    responses: Vec<AtomicU64>,
+    client_traffic: Mutex<Vec<ClientTraffic>>,
     limits: Mutex<SimulatorLimits>,
     /// Whether requests and replies travel on an external network.
     has_external_network: bool,
@@ -110,7 +118,7 @@ impl SimState {
             node_count: config.active_faults.topology().node_count,
             network: Network::new(recorder.clone(), &config.latency_ns),
             processes: ProcessTable::new(host_names.len(), config.seed),
-            responses: host_names.iter().map(|_| AtomicU64::new(0)).collect(),
+            client_traffic: Mutex::new(vec![ClientTraffic::default(); host_names.len()]),
             limits: Mutex::default(),
             host_names,
             latency_ns: config.latency_ns,
@@ -348,8 +356,10 @@ impl SimState {
         let OutgoingMessage { from, to, class, cause, payload, attempt_number } = outgoing;
         if self.is_node(from) && self.is_node(to) {
             self.bytes_between_nodes.fetch_add(payload.len() as u64, Ordering::Relaxed);
-        } else if to != HostId::WORLD && !self.is_node(to) && !payload.is_empty() {
-            self.responses[from.index()].fetch_add(1, Ordering::Relaxed);
+        } else if self.is_node(to) {
+            self.count_contact(from, to);
+        } else if to != HostId::WORLD && !payload.is_empty() {
+            lock(&self.client_traffic)[from.index()].responses += 1;
         }
         let message = self.recorder.next_message_id(from);
         self.recorder.record(from, EventKind::Send { to, message, class, cause, payload: rng::hash_bytes(0, payload) });
@@ -357,9 +367,14 @@ impl SimState {
         SentMessage { meta: MessageMeta { from, to, message, class }, decision, jitter_ns }
     }
 
-    /// Returns the number of messages with a payload that `node` has sent to clients.
-    pub fn response_count(&self, node: HostId) -> u64 {
-        self.responses[node.index()].load(Ordering::Relaxed)
+    /// Counts a message or a connection attempt, if it comes from a client.
+    pub(crate) fn count_contact(&self, from: HostId, to: HostId) {
+        lock(&self.client_traffic)[to.index()].contacts += u64::from(!self.is_node(from));
+    }
+
+    /// Returns what `node` has exchanged with clients so far.
+    pub fn client_traffic(&self, node: HostId) -> ClientTraffic {
+        lock(&self.client_traffic)[node.index()]
     }
 
     /// Calls `f` with the limits of the simulator that the run has met.

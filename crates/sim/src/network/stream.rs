@@ -359,6 +359,7 @@ impl Host {
     /// Like [`Host::connect`], but takes a host ID, and can use the loopback interface.
     pub(crate) async fn connect_to(&self, (to, port): Port, is_loopback: bool) -> io::Result<Stream> {
         let (sim_state, from) = (self.sim_state(), self.id());
+        sim_state.count_contact(from, to);
         let mut wait = INITIAL_CONNECT_TIMEOUT;
         for _ in 0..MAX_CONNECT_ATTEMPTS {
             if sim_state.is_link_open(from, to) {

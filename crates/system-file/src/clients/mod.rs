@@ -200,7 +200,7 @@ fn parse_written_value(bytes: &[u8]) -> Option<Value> {
 fn invalid_value(node: HostId, op: Op, value: &[u8]) -> StoreError {
     StoreError::Invalid(format!(
         "{node} responded to `{op}` with `{:.200}`, which no client wrote",
-        value.escape_ascii().to_string()
+        value.escape_ascii().to_string().replace("\\\"", "\"")
     ))
 }
 

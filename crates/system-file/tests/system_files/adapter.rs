@@ -61,14 +61,14 @@ fn expectation_of_the_system_file_applies() {
 }
 
 #[test]
-fn fault_finds_the_leader_but_must_not_precede_readiness() {
+fn fault_finds_the_leader_once_the_cluster_is_ready() {
     let run = format!("run calm.toml {SYSTEM}");
     let dir = write_store("loses-writes", "", &with_pause_at(1000));
     assert_prints(&dir, &run, 1, "1 pause");
     std::fs::write(dir.path().join("calm.toml"), with_pause_at(10)).unwrap();
-    assert_prints(&dir, &run, 2, "not ready when the first fault started at 0.010 s");
+    assert_prints(&dir, &run, 1, "1 pause");
     edit(&dir, "store/fake_store.py", r#""ready": True"#, r#""ready": False"#);
-    assert_prints(&dir, &run, 2, "never became ready: n1 reports that it is not ready");
+    assert_prints(&dir, &run, 70, "did not become ready within 60 s: n1: it reports that it is not ready");
 }
 
 #[test]

@@ -4,12 +4,13 @@ import os
 import socket
 import sys
 import time
+import traceback
 
 mode, address = sys.argv[1:]
 is_restart = os.path.exists("log")
 log = open("log", "a+")
 log.seek(0)
-data = dict(line.split() for line in log)
+data = dict(line.rstrip("\n").split(" ") for line in log)
 if mode == "slow-start":
     time.sleep(20)
 if mode == "never-ready":
@@ -30,7 +31,9 @@ def respond(method, key, value):
     if mode != "independent" and address != "10.0.0.1":
         return 503, ""
     if method == "GET":
-        return (200, data[key]) if key in data else (404, "")
+        return (200, data[key]) if data.get(key) else (404, "")
+    if method == "DELETE" and mode == "no-deletes" and is_restart:
+        return 503, ""
     if mode != "forgetful":
         data[key] = value
         print(key, value, file=log, flush=True)
@@ -38,6 +41,14 @@ def respond(method, key, value):
         sys.exit(3)
     if value == "41" and mode == "child-crash" and os.fork() == 0:
         os.abort()
+    if value == "41" and mode == "child-exception" and os.fork() == 0:
+        1 / 0
+    if value == "41" and mode == "failed-helper":
+        try:
+            1 / 0
+        except ZeroDivisionError:
+            traceback.print_exc()
+        os.system("exit 1")
     return 200, ""
 
 

@@ -57,6 +57,8 @@ fn exit_and_crash_of_a_child_fail_the_run_unless_they_are_expected() {
     edit(&dir, "store.toml", "[protocol]", "expected_exits = [3]\n[protocol]");
     assert_run(&dir, "exit", 0, "exit n1 at");
     assert_run(&dir, "child-crash", 1, "SIGABRT");
+    assert_run(&dir, "child-exception", 1, "ZeroDivisionError");
+    assert_run(&dir, "failed-helper", 0, "held");
 }
 
 #[test]
@@ -69,12 +71,21 @@ fn every_node_must_respond_after_the_faults() {
 }
 
 #[test]
+fn every_kind_of_write_must_succeed_again() {
+    let dir = write_store("{ fault = 'crash', target = 'n1', at_ms = 1000, for_ms = 100 }");
+    edit(&dir, "short.toml", "get = 1,", "get = 30, delete = 30,");
+    edit(&dir, "store.toml", "refused", "delete = { url = 'http://{address}/{key}' }\nrefused");
+    assert_run(&dir, "correct", 0, "held");
+    assert_run(&dir, "no-deletes", 1, "a delete that is sent to it no longer succeeds");
+}
+
+#[test]
 fn majority_must_serve_under_a_fault_that_never_ends() {
     let dir = write_store("{ fault = 'crash', target = 'n1', at_ms = 2500 }");
     edit(&dir, "short.toml", "get = 1,", "get = 30,");
     assert_run(&dir, "correct", 1, "although they could reach a connected majority");
     edit(&dir, "store.toml", "version = 1", "version = 1\nfailover = false");
-    assert_run(&dir, "correct", 2, "the system does not promise failover");
+    assert_run(&dir, "correct", 0, "the system does not promise failover");
 }
 
 #[test]

@@ -170,7 +170,7 @@ impl Thread {
             return Err(unsupported("passing descriptors or credentials over a Unix socket"));
         }
         let to = (is_datagram && transfer.name != 0).then(|| self.read_address(transfer.name)).transpose()?;
-        let mut sent = 0;
+        let (mut sent, stack_traces) = (0, self.process.output.stack_traces.get());
         loop {
             let mut bytes = vec![0; transfer.length().min(CAPACITY_BYTES)];
             self.tracee.gather(&transfer.buffers, &mut bytes)?;
@@ -187,6 +187,9 @@ impl Thread {
             if transfer.length() == 0 {
                 break;
             }
+        }
+        if matches!(file.object, Object::Output(_)) && self.process.output.stack_traces.get() > stack_traces {
+            self.process.stack_trace_ns.set(Some(self.machine.host.now_ns()));
         }
         self.finish_transfer(syscall, args[1], sent)
     }
