@@ -92,17 +92,16 @@ impl Client {
                         _ => (Op::Put { key, value }, "put"),
                     };
                     self.prefer(node);
-                    let acknowledger = self.probe(op, None).await.acknowledger();
-                    if acknowledger.is_some() {
-                        self.read(key, None, deadline_ns).await;
-                    }
+                    let write = self.probe(op, None).await;
+                    // This verifies the write, finds the value that a cas must expect, or releases the lock.
+                    self.read(key, None, deadline_ns).await;
+                    let is_rejected = matches!(write.outcome(), Some(Response::Mismatch { .. } | Response::Unmatched));
+                    let acknowledger = write.acknowledger().filter(|_| !is_rejected);
                     if acknowledger.is_some_and(|by| by.node == node || !do_all_nodes_acknowledge) {
                         break;
                     }
                     if is_last_attempt {
-                        return shared
-                            .recovery
-                            .record_failure(node, format!("a {name} that is sent to it no longer succeeds"));
+                        return shared.recovery.record_failure(node, format!("no {name} that is sent to it succeeds"));
                     }
                     self.host.sleep(RETRY_DELAY).await;
                 }
@@ -153,8 +152,20 @@ impl Client {
         let shared = self.shared.clone();
         loop {
             let is_last_pass = self.host.scenario_ns() >= deadline_ns;
-            self.read_every_key(node, deadline_ns).await;
+            let unread = self.read_every_key(node, deadline_ns).await;
             let problem = shared.recovery.describe_unserving(node, &self.host, &*shared.cluster, &shared.attempts);
+            // The earlier keys may have used up the time, so a key that was not read gets more.
+            if unread.is_some()
+                && problem.is_none()
+                && shared.all_faults_end
+                && shared.recovery.has_served(&shared.attempts)
+            {
+                shared.record_progress(self.host.scenario_ns());
+                if let Some(key) = self.read_every_key(node, self.host.scenario_ns() + shared.recovery_ns).await {
+                    shared.recovery.record_failure(node, format!("no read of {key} that is sent to it succeeds"));
+                }
+                return shared.record_progress(self.host.scenario_ns());
+            }
             match problem.filter(|_| shared.all_faults_end) {
                 Some(problem) if is_last_pass => return shared.recovery.record_failure(node, problem),
                 Some(_) => self.host.sleep(RETRY_DELAY).await,
@@ -163,9 +174,9 @@ impl Client {
         }
     }
 
-    /// Reads every key through `node`, and drains it if reads consume values.
-    async fn read_every_key(&mut self, node: HostId, deadline_ns: u64) {
-        let all_nodes = self.nodes.clone();
+    /// Reads every key through `node`, and drains it if reads consume values. Returns the key at which that failed.
+    async fn read_every_key(&mut self, node: HostId, deadline_ns: u64) -> Option<Key> {
+        let (all_nodes, mut unread) = (self.nodes.clone(), None);
         // Eventually consistent replicas can differ, so a retry at another node is no substitute.
         let replica = self.shared.compares_final_reads.then_some(node);
         if replica.is_some() {
@@ -176,7 +187,10 @@ impl Client {
             // A queue that returns more items than were ever written is broken, and may never become empty.
             let max_items = if self.shared.properties.reads_consume { self.shared.max_writes } else { 0 };
             for _ in 0..=max_items {
-                let Some(response) = self.read(key, replica, deadline_ns).await else { break 'keys };
+                let Some(response) = self.read(key, replica, deadline_ns).await else {
+                    unread = Some(key);
+                    break 'keys;
+                };
                 self.shared.record_progress(self.host.scenario_ns());
                 if !matches!(response, Response::Value(Some(_))) {
                     break;
@@ -184,6 +198,7 @@ impl Client {
             }
         }
         self.nodes = all_nodes;
+        unread
     }
 
     /// Repeats a get until it is acknowledged, or until `deadline_ns`.

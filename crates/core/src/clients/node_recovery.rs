@@ -94,6 +94,12 @@ impl NodeRecovery {
         })
     }
 
+    /// Returns `true` if any node has acknowledged a final read.
+    pub(super) fn has_served(&self, attempts: &AttemptLog) -> bool {
+        let until_ns = self.baseline.get().map_or(0, |baseline| baseline.until_ns);
+        attempts.any_since(until_ns, |attempt| matches!(attempt.reply, Some((ClientReply::Ok { .. }, _))))
+    }
+
     pub(super) fn earlier_writes(&self) -> &[EarlierWrite] {
         self.baseline.get().map_or(&[], |baseline| &baseline.writes)
     }

@@ -327,7 +327,14 @@ impl CheckInput<'_> {
             exits: explained
                 .map(|exit| format!("{} at {}: {}", exit.host, check::format_seconds(exit.t_ns), exit.reason))
                 .collect(),
-            refused_calls: self.output.limits.refused_calls.iter().map(|call| call.name.to_owned()).collect(),
+            refused_calls: self
+                .output
+                .limits
+                .refused_calls
+                .iter()
+                .filter(|call| !call.has_fallback)
+                .map(|call| call.name.to_owned())
+                .collect(),
             hardware_randomness: self.output.limits.has_hardware_randomness,
             liveness,
             digest: digest::compute(""),

@@ -91,7 +91,8 @@ impl NodeProgram {
     pub(crate) fn adapt_operation(&self, mut op: Op) -> Op {
         let is_maelstrom = self.protocol == NodeProtocol::Maelstrom;
         // Maelstrom's values are small, so a node may store them in signed 32-bit integers.
-        if let Op::Put { value: value @ FIRST_REDUCED_VALUE.., .. } = &mut op
+        if let Op::Put { value: value @ FIRST_REDUCED_VALUE.., .. } | Op::Cas { new: value @ FIRST_REDUCED_VALUE.., .. } =
+            &mut op
             && is_maelstrom
         {
             *value = FIRST_REDUCED_VALUE + *value % FIRST_REDUCED_VALUE;

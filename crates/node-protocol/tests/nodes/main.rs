@@ -276,7 +276,8 @@ fn program_errors_are_reported_with_the_offending_line() {
         ),
     ];
     // Keep the run short, because the program is restarted every second.
-    let short = ONE_NODE.replace("duration_ms = 3000", "duration_ms = 900");
+    let short = ONE_NODE.replace("duration_ms = 3000", "duration_ms = 900").replace("max_ms = 200", "max_ms = 101");
+    let short = short.replace("[timing]", "[timing]\nattempt_timeout_ms = 100\noperation_timeout_ms = 100");
     let mut messages = std::collections::BTreeMap::new();
     for (code, expected) in cases {
         let message = messages.entry(code).or_insert_with(|| {

@@ -59,10 +59,12 @@ fn cas_errors_are_checked_against_the_stored_value() {
 }
 
 #[test]
-fn store_whose_cas_never_succeeds_is_inconclusive() {
-    for prelude in ["raise Error(10)", "if found == body['from']: raise Error(13)"] {
+fn store_whose_cas_never_succeeds_does_not_pass() {
+    for (prelude, verdict) in
+        [("raise Error(10)", Verdict::Inconclusive), ("if found == body['from']: raise Error(13)", Verdict::Violation)]
+    {
         let outcome = run_store(prelude).outcome;
-        assert_eq!(outcome.verdict, Verdict::Inconclusive, "{prelude}");
+        assert_eq!(outcome.verdict, verdict, "{prelude}");
         assert_eq!(outcome.inconclusive, ["no `cas` request succeeded"]);
     }
 }

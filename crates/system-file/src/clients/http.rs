@@ -5,7 +5,7 @@
 
 use super::{
     ClientFailure, ClientHosts, LocalBoxFuture, NodeStatus, StoreClient, StoreError, StoreInvocation, StoreResponse,
-    http_connection, parse_written_value,
+    http_connection, malformed_response, parse_written_value,
 };
 use crate::http_spec::{HttpSpec, StatusMeaning, with_operation};
 use hyper::Uri;
@@ -168,7 +168,13 @@ impl HttpClient {
         self.record_write(op, |write| write.unrefused += 1);
         self.record_progress(op, Stage::Sent, || format!("{sent} got no response within {:?}", invocation.timeout));
         let response = http_connection::send(&mut connection, request).await;
-        let response = response.map_err(|error| failed(Stage::Sent, error, StoreError::Indeterminate))?;
+        let response = response.map_err(|error| {
+            let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<hyper::Error>());
+            match cause.filter(|cause| cause.is_parse()) {
+                Some(cause) => malformed_response(invocation.node, op, cause),
+                None => failed(Stage::Sent, error, StoreError::Indeterminate),
+            }
+        })?;
         let describe =
             || format!("{sent} returned {} with the body `{:.200}`", response.status(), response.body().trim());
         self.record_progress(op, Stage::Responded, describe);

@@ -204,6 +204,12 @@ fn invalid_value(node: HostId, op: Op, value: &[u8]) -> StoreError {
     ))
 }
 
+/// Returns the error for a response of `node` to `op` that is complete and violates the protocol.
+fn malformed_response(node: HostId, op: Op, problem: impl std::fmt::Display) -> StoreError {
+    let problem = Vec::from_iter(problem.to_string().split_whitespace()).join(" ");
+    StoreError::Invalid(format!("the response of {node} to `{op}` is malformed: {problem:.200}"))
+}
+
 /// The clients of a store in one run.
 pub struct StoreClients {
     /// The implementation of the protocol.

@@ -5,7 +5,7 @@
 
 use super::{
     ClientHosts, LocalBoxFuture, NodeStatus, StoreClient, StoreError, StoreInvocation, StoreResponse, invalid_value,
-    parse_written_value,
+    malformed_response, parse_written_value,
 };
 use redis::aio::MultiplexedConnection;
 use redis::{AsyncConnectionConfig, Cmd, ErrorKind, FromRedisValue, RedisConnectionInfo, RedisError, RedisResult, cmd};
@@ -91,6 +91,10 @@ impl RedisClient {
                 Ok(StoreResponse { outcome, responder: leader, term: 0 })
             }
             Err(error) if is_refusal(&error) => Err(StoreError::Refused),
+            // A crash can cut a response short.
+            Err(error) if error.kind() == ErrorKind::Parse && !error.to_string().contains("end of input") => {
+                Err(malformed_response(leader, invocation.op, error))
+            }
             Err(_) => Err(StoreError::Indeterminate),
         }
     }
@@ -144,10 +148,11 @@ fn parse_reply(op: Op, reply: redis::Value) -> Result<Response, Vec<u8>> {
     };
     match (op, reply.as_sequence()) {
         (Op::Get { .. }, _) => Ok(Response::Value(parse_value(&reply)?)),
-        (Op::Put { .. } | Op::Delete { .. }, _) => Ok(Response::Done),
+        (Op::Put { .. }, _) if reply == redis::Value::Okay => Ok(Response::Done),
+        (Op::Delete { .. }, _) if matches!(reply, redis::Value::Int(0 | 1) | redis::Value::Okay) => Ok(Response::Done),
         (Op::Cas { .. }, Some([redis::Value::Int(0), found])) => Ok(Response::Mismatch { found: parse_value(found)? }),
         (Op::Cas { .. }, Some([redis::Value::Int(1), _])) => Ok(Response::Swapped),
-        (Op::Cas { .. }, _) => Err(format!("{reply:?}").into_bytes()),
+        _ => Err(format!("{reply:?}").into_bytes()),
     }
 }
 

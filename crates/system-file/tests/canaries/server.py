@@ -72,6 +72,8 @@ def serve_redis(line, stream):
     response = execute({"f": f, "key": key, "value": number(value), "expected": number(expected)})
     if response["type"] != "ok":
         return "-MASTERDOWN no link\r\n" if response["type"] == "fail" else "-ERR timeout\r\n"
+    if f in ("put", "delete"):
+        return "+OK\r\n"
     found = response["value"]
     reply = "$-1\r\n" if found is None else f"${len(str(found))}\r\n{found}\r\n"
     return f"*2\r\n:{int(found == number(expected))}\r\n{reply}" if f == "cas" else reply

@@ -30,6 +30,8 @@ if mode == "module":
 def respond(method, key, value):
     if mode != "independent" and address != "10.0.0.1":
         return 503, ""
+    if (method, key, mode) == ("GET", "k1", "unreadable-key") and is_restart:
+        return 500, ""
     if method == "GET":
         return (200, data[key]) if data.get(key) else (404, "")
     if method == "DELETE" and mode == "no-deletes" and is_restart:

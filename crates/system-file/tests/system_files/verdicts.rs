@@ -76,7 +76,8 @@ fn every_kind_of_write_must_succeed_again() {
     edit(&dir, "short.toml", "get = 1,", "get = 30, delete = 30,");
     edit(&dir, "store.toml", "refused", "delete = { url = 'http://{address}/{key}' }\nrefused");
     assert_run(&dir, "correct", 0, "held");
-    assert_run(&dir, "no-deletes", 1, "a delete that is sent to it no longer succeeds");
+    assert_run(&dir, "no-deletes", 1, "no delete that is sent to it succeeds");
+    assert_run(&dir, "unreadable-key", 1, "violated liveness");
 }
 
 #[test]
