@@ -33,7 +33,7 @@ class Handler(BaseHTTPRequestHandler):
             data[key] = request.get("value")
             with open("log", "a") as log:
                 print(json.dumps([key, data[key]]), file=log)
-            status = 500 if bug == "error-after-write" and is_affected else 200
+            status = 500 if bug == "error-after-write" and is_affected and data[key] else 200
         self.send_response(status)
         self.send_header("Location", f"http://{leader}{self.path}")
         self.end_headers()
