@@ -4,6 +4,8 @@
 //! A client is served if it invokes both a write and a get after the last fault, and both are acknowledged within the
 //! time limit. The limit is measured from the client's first attempt at each kind of operation, so an idle client does
 //! not cause a violation. Every client makes a final attempt at the end of the run.
+//!
+//! A lock need not be fair. If all writes are compare-and-sets, a rejection therefore counts once any has succeeded.
 
 use super::{Certificate, CheckName, Violation, replica_convergence};
 use crate::history::History;
@@ -49,6 +51,14 @@ struct ClientProgress {
 /// Checks liveness; `trace` is used only for the replicas' final states.
 pub fn check(history: &History, trace: &Trace, params: &LivenessParams) -> LivenessReport {
     let mut clients: SortedMap<u32, [ClientProgress; 2]> = SortedMap::new();
+    let writes = || {
+        history
+            .operations
+            .iter()
+            .filter(|operation| operation.start_ns >= params.last_fault_end_ns && operation.op.is_write())
+    };
+    let is_lock = writes().all(|write| matches!(write.op, Op::Cas { .. }));
+    let grant_ns = writes().filter(|write| is_lock && write.is_acknowledged_write()).map(|write| write.end_ns).min();
     for operation in &history.operations {
         let clients = clients.entry(operation.client).or_default();
         if operation.start_ns < params.last_fault_end_ns {
@@ -60,6 +70,8 @@ pub fn check(history: &History, trace: &Trace, params: &LivenessParams) -> Liven
         progress.first_attempt_ns = earliest(progress.first_attempt_ns, operation.start_ns);
         if is_get && operation.outcome().is_some() || operation.is_acknowledged_write() {
             progress.first_ack_ns = earliest(progress.first_ack_ns, operation.end_ns);
+        } else if let Some(grant_ns) = grant_ns.filter(|_| operation.outcome().is_some()) {
+            progress.first_ack_ns = earliest(progress.first_ack_ns, operation.end_ns.max(grant_ns));
         }
     }
     let in_time = |progress: &ClientProgress| {
@@ -196,5 +208,19 @@ mod tests {
              although the last scheduled fault had ended by 3.000 s"
         );
         assert_eq!(at_ns, Some(5_000_000_000));
+    }
+
+    #[test]
+    fn lock_must_be_granted_to_some_client() {
+        let acquire = |client, outcome| Operation {
+            op: Op::Cas { key: Key(1), expected: None, new: 1 },
+            status: OperationStatus::Ok { outcome, by: None },
+            ..operation(client, true, 110, 120, true)
+        };
+        for (outcome, is_live) in [(Response::Swapped, true), (Response::Unmatched, false)] {
+            let reads = [0, 1].map(|client| operation(client, false, 100, 105, true));
+            let operations = [&reads[..], &[acquire(0, outcome), acquire(1, Response::Unmatched)]].concat();
+            assert_eq!(check(&History { operations }, &Trace::default(), &PARAMS).live, is_live);
+        }
     }
 }

@@ -140,8 +140,13 @@ impl Client {
             if write.is_acknowledged_write() || self.host.scenario_ns() >= deadline_ns {
                 return;
             }
-            // Another client holds the lock.
+            // Another client holds the lock. It must be granted to some client, but not to each.
             if write.outcome().is_some() {
+                let is_grant =
+                    |other: &Operation| other.start_ns >= self.shared.quiet_from_ns && other.is_acknowledged_write();
+                if self.shared.history().operations.iter().rev().any(is_grant) {
+                    return;
+                }
                 self.host.sleep(RETRY_DELAY).await;
             }
         }

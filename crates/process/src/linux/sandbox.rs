@@ -123,7 +123,7 @@ impl Sandbox {
         self.mount("tmpfs", "/dev", 0, "size=64k,mode=755")?;
         for name in DEVICES.into_iter().filter(|name| Path::new("/dev").join(name).exists()) {
             let path = format!("/dev/{name}");
-            File::create(self.outside_path(&path))?;
+            self.create_file(&path, &[]).map_err(io::Error::other)?;
             self.mount(name, &path, libc::MS_BIND, "")?;
             self.change_mounts(&path, 0, libc::MOUNT_ATTR_NODEV)?;
         }
@@ -137,10 +137,11 @@ impl Sandbox {
     /// Replaces `/sys` with one that lists only the CPUs.
     fn mount_sys(&self) -> io::Result<()> {
         self.mount("tmpfs", "/sys", 0, "size=64k")?;
-        let dir = self.outside_path("/sys/devices/system/cpu");
-        fs::create_dir_all(&dir)?;
+        let dir = "/sys/devices/system/cpu";
+        fs::create_dir_all(self.outside_path(dir))?;
         for name in ["online", "possible", "present"] {
-            fs::write(dir.join(name), format!("0-{}\n", CPU_COUNT - 1))?;
+            self.create_file(&format!("{dir}/{name}"), format!("0-{}\n", CPU_COUNT - 1).as_bytes())
+                .map_err(io::Error::other)?;
         }
         self.mount("", "/sys", libc::MS_REMOUNT | libc::MS_BIND | libc::MS_RDONLY, "")
     }
@@ -199,8 +200,10 @@ impl Sandbox {
         self.init.run(Sysno::access, &[Str(path), Int(libc::F_OK.into())]).is_ok()
     }
 
+    /// Has the sandbox create a file. A descriptor of the simulator could be inherited by a process that another thread is
+    /// starting, and would then prevent making the mount read-only.
     pub(super) fn create_file(&self, path: &str, contents: &[u8]) -> Result<(), ProcessError> {
-        let call = |syscall, args: &[Arg]| self.init.call("create a file in the data directory", syscall, args);
+        let call = |syscall, args: &[Arg]| self.init.call("create a file", syscall, args);
         let fd = call(Sysno::creat, &[Str(path), Int(0o755)])?;
         call(Sysno::write, &[Int(fd), Bytes(contents), Int(contents.len() as i64)])?;
         call(Sysno::close, &[Int(fd)]).map(drop)
