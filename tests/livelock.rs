@@ -30,6 +30,7 @@ fn sim_config(duration_ms: u64) -> SimulationSpec {
         duration_ms,
         latency_ns: vec![1_000_000; topology.host_count() * topology.host_count()],
         baseline: MessageChaos::default(),
+        crash_model: Default::default(),
         schedule: FaultSchedule { faults: Vec::new() },
         patterns: Default::default(),
         message_faults: None,

@@ -220,14 +220,14 @@ fn slow_reader_applies_backpressure() {
     fn client(host: Host, log: Log) -> ProcessFuture {
         Box::pin(async move {
             let mut stream = host.connect("n1", 80).await.unwrap();
-            let written: io::Result<()> = stream.write_all(&[7; 100_000]).await;
+            let written: io::Result<()> = stream.write_all(&[7; 300_000]).await;
             written.unwrap();
             record(&host, &log, "written");
         })
     }
     let log = observe("", idle, client);
     assert!(time_of(&log, "written") > 3_000, "{log:?}");
-    time_of(&log, "100000 bytes");
+    time_of(&log, "300000 bytes");
 }
 
 #[test]

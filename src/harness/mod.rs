@@ -47,10 +47,10 @@ pub use cluster_layout::{ClusterLayout, InitialLeader};
 pub use consistency::{Consistency, ConvergentModel, Update};
 pub use models::KeyValue;
 #[cfg(feature = "process")]
-pub use program::Program;
-#[cfg(feature = "process")]
 #[doc(hidden)]
 pub use program::{ExpandedProgram, PlaceholderDefinitions};
+#[cfg(feature = "process")]
+pub use program::{Program, StopSignal};
 pub use scripted_cluster::{Cluster, FaultHandle, HostNames, TestReturn};
 #[doc(inline)]
 pub use seed_tally::InconclusivePolicy;

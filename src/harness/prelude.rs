@@ -14,7 +14,8 @@ pub use crate::harness::{
     CallRequest, CallResult, ClientError, Cluster, Consistency, KeyValue, Service, WorkloadModel,
 };
 pub use crate::host::Host;
-pub use crate::host::stream::{Stream, StreamListener};
+pub use crate::host::stream::Stream;
+pub use crate::host::stream_listener::StreamListener;
 pub use crate::kv::{self, Op, RequestId, Response};
 pub use crate::run::System;
 pub use crate::trace::{KeyScope, Role};

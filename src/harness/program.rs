@@ -50,6 +50,8 @@ pub struct Program {
     /// The exit codes with which the program, or a process that it starts, intends to end.
     #[serde(default)]
     expected_exits: Vec<u8>,
+    #[serde(default)]
+    stop_signal: StopSignal,
     /// The contents of files in the data directory, by name.
     #[doc(hidden)]
     #[serde(default)]
@@ -61,6 +63,29 @@ pub struct Program {
     #[doc(hidden)]
     #[serde(skip)]
     pub install: Option<String>,
+}
+
+/// The signal with which a `stop` fault asks a program to shut down.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "UPPERCASE")]
+pub enum StopSignal {
+    /// `SIGTERM`.
+    #[default]
+    Term,
+    /// `SIGINT`, which selects the fast shutdown of PostgreSQL.
+    Int,
+    /// `SIGQUIT`, which selects the graceful shutdown of nginx.
+    Quit,
+}
+
+impl StopSignal {
+    fn name(self) -> &'static str {
+        match self {
+            StopSignal::Term => "TERM",
+            StopSignal::Int => "INT",
+            StopSignal::Quit => "QUIT",
+        }
+    }
 }
 
 /// The definitions from which the placeholders of a node are computed.
@@ -171,6 +196,12 @@ impl Program {
         self
     }
 
+    /// Selects the signal that a `stop` fault sends. The default is `SIGTERM`.
+    pub fn stop_signal(mut self, signal: StopSignal) -> Program {
+        self.stop_signal = signal;
+        self
+    }
+
     /// Runs the program on `host` until the node crashes. Call this from [`Service::run_node`](super::Service::run_node).
     ///
     /// An exit fails the run, unless it is [expected](Program::expected_exit) or a disk fault explains it. So does a crash of
@@ -213,7 +244,7 @@ impl Program {
         tokio::select! {
             biased;
             () = check_start => {}
-            () = async { child.supervise(&expected_exits).await } => {}
+            () = async { child.supervise(&expected_exits, self.stop_signal.name()).await } => {}
             () = child.report_first_panic() => {}
         }
     }

@@ -282,7 +282,15 @@ impl<S: Service> Cluster<S> {
         let node = node.as_ref();
         let targets_node = |kind: &FaultKind| kind.target().is_some_and(|target| target.0 == node);
         let is_crash = |kind: &FaultKind| {
-            targets_node(kind) && matches!(kind, FaultKind::Crash(_) | FaultKind::PowerLoss(_) | FaultKind::Wipe(_))
+            targets_node(kind)
+                && matches!(
+                    kind,
+                    FaultKind::Crash(_)
+                        | FaultKind::PowerLoss(_)
+                        | FaultKind::Wipe(_)
+                        | FaultKind::Stop(_)
+                        | FaultKind::CorruptFile(_)
+                )
         };
         if !self.end_matching(is_crash) {
             let handle = self.crash(node);

@@ -38,5 +38,7 @@ pub mod host {
     #[doc(hidden)]
     pub use schism_sim::host::*;
     #[doc(inline)]
-    pub use schism_sim::{disk::block_device, host::Host, network::datagram_socket, network::stream};
+    pub use schism_sim::{
+        disk::block_device, host::Host, network::datagram_socket, network::stream, network::stream_listener,
+    };
 }

@@ -1,10 +1,12 @@
 //! Crash models, which define the data that survives a power loss.
 
 use super::keyed_random::{keyed_random, scale_below};
+use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 /// The rules for which unsynced data survives a power loss.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum CrashModel {
     /// The behaviour of ext4 with default options (`data=ordered`, `commit=5`, `auto_da_alloc`, delayed allocation). A
     /// power loss destroys less data in this model than in `Posix`.

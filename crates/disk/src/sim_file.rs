@@ -27,6 +27,8 @@ pub struct SimFile {
     unsynced: VecDeque<UnsyncedChange>,
     /// The total size of [`UnsyncedChange::before`] over all changes.
     undo_bytes: usize,
+    /// The contents on the disk of the pages whose writeback has failed, by offset. See [`SimFile::fail_sync`].
+    unwritten: BTreeMap<u64, Vec<u8>>,
     /// The time of the last change to the file's length or allocated pages. `fdatasync` must make such changes durable,
     /// along with the data.
     pub resized_at: u64,
@@ -157,19 +159,58 @@ impl SimFile {
     }
 
     fn pop_oldest_undo(&mut self) {
-        let oldest = self.unsynced.pop_front().map_or_else(Vec::new, |change| change.before);
-        self.undo_bytes -= oldest.iter().map(|(_, bytes)| bytes.len()).sum::<usize>();
+        let Some(oldest) = self.unsynced.pop_front() else { return };
+        self.undo_bytes -= oldest.before.iter().map(|(_, bytes)| bytes.len()).sum::<usize>();
+        // The kernel writes whole pages.
+        let (at, end) = oldest.range();
+        self.unwritten.retain(|page, _| page + PAGE_SIZE <= at || end <= *page);
     }
 
     /// Makes all changes durable and returns how many were unsynced.
     pub fn sync(&mut self) -> u64 {
-        self.undo_bytes = 0;
-        self.unsynced.drain(..).len() as u64
+        let count = self.unsynced.len();
+        (0..count).for_each(|_| self.pop_oldest_undo());
+        count as u64
+    }
+
+    /// Simulates a sync that fails. Linux marks the pages as clean, so reads return the new data and a later sync succeeds,
+    /// but the data never reaches the disk unless its page is written again (Rebello et al., "Can Applications Recover
+    /// from fsync Failures?", USENIX ATC 2020, section 3.3).
+    pub fn fail_sync(&mut self) {
+        let writes = self.unsynced.iter().filter(|change| matches!(change.kind, ChangeKind::Write { .. }));
+        let pages = writes.map(UnsyncedChange::range).flat_map(|(at, end)| at / PAGE_SIZE..end.div_ceil(PAGE_SIZE));
+        let offsets: Vec<u64> = pages.map(|page| page * PAGE_SIZE).collect();
+        if offsets.is_empty() {
+            return;
+        }
+        let (durable, mut unwritten) = (self.durable_bytes(), std::mem::take(&mut self.unwritten));
+        for offset in offsets {
+            let old = durable.iter().skip(offset as usize).copied().chain(std::iter::repeat(0));
+            unwritten.entry(offset).or_insert_with(|| old.take(PAGE_SIZE as usize).collect());
+        }
+        self.sync();
+        self.unwritten = unwritten;
+    }
+
+    /// Flips one bit or, if `truncates` is set, cuts the file short, at a position that `random` selects. Trailing zeros are
+    /// spared, because they are usually unused space. Returns `false` if the file has nothing else.
+    pub fn damage(&mut self, random: u64, truncates: bool) -> bool {
+        self.sync();
+        let bytes = self.durable_bytes();
+        let Some(last) = bytes.iter().rposition(|byte| *byte != 0) else { return false };
+        let at = scale_below(random, last as u64 + 1);
+        match truncates {
+            true => self.set_length(at, CrashModel::Ext4, 0),
+            false => self.write(at, &[bytes[at as usize] ^ 1 << (random % 8)], 0),
+        }
+        self.sync();
+        true
     }
 
     /// Returns `true` if a power loss now would lose changes.
     pub fn is_dirty(&self, durable_up_to: &DurableHorizon) -> bool {
-        self.unsynced.iter().any(|change| !durable_up_to.is_durable(change.time, change.journal_time))
+        !self.unwritten.is_empty()
+            || self.unsynced.iter().any(|change| !durable_up_to.is_durable(change.time, change.journal_time))
     }
 
     /// Returns the number of unsynced changes.
@@ -211,6 +252,10 @@ impl SimFile {
     pub fn lose_power(&mut self, durable_up_to: &DurableHorizon, torn: Option<u64>) -> u64 {
         self.discard_durable_undo(durable_up_to);
         let undone = self.undo_all();
+        let mut lost = self.unwritten.len() as u64;
+        for (offset, old) in std::mem::take(&mut self.unwritten) {
+            self.content.write(offset, &old);
+        }
         let is_durable = |change: &UnsyncedChange| durable_up_to.is_durable(change.time, change.journal_time);
         // If a length change is lost, later changes are lost too, because they were written to different blocks.
         let is_lost = |change: &UnsyncedChange| !matches!(change.kind, ChangeKind::Write { .. }) && !is_durable(change);
@@ -231,7 +276,6 @@ impl SimFile {
             };
             rewritten.extend(boundaries.map(|boundary| (boundary / SECTOR_SIZE, index)));
         }
-        let mut lost = 0;
         for (index, UndoneChange { change, bytes }) in (0..).zip(&undone) {
             let has_length = is_durable(change) || index < length_cutoff;
             let is_within = matches!(change.kind, ChangeKind::Write { end, .. } if end <= synced_length);
@@ -363,6 +407,24 @@ mod tests {
         let across_blocks = [(0, ""), (6, "data"), (6, "zeros"), (40, "data"), (40, "zeros data")];
         assert_eq!(tear(4090, 40), states(&across_blocks));
         assert_eq!(tear(0, 10_000), states(&[(0, ""), (4096, "data"), (8192, "data"), (10_000, "data")]));
+    }
+
+    #[test]
+    fn failed_sync_loses_a_page_unless_it_is_written_again() {
+        for (rewrites, expected) in [(false, b"old\0\0"), (true, b"newe!")] {
+            let mut file = SimFile::default();
+            file.write(0, b"old", 1);
+            file.sync();
+            file.write(0, b"newer", 2);
+            file.fail_sync();
+            assert_eq!(bytes(&file), b"newer");
+            if rewrites {
+                file.write(4, b"!", 3);
+            }
+            file.sync();
+            file.lose_power(&DurableHorizon::synced_at(4), None);
+            assert_eq!(bytes(&file), expected);
+        }
     }
 
     #[test]

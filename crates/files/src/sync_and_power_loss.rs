@@ -5,6 +5,8 @@ use nix::errno::Errno;
 use schism_disk::crash_model::{CrashModel, DurableHorizon};
 use schism_disk::faults::IoOutcome;
 use schism_disk::keyed_random::{keyed_random, scale_below};
+use schism_disk::sim_file::SimFile;
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 /// The number of changes that a power loss discarded.
@@ -27,11 +29,16 @@ impl SimFileSystem {
     /// # Errors
     /// Returns an error, without syncing, if the inode does not exist or if the disk fails or loses power.
     pub fn sync(&mut self, id: InodeId, data_only: bool) -> Result<(), Errno> {
-        self.check_writable()?;
+        if let Err(error) = self.check_writable() {
+            return Err(if self.is_off { error } else { self.fail_sync(id) });
+        }
         self.syncs += 1;
         match self.counter.record(None) {
             IoOutcome::PowerLost => return Err(self.power_off()),
-            IoOutcome::Failed => return Err(self.inject_failure(Errno::EIO)),
+            IoOutcome::Failed => {
+                self.inject_failure(Errno::EIO);
+                return Err(self.fail_sync(id));
+            }
             IoOutcome::Done if self.faults.loses_syncs => return Ok(()),
             IoOutcome::Done => {}
         }
@@ -62,15 +69,41 @@ impl SimFileSystem {
         Ok(())
     }
 
+    /// Discards the pending writes of a file, as [`SimFile::fail_sync`] describes.
+    fn fail_sync(&mut self, id: InodeId) -> Errno {
+        self.change_file(id, SimFile::fail_sync);
+        Errno::EIO
+    }
+
+    /// Calls `change` if the inode is a file, and accounts for its pages.
+    fn change_file<T>(&mut self, id: InodeId, change: impl FnOnce(&mut SimFile) -> T) -> Option<T> {
+        let InodeKind::File(file) = &mut self.inodes.get_mut(&id)?.kind else { return None };
+        let (before, result) = (file.page_count(), change(file));
+        self.pages = self.pages + file.page_count() - before;
+        Some(result)
+    }
+
+    /// Damages the largest file whose path contains `pattern`, as [`SimFile::damage`] describes. Returns `false` if no such
+    /// file has any data.
+    pub fn damage_file(&mut self, pattern: &str, random: u64, truncates: bool) -> bool {
+        let (mut files, mut pending) = (Vec::new(), vec![(String::new(), ROOT_INODE)]);
+        while let Some((path, id)) = pending.pop() {
+            match &self.inodes[&id].kind {
+                InodeKind::Directory(dir) => pending
+                    .extend(dir.entries().map(|(name, id)| (format!("{path}/{}", String::from_utf8_lossy(name)), id))),
+                InodeKind::File(file) if path.contains(pattern) => files.push((Reverse(file.length()), id)),
+                _ => {}
+            }
+        }
+        files.sort_unstable();
+        files.into_iter().any(|(_, id)| self.change_file(id, |file| file.damage(random, truncates)) == Some(true))
+    }
+
     /// Makes everything durable, regardless of active faults.
     pub fn sync_all(&mut self) {
         self.sync_directories();
-        for node in self.inodes.values_mut() {
-            if let InodeKind::File(file) = &mut node.kind {
-                let pages = file.page_count();
-                file.sync();
-                self.pages -= pages - file.page_count();
-            }
+        for id in Vec::from_iter(self.inodes.keys().copied()) {
+            self.change_file(id, SimFile::sync);
         }
     }
 

@@ -1,6 +1,6 @@
 //! The handle of a running program.
 
-use crate::exit_description::{describe_event, describe_exit, is_orderly_exit};
+use crate::exit_description::{describe_event, describe_exit, is_crash, is_orderly_exit};
 use crate::output::{Output, OutputTail};
 use crate::pipe::{PipeReader, PipeWriter, pipe};
 use schism_sim::host::Host;
@@ -8,6 +8,9 @@ use std::process::ExitStatus;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::watch;
+
+/// Sends the signal with this name, such as `TERM`, to a program unless it has ended.
+pub(crate) type SignalSender = Box<dyn Fn(&str)>;
 
 /// A program that runs on a simulated host.
 pub struct Child {
@@ -18,6 +21,7 @@ pub struct Child {
     host: Host,
     output: Rc<Output>,
     status: watch::Receiver<Option<ExitStatus>>,
+    pub(crate) send_signal: SignalSender,
 }
 
 /// The counterparts of a [`Child`] that belong to the process.
@@ -35,7 +39,7 @@ impl Child {
         let stdout = is_piped.then_some(stdout_writer);
         let ends = ChildEnds { stdin: stdin_reader, stdout, output: output.clone(), status: sender };
         let (stdin, stdout) = (is_piped.then_some(stdin_writer), is_piped.then_some(stdout_reader));
-        (Child { stdin, stdout, host: host.clone(), output, status }, ends)
+        (Child { stdin, stdout, host: host.clone(), output, status, send_signal: Box::new(|_| {}) }, ends)
     }
 
     /// Waits for the program to exit. This never completes if the program could not be simulated.
@@ -65,11 +69,12 @@ impl Child {
     /// Waits for the program to exit or for one of its descendants to crash, and then ends the node's other processes, as
     /// a service manager would. The node restarts one second later.
     ///
-    /// This fails the run, unless the exit code is one of `expected_exits` or a disk fault explains it.
+    /// This fails the run, unless the exit code is one of `expected_exits` or a disk fault explains it. A `stop` fault
+    /// sends the signal named `stop_signal`, such as `TERM`, after which only a crash fails the run.
     ///
     /// # Panics
     /// Panics if the host is not a node.
-    pub async fn supervise(&self, expected_exits: &[i32]) -> ! {
+    pub async fn supervise(&self, expected_exits: &[i32], stop_signal: &str) -> ! {
         let is_expected = |status: &ExitStatus| status.code().is_some_and(|code| expected_exits.contains(&code));
         let descendant = async {
             let mut failures = self.output.failed_descendants.subscribe();
@@ -80,11 +85,22 @@ impl Child {
                 failures.changed().await.expect("`self` holds the sender");
             }
         };
+        let mut stop = self.host.handle_stop();
+        let signal = async {
+            stop.requested().await;
+            (self.send_signal)(stop_signal);
+            std::future::pending::<(ExitStatus, String)>().await
+        };
         let (status, reason) = tokio::select! {
             biased;
             failure = descendant => failure,
             status = self.wait() => (status, self.describe_exit(status)),
+            ended = signal => ended,
         };
+        if stop.is_requested() && !is_crash(status) && (is_orderly_exit(status) || status.code().is_none()) {
+            stop.finish();
+            std::future::pending::<()>().await;
+        }
         if is_orderly_exit(status) || is_expected(&status) {
             self.host.end_process(reason, is_expected(&status))
         }

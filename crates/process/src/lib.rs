@@ -11,7 +11,7 @@
 //!
 //! async fn run_node(host: Host) {
 //!     let server = Command::new("redis-server").args(["--protected-mode", "no"]).spawn(&host);
-//!     server.supervise(&[]).await
+//!     server.supervise(&[], "TERM").await
 //! }
 //! ```
 //!
@@ -45,7 +45,7 @@ pub use placeholders::{Placeholders, UnknownPlaceholder};
 #[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
 mod linux {
     use crate::ProcessError;
-    use crate::child::ChildEnds;
+    use crate::child::{ChildEnds, SignalSender};
     use crate::command::ResolvedCommand;
     use schism_sim::host::Host;
 
@@ -55,7 +55,7 @@ mod linux {
 
     pub(crate) fn remove_traps() {}
 
-    pub(crate) fn spawn(_: &Host, _: &ResolvedCommand, _: ChildEnds) -> Result<(), ProcessError> {
+    pub(crate) fn spawn(_: &Host, _: &ResolvedCommand, _: ChildEnds) -> Result<SignalSender, ProcessError> {
         Err(ProcessError::UnsupportedPlatform)
     }
 }

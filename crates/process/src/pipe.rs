@@ -1,11 +1,8 @@
 //! A bounded byte queue between two ends, each of which is a descriptor of a process or a task of the simulator.
-//!
-//! A pipe of a process is one such queue, and a connected socket is two.
 
 use crate::wait_queue::WaitQueue;
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
-use std::future::poll_fn;
 use std::io::{self, ErrorKind};
 use std::pin::Pin;
 use std::rc::Rc;
@@ -23,8 +20,6 @@ pub(crate) struct Pipe {
     bytes: RefCell<VecDeque<u8>>,
     pub is_read_closed: Cell<bool>,
     pub is_write_closed: Cell<bool>,
-    /// An error that the reader gets once, after the remaining bytes.
-    pub error: Cell<Option<ErrorKind>>,
     pub readers: WaitQueue,
     pub writers: WaitQueue,
 }
@@ -56,7 +51,7 @@ impl Pipe {
         let mut bytes = self.bytes.borrow_mut();
         if bytes.is_empty() && max_bytes > 0 {
             return match self.is_write_closed.get() {
-                true => self.error.take().map_or(Ok(Vec::new()), Err),
+                true => Ok(Vec::new()),
                 false => Err(ErrorKind::WouldBlock),
             };
         }
@@ -90,15 +85,6 @@ impl Pipe {
         if !self.is_write_closed.replace(true) {
             self.readers.notify();
         }
-    }
-
-    /// Waits until the reading end has been dropped.
-    pub(crate) async fn read_closed(&self) {
-        poll_fn(|context| {
-            self.writers.register(context.waker());
-            if self.is_read_closed.get() { Poll::Ready(()) } else { Poll::Pending }
-        })
-        .await;
     }
 }
 

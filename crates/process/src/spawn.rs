@@ -31,9 +31,10 @@ impl Command {
     /// # Panics
     /// Panics if called outside a task of `host`.
     pub fn spawn(&self, host: &Host) -> Child {
-        let (child, ends) = Child::new(host, file_name(&self.program), self.is_piped);
-        if let Err(error) = self.find_program().and_then(|path| linux::spawn(host, &self.resolve(&path), ends)) {
-            abort_run(host, &self.program.to_string_lossy(), &error);
+        let (mut child, ends) = Child::new(host, file_name(&self.program), self.is_piped);
+        match self.find_program().and_then(|path| linux::spawn(host, &self.resolve(&path), ends)) {
+            Ok(sender) => child.send_signal = sender,
+            Err(error) => abort_run(host, &self.program.to_string_lossy(), &error),
         }
         child
     }

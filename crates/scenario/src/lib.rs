@@ -102,6 +102,9 @@ pub struct Scenario {
     /// The storage quota of each node of an external program, in bytes of keys and values. `None` means unlimited.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk_bytes: Option<u64>,
+    /// The rules for what survives a power loss in a data directory. `None` means ext4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub crash_model: Option<schism_sim::disk::CrashModel>,
     /// Whether the nodes of an external program must report their Raft state.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub requires_raft_state: bool,

@@ -46,6 +46,7 @@ struct Fields {
     #[serde(default)]
     single_node: bool,
     failover: Option<bool>,
+    warm_up: Option<bool>,
     election_ms: Option<u64>,
     #[serde(default)]
     initial_leader: InitialLeader,
@@ -125,6 +126,7 @@ impl SystemSpec {
             single_node: fields.single_node,
             expect: fields.expect,
             failover: fields.failover.unwrap_or(true),
+            warm_up: fields.warm_up.unwrap_or(true),
             inputs: directory.map(|directory| parser.named_files(directory)).unwrap_or_default(),
             election_timeout: fields.election_ms.map(Duration::from_millis),
             install: fields.install,

@@ -18,9 +18,11 @@ pub(crate) struct SimulatedHosts;
 
 impl ClientHosts for SimulatedHosts {
     fn connect(&self, _from: HostId, to: HostId, port: u16) -> LocalBoxFuture<'_, io::Result<Box<dyn ByteStream>>> {
-        Box::pin(
-            async move { Ok(Box::new(TcpStream::connect(SocketAddr::from((host_address(to), port))).await?) as _) },
-        )
+        Box::pin(async move {
+            let stream = TcpStream::connect(SocketAddr::from((host_address(to), port))).await?;
+            stream.set_nodelay(true)?;
+            Ok(Box::new(stream) as _)
+        })
     }
 
     fn spawn(&self, task: LocalBoxFuture<'static, ()>) {

@@ -28,6 +28,8 @@ pub struct SystemSpec {
     pub expect: BTreeMap<String, SystemExpectation>,
     /// Whether the system keeps serving when a minority of its nodes is lost.
     pub(crate) failover: bool,
+    /// Whether the scenario begins only once the cluster is ready.
+    pub(crate) warm_up: bool,
     /// The files next to the system file that its commands name.
     pub(crate) inputs: Vec<PathBuf>,
     pub(crate) election_timeout: Option<Duration>,
@@ -149,7 +151,7 @@ impl SystemSpec {
             } else {
                 PromisedAvailability::AfterFaults
             },
-            needs_warm_up: true,
+            needs_warm_up: self.warm_up,
             exposes_state: false,
             reads_consume: self.protocol.is_queue(),
             // etcd 3.4 reports the term of its last applied entry, and the epoch of Redis is that of a sentinel.

@@ -33,7 +33,7 @@ pub const MAX_EVENTS: usize = 5_000_000;
 pub const RECORDS_PER_LEASE: u64 = 8;
 
 /// The index of a host in the topology. Index 0 is the simulator, followed by the nodes and then the client hosts.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct HostId(pub u16);
 

@@ -181,13 +181,15 @@ async fn set_up<'a>(
     clients.store.start(&all_hosts(topology)).await?;
     let monitor = RoleMonitor::new(clients.store.clone(), topology.node_ids());
     let store = RunningStore { spec: spec.clone(), clients: Some(clients) };
-    let disk = has_disk_faults(plan).then(|| request.crash_model.to_crash_model());
+    let is_posix = plan.spec.crash_model == schism::disk::CrashModel::Posix;
+    let crash_model = if is_posix { CrashModelArg::Posix } else { request.crash_model };
+    let disk = has_disk_faults(plan).then(|| crash_model.to_crash_model());
     let nodes = topology.node_ids().map(|node| {
         let result = NodeProcesses::new(node, &data_dir(node), expand_programs(spec, &layout, node), disk);
         result.map_err(|error| RealRunError::Node(format!("cannot create the data directory of {node}: {error}")))
     });
     let nodes = RefCell::new(nodes.collect::<Result<_, _>>()?);
-    let disk_stats = RefCell::new(DiskFaultStats { crash_model: request.crash_model, ..DiskFaultStats::default() });
+    let disk_stats = RefCell::new(DiskFaultStats { crash_model, ..DiskFaultStats::default() });
     let driver = RunDriver { spec: &plan.spec, sim_state, networks, router, clock, nodes, monitor, disk_stats };
     Ok((driver, run_target_for_service(&spec.name, store, scenario).cluster))
 }

@@ -19,6 +19,9 @@ pub(crate) fn find_unsupported_faults(sim_spec: &SimulationSpec) -> Vec<Ineffect
             _ if fault.when.is_some() => "faults with a `when` trigger are only supported in simulated runs",
             _ if matches!(fault.kind, FaultKind::Wipe(_)) => "disks can only be wiped in simulated runs",
             _ if matches!(fault.kind, FaultKind::ElectionTimeout(_)) => "timers can only be expired in simulated runs",
+            _ if matches!(fault.kind, FaultKind::Stop(_) | FaultKind::Reset(_) | FaultKind::CorruptFile(_)) => {
+                "it is only supported in simulated runs"
+            }
             FaultFamily::Clock => "real processes share the machine's clock",
             FaultFamily::Members => "the membership of a third-party cluster can only be changed with its own tools",
             FaultFamily::Messages if !targets_packets(&fault.kind) => {

@@ -11,7 +11,7 @@ use lock::service::routes;
 use lock::wire::locks::locks_client::LocksClient;
 use schism::check::linearizability::sequential_model::Model;
 use schism::harness::{CallRequest, CallResult, Service, WorkloadModel};
-use schism::host::stream::StreamListener;
+use schism::host::stream_listener::StreamListener;
 use schism::host::{Host, grpc};
 use schism::kv::{self, Response};
 use serde::Serialize;

@@ -6,20 +6,25 @@ from schism_adapter import TIMEOUT_S, serve
 
 
 class Client:
+    server = "read-write"
+
     def __init__(self, node, config):
         self.connection = psycopg.connect(
             host=node,
             port=config.settings["port"],
             user="postgres",
             autocommit=True,
+            target_session_attrs=self.server,
             connect_timeout=TIMEOUT_S,
             tcp_user_timeout=TIMEOUT_S * 1000,
         )
         self.execute = self.connection.execute
+        self.commits_reads = config.settings.get("commits_reads", False)
 
     def get(self, key):
-        row = self.execute("SELECT v FROM kv WHERE k = %s", [key]).fetchone()
-        return row[0] if row else None
+        # A read that writes to the log must be replicated like a write, so a deposed primary cannot complete it.
+        log_record = ", pg_logical_emit_message(true, 'read', '')" if self.commits_reads else ""
+        return self.execute(f"SELECT (SELECT v FROM kv WHERE k = %s){log_record}", [key]).fetchone()[0]
 
     def put(self, key, value):
         self.execute("INSERT INTO kv VALUES (%s, %s) ON CONFLICT (k) DO UPDATE SET v = excluded.v", [key, value])
@@ -44,6 +49,7 @@ class Client:
 
 
 class Monitor(Client):
+    server = "any"
     has_table = False
 
     def status(self):

@@ -44,8 +44,6 @@ const STATIC_PATH: &str = "/ready";
 const BASELINE_PAGES: u32 = 2;
 /// The initial retransmission timeout of the simulated byte streams, in seconds.
 const RETRANSMIT_S: f64 = 0.2;
-/// The maximum number of bytes in flight on a simulated byte stream.
-const WINDOW_BYTES: f64 = 65_536.0;
 
 /// The lesson's parameters, documented with their symbols in `lessons/head-of-line.toml`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -115,12 +113,7 @@ impl HeadOfLine {
 
     /// Returns the approximate load time of a page of static resources.
     fn static_page_s(&self, variant: &str) -> f64 {
-        let bytes = f64::from(self.resources * self.packets) * f64::from(self.packet_bytes);
-        match variant {
-            HTTP_1 => self.rounds() * self.round_trip_s(),
-            HTTP_2 => (bytes / WINDOW_BYTES).ceil() * self.round_trip_s(),
-            _ => self.round_trip_s(),
-        }
+        if variant == HTTP_1 { self.rounds() * self.round_trip_s() } else { self.round_trip_s() }
     }
 
     /// Returns a run duration that allows for all pages and their expected retransmission timeouts.

@@ -82,6 +82,7 @@ impl SimulationBuilder {
             duration_ms: self.duration_ms,
             latency_ns: sim::SimulationSpec::latency_matrix(&topology, |_, _| self.latency_ms * 1_000_000),
             baseline: MessageChaos::default(),
+            crash_model: Default::default(),
             schedule: FaultSchedule { faults: self.faults },
             patterns: Default::default(),
             message_faults: None,

@@ -396,7 +396,8 @@ mod tests {
             include_str!("page/main.mjs"),
             include_str!("page/network_diagram.mjs"),
         ];
-        for name in FaultKind::NAMES.iter().filter(|name| **name != "messages") {
+        // The exceptions are also the names of a field and of two buttons.
+        for name in FaultKind::NAMES.iter().filter(|name| !["messages", "reset", "stop"].contains(name)) {
             assert!(page.iter().all(|module| !module.contains(&format!("\"{name}\""))), "the page hard-codes {name}");
         }
     }

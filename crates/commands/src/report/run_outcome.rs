@@ -78,7 +78,10 @@ impl Report for RunReport<'_> {
             metric("simulator", format!("refused these system calls, which it does not implement: {calls}"));
         }
         if outcome.hardware_randomness {
-            metric("simulator", "cannot hide `rdrand` on this processor; the seed does not control it".into());
+            metric(
+                "simulator",
+                "cannot hide `rdrand` from a program on this processor; the seed does not control it".into(),
+            );
         }
         metric("digest", outcome.digest.to_string());
     }

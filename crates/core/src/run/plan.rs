@@ -73,6 +73,7 @@ pub fn build_plan(scenario: &Scenario, seed: u64) -> RunPlan {
             scenario.one_way_latency_ns(&topology, from, to)
         }),
         baseline: scenario.messages,
+        crash_model: scenario.crash_model.unwrap_or_default(),
         schedule: materialized.schedule,
         patterns,
         message_faults: materialized.message_faults,

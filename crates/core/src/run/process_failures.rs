@@ -7,7 +7,7 @@ use crate::fault::effect::TargetResolver;
 use crate::fault::kinds::FaultKind;
 use crate::history::History;
 use crate::sim::{SimOutput, SimulationSpec};
-use crate::trace::{EventKind, HostId};
+use crate::trace::{Event, EventKind, HostId, HostSet};
 use std::collections::BTreeSet;
 
 /// The time after an injected disk error within which a panic is the process's reaction to that error.
@@ -65,21 +65,33 @@ pub(super) fn check_panics(output: &SimOutput, panics: &[NodePanic]) -> Option<V
 }
 
 /// Returns `true` if the system intended `exit`, or if a disk fault explains it: the process had an injected error, or
-/// the disk has been wiped or has ignored a sync.
+/// the disk has been wiped or damaged, or has ignored a sync.
 pub(super) fn is_explained(output: &SimOutput, spec: &SimulationSpec, exit: &NodeExit) -> bool {
     let start_ns = start_times(output, exit.host).find(|start_ns| *start_ns <= exit.t_ns).unwrap_or(0);
     let mut earlier = output.trace.events.iter().take_while(|event| event.t_ns <= exit.t_ns);
+    let is_harmful = |kind: &FaultKind| matches!(kind, FaultKind::LostSync(_) | FaultKind::CorruptFile(_));
     exit.is_intended
         || follows_disk_error(output, exit.host, start_ns, exit.t_ns)
-        || earlier.any(|event| match event.kind {
-            EventKind::Wipe => event.host == exit.host,
-            EventKind::FaultStart { fault, resolved } => {
-                let kind = &spec.schedule.faults[fault as usize].kind;
-                let resolver = TargetResolver { topology: &spec.topology, role_holders: resolved.into() };
-                matches!(kind, FaultKind::LostSync(_)) && kind.effect(&resolver).nodes().contains(exit.host)
-            }
-            _ => false,
+        || earlier.any(|event| {
+            event.kind == EventKind::Wipe && event.host == exit.host
+                || targets(spec, event, is_harmful).contains(exit.host)
         })
+}
+
+/// Returns the nodes of the fault that `event` starts, if `is_selected` holds for it.
+fn targets(spec: &SimulationSpec, event: &Event, is_selected: impl Fn(&FaultKind) -> bool) -> HostSet {
+    let EventKind::FaultStart { fault, resolved } = event.kind else { return HostSet::EMPTY };
+    let (kind, resolver) = (
+        &spec.schedule.faults[fault as usize].kind,
+        TargetResolver { topology: &spec.topology, role_holders: resolved.into() },
+    );
+    if is_selected(kind) { kind.effect(&resolver).nodes() } else { HostSet::EMPTY }
+}
+
+/// Returns the nodes whose files a fault has damaged. They may refuse to start or to serve.
+pub(super) fn damaged_nodes(output: &SimOutput, spec: &SimulationSpec) -> HostSet {
+    let is_damage = |kind: &FaultKind| matches!(kind, FaultKind::CorruptFile(_));
+    output.trace.events.iter().fold(HostSet::EMPTY, |nodes, event| nodes.union(targets(spec, event, is_damage)))
 }
 
 /// Returns a violation for the first exit that nothing explains.
@@ -149,8 +161,9 @@ pub(super) fn check_blame(violations: &[Violation], suspect_calls: &[RefusedCall
 /// Returns a liveness violation for the first node that, at the end of the run, repeatedly exits while it starts.
 ///
 /// A fault may justify an exit. If the system `is_live` otherwise, the last attempt must have been free of faults.
-pub(super) fn check_starts(output: &SimOutput, is_live: bool) -> Option<Violation> {
-    let nodes: BTreeSet<HostId> = output.exits.iter().map(|exit| exit.host).collect();
+pub(super) fn check_starts(output: &SimOutput, is_live: bool, excused: HostSet) -> Option<Violation> {
+    let nodes: BTreeSet<HostId> =
+        output.exits.iter().map(|exit| exit.host).filter(|node| !excused.contains(*node)).collect();
     nodes.into_iter().find_map(|node| {
         let failed_start = |start_ns: u64| {
             let startup = start_ns..start_ns + STARTUP_WINDOW_NS;

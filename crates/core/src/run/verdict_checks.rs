@@ -264,15 +264,21 @@ impl CheckInput<'_> {
         };
         let history = majority_history.as_ref().unwrap_or(self.history);
         let report = check::liveness_after_faults::check(history, &self.output.trace, &params);
-        let failed_start = process_failures::check_starts(self.output, report.live).filter(|_| required);
+        let damaged = process_failures::damaged_nodes(self.output, spec);
+        let failed_start = process_failures::check_starts(self.output, report.live, damaged).filter(|_| required);
         // If no client is served, that says more than a list of all nodes.
-        let unserving = self.clients.unserving_nodes.first().filter(|_| report.live).map(|(node, problem)| {
-            let explanation =
-                format!("{node} does not serve {:.1} s after the faults: {problem}", load.recovery_ms as f64 / 1e3);
-            let at_ns = Some(params.last_fault_end_ns + params.limit_ns);
-            let certificate = Certificate { explanation, nodes: vec![*node], at_ns, ..Certificate::default() };
-            Violation { check: CheckName::Liveness, certificate }
-        });
+        let unserving =
+            self.clients.unserving_nodes.iter().find(|(node, _)| !damaged.contains(*node)).filter(|_| report.live).map(
+                |(node, problem)| {
+                    let explanation = format!(
+                        "{node} does not serve {:.1} s after the faults: {problem}",
+                        load.recovery_ms as f64 / 1e3
+                    );
+                    let at_ns = Some(params.last_fault_end_ns + params.limit_ns);
+                    let certificate = Certificate { explanation, nodes: vec![*node], at_ns, ..Certificate::default() };
+                    Violation { check: CheckName::Liveness, certificate }
+                },
+            );
         let node_failure = failed_start.or(unserving);
         let is_live = report.live && node_failure.is_none();
         violations.extend(node_failure.filter(|_| required).into_iter().chain(report.violation));

@@ -11,7 +11,8 @@ macro_rules! embed {
 pub static SYSTEM_FILES: &[(&str, &str)] = embed!("systems", ".toml":
     "etcd", "etcd-local-reads", "etcd-lock", "etcd-pre-vote",
     "mongodb", "mongodb-defaults", "mongodb-defaults-w1", "mongodb-linearizable", "mongodb-w1",
-    "nats", "nats-alone", "nats-always", "postgres", "postgres-async", "rabbitmq",
+    "nats", "nats-alone", "nats-always", "postgres", "postgres-async", "postgres-standby",
+    "postgres-standby-sync", "rabbitmq",
     "redis", "redis-always", "redis-everysec", "redis-sentinel", "redis-sentinel-min-replicas",
     "zookeeper", "zookeeper-lock");
 

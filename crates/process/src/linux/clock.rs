@@ -6,9 +6,11 @@
 use super::raw::{CLOCK_CODE, PAGE_BYTES, SharedPage, WALL_CLOCKS};
 use schism_sim::clock::interpose;
 use schism_sim::host::Host;
+use schism_trace::rng;
 use std::cell::Cell;
 use std::fs::File;
 use std::io::{self, Write};
+use std::ops::Range;
 use std::path::Path;
 use std::rc::Rc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -18,15 +20,30 @@ use tokio::task::AbortHandle;
 /// The path of the file that holds the code and the data of the clocks.
 pub(super) const CLOCK_FILE: &str = "/dev/shm/.clock";
 pub(super) const NANOS_PER_SECOND: u64 = 1_000_000_000;
-/// The monotonic time at the start of a run. Programs subtract timeouts from it.
-const START_NS: u64 = 1_000_000 * NANOS_PER_SECOND;
+/// The range of the monotonic time at the start of a run, and at the first program after a reboot, in milliseconds.
+const FIRST_UPTIME_MS: Range<u64> = 1_000_000..1_000_000_000;
+const REBOOT_UPTIME_MS: Range<u64> = 5000..15_000;
 /// The resolution of the simulator's timers.
 const TICK_NS: u64 = 1_000_000;
 
-/// The clocks of a host. All times are in nanoseconds, and deadlines are monotonic times.
+/// Returns whether the clock with this ID follows the wall clock.
+pub(super) fn is_wall_clock(clock_id: u64) -> bool {
+    WALL_CLOCKS.checked_shr(clock_id as u32).is_some_and(|bits| bits & 1 == 1)
+}
+
+/// A time of the monotonic clock or of the wall clock, in nanoseconds.
+#[derive(Clone, Copy)]
+pub(super) struct Deadline {
+    pub ns: u64,
+    pub is_wall_time: bool,
+}
+
+/// The clocks of a host. All times are in nanoseconds.
 pub(super) struct Clock {
     host: Host,
     page: SharedPage,
+    /// The difference between the monotonic time and that of the host, modulo 2^64.
+    origin: u64,
 }
 
 impl Clock {
@@ -35,11 +52,16 @@ impl Clock {
         let mut file = File::create_new(path)?;
         file.write_all(&CLOCK_CODE)?;
         file.set_len(2 * PAGE_BYTES as u64)?;
-        Ok(Clock { host: host.clone(), page: SharedPage::map(&file, PAGE_BYTES as i64)? })
+        let (reboots, seed) = (host.reboot_count(), host.sim_state().seed());
+        let Range { start, end } = if reboots == 0 { FIRST_UPTIME_MS } else { REBOOT_UPTIME_MS };
+        let uptime_ms =
+            start + rng::scale_below(rng::hash(seed, &[0x626f_6f74, host.id().0.into(), reboots.into()]), end - start);
+        let origin = (uptime_ms * 1_000_000).wrapping_sub(host.local_ns());
+        Ok(Clock { host: host.clone(), origin, page: SharedPage::map(&file, PAGE_BYTES as i64)? })
     }
 
     fn tick_start(&self) -> u64 {
-        START_NS + self.host.local_ns()
+        self.origin.wrapping_add(self.host.local_ns())
     }
 
     /// Returns the monotonic time.
@@ -49,12 +71,12 @@ impl Clock {
 
     /// Returns the difference between the clock with this ID and the monotonic clock.
     pub(super) fn offset(&self, clock_id: u64) -> u64 {
-        if WALL_CLOCKS.checked_shr(clock_id as u32).is_none_or(|bits| bits & 1 == 0) {
+        if !is_wall_clock(clock_id) {
             return 0;
         }
         // `Host::wall_ns` cannot be earlier than the start of the run.
         let step_ns = self.host.sim_state().with_active_faults(|active| active.clock_state(self.host.id()).offset_ns);
-        (interpose::simulated_start_time().as_nanos() as u64 - START_NS).saturating_add_signed(step_ns)
+        (interpose::simulated_start_time().as_nanos() as u64).wrapping_sub(self.origin).saturating_add_signed(step_ns)
     }
 
     /// Returns the time of the clock with this ID.
@@ -79,18 +101,31 @@ impl Clock {
         }
     }
 
-    pub(super) async fn sleep_until(&self, deadline: u64) {
-        while self.now() < deadline {
-            self.host.sleep(Duration::from_nanos(deadline - self.tick_start())).await;
+    pub(super) fn after(&self, duration_ns: u64) -> Deadline {
+        Deadline { ns: self.now() + duration_ns, is_wall_time: false }
+    }
+
+    /// Returns the monotonic time of a deadline, if the wall clock does not step.
+    pub(super) fn resolve(&self, Deadline { ns, is_wall_time }: Deadline) -> u64 {
+        ns.saturating_sub(if is_wall_time { self.offset(nix::libc::CLOCK_REALTIME as u64) } else { 0 })
+    }
+
+    pub(super) async fn sleep_until(&self, deadline: Deadline) {
+        while self.now() < self.resolve(deadline) {
+            tokio::select! {
+                biased;
+                () = self.host.sleep(Duration::from_nanos(self.resolve(deadline) - self.tick_start())) => {}
+                () = self.host.clock_step(), if deadline.is_wall_time => {}
+            }
         }
     }
 }
 
 /// An interval timer. Dropping it cancels it.
 pub(super) struct Timer {
-    next: Rc<Cell<Option<u64>>>,
+    next: Rc<Cell<Option<Deadline>>>,
     interval_ns: u64,
-    task: AbortHandle,
+    tasks: Vec<AbortHandle>,
 }
 
 impl Timer {
@@ -98,7 +133,7 @@ impl Timer {
     /// number of expiries since its last call.
     pub(super) fn start(
         clock: &Rc<Clock>,
-        deadline: u64,
+        deadline: Deadline,
         interval_ns: u64,
         on_expiry: impl Fn(u64) + 'static,
     ) -> Timer {
@@ -107,22 +142,40 @@ impl Timer {
         let task = clock.host.spawn(async move {
             while let Some(deadline) = task_next.get() {
                 task_clock.sleep_until(deadline).await;
-                let expiries = 1 + (task_clock.now() - deadline).checked_div(interval_ns).unwrap_or(0);
-                task_next.set((interval_ns > 0).then(|| deadline + expiries * interval_ns));
+                let expiries =
+                    1 + (task_clock.now() - task_clock.resolve(deadline)).checked_div(interval_ns).unwrap_or(0);
+                task_next
+                    .set((interval_ns > 0).then(|| Deadline { ns: deadline.ns + expiries * interval_ns, ..deadline }));
                 on_expiry(expiries);
             }
         });
-        Timer { next, interval_ns, task: task.abort_handle() }
+        Timer { next, interval_ns, tasks: vec![task.abort_handle()] }
+    }
+
+    /// Also calls `on_step` whenever the wall clock is set.
+    pub(super) fn watch_steps(&mut self, clock: &Rc<Clock>, on_step: impl Fn() + 'static) {
+        let task_clock = clock.clone();
+        let offset = move |clock: &Clock| clock.offset(nix::libc::CLOCK_REALTIME as u64);
+        let mut known = offset(clock);
+        let task = clock.host.spawn(async move {
+            loop {
+                task_clock.host.clock_step().await;
+                if std::mem::replace(&mut known, offset(&task_clock)) != known {
+                    on_step();
+                }
+            }
+        });
+        self.tasks.push(task.abort_handle());
     }
 
     /// Returns the interval and the time until the next expiry, which is 0 only if there is none.
     pub(super) fn setting(&self, clock: &Clock) -> [u64; 2] {
-        [self.interval_ns, self.next.get().map_or(0, |next| next.saturating_sub(clock.now()).max(1000))]
+        [self.interval_ns, self.next.get().map_or(0, |next| clock.resolve(next).saturating_sub(clock.now()).max(1000))]
     }
 }
 
 impl Drop for Timer {
     fn drop(&mut self) {
-        self.task.abort();
+        self.tasks.iter().for_each(AbortHandle::abort);
     }
 }

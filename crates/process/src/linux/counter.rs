@@ -1,6 +1,6 @@
 //! The counter behind eventfd(2) and timerfd_create(2).
 
-use super::channel::{READABLE, WRITABLE};
+use super::readiness::{READABLE, WRITABLE};
 use crate::wait_queue::WaitQueue;
 use nix::errno::Errno;
 use nix::poll::PollFlags;
@@ -13,12 +13,14 @@ pub(super) struct Counter {
     value: Cell<u64>,
     /// Whether a read takes 1 instead of the whole value.
     is_semaphore: bool,
+    /// Whether the next read fails, because the wall clock has been set.
+    is_cancelled: Cell<bool>,
     waiters: WaitQueue,
 }
 
 impl Counter {
     pub(super) fn new(value: u64, is_semaphore: bool) -> Counter {
-        Counter { value: Cell::new(value), is_semaphore, waiters: WaitQueue::default() }
+        Counter { value: Cell::new(value), is_semaphore, ..Counter::default() }
     }
 
     pub(super) fn add(&self, amount: u64) {
@@ -28,11 +30,18 @@ impl Counter {
 
     pub(super) fn clear(&self) {
         self.value.set(0);
+        self.is_cancelled.set(false);
+    }
+
+    pub(super) fn cancel(&self) {
+        self.is_cancelled.set(true);
+        self.waiters.notify();
     }
 
     pub(super) fn read(&self, max_bytes: usize) -> Result<Vec<u8>, Errno> {
         let amount = match self.value.get() {
             _ if max_bytes < size_of::<u64>() => return Err(Errno::EINVAL),
+            _ if self.is_cancelled.take() => return Err(Errno::ECANCELED),
             0 => return Err(Errno::EAGAIN),
             _ if self.is_semaphore => 1,
             value => value,
@@ -44,6 +53,6 @@ impl Counter {
     /// Returns the current events, and wakes `waker` when they may have changed.
     pub(super) fn poll(&self, waker: &Waker) -> PollFlags {
         self.waiters.register(waker);
-        if self.value.get() > 0 { READABLE | WRITABLE } else { WRITABLE }
+        if self.value.get() > 0 || self.is_cancelled.get() { READABLE | WRITABLE } else { WRITABLE }
     }
 }

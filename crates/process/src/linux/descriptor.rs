@@ -1,21 +1,25 @@
 //! The open files that the simulator implements.
 //!
-//! Each has a placeholder in the kernel, an unconnected Unix socket. The placeholder reserves the number of the
+//! Each has a placeholder in the kernel, usually a Unix socket. The placeholder reserves the number of the
 //! descriptor and holds its close-on-exec flag.
 
-use super::channel::{Channel, READABLE, WRITABLE};
 use super::clock::Timer;
 use super::counter::Counter;
 use super::epoll::{Epoll, Pollable};
+use super::readiness::{READABLE, WRITABLE, poll_reader, poll_writer, to_errno};
+use super::signals::SignalFd;
+use super::socket_options::OptionKey;
 use super::tcp::TcpSocket;
 use super::udp::UdpSocket;
+use super::unix::{self, UnixSocket};
 use crate::output::Output;
-use crate::wait_queue::WaitQueue;
+use crate::pipe::{PipeReader, PipeWriter};
 use nix::errno::Errno;
-use nix::libc::{SO_LINGER, SOL_SOCKET};
+use nix::libc::{AF_INET, SOCK_STREAM};
 use nix::poll::PollFlags;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
+use std::fs::File;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::task::Waker;
@@ -28,32 +32,38 @@ pub(super) enum Descriptor {
     Writable {
         /// The inode number, if the simulator must keep the time of the file.
         inode: Option<u64>,
-        /// Whether each write is synced (`O_DSYNC`).
-        is_synced: bool,
+        /// The flags of open(2).
+        flags: i32,
     },
     /// `/dev/urandom` or `/dev/random`.
     Random,
 }
 
+/// A descriptor in a message of a Unix socket: the kernel's file, and what the simulator knows of it.
+pub(super) type PassedFile = (Rc<File>, Option<Descriptor>);
+pub(super) type Message = unix::Message<PassedFile>;
+
 /// An open file description, which duplicated descriptors share.
 pub(super) struct OpenFile {
     pub object: Object,
     pub is_nonblocking: Cell<bool>,
-    /// The socket options that the program has set, by level and name.
-    pub options: RefCell<BTreeMap<(i32, i32), Vec<u8>>>,
-    /// The threads that wait for a TCP socket that neither listens nor connects yet.
-    pub early_waiters: WaitQueue,
+    /// The socket options that the program has set.
+    pub options: RefCell<BTreeMap<OptionKey, Vec<u8>>>,
 }
 
 /// The kinds of simulated file.
 pub(super) enum Object {
-    Pipe(Channel),
-    /// A Unix socket. Only those from `socketpair` are connected.
-    Unix(Channel),
-    Tcp(RefCell<TcpSocket>),
+    PipeReader(PipeReader),
+    PipeWriter(PipeWriter),
+    Unix(UnixSocket<PassedFile>),
+    /// A routing socket, which holds the responses to its requests.
+    Netlink(UnixSocket<PassedFile>),
+    Tcp(Rc<TcpSocket>),
     Udp(RefCell<UdpSocket>),
     Epoll(Epoll),
     EventFd(Counter),
+    /// Its placeholder is a real one, from which the signals are read.
+    SignalFd(SignalFd),
     TimerFd {
         clock_id: u64,
         expiries: Rc<Counter>,
@@ -65,33 +75,46 @@ pub(super) enum Object {
 
 impl Descriptor {
     pub(super) fn new(object: Object, is_nonblocking: bool) -> Descriptor {
-        let (options, early_waiters) = Default::default();
-        let file = OpenFile { object, is_nonblocking: Cell::new(is_nonblocking), options, early_waiters };
-        Descriptor::Simulated(Rc::new(file))
+        Descriptor::Simulated(Rc::new(OpenFile {
+            object,
+            is_nonblocking: is_nonblocking.into(),
+            options: RefCell::default(),
+        }))
     }
 }
 
+/// Returns an address as a `struct sockaddr_in`.
+pub(super) fn encode_address(address: SocketAddr) -> Vec<u8> {
+    let SocketAddr::V4(address) = address else { unreachable!("the simulated network has only IPv4 addresses") };
+    [&(AF_INET as u16).to_ne_bytes()[..], &address.port().to_be_bytes(), &address.ip().octets(), &[0; 8]].concat()
+}
+
 impl Object {
-    /// Reads without blocking. A datagram is returned whole, with its sender.
-    pub(super) fn read(&self, max_bytes: usize, peeks: bool) -> Result<(Vec<u8>, Option<SocketAddr>), Errno> {
+    /// Reads without blocking. A datagram is returned whole.
+    pub(super) fn read(&self, max_bytes: usize, peeks: bool) -> Result<Message, Errno> {
         let bytes = match self {
-            Object::Pipe(channel) | Object::Unix(channel) => channel.read(max_bytes, peeks),
-            Object::Tcp(socket) => socket.borrow().connection()?.channel.read(max_bytes, peeks),
-            Object::Udp(socket) => return socket.borrow_mut().receive(peeks).map(|(bytes, from)| (bytes, Some(from))),
+            Object::PipeReader(PipeReader(pipe)) => pipe.read(max_bytes, peeks).map_err(to_errno),
+            Object::Unix(socket) | Object::Netlink(socket) => return socket.read(max_bytes, peeks),
+            Object::Tcp(socket) => socket.read(max_bytes, peeks),
+            Object::Udp(socket) => {
+                let (bytes, sender) = socket.borrow_mut().receive(peeks)?;
+                return Ok(Message { sender: encode_address(sender), ..bytes.into() });
+            }
             Object::EventFd(counter) => counter.read(max_bytes),
             Object::TimerFd { expiries, .. } => expiries.read(max_bytes),
-            Object::Epoll(_) | Object::Output(_) => Err(Errno::EINVAL),
+            Object::PipeWriter(_) => Err(Errno::EBADF),
+            Object::Epoll(_) | Object::SignalFd(_) | Object::Output(_) => Err(Errno::EINVAL),
         };
-        Ok((bytes?, None))
+        bytes.map(Message::from)
     }
 
-    /// Writes without blocking, and returns the number of bytes written. Only datagrams use `to`.
-    pub(super) fn write(&self, bytes: &[u8], to: Option<SocketAddr>) -> Result<usize, Errno> {
+    /// Writes without blocking, to the peer if this is a socket. Returns the number of bytes written.
+    pub(super) fn write(&self, bytes: &[u8]) -> Result<usize, Errno> {
         match self {
-            Object::Unix(Channel { writer: None, .. }) => Err(Errno::ECONNREFUSED),
-            Object::Pipe(channel) | Object::Unix(channel) => channel.write(bytes),
-            Object::Tcp(socket) => socket.borrow().connection()?.write(bytes),
-            Object::Udp(socket) => socket.borrow_mut().send(bytes, to),
+            Object::PipeWriter(PipeWriter(pipe)) => pipe.write(bytes).map_err(to_errno),
+            Object::Unix(socket) => socket.write(bytes, &[], None),
+            Object::Tcp(socket) => socket.write(bytes),
+            Object::Udp(socket) => socket.borrow_mut().send(bytes, None),
             Object::EventFd(counter) => {
                 counter.add(u64::from_ne_bytes(bytes.try_into().map_err(|_| Errno::EINVAL)?));
                 Ok(bytes.len())
@@ -100,45 +123,43 @@ impl Object {
                 output.write(bytes);
                 Ok(bytes.len())
             }
-            Object::Epoll(_) | Object::TimerFd { .. } => Err(Errno::EINVAL),
+            Object::PipeReader(_) => Err(Errno::EBADF),
+            Object::Epoll(_) | Object::Netlink(_) | Object::SignalFd(_) | Object::TimerFd { .. } => Err(Errno::EINVAL),
         }
     }
 
-    /// Calls `f` with the channel of a pipe or a connected socket.
-    pub(super) fn with_channel<T>(&self, f: impl FnOnce(&Channel) -> T) -> Result<T, Errno> {
+    /// Returns the number of bytes that the next read can return (`FIONREAD`).
+    pub(super) fn unread_bytes(&self) -> usize {
         match self {
-            Object::Pipe(channel) | Object::Unix(channel) => Ok(f(channel)),
-            Object::Tcp(socket) => Ok(f(&socket.borrow().connection()?.channel)),
-            _ => Err(Errno::ENOTCONN),
+            Object::Tcp(socket) => socket.with_stream(|stream| stream.unread_bytes()).unwrap_or(0),
+            Object::PipeWriter(PipeWriter(pipe)) => pipe.unread_bytes(),
+            Object::EventFd(_) | Object::TimerFd { .. } => 0,
+            _ => self.read(usize::MAX, true).map_or(0, |message| message.bytes.len()),
         }
     }
 
     pub(super) fn is_socket(&self) -> bool {
-        matches!(self, Object::Unix(_) | Object::Tcp(_) | Object::Udp(_))
+        matches!(self, Object::Unix(_) | Object::Netlink(_) | Object::Tcp(_) | Object::Udp(_))
     }
-}
 
-impl Drop for OpenFile {
-    fn drop(&mut self) {
-        let linger = self.options.get_mut().get(&(SOL_SOCKET, SO_LINGER));
-        let is_zero_linger = linger.is_some_and(|value| *value == [1, 0, 0, 0, 0, 0, 0, 0]);
-        if let Object::Tcp(socket) = &self.object
-            && let Ok(connection) = socket.borrow().connection()
-            && (is_zero_linger || connection.channel.unread_bytes() > 0)
-        {
-            connection.reset_on_close();
-        }
+    /// Returns whether reads and writes transfer whole messages.
+    pub(super) fn has_messages(&self) -> bool {
+        matches!(self, Object::Udp(_) | Object::Netlink(_))
+            || matches!(self, Object::Unix(socket) if socket.socket_type != SOCK_STREAM)
     }
 }
 
 impl Pollable for OpenFile {
     fn poll(&self, waker: &Waker) -> PollFlags {
         match &self.object {
-            Object::Pipe(channel) | Object::Unix(channel) => channel.poll(waker),
-            Object::Tcp(socket) => socket.borrow_mut().poll(waker, &self.early_waiters),
+            Object::PipeReader(reader) => poll_reader(reader, waker),
+            Object::PipeWriter(writer) => poll_writer(writer, waker),
+            Object::Unix(socket) | Object::Netlink(socket) => socket.poll(waker),
+            Object::Tcp(socket) => socket.poll(waker),
             Object::Udp(socket) => socket.borrow_mut().poll(waker),
             Object::Epoll(epoll) => epoll.poll(waker),
             Object::EventFd(counter) => counter.poll(waker),
+            Object::SignalFd(signals) => signals.poll(waker),
             Object::TimerFd { expiries, .. } => expiries.poll(waker) & READABLE,
             Object::Output(_) => WRITABLE,
         }

@@ -1,6 +1,6 @@
 //! The interest list of an epoll instance. See epoll(7).
 
-use super::channel::READABLE;
+use super::readiness::READABLE;
 use crate::wait_queue::WaitQueue;
 use nix::errno::Errno;
 use nix::libc::{EPOLL_CTL_ADD, EPOLL_CTL_DEL, EPOLL_CTL_MOD, EPOLLET, EPOLLONESHOT};

@@ -2,6 +2,7 @@
 //! auxiliary vector, and the `rdtsc` and `rdrand` instructions.
 
 use super::clock::CLOCK_FILE;
+use super::cpuid_patch::{self, CPUID, PATCHED_CPUID};
 use super::injector::Arg::{Int, Str};
 use super::injector::{Arg, Injector};
 use super::raw::{self, ARCH_SET_CPUID, PAGE_BYTES, VDSO_FUNCTIONS};
@@ -18,9 +19,8 @@ use syscalls::Sysno;
 /// The code segment of 64-bit programs.
 const USER_CODE_SEGMENT: u64 = 0x33;
 
-/// Prepares a process that is at [`Stop::Exec`](super::tracee::Stop::Exec). Returns `false` if the processor
-/// will offer `rdrand` to the program, because it cannot trap `cpuid`.
-pub(super) fn prepare(tracee: Tracee, random_bytes: [u8; 16]) -> Result<bool, ProcessError> {
+/// Prepares a process that is at [`Stop::Exec`](super::tracee::Stop::Exec).
+pub(super) fn prepare(tracee: Tracee, random_bytes: [u8; 16]) -> Result<(), ProcessError> {
     tracee.finish_syscall()?;
     if tracee.registers()?.cs != USER_CODE_SEGMENT {
         return Err(ProcessError::Unsupported("32-bit programs".into()));
@@ -36,12 +36,13 @@ pub(super) fn prepare(tracee: Tracee, random_bytes: [u8; 16]) -> Result<bool, Pr
     let protection = libc::PROT_READ | libc::PROT_WRITE | libc::PROT_EXEC;
     let code = call(Sysno::mmap, &[0, 2 * PAGE_BYTES as i64, protection.into(), libc::MAP_SHARED.into(), fd].map(Int))?;
     call(Sysno::close, &[Int(fd)])?;
-    let hides_rdrand = call(Sysno::arch_prctl, &[Int(ARCH_SET_CPUID.into()), Int(0)]).is_ok()
-        || !std::arch::is_x86_feature_detected!("rdrand");
+    if !*cpuid_patch::IS_NEEDED {
+        injector.call("trap `cpuid`", Sysno::arch_prctl, &[Int(ARCH_SET_CPUID.into()), Int(0)])?;
+    }
     injector.restore()?;
 
     // A program without a vDSO makes system calls instead.
-    let Some([_, vdso]) = entries.find(|[key, _]| *key == libc::AT_SYSINFO_EHDR) else { return Ok(hides_rdrand) };
+    let Some([_, vdso]) = entries.find(|[key, _]| *key == libc::AT_SYSINFO_EHDR) else { return Ok(()) };
     for (function, offset) in find_vdso_functions(tracee, vdso).map_err(cannot("parse the vDSO"))? {
         const JUMP_OPCODE: u64 = 0xe9;
         const JUMP_BYTES: u64 = 5;
@@ -49,7 +50,7 @@ pub(super) fn prepare(tracee: Tracee, random_bytes: [u8; 16]) -> Result<bool, Pr
         let following = tracee.read_code(function)? & u64::MAX << (8 * JUMP_BYTES);
         tracee.write_code(function, JUMP_OPCODE | u64::from(distance) << 8 | following)?;
     }
-    Ok(hides_rdrand)
+    Ok(())
 }
 
 /// Returns the address of each function to replace in the vDSO at `base`, and the offset of its replacement.
@@ -79,7 +80,7 @@ pub(super) fn emulate_instruction(tracee: Tracee, now_ns: u64) -> Result<bool, P
         Ok([0x0f, 0x31, _]) => user_regs_struct { rip: registers.rip + 2, ..with_time },
         // rdtscp
         Ok([0x0f, 0x01, 0xf9]) => user_regs_struct { rip: registers.rip + 3, rcx: 0, ..with_time },
-        Ok([0x0f, 0xa2, _]) => {
+        Ok([first, second, _]) if [CPUID, PATCHED_CPUID].contains(&[first, second]) => {
             let CpuidResult { eax, ebx, ecx, edx } = cpuid(registers.rax as u32, registers.rcx as u32);
             let [rax, rbx, rcx, rdx] = [eax, ebx, ecx, edx].map(u64::from);
             user_regs_struct { rip: registers.rip + 2, rax, rbx, rcx, rdx, ..registers }

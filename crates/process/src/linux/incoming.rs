@@ -1,6 +1,6 @@
 //! Adapts the asynchronous sockets of the simulated network to system calls.
 
-use super::channel::{READABLE, to_errno};
+use super::readiness::{READABLE, to_errno};
 use crate::wait_queue::WaitQueue;
 use nix::errno::Errno;
 use nix::poll::PollFlags;
@@ -28,7 +28,7 @@ pub(super) fn complete<T>(operation: impl Future<Output = io::Result<T>>) -> Res
 pub(super) struct Incoming<T> {
     receive: Box<dyn Fn() -> Arrival<T>>,
     arrival: Arrival<T>,
-    first: Option<T>,
+    first: Option<Result<T, Errno>>,
     waiters: Arc<WaitQueue>,
 }
 
@@ -37,17 +37,17 @@ impl<T> Incoming<T> {
         Incoming { arrival: receive(), receive: Box::new(receive), first: None, waiters: Arc::default() }
     }
 
-    pub(super) fn peek(&mut self) -> Option<&T> {
+    pub(super) fn peek(&mut self) -> Option<&Result<T, Errno>> {
         if self.first.is_none() {
             let waker = Waker::from(self.waiters.clone());
             if let Poll::Ready(item) = self.arrival.as_mut().poll(&mut Context::from_waker(&waker)) {
-                (self.first, self.arrival) = (item.ok(), (self.receive)());
+                (self.first, self.arrival) = (Some(item.map_err(|error| to_errno(error.kind()))), (self.receive)());
             }
         }
         self.first.as_ref()
     }
 
-    pub(super) fn take(&mut self) -> Option<T> {
+    pub(super) fn take(&mut self) -> Option<Result<T, Errno>> {
         self.peek()?;
         let first = self.first.take();
         // Only a future that has been polled reports the next arrival.
@@ -60,7 +60,7 @@ impl<T> Incoming<T> {
     /// Returns whether an item has arrived, and wakes `waker` when that may have changed.
     pub(super) fn poll(&mut self, waker: &Waker) -> PollFlags {
         self.waiters.register(waker);
-        if self.peek().is_some() { READABLE } else { PollFlags::empty() }
+        self.peek().map_or(PollFlags::empty(), |item| if item.is_ok() { READABLE } else { PollFlags::POLLERR })
     }
 }
 

@@ -1,18 +1,19 @@
-//! The state that the processes of a host share. It outlives crashes, and ends with the run.
+//! The state that the processes of a host share. It outlives crashes, and ends with a power loss.
 
 use super::clock::{CLOCK_FILE, Clock};
-use super::descriptor::{Descriptor, Object};
+use super::cpuid_patch;
+use super::descriptor::{Descriptor, Object, OpenFile};
 use super::file_times::FileTimes;
 use super::futex::Futexes;
 use super::image;
 use super::process::Process;
 use super::sandbox::{Sandbox, WRITABLE_ROOT};
-use super::tracee::signal_bit;
+use super::signals::SignalState;
+use super::tracee::{Tracee, signal_bit};
 use crate::child::ChildEnds;
 use crate::command::ResolvedCommand;
 use crate::error::cannot;
 use crate::exit_description::file_name;
-use crate::wait_queue::WaitQueue;
 use crate::{DATA_DIR, ProcessError};
 use nix::libc::{CLOCK_REALTIME, SIGKILL};
 use nix::sys::signal::Signal;
@@ -22,11 +23,11 @@ use schism_sim::network::ip_address::host_address;
 use schism_trace::HostId;
 use schism_trace::rng::{self, RngStream};
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 use std::process::ExitStatus;
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 
 /// The files that commands have installed on a host, each with the number of disk wipes before it.
 #[derive(Default)]
@@ -41,15 +42,16 @@ pub(super) struct Machine {
     /// Whether the data directory is on the host's simulated disk. It is in memory if no fault can affect it, which is
     /// faster and does not need FUSE.
     pub has_simulated_disk: bool,
-    /// Notified when a signal has been sent, or a process has loaded a program or has ended.
-    pub process_events: WaitQueue,
+    pub signals: Rc<SignalState>,
+    /// The Unix sockets that have a name, by their `sockaddr_un`.
+    pub unix_sockets: RefCell<BTreeMap<Vec<u8>, Weak<OpenFile>>>,
     /// The number of processes that have ended.
     pub exit_count: Cell<u64>,
     /// The processes, oldest first.
     processes: RefCell<Vec<Rc<Process>>>,
     scheduling: RefCell<RngStream>,
     entropy: RefCell<RngStream>,
-    sandbox: Sandbox,
+    pub sandbox: Sandbox,
 }
 
 impl Machine {
@@ -61,14 +63,17 @@ impl Machine {
         let clock = Clock::new(host, &sandbox.outside_path(CLOCK_FILE)).map_err(cannot("create the clock"))?;
         let root = sandbox.outside_path(WRITABLE_ROOT).metadata().map_err(cannot("access a sandbox"))?;
         let file_times = FileTimes::new(&root, clock.read(CLOCK_REALTIME as u64));
-        let stream = |purpose: &str| RefCell::new(rng::stream(sim_state.seed(), &format!("{purpose} {}", host.id().0)));
+        let boot = u64::from(host.reboot_count()) << 32;
+        let stream =
+            |purpose: &str| RefCell::new(rng::stream(sim_state.seed() ^ boot, &format!("{purpose} {}", host.id().0)));
         Ok(Machine {
             host: host.clone(),
             clock: Rc::new(clock),
             futexes: Futexes::default(),
             file_times,
             has_simulated_disk: sim_state.is_node(host.id()) && sim_state.expects_disk_faults(),
-            process_events: WaitQueue::default(),
+            signals: Rc::default(),
+            unix_sockets: RefCell::default(),
             exit_count: Cell::new(0),
             processes: RefCell::default(),
             scheduling: stream("threads"),
@@ -110,8 +115,8 @@ impl Machine {
         let scripts = command.args.iter().map(|arg| command.current_dir.join(arg));
         scripts.filter(|path| path.is_file()).for_each(|path| self.record_program(&path));
         let ChildEnds { stdin, stdout, output, status } = ends;
-        let stdout = stdout.map_or_else(|| Object::Output(output.clone()), |writer| Object::Pipe(writer.into()));
-        let streams = [Object::Pipe(stdin.into()), stdout, Object::Output(output.clone())];
+        let stdout = stdout.map_or_else(|| Object::Output(output.clone()), Object::PipeWriter);
+        let streams = [Object::PipeReader(stdin), stdout, Object::Output(output.clone())];
         let descriptors = (0..).zip(streams.map(|object| Descriptor::new(object, false))).collect();
         let process =
             Process { status: Some(status), ..Process::new(self.sandbox.exec(command)?, descriptors, output) };
@@ -143,12 +148,20 @@ impl Machine {
         }
         process.descriptors.borrow_mut().retain(|fd, _| tracee.has_descriptor(*fd));
         process.fault_action.take();
+        process.timers.take();
         process.is_independent.set(true);
-        self.process_events.notify();
+        self.signals.events.notify();
         let mut random_bytes = [0; 16];
         self.fill_random(&mut random_bytes);
-        let hides_rdrand = image::prepare(tracee, random_bytes)?;
-        self.host.sim_state().with_limits(|limits| limits.has_hardware_randomness |= !hides_rdrand);
+        image::prepare(tracee, random_bytes)?;
+        if *cpuid_patch::IS_NEEDED { self.patch_cpuid(tracee, None) } else { Ok(()) }
+    }
+
+    /// Calls [`cpuid_patch::apply`], and records for the report if the program could still find `rdrand`.
+    pub(super) fn patch_cpuid(&self, tracee: Tracee, address: Option<u64>) -> Result<(), ProcessError> {
+        if !cpuid_patch::apply(tracee, address)? && std::arch::is_x86_feature_detected!("rdrand") {
+            self.host.sim_state().with_limits(|limits| limits.has_hardware_randomness = true);
+        }
         Ok(())
     }
 
@@ -169,6 +182,7 @@ impl Machine {
         self.sandbox.reap_orphans();
         process.descriptors.take();
         process.alarm.take();
+        process.timers.take();
         process.is_independent.set(true);
         match (&process.status, wait_status.map(ExitStatus::from_raw)) {
             (Some(sender), status) => drop(sender.send_replace(status)),
@@ -180,7 +194,7 @@ impl Machine {
         }
         self.exit_count.set(self.exit_count.get() + 1);
         self.futexes.wake_shared();
-        self.process_events.notify();
+        self.signals.events.notify();
         self.end_killed_processes();
     }
 

@@ -3,19 +3,20 @@
 //!
 //! * `thread`: the task of a thread. `syscalls` holds its system calls.
 //! * `machine`: the state that the processes of a host share. `process` is the state of one.
-//! * `descriptor`: open files. `epoll`, `tcp`, `udp`, `channel` and `counter` are their kinds. `incoming` queues
-//!   connections and datagrams.
-//! * `image`: redirects the clocks and entropy that a new program can read without a system call.
+//! * `descriptor`: open files. `epoll`, `tcp`, `udp`, `unix`, `signals` and `counter` are their kinds. `incoming`
+//!   queues connections and datagrams. `socket_options` and `readiness` translate their options and events.
+//! * `image`: redirects the clocks and entropy that a new program can read without a system call. `cpuid_patch`
+//!   helps on processors that cannot trap `cpuid`.
 //! * `sandbox`: the namespaces and mounts of a host. `seccomp` selects the system calls that stop a thread.
-//! * `clock`, `file_times` and `futex`: the clocks, file times and futexes of a host. `hardware` describes its CPUs
-//!   and memory.
+//! * `clock`, `file_times` and `futex`: the clocks, file times and futexes of a host. `hardware`, `interfaces` and
+//!   `proc_files` describe the host and its processes.
 //! * `injector`: makes a stopped process perform system calls.
 //! * `tracee`: a safe interface to `ptrace`. `watchdog` detects threads that do not stop.
 //! * `raw`: all unsafe code.
 
-mod channel;
 mod clock;
 mod counter;
+mod cpuid_patch;
 mod descriptor;
 mod epoll;
 mod file_times;
@@ -24,26 +25,32 @@ mod hardware;
 mod image;
 mod incoming;
 mod injector;
+mod interfaces;
 mod machine;
+mod proc_files;
 mod process;
 #[allow(unsafe_code)]
 mod raw;
+mod readiness;
 mod sandbox;
 mod seccomp;
+mod signals;
+mod socket_options;
 mod syscalls;
 mod tcp;
 mod thread;
 mod tracee;
 mod udp;
+mod unix;
 mod watchdog;
 
 use crate::ProcessError;
-use crate::child::ChildEnds;
+use crate::child::{ChildEnds, SignalSender};
 use crate::command::ResolvedCommand;
 use machine::Machine;
-use sandbox::Sandbox;
+use sandbox::{CpuPin, Sandbox};
 use schism_sim::host::Host;
-use std::cell::OnceCell;
+use std::cell::RefCell;
 use std::rc::Rc;
 
 pub(crate) use raw::remove_traps;
@@ -53,17 +60,27 @@ pub(crate) fn check_support() -> Result<(), ProcessError> {
     Sandbox::new("localhost", "").map(drop)
 }
 
-/// Starts a program on `host`. The host's first program also creates its machine.
-pub(crate) fn spawn(host: &Host, command: &ResolvedCommand, ends: ChildEnds) -> Result<(), ProcessError> {
-    let slot = host.run_local::<OnceCell<Rc<Machine>>>();
-    let machine = match slot.get() {
-        Some(machine) => machine,
-        None => {
-            let machine = Rc::new(Machine::new(host)?);
-            slot.get_or_init(|| machine)
-        }
+/// The kernel of a host, and the number of reboots before it started.
+type BootedMachine = RefCell<Option<(u32, Rc<Machine>)>>;
+
+/// Starts a program on `host`, and returns a function that sends it a signal. The host's first program after a reboot
+/// also creates its machine.
+pub(crate) fn spawn(host: &Host, command: &ResolvedCommand, ends: ChildEnds) -> Result<SignalSender, ProcessError> {
+    host.run_local::<CpuPin>();
+    let (slot, reboots) = (host.run_local::<BootedMachine>(), host.reboot_count());
+    let machine = match slot.take().filter(|(boot, _)| *boot == reboots) {
+        Some((_, machine)) => machine,
+        None => Rc::new(Machine::new(host)?),
     };
+    slot.replace(Some((reboots, machine.clone())));
     let process = machine.start_program(command, ends)?;
-    syscalls::start_thread(machine, &process, process.leader);
-    Ok(())
+    syscalls::start_thread(&machine, &process, process.leader);
+    let (signals, process) = (machine.signals.clone(), Rc::downgrade(&process));
+    Ok(Box::new(move |signal| {
+        let process = process.upgrade().filter(|process| !process.threads.borrow().is_empty());
+        if let Some((process, signal)) = process.zip(format!("SIG{signal}").parse().ok()) {
+            process.leader.kill(signal);
+            signals.events.notify();
+        }
+    }))
 }

@@ -2,6 +2,7 @@
 
 use super::clock::Timer;
 use super::descriptor::{Descriptor, OpenFile};
+use super::signals::SignalTimer;
 use super::tracee::Tracee;
 use crate::output::Output;
 use std::cell::{Cell, RefCell};
@@ -22,6 +23,8 @@ pub(super) struct Process {
     pub descriptors: RefCell<BTreeMap<i32, Descriptor>>,
     /// The timer that sends `SIGALRM`.
     pub alarm: RefCell<Option<Timer>>,
+    /// The timers of timer_create(2), by ID.
+    pub timers: RefCell<BTreeMap<i32, Rc<SignalTimer>>>,
     /// The `struct sigaction` that the program has set for `SIGSEGV`.
     pub fault_action: Cell<Option<[u64; 4]>>,
     /// Whether the process has loaded a program or has ended. After `vfork`, its parent waits for this.
@@ -42,6 +45,7 @@ impl Process {
             threads: RefCell::default(),
             descriptors: RefCell::new(descriptors),
             alarm: RefCell::default(),
+            timers: RefCell::default(),
             fault_action: Cell::default(),
             is_independent: Cell::new(false),
             status: None,

@@ -136,6 +136,17 @@ pub(super) fn signal_thread(thread: Pid, signal: i32) {
     unsafe { libc::syscall(libc::SYS_tkill, thread.as_raw(), signal) };
 }
 
+/// Sends a signal with this `siginfo_t` to another process, or to one of its threads. See rt_sigqueueinfo(2).
+pub(super) fn queue_signal(process: Pid, thread: Option<Pid>, info: &[i32; 32]) {
+    let (process, signal, info) = (process.as_raw(), info[0], info.as_ptr());
+    match thread {
+        // SAFETY: The kernel reads the 128 bytes of `info`, and writes nothing.
+        Some(thread) => unsafe { libc::syscall(libc::SYS_rt_tgsigqueueinfo, process, thread.as_raw(), signal, info) },
+        // SAFETY: As above.
+        None => unsafe { libc::syscall(libc::SYS_rt_sigqueueinfo, process, signal, info) },
+    };
+}
+
 /// Executes the `cpuid` instruction.
 #[allow(unused_unsafe, reason = "recent compilers consider the intrinsic safe")]
 pub(super) fn cpuid(leaf: u32, subleaf: u32) -> CpuidResult {
@@ -182,6 +193,11 @@ pub(super) fn match_tracee_traps() {
 pub(crate) fn remove_traps() {
     trap_rdtsc(false);
     trap_cpuid(false);
+}
+
+/// Returns whether the processor can make `cpuid` fault.
+pub(super) fn can_trap_cpuid() -> bool {
+    control_cpuid(ARCH_SET_CPUID, !TRAPS_CPUID.get()) == 0
 }
 
 fn trap_rdtsc(is_trapped: bool) {

@@ -18,7 +18,7 @@ use nix::sched::{CpuSet, sched_getaffinity, sched_getcpu, sched_setaffinity};
 use nix::sys::ptrace::{self, Options};
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
-use rustix::process::{PidfdFlags, PidfdGetfdFlags, getegid, geteuid, pidfd_getfd, pidfd_open};
+use rustix::process::{getegid, geteuid};
 use schism_sim::disk::linux_namespaces::format_namespace_error;
 use std::fs::{self, File};
 use std::io;
@@ -48,14 +48,12 @@ const DEVICE_LINKS: [(&str, &str); 4] =
 /// The namespaces of a host. All other processes in them must have been reaped before this is dropped.
 pub(super) struct Sandbox {
     init: Injector,
-    _cpu: CpuPin,
 }
 
 impl Sandbox {
     /// Creates a sandbox with this host name and these contents of `/etc/hosts`.
     pub(super) fn new(host_name: &str, hosts: &str) -> Result<Sandbox, ProcessError> {
-        let cpu = CpuPin::new();
-        let mut sandbox = Sandbox { init: start_init()?, _cpu: cpu };
+        let mut sandbox = Sandbox { init: start_init()? };
         let (protection, flags) = (libc::PROT_READ | libc::PROT_WRITE, libc::MAP_PRIVATE | libc::MAP_ANONYMOUS);
         let args = [0, SCRATCH_BYTES, protection.into(), flags.into(), -1].map(Int);
         sandbox.init.scratch_end = (sandbox.init.call("allocate memory", Sysno::mmap, &args)? + SCRATCH_BYTES) as u64;
@@ -184,16 +182,29 @@ impl Sandbox {
 
     /// Mounts a new FUSE file system on the data directory, and returns the device from which to read its requests.
     pub(super) fn mount_fuse(&self) -> io::Result<File> {
-        // Nothing is mounted yet on the first call.
-        let _ = self.init.run(Sysno::umount2, &[Str(DATA_DIR), Int((libc::MNT_FORCE | libc::MNT_DETACH).into())]);
+        self.unmount_fuse();
         // The kernel accepts only a device that was opened in the user namespace of the mount.
         let (fd, _) = self.init.run(Sysno::open, &[Str("/dev/fuse"), Int(libc::O_RDWR.into())])?;
         let options = format!("fd={fd},rootmode=40000,user_id=0,group_id=0,default_permissions,allow_other");
         self.mount("fuse", DATA_DIR, libc::MS_NOSUID | libc::MS_NODEV | libc::MS_NOATIME, &options)?;
-        let pid = rustix::process::Pid::from_raw(self.init.tracee.0.as_raw()).ok_or(io::ErrorKind::NotFound)?;
-        let device = pidfd_getfd(pidfd_open(pid, PidfdFlags::empty())?, fd as i32, PidfdGetfdFlags::empty())?;
+        let device = self.init.tracee.copy_descriptor(fd)?;
         self.init.run(Sysno::close, &[Int(fd as i64)])?;
-        Ok(device.into())
+        Ok(device)
+    }
+
+    /// Removes the FUSE file system, if any, and discards the pages that the kernel has not written back.
+    fn unmount_fuse(&self) {
+        let _ = self.init.run(Sysno::umount2, &[Str(DATA_DIR), Int((libc::MNT_FORCE | libc::MNT_DETACH).into())]);
+    }
+
+    /// Has the kernel write the modified pages of shared mappings to the data directory.
+    pub(super) fn write_back(&self) -> io::Result<()> {
+        let (fd, _) = self.init.run(Sysno::open, &[Str(DATA_DIR), Int(libc::O_RDONLY.into())])?;
+        // A program learns of an error from its own next sync.
+        let _ = self.init.run(Sysno::syncfs, &[Int(fd as i64)]);
+        // The kernel sends requests in order, so all writes have been handled once this one has.
+        self.init.run(Sysno::fstatfs, &[Int(fd as i64), Bytes(&[0; size_of::<libc::statfs>()])])?;
+        self.init.run(Sysno::close, &[Int(fd as i64)]).map(drop)
     }
 
     pub(super) fn has_file(&self, path: &str) -> bool {
@@ -230,6 +241,7 @@ impl Sandbox {
 
 impl Drop for Sandbox {
     fn drop(&mut self) {
+        self.unmount_fuse();
         kill_and_reap(self.init.tracee);
         raw::remove_traps();
     }
@@ -269,13 +281,13 @@ fn start_init() -> Result<Injector, ProcessError> {
 
 /// A guard that keeps this thread, and the processes that it starts, on one CPU. Only one of them runs at a time, and a
 /// switch is several times faster on the same CPU.
-struct CpuPin {
+pub(super) struct CpuPin {
     /// The CPUs to restore, unless the thread was already pinned.
     previous: Option<CpuSet>,
 }
 
-impl CpuPin {
-    fn new() -> CpuPin {
+impl Default for CpuPin {
+    fn default() -> CpuPin {
         let pin = || {
             let (previous, mut current) = (sched_getaffinity(Pid::from_raw(0)).ok()?, CpuSet::new());
             current.set(sched_getcpu().ok()?).ok()?;

@@ -1,8 +1,9 @@
 //! The seccomp filter that stops a thread at the system calls that the simulator handles. See seccomp(2).
 
+use super::cpuid_patch;
 use nix::libc::{
-    BPF_ABS, BPF_JEQ, BPF_JMP, BPF_LD, BPF_RET, BPF_W, ENOSYS, F_GETFD, F_GETLK, F_SETFD, F_SETLK, SECCOMP_RET_ALLOW,
-    SECCOMP_RET_ERRNO, SECCOMP_RET_TRACE, SIGSEGV,
+    BPF_ABS, BPF_JEQ, BPF_JMP, BPF_JSET, BPF_LD, BPF_RET, BPF_W, ENOSYS, F_GETFD, F_GETLK, F_SETFD, F_SETLK, PROT_EXEC,
+    SECCOMP_RET_ALLOW, SECCOMP_RET_ERRNO, SECCOMP_RET_TRACE, SIGSEGV,
 };
 use syscalls::Sysno::{self, *};
 
@@ -38,7 +39,7 @@ const UNTRACED_FCNTL: [i32; 4] = [F_GETFD, F_SETFD, F_GETLK, F_SETLK];
 
 /// Returns the filter as an array of `sock_filter`.
 pub(super) fn filter() -> Vec<[u32; 2]> {
-    // The arguments of `load` are the offsets of `nr`, `arch`, `args[0]` and `args[1]` in `struct seccomp_data`.
+    // The arguments of `load` are the offsets of `nr`, `arch`, and `args[0]` to `args[2]` in `seccomp_data`.
     let load = |offset: u32| [BPF_LD | BPF_W | BPF_ABS, offset];
     let skip_if_equal = |value: u32| [BPF_JMP | BPF_JEQ | 1 << 16, value];
     let skip_unless_equal = |value: u32, skipped: u32| [BPF_JMP | BPF_JEQ | skipped << 24, value];
@@ -48,6 +49,11 @@ pub(super) fn filter() -> Vec<[u32; 2]> {
     // `rt_sigaction` stops a thread only if its first argument is `SIGSEGV`.
     program.extend([skip_unless_equal(rt_sigaction as u32, 4), load(16), skip_if_equal(SIGSEGV as u32)]);
     program.extend([stop(SECCOMP_RET_ALLOW), stop(SECCOMP_RET_TRACE)]);
+    // `mmap` stops it only if it maps code that must be patched.
+    if *cpuid_patch::IS_NEEDED {
+        program.extend([skip_unless_equal(mmap as u32, 4), load(32), [BPF_JMP | BPF_JSET | 1 << 16, PROT_EXEC as u32]]);
+        program.extend([stop(SECCOMP_RET_ALLOW), stop(SECCOMP_RET_TRACE)]);
+    }
     program.extend(UNTRACED.iter().flat_map(|syscall| allow_if_equal(*syscall as u32)));
     program.extend([skip_if_equal(fcntl as u32), stop(SECCOMP_RET_TRACE), load(24)]);
     program.extend(UNTRACED_FCNTL.iter().flat_map(|command| allow_if_equal(*command as u32)));

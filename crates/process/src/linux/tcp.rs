@@ -1,217 +1,215 @@
-//! A TCP socket of a process. A task carries its bytes over a stream of the simulated network.
+//! A TCP socket of a process, on the simulated network.
 
-use super::channel::{Channel, WRITABLE};
-use super::incoming::{Incoming, UNBOUND, complete};
-use crate::pipe::{PipeReader, PipeWriter};
+use super::incoming::{Incoming, UNBOUND};
+use super::readiness::{WRITABLE, socket_events, to_errno};
 use crate::wait_queue::WaitQueue;
 use nix::errno::Errno;
 use nix::poll::PollFlags;
 use schism_sim::host::Host;
-use schism_sim::net::{TcpListener, TcpStream};
-use std::cell::Cell;
-use std::io::ErrorKind;
+use schism_sim::net::{self, TcpListener, TcpOptions, TcpStream};
+use schism_sim::network::stream::{Readiness, Stream};
+use std::cell::{Cell, RefCell};
 use std::net::SocketAddr;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::task::Waker;
-use tokio::io::{AsyncWriteExt, copy};
+use tokio::task::AbortHandle;
 
-/// The states of a TCP socket.
+/// A TCP socket. The task that connects it also refers to it.
 #[derive(Default)]
-pub(super) enum TcpSocket {
-    #[default]
-    New,
-    /// The listener reserves the port.
-    Bound(Rc<TcpListener>),
-    Listening(SocketAddr, Incoming<(TcpStream, SocketAddr)>),
-    /// A connection that is being established, is open or has failed.
-    Connected(Connection),
+pub(super) struct TcpSocket {
+    state: RefCell<State>,
+    options: Cell<TcpOptions>,
+    /// Notified when the state or the readiness of the stream changes.
+    waiters: Arc<WaitQueue>,
 }
 
-/// The process's end of a connection.
-pub(super) struct Connection {
-    pub channel: Channel,
-    shared: Rc<SharedState>,
+enum State {
+    New(net::TcpSocket),
+    Listening(Rc<TcpListener>, Incoming<(TcpStream, SocketAddr)>),
+    Connecting(Attempt),
+    /// The attempt to connect has failed, with this error until the program has seen it.
+    Failed(Option<Errno>),
+    Connected(TcpStream),
 }
 
-/// The state that a connection shares with its task.
-#[derive(Default)]
-struct SharedState {
-    /// The local and the remote address, once the handshake has completed.
-    addresses: Cell<Option<(SocketAddr, SocketAddr)>>,
-    resets_on_close: Cell<bool>,
+impl Default for State {
+    fn default() -> State {
+        State::New(net::TcpSocket::default())
+    }
+}
+
+/// The task that connects a socket, and the address that the socket was bound to. Dropping this cancels the task.
+struct Attempt(AbortHandle, Option<SocketAddr>);
+
+impl Drop for Attempt {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
 }
 
 impl TcpSocket {
-    pub(super) fn bind(&mut self, address: SocketAddr) -> Result<(), Errno> {
-        let TcpSocket::New = self else { return Err(Errno::EINVAL) };
-        *self = TcpSocket::Bound(Rc::new(complete(TcpListener::bind(address))?));
+    fn set_state(&self, state: State) {
+        self.state.replace(state);
+        self.configure(|_| ());
+        self.waiters.notify();
+    }
+
+    pub(super) fn options(&self) -> TcpOptions {
+        self.options.get()
+    }
+
+    pub(super) fn configure(&self, change: impl FnOnce(&mut TcpOptions)) {
+        let mut changed = self.options.get();
+        change(&mut changed);
+        self.options.set(changed);
+        let replace = |options: &mut TcpOptions| *options = changed;
+        match &mut *self.state.borrow_mut() {
+            State::New(socket) => socket.configure(replace),
+            State::Listening(listener, _) => listener.configure(replace),
+            State::Connected(stream) => stream.with_stream(|stream| stream.configure(replace)),
+            State::Connecting(_) | State::Failed(_) => {}
+        }
+    }
+
+    pub(super) fn bind(&self, address: SocketAddr) -> Result<(), Errno> {
+        let State::New(socket) = &mut *self.state.borrow_mut() else { return Err(Errno::EINVAL) };
+        socket.bind(address).map_err(|error| to_errno(error.kind()))
+    }
+
+    pub(super) fn listen(&self, backlog: u32) -> Result<(), Errno> {
+        let listener = match &mut *self.state.borrow_mut() {
+            State::New(socket) => {
+                Rc::new(std::mem::take(socket).listen(backlog).map_err(|error| to_errno(error.kind()))?)
+            }
+            State::Listening(listener, _) => {
+                return listener.set_backlog(backlog).map_err(|error| to_errno(error.kind()));
+            }
+            _ => return Err(Errno::EINVAL),
+        };
+        let acceptor = listener.clone();
+        let incoming = Incoming::new(move || {
+            let acceptor = acceptor.clone();
+            Box::pin(async move { acceptor.accept().await })
+        });
+        self.set_state(State::Listening(listener, incoming));
         Ok(())
     }
 
-    pub(super) fn listen(&mut self) -> Result<(), Errno> {
-        match self {
-            TcpSocket::New => self.bind(UNBOUND).and_then(|()| self.listen()),
-            TcpSocket::Bound(listener) => {
-                let listener = listener.clone();
-                let incoming = Incoming::new(move || {
-                    let listener = listener.clone();
-                    Box::pin(async move { listener.accept().await })
-                });
-                *self = TcpSocket::Listening(self.local_address(), incoming);
-                Ok(())
-            }
-            TcpSocket::Listening(..) => Ok(()),
-            TcpSocket::Connected(_) => Err(Errno::EINVAL),
-        }
-    }
-
     pub(super) fn is_listening(&self) -> bool {
-        matches!(self, TcpSocket::Listening(..))
+        matches!(*self.state.borrow(), State::Listening(..))
     }
 
-    pub(super) fn accept(&mut self, host: &Host) -> Result<(TcpSocket, SocketAddr), Errno> {
-        let TcpSocket::Listening(_, incoming) = self else { return Err(Errno::EINVAL) };
-        let (stream, peer) = incoming.take().ok_or(Errno::EAGAIN)?;
-        let (connection, carrier) = Connection::new();
-        carrier.establish(&stream);
-        host.spawn(carrier.carry(stream));
-        Ok((TcpSocket::Connected(connection), peer))
+    pub(super) fn accept(&self) -> Result<(Rc<TcpSocket>, SocketAddr), Errno> {
+        let State::Listening(_, incoming) = &mut *self.state.borrow_mut() else { return Err(Errno::EINVAL) };
+        let (stream, peer) = incoming.take().ok_or(Errno::EAGAIN)??;
+        let (state, options) = (State::Connected(stream).into(), self.options.clone());
+        Ok((Rc::new(TcpSocket { state, options, waiters: Arc::default() }), peer))
     }
 
     /// Starts to connect, or reports the result of an earlier attempt. See connect(2).
-    pub(super) fn connect(&mut self, host: &Host, peer: SocketAddr) -> Result<(), Errno> {
-        match self {
-            TcpSocket::New | TcpSocket::Bound(_) => {
-                let (connection, carrier) = Connection::new();
-                host.spawn(carrier.connect(peer));
-                *self = TcpSocket::Connected(connection);
-                Err(Errno::EINPROGRESS)
+    pub(super) fn connect(self: &Rc<Self>, host: &Host, peer: SocketAddr) -> Result<(), Errno> {
+        let socket = match &mut *self.state.borrow_mut() {
+            State::New(socket) => Ok(std::mem::take(socket)),
+            State::Failed(error) => Err(error.unwrap_or(Errno::ECONNABORTED)),
+            State::Connecting(_) => return Err(Errno::EALREADY),
+            State::Connected(_) | State::Listening(..) => return Err(Errno::EISCONN),
+        };
+        let socket = socket.inspect_err(|_| self.set_state(State::default()))?;
+        let (this, bound) = (Rc::downgrade(self), socket.local_addr());
+        let task = host.spawn(async move {
+            let result = socket.connect(peer).await;
+            let state = result.map_or_else(|error| State::Failed(Some(to_errno(error.kind()))), State::Connected);
+            if let Some(this) = this.upgrade() {
+                this.set_state(state);
             }
-            TcpSocket::Connected(connection) if connection.is_connecting() => Err(Errno::EALREADY),
-            TcpSocket::Connected(connection) if connection.shared.addresses.get().is_none() => {
-                Err(connection.channel.take_error().unwrap_or(Errno::ECONNABORTED))
-            }
-            TcpSocket::Connected(_) | TcpSocket::Listening(..) => Err(Errno::EISCONN),
+        });
+        self.set_state(State::Connecting(Attempt(task.abort_handle(), bound)));
+        Err(Errno::EINPROGRESS)
+    }
+
+    /// Calls `f` with the stream of a connected socket.
+    pub(super) fn with_stream<T>(&self, f: impl FnOnce(&Stream) -> T) -> Result<T, Errno> {
+        match &mut *self.state.borrow_mut() {
+            State::Connected(stream) => Ok(stream.with_stream(f)),
+            State::Connecting(_) => Err(Errno::EAGAIN),
+            _ => Err(Errno::ENOTCONN),
         }
     }
 
-    pub(super) fn connection(&self) -> Result<&Connection, Errno> {
-        if let TcpSocket::Connected(connection) = self { Ok(connection) } else { Err(Errno::ENOTCONN) }
-    }
-
-    pub(super) fn local_address(&self) -> SocketAddr {
-        match self {
-            TcpSocket::New => UNBOUND,
-            TcpSocket::Bound(listener) => listener.local_addr().unwrap_or(UNBOUND),
-            TcpSocket::Listening(address, _) => *address,
-            TcpSocket::Connected(connection) => connection.shared.addresses.get().map_or(UNBOUND, |(local, _)| local),
+    pub(super) fn take_error(&self) -> Option<Errno> {
+        match &mut *self.state.borrow_mut() {
+            State::Connected(stream) => stream.with_stream(Stream::take_error).map(to_errno),
+            State::Failed(error) => error.take(),
+            _ => None,
         }
     }
 
-    pub(super) fn peer_address(&self) -> Result<SocketAddr, Errno> {
-        Ok(self.connection()?.shared.addresses.get().ok_or(Errno::ENOTCONN)?.1)
-    }
-
-    /// Returns the current events, and wakes `waker` when they may have changed. The caller notifies `early_waiters`
-    /// when the socket starts to listen or to connect.
-    pub(super) fn poll(&mut self, waker: &Waker, early_waiters: &WaitQueue) -> PollFlags {
-        match self {
-            TcpSocket::New | TcpSocket::Bound(_) => {
-                early_waiters.register(waker);
-                WRITABLE | PollFlags::POLLHUP
-            }
-            TcpSocket::Listening(_, incoming) => incoming.poll(waker),
-            TcpSocket::Connected(connection) => {
-                let events = connection.channel.poll(waker);
-                if connection.is_connecting() { PollFlags::empty() } else { events }
-            }
-        }
-    }
-}
-
-impl Connection {
-    fn new() -> (Connection, Carrier) {
-        let ((channel, outgoing, incoming), shared) = (Channel::duplex(), Rc::<SharedState>::default());
-        (Connection { channel, shared: shared.clone() }, Carrier { outgoing, incoming, shared })
-    }
-
-    fn is_connecting(&self) -> bool {
-        let has_task = self.channel.writer.as_ref().is_some_and(|writer| !writer.0.is_read_closed.get());
-        has_task && self.shared.addresses.get().is_none()
+    pub(super) fn read(&self, max_bytes: usize, peeks: bool) -> Result<Vec<u8>, Errno> {
+        let mut bytes = Vec::new();
+        let result = self.with_stream(|stream| stream.try_read(max_bytes, peeks, |piece| bytes.extend(piece)));
+        result.map_err(|error| self.take_error().unwrap_or(error))?.map(|()| bytes).map_err(to_errno)
     }
 
     pub(super) fn write(&self, bytes: &[u8]) -> Result<usize, Errno> {
-        if self.is_connecting() {
-            return Err(Errno::EAGAIN);
-        }
-        self.channel.take_error().map_or_else(|| self.channel.write(bytes), Err)
-    }
-
-    /// Makes closing the socket reset the connection.
-    pub(super) fn reset_on_close(&self) {
-        self.shared.resets_on_close.set(true);
-    }
-}
-
-/// The network's end of a connection.
-struct Carrier {
-    outgoing: PipeReader,
-    incoming: PipeWriter,
-    shared: Rc<SharedState>,
-}
-
-impl Carrier {
-    async fn connect(self, peer: SocketAddr) {
-        let result = tokio::select! {
-            biased;
-            () = self.incoming.0.read_closed() => return,
-            result = TcpStream::connect(peer) => result,
-        };
-        match result {
-            Ok(stream) => {
-                self.establish(&stream);
-                self.carry(stream).await;
-            }
-            Err(error) => self.incoming.0.error.set(Some(error.kind())),
+        match self.with_stream(|stream| stream.try_write(bytes)) {
+            Err(Errno::ENOTCONN) => Err(self.take_error().unwrap_or(Errno::EPIPE)),
+            result => result?.map_err(to_errno),
         }
     }
 
-    fn establish(&self, stream: &TcpStream) {
-        self.shared.addresses.set(stream.local_addr().ok().zip(stream.peer_addr().ok()));
-        self.outgoing.0.writers.notify();
+    /// Ends the streams that `how` selects. See shutdown(2).
+    pub(super) fn shutdown(&self, how: i32) -> Result<(), Errno> {
+        if matches!(*self.state.borrow(), State::Listening(..) | State::Connecting(_)) {
+            self.set_state(State::default());
+            return Ok(());
+        }
+        self.with_stream(|stream| {
+            if how != nix::libc::SHUT_WR {
+                stream.shutdown_read();
+            }
+            if how != nix::libc::SHUT_RD {
+                stream.shutdown_write();
+            }
+        })
     }
 
-    /// Copies bytes in both directions. Like a kernel, this sends the remaining bytes after the socket is closed.
-    async fn carry(self, mut stream: TcpStream) {
-        let (Carrier { mut outgoing, mut incoming, shared }, (mut reader, mut writer)) = (self, stream.split());
-        let (received, resets_on_close) = (incoming.0.clone(), &shared.resets_on_close);
-        let received = &received;
-        let send = async move {
-            let is_sent = copy(&mut outgoing, &mut writer).await.is_ok();
-            if is_sent && !(resets_on_close.get() && received.is_read_closed.get()) {
-                // Shutting down a simulated stream cannot fail.
-                let _ = writer.shutdown().await;
-            }
-            Ok(())
+    pub(super) fn local_address(&self) -> SocketAddr {
+        let address = match &*self.state.borrow() {
+            State::New(socket) => socket.local_addr(),
+            State::Listening(listener, _) => listener.local_addr().ok(),
+            State::Connecting(Attempt(_, bound)) => *bound,
+            State::Connected(stream) => stream.local_addr().ok(),
+            State::Failed(_) => None,
         };
-        let receive = async move {
-            let result = tokio::select! {
-                biased;
-                () = received.read_closed() => Ok(0),
-                result = copy(&mut reader, &mut incoming) => result,
-            };
-            if result.is_err_and(|error| error.kind() == ErrorKind::ConnectionReset) {
-                received.error.set(Some(ErrorKind::ConnectionReset));
-                return Err(());
+        address.unwrap_or(UNBOUND)
+    }
+
+    pub(super) fn peer_address(&self) -> Result<SocketAddr, Errno> {
+        let State::Connected(stream) = &*self.state.borrow() else { return Err(Errno::ENOTCONN) };
+        stream.peer_addr().map_err(|_| Errno::ENOTCONN)
+    }
+
+    /// Returns the current events, and wakes `waker` when they may have changed.
+    pub(super) fn poll(&self, waker: &Waker) -> PollFlags {
+        self.waiters.register(waker);
+        match &mut *self.state.borrow_mut() {
+            State::New(_) => WRITABLE | PollFlags::POLLHUP,
+            State::Listening(_, incoming) => incoming.poll(waker),
+            State::Connecting(_) => PollFlags::empty(),
+            State::Failed(error) => {
+                let has_error = error.is_some();
+                socket_events(Readiness {
+                    has_data: false,
+                    has_room: true,
+                    is_read_closed: true,
+                    is_write_closed: true,
+                    has_error,
+                })
             }
-            drop(incoming);
-            received.read_closed().await;
-            if resets_on_close.get() { Err(()) } else { Ok(()) }
-        };
-        // A reset by either end discards the bytes that the peer has no room for.
-        if tokio::try_join!(biased; send, receive).is_err() {
-            // This cannot fail either.
-            let _ = stream.set_zero_linger();
+            State::Connected(stream) => {
+                socket_events(stream.with_stream(|stream| stream.poll_readiness(&self.waiters.clone().into())))
+            }
         }
     }
 }

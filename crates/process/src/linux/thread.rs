@@ -1,5 +1,6 @@
 //! A thread of a simulated process: its scheduling, its waits, and the system calls that it leaves to the kernel.
 
+use super::clock::Deadline;
 use super::machine::Machine;
 use super::process::Process;
 use super::raw;
@@ -60,8 +61,9 @@ pub(super) fn unsupported(feature: impl Into<String>) -> SyscallError {
 /// When a blocking system call gives up.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Wait {
-    /// The monotonic time of the timeout, in nanoseconds.
-    pub deadline: Option<u64>,
+    pub deadline: Option<Deadline>,
+    /// Whether the call fails with `EINTR` after a pause. See signal(7).
+    pub ends_after_pause: bool,
     /// The address of the signal mask that applies during the call, or 0 for the thread's own.
     pub mask_address: u64,
     /// Whether `SA_RESTART` applies to the call. See signal(7).
@@ -69,13 +71,13 @@ pub(super) struct Wait {
 }
 
 impl Wait {
-    pub(super) fn until(deadline: Option<u64>) -> Wait {
+    pub(super) fn until(deadline: Option<Deadline>) -> Wait {
         Wait { deadline, ..Wait::default() }
     }
 
     /// Returns a wait that is restartable unless it has a timeout.
-    pub(super) fn restartable(deadline: Option<u64>) -> Wait {
-        Wait { deadline, mask_address: 0, is_restartable: deadline.is_none() }
+    pub(super) fn restartable(deadline: Option<Deadline>) -> Wait {
+        Wait { deadline, is_restartable: deadline.is_none(), ..Wait::default() }
     }
 }
 
@@ -108,7 +110,7 @@ impl Thread {
     pub(super) async fn resume(&mut self, signal: i32) -> Result<Stop, ProcessError> {
         self.machine.clock.publish();
         raw::match_tracee_traps();
-        self.seen_events = self.machine.process_events.notifications();
+        self.seen_events = self.machine.signals.events.notifications();
         let stop = self.with_disk(|| self.tracee.resume(signal));
         // The power has failed during a disk operation.
         if self.machine.host.is_halted() {
@@ -118,7 +120,7 @@ impl Thread {
     }
 
     /// Calls `run` with the simulated disk up to date, and then records the effects of its faults.
-    fn with_disk<T>(&self, run: impl FnOnce() -> T) -> T {
+    pub(super) fn with_disk<T>(&self, run: impl FnOnce() -> T) -> T {
         let Machine { host, has_simulated_disk: true, .. } = &*self.machine else { return run() };
         host.begin_step(Duration::from_nanos(host.now_ns()));
         let result = run();
@@ -150,6 +152,21 @@ impl Thread {
         }
     }
 
+    /// Calls `f` with the address of a temporary copy of `bytes` in the thread's memory.
+    pub(super) fn with_scratch<T>(
+        &self,
+        bytes: &[u8],
+        f: impl FnOnce(u64) -> Result<T, SyscallError>,
+    ) -> Result<T, SyscallError> {
+        // The memory below the stack pointer may belong to another thread, so its contents are restored.
+        let address = (self.tracee.registers()?.rsp - 128 - bytes.len() as u64) & !15;
+        let original = self.tracee.read_slice::<u8>(address, bytes.len())?;
+        self.tracee.write_slice(address, bytes)?;
+        let result = f(address);
+        self.tracee.write_slice(address, &original)?;
+        result
+    }
+
     /// Waits until `poll` returns a value, or returns `None` at the deadline. `poll` must arrange for its waker to be
     /// woken.
     ///
@@ -161,13 +178,18 @@ impl Thread {
         mut poll: impl FnMut(&Waker) -> Option<T>,
     ) -> Result<Option<T>, SyscallError> {
         let (machine, mut has_waited) = (self.machine.clone(), false);
-        let mut timeout = pin!(machine.clock.sleep_until(wait.deadline.unwrap_or(0)));
+        let mut timeout = pin!(machine.clock.sleep_until(wait.deadline.unwrap_or(machine.clock.after(0))));
+        let mut resumption = pin!(machine.host.resumption());
         poll_fn(|context| {
             // Threads that are woken together run in a random order.
             if std::mem::replace(&mut has_waited, true) && machine.random_below(2) == 0 {
                 context.waker().wake_by_ref();
                 return Poll::Pending;
             }
+            if wait.ends_after_pause && resumption.as_mut().poll(context).is_ready() {
+                return Poll::Ready(Err(Errno::EINTR.into()));
+            }
+            machine.signals.polling_thread.set(Some(self.tracee));
             if let Some(value) = poll(context.waker()) {
                 return Poll::Ready(Ok(Some(value)));
             }
@@ -179,12 +201,12 @@ impl Thread {
 
     /// Returns `false` if the thread has no signal to handle.
     pub(super) fn may_have_signal(&self) -> bool {
-        self.seen_events != self.machine.process_events.notifications()
+        self.seen_events != self.machine.signals.events.notifications()
     }
 
     /// Returns an error if a pending signal interrupts `wait`.
     fn check_signals(&mut self, wait: Wait, waker: &Waker) -> Result<(), SyscallError> {
-        let events = self.machine.process_events.register(waker);
+        let events = self.machine.signals.events.register(waker);
         if std::mem::replace(&mut self.seen_events, events) == events && wait.mask_address == 0 {
             return Ok(());
         }

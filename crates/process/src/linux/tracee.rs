@@ -12,7 +12,8 @@ use nix::sys::ptrace;
 use nix::sys::uio::{RemoteIoVec, process_vm_readv, process_vm_writev};
 use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid};
 use nix::unistd::Pid;
-use rustix::process::{WaitOptions, waitpid};
+use rustix::process::{PidfdFlags, PidfdGetfdFlags, WaitOptions, pidfd_getfd, pidfd_open, waitpid};
+use std::fs::File;
 use std::io::{IoSlice, IoSliceMut};
 use std::path::PathBuf;
 use syscalls::Sysno;
@@ -148,6 +149,21 @@ impl Tracee {
 
     pub(super) fn has_descriptor(self, fd: i32) -> bool {
         self.proc_path(&format!("fd/{fd}")).is_symlink()
+    }
+
+    /// Duplicates a descriptor of a process's first thread into the simulator.
+    pub(super) fn copy_descriptor(self, fd: u64) -> Result<File, Errno> {
+        let pid = rustix::process::Pid::from_raw(self.0.as_raw()).ok_or(Errno::ESRCH)?;
+        let copy = pidfd_open(pid, PidfdFlags::empty())
+            .and_then(|pidfd| pidfd_getfd(pidfd, fd as i32, PidfdGetfdFlags::empty()));
+        copy.map(File::from).map_err(|error| Errno::from_raw(error.raw_os_error()))
+    }
+
+    /// Returns the ID that the thread has in the sandbox.
+    pub(super) fn sandbox_id(self) -> Result<u32, Errno> {
+        let status = std::fs::read_to_string(self.proc_path("status")).map_err(|_| Errno::ESRCH)?;
+        let ids = status.lines().find_map(|line| line.strip_prefix("NSpid:"));
+        ids.and_then(|ids| ids.split_whitespace().next_back()?.parse().ok()).ok_or(Errno::ESRCH)
     }
 
     pub(super) fn signals(self) -> Result<Signals, ProcessError> {

@@ -1,7 +1,7 @@
 //! A UDP socket of a process.
 
-use super::channel::WRITABLE;
 use super::incoming::{Incoming, UNBOUND, complete};
+use super::readiness::WRITABLE;
 use crate::wait_queue::WaitQueue;
 use nix::errno::Errno;
 use nix::poll::PollFlags;
@@ -20,6 +20,7 @@ type Datagram = (Vec<u8>, SocketAddr);
 #[derive(Default)]
 pub(super) struct UdpSocket {
     bound: Option<BoundSocket>,
+    receive_buffer_bytes: Option<usize>,
     /// The threads that wait for a datagram while the socket is not bound.
     early_waiters: WaitQueue,
 }
@@ -35,6 +36,7 @@ impl UdpSocket {
             return Err(Errno::EINVAL);
         }
         let socket = Rc::new(complete(net::UdpSocket::bind(address))?);
+        self.receive_buffer_bytes.into_iter().for_each(|bytes| socket.set_receive_buffer(bytes));
         let receiver = socket.clone();
         let incoming = Incoming::new(move || {
             let receiver = receiver.clone();
@@ -67,12 +69,24 @@ impl UdpSocket {
             return Err(Errno::EMSGSIZE);
         }
         let to = to.or(self.peer_address().ok()).ok_or(Errno::EDESTADDRREQ)?;
-        complete(self.socket()?.send_to(bytes, to))
+        self.take_error().map_or_else(|| complete(self.socket()?.send_to(bytes, to)), Err)
+    }
+
+    pub(super) fn take_error(&mut self) -> Option<Errno> {
+        let incoming = &mut self.bound.as_mut()?.incoming;
+        incoming.peek()?.as_ref().err()?;
+        incoming.take()?.err()
+    }
+
+    pub(super) fn set_receive_buffer(&mut self, bytes: usize) {
+        self.receive_buffer_bytes = Some(bytes);
+        self.bound.iter().for_each(|bound| bound.socket.set_receive_buffer(bytes));
     }
 
     pub(super) fn receive(&mut self, peeks: bool) -> Result<Datagram, Errno> {
+        self.take_error().map_or(Ok(()), Err)?;
         let incoming = &mut self.bound.as_mut().ok_or(Errno::EAGAIN)?.incoming;
-        if peeks { incoming.peek().cloned() } else { incoming.take() }.ok_or(Errno::EAGAIN)
+        if peeks { incoming.peek().cloned() } else { incoming.take() }.unwrap_or(Err(Errno::EAGAIN))
     }
 
     pub(super) fn local_address(&self) -> SocketAddr {

@@ -1,7 +1,10 @@
 //! A program prints the same on the real kernel and on the simulated one.
 
 use crate::simulation::{Executable, Run, python, stdout};
-use snapbox::{IntoData, assert_data_eq};
+use serde_json::Value;
+use snapbox::{Data, IntoData, assert_data_eq};
+use std::collections::BTreeMap;
+use std::path::Path;
 use std::process::Command;
 
 fn assert_conforms(args: &[String]) {
@@ -22,4 +25,31 @@ fn sockets_pipes_and_files_behave_as_on_linux() {
 #[test]
 fn signals_threads_and_processes_behave_as_on_linux() {
     assert_conforms(&[Executable::compile("signals.c", &[]).path()]);
+}
+
+/// Runs the probes in `tests/conformance/`, and generates the page of differences from their results on Linux.
+#[test]
+fn probes_differ_from_linux_only_as_documented() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let command = ["python3", "-BIS", concat!(env!("CARGO_MANIFEST_DIR"), "/tests/conformance/probes.py")];
+    let probes: Vec<Value> = serde_json::from_str(&stdout(Command::new(command[0]).args(&command[1..]))).unwrap();
+    let recorded = std::fs::read_to_string(root.join("tests/conformance/linux.tsv")).unwrap();
+    let recorded: BTreeMap<&str, &str> = recorded.lines().filter_map(|line| line.split_once('\t')).collect();
+    let difference = |probe: &Value| {
+        let name = probe["name"].as_str().unwrap();
+        let run = Run { nodes: 2, faults: probe["faults"].to_string(), ..Run::new(&[&command[..], &[name]].concat()) };
+        let result = run.try_output().unwrap_or_else(|error| error.to_string());
+        let (linux, result) = (recorded.get(name).unwrap_or(&"not measured"), result.trim());
+        (*linux != result).then(|| format!("| `{name}` | `{linux}` | `{result}` |\n"))
+    };
+    let differences: Vec<String> = probes.iter().filter_map(difference).collect();
+    let path = root.join("../../docs/reference/linux-differences.md");
+    let page = std::fs::read_to_string(&path).unwrap();
+    let (agreeing, total) = (probes.len() - differences.len(), probes.len());
+    let generated = format!(
+        "{}## Results\n\n{agreeing} of {total} probes agree. These do not:\n\n| probe | Linux | simulator |\n|---|---|---|\n{}",
+        page.split("## Results").next().unwrap(),
+        differences.concat()
+    );
+    assert_data_eq!(generated, Data::read_from(&path, None).raw());
 }

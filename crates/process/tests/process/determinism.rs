@@ -14,11 +14,8 @@ fn seed_determines_everything_that_a_program_observes() {
     if let Some(path) = rerun_argument() {
         return print!("{}", probe(&path));
     }
-    // Unless the processor can trap `cpuid`, the simulator cannot hide `rdrand` and the identity of the core.
-    let traps_cpuid = std::fs::read_to_string("/proc/cpuinfo").unwrap().contains("cpuid_fault");
-    let define = format!("-DTRAPS_CPUID={}", u8::from(traps_cpuid));
-    for flags in [vec![define.as_str()], vec![define.as_str(), "-static"]] {
-        let executable = Executable::compile("probe.c", &flags);
+    for flags in [&[][..], &["-static"]] {
+        let executable = Executable::compile("probe.c", flags);
         let path = executable.path();
         let expected = probe(&path);
         assert!(!expected.contains("exit status") && !expected.contains("signal:"), "{expected}");
@@ -32,6 +29,21 @@ fn seed_determines_everything_that_a_program_observes() {
             stdout(&mut rerun(&elsewhere, "determinism::seed_determines_everything_that_a_program_observes", &path));
         assert!(output.contains(&expected), "{output}\ndiffers from\n{expected}");
     }
+}
+
+#[test]
+fn patching_hides_rdrand_from_programs_and_libraries() {
+    if let Some(path) = rerun_argument() {
+        return print!("{}", Run::new(&[&path]).output());
+    }
+    // `std::random_device` is in a shared library, and prefers `rdseed` and `rdrand`.
+    let executable = Executable::compile("random_device.c", &["-Wl,--no-as-needed", "-l:libstdc++.so.6"]);
+    let test = "determinism::patching_hides_rdrand_from_programs_and_libraries";
+    let run = || {
+        let output = stdout(&mut rerun(&["SCHISM_PATCH_CPUID=1"], test, &executable.path()));
+        output.lines().find(|line| line.contains("rdrand 0, constant a20f, number")).expect(&output).to_string()
+    };
+    assert_eq!(run(), run());
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Faults apply to programs, on both executors.
 
 use crate::simulation::{Run, python};
+use schism_sim::disk::CrashModel;
 
 /// Returns the run of a function of `faults.py`. The fault, a list of JSON fields, lasts from 1 s to 2 s.
 fn run(function: &str, nodes: u16, fault: &str) -> Run {
@@ -40,6 +41,31 @@ fn clock_offset_moves_only_the_wall_clock() {
 }
 
 #[test]
+fn absolute_wait_follows_a_step_of_the_wall_clock() {
+    assert_prints(run("absolute_waits", 1, r#""fault": "clock", "target": "n1", "offset_ms": 60000"#), "1 ECANCELED\n");
+}
+
+#[test]
+fn only_a_reboot_restarts_the_monotonic_clock_and_clears_memory() {
+    assert_prints(run("uptime", 1, r#""fault": "crash", "target": "n1""#), "True True True\n");
+    assert_prints(run("uptime", 1, r#""fault": "power_loss", "target": "n1""#), "False False False\n");
+}
+
+#[test]
+fn reset_ends_connections_but_not_the_listener() {
+    let mut run = run("reset", 2, r#""fault": "reset", "target": "n2""#);
+    run.faults = run.faults.replace(r#""for_ms": 1000"#, r#""for_ms": 1"#);
+    assert_prints(run, "ECONNRESET None\n");
+}
+
+#[test]
+fn corrupt_file_damages_the_selected_file() {
+    let fault = r#""fault": "corrupt_file", "target": "n1", "file": "snap""#;
+    assert_prints(run("damage", 1, fault), "(0, True) (1, True)\n");
+    assert_prints(run("damage", 1, &format!(r#"{fault}, "truncate": true"#)), "(0, True) (0, False)\n");
+}
+
+#[test]
 fn clock_drift_moves_both_clocks() {
     let mut run = run("clocks", 1, r#""fault": "clock", "target": "n1", "drift_ppm": -500000"#);
     // The lines are due at 1.5 s and 4 s on the program's clock, which loses half a second.
@@ -59,6 +85,13 @@ fn crash_keeps_all_writes() {
 fn power_loss_keeps_only_synced_writes() {
     let run = run("durability", 1, r#""fault": "power_loss", "target": "n1""#);
     assert_prints(run, "config=new dsync=new fsync=new mmap=old msync=new write=old\n");
+}
+
+#[test]
+fn posix_does_not_keep_the_name_of_a_synced_file() {
+    let run = run("new_file", 1, r#""fault": "power_loss", "target": "n1""#);
+    assert_prints(run.clone(), "True\n");
+    assert_prints(Run { crash_model: CrashModel::Posix, ..run }, "False\n");
 }
 
 #[test]

@@ -23,9 +23,13 @@ fn unsupported_features_are_named() {
 
 #[test]
 fn shared_port_is_a_limit_and_not_an_error_of_the_program() {
-    for [first, second] in [["('n1', 80)", "('localhost', 80)"], ["('', 80), reuse_port=True"; 2]] {
-        let script = format!("from socket import *; create_server({first}), create_server({second})");
-        assert_aborts(&Run::new(&["python3", "-ISc", &script]), "several sockets on one port");
+    for second in ["'localhost'", "'n1'"] {
+        let script = format!(
+            "from socket import *
+sockets = [socket(type=SOCK_DGRAM) for _ in range(2)]
+for udp, host in zip(sockets, ['n1', {second}]): udp.setsockopt(SOL_SOCKET, SO_REUSEPORT, host == {second} == 'n1'); udp.bind((host, 80))"
+        );
+        assert_aborts(&Run::new(&["python3", "-ISc", &script]), "several UDP sockets on one port");
     }
 }
 

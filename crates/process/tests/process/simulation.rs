@@ -2,6 +2,7 @@
 
 use schism_process::Command;
 use schism_sim::clock::interpose;
+use schism_sim::disk::CrashModel;
 use schism_sim::executor::host_task::ProcessFuture;
 use schism_sim::fault::schedule::FaultSchedule;
 use schism_sim::fault::topology::{SiteSpec, Topology};
@@ -81,6 +82,7 @@ pub(crate) struct Run {
     pub nodes: u16,
     /// The fault schedule, as JSON.
     pub faults: String,
+    pub crash_model: CrashModel,
     pub has_simulated_disk: bool,
     pub has_runtime_per_host: bool,
     /// Whether the simulation panics once n1 has printed a line.
@@ -99,6 +101,7 @@ impl Run {
             seed: 1,
             nodes: 1,
             faults: "[]".into(),
+            crash_model: CrashModel::Ext4,
             has_simulated_disk: false,
             has_runtime_per_host: false,
             panics: false,
@@ -115,10 +118,11 @@ impl Run {
             seed: self.seed,
             simulator: SimulatorKind::Fast,
             tick_ms: 1,
-            duration_ms: if schedule.faults.is_empty() { 0 } else { 2000 },
+            duration_ms: schedule.faults.iter().map(|fault| fault.at_ms + fault.for_ms.unwrap_or(1)).max().unwrap_or(0),
             latency_ns: SimulationSpec::latency_matrix(&topology, |_, _| 5_000_000),
             topology,
             baseline: Default::default(),
+            crash_model: self.crash_model,
             schedule,
             patterns: Default::default(),
             message_faults: None,
@@ -152,7 +156,8 @@ impl SimWorkload for Workload {
             if run.has_simulated_disk {
                 host.sim_state().expect_disk_faults();
             }
-            let mut child = run.command.spawn(&host);
+            let mut child =
+                run.command.env("START_TIME", interpose::simulated_start_time().as_secs_f64().to_string()).spawn(&host);
             if host.name() != "n1" {
                 return;
             }
@@ -179,7 +184,7 @@ impl SimWorkload for Workload {
     }
 
     fn drain_timeout(&self) -> Duration {
-        Duration::from_secs(60)
+        Duration::from_secs(1200)
     }
 
     fn finish(&self, _recorder: &EventRecorder) -> String {

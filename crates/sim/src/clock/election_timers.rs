@@ -1,12 +1,10 @@
 //! Delivers `election_timeout` faults to the nodes that support them.
 
-use crate::fault::effect::TargetResolver;
-use crate::fault::kinds::{ElectionTimeout, FaultKind};
+use crate::fault::kinds::ElectionTimeout;
 use crate::fault::schedule::IneffectiveFault;
-use crate::fault::topology::RoleHolders;
 use crate::host::sim_state::SimState;
 use crate::host::{Host, lock};
-use schism_trace::HostSet;
+use schism_trace::HostId;
 use tokio::sync::mpsc;
 
 impl Host {
@@ -20,23 +18,15 @@ impl Host {
 }
 
 impl SimState {
-    /// Notifies the targets of a fault that is starting, if it is an `election_timeout`.
-    pub(crate) fn expire_election_timers(&self, fault: u32, role_holders: RoleHolders) {
-        let nodes = self.with_active_faults(|active| match &active.schedule().faults[fault as usize].kind {
-            FaultKind::ElectionTimeout(ElectionTimeout { target }) => {
-                TargetResolver { topology: active.topology(), role_holders }.resolve(target)
-            }
-            _ => HostSet::EMPTY,
-        });
-        for node in nodes.iter() {
-            let problem = match lock(&self.processes().election_timers).get(&node) {
-                None => "the system has not given the simulator access to its election timer",
-                Some(_) if self.recorder().is_leader(node) => "a leader has no election timer",
-                Some(process) if process.send(()).is_err() => "the node is down",
-                Some(_) => continue,
-            };
-            let reason = format!("election_timeout has no effect on {}: {problem}", self.host_name(node));
-            self.report_ineffective_fault(IneffectiveFault::new::<ElectionTimeout>(reason));
-        }
+    /// Notifies the target of an `election_timeout` fault.
+    pub(crate) fn expire_election_timer(&self, node: HostId) {
+        let problem = match lock(&self.processes().election_timers).get(&node) {
+            None => "the system has not given the simulator access to its election timer",
+            Some(_) if self.recorder().is_leader(node) => "a leader has no election timer",
+            Some(process) if process.send(()).is_err() => "the node is down",
+            Some(_) => return,
+        };
+        let reason = format!("election_timeout has no effect on {}: {problem}", self.host_name(node));
+        self.report_ineffective_fault(IneffectiveFault::new::<ElectionTimeout>(reason));
     }
 }

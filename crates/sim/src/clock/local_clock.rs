@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use tokio::sync::Notify;
 
 /// The clocks that have drifted at any point in the run.
 #[derive(Default)]
@@ -17,6 +18,10 @@ pub(crate) struct Clocks {
     /// Whether `drifted` is non-empty. Checking this flag first avoids taking the lock on a hot path.
     have_drifted: AtomicBool,
     drifted: Mutex<BTreeMap<HostId, Drift>>,
+    /// The offsets of the wall clocks, in nanoseconds.
+    offsets_ns: Mutex<BTreeMap<HostId, i64>>,
+    /// Notified when an offset changes.
+    steps: Notify,
 }
 
 /// The state of a clock at its last rate change.
@@ -44,6 +49,12 @@ impl Clocks {
             let drift = drifted.entry(host).or_insert(Drift { true_ns: now_ns, local_ns: now_ns, ppm: 0 });
             *drift = Drift { true_ns: now_ns, local_ns: drift.local_ns(now_ns), ppm };
             self.have_drifted.store(true, Ordering::Relaxed);
+        }
+    }
+
+    pub(crate) fn set_offset(&self, host: HostId, offset_ns: i64) {
+        if lock(&self.offsets_ns).insert(host, offset_ns).unwrap_or(0) != offset_ns {
+            self.steps.notify_waiters();
         }
     }
 
@@ -83,6 +94,11 @@ impl Host {
     pub(crate) fn wall_at_ns(&self, now_ns: u64) -> u64 {
         let offset_ns = self.sim_state().with_active_faults(|active| active.clock_state(self.id()).offset_ns);
         self.sim_state().clocks().local_ns(self.id(), now_ns).saturating_add_signed(offset_ns)
+    }
+
+    /// Returns a future that completes at the next step of the wall clock of any host.
+    pub fn clock_step(&self) -> impl Future<Output = ()> + '_ {
+        self.sim_state().clocks().steps.notified()
     }
 
     /// Sleeps for `duration`, as measured by this host's clock.

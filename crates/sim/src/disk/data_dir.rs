@@ -49,6 +49,10 @@ mod absent {
 
         pub(crate) fn detach(&self) {}
 
+        pub(crate) fn damage(&self, _pattern: &str, _random: u64, _truncates: bool) -> bool {
+            false
+        }
+
         pub(crate) fn wipe(&self) {}
 
         pub(crate) fn power_on(&self) {}

@@ -17,6 +17,8 @@
 use super::block_device::{BlockDevice, MemoryDevice};
 use super::data_dir::DataDir;
 use crate::fault::active_faults::DiskState;
+use crate::fault::kinds::CorruptFile;
+use crate::fault::schedule::IneffectiveFault;
 use crate::host::sim_state::SimState;
 use crate::host::{Host, lock};
 use schism_disk::crash_model::{CrashModel, DurableHorizon};
@@ -59,6 +61,7 @@ struct DiskInner {
     has_lost_sync: bool,
     /// The number of times that the disk has been erased.
     wipes: u32,
+    power_losses: u32,
 }
 
 impl DiskInner {
@@ -89,6 +92,7 @@ impl Disk {
         if std::mem::replace(&mut state.is_off, true) {
             return;
         }
+        state.power_losses += 1;
         let (now, horizon) = (state.counter.operation_count(), DurableHorizon::synced_at(state.synced));
         let seed = torn.then(|| rng::hash(self.sim_state.seed(), &[0x7465_6172, u64::from(self.host.0), now]));
         let lost =
@@ -96,12 +100,32 @@ impl Disk {
         drop(guard);
         let lost = lost + self.data_dir.power_off(torn);
         self.sim_state.recorder().record(self.host, EventKind::PowerOff { lost });
+        self.sim_state.forget_connections(self.host);
     }
 
     /// Restores power before a process starts.
     pub(crate) fn power_on(&self) {
+        self.damage();
         lock(&self.state).is_off = false;
         self.data_dir.power_on();
+    }
+
+    /// Applies the `corrupt_file` faults that have started since the last process did.
+    fn damage(&self) {
+        let pending: Vec<_> =
+            lock(&self.sim_state.pending_damage).extract_if(.., |(host, _)| *host == self.host).collect();
+        for (index, (_, CorruptFile { file, truncate, .. })) in (0..).zip(pending) {
+            let random = rng::hash(
+                self.sim_state.seed(),
+                &[0x6461_6d61, self.host.0.into(), self.sim_state.recorder().now_ns(), index],
+            );
+            let damage_device = || file.is_empty() && lock(&self.state).content.damage(random, truncate);
+            if !self.data_dir.damage(&file, random, truncate) && !damage_device() {
+                let reason =
+                    format!("corrupt_file has no effect: no file of {} that has data matches `{file}`", self.host);
+                self.sim_state.report_ineffective_fault(IneffectiveFault::new::<CorruptFile>(reason));
+            }
+        }
     }
 
     fn faults(&self) -> DiskState {
@@ -328,6 +352,12 @@ impl Host {
     /// Returns the number of times that a fault has erased this host's disk.
     pub fn disk_wipe_count(&self) -> u32 {
         lock(&self.disk_device().state).wipes
+    }
+
+    /// Returns the number of times that this host has lost its memory, in a power loss or with its disk.
+    pub fn reboot_count(&self) -> u32 {
+        let state = lock(&self.disk_device().state);
+        state.wipes + state.power_losses
     }
 
     /// Simulates a power loss, in which unsynced writes are lost or torn.

@@ -15,6 +15,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
+use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 
 /// The main future of a simulated process, which runs until the process crashes.
@@ -80,6 +81,7 @@ pub struct PauseGate {
     /// Checked on every poll of every task.
     is_paused: AtomicBool,
     waiting: Mutex<Vec<Waker>>,
+    pub(crate) resumptions: Notify,
 }
 
 impl PauseGate {
@@ -98,6 +100,7 @@ impl PauseGate {
         self.is_paused.store(false, Ordering::Relaxed);
         let waiting = std::mem::take(&mut *lock(&self.waiting));
         waiting.into_iter().for_each(Waker::wake);
+        self.resumptions.notify_waiters();
     }
 
     fn register_if_paused(&self, context: &Context<'_>) -> bool {

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::runtime::Handle;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 
 /// A record of a panic in a node's process.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -84,6 +84,8 @@ pub struct ProcessTable {
     runtimes: Mutex<BTreeMap<HostId, Handle>>,
     /// The channel for `election_timeout` faults to the latest process of each node that supports them.
     pub(crate) election_timers: Mutex<BTreeMap<HostId, mpsc::UnboundedSender<()>>>,
+    /// Whether a `stop` fault has asked each process to shut down.
+    pub(crate) stop_requests: Mutex<BTreeMap<HostId, watch::Sender<bool>>>,
     /// The random stream of each host that orders its ready tasks.
     task_order_rngs: Vec<Mutex<RngStream>>,
     panics: Mutex<Vec<NodePanic>>,
@@ -104,6 +106,7 @@ impl ProcessTable {
             halted: (0..hosts).map(|_| AtomicBool::new(false)).collect(),
             runtimes: Mutex::default(),
             election_timers: Mutex::default(),
+            stop_requests: Mutex::default(),
             task_order_rngs: (0..hosts).map(|id| Mutex::new(rng::stream(seed, &format!("tasks {id}")))).collect(),
             panics: Mutex::default(),
             exits: Mutex::default(),

@@ -49,6 +49,8 @@ pub enum ProcessState {
     Running,
     /// The process is paused, as if by SIGSTOP.
     Paused,
+    /// The process has been asked to shut down. It may still be running.
+    Stopping,
     /// The process is down until the last crash fault on it ends.
     Crashed,
     /// The process is down and its disk has no power. This state lasts until all power-loss faults on the node have

@@ -46,6 +46,8 @@ pub enum FaultEffect {
     Voters(HostSet),
     /// Election timers expire when the fault starts.
     ElectionTimeout(HostSet),
+    /// TCP connections are reset when the fault starts.
+    Reset(HostSet),
 }
 
 impl FaultEffect {
@@ -62,6 +64,7 @@ impl FaultEffect {
             | FaultEffect::PowerLoss { .. }
             | FaultEffect::Clock(..)
             | FaultEffect::ElectionTimeout(_)
+            | FaultEffect::Reset(_)
             | FaultEffect::Voters(_) => Vec::new(),
         }
     }
@@ -74,6 +77,7 @@ impl FaultEffect {
             | FaultEffect::DiskError(set, _)
             | FaultEffect::PowerLoss { set, .. }
             | FaultEffect::ElectionTimeout(set)
+            | FaultEffect::Reset(set)
             | FaultEffect::Clock(set, _) => *set,
             FaultEffect::Partition(_)
             | FaultEffect::Hold(_)

@@ -37,6 +37,8 @@ pub enum FieldType {
     NodeOrRole,
     /// A list of message kinds.
     MessageKinds,
+    /// A string.
+    Text,
     /// A boolean.
     Flag,
     /// An integer in an inclusive range.

@@ -5,10 +5,13 @@
 //! [`ProcessStateChange`] is queued, so a process that is crashed and
 //! restarted in the same instant goes through both transitions.
 
+use super::lock;
 use super::sim_state::SimState;
 use crate::executor::process_table::ProcessStateChange;
 use crate::fault::combined_effects::ProcessState;
-use crate::fault::schedule::{Fault, FaultKind};
+use crate::fault::effect::TargetResolver;
+use crate::fault::kinds::Reset;
+use crate::fault::schedule::{Fault, FaultKind, IneffectiveFault};
 use crate::fault::schedule_validation::ScheduleError;
 use crate::fault::timeline::{FaultTransition, TransitionKind};
 use crate::fault::topology::{RoleHolders, TargetRole};
@@ -28,7 +31,7 @@ impl SimState {
     }
 
     /// Records the start of a fault, and returns the nodes that hold its roles. If one role has no holder, none of the
-    /// fault's roles matches a host. An `election_timeout` acts here, because it changes no lasting state.
+    /// fault's roles matches a host. Faults that change no lasting state act here.
     fn record_fault_start(&self, fault: u32) -> RoleHolders {
         let roles: Vec<TargetRole> =
             self.with_active_faults(|active| active.schedule().faults[fault as usize].kind.roles().collect());
@@ -40,8 +43,26 @@ impl SimState {
             self.recorder().record(HostId::WORLD, EventKind::FollowerResolved { fault, follower });
             RoleHolders { leader: resolved, follower: Some(follower) }
         });
-        self.expire_election_timers(fault, role_holders);
+        let (kind, nodes) = self.with_active_faults(|active| {
+            let kind = active.schedule().faults[fault as usize].kind.clone();
+            let nodes = kind.effect(&TargetResolver { topology: active.topology(), role_holders }).nodes();
+            (kind, nodes)
+        });
+        nodes.iter().for_each(|node| self.apply_once(&kind, node));
         role_holders
+    }
+
+    /// Applies the part of a fault that acts once.
+    fn apply_once(&self, kind: &FaultKind, node: HostId) {
+        match kind {
+            FaultKind::ElectionTimeout(_) => self.expire_election_timer(node),
+            FaultKind::Reset(_) if self.reset_connections(node) == 0 => {
+                let reason = format!("reset has no effect: {} has no TCP connections", self.host_name(node));
+                self.report_ineffective_fault(IneffectiveFault::new::<Reset>(reason));
+            }
+            FaultKind::CorruptFile(damage) => lock(&self.pending_damage).push((node, damage.clone())),
+            _ => {}
+        }
     }
 
     /// Records a transition of the schedule, and returns the role holders with which to apply it.

@@ -13,6 +13,7 @@ use crate::clock::local_clock::Clocks;
 use crate::executor::host_task::PauseGate;
 use crate::executor::process_table::{NodePanic, ProcessTable, SimulatorLimits};
 use crate::fault::active_faults::{ActiveFaults, LinkStatus};
+use crate::fault::kinds::CorruptFile;
 use crate::fault::message_chaos::{DeliveryDecision, MessageFault};
 use crate::fault::schedule::IneffectiveFault;
 use crate::network::connection_table::ConnectionTable;
@@ -21,6 +22,7 @@ use crate::network::delivery_decisions::DeliveryDecider;
 use crate::network::link_model::{ConnectionId, DeliveryPolicy};
 use crate::network::sim_network::{MessageBody, MessageMeta, Network, SentMessage};
 use crate::network::stream_table::StreamTable;
+use schism_disk::crash_model::CrashModel;
 use schism_trace::rng;
 use schism_trace::{EventKind, HostId, MessageId, MessageKind};
 use std::collections::BTreeSet;
@@ -75,9 +77,13 @@ pub struct SimState {
     bytes_between_nodes: AtomicU64,
     client_traffic: Mutex<Vec<ClientTraffic>>,
     limits: Mutex<SimulatorLimits>,
+    /// The files to damage before their nodes restart.
+    pub(crate) pending_damage: Mutex<Vec<(HostId, CorruptFile)>>,
     /// Whether requests and replies travel on an external network.
     has_external_network: bool,
     describes_messages: bool,
+    #[cfg_attr(not(all(feature = "files", target_os = "linux")), allow(dead_code))]
+    pub(crate) crash_model: CrashModel,
     expects_disk_faults: AtomicBool,
     /// The files of the external programs that have run.
     programs: Mutex<BTreeSet<PathBuf>>,
@@ -120,6 +126,7 @@ impl SimState {
             processes: ProcessTable::new(host_names.len(), config.seed),
             client_traffic: Mutex::new(vec![ClientTraffic::default(); host_names.len()]),
             limits: Mutex::default(),
+            pending_damage: Mutex::default(),
             host_names,
             latency_ns: config.latency_ns,
             recorder,
@@ -135,6 +142,7 @@ impl SimState {
             bytes_between_nodes: AtomicU64::new(0),
             has_external_network: false,
             describes_messages: false,
+            crash_model: CrashModel::default(),
             expects_disk_faults: AtomicBool::new(false),
             programs: Mutex::default(),
             abort_reason: OnceLock::new(),
@@ -150,6 +158,11 @@ impl SimState {
     /// Sets the result of [`SimState::describes_messages`].
     pub(crate) fn with_message_descriptions(self, describes_messages: bool) -> SimState {
         SimState { describes_messages, ..self }
+    }
+
+    /// Selects what survives a power loss in the data directories.
+    pub(crate) fn with_crash_model(self, crash_model: CrashModel) -> SimState {
+        SimState { crash_model, ..self }
     }
 
     /// Returns whether the trace should hold the fields of messages.
@@ -400,18 +413,19 @@ impl SimState {
         self.network.transmit(sent, policy, body);
     }
 
-    /// Advances the time to `now_ns` and sends the delayed messages that are due.
+    /// Advances the time to `now_ns`, sends the delayed messages that are due, and runs the kernels' timers.
     pub fn advance_to(&self, now_ns: u64) {
         self.recorder.set_step(now_ns);
         self.network.step();
+        self.run_tcp_timers(now_ns);
     }
 
-    /// Returns the time at which the next delayed message is due.
+    /// Returns the time at which the next delayed message or timer of a kernel is due.
     pub(crate) fn next_departure(&self) -> Option<Duration> {
-        self.network.next_departure_ns().map(Duration::from_nanos)
+        self.network.next_departure_ns().into_iter().chain(self.streams.next_timer_ns()).min().map(Duration::from_nanos)
     }
 
-    /// Applies the current active faults to all links and clocks.
+    /// Applies the current active faults to all links, clocks and TCP connections.
     pub fn apply_fault_state(&self) {
         let hosts = || (0..self.host_names.len() as u16).map(HostId);
         for (from, to) in hosts().flat_map(|from| hosts().map(move |to| (from, to))) {
@@ -419,9 +433,11 @@ impl SimState {
         }
         let now_ns = self.recorder.now_ns();
         for host in hosts() {
-            let drift_ppm = self.with_active_faults(|active| active.clock_state(host).drift_ppm);
-            self.clocks.set_rate(host, now_ns, drift_ppm);
+            let skew = self.with_active_faults(|active| active.clock_state(host));
+            self.clocks.set_rate(host, now_ns, skew.drift_ppm);
+            self.clocks.set_offset(host, skew.offset_ns);
         }
+        self.with_each_tcp(|_| ());
     }
 
     /// Handles a crash of `host`: drops its unsent messages and the messages in flight to it, and closes its

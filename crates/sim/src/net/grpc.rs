@@ -19,7 +19,8 @@
 
 use super::http::{HostExecutor, HttpConnector};
 use crate::host::Host;
-use crate::network::stream::{Stream, StreamListener};
+use crate::network::stream::Stream;
+use crate::network::stream_listener::StreamListener;
 use hyper::body::Incoming as Body;
 use hyper::server::conn::http2;
 use hyper::service::{Service, service_fn};

@@ -15,14 +15,11 @@
 //!
 //! One conformance suite runs on both these sockets and tokio's on Linux. The following differences are deliberate:
 //!
-//! * There are no socket options, readiness methods (`readable`, `try_read`), `poll_` methods, `peek` or `reunite`.
-//! * A host has one IPv4 address and one loopback address, of which `::1` is an alias. Two listeners cannot share a
-//!   port, even on different addresses.
-//! * Each direction of a stream buffers 64 KiB, which is less than on Linux. A deadlock between two writers therefore
-//!   appears with smaller messages.
-//! * A write to a reset connection always fails with `BrokenPipe`. Linux may first report `ConnectionReset`.
-//! * A power loss closes the node's connections, as a crash does. Use a partition to simulate a silent peer.
-//! * A UDP socket never overflows, and a connected one is not told that the peer's port is closed.
+//! * Options other than `set_nodelay` and `set_zero_linger` are fields of [`TcpOptions`]. There are no readiness methods
+//!   (`readable`, `try_read`), `poll_` methods, `peek` or `reunite`.
+//! * A host has one IPv4 address and one loopback address, of which `::1` is an alias.
+//! * Buffers do not grow under load, as those of Linux do. A deadlock between two writers therefore appears with smaller
+//!   messages.
 //!
 //! With the `axum` feature, a [`TcpListener`] can be passed to `axum::serve`. The modules `http` (feature `hyper`)
 //! and `grpc` (feature `tonic`) run hyper and tonic over simulated streams.
@@ -39,6 +36,7 @@ mod name_resolution;
 pub mod tcp;
 mod udp;
 
+pub use crate::network::stream::TcpOptions;
 pub use name_resolution::{ToSocketAddrs, lookup_host};
-pub use tcp::{OwnedReadHalf, OwnedWriteHalf, ReadHalf, TcpListener, TcpStream, WriteHalf};
+pub use tcp::{OwnedReadHalf, OwnedWriteHalf, ReadHalf, TcpListener, TcpSocket, TcpStream, WriteHalf};
 pub use udp::UdpSocket;

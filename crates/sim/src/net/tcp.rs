@@ -4,16 +4,79 @@ use super::name_resolution::{ToSocketAddrs, resolve_ip, resolve_local, uses_loop
 use crate::executor::host_task;
 use crate::host::lock;
 use crate::network::ip_address::interface_address;
-use crate::network::stream::{Stream, StreamListener};
+use crate::network::stream::{Stream, TcpOptions};
+use crate::network::stream_listener::{ConnectionAttempt, DEFAULT_BACKLOG, StreamListener};
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// The first ephemeral port.
-const FIRST_EPHEMERAL_PORT: u16 = 32_768;
+/// The largest backlog (`net.core.somaxconn`).
+const MAX_BACKLOG: u32 = 4096;
+
+/// A simulated `tokio::net::TcpSocket`: a socket that neither listens nor is connected yet.
+#[derive(Default)]
+pub struct TcpSocket {
+    options: TcpOptions,
+    bound: Option<TcpListener>,
+}
+
+impl TcpSocket {
+    /// Changes the socket options.
+    pub fn configure(&mut self, change: impl FnOnce(&mut TcpOptions)) {
+        change(&mut self.options);
+        self.bound.iter().for_each(|bound| bound.configure(|options| *options = self.options));
+    }
+
+    /// Binds the socket to an address of the current host. Port 0 selects a free port.
+    ///
+    /// # Errors
+    /// Returns `AddrInUse` if the port is taken, `AddrNotAvailable` if the address belongs to another host, and
+    /// `InvalidInput` if the socket is already bound.
+    pub fn bind(&mut self, addr: impl ToSocketAddrs) -> io::Result<()> {
+        if self.bound.is_some() {
+            return Err(io::ErrorKind::InvalidInput.into());
+        }
+        let host = host_task::current_host();
+        let addr = resolve_local(&host, addr)?;
+        let listener = host.bind_port(addr.ip(), addr.port(), self.options)?;
+        self.bound = Some(TcpListener { local_addr: (addr.ip(), listener.port()).into(), listener });
+        Ok(())
+    }
+
+    /// Returns the address that the socket is bound to, if any.
+    pub fn local_addr(&self) -> Option<SocketAddr> {
+        self.bound.as_ref().map(|bound| bound.local_addr)
+    }
+
+    /// Starts to listen, on a free port unless the socket is bound. As on Linux, `backlog + 1` connections can wait.
+    ///
+    /// # Errors
+    /// Returns `AddrInUse` if another socket listens on the address.
+    pub fn listen(mut self, backlog: u32) -> io::Result<TcpListener> {
+        match self.bound {
+            Some(bound) => bound.set_backlog(backlog).map(|()| bound),
+            None => self.bind((Ipv4Addr::UNSPECIFIED, 0)).and_then(|()| self.listen(backlog)),
+        }
+    }
+
+    /// Opens a connection to a host. See [`TcpStream::connect`].
+    ///
+    /// # Errors
+    /// Returns the errors of [`connect`](crate::host::Host::connect) and [`ToSocketAddrs`].
+    pub async fn connect(self, to: impl ToSocketAddrs) -> io::Result<TcpStream> {
+        let (host, to) = (host_task::current_host(), to.to_socket_addr()?);
+        let attempt = ConnectionAttempt {
+            to: (resolve_ip(&host, to.ip())?, to.port()),
+            is_loopback: uses_loopback(to.ip()),
+            local_port: self.local_addr().map(|addr| addr.port()),
+            options: self.options,
+        };
+        Ok(TcpStream::new(host.connect_with(attempt).await?))
+    }
+}
 
 /// A simulated `tokio::net::TcpListener`.
 pub struct TcpListener {
@@ -34,18 +97,23 @@ impl TcpListener {
     /// # Errors
     /// Returns `AddrInUse` if the port is taken, and `AddrNotAvailable` if the address belongs to another host.
     pub async fn bind(addr: impl ToSocketAddrs) -> io::Result<TcpListener> {
-        let host = host_task::current_host();
-        let mut addr = resolve_local(&host, addr)?;
-        let ports = if addr.port() == 0 { FIRST_EPHEMERAL_PORT..=u16::MAX } else { addr.port()..=addr.port() };
-        let mut listener = Err(io::ErrorKind::AddrInUse.into());
-        for port in ports {
-            listener = host.listen_at(addr.ip(), port, false);
-            if listener.is_ok() {
-                addr.set_port(port);
-                break;
-            }
-        }
-        Ok(TcpListener { listener: listener?, local_addr: addr })
+        let mut socket = TcpSocket::default();
+        socket.configure(|options| options.reuses_address = true);
+        socket.bind(addr)?;
+        socket.listen(DEFAULT_BACKLOG as u32 - 1)
+    }
+
+    /// Changes the socket options, which later connections inherit.
+    pub fn configure(&self, change: impl FnOnce(&mut TcpOptions)) {
+        self.listener.configure(change);
+    }
+
+    /// Changes the backlog. See [`TcpSocket::listen`].
+    ///
+    /// # Errors
+    /// Returns `AddrInUse` if another socket listens on the address.
+    pub fn set_backlog(&self, backlog: u32) -> io::Result<()> {
+        self.listener.listen(backlog.min(MAX_BACKLOG) as usize + 1)
     }
 
     /// Accepts the next connection and returns it with the peer's address. This method is cancel safe.
@@ -53,9 +121,7 @@ impl TcpListener {
     /// # Errors
     /// Never fails. The `Result` matches tokio's signature.
     pub async fn accept(&self) -> io::Result<(TcpStream, SocketAddr)> {
-        let stream = self.listener.accept().await;
-        let peer_port = ephemeral_port(&stream);
-        let stream = TcpStream::new(stream, self.local_addr.port(), peer_port);
+        let stream = TcpStream::new(self.listener.accept().await);
         let peer = stream.ends.peer;
         Ok((stream, peer))
     }
@@ -81,14 +147,9 @@ struct Connection {
     peer: SocketAddr,
 }
 
-/// Returns the port of the connecting side, which is derived from the connection ID. No port is reused until the run
-/// has exhausted the ephemeral range.
-fn ephemeral_port(stream: &Stream) -> u16 {
-    FIRST_EPHEMERAL_PORT + (stream.connection_id().0 % u64::from(u16::MAX - FIRST_EPHEMERAL_PORT)) as u16
-}
-
 impl TcpStream {
-    fn new(stream: Stream, local_port: u16, peer_port: u16) -> TcpStream {
+    fn new(stream: Stream) -> TcpStream {
+        let [local_port, peer_port] = stream.ports();
         let local = (interface_address(stream.local(), stream.is_loopback()), local_port).into();
         let peer = (interface_address(stream.peer(), stream.is_loopback()), peer_port).into();
         TcpStream { ends: Arc::new(Connection { stream: Mutex::new(stream), local, peer }) }
@@ -100,17 +161,20 @@ impl TcpStream {
     /// # Errors
     /// Returns the errors of [`connect`](crate::host::Host::connect) and [`ToSocketAddrs`].
     pub async fn connect(to: impl ToSocketAddrs) -> io::Result<TcpStream> {
-        let (host, to) = (host_task::current_host(), to.to_socket_addr()?);
-        let stream = host.connect_to((resolve_ip(&host, to.ip())?, to.port()), uses_loopback(to.ip())).await?;
-        let local_port = ephemeral_port(&stream);
-        Ok(TcpStream::new(stream, local_port, to.port()))
+        TcpSocket::default().connect(to).await
     }
 
-    /// Does nothing, because every write is sent immediately.
+    /// Calls `f` with the underlying stream, for example to [set socket options](Stream::configure).
+    pub fn with_stream<T>(&self, f: impl FnOnce(&Stream) -> T) -> T {
+        f(&lock(&self.ends.stream))
+    }
+
+    /// Sets whether a small write is sent even if an earlier one is unacknowledged.
     ///
     /// # Errors
     /// Never fails. The `Result` matches tokio's signature.
-    pub fn set_nodelay(&self, _: bool) -> io::Result<()> {
+    pub fn set_nodelay(&self, is_nodelay: bool) -> io::Result<()> {
+        self.with_stream(|stream| stream.configure(|options| options.is_nodelay = is_nodelay));
         Ok(())
     }
 
@@ -119,7 +183,7 @@ impl TcpStream {
     /// # Errors
     /// Never fails. The `Result` matches tokio's signature.
     pub fn set_zero_linger(&self) -> io::Result<()> {
-        lock(&self.ends.stream).resets_on_close = true;
+        self.with_stream(|stream| stream.configure(|options| options.resets_on_close = true));
         Ok(())
     }
 

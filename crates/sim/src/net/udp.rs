@@ -11,6 +11,8 @@ use std::sync::Mutex;
 
 /// The largest payload of a UDP datagram over IPv4.
 const MAX_PAYLOAD_BYTES: usize = 65_507;
+/// The default size of the receive buffer (`net.core.rmem_default`).
+const RECEIVE_BUFFER_BYTES: usize = 212_992;
 
 /// A simulated `tokio::net::UdpSocket`.
 pub struct UdpSocket {
@@ -36,7 +38,13 @@ impl UdpSocket {
         let host = host_task::current_host();
         let addr = resolve_local(&host, addr)?;
         let socket = host.bind_datagram_socket_at(addr.ip(), Some(addr.port()).filter(|port| *port != 0))?;
+        socket.set_capacity(RECEIVE_BUFFER_BYTES);
         Ok(UdpSocket { host, socket, ip: addr.ip(), peer: Mutex::default() })
+    }
+
+    /// Sets the size of the receive buffer. Datagrams that arrive while it is full are dropped.
+    pub fn set_receive_buffer(&self, bytes: usize) {
+        self.socket.set_capacity(bytes);
     }
 
     /// Returns the address that the socket is bound to.
@@ -84,6 +92,9 @@ impl UdpSocket {
             return Err(io::Error::new(io::ErrorKind::InvalidInput, format!("cannot reach {to} from {}", self.ip)));
         }
         self.socket.send_to(bytes, (host, to.port()), uses_loopback(to.ip()));
+        if *lock(&self.peer) == Some(to) {
+            self.socket.expect_refusal((host, to.port()), uses_loopback(to.ip()));
+        }
         Ok(bytes.len())
     }
 
@@ -99,10 +110,14 @@ impl UdpSocket {
     /// method is cancel safe.
     ///
     /// # Errors
-    /// Never fails. The `Result` matches tokio's signature.
+    /// Returns `ConnectionRefused` if the socket is connected and has sent a datagram to a closed port.
     pub async fn recv_from(&self, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
         loop {
-            let datagram = self.socket.receive().await;
+            let datagram = tokio::select! {
+                biased;
+                () = self.socket.refusal() => return Err(io::ErrorKind::ConnectionRefused.into()),
+                datagram = self.socket.receive() => datagram,
+            };
             let from: SocketAddr = (interface_address(datagram.from.0, datagram.is_loopback), datagram.from.1).into();
             if lock(&self.peer).is_none_or(|peer| peer == from) {
                 let length = datagram.bytes.len().min(buffer.len());
@@ -115,7 +130,7 @@ impl UdpSocket {
     /// Receives a datagram from the connected peer.
     ///
     /// # Errors
-    /// Never fails. The `Result` matches tokio's signature.
+    /// Returns `ConnectionRefused` if the socket is connected and has sent a datagram to a closed port.
     pub async fn recv(&self, buffer: &mut [u8]) -> io::Result<usize> {
         Ok(self.recv_from(buffer).await?.0)
     }

@@ -1,14 +1,14 @@
 //! UDP-like datagrams between hosts.
 //!
 //! A datagram may be delivered once, twice, late or never (see [`super::link_model`]), and the sender is not notified
-//! of the outcome. A datagram sent to an unbound port is dropped. Size limits, fragmentation and ICMP port-unreachable
-//! messages are not modelled.
+//! of the outcome. A datagram sent to an unbound port is dropped. Fragmentation is not modelled.
 
 pub use super::datagram_table::Datagram;
 use super::datagram_table::Mailbox;
 use super::ip_address::listens_on_interface;
 use super::link_model::DeliveryPolicy;
 use super::sim_network::{MessageBody, MessageMeta};
+use crate::fault::active_faults::ProcessState;
 use crate::host::sim_state::OutgoingMessage;
 use crate::host::{Host, lock};
 use schism_trace::{DropReason, HostId, MessageId, MessageKind};
@@ -31,12 +31,28 @@ impl MessageBody for AddressedDatagram {
     fn on_delivery(self: Arc<Self>, receiver: &Host, meta: &MessageMeta) {
         let sim_state = receiver.sim_state();
         match lock(&sim_state.datagrams().0).bound.get(&(receiver.id(), self.port)) {
-            Some(mailbox) if listens_on_interface(mailbox.ip, self.datagram.is_loopback) => {
+            Some(mailbox) if listens_on_interface(mailbox.ip, self.datagram.is_loopback) && has_room(mailbox) => {
                 lock(&mailbox.arrived).push_back((*meta, self.datagram.clone()));
                 mailbox.changed.notify_one();
             }
             _ => sim_state.recorder().record(meta.from, meta.drop_event(DropReason::Connection)),
         }
+    }
+}
+
+/// Returns whether another datagram fits. Linux counts the buffer that it allocates for each, and not the payload.
+fn has_room(mailbox: &Mailbox) -> bool {
+    let memory = |(_, datagram): &(_, Datagram)| (datagram.bytes.len() + 400).next_power_of_two() + 256;
+    lock(&mailbox.capacity_bytes)
+        .is_none_or(|capacity| lock(&mailbox.arrived).iter().map(memory).sum::<usize>() < capacity)
+}
+
+/// An ICMP message in flight, which reports that a port is closed.
+struct PortUnreachable(Arc<Mailbox>);
+
+impl MessageBody for PortUnreachable {
+    fn on_delivery(self: Arc<Self>, _: &Host, _: &MessageMeta) {
+        self.0.refused.notify_one();
     }
 }
 
@@ -75,7 +91,8 @@ impl Host {
         if table.bound.contains_key(&(self.id(), port)) {
             return Err(in_use());
         }
-        let mailbox = Arc::new(Mailbox { ip, arrived: Default::default(), changed: Default::default() });
+        let (arrived, changed, capacity_bytes, refused) = Default::default();
+        let mailbox = Arc::new(Mailbox { ip, arrived, changed, capacity_bytes, refused });
         table.bound.insert((self.id(), port), mailbox.clone());
         Ok(DatagramSocket { host: self.clone(), port, mailbox })
     }
@@ -120,6 +137,30 @@ impl DatagramSocket {
         let datagram =
             Datagram { message: sent.meta.message, from: (from, self.port), is_loopback, bytes: bytes.to_vec() };
         sim_state.transmit(sent, DeliveryPolicy::Datagram, Arc::new(AddressedDatagram { port, datagram }));
+    }
+
+    /// Limits the memory for queued datagrams. Those that arrive while it is used up are dropped.
+    pub(crate) fn set_capacity(&self, bytes: usize) {
+        *lock(&self.mailbox.capacity_bytes) = Some(bytes);
+    }
+
+    /// Has the host of a datagram's destination report if the port is closed. See [`DatagramSocket::refusal`].
+    pub(crate) fn expect_refusal(&self, to: (HostId, u16), is_loopback: bool) {
+        let (sim_state, from) = (self.host.sim_state(), self.host.id());
+        let bound = lock(&sim_state.datagrams().0).bound.get(&to).cloned();
+        let has_power = sim_state.with_active_faults(|active| active.process_state(to.0)) != ProcessState::PoweredOff;
+        if bound.is_none_or(|mailbox| !listens_on_interface(mailbox.ip, is_loopback))
+            && has_power
+            && sim_state.is_link_open(from, to.0)
+        {
+            let report = Arc::new(PortUnreachable(self.mailbox.clone()));
+            sim_state.network().send_untraced(to.0, from, DeliveryPolicy::Datagram, report);
+        }
+    }
+
+    /// Waits for the report of a closed port.
+    pub(crate) async fn refusal(&self) {
+        self.mailbox.refused.notified().await;
     }
 
     /// Waits for the next datagram.

@@ -26,6 +26,10 @@ pub(crate) struct Mailbox {
     /// The datagrams in order of arrival.
     pub arrived: Mutex<VecDeque<(MessageMeta, Datagram)>>,
     pub changed: Notify,
+    /// The memory for queued datagrams, in bytes, if it is limited.
+    pub capacity_bytes: Mutex<Option<usize>>,
+    /// Notified when the peer's port turns out to be closed.
+    pub refused: Notify,
 }
 
 /// A received datagram.

@@ -37,7 +37,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// The initial retransmission timeout of a segment, in nanoseconds (Linux's minimum). It doubles with each attempt (RFC
 /// 6298, section 5.5).
-const RETRANSMISSION_TIMEOUT_NS: u64 = 200_000_000;
+pub(crate) const RETRANSMISSION_TIMEOUT_NS: u64 = 200_000_000;
+/// The longest retransmission timeout, in nanoseconds (`TCP_RTO_MAX` in Linux).
+const MAX_RETRANSMISSION_TIMEOUT_NS: u64 = 120_000_000_000;
 
 /// The identifier of an RPC connection or a byte stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -485,6 +487,13 @@ impl<M: Clone> DirectedLink<M> {
         self.drop_matching(DropReason::Connection, |copy, _| copy.policy.frame_connection() == Some(connection_id))
     }
 
+    /// Drops the segments of a stream that wait for a retransmission, because their sender has given up.
+    pub(crate) fn discard_segments(&mut self, stream: ConnectionId) -> Vec<LinkEffect<M>> {
+        self.drop_matching(DropReason::Connection, |copy, arrives_ns| {
+            copy.policy == DeliveryPolicy::Segment(stream) && arrives_ns.is_none()
+        })
+    }
+
     /// Drops the messages that do not survive a crash of the sender.
     pub(crate) fn on_sender_crash(&mut self) -> Vec<LinkEffect<M>> {
         self.connections.retain(|_, connection| connection.stage != ConnectionStage::Opening);
@@ -536,11 +545,11 @@ impl<M: Clone> DirectedLink<M> {
 
 /// Returns the next retransmission time of a segment that was first sent at `sent_ns`. The result is at or after
 /// `now_ns`.
-fn next_retransmission_ns(sent_ns: u64, now_ns: u64) -> u64 {
+pub(crate) fn next_retransmission_ns(sent_ns: u64, now_ns: u64) -> u64 {
     let (mut at_ns, mut wait_ns) = (sent_ns, RETRANSMISSION_TIMEOUT_NS);
     while at_ns < now_ns {
         at_ns += wait_ns;
-        wait_ns *= 2;
+        wait_ns = MAX_RETRANSMISSION_TIMEOUT_NS.min(2 * wait_ns);
     }
     at_ns
 }

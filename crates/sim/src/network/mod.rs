@@ -6,6 +6,7 @@
 //! * [`rpc_transport`]: multiplexed RPCs with deadlines, reconnection and backoff, built on `rpc_types` and
 //!   `connection_lifecycle`.
 //! * [`stream`] and [`datagram_socket`]: byte streams and unreliable datagrams, for systems with their own protocol.
+//!   [`stream_listener`] opens streams. `tcp_protocol` does the kernels' work for them, on `tcp_endpoint` and `tcp_options`.
 //! * `connection_table`, `stream_table` and `datagram_table`: open connections, streams and listeners.
 //! * [`ip_address`]: the IP address of each host.
 
@@ -21,4 +22,8 @@ pub mod rpc_transport;
 mod rpc_types;
 pub mod sim_network;
 pub mod stream;
+pub mod stream_listener;
 pub(crate) mod stream_table;
+mod tcp_endpoint;
+mod tcp_options;
+mod tcp_protocol;

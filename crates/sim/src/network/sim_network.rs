@@ -188,7 +188,7 @@ impl Network {
     }
 
     /// Sends a message that is not traced, and that random message faults do not affect: a notification that the sender
-    /// has closed a connection, or a segment from a host to itself.
+    /// has closed a connection or a port.
     pub(crate) fn send_untraced(&self, from: HostId, to: HostId, policy: DeliveryPolicy, body: Arc<dyn MessageBody>) {
         let meta = MessageMeta { from, to, message: MessageId { host: from, number: 0 }, class: MessageKind::Other };
         let packet = Packet { meta, is_recorded: false, body };
@@ -224,6 +224,11 @@ impl Network {
     /// Drops everything that `from` sends to `to` on a connection.
     pub(crate) fn abandon(&self, from: HostId, to: HostId, connection_id: ConnectionId) {
         self.with_link(from, to, |link, _| link.abandon(connection_id));
+    }
+
+    /// Drops the segments that `from` would retransmit to `to` on a stream.
+    pub(crate) fn discard_segments(&self, from: HostId, to: HostId, stream: ConnectionId) {
+        self.with_link(from, to, |link, _| link.discard_segments(stream));
     }
 
     /// Updates the links of `host` after its process has crashed.

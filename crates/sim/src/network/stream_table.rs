@@ -1,9 +1,11 @@
-//! The shared state of byte streams: one pipe per direction, and the backlog of each listener.
+//! The TCP connections, timers and bound ports of a run.
 
 use super::link_model::ConnectionId;
-use super::sim_network::MessageMeta;
+use super::tcp_endpoint::{Connection, Side};
+use super::tcp_options::TcpOptions;
+use crate::host::lock;
 use schism_trace::HostId;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 use std::task::Waker;
@@ -11,61 +13,49 @@ use std::task::Waker;
 /// A port of a host.
 pub(crate) type Port = (HostId, u16);
 
-/// The stream listeners of a run.
+pub(crate) type SharedConnection = Arc<Mutex<Connection>>;
+
 #[derive(Default)]
 pub(crate) struct StreamTable {
-    pub listeners: Mutex<BTreeMap<Port, Arc<Mutex<Backlog>>>>,
+    pub ports: Mutex<Ports>,
+    /// The connections for which a kernel may still have to act.
+    pub connections: Mutex<BTreeMap<ConnectionId, SharedConnection>>,
+    /// The timers, by time in nanoseconds. Those that are no longer needed expire without an effect.
+    pub timers: Mutex<BTreeSet<(u64, ConnectionId, Side)>>,
 }
 
-/// The connections that are waiting to be accepted on a port.
-pub(crate) struct Backlog {
-    pub waiting: VecDeque<PendingConnection>,
-    /// The address that the listener is bound to.
+#[derive(Default)]
+pub(crate) struct Ports {
+    /// The sockets on each port, oldest first.
+    pub bound: BTreeMap<Port, Vec<Arc<Mutex<BoundSocket>>>>,
+    /// The time until which a port has connections in `TIME_WAIT`, in nanoseconds.
+    pub time_waits: BTreeMap<Port, u64>,
+}
+
+/// A socket that is bound to a port.
+pub(crate) struct BoundSocket {
     pub ip: IpAddr,
+    /// The options, which accepted connections inherit.
+    pub options: TcpOptions,
+    /// The number of connections that can wait to be accepted, or `None` if the socket does not listen.
+    pub capacity: Option<usize>,
     /// Whether a full backlog refuses a connection. Otherwise it ignores the attempt, as Linux does by default.
     pub refuses_when_full: bool,
+    /// The connections that wait to be accepted, each with the time at which its handshake completes.
+    pub backlog: VecDeque<(u64, SharedConnection)>,
     /// The tasks that are waiting for a connection.
     pub acceptors: Vec<Waker>,
 }
 
-/// A connection that is waiting to be accepted.
-pub(crate) struct PendingConnection {
-    /// The time at which the handshake completes.
-    pub ready_ns: u64,
-    pub caller: HostId,
-    pub is_loopback: bool,
-    pub connection_id: ConnectionId,
-    /// The pipes from and to the caller.
-    pub incoming: Arc<Mutex<Pipe>>,
-    pub outgoing: Arc<Mutex<Pipe>>,
-}
+impl StreamTable {
+    pub(crate) fn next_timer_ns(&self) -> Option<u64> {
+        lock(&self.timers).first().map(|(due_ns, ..)| *due_ns)
+    }
 
-/// One direction of a connection.
-#[derive(Default)]
-pub(crate) struct Pipe {
-    /// The numbers of segments sent and fully read.
-    pub sent: u64,
-    pub read: u64,
-    /// Unread segments, by sequence number. A segment that arrives early waits for its predecessors.
-    pub arrived: BTreeMap<u64, ReceivedSegment>,
-    /// The number of bytes written but not yet read.
-    pub unread: usize,
-    pub reader: Option<Waker>,
-    pub writer: Option<Waker>,
-    /// Whether the reader has closed the connection.
-    pub is_closed: bool,
-    /// Whether the writer has learned that the reader is gone.
-    pub is_reset: bool,
-    /// Whether the reader gets an error before the end of the stream.
-    pub ends_with_reset: bool,
-}
-
-/// A received segment. An empty segment marks the end of the stream.
-pub(crate) struct ReceivedSegment {
-    pub bytes: Vec<u8>,
-    /// The number of bytes already read.
-    pub read: usize,
-    pub meta: MessageMeta,
-    /// Whether the delivery event has been recorded.
-    pub is_delivered: bool,
+    /// Removes a timer that is due, and returns its connection unless that has ended.
+    pub(crate) fn take_due_timer(&self, now_ns: u64) -> Option<(Option<SharedConnection>, Side)> {
+        self.next_timer_ns().filter(|due_ns| *due_ns <= now_ns)?;
+        let (_, id, side) = lock(&self.timers).pop_first()?;
+        Some((lock(&self.connections).get(&id).cloned(), side))
+    }
 }

@@ -89,17 +89,28 @@ impl FaultInjector {
         for id in (0..self.hosts.len() as u16).map(HostId) {
             let has_exited = self.sim_state.processes().is_halted(id) && !self.sim_state.is_down(id);
             if has_exited && !self.restart_times.contains_key(&id) {
-                self.update_faults(processes, |_, restarts| restarts.extend([(id, now + RESTART_DELAY)]));
+                self.update_faults(processes, |active, restarts| {
+                    let is_stopping = active.process_state(id) == ProcessState::Stopping;
+                    restarts.insert(id, if is_stopping { now } else { now + RESTART_DELAY });
+                });
             }
         }
-        if self.restart_times.values().any(|restart| *restart <= now) {
-            self.update_faults(processes, |_, panicked| panicked.retain(|_, restart| *restart > now));
+        // A process that has shut down stays down until its `stop` fault ends.
+        let is_due = |active: &ActiveFaults, host: HostId, restart: Duration| {
+            restart <= now && active.process_state(host) != ProcessState::Stopping
+        };
+        if self
+            .restart_times
+            .iter()
+            .any(|(host, at)| self.sim_state.with_active_faults(|active| is_due(active, *host, *at)))
+        {
+            self.update_faults(processes, |active, restarts| restarts.retain(|host, at| !is_due(active, *host, *at)));
         }
     }
 
     /// Returns the time of the next scheduled change.
     pub(crate) fn next_change(&self, now: Duration) -> Option<Duration> {
-        let restart = self.restart_times.values().min().copied();
+        let restart = self.restart_times.values().copied().filter(|restart| *restart > now).min();
         let Some(start) = self.sim_state.recorder().scenario_start() else { return restart };
         let transition = self.transitions.last().map(|transition| Duration::from_nanos(transition.t_ns));
         let pattern = self.patterns.is_active().then_some(now - start);
@@ -190,7 +201,7 @@ impl FaultInjector {
         after: &[ProcessState],
         torn: HostSet,
     ) {
-        use ProcessState::{Paused, PoweredOff, Running, Wiped};
+        use ProcessState::{Paused, PoweredOff, Running, Stopping, Wiped};
         for (index, (old, new)) in before.iter().zip(after).enumerate() {
             let host = &self.hosts[index];
             let gate = self.sim_state.pause_gate(host.id());
@@ -200,11 +211,13 @@ impl FaultInjector {
             if *old == Paused {
                 gate.resume();
                 processes.resume(host.id());
-                if *new == Running {
+                if matches!(new, Running | Stopping) {
                     host.record(EventKind::Resume);
                 }
             }
-            if new.is_down() {
+            // A process that has not shut down by the end of its `stop` fault is killed.
+            let is_killed = *old == Stopping && !new.is_down();
+            if new.is_down() || is_killed {
                 // Detach the disk first, so that writes from the process's destructors do not reach it.
                 match new {
                     PoweredOff => host.power_off(torn.contains(host.id())),
@@ -212,18 +225,18 @@ impl FaultInjector {
                     _ => host.detach_disk(),
                 }
             }
-            match (old.is_down(), new.is_down()) {
-                (false, true) => {
-                    self.sim_state.processes().set_halted(host.id(), true);
-                    self.sim_state.recorder().record(host.id(), EventKind::Crash);
-                    processes.crash(host.id());
-                    self.sim_state.on_crash(host.id());
-                }
-                (true, false) => {
-                    self.sim_state.processes().set_halted(host.id(), false);
-                    processes.start(host.id());
-                }
-                _ => {}
+            if !old.is_down() && new.is_down() || is_killed {
+                self.sim_state.processes().set_halted(host.id(), true);
+                self.sim_state.recorder().record(host.id(), EventKind::Crash);
+                processes.crash(host.id());
+                self.sim_state.on_crash(host.id());
+            }
+            if old.is_down() && !new.is_down() || is_killed {
+                self.sim_state.processes().set_halted(host.id(), false);
+                processes.start(host.id());
+            }
+            if *new == Stopping {
+                self.sim_state.request_stop(host.id());
             }
             if *new == Paused {
                 if !processes.pause(host.id()) {

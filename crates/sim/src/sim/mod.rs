@@ -180,6 +180,7 @@ pub fn simulate_while<W: SimWorkload + 'static>(
     let simulator = (!workload.needs_runtime_per_host()).then_some(spec.simulator);
     let sim_state = SimState::new(recorder, names, config)
         .with_external_network(simulator == Some(SimulatorKind::Turmoil))
+        .with_crash_model(spec.crash_model)
         .with_message_descriptions(workload.describes_messages());
     sim_state.fault_points().allow_until(spec.quiet_period_start_ns());
     if spec.may_have_disk_faults() {

@@ -1,5 +1,6 @@
 //! The specification of a simulation, as plain data.
 
+use crate::disk::CrashModel;
 use crate::fault::active_faults::{ActiveFaults, FaultTimeline, ScheduleError, Topology};
 use crate::fault::message_chaos::MessageFault;
 use crate::fault::pattern::PatternSchedule;
@@ -37,6 +38,8 @@ pub struct SimulationSpec {
     pub latency_ns: Vec<u64>,
     /// The per-message faults that apply throughout the run.
     pub baseline: MessageChaos,
+    /// The rules for what survives a power loss in a data directory.
+    pub crash_model: CrashModel,
     /// The fault schedule.
     pub schedule: FaultSchedule,
     /// The fault patterns, which add to the schedule during the run.

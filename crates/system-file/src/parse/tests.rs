@@ -30,9 +30,13 @@ fn expand(spec: &SystemSpec, node: u16) -> schism::harness::ExpandedProgram {
 
 #[test]
 fn every_system_file_of_the_repository_is_embedded_and_valid() {
-    let scenarios: Vec<String> = built_in_scenarios().into_iter().map(|scenario| scenario.name).collect();
-    for entry in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../sims/stores/systems")).unwrap() {
-        let name = entry.unwrap().path().file_stem().unwrap().to_str().unwrap().to_owned();
+    let names_in = |directory: &str| {
+        let entries = std::fs::read_dir(format!("{}/../../sims/{directory}", env!("CARGO_MANIFEST_DIR"))).unwrap();
+        entries.map(|entry| entry.unwrap().path().file_stem().unwrap().to_str().unwrap().to_owned())
+    };
+    let built_in = built_in_scenarios().into_iter().map(|scenario| scenario.name);
+    let scenarios: Vec<String> = built_in.chain(names_in("stores")).collect();
+    for name in names_in("stores/systems") {
         let spec = SystemSpec::load(&name).unwrap();
         assert_eq!(spec.name, name);
         let unknown: Vec<_> = spec.expect.keys().filter(|name| !scenarios.contains(name)).collect();

@@ -6,7 +6,6 @@
 use crate::fault::active_faults::ActiveFaults;
 use crate::fault::combined_effects::{ClockSkew, DiskState};
 use crate::fault::effect::{FaultEffect, TargetResolver};
-use crate::fault::kinds::FaultKind;
 use crate::fault::topology::RoleHolders;
 use crate::run::fault_spans::{FaultSpan, fault_spans};
 use crate::sim::{SimOutput, SimulationSpec, SimulatorKind};
@@ -74,14 +73,13 @@ pub(super) fn find(spec: &SimulationSpec, output: &SimOutput, is_external: bool)
 /// Returns the faults that add nothing to the effects of faults that started earlier.
 fn redundant_faults(spec: &SimulationSpec, started: &BTreeMap<usize, FaultSpan>) -> BTreeSet<usize> {
     let Ok(mut active) = spec.initial_fault_state() else { return BTreeSet::new() };
-    // An election timeout changes no state. The simulator reports if it has no effect on its node.
-    let is_delivered_timeout = |fault: usize| {
+    // An election timeout and a reset change no state. The simulator reports if they have no effect on their node.
+    let has_acted_once = |fault: usize| {
         let kind = &spec.schedule.faults[fault].kind;
-        matches!(kind, FaultKind::ElectionTimeout(_))
+        kind.default_duration_ms().is_some()
             && (kind.role().is_none() || started[&fault].role_holders != RoleHolders::default())
     };
-    let mut redundant: BTreeSet<usize> =
-        started.keys().copied().filter(|fault| !is_delivered_timeout(*fault)).collect();
+    let mut redundant: BTreeSet<usize> = started.keys().copied().filter(|fault| !has_acted_once(*fault)).collect();
     for edge in &spec.timeline().transitions {
         active.apply(edge, started.get(&(edge.fault as usize)).map(|span| span.role_holders).unwrap_or_default());
         // Skip the comparison if every active fault is already known to have an effect.

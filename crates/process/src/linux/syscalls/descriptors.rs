@@ -1,10 +1,11 @@
 //! Creating, duplicating and closing descriptors.
 
 use super::{Outcome, SUCCESS, SyscallResult};
-use crate::linux::channel::Channel;
 use crate::linux::counter::Counter;
 use crate::linux::descriptor::{Descriptor, Object};
 use crate::linux::epoll::Epoll;
+use crate::linux::interfaces::{self, REQUEST_BYTES};
+use crate::linux::signals::SignalFd;
 use crate::linux::thread::Thread;
 use crate::pipe::{CAPACITY_BYTES, pipe};
 use nix::errno::Errno;
@@ -16,7 +17,7 @@ use syscalls::Sysno;
 /// Returns the arguments of `socket` for a placeholder. All calls that create descriptors use the bits of `O_CLOEXEC`
 /// and `O_NONBLOCK` for their flags.
 fn placeholder_args(flags: u64) -> [u64; 3] {
-    [libc::AF_UNIX as u64, (libc::SOCK_STREAM | flags as i32 & libc::O_CLOEXEC) as u64, 0]
+    [libc::AF_UNIX as u64, (libc::SOCK_DGRAM | flags as i32 & libc::O_CLOEXEC) as u64, 0]
 }
 
 fn descriptor(object: Object, flags: u64) -> Option<Descriptor> {
@@ -47,7 +48,7 @@ impl Thread {
 
     pub(super) fn pipe(&self, array: u64, flags: u64) -> SyscallResult {
         let (reader, writer) = pipe();
-        self.open_pair([Object::Pipe(reader.into()), Object::Pipe(writer.into())], array, flags)
+        self.open_pair([Object::PipeReader(reader), Object::PipeWriter(writer)], array, flags)
     }
 
     pub(super) fn create_event_file(&self, syscall: Sysno, a: u64, b: u64) -> SyscallResult {
@@ -61,6 +62,19 @@ impl Thread {
                 self.open_object(Object::TimerFd { clock_id: a, expiries: Rc::default(), timer: RefCell::default() }, b)
             }
         }
+    }
+
+    pub(super) fn signalfd(&self, fd: u64, mask_address: u64, mask_bytes: u64, flags: u64) -> SyscallResult {
+        let mask = self.tracee.read::<u64>(mask_address)?;
+        let fd = self.execute(Sysno::signalfd4, &[fd, mask_address, mask_bytes, flags | libc::O_NONBLOCK as u64])?;
+        match self.process.file(fd).as_deref().map(|file| &file.object) {
+            Some(Object::SignalFd(known)) => known.mask.set(mask),
+            _ => {
+                let object = Object::SignalFd(SignalFd { mask: mask.into(), state: self.machine.signals.clone() });
+                self.process.set_descriptor(fd, descriptor(object, flags));
+            }
+        }
+        Ok(Outcome::Return(fd))
     }
 
     pub(super) fn close(&self, syscall: Sysno, [first, last, flags, ..]: [u64; 6]) -> SyscallResult {
@@ -98,16 +112,23 @@ impl Thread {
     }
 
     pub(super) fn ioctl(&self, fd: u64, request: u64, value: u64) -> SyscallResult {
-        const FIONBIO: u32 = libc::FIONBIO as u32;
-        const FIONREAD: u32 = libc::FIONREAD as u32;
-        match (request as u32, self.process.file(fd)) {
-            (FIONBIO, Some(file)) => file.is_nonblocking.set(self.tracee.read::<i32>(value)? != 0),
-            (FIONREAD, Some(file)) => {
-                let next_datagram = |_| file.object.read(0, true).map_or(0, |(bytes, _)| bytes.len());
-                self.tracee.write(
-                    value,
-                    file.object.with_channel(Channel::unread_bytes).unwrap_or_else(next_datagram) as u32,
-                )?;
+        let Some(file) = self.process.file(fd) else { return Ok(Outcome::Passthrough) };
+        let host = self.machine.host.id();
+        match (u64::from(request as u32), &file.object) {
+            (libc::FIONBIO, _) => file.is_nonblocking.set(self.tracee.read::<i32>(value)? != 0),
+            (libc::FIONREAD, object) => self.tracee.write(value, object.unread_bytes() as u32)?,
+            (libc::TIOCOUTQ, Object::Tcp(socket)) => {
+                self.tracee.write(value, socket.with_stream(|stream| stream.queued_bytes()).unwrap_or(0) as u32)?
+            }
+            (libc::SIOCGIFCONF, _) => {
+                let ([capacity, address], all) = (self.tracee.read::<[u64; 2]>(value)?, interfaces::list(host));
+                let count =
+                    if address == 0 { all.len() } else { all.len().min(capacity as u32 as usize / REQUEST_BYTES) };
+                self.tracee.write_slice(address, &all[..if address == 0 { 0 } else { count }])?;
+                self.tracee.write(value, (count * REQUEST_BYTES) as u32)?;
+            }
+            (request @ libc::SIOCGIFNAME..=libc::SIOCGIFINDEX, _) => {
+                self.tracee.write(value, interfaces::query(host, request, self.tracee.read(value)?)?)?
             }
             _ => return Ok(Outcome::Passthrough),
         }

@@ -1,11 +1,12 @@
 //! Files. The kernel implements them, and the simulator replaces what would differ between runs.
 
 use super::{Outcome, SUCCESS, SyscallResult};
-use crate::linux::descriptor::{Descriptor, Object};
+use crate::DATA_DIR;
+use crate::error::cannot;
+use crate::linux::descriptor::Descriptor;
 use crate::linux::file_times::special_file;
-use crate::linux::hardware;
+use crate::linux::proc_files;
 use crate::linux::thread::{SyscallError, Thread, Wait};
-use crate::pipe::pipe;
 use nix::errno::Errno;
 use nix::libc;
 use schism_trace::EventKind;
@@ -15,13 +16,17 @@ use syscalls::Sysno;
 /// The entries of a process's directory in `/proc` that do not depend on the load of the machine.
 const STABLE_PROC_ENTRIES: [&str; 9] =
     ["maps", "exe", "fd", "cmdline", "comm", "environ", "uid_map", "gid_map", "setgroups"];
+/// The file that briefly holds the contents of a file in `/proc`, until the program has opened it.
+const PROC_COPY: &str = "/dev/shm/.proc";
+/// The alignment that `O_DIRECT` requires, in bytes.
+const SECTOR_BYTES: u64 = 512;
 /// The interval between attempts to lock a file, in nanoseconds.
 const LOCK_RETRY_NS: u64 = 10_000_000;
 /// The device numbers of `/dev/random` and `/dev/urandom`.
 const RANDOM_DEVICES: [u64; 2] = [libc::makedev(1, 8), libc::makedev(1, 9)];
 
 /// Returns the entry in a thread's directory in `/proc` that leads to `path`, which may be relative to `dir_fd`.
-fn proc_entry(dir_fd: i32, path: &str) -> String {
+pub(super) fn proc_entry(dir_fd: i32, path: &str) -> String {
     match dir_fd {
         _ if path.starts_with('/') => format!("root{path}"),
         libc::AT_FDCWD => format!("cwd/{path}"),
@@ -37,13 +42,17 @@ impl Thread {
             _ => (libc::AT_FDCWD, a, libc::O_WRONLY),
         };
         let path = self.tracee.read_path(path)?;
-        if let Some(contents) = hardware::proc_file(&path) {
-            let (reader, writer) = pipe();
-            writer.0.write(contents.as_bytes()).expect("the pipe should be empty");
-            return self.open_object(Object::Pipe(reader.into()), flags as u64);
-        }
-        if path.starts_with("/proc/") && !path.split('/').any(|part| STABLE_PROC_ENTRIES.contains(&part)) {
-            return Err(Errno::ENOENT.into());
+        if let Some(entry) = self.path_in_proc(dir_fd, &path) {
+            if let Some(contents) = proc_files::contents(&entry, &self.machine.clock, self.process.leader, self.tracee)
+            {
+                return self.open_copy(&contents, flags);
+            }
+            let is_directory =
+                |part: &str| ["self", "task"].contains(&part) || part.bytes().all(|byte| byte.is_ascii_digit());
+            if !entry.split('/').all(is_directory) && !entry.split('/').any(|part| STABLE_PROC_ENTRIES.contains(&part))
+            {
+                return Err(Errno::ENOENT.into());
+            }
         }
         let own_fd = match path.as_str() {
             "/dev/stdin" => Some(0),
@@ -74,6 +83,25 @@ impl Thread {
         Ok(Outcome::Return(fd))
     }
 
+    /// Returns the part of a path after `/proc/`, if it leads there.
+    fn path_in_proc(&self, dir_fd: i32, path: &str) -> Option<String> {
+        if path.starts_with('/') || dir_fd == libc::AT_FDCWD {
+            return path.strip_prefix("/proc/").map(str::to_owned);
+        }
+        let path = self.tracee.proc_path(&format!("fd/{dir_fd}")).read_link().ok()?.join(path);
+        Some(path.strip_prefix("/proc").ok()?.to_string_lossy().into_owned())
+    }
+
+    /// Ends the current call by opening a file with these contents.
+    fn open_copy(&self, contents: &str, flags: i32) -> SyscallResult {
+        let path = self.machine.sandbox.outside_path(PROC_COPY);
+        std::fs::write(&path, contents).map_err(cannot("create a file"))?;
+        let open = |name| self.execute(Sysno::open, &[name, (flags & libc::O_CLOEXEC) as u64]);
+        let result = self.with_scratch(format!("{PROC_COPY}\0").as_bytes(), open);
+        std::fs::remove_file(&path).map_err(cannot("remove a file"))?;
+        result.map(Outcome::Return)
+    }
+
     /// Returns the metadata of the file at an entry of the thread in `/proc`, if it is in the sandbox's memory.
     fn memory_file(&self, entry: &str) -> Option<std::fs::Metadata> {
         let metadata = self.tracee.proc_path(entry).metadata().ok()?;
@@ -82,11 +110,11 @@ impl Thread {
 
     fn describe_writable(&self, fd: u64, flags: i32) -> Descriptor {
         let inode = self.memory_file(&format!("fd/{fd}")).map(|metadata| metadata.ino());
-        Descriptor::Writable { inode, is_synced: flags & libc::O_DSYNC != 0 }
+        Descriptor::Writable { inode, flags }
     }
 
     /// Sets the modification time of a file in memory. The simulated disk keeps its own times.
-    fn touch(&self, fd: u64) {
+    pub(super) fn touch(&self, fd: u64) {
         if let Some(Descriptor::Writable { inode: Some(inode), .. }) = self.process.descriptor(fd) {
             self.machine.file_times.set_modified(inode, self.machine.clock.read(libc::CLOCK_REALTIME as u64));
         }
@@ -103,9 +131,20 @@ impl Thread {
     }
 
     pub(super) async fn write_file(&mut self, syscall: Sysno, args: [u64; 6]) -> SyscallResult {
+        let is_synced = syscall == Sysno::pwritev2 && args[5] as i32 & (libc::RWF_DSYNC | libc::RWF_SYNC) != 0;
+        let is_unaligned = match syscall {
+            Sysno::write => !args[2].is_multiple_of(SECTOR_BYTES),
+            Sysno::pwrite64 => !(args[2] | args[3]).is_multiple_of(SECTOR_BYTES),
+            _ => false,
+        };
         self.touch(args[0]);
         match self.process.descriptor(args[0]) {
-            Some(Descriptor::Writable { is_synced: true, .. }) => self.sync(syscall, args).await,
+            Some(Descriptor::Writable { flags, .. }) if flags & libc::O_DIRECT != 0 && is_unaligned => {
+                Err(Errno::EINVAL.into())
+            }
+            Some(Descriptor::Writable { flags, .. }) if flags & libc::O_DSYNC != 0 || is_synced => {
+                self.sync(syscall, args).await
+            }
             _ => Ok(Outcome::Passthrough),
         }
     }
@@ -133,13 +172,25 @@ impl Thread {
         let result = match syscall {
             // The kernel would sync the real disks instead.
             Sysno::sync | Sysno::syncfs => {
-                host.sync_data_dir();
+                self.sync_data_dir((syscall == Sysno::syncfs).then_some(args[0]))?;
                 0
             }
             _ => self.execute(syscall, &args)?,
         };
         host.record(EventKind::Sync { writes: 1 });
         Ok(Outcome::Return(result))
+    }
+
+    /// Makes the data directory durable, unless `fd` is on another file system.
+    fn sync_data_dir(&self, fd: Option<u64>) -> Result<(), SyscallError> {
+        let path = fd
+            .map(|fd| self.tracee.proc_path(&format!("fd/{}", fd as i32)).read_link().map_err(|_| Errno::EBADF))
+            .transpose()?;
+        if self.machine.has_simulated_disk && path.is_none_or(|path| path.starts_with(DATA_DIR)) {
+            self.with_disk(|| self.machine.sandbox.write_back()).map_err(cannot("sync the data directory"))?;
+            self.machine.host.sync_data_dir();
+        }
+        Ok(())
     }
 
     /// Performs a call that locks a file, given its arguments and those of its variant that does not wait.

@@ -1,20 +1,24 @@
 //! Reading and writing.
 
-use super::sockets::encode_address;
 use super::time::Unit;
 use super::{Outcome, SyscallResult};
-use crate::linux::descriptor::{Descriptor, Object, OpenFile};
+use crate::linux::descriptor::{Descriptor, Message, Object, OpenFile};
 use crate::linux::epoll::Pollable;
-use crate::linux::raw;
-use crate::linux::thread::{SyscallError, Thread, Wait, unsupported};
-use crate::pipe::CAPACITY_BYTES;
+use crate::linux::thread::{SyscallError, Thread, Wait};
+use crate::linux::{interfaces, raw};
 use nix::errno::Errno;
-use nix::libc::{MSG_DONTWAIT, MSG_NOSIGNAL, MSG_PEEK, MSG_TRUNC, MSG_WAITALL, SO_RCVTIMEO, SO_SNDTIMEO, SOL_SOCKET};
+use nix::libc::{
+    self, MSG_CTRUNC, MSG_DONTWAIT, MSG_NOSIGNAL, MSG_OOB, MSG_PEEK, MSG_TRUNC, MSG_WAITALL, SO_RCVTIMEO, SO_SNDTIMEO,
+    SOL_SOCKET,
+};
 use nix::sys::uio::RemoteIoVec;
+use std::task::Waker;
 use syscalls::Sysno;
 
 /// The largest number of buffers in one call (`IOV_MAX`).
 const MAX_BUFFERS: u64 = 1024;
+/// The largest number of bytes that are copied at once. It exceeds the size of any datagram.
+pub(super) const CHUNK_BYTES: usize = 256 << 10;
 /// The largest number of random bytes that one call returns.
 const MAX_RANDOM_BYTES: usize = 32 << 20;
 
@@ -31,11 +35,12 @@ struct Transfer {
     flags: i32,
     /// The address of the peer's `sockaddr`, or 0.
     name: u64,
-    /// The address of the length of `name`, when receiving.
+    /// The length of `name` when sending, and otherwise the address of that length.
     name_length: u64,
     /// The address of the `msghdr`, if the call has one.
     header: Option<u64>,
-    has_control_data: bool,
+    /// The address and the size of the control data.
+    control: [u64; 2],
 }
 
 impl Transfer {
@@ -76,16 +81,21 @@ impl Thread {
             Sysno::read | Sysno::write => single,
             Sysno::readv | Sysno::writev => Transfer { buffers: vector(b, c)?, ..single },
             Sysno::recvfrom | Sysno::sendto => Transfer { flags: d as i32, name: e, name_length: f, ..single },
-            Sysno::pwrite64 | Sysno::pwritev => return Err(Errno::ESPIPE),
+            Sysno::preadv2 | Sysno::pwritev2 if d as i64 == -1 => Transfer { buffers: vector(b, c)?, ..single },
+            Sysno::pwrite64 | Sysno::pwritev | Sysno::preadv2 | Sysno::pwritev2 => return Err(Errno::ESPIPE),
             _ => {
-                let [name, _, buffers, count, _, control_length, _] = self.tracee.read::<[u64; 7]>(b)?;
+                let [name, name_bytes, buffers, count, control, control_bytes, _] = self.tracee.read::<[u64; 7]>(b)?;
                 Transfer {
                     buffers: vector(buffers, count)?,
                     flags: if matches!(syscall, Sysno::recvmsg | Sysno::sendmsg) { c } else { d } as i32,
                     name,
-                    name_length: b + NAME_LENGTH_OFFSET,
+                    name_length: if matches!(syscall, Sysno::sendmsg | Sysno::sendmmsg) {
+                        name_bytes
+                    } else {
+                        b + NAME_LENGTH_OFFSET
+                    },
                     header: Some(b),
-                    has_control_data: control_length > 0,
+                    control: [control, control_bytes],
                 }
             }
         })
@@ -109,17 +119,29 @@ impl Thread {
         flags: i32,
         mut attempt: impl FnMut() -> Result<T, Errno>,
     ) -> Result<T, SyscallError> {
+        self.retry_with_waker(file, timeout_option, flags, |_| attempt()).await
+    }
+
+    /// Like [`Thread::retry`], but passes the waker of a blocking call to `attempt`.
+    pub(super) async fn retry_with_waker<T>(
+        &mut self,
+        file: &OpenFile,
+        timeout_option: i32,
+        flags: i32,
+        mut attempt: impl FnMut(Option<&Waker>) -> Result<T, Errno>,
+    ) -> Result<T, SyscallError> {
         if file.is_nonblocking.get() || flags & MSG_DONTWAIT != 0 {
-            return Ok(attempt()?);
+            return Ok(attempt(None)?);
         }
         let timeout = file.options.borrow().get(&(SOL_SOCKET, timeout_option)).cloned();
         let timeout =
             timeout.and_then(|bytes| Unit::Micros.to_nanos(bytemuck::try_pod_read_unaligned(&bytes).ok()?).ok());
         let deadline = self.deadline_after(timeout.filter(|nanos| *nanos > 0));
-        let result = self.block(Wait::restartable(deadline), |waker| {
-            file.poll(waker);
-            Some(attempt()).filter(|result| !matches!(result, Err(Errno::EAGAIN)))
-        });
+        let result =
+            self.block(Wait { ends_after_pause: deadline.is_some(), ..Wait::restartable(deadline) }, |waker| {
+                file.poll(waker);
+                Some(attempt(Some(waker))).filter(|result| !matches!(result, Err(Errno::EAGAIN)))
+            });
         Ok(result.await?.unwrap_or(Err(Errno::EAGAIN))?)
     }
 
@@ -127,32 +149,68 @@ impl Thread {
         let file = match self.process.descriptor(args[0]) {
             Some(Descriptor::Simulated(file)) => file,
             Some(Descriptor::Random) => return self.read_random(&self.decode_transfer(syscall, args)?.buffers),
+            // Whether a page is cached differs between runs.
+            _ if syscall == Sysno::preadv2 && args[5] as i32 & libc::RWF_NOWAIT != 0 => {
+                return Err(Errno::EOPNOTSUPP.into());
+            }
             _ => return Ok(Outcome::Passthrough),
         };
+        if let Object::SignalFd(_) = file.object {
+            return self.read_signals(&file, syscall, args).await;
+        }
         let mut transfer = self.decode_transfer(syscall, args)?;
-        let (peeks, mut received, mut flags) = (transfer.has_flag(MSG_PEEK), 0, 0);
+        if transfer.has_flag(MSG_OOB) {
+            return self.refuse("MSG_OOB", Errno::EINVAL, false);
+        }
+        let (peeks, mut received, mut flags, mut control_bytes) = (transfer.has_flag(MSG_PEEK), 0, 0, 0);
         loop {
             let capacity = transfer.length();
             let result = self.retry(&file, SO_RCVTIMEO, transfer.flags, || file.object.read(capacity, peeks)).await;
-            let (bytes, sender) = match result {
+            let Message { bytes, files, sender } = match result {
                 Err(SyscallError::Errno(_) | SyscallError::Restartable) if received > 0 => break,
                 result => result?,
             };
             let length = bytes.len().min(capacity);
             self.tracee.scatter(&transfer.buffers, &bytes[..length])?;
-            self.write_sized(transfer.name, transfer.name_length, &sender.map(encode_address).unwrap_or_default())?;
+            self.write_sized(transfer.name, transfer.name_length, &sender)?;
             received += if transfer.has_flag(MSG_TRUNC) { bytes.len() } else { length };
             flags = if bytes.len() > capacity { MSG_TRUNC } else { 0 };
-            if !transfer.has_flag(MSG_WAITALL) || peeks || sender.is_some() || length == 0 || length == capacity {
+            if !files.is_empty() {
+                let is_truncated;
+                (control_bytes, is_truncated) =
+                    self.install_passed_files(args[0], files, transfer.control, transfer.flags)?;
+                flags |= if is_truncated { MSG_CTRUNC } else { 0 };
+                break;
+            }
+            if !transfer.has_flag(MSG_WAITALL)
+                || peeks
+                || file.object.has_messages()
+                || length == 0
+                || length == capacity
+            {
                 break;
             }
             transfer.advance(length);
         }
         if let Some(header) = transfer.header {
-            self.tracee.write(header + CONTROL_LENGTH_OFFSET, 0u64)?;
+            self.tracee.write(header + CONTROL_LENGTH_OFFSET, control_bytes)?;
             self.tracee.write(header + FLAGS_OFFSET, flags)?;
         }
         self.finish_transfer(syscall, args[1], received)
+    }
+
+    /// Waits for a signal, and has the kernel read it from the placeholder.
+    async fn read_signals(&mut self, file: &OpenFile, syscall: Sysno, args: [u64; 6]) -> SyscallResult {
+        /// The size of `struct signalfd_siginfo`, and the offset of a child's CPU times in it.
+        const LAYOUT: (usize, u64) = (128, 56);
+        self.machine.signals.polling_thread.set(Some(self.tracee));
+        let is_pending = || if file.poll(Waker::noop()).is_empty() { Err(Errno::EAGAIN) } else { Ok(()) };
+        self.retry(file, SO_RCVTIMEO, 0, is_pending).await?;
+        let length = self.execute(syscall, &args)?;
+        for offset in (0..length).step_by(LAYOUT.0).filter(|_| syscall == Sysno::read) {
+            self.tracee.write(args[1] + offset + LAYOUT.1, [0u64; 2])?;
+        }
+        Ok(Outcome::Return(length))
     }
 
     pub(super) fn read_random(&self, buffers: &[RemoteIoVec]) -> SyscallResult {
@@ -165,25 +223,21 @@ impl Thread {
     pub(super) async fn write(&mut self, syscall: Sysno, args: [u64; 6]) -> SyscallResult {
         let Some(file) = self.process.file(args[0]) else { return self.write_file(syscall, args).await };
         let mut transfer = self.decode_transfer(syscall, args)?;
-        let is_datagram = matches!(file.object, Object::Udp(_));
-        if transfer.has_control_data && matches!(file.object, Object::Unix(_)) {
-            return Err(unsupported("passing descriptors or credentials over a Unix socket"));
+        if transfer.has_flag(MSG_OOB) {
+            return self.refuse("MSG_OOB", Errno::EOPNOTSUPP, false);
         }
-        let to = (is_datagram && transfer.name != 0).then(|| self.read_address(transfer.name)).transpose()?;
         let (mut sent, stack_traces) = (0, self.process.output.stack_traces.get());
         loop {
-            let mut bytes = vec![0; transfer.length().min(CAPACITY_BYTES)];
+            let mut bytes = vec![0; transfer.length().min(CHUNK_BYTES)];
             self.tracee.gather(&transfer.buffers, &mut bytes)?;
-            let length = match self.retry(&file, SO_SNDTIMEO, transfer.flags, || file.object.write(&bytes, to)).await {
+            let length = match self.send(args[0], &file, &transfer, &bytes).await {
                 Err(SyscallError::Errno(_) | SyscallError::Restartable) if sent > 0 => break,
-                Err(SyscallError::Errno(Errno::EPIPE)) if !transfer.has_flag(MSG_NOSIGNAL) => {
-                    raw::signal_thread(self.tracee.0, nix::libc::SIGPIPE);
-                    return Err(Errno::EPIPE.into());
-                }
-                result => result?,
+                result => self.signal_broken_pipe(result, transfer.flags)?,
             };
             sent += length;
             transfer.advance(length);
+            // Descriptors travel with the first byte.
+            transfer.control = [0; 2];
             if transfer.length() == 0 {
                 break;
             }
@@ -192,5 +246,43 @@ impl Thread {
             self.process.stack_trace_ns.set(Some(self.machine.host.now_ns()));
         }
         self.finish_transfer(syscall, args[1], sent)
+    }
+
+    /// Sends `SIGPIPE` if a write has failed with `EPIPE`, unless `flags` prevent that.
+    pub(super) fn signal_broken_pipe<T>(&self, result: Result<T, SyscallError>, flags: i32) -> Result<T, SyscallError> {
+        if matches!(result, Err(SyscallError::Errno(Errno::EPIPE))) && flags & MSG_NOSIGNAL == 0 {
+            raw::signal_thread(self.tracee.0, libc::SIGPIPE);
+        }
+        result
+    }
+
+    /// Writes some of `bytes`, with the destination and the control data of `transfer`.
+    async fn send(
+        &mut self,
+        fd: u64,
+        file: &OpenFile,
+        transfer: &Transfer,
+        bytes: &[u8],
+    ) -> Result<usize, SyscallError> {
+        let Transfer { name, name_length, flags, control, .. } = *transfer;
+        match &file.object {
+            Object::Udp(socket) if name != 0 => Ok(socket.borrow_mut().send(bytes, Some(self.read_address(name)?))?),
+            Object::Netlink(socket) => {
+                let Some(response) = interfaces::respond(self.machine.host.id(), bytes) else {
+                    return self.refuse("netlink", Errno::EOPNOTSUPP, false).map(|_| 0);
+                };
+                socket.deliver(Message { sender: interfaces::netlink_address(0), ..response.into() });
+                Ok(bytes.len())
+            }
+            Object::Unix(socket) => {
+                let files = self.read_passed_files(control)?;
+                if name == 0 || socket.socket_type != libc::SOCK_DGRAM {
+                    return self.retry(file, SO_SNDTIMEO, flags, || socket.write(bytes, &files, None)).await;
+                }
+                let target = self.find_unix_socket(fd, name, name_length)?;
+                self.retry_unix(file, &target, flags, |to| socket.write(bytes, &files, Some(to))).await
+            }
+            object => self.retry(file, SO_SNDTIMEO, flags, || object.write(bytes)).await,
+        }
     }
 }

@@ -8,7 +8,9 @@ mod io;
 mod polling;
 mod processes;
 mod sockets;
+mod splice;
 mod time;
+mod unix_sockets;
 
 use super::image;
 use super::machine::Machine;
@@ -140,10 +142,17 @@ impl Thread {
         output::log(&self.machine.host, format_args!("{program}[{thread}] {name}({a:#x}, {b:#x}, {c:#x}) = {result}"));
     }
 
+    /// Handles `mmap`, which stops a thread only if it maps code whose `cpuid` instructions must be patched.
+    fn map_code(&self, args: [u64; 6]) -> SyscallResult {
+        let address = self.execute(Sysno::mmap, &args)?;
+        self.machine.patch_cpuid(self.tracee, Some(address))?;
+        Ok(Outcome::Return(address))
+    }
+
     /// Fails a call that the simulator does not implement, and records this for the report.
-    fn refuse(&self, syscall: Sysno, errno: Errno, has_fallback: bool) -> SyscallResult {
+    fn refuse(&self, name: &'static str, errno: Errno, has_fallback: bool) -> SyscallResult {
         let host = &self.machine.host;
-        let call = RefusedCall { host: host.id(), t_ns: host.scenario_ns(), name: syscall.name(), has_fallback };
+        let call = RefusedCall { host: host.id(), t_ns: host.scenario_ns(), name, has_fallback };
         host.sim_state().with_limits(|limits| limits.add_refused_call(call));
         Err(errno.into())
     }
@@ -151,8 +160,11 @@ impl Thread {
     async fn dispatch(&mut self, syscall: Sysno, args @ [a, b, c, d, ..]: [u64; 6]) -> SyscallResult {
         use Sysno::*;
         match syscall {
-            read | readv | recvfrom | recvmsg | recvmmsg => self.read(syscall, args).await,
-            write | writev | pwrite64 | pwritev | sendto | sendmsg | sendmmsg => self.write(syscall, args).await,
+            read | readv | preadv2 | recvfrom | recvmsg | recvmmsg => self.read(syscall, args).await,
+            write | writev | pwrite64 | pwritev | pwritev2 | sendto | sendmsg | sendmmsg => {
+                self.write(syscall, args).await
+            }
+            sendfile | splice => self.splice(syscall, args).await,
             poll | ppoll => self.poll(syscall, args).await,
             select | pselect6 => self.select(syscall, args).await,
             epoll_wait | epoll_pwait | epoll_pwait2 => self.epoll_wait(syscall, args).await,
@@ -174,26 +186,33 @@ impl Thread {
             pipe | pipe2 => self.pipe(a, if syscall == pipe2 { b } else { 0 }),
             epoll_create | epoll_create1 | eventfd | eventfd2 | timerfd_create => self.create_event_file(syscall, a, b),
 
-            socket => self.socket(a as i32, b),
+            socket => self.socket(a as i32, b, c as i32),
             socketpair => self.socketpair(b, d),
             bind | listen | shutdown | getsockname | getpeername => self.configure_socket(syscall, args),
-            setsockopt | getsockopt => self.socket_option(syscall, args),
-            connect => self.connect(a, b).await,
+            setsockopt => self.set_option(args),
+            getsockopt => self.get_option(args),
+            connect => self.connect(a, b, c).await,
             accept | accept4 => self.accept(a, b, c, if syscall == accept4 { d } else { 0 }).await,
 
             clock_gettime | gettimeofday | time | times => self.read_clock(syscall, a, b),
             nanosleep => self.sleep(libc::CLOCK_MONOTONIC as u64, 0, a, b).await,
             clock_nanosleep => self.sleep(a, b, c, d).await,
-            timerfd_settime | timerfd_gettime => self.timerfd(syscall, args),
+            timerfd_settime => self.timerfd(a, b, c, d),
+            timerfd_gettime => self.timerfd(a, 0, 0, b),
+            timer_create => self.create_timer(a, b, c),
+            timer_settime | timer_gettime | timer_getoverrun | timer_delete => self.control_timer(syscall, args),
+            adjtimex | clock_adjtime => self.read_clock_status(if syscall == adjtimex { a } else { b }),
             alarm | setitimer | getitimer => self.alarm(syscall, a, b, c),
             sched_yield => self.sched_yield().await,
 
             clone | fork | vfork | exit_group | unshare => Ok(Outcome::Passthrough),
             execve | execveat => self.exec(),
+            mmap => self.map_code(args),
             exit => self.exit(a),
             wait4 | waitid => self.wait_for_child(syscall, args).await,
             kill | tkill | tgkill | rt_sigqueueinfo | rt_tgsigqueueinfo => self.send_signal(syscall, args),
             rt_sigaction => self.set_fault_action(b),
+            signalfd | signalfd4 => self.signalfd(a, b, c, if syscall == signalfd4 { d } else { 0 }),
             pause => self.block(Wait::default(), |_| None::<()>).await.and(SUCCESS),
             rt_sigsuspend => self.block(Wait { mask_address: a, ..Wait::default() }, |_| None::<()>).await.and(SUCCESS),
             rt_sigtimedwait => self.wait_for_signal(a, c).await,
@@ -208,11 +227,11 @@ impl Thread {
             }
 
             // Older kernels lack these calls, so libraries use others instead.
-            clone3 | rseq | statx | openat2 | fchmodat2 | preadv2 | pwritev2 | pkey_alloc | get_mempolicy
-            | set_mempolicy | mbind => self.refuse(syscall, Errno::ENOSYS, true),
-            copy_file_range | io_uring_setup | io_setup | pidfd_open | timer_create | inotify_init | inotify_init1
-            | sched_getattr | sched_setattr | perf_event_open | mincore => self.refuse(syscall, Errno::ENOSYS, false),
-            sendfile | splice => self.refuse(syscall, Errno::EINVAL, false),
+            clone3 | rseq | statx | openat2 | fchmodat2 | pkey_alloc | get_mempolicy | set_mempolicy | mbind => {
+                self.refuse(syscall.name(), Errno::ENOSYS, true)
+            }
+            copy_file_range | io_uring_setup | io_setup | pidfd_open | inotify_init | inotify_init1 | sched_getattr
+            | sched_setattr | perf_event_open | mincore => self.refuse(syscall.name(), Errno::ENOSYS, false),
             _ => Err(unsupported(format!("the system call `{}`", syscall.name()))),
         }
     }

@@ -2,10 +2,11 @@
 
 use super::time::Unit;
 use super::{Outcome, SUCCESS, SyscallResult};
-use crate::linux::channel::{READABLE, WRITABLE};
+use crate::linux::clock::Deadline;
 use crate::linux::descriptor::{Object, OpenFile};
 use crate::linux::epoll::Pollable;
 use crate::linux::futex::Futex;
+use crate::linux::readiness::{READABLE, WRITABLE};
 use crate::linux::thread::{SyscallError, Thread, Wait, unsupported};
 use nix::errno::Errno;
 use nix::libc;
@@ -28,7 +29,7 @@ pub(super) const POLLS: [Sysno; 7] = [
 
 impl Thread {
     /// Returns the deadline for a timeout in milliseconds, where a negative one is infinite.
-    fn deadline_after_ms(&self, timeout: u64) -> Option<u64> {
+    fn deadline_after_ms(&self, timeout: u64) -> Option<Deadline> {
         self.deadline_after(u64::try_from(timeout as i32).ok().map(|millis| millis * 1_000_000))
     }
 
@@ -127,7 +128,8 @@ impl Thread {
             Sysno::epoll_pwait2 => self.read_timeout(timeout, Unit::Nanos)?,
             _ => self.deadline_after_ms(timeout),
         };
-        let wait = Wait { mask_address: if syscall == Sysno::epoll_wait { 0 } else { mask }, ..Wait::until(deadline) };
+        let mask_address = if syscall == Sysno::epoll_wait { 0 } else { mask };
+        let wait = Wait { mask_address, ends_after_pause: true, ..Wait::until(deadline) };
         let take_events =
             |waker: &_| Some(epoll.take_events(limit as usize, waker)).filter(|events| !events.is_empty());
         let events = self.block(wait, take_events).await?.unwrap_or_default();

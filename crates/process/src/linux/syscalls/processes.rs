@@ -32,7 +32,7 @@ impl Thread {
         start_thread(&self.machine, &process, child);
         if flags & libc::CLONE_VFORK != 0 {
             // The kernel would block this thread until then, regardless of signals.
-            let events = &self.machine.process_events;
+            let events = &self.machine.signals.events;
             std::future::poll_fn(|context| {
                 events.register(context.waker());
                 if process.is_independent.get() { std::task::Poll::Ready(()) } else { std::task::Poll::Pending }
@@ -89,7 +89,7 @@ impl Thread {
 
     pub(super) fn send_signal(&self, syscall: Sysno, args: [u64; 6]) -> SyscallResult {
         let result = self.execute(syscall, &args)?;
-        self.machine.process_events.notify();
+        self.machine.signals.events.notify();
         if args[if matches!(syscall, Sysno::tgkill | Sysno::rt_tgsigqueueinfo) { 2 } else { 1 }] as i32 == libc::SIGKILL
         {
             self.machine.end_killed_processes();
@@ -99,7 +99,7 @@ impl Thread {
 
     pub(super) async fn wait_for_signal(&mut self, set: u64, timeout: u64) -> SyscallResult {
         let (tracee, set) = (self.tracee, self.tracee.read::<u64>(set)?);
-        let wait = Wait::until(self.read_timeout(timeout, Unit::Nanos)?);
+        let wait = Wait { ends_after_pause: true, ..Wait::until(self.read_timeout(timeout, Unit::Nanos)?) };
         let is_pending = |_: &_| tracee.signals().is_ok_and(|signals| signals.pending & set != 0).then_some(());
         self.block(wait, is_pending).await?.map_or(Err(Errno::EAGAIN.into()), |()| Ok(Outcome::Passthrough))
     }

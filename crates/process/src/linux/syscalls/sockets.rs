@@ -1,12 +1,15 @@
 //! Sockets, apart from reading and writing.
 
-use super::{SUCCESS, SyscallResult};
-use crate::linux::channel::Channel;
-use crate::linux::descriptor::{Object, OpenFile};
+use super::{Outcome, SUCCESS, SyscallResult};
+use crate::linux::descriptor::{Object, OpenFile, encode_address};
+use crate::linux::interfaces::{NETLINK_PORT, netlink_address};
+use crate::linux::socket_options::{self, OptionKey};
 use crate::linux::thread::{SyscallError, Thread, unsupported};
-use crate::pipe::CAPACITY_BYTES;
+use crate::linux::udp::UdpSocket;
+use crate::linux::unix::{self, UnixSocket};
 use nix::errno::Errno;
 use nix::libc;
+use schism_sim::net::TcpOptions;
 use std::cell::RefCell;
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -16,13 +19,6 @@ use syscalls::Sysno;
 const TYPE_MASK: i32 = 0xf;
 /// The length of the longest socket option that is stored, in bytes.
 const MAX_OPTION_BYTES: usize = 256;
-
-/// Returns an address as a `struct sockaddr_in`.
-pub(super) fn encode_address(address: SocketAddr) -> Vec<u8> {
-    let SocketAddr::V4(address) = address else { unreachable!("the simulated network has only IPv4 addresses") };
-    let family = (libc::AF_INET as u16).to_ne_bytes();
-    [&family[..], &address.port().to_be_bytes(), &address.ip().octets(), &[0; 8]].concat()
-}
 
 impl Thread {
     pub(super) fn read_address(&self, address: u64) -> Result<SocketAddr, Errno> {
@@ -51,63 +47,64 @@ impl Thread {
             .ok_or_else(|| self.descriptor_error(fd, Errno::ENOTSOCK))
     }
 
-    pub(super) fn socket(&self, family: i32, flags: u64) -> SyscallResult {
-        let object = match (family, flags as i32 & TYPE_MASK) {
-            (libc::AF_INET, libc::SOCK_STREAM) => Object::Tcp(RefCell::default()),
-            (libc::AF_INET, libc::SOCK_DGRAM) => Object::Udp(RefCell::default()),
-            (libc::AF_UNIX, _) => Object::Unix(Channel::default()),
-            // Programs expect this from a kernel without IPv6 or netlink.
-            _ => return Err(Errno::EAFNOSUPPORT.into()),
+    pub(super) fn socket(&self, family: i32, flags: u64, protocol: i32) -> SyscallResult {
+        let object = match (family, flags as i32 & TYPE_MASK, protocol) {
+            (libc::AF_INET, libc::SOCK_STREAM, 0 | libc::IPPROTO_TCP) => Object::Tcp(Rc::default()),
+            (libc::AF_INET, libc::SOCK_DGRAM, 0 | libc::IPPROTO_UDP) => Object::Udp(RefCell::default()),
+            (libc::AF_UNIX, socket_type, _) => {
+                Object::Unix(UnixSocket::new(socket_type, self.process.leader.sandbox_id()?))
+            }
+            (libc::AF_NETLINK, _, libc::NETLINK_ROUTE) => {
+                let socket = UnixSocket::new(libc::SOCK_DGRAM, 0);
+                socket.set_address(netlink_address(NETLINK_PORT));
+                Object::Netlink(socket)
+            }
+            // Programs expect these errors from a kernel without IPv6, or without a protocol such as MPTCP.
+            (libc::AF_INET6, ..) => return Err(Errno::EAFNOSUPPORT.into()),
+            (libc::AF_INET, libc::SOCK_STREAM, _) => return Err(Errno::EPROTONOSUPPORT.into()),
+            _ => return self.refuse("socket", Errno::EAFNOSUPPORT, false),
         };
         self.open_object(object, flags)
     }
 
-    /// Creates a pair of streams. Rust's standard library asks for `SOCK_SEQPACKET`, but sends only one message.
     pub(super) fn socketpair(&self, flags: u64, array: u64) -> SyscallResult {
-        if flags as i32 & TYPE_MASK == libc::SOCK_DGRAM {
-            return Err(unsupported("Unix datagram sockets"));
-        }
-        let (first, reader, writer) = Channel::duplex();
-        let second = Channel { reader: Some(reader), writer: Some(writer) };
-        self.open_pair([Object::Unix(first), Object::Unix(second)], array, flags)
+        let owner = self.process.leader.sandbox_id()?;
+        let sockets = [(); 2].map(|()| UnixSocket::new(flags as i32 & TYPE_MASK, owner));
+        sockets[0].join(&sockets[1]);
+        self.open_pair(sockets.map(Object::Unix), array, flags)
     }
 
     pub(super) fn configure_socket(&self, syscall: Sysno, [fd, b, c, ..]: [u64; 6]) -> SyscallResult {
         let write_address = |address| self.write_sized(b, c, &encode_address(address));
         let file = self.socket_file(fd)?;
         match (syscall, &file.object) {
-            (Sysno::bind, Object::Tcp(socket)) => self.bind(&file, b, |address| socket.borrow_mut().bind(address))?,
-            (Sysno::bind, Object::Udp(socket)) => self.bind(&file, b, |address| socket.borrow_mut().bind(address))?,
-            // An address without a name requests any free one, which nothing will connect to.
-            (Sysno::bind, _) if c as usize <= size_of::<libc::sa_family_t>() => {}
-            (Sysno::bind, _) => return Err(unsupported("listening on a Unix socket; use a TCP port instead")),
-            (Sysno::listen, Object::Tcp(socket)) => {
-                socket.borrow_mut().listen()?;
-                file.early_waiters.notify();
-            }
+            (Sysno::bind, Object::Tcp(socket)) => socket.bind(self.read_address(b)?)?,
+            (Sysno::bind, Object::Udp(socket)) => self.bind_udp(&file, self.read_address(b)?, socket)?,
+            (Sysno::bind, Object::Unix(socket)) => socket.set_address(self.bind_unix(&file, [fd, b, c])?),
+            // The interfaces never change, so there is nothing to subscribe to.
+            (Sysno::bind, _) => {}
+            (Sysno::listen, Object::Tcp(socket)) => socket.listen(b as u32)?,
+            (Sysno::listen, Object::Unix(socket)) => socket.listen(b as u32)?,
             (Sysno::listen, _) => return Err(Errno::EOPNOTSUPP.into()),
-            (Sysno::shutdown, Object::Tcp(socket)) if socket.borrow().is_listening() => drop(socket.take()),
-            (Sysno::shutdown, object) => object.with_channel(|channel| channel.shutdown(b as i32))?,
-            (Sysno::getsockname, Object::Tcp(socket)) => write_address(socket.borrow().local_address())?,
+            (Sysno::shutdown, Object::Tcp(socket)) => socket.shutdown(b as i32)?,
+            (Sysno::shutdown, Object::Unix(socket)) => socket.shutdown(b as i32),
+            (Sysno::getsockname, Object::Tcp(socket)) => write_address(socket.local_address())?,
             (Sysno::getsockname, Object::Udp(socket)) => write_address(socket.borrow().local_address())?,
-            (_, Object::Tcp(socket)) => write_address(socket.borrow().peer_address()?)?,
-            (_, Object::Udp(socket)) => write_address(socket.borrow().peer_address()?)?,
-            _ => self.write_sized(b, c, &(libc::AF_UNIX as u16).to_ne_bytes())?,
+            (Sysno::getsockname, Object::Unix(socket) | Object::Netlink(socket)) => {
+                self.write_sized(b, c, &socket.address())?
+            }
+            (Sysno::getpeername, Object::Tcp(socket)) => write_address(socket.peer_address()?)?,
+            (Sysno::getpeername, Object::Udp(socket)) => write_address(socket.borrow().peer_address()?)?,
+            (Sysno::getpeername, Object::Unix(socket)) => self.write_sized(b, c, &socket.peer()?.0)?,
+            _ => return Err(Errno::ENOTCONN.into()),
         }
         SUCCESS
     }
 
-    /// Calls `bind` with an address. A simulated port has one socket, so a conflict that Linux would allow is a limit.
-    fn bind(
-        &self,
-        file: &OpenFile,
-        address: u64,
-        bind: impl Fn(SocketAddr) -> Result<(), Errno>,
-    ) -> Result<(), SyscallError> {
-        let address = self.read_address(address)?;
+    /// Binds a UDP socket. A simulated port has one such socket, so a conflict that Linux would allow is a limit.
+    fn bind_udp(&self, file: &OpenFile, address: SocketAddr, socket: &RefCell<UdpSocket>) -> Result<(), SyscallError> {
         let is_on_other_interface = |fd: &i32| {
             let other = match self.process.file(*fd as u64).as_deref().map(|file| &file.object) {
-                Some(Object::Tcp(socket)) => socket.borrow().local_address(),
                 Some(Object::Udp(socket)) => socket.borrow().local_address(),
                 _ => return false,
             };
@@ -116,34 +113,77 @@ impl Thread {
                 && !other.ip().is_unspecified()
                 && !address.ip().is_unspecified()
         };
-        match bind(address) {
-            Err(Errno::EADDRINUSE)
-                if option_value(file, (libc::SOL_SOCKET, libc::SO_REUSEPORT)).starts_with(&[1])
-                    || self.process.descriptors.borrow().keys().any(is_on_other_interface) =>
-            {
-                Err(unsupported("several sockets on one port; bind a single one to 0.0.0.0 instead"))
-            }
-            result => Ok(result?),
+        let is_set =
+            |name| file.options.borrow().get(&(libc::SOL_SOCKET, name)).is_some_and(|value| value.starts_with(&[1]));
+        let result = socket.borrow_mut().bind(address);
+        let is_shared = is_set(libc::SO_REUSEPORT) || is_set(libc::SO_REUSEADDR);
+        if result == Err(Errno::EADDRINUSE)
+            && (is_shared || self.process.descriptors.borrow().keys().any(is_on_other_interface))
+        {
+            return Err(unsupported("several UDP sockets on one port; bind a single one to 0.0.0.0 instead"));
         }
+        Ok(result?)
     }
 
-    /// Sets or gets an option. Only timeouts and a zero `SO_LINGER` have an effect.
-    pub(super) fn socket_option(&self, syscall: Sysno, [fd, level, name, value, length, _]: [u64; 6]) -> SyscallResult {
+    pub(super) fn set_option(&self, [fd, level, name, value, length, _]: [u64; 6]) -> SyscallResult {
         let (file, key) = (self.socket_file(fd)?, (level as i32, name as i32));
-        // These options would merge or split datagrams. Programs probe for them.
-        if key.0 == libc::SOL_UDP {
-            return Err(Errno::ENOPROTOOPT.into());
-        }
-        if syscall == Sysno::getsockopt {
-            self.write_sized(value, length, &option_value(&file, key))?;
-            return SUCCESS;
-        }
         let value = self.tracee.read_slice::<u8>(value, (length as u32 as usize).min(MAX_OPTION_BYTES))?;
+        let mut integers = [0; 2];
+        bytemuck::bytes_of_mut(&mut integers).iter_mut().zip(&value).for_each(|(byte, given)| *byte = *given);
+        let mut options = if let Object::Tcp(socket) = &file.object { socket.options() } else { TcpOptions::default() };
+        match (key, &file.object) {
+            // These options would merge or split datagrams. Programs probe for them.
+            ((libc::SOL_UDP, _), _) => return Err(Errno::ENOPROTOOPT.into()),
+            ((libc::SOL_TCP | libc::SOL_IP, _), Object::Unix(_)) => return Err(Errno::EOPNOTSUPP.into()),
+            _ if !socket_options::set(&mut options, key, integers)? => {
+                return self.refuse("setsockopt", Errno::ENOPROTOOPT, false);
+            }
+            ((libc::SOL_TCP, libc::TCP_QUICKACK), Object::Tcp(socket)) if integers[0] != 0 => {
+                // There is nothing to acknowledge before the socket is connected.
+                let _ = socket.with_stream(|stream| stream.acknowledge_promptly());
+            }
+            (_, Object::Tcp(socket)) => socket.configure(|current| *current = options),
+            ((libc::SOL_SOCKET, libc::SO_RCVBUF), Object::Udp(socket)) => {
+                socket.borrow_mut().set_receive_buffer(options.receive_buffer_bytes)
+            }
+            _ => {}
+        }
         file.options.borrow_mut().insert(key, value);
         SUCCESS
     }
 
-    pub(super) async fn connect(&mut self, fd: u64, address: u64) -> SyscallResult {
+    pub(super) fn get_option(&self, [fd, level, name, value, length, _]: [u64; 6]) -> SyscallResult {
+        let (file, key) = (self.socket_file(fd)?, (level as i32, name as i32));
+        let mut zeros = vec![0; MAX_OPTION_BYTES];
+        let bytes = match (key, &file.object) {
+            ((libc::SOL_UDP, _), _) => return Err(Errno::ENOPROTOOPT.into()),
+            ((libc::SOL_SOCKET, libc::SO_PEERCRED), Object::Unix(socket)) => {
+                // All processes belong to one user, whose ID depends on the namespace.
+                let map = std::fs::read_to_string(self.tracee.proc_path("uid_map")).unwrap_or_default();
+                let user = map.split_whitespace().next().and_then(|id| id.parse().ok()).unwrap_or(0);
+                [socket.peer().map_or(0, |(_, process)| process), user, user].map(u32::to_ne_bytes).concat()
+            }
+            ((libc::SOL_TCP, libc::TCP_INFO), Object::Tcp(socket)) => {
+                // Only the state is reported: `TCP_ESTABLISHED`, `TCP_LISTEN` or `TCP_CLOSE`.
+                zeros[0] = if socket.peer_address().is_ok() {
+                    1
+                } else if socket.is_listening() {
+                    10
+                } else {
+                    7
+                };
+                zeros
+            }
+            _ => match describe(&file, key) {
+                Some(value) => value.to_ne_bytes().to_vec(),
+                None => file.options.borrow().get(&key).cloned().unwrap_or(zeros),
+            },
+        };
+        self.write_sized(value, length, &bytes)?;
+        SUCCESS
+    }
+
+    pub(super) async fn connect(&mut self, fd: u64, address: u64, length: u64) -> SyscallResult {
         let (file, host) = (self.socket_file(fd)?, self.machine.host.clone());
         let socket = match &file.object {
             Object::Tcp(socket) => socket,
@@ -151,16 +191,18 @@ impl Thread {
                 socket.borrow_mut().connect(self.read_address(address)?)?;
                 return SUCCESS;
             }
-            // No service of the real machine is reachable.
-            _ => return Err(Errno::ENOENT.into()),
+            Object::Unix(socket) => {
+                let target = self.find_unix_socket(fd, address, length)?;
+                return self.retry_unix(&file, &target, 0, |to| socket.connect(to)).await.and(SUCCESS);
+            }
+            _ => return SUCCESS,
         };
         let peer = self.read_address(address)?;
-        let first_attempt = socket.borrow_mut().connect(&host, peer);
-        file.early_waiters.notify();
+        let first_attempt = socket.connect(&host, peer);
         if file.is_nonblocking.get() || !matches!(first_attempt, Err(Errno::EINPROGRESS | Errno::EALREADY)) {
             return first_attempt.map_err(SyscallError::from).and(SUCCESS);
         }
-        let attempt = || match socket.borrow_mut().connect(&host, peer) {
+        let attempt = || match socket.connect(&host, peer) {
             Err(Errno::EALREADY) => Err(Errno::EAGAIN),
             Err(Errno::EISCONN) => Ok(()),
             result => result,
@@ -172,33 +214,50 @@ impl Thread {
     }
 
     pub(super) async fn accept(&mut self, fd: u64, address: u64, length: u64, flags: u64) -> SyscallResult {
-        let (file, host) = (self.socket_file(fd)?, self.machine.host.clone());
-        let Object::Tcp(listener) = &file.object else { return Err(Errno::EOPNOTSUPP.into()) };
-        let (socket, peer) = self.retry(&file, libc::SO_RCVTIMEO, 0, || listener.borrow_mut().accept(&host)).await?;
-        self.write_sized(address, length, &encode_address(peer))?;
-        self.open_object(Object::Tcp(RefCell::new(socket)), flags)
+        let file = self.socket_file(fd)?;
+        let attempt = || match &file.object {
+            Object::Tcp(listener) => {
+                listener.accept().map(|(socket, peer)| (encode_address(peer), Object::Tcp(socket)))
+            }
+            Object::Unix(listener) => listener.accept().and_then(|socket| Ok((socket.peer()?.0, Object::Unix(socket)))),
+            _ => Err(Errno::EOPNOTSUPP),
+        };
+        let (peer, object) = self.retry(&file, libc::SO_RCVTIMEO, 0, attempt).await?;
+        self.write_sized(address, length, &peer)?;
+        let outcome = self.open_object(object, flags)?;
+        if let (Outcome::Return(fd), Object::Tcp(_)) = (&outcome, &file.object) {
+            self.process.file(*fd).map(|accepted| accepted.options.replace(file.options.borrow().clone()));
+        }
+        Ok(outcome)
     }
 }
 
-/// Returns the value of a socket option, which is zero unless it describes the socket or has been set.
-fn option_value(file: &OpenFile, key @ (level, name): (i32, i32)) -> Vec<u8> {
-    if let Some(value) = file.options.borrow().get(&key) {
-        return value.clone();
-    }
-    let value = match (name, &file.object) {
-        _ if level != libc::SOL_SOCKET => return vec![0; MAX_OPTION_BYTES],
-        (libc::SO_ERROR, object) => {
-            object.with_channel(Channel::take_error).ok().flatten().map_or(0, |errno| errno as i32)
-        }
-        (libc::SO_TYPE, Object::Udp(_)) => libc::SOCK_DGRAM,
-        (libc::SO_TYPE, _) => libc::SOCK_STREAM,
-        (libc::SO_DOMAIN, Object::Unix(_)) => libc::AF_UNIX,
-        (libc::SO_DOMAIN, _) => libc::AF_INET,
-        (libc::SO_PROTOCOL, Object::Tcp(_)) => libc::IPPROTO_TCP,
-        (libc::SO_PROTOCOL, Object::Udp(_)) => libc::IPPROTO_UDP,
-        (libc::SO_ACCEPTCONN, Object::Tcp(socket)) => socket.borrow().is_listening().into(),
-        (libc::SO_SNDBUF | libc::SO_RCVBUF, _) => CAPACITY_BYTES as i32,
-        _ => return vec![0; MAX_OPTION_BYTES],
-    };
-    value.to_ne_bytes().to_vec()
+/// Returns the value of an option that describes the socket, instead of repeating what was set.
+fn describe(file: &OpenFile, key: OptionKey) -> Option<i32> {
+    let code = |error: Option<Errno>| error.map_or(0, |errno| errno as i32);
+    Some(match (key, &file.object) {
+        ((libc::SOL_SOCKET, name), object) => match (name, object) {
+            (libc::SO_ERROR, Object::Tcp(socket)) => code(socket.take_error()),
+            (libc::SO_ERROR, Object::Udp(socket)) => code(socket.borrow_mut().take_error()),
+            (libc::SO_TYPE, Object::Unix(socket)) => socket.socket_type,
+            (libc::SO_TYPE, Object::Tcp(_)) => libc::SOCK_STREAM,
+            (libc::SO_TYPE, _) => libc::SOCK_DGRAM,
+            (libc::SO_DOMAIN, Object::Unix(_)) => libc::AF_UNIX,
+            (libc::SO_DOMAIN, Object::Netlink(_)) => libc::AF_NETLINK,
+            (libc::SO_DOMAIN, _) => libc::AF_INET,
+            (libc::SO_PROTOCOL, Object::Tcp(_)) => libc::IPPROTO_TCP,
+            (libc::SO_PROTOCOL, Object::Udp(_)) => libc::IPPROTO_UDP,
+            (libc::SO_ACCEPTCONN, Object::Tcp(socket)) => socket.is_listening().into(),
+            (libc::SO_ACCEPTCONN, Object::Unix(socket)) => socket.is_listening().into(),
+            (_, Object::Tcp(socket)) => socket_options::get(&socket.options(), key)?,
+            (libc::SO_SNDBUF | libc::SO_RCVBUF, _) => {
+                let requested = file.options.borrow().get(&key).and_then(|value| value.first_chunk().copied());
+                requested.map_or(unix::CAPACITY_BYTES, |bytes| socket_options::buffer_bytes(i32::from_ne_bytes(bytes)))
+                    as i32
+            }
+            _ => return None,
+        },
+        (_, Object::Tcp(socket)) => socket_options::get(&socket.options(), key)?,
+        _ => return None,
+    })
 }

@@ -1,12 +1,14 @@
 //! Clocks, sleeps and timers.
 
 use super::{Outcome, SUCCESS, SyscallResult};
-use crate::linux::clock::{NANOS_PER_SECOND, Timer};
+use crate::linux::clock::{Deadline, NANOS_PER_SECOND, Timer, is_wall_clock};
 use crate::linux::descriptor::Object;
-use crate::linux::thread::{SyscallError, Thread, Wait, unsupported, yield_now};
+use crate::linux::signals::SignalTimer;
+use crate::linux::thread::{Thread, Wait, unsupported, yield_now};
 use nix::errno::Errno;
 use nix::libc;
 use nix::sys::signal::Signal;
+use std::cell::RefCell;
 use std::rc::Rc;
 use syscalls::Sysno;
 
@@ -37,12 +39,12 @@ impl Unit {
 }
 
 impl Thread {
-    pub(super) fn deadline_after(&self, timeout_ns: Option<u64>) -> Option<u64> {
-        timeout_ns.map(|timeout_ns| self.machine.clock.now() + timeout_ns)
+    pub(super) fn deadline_after(&self, timeout_ns: Option<u64>) -> Option<Deadline> {
+        timeout_ns.map(|timeout_ns| self.machine.clock.after(timeout_ns))
     }
 
-    pub(super) fn time_left(&self, deadline: Option<u64>) -> u64 {
-        deadline.unwrap_or(0).saturating_sub(self.machine.clock.now())
+    pub(super) fn time_left(&self, deadline: Option<Deadline>) -> u64 {
+        deadline.map_or(0, |deadline| self.machine.clock.resolve(deadline)).saturating_sub(self.machine.clock.now())
     }
 
     fn read_time(&self, address: u64, unit: Unit) -> Result<Option<u64>, Errno> {
@@ -50,14 +52,13 @@ impl Thread {
     }
 
     /// Reads an optional duration, and returns the deadline that it sets.
-    pub(super) fn read_timeout(&self, address: u64, unit: Unit) -> Result<Option<u64>, Errno> {
+    pub(super) fn read_timeout(&self, address: u64, unit: Unit) -> Result<Option<Deadline>, Errno> {
         Ok(self.deadline_after(self.read_time(address, unit)?))
     }
 
-    /// Reads an optional time of the clock with this ID, and returns it as a deadline. A later step of the wall clock
-    /// does not move the deadline.
-    pub(super) fn read_deadline(&self, address: u64, clock_id: u64) -> Result<Option<u64>, Errno> {
-        Ok(self.read_time(address, Unit::Nanos)?.map(|time| time.saturating_sub(self.machine.clock.offset(clock_id))))
+    /// Reads an optional time of the clock with this ID.
+    pub(super) fn read_deadline(&self, address: u64, clock_id: u64) -> Result<Option<Deadline>, Errno> {
+        Ok(self.read_time(address, Unit::Nanos)?.map(|ns| Deadline { ns, is_wall_time: is_wall_clock(clock_id) }))
     }
 
     pub(super) fn read_clock(&self, syscall: Sysno, a: u64, b: u64) -> SyscallResult {
@@ -100,21 +101,100 @@ impl Thread {
         timer.as_ref().map_or([0, 0], |timer| timer.setting(&self.machine.clock))
     }
 
-    pub(super) fn timerfd(&self, syscall: Sysno, [fd, b, new, old, ..]: [u64; 6]) -> SyscallResult {
+    /// Replaces a timer with the one that the `struct itimerspec` at `new` describes, unless that is null. Writes the
+    /// previous setting to `old`, unless that is null.
+    fn set_timer(
+        &self,
+        timer: &RefCell<Option<Timer>>,
+        [clock_id, flags, new, old]: [u64; 4],
+        on_expiry: impl Fn(u64) + 'static,
+    ) -> SyscallResult {
+        let previous = self.timer_setting(&timer.borrow()).map(|nanos| Unit::Nanos.split(nanos));
+        if let Some(setting) = self.tracee.read_optional::<[[u64; 2]; 2]>(new)? {
+            let (clock, interval, ns) =
+                (&self.machine.clock, Unit::Nanos.to_nanos(setting[0])?, Unit::Nanos.to_nanos(setting[1])?);
+            let is_absolute = flags as i32 & libc::TIMER_ABSTIME != 0;
+            let deadline =
+                if is_absolute { Deadline { ns, is_wall_time: is_wall_clock(clock_id) } } else { clock.after(ns) };
+            timer.replace((ns > 0).then(|| Timer::start(clock, deadline, interval, on_expiry)));
+        }
+        self.tracee.write_optional(old, previous)?;
+        SUCCESS
+    }
+
+    pub(super) fn timerfd(&self, fd: u64, flags: u64, new: u64, old: u64) -> SyscallResult {
         let file = self.process.file(fd).ok_or(Errno::EBADF)?;
         let Object::TimerFd { clock_id, expiries, timer } = &file.object else { return Err(Errno::EINVAL.into()) };
-        let previous = self.timer_setting(&timer.borrow()).map(|nanos| Unit::Nanos.split(nanos));
-        if syscall == Sysno::timerfd_gettime {
-            return self.tracee.write(b, previous).map_err(SyscallError::from).and(SUCCESS);
+        if new != 0 {
+            expiries.clear();
         }
-        let [interval, first] = self.tracee.read::<[[u64; 2]; 2]>(new)?.map(|time| Unit::Nanos.to_nanos(time));
-        let (clock, interval, first) = (&self.machine.clock, interval?, first?);
-        let is_absolute = b as i32 & libc::TFD_TIMER_ABSTIME != 0;
-        let deadline = if is_absolute { first.saturating_sub(clock.offset(*clock_id)) } else { clock.now() + first };
-        expiries.clear();
-        let expiries = expiries.clone();
-        timer.replace((first > 0).then(|| Timer::start(clock, deadline, interval, move |count| expiries.add(count))));
-        self.tracee.write_optional(old, previous)?;
+        let (added, cancelled) = (expiries.clone(), expiries.clone());
+        self.set_timer(timer, [*clock_id, flags, new, old], move |count| added.add(count))?;
+        const CANCELS: i32 = libc::TFD_TIMER_ABSTIME | libc::TFD_TIMER_CANCEL_ON_SET;
+        if let Some(timer) =
+            timer.borrow_mut().as_mut().filter(|_| flags as i32 & CANCELS == CANCELS && is_wall_clock(*clock_id))
+        {
+            timer.watch_steps(&self.machine.clock, move || cancelled.cancel());
+        }
+        SUCCESS
+    }
+
+    pub(super) fn create_timer(&self, clock_id: u64, event: u64, id_address: u64) -> SyscallResult {
+        if (clock_id as i32) < 0
+            || matches!(clock_id as i32, libc::CLOCK_PROCESS_CPUTIME_ID | libc::CLOCK_THREAD_CPUTIME_ID)
+        {
+            return self.refuse("timer_create", Errno::EINVAL, false);
+        }
+        let id = self.process.timers.borrow().last_key_value().map_or(0, |(id, _)| id + 1);
+        // These are the first fields of `struct sigevent`.
+        let [value @ .., signal, method, thread_id] =
+            self.tracee.read_optional(event)?.unwrap_or([id, 0, libc::SIGALRM, libc::SIGEV_SIGNAL, 0]);
+        let find_thread = || {
+            let threads = self.process.threads.borrow();
+            threads
+                .iter()
+                .map(|(thread, _)| *thread)
+                .find(|thread| thread.sandbox_id() == Ok(thread_id as u32))
+                .ok_or(Errno::EINVAL)
+        };
+        let (signal, thread) = match method {
+            libc::SIGEV_NONE => (0, None),
+            _ if !(1..=64).contains(&signal) => return Err(Errno::EINVAL.into()),
+            libc::SIGEV_THREAD_ID => (signal, Some(find_thread()?)),
+            _ => (signal, None),
+        };
+        let (process, (overruns, timer)) = (self.process.leader, Default::default());
+        let timer = SignalTimer { id, clock_id, signal, value, process, thread, overruns, timer };
+        self.tracee.write(id_address, id)?;
+        self.process.timers.borrow_mut().insert(id, Rc::new(timer));
+        SUCCESS
+    }
+
+    pub(super) fn control_timer(&self, syscall: Sysno, [id, b, c, d, ..]: [u64; 6]) -> SyscallResult {
+        let timer = self.process.timers.borrow().get(&(id as i32)).cloned().ok_or(Errno::EINVAL)?;
+        let (expiring, signals) = (Rc::downgrade(&timer), self.machine.signals.clone());
+        let on_expiry = move |count| expiring.upgrade().into_iter().for_each(|timer| timer.expire(count, &signals));
+        match syscall {
+            Sysno::timer_settime => self.set_timer(&timer.timer, [timer.clock_id, b, c, d], on_expiry),
+            Sysno::timer_gettime => self.set_timer(&timer.timer, [timer.clock_id, 0, 0, b], on_expiry),
+            Sysno::timer_getoverrun => Ok(Outcome::Return(timer.overruns.get())),
+            _ => {
+                self.process.timers.borrow_mut().remove(&timer.id);
+                SUCCESS
+            }
+        }
+    }
+
+    /// Reports a synchronized clock. See adjtimex(2).
+    pub(super) fn read_clock_status(&self, address: u64) -> SyscallResult {
+        if self.tracee.read::<u32>(address)? != 0 {
+            return Err(Errno::EPERM.into());
+        }
+        // These words of `struct timex` are `time` and `tick`.
+        let mut status = [0u64; 26];
+        [status[9], status[10]] = Unit::Micros.split(self.machine.clock.read(libc::CLOCK_REALTIME as u64));
+        status[11] = 10_000;
+        self.tracee.write(address, status)?;
         SUCCESS
     }
 
@@ -140,9 +220,9 @@ impl Thread {
         let (clock, machine, process) = (&self.machine.clock, Rc::clone(&self.machine), self.process.leader);
         let on_expiry = move |_| {
             process.kill(Signal::SIGALRM);
-            machine.process_events.notify();
+            machine.signals.events.notify();
         };
-        let timer = (first_ns > 0).then(|| Timer::start(clock, clock.now() + first_ns, interval_ns, on_expiry));
+        let timer = (first_ns > 0).then(|| Timer::start(clock, clock.after(first_ns), interval_ns, on_expiry));
         self.process.alarm.replace(timer);
     }
 }

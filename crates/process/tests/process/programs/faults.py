@@ -11,9 +11,12 @@ def attempt(call, *args):
         return errno.errorcode.get(error.errno, "unknown host")
 
 
+ORIGIN = time.monotonic() - (time.time() - float(os.environ["START_TIME"]))
+
+
 def now():
     """Returns the seconds since the start of the run."""
-    return time.monotonic() - 1_000_000
+    return time.monotonic() - ORIGIN
 
 
 def sleep_until(second):
@@ -26,7 +29,7 @@ def serve():
     with create_server(("localhost", 81)), create_server((gethostname(), 80)) as listener:
         while True:
             connection, _ = listener.accept()
-            while data := connection.recv(9):
+            while isinstance(data := attempt(connection.recv, 9), bytes) and data:
                 connection.send(data)
 
 
@@ -46,6 +49,11 @@ def echo():
     print(client.recv(9), "late" if now() > 2 else "at once", attempt(socket().connect, ("n2", 80)))
 
 
+def reset():
+    sleep_until(0.5)
+    print(attempt(create_connection(("n2", 80)).recv, 9), attempt(socket().connect, ("n2", 80)))
+
+
 def clocks():
     libc, by_syscall, start = ctypes.CDLL(None), (ctypes.c_long * 2)(), time.time()
     for second in 1.5, 4:
@@ -54,6 +62,43 @@ def clocks():
         assert 0 < time.time_ns() - (by_syscall[0] * 10**9 + by_syscall[1]) < 10**7
         assert 0 <= libc.time(None) - by_syscall[0] <= 1
         print(round(time.time() - start - now()))
+
+
+def absolute_waits():
+    """Prints how long two waits for a time of the wall clock take, and whether a timer notices the step."""
+    libc, cancel_on_set = ctypes.CDLL(None), 3
+    timer, until = libc.timerfd_create(time.CLOCK_REALTIME, os.O_NONBLOCK), int(time.time()) + 30
+    libc.timerfd_settime(timer, cancel_on_set, (ctypes.c_long * 4)(0, 0, until + 999, 0), None)
+    libc.clock_nanosleep(time.CLOCK_REALTIME, 1, (ctypes.c_long * 2)(until, 0), None)
+    print(round(now()), time.sleep(0.01) or attempt(os.read, timer, 8))
+
+
+def uptime():
+    """Prints whether the monotonic clock has advanced across a restart, and what remains of the temporary files."""
+    temporary = [os.path.join(directory, "file") for directory in ("/dev/shm", os.environ["TMPDIR"])]
+    if os.path.exists("uptime"):
+        return print(time.monotonic() > float(open("uptime").read()), *map(os.path.exists, temporary))
+    for path in "uptime", *temporary:
+        with open(path, "w") as file:
+            print(time.monotonic(), file=file, flush=True), os.fsync(file)
+    time.sleep(9)
+
+
+def new_file():
+    if now() > 1:
+        return print(os.path.exists("new"))
+    os.fsync(os.open("new", os.O_CREAT | os.O_WRONLY))
+    time.sleep(9)
+
+
+def damage():
+    """Prints the number of changed bits and the length of two files after a restart."""
+    if os.path.exists("log"):
+        contents = [open(name, "rb").read() for name in ("log", "snapshot")]
+        return print(*((sum(bin(byte ^ 1).count("1") for byte in data), len(data) == 99) for data in contents))
+    for name in "log", "snapshot":
+        open(name, "wb").write(b"\1" * 99)
+    time.sleep(9)
 
 
 def durability():

@@ -48,11 +48,9 @@ int main(void) {
     DUMP(*value = *(long *)getauxval(AT_RANDOM));
 
     unsigned a, b, c, d;
-#if TRAPS_CPUID
     __cpuid(1, a, b, c, d);
     DUMP(*value = b);
     if (c & bit_RDRND) DUMP(asm volatile("rdrand %0" : "=r"(*value)));
-#endif
     DUMP(*value = __rdtsc(); value[1] = __rdtscp(&a); value[2] = a);
     for (int clock = 0; clock < 8; clock++) DUMP(clock_gettime(clock, (void *)value));
     DUMP(gettimeofday((void *)value, NULL));

@@ -16,7 +16,6 @@ use crate::clock::interpose;
 use crate::disk::linux_namespaces::CONTAINER_HINT;
 use crate::host::sim_state::SimState;
 use crate::host::{Host, lock};
-use schism_files::crash_model::CrashModel;
 use schism_files::faults::DiskFaults;
 use schism_files::mount::{DiskClient, MountedDisk};
 use schism_trace::rng;
@@ -108,7 +107,7 @@ impl DataDir {
         let disk = std::fs::create_dir_all(&path)
             .and_then(|()| {
                 interpose::without_interposition(|| {
-                    MountedDisk::new(&path, CrashModel::default(), CAPACITY_BYTES, DiskClient::current_thread())
+                    MountedDisk::new(&path, self.sim_state.crash_model, CAPACITY_BYTES, DiskClient::current_thread())
                 })
             })
             .map_err(|error| mount_error_message(&error))?;
@@ -193,6 +192,11 @@ impl DataDir {
         }
     }
 
+    /// Damages a file of a detached directory. Returns `false` if none matches `pattern`.
+    pub(crate) fn damage(&self, pattern: &str, random: u64, truncates: bool) -> bool {
+        lock(&self.mount).as_ref().is_some_and(|mount| mount.disk.file_system().damage_file(pattern, random, truncates))
+    }
+
     /// Erases a detached directory.
     pub(crate) fn wipe(&self) {
         lock(&self.mount).iter().for_each(|mount| mount.disk.file_system().wipe());
@@ -224,7 +228,7 @@ impl Host {
     /// Returns this host's data directory, for use with `std::fs` and file-based databases.
     ///
     /// The directory outlives the host's processes. A crash keeps all writes, and a power loss discards unsynced ones,
-    /// as on ext4 with default options. All disk faults apply. A slow disk delays the node at its next `await`.
+    /// as the scenario's `crash_model` says. All disk faults apply. A slow disk delays the node at its next `await`.
     ///
     /// Access from any other thread than the node's ends the run without a verdict, because the seed does not control
     /// that thread. In particular, use `std::fs` instead of `tokio::fs`, which runs each operation on another thread.
@@ -250,8 +254,12 @@ impl Host {
     pub fn serve_data_dir(&self, device: File) {
         let data_dir = &self.disk_device().data_dir;
         if lock(&data_dir.mount).is_none() {
-            let disk =
-                MountedDisk::new(Path::new(""), CrashModel::default(), CAPACITY_BYTES, DiskClient::TracedProcesses);
+            let disk = MountedDisk::new(
+                Path::new(""),
+                self.sim_state().crash_model,
+                CAPACITY_BYTES,
+                DiskClient::TracedProcesses,
+            );
             data_dir.attach(disk.expect("creating a disk should not fail unless it is mounted"));
         }
         let mount = lock(&data_dir.mount);

@@ -5,6 +5,7 @@
 
 mod bridge;
 mod clock;
+mod corrupt_file;
 mod corrupt_reads;
 mod crash;
 mod disk_errors;
@@ -23,7 +24,9 @@ mod partition;
 mod pause;
 mod power_loss;
 mod prelude;
+mod reset;
 mod slow_disk;
+mod stop;
 mod wipe;
 
 use super::definition::{FaultDefinition, FaultDescriptor, FaultFamily, FlapIntervals, MenuAction};
@@ -203,7 +206,7 @@ impl FaultKind {
     /// Returns the duration in milliseconds of a fault that has no `for_ms`, or `None` if it then lasts until the end
     /// of the run. A fault that acts only when it starts has the shortest possible duration.
     pub fn default_duration_ms(&self) -> Option<u64> {
-        matches!(self, FaultKind::ElectionTimeout(_)).then_some(1)
+        matches!(self, FaultKind::ElectionTimeout(_) | FaultKind::Reset(_)).then_some(1)
     }
 
     /// Returns whether the fault affects disks.
@@ -244,6 +247,9 @@ kinds! {
     membership::Membership,
     wipe::Wipe,
     election_timeout::ElectionTimeout,
+    stop::Stop,
+    reset::Reset,
+    corrupt_file::CorruptFile,
 }
 
 #[cfg(test)]

@@ -1,0 +1,80 @@
+//! The files in `/proc` whose real contents depend on the machine or on its load. See proc(5).
+
+use super::clock::{Clock, NANOS_PER_SECOND};
+use super::hardware::{CPU_COUNT, MEMORY_BYTES};
+use super::tracee::Tracee;
+
+/// The size of the address space and of the resident memory of every process, in pages.
+const PROCESS_PAGES: [u64; 2] = [1 << 16, 1 << 12];
+/// The fields of `/proc/PID/stat` that are the same in every run, counting from 1: IDs, the number of threads, addresses
+/// and signals.
+const STABLE_STAT_FIELDS: [std::ops::RangeInclusive<usize>; 6] = [4..=8, 20..=20, 26..=28, 32..=34, 38..=38, 45..=51];
+/// The lines of `/proc/PID/status` that are the same in every run.
+const STABLE_STATUS_LINES: [&str; 10] =
+    ["Name", "Umask", "Tgid", "Pid", "PPid", "Threads", "SigPnd", "SigBlk", "SigIgn", "SigCgt"];
+
+/// Returns the contents of the file at `path` in `/proc` for `thread` of `process`, if the simulator provides it.
+pub(super) fn contents(path: &str, clock: &Clock, process: Tracee, thread: Tracee) -> Option<String> {
+    let describe_cpu =
+        |id| format!("processor\t: {id}\nphysical id\t: 0\ncore id\t\t: {id}\ncpu cores\t: {CPU_COUNT}\n\n");
+    let (total_kib, free_kib, uptime) =
+        (MEMORY_BYTES >> 10, MEMORY_BYTES >> 11, clock.now() / (NANOS_PER_SECOND / 100));
+    Some(match path {
+        "cpuinfo" => (0..CPU_COUNT).map(describe_cpu).collect(),
+        "meminfo" => format!("MemTotal: {total_kib} kB\nMemFree: {free_kib} kB\nMemAvailable: {free_kib} kB\n"),
+        "uptime" => format!("{0}.{1:02} {0}.{1:02}\n", uptime / 100, uptime % 100),
+        "loadavg" => "0.00 0.00 0.00 1/100 100\n".to_owned(),
+        "stat" => {
+            let cpus: String = (0..CPU_COUNT).map(|id| format!("cpu{id} 0 0 0 {uptime} 0 0 0 0 0 0\n")).collect();
+            let boot_time = clock.offset(nix::libc::CLOCK_REALTIME as u64) / NANOS_PER_SECOND;
+            format!("cpu  0 0 0 {} 0 0 0 0 0 0\n{cpus}ctxt 0\nbtime {boot_time}\n", uptime * u64::from(CPU_COUNT))
+        }
+        "sys/kernel/pid_max" => "4194304\n".to_owned(),
+        "sys/net/core/somaxconn" => "4096\n".to_owned(),
+        _ => {
+            let (directory, name) = path.rsplit_once('/')?;
+            let describe = match name {
+                "stat" => describe_stat,
+                "statm" => |_: &str| Some(format!("{} {} 0 0 0 0 0\n", PROCESS_PAGES[0], PROCESS_PAGES[1])),
+                "status" => describe_status,
+                _ => return None,
+            };
+            let own_id = if directory.contains("self") { process.sandbox_id().ok()? } else { 0 };
+            let directory = match directory {
+                "thread-self" => format!("{own_id}/task/{}", thread.sandbox_id().ok()?),
+                _ => directory.replacen("self", &own_id.to_string(), 1),
+            };
+            describe(&std::fs::read_to_string(thread.proc_path(&format!("root/proc/{directory}/{name}"))).ok()?)?
+        }
+    })
+}
+
+/// Returns the state that stands for the real one. Every traced thread is stopped.
+fn state(real: &str) -> &'static str {
+    if real.starts_with('Z') { "Z (zombie)" } else { "S (sleeping)" }
+}
+
+fn describe_stat(real: &str) -> Option<String> {
+    let (name, fields) = real.rsplit_once(") ")?;
+    let field = |(number, value): (usize, &str)| match number {
+        3 => state(value)[..1].to_owned(),
+        23 => (PROCESS_PAGES[0] << 12).to_string(),
+        24 => PROCESS_PAGES[1].to_string(),
+        // The simulator's own priority does not count.
+        18 => "20".to_owned(),
+        _ if STABLE_STAT_FIELDS.iter().any(|fields| fields.contains(&number)) => value.to_owned(),
+        _ => "0".to_owned(),
+    };
+    Some(format!("{name}) {}\n", Vec::from_iter((3..).zip(fields.split_whitespace()).map(field)).join(" ")))
+}
+
+fn describe_status(real: &str) -> Option<String> {
+    let line = |line: &str| match line.split_once(":\t")? {
+        ("State", value) => Some(format!("State:\t{}\n", state(value))),
+        (name @ ("Uid" | "Gid"), _) => Some(format!("{name}:\t0\t0\t0\t0\n")),
+        (name @ ("VmPeak" | "VmSize"), _) => Some(format!("{name}:\t{} kB\n", PROCESS_PAGES[0] * 4)),
+        (name @ ("VmHWM" | "VmRSS"), _) => Some(format!("{name}:\t{} kB\n", PROCESS_PAGES[1] * 4)),
+        (name, _) => STABLE_STATUS_LINES.contains(&name).then(|| format!("{line}\n")),
+    };
+    Some(real.lines().filter_map(line).collect())
+}

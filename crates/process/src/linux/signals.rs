@@ -1,0 +1,82 @@
+//! The simulator's part in signals: waiting for them, and timers that send them. The kernel queues and delivers them.
+
+use super::clock::Timer;
+use super::raw;
+use super::readiness::READABLE;
+use super::tracee::{Tracee, signal_bit};
+use crate::wait_queue::WaitQueue;
+use nix::libc::SI_TIMER;
+use nix::poll::PollFlags;
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use std::task::Waker;
+
+/// What the threads of a host know of each other's signals.
+#[derive(Default)]
+pub(super) struct SignalState {
+    /// Notified when a signal has been sent, or a process has loaded a program or has ended.
+    pub events: WaitQueue,
+    /// The thread that is polling files.
+    pub polling_thread: Cell<Option<Tracee>>,
+}
+
+/// A file that is readable while the polling thread has one of some signals pending. See signalfd(2).
+pub(super) struct SignalFd {
+    pub mask: Cell<u64>,
+    pub state: Rc<SignalState>,
+}
+
+impl SignalFd {
+    /// Returns the current events, and wakes `waker` when they may have changed.
+    pub(super) fn poll(&self, waker: &Waker) -> PollFlags {
+        self.state.events.register(waker);
+        let signals = self.state.polling_thread.get().and_then(|thread| thread.signals().ok());
+        if signals.is_some_and(|signals| signals.pending & self.mask.get() != 0) {
+            READABLE
+        } else {
+            PollFlags::empty()
+        }
+    }
+}
+
+/// A timer of timer_create(2).
+pub(super) struct SignalTimer {
+    pub id: i32,
+    pub clock_id: u64,
+    /// The signal, or 0 if the timer sends none.
+    pub signal: i32,
+    /// The value that the handler receives.
+    pub value: [i32; 2],
+    pub process: Tracee,
+    /// The thread that receives the signal, unless any may.
+    pub thread: Option<Tracee>,
+    /// The number of expiries that the last signal stands for in addition to its own.
+    pub overruns: Cell<u64>,
+    pub timer: RefCell<Option<Timer>>,
+}
+
+impl SignalTimer {
+    /// Sends the signal for `count` expiries, unless it is still pending.
+    pub(super) fn expire(&self, count: u64, state: &SignalState) {
+        let Some(signals) = self.thread.unwrap_or(self.process).signals().ok().filter(|_| self.signal != 0) else {
+            return;
+        };
+        if signals.pending & signal_bit(self.signal) != 0 {
+            return self.overruns.update(|overruns| overruns + count);
+        }
+        self.overruns.set(count - 1);
+        let mut info = [0; 32];
+        info[..8].copy_from_slice(&[
+            self.signal,
+            0,
+            SI_TIMER,
+            0,
+            self.id,
+            count as i32 - 1,
+            self.value[0],
+            self.value[1],
+        ]);
+        raw::queue_signal(self.process.0, self.thread.map(|thread| thread.0), &info);
+        state.events.notify();
+    }
+}

@@ -1,0 +1,115 @@
+//! Copying between descriptors: sendfile(2) and splice(2).
+
+use super::io::CHUNK_BYTES;
+use super::{Outcome, SyscallResult};
+use crate::linux::descriptor::{Object, OpenFile};
+use crate::linux::thread::{SyscallError, Thread};
+use nix::errno::Errno;
+use nix::libc::{MSG_DONTWAIT, SO_RCVTIMEO, SO_SNDTIMEO, SPLICE_F_NONBLOCK};
+use std::fs::File;
+use std::io::{self, Seek, SeekFrom};
+use std::os::unix::fs::FileExt;
+use std::rc::Rc;
+use syscalls::Sysno;
+
+/// The source or the destination of a copy.
+enum End {
+    Simulated(Rc<OpenFile>),
+    /// A file of the kernel, the offset in it, and the address of that offset, or 0 if it is the file's own.
+    Kernel(File, u64, u64),
+}
+
+fn file_error(error: io::Error) -> Errno {
+    Errno::from_raw(error.raw_os_error().unwrap_or(Errno::EIO as i32))
+}
+
+impl Thread {
+    fn open_end(&self, fd: u64, offset_address: u64) -> Result<End, Errno> {
+        if let Some(file) = self.process.file(fd) {
+            return if offset_address == 0 { Ok(End::Simulated(file)) } else { Err(Errno::ESPIPE) };
+        }
+        let mut file = self.process.leader.copy_descriptor(fd)?;
+        let offset = self
+            .tracee
+            .read_optional(offset_address)?
+            .map_or_else(|| file.stream_position().map_err(file_error), Ok)?;
+        Ok(End::Kernel(file, offset, offset_address))
+    }
+
+    /// Advances the offset of a file of the kernel.
+    fn advance_end(&self, end: End, bytes: usize) -> Result<(), Errno> {
+        match end {
+            End::Simulated(_) => Ok(()),
+            End::Kernel(mut file, offset, 0) => {
+                file.seek(SeekFrom::Start(offset + bytes as u64)).map(drop).map_err(file_error)
+            }
+            End::Kernel(_, offset, address) => self.tracee.write(address, offset + bytes as u64),
+        }
+    }
+
+    pub(super) async fn splice(&mut self, syscall: Sysno, args @ [a, b, c, d, e, f]: [u64; 6]) -> SyscallResult {
+        let (from, to, count, flags) =
+            if syscall == Sysno::sendfile { ((b, c), (a, 0), d, 0) } else { ((a, b), (c, d), e, f) };
+        if self.process.file(from.0).is_none() && self.process.file(to.0).is_none() {
+            self.touch(to.0);
+            return self.execute(syscall, &args).map(Outcome::Return);
+        }
+        let (source, sink) = (self.open_end(from.0, from.1)?, self.open_end(to.0, to.1)?);
+        let is_pipe = |end: &End| matches!(end, End::Simulated(file) if matches!(file.object, Object::PipeReader(_) | Object::PipeWriter(_)));
+        let is_allowed = if syscall == Sysno::sendfile {
+            matches!(source, End::Kernel(..))
+        } else {
+            is_pipe(&source) || is_pipe(&sink)
+        };
+        if !is_allowed {
+            return Err(Errno::EINVAL.into());
+        }
+        let flags = |end: &End| if flags as u32 & SPLICE_F_NONBLOCK != 0 && is_pipe(end) { MSG_DONTWAIT } else { 0 };
+        let mut copied = 0;
+        // A blocking `sendfile` copies everything, and `splice` what is available.
+        while copied < count as usize && (copied == 0 || syscall == Sysno::sendfile) {
+            let max_bytes = (count as usize - copied).min(CHUNK_BYTES);
+            match self.copy_chunk((&source, flags(&source)), (&sink, flags(&sink)), copied as u64, max_bytes).await {
+                Ok(0) => break,
+                Err(SyscallError::Errno(_) | SyscallError::Restartable) if copied > 0 => break,
+                result => copied += self.signal_broken_pipe(result, 0)?,
+            }
+        }
+        self.touch(to.0);
+        [source, sink].into_iter().try_for_each(|end| self.advance_end(end, copied))?;
+        Ok(Outcome::Return(copied as u64))
+    }
+
+    /// Copies up to `max_bytes`, after `done` bytes have been copied. Each end comes with the flags for waiting on it.
+    async fn copy_chunk(
+        &mut self,
+        source: (&End, i32),
+        sink: (&End, i32),
+        done: u64,
+        max_bytes: usize,
+    ) -> Result<usize, SyscallError> {
+        let bytes = match source.0 {
+            // The bytes stay in the source until the destination has taken them.
+            End::Simulated(file) => {
+                self.retry(file, SO_RCVTIMEO, source.1, || file.object.read(max_bytes, true)).await?.bytes
+            }
+            End::Kernel(file, offset, _) => {
+                let mut bytes = vec![0; max_bytes];
+                let length = self.with_disk(|| file.read_at(&mut bytes, offset + done)).map_err(file_error)?;
+                bytes.truncate(length);
+                bytes
+            }
+        };
+        let length = match sink.0 {
+            _ if bytes.is_empty() => return Ok(0),
+            End::Simulated(file) => self.retry(file, SO_SNDTIMEO, sink.1, || file.object.write(&bytes)).await?,
+            End::Kernel(file, offset, _) => {
+                self.with_disk(|| file.write_at(&bytes, offset + done)).map_err(file_error)?
+            }
+        };
+        if let End::Simulated(file) = source.0 {
+            file.object.read(length, false)?;
+        }
+        Ok(length)
+    }
+}

@@ -1,0 +1,254 @@
+//! Unix sockets of all three types. See unix(7). `F` is a file that a message can carry.
+
+use super::readiness::{READABLE, WRITABLE, socket_events};
+use crate::wait_queue::WaitQueue;
+use nix::errno::Errno;
+use nix::libc::{AF_UNIX, SHUT_RD, SHUT_WR, SOCK_DGRAM, SOCK_STREAM};
+use nix::poll::PollFlags;
+use schism_sim::network::stream::Readiness;
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::rc::Rc;
+use std::task::Waker;
+
+/// The number of unread bytes at which writes block (`net.core.wmem_default`).
+pub(super) const CAPACITY_BYTES: usize = 212_992;
+/// The address of a socket without a name.
+const UNNAMED: [u8; 2] = (AF_UNIX as u16).to_ne_bytes();
+
+/// The result of a read, or the bytes of one write.
+#[derive(Clone)]
+pub(super) struct Message<F> {
+    pub bytes: Vec<u8>,
+    pub files: Vec<F>,
+    /// The sender's `sockaddr`, if the socket reports it.
+    pub sender: Vec<u8>,
+}
+
+impl<F> From<Vec<u8>> for Message<F> {
+    fn from(bytes: Vec<u8>) -> Message<F> {
+        Message { bytes, files: Vec::new(), sender: Vec::new() }
+    }
+}
+
+/// The part of a socket that its peers can reach.
+struct Inbox<F> {
+    messages: RefCell<VecDeque<Message<F>>>,
+    unread_bytes: Cell<usize>,
+    /// Whether either side has ended this direction.
+    is_closed: Cell<bool>,
+    /// Whether the peer has closed its socket without reading everything.
+    is_reset: Cell<bool>,
+    /// The socket's `sockaddr`.
+    address: RefCell<Vec<u8>>,
+    /// The ID of the process that created the socket or its listener.
+    owner: u32,
+    readers: WaitQueue,
+    writers: WaitQueue,
+}
+
+impl<F> Inbox<F> {
+    fn close(&self) {
+        self.is_closed.set(true);
+        self.readers.notify();
+        self.writers.notify();
+    }
+
+    fn is_full(&self) -> bool {
+        self.unread_bytes.get() >= CAPACITY_BYTES
+    }
+}
+
+pub(super) struct UnixSocket<F> {
+    /// `SOCK_STREAM`, `SOCK_SEQPACKET` or `SOCK_DGRAM`.
+    pub socket_type: i32,
+    inbox: Rc<Inbox<F>>,
+    peer: RefCell<Option<Rc<Inbox<F>>>>,
+    /// The number of connections that may wait to be accepted, if the socket listens.
+    capacity: Cell<Option<usize>>,
+    backlog: RefCell<VecDeque<UnixSocket<F>>>,
+}
+
+impl<F: Clone> UnixSocket<F> {
+    pub(super) fn new(socket_type: i32, owner: u32) -> UnixSocket<F> {
+        let (messages, unread_bytes, is_closed, is_reset, readers, writers) = Default::default();
+        let address = UNNAMED.to_vec().into();
+        let inbox = Rc::new(Inbox { messages, unread_bytes, is_closed, is_reset, address, owner, readers, writers });
+        UnixSocket { socket_type, inbox, peer: None.into(), capacity: None.into(), backlog: RefCell::default() }
+    }
+
+    /// Connects two new sockets to each other.
+    pub(super) fn join(&self, other: &UnixSocket<F>) {
+        self.peer.replace(Some(other.inbox.clone()));
+        other.peer.replace(Some(self.inbox.clone()));
+        self.inbox.readers.notify();
+    }
+
+    pub(super) fn set_address(&self, address: Vec<u8>) {
+        self.inbox.address.replace(address);
+    }
+
+    pub(super) fn address(&self) -> Vec<u8> {
+        self.inbox.address.borrow().clone()
+    }
+
+    /// Returns the address of the peer and the ID of its process.
+    pub(super) fn peer(&self) -> Result<(Vec<u8>, u32), Errno> {
+        self.peer.borrow().as_ref().map(|peer| (peer.address.borrow().clone(), peer.owner)).ok_or(Errno::ENOTCONN)
+    }
+
+    pub(super) fn listen(&self, backlog: u32) -> Result<(), Errno> {
+        match self.socket_type {
+            SOCK_DGRAM => return Err(Errno::EOPNOTSUPP),
+            _ if self.peer.borrow().is_some() || self.address() == UNNAMED => return Err(Errno::EINVAL),
+            _ => self.capacity.set(Some(backlog as usize + 1)),
+        }
+        Ok(())
+    }
+
+    pub(super) fn is_listening(&self) -> bool {
+        self.capacity.get().is_some()
+    }
+
+    pub(super) fn accept(&self) -> Result<UnixSocket<F>, Errno> {
+        self.capacity.get().filter(|_| !self.inbox.is_closed.get()).ok_or(Errno::EINVAL)?;
+        self.backlog.borrow_mut().pop_front().inspect(|_| self.inbox.writers.notify()).ok_or(Errno::EAGAIN)
+    }
+
+    /// Wakes `waker` when this socket may have room for another connection or datagram.
+    pub(super) fn wake_when_drained(&self, waker: &Waker) {
+        self.inbox.writers.register(waker);
+    }
+
+    pub(super) fn connect(&self, to: &UnixSocket<F>) -> Result<(), Errno> {
+        match to.capacity.get() {
+            _ if to.socket_type != self.socket_type => return Err(Errno::EPROTOTYPE),
+            _ if self.socket_type == SOCK_DGRAM => drop(self.peer.replace(Some(to.inbox.clone()))),
+            _ if self.peer.borrow().is_some() => return Err(Errno::EISCONN),
+            None => return Err(Errno::ECONNREFUSED),
+            Some(capacity) if to.backlog.borrow().len() >= capacity => return Err(Errno::EAGAIN),
+            Some(_) => {
+                let accepted = UnixSocket::new(self.socket_type, to.inbox.owner);
+                accepted.set_address(to.address());
+                self.join(&accepted);
+                to.backlog.borrow_mut().push_back(accepted);
+                to.inbox.readers.notify();
+            }
+        }
+        Ok(())
+    }
+
+    /// Queues a message for this socket.
+    pub(super) fn deliver(&self, message: Message<F>) {
+        push(&self.inbox, message);
+    }
+
+    /// Sends to `to`, or else to the peer. Returns the number of bytes sent.
+    pub(super) fn write(&self, bytes: &[u8], files: &[F], to: Option<&UnixSocket<F>>) -> Result<usize, Errno> {
+        let peer = to.map(|to| to.inbox.clone()).or_else(|| self.peer.borrow().clone()).ok_or(Errno::ENOTCONN)?;
+        let length = match self.socket_type {
+            SOCK_DGRAM if peer.is_closed.get() => return Err(Errno::ECONNREFUSED),
+            _ if peer.is_closed.get() => return Err(Errno::EPIPE),
+            _ if peer.is_full() => return Err(Errno::EAGAIN),
+            SOCK_STREAM if bytes.is_empty() => return Ok(0),
+            SOCK_STREAM => bytes.len().min(CAPACITY_BYTES - peer.unread_bytes.get()),
+            _ if bytes.len() > CAPACITY_BYTES => return Err(Errno::EMSGSIZE),
+            _ => bytes.len(),
+        };
+        let sender = Some(self.address()).filter(|address| *address != UNNAMED).unwrap_or_default();
+        push(&peer, Message { bytes: bytes[..length].to_vec(), files: files.to_vec(), sender });
+        Ok(length)
+    }
+
+    /// Reads without blocking. Unless the socket is a stream, a message is returned whole.
+    pub(super) fn read(&self, max_bytes: usize, peeks: bool) -> Result<Message<F>, Errno> {
+        let (inbox, was_full) = (&self.inbox, self.inbox.is_full());
+        let mut messages = inbox.messages.borrow_mut();
+        let Some(first) = messages.front() else {
+            return match inbox.is_closed.get() {
+                _ if inbox.is_reset.take() => Err(Errno::ECONNRESET),
+                true => Ok(Vec::new().into()),
+                false if self.socket_type != SOCK_DGRAM && self.peer.borrow().is_none() => Err(Errno::ENOTCONN),
+                false => Err(Errno::EAGAIN),
+            };
+        };
+        let mut read = Message { sender: first.sender.clone(), ..Vec::new().into() };
+        let (is_stream, mut whole_messages) = (self.socket_type == SOCK_STREAM, 0);
+        for message in messages.iter_mut() {
+            let length =
+                if is_stream { message.bytes.len().min(max_bytes - read.bytes.len()) } else { message.bytes.len() };
+            read.bytes.extend(&message.bytes[..length]);
+            read.files.extend(message.files.iter().cloned());
+            whole_messages += usize::from(length == message.bytes.len());
+            if !peeks {
+                message.bytes.drain(..length);
+                message.files.clear();
+            }
+            // A read of a stream ends after a message with files.
+            if !is_stream || !read.files.is_empty() || read.bytes.len() == max_bytes {
+                break;
+            }
+        }
+        if !peeks {
+            messages.drain(..whole_messages);
+            inbox.unread_bytes.update(|bytes| bytes - read.bytes.len());
+        }
+        if was_full {
+            inbox.writers.notify();
+        }
+        Ok(read)
+    }
+
+    /// Ends the streams that `how` selects. See shutdown(2).
+    pub(super) fn shutdown(&self, how: i32) {
+        if how != SHUT_WR {
+            self.inbox.close();
+        }
+        self.peer
+            .borrow()
+            .iter()
+            .filter(|_| how != SHUT_RD && self.socket_type != SOCK_DGRAM)
+            .for_each(|peer| peer.close());
+    }
+
+    /// Returns the current events, and wakes `waker` when they may have changed.
+    pub(super) fn poll(&self, waker: &Waker) -> PollFlags {
+        self.inbox.readers.register(waker);
+        let peer = self.peer.borrow();
+        match peer.as_ref() {
+            None if self.is_listening() && self.backlog.borrow().is_empty() && !self.inbox.is_closed.get() => {
+                PollFlags::empty()
+            }
+            None if self.is_listening() => READABLE,
+            None if self.socket_type != SOCK_DGRAM => WRITABLE | PollFlags::POLLHUP,
+            peer => {
+                peer.map(|peer| peer.writers.register(waker));
+                let is_write_closed = peer.is_some_and(|peer| peer.is_closed.get());
+                socket_events(Readiness {
+                    has_data: !self.inbox.messages.borrow().is_empty(),
+                    has_room: is_write_closed || peer.is_none_or(|peer| !peer.is_full()),
+                    is_read_closed: self.inbox.is_closed.get(),
+                    is_write_closed,
+                    has_error: self.inbox.is_reset.get(),
+                })
+            }
+        }
+    }
+}
+
+fn push<F>(inbox: &Inbox<F>, message: Message<F>) {
+    inbox.unread_bytes.update(|bytes| bytes + message.bytes.len());
+    inbox.messages.borrow_mut().push_back(message);
+    inbox.readers.notify();
+}
+
+impl<F> Drop for UnixSocket<F> {
+    fn drop(&mut self) {
+        let unread = self.inbox.messages.take();
+        self.inbox.close();
+        if let Some(peer) = self.peer.get_mut().as_ref().filter(|_| self.socket_type != SOCK_DGRAM) {
+            peer.is_reset.set(!unread.is_empty());
+            peer.close();
+        }
+    }
+}

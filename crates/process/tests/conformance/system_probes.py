@@ -1,0 +1,212 @@
+"""Probes of durability, and of the calls that servers make."""
+
+import ctypes
+import fcntl
+import mmap
+import os
+import select
+import signal
+import socket
+import struct
+import subprocess
+import time
+
+from probe import at, attempt, events, fault, keep, probe, receive
+
+LIBC = ctypes.CDLL(None, use_errno=True)
+POWER_LOSS = fault("power_loss", 2, 0.5, target="n1")
+
+
+def checked(result):
+    if result < 0:
+        raise OSError(ctypes.get_errno(), "")
+    return result
+
+
+def across_restart(change):
+    """Calls `change` with a durable file that holds "old" and, after the restart, returns what the file holds."""
+    if os.path.exists("file"):
+        return open("file", "rb").read(3).replace(b"\0", b"0").decode() or "empty"
+    fd = os.open("file", os.O_RDWR | os.O_CREAT)
+    os.pwrite(fd, b"old".ljust(4096), 0), os.fsync(fd), os.fsync(os.open(".", os.O_RDONLY))
+    at(1), keep(change(fd))
+
+
+def write(fd):
+    os.pwrite(fd, b"new", 0)
+    return fd
+
+
+def write_mapping(fd):
+    mapping = keep(mmap.mmap(fd, 4096))
+    mapping[:3] = b"new"
+    return mapping
+
+
+def create(name):
+    return write(os.open(name, os.O_WRONLY | os.O_CREAT))
+
+
+def splice_into(fd):
+    reader, writer = os.pipe()
+    os.write(writer, b"new"), os.splice(reader, fd, 3, offset_dst=0), os.fsync(fd)
+
+
+@probe(POWER_LOSS, variants={
+    "write": write,
+    "fsync": lambda fd: os.fsync(write(fd)),
+    "fdatasync": lambda fd: os.fdatasync(write(fd)),
+    "O_DSYNC": lambda _: write(os.open("file", os.O_WRONLY | os.O_DSYNC)),
+    "RWF_DSYNC": lambda fd: os.pwritev(fd, [b"new"], 0, os.RWF_DSYNC),
+    "RWF_SYNC": lambda fd: os.pwritev(fd, [b"new"], 0, os.RWF_SYNC),
+    "splice": splice_into,
+    "syncfs": lambda fd: LIBC.syncfs(write(fd)),
+    "syncfs-elsewhere": lambda fd: (write(fd), LIBC.syncfs(os.open("/dev/shm", os.O_RDONLY))),
+    "mapping": write_mapping,
+    "mapping-msync": lambda fd: write_mapping(fd).flush(),
+    "mapping-fsync": lambda fd: (write_mapping(fd), os.fsync(fd)),
+    "mapping-syncfs": lambda fd: (write_mapping(fd), LIBC.syncfs(fd)),
+    "rename": lambda _: (os.fsync(create("new")), os.rename("new", "file")),
+    "rename-fsync": lambda _: (os.fsync(create("new")), os.rename("new", "file"), os.fsync(os.open(".", os.O_RDONLY))),
+})
+def power_loss_after(change):
+    return across_restart(change)
+
+
+@probe(fault("disk_errors", 1, 2, target="n1"), fault("power_loss", 5, 0.5, target="n1"),
+       variants={"fsync": os.fsync, "fdatasync": os.fdatasync})
+def failed_sync_is_not_repaired_by_another(sync):
+    if os.path.exists("file"):
+        return os.readlink("results"), across_restart(None)
+    fd = create("file")
+    os.fsync(os.open(".", os.O_RDONLY))
+    # A real device reports that it is full, and the simulated one an I/O error.
+    results = at(2.5) or attempt(sync, fd).replace("ENOSPC", "EIO"), at(4) or attempt(sync, fd), open("file").read()
+    os.symlink(" ".join(results), "results"), os.fsync(os.open(".", os.O_RDONLY))
+
+
+@probe(POWER_LOSS)
+def power_loss_clears_shared_memory():
+    is_restart = os.path.exists("file")
+    result = attempt(lambda: checked(LIBC.shmget(7, 4096, 0 if is_restart else 0o1600)))
+    return across_restart(id) and result
+
+
+@probe(POWER_LOSS, variants={"aligned": 4096, "unaligned": 3})
+def direct_write(length):
+    return attempt(os.write, os.open("file", os.O_WRONLY | os.O_CREAT | os.O_DIRECT), mmap.mmap(-1, length))
+
+
+@probe(fault("pause", 1, 1, target="n1"), variants={
+    "epoll_wait": lambda: checked(LIBC.epoll_wait(keep(select.epoll()).fileno(), ctypes.create_string_buffer(12), 1, 3000)),
+    "poll": lambda: checked(LIBC.poll(None, 0, 3000)),
+})
+def pause_interrupts(wait):
+    return attempt(wait)
+
+
+@probe(variants={"self": lambda: os.kill(os.getpid(), signal.SIGUSR1), "timer": lambda: signal.setitimer(0, 0.2)})
+def signalfd(send_signal):
+    signals = {signal.SIGUSR1, signal.SIGALRM}
+    signal.pthread_sigmask(signal.SIG_BLOCK, signals)
+    fd = LIBC.signalfd(-1, struct.pack("Q120x", sum(1 << number - 1 for number in signals)), os.O_NONBLOCK)
+    poller = select.epoll()
+    poller.register(fd, select.EPOLLIN)
+    before = attempt(os.read, fd, 128), len(poller.poll(0))
+    send_signal()
+    return *before, len(poller.poll(1)), os.read(fd, 128)[0], events(fd)
+
+
+@probe(variants={"signal": 0, "thread": 4})
+def posix_timer(method):
+    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
+    timer, event = ctypes.c_void_p(), struct.pack("qiii44x", 42, signal.SIGUSR1, method, os.getpid())
+    checked(LIBC.timer_create(time.CLOCK_MONOTONIC, event, ctypes.byref(timer)))
+    checked(LIBC.timer_settime(timer, 0, struct.pack("4q", 0, 200_000_000, 0, 200_000_000), None))
+    time.sleep(0.7)
+    return signal.sigwaitinfo([signal.SIGUSR1]).si_code, LIBC.timer_getoverrun(timer), LIBC.timer_delete(timer)
+
+
+@probe(variants={"path": "socket", "abstract": "\0name"})
+def unix_listener(name):
+    server, client = socket.socket(socket.AF_UNIX), socket.socket(socket.AF_UNIX)
+    before = attempt(client.connect, name)
+    server.bind(name)
+    refused, taken = attempt(client.connect, name), attempt(socket.socket(socket.AF_UNIX).bind, name)
+    server.listen(), client.connect(name), client.send(b"x")
+    connection = server.accept()[0]
+    (process, _, _) = struct.unpack("3i", connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12))
+    is_named = client.getpeername() == server.getsockname()
+    return before, refused, taken, is_named, process == os.getpid(), connection.close() or receive(client), receive(client)
+
+
+UNIX_TYPES = {"stream": socket.SOCK_STREAM, "seqpacket": socket.SOCK_SEQPACKET, "datagram": socket.SOCK_DGRAM}
+
+
+@probe(variants=UNIX_TYPES)
+def unix_message_boundaries(socket_type):
+    first, second = socket.socketpair(type=socket_type)
+    first.send(b"abc"), first.send(b"de"), first.send(b"f")
+    return second.recv(2), second.recv(9), first.close() or receive(second)
+
+
+@probe()
+def unix_datagram_to_a_name():
+    server, client = (socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) for _ in range(2))
+    server.bind("server"), client.bind("client"), client.sendto(b"x", "server")
+    return *server.recvfrom(9), server.close() or attempt(client.sendto, b"x", "server")
+
+
+@probe(variants=UNIX_TYPES)
+def unix_socket_passes_descriptors(socket_type):
+    (first, second), (reader, writer) = socket.socketpair(type=socket_type), os.pipe()
+    fd = create("file")
+    socket.send_fds(first, [b"x"], [writer, fd]), socket.send_fds(first, [b"y"], [reader])
+    os.close(writer), os.close(fd)
+    data, (writer, fd), flags, _ = socket.recv_fds(second, 9, 4)
+    os.write(writer, b"piped"), os.close(writer)
+    truncated = second.recvmsg(9)[2] == socket.MSG_CTRUNC
+    return data, flags, os.read(reader, 9), os.read(reader, 9), os.fstat(fd).st_size, truncated
+
+
+@probe(variants={"offset": 1, "position": None})
+def sendfile(offset):
+    (first, second), fd = socket.socketpair(), os.open("file", os.O_RDWR | os.O_CREAT)
+    write(fd)
+    return os.sendfile(first.fileno(), fd, offset, 99), second.recv(9), os.lseek(fd, 0, os.SEEK_CUR)
+
+
+@probe()
+def splice_between_sockets():
+    (first, second), (reader, writer) = socket.socketpair(), os.pipe()
+    first.send(b"abc")
+    moved = os.splice(second.fileno(), writer, 2), os.splice(reader, second.fileno(), 99)
+    return *moved, first.recv(9), second.recv(9), attempt(os.splice, first.fileno(), second.fileno(), 1)
+
+
+@probe()
+def interfaces():
+    request = struct.pack("40s", b"eth0")
+    address = socket.inet_ntoa(fcntl.ioctl(socket.socket(), 0x8915, request)[20:24])  # SIOCGIFADDR
+    listed = subprocess.check_output(["hostname", "-I"], text=True).split()[0]
+    return [name for _, name in socket.if_nameindex()], address, listed
+
+
+@probe()
+def process_status():
+    child = subprocess.Popen(["sleep", "9"])
+    fields = open(f"/proc/{child.pid}/stat").read().split()
+    listed = subprocess.check_output(["ps", "-o", "comm=,ppid=", "-p", str(child.pid)], text=True).split()
+    child.kill()
+    return len(fields), fields[3] == str(os.getpid()), listed == ["sleep", str(os.getpid())]
+
+
+@probe()
+def process_cpu_time():
+    sum(range(5_000_000))
+    return os.times().user > 0
+
+
+@probe()
+def inotify():
+    return attempt(lambda: checked(LIBC.inotify_init()))

@@ -1,0 +1,57 @@
+//! What a process learns of the faults that stop and resume it.
+
+use crate::host::sim_state::SimState;
+use crate::host::{Host, lock};
+use schism_trace::HostId;
+use tokio::sync::watch;
+
+/// The promise of a part of a process to shut down when a `stop` fault asks for that.
+pub struct StopHandler {
+    host: Host,
+    is_requested: watch::Receiver<bool>,
+}
+
+impl StopHandler {
+    /// Waits until a fault asks the process to shut down.
+    pub async fn requested(&mut self) {
+        // The run's state keeps the sender.
+        let _ = self.is_requested.wait_for(|is_requested| *is_requested).await;
+    }
+
+    /// Returns whether a fault has asked the process to shut down.
+    pub fn is_requested(&self) -> bool {
+        *self.is_requested.borrow()
+    }
+
+    /// Reports that this part has shut down. The process ends when all of its handlers have done so.
+    pub fn finish(self) {
+        let StopHandler { host, is_requested } = self;
+        drop(is_requested);
+        host.end_step();
+        host.sim_state().request_stop(host.id());
+    }
+}
+
+impl Host {
+    /// Makes a `stop` fault wait for [`StopHandler::finish`]. A process without a handler ends at once.
+    pub fn handle_stop(&self) -> StopHandler {
+        let mut requests = lock(&self.sim_state().processes().stop_requests);
+        // The request of an earlier process has no receivers left.
+        requests.retain(|_, request| request.receiver_count() > 0);
+        StopHandler { host: self.clone(), is_requested: requests.entry(self.id()).or_default().subscribe() }
+    }
+
+    /// Returns a future that completes when this process next resumes from a pause.
+    pub fn resumption(&self) -> impl Future<Output = ()> + '_ {
+        self.sim_state().pause_gate(self.id()).resumptions.notified()
+    }
+}
+
+impl SimState {
+    /// Asks the process of `host` to shut down, and ends it if no handler is left.
+    pub(crate) fn request_stop(&self, host: HostId) {
+        if lock(&self.processes().stop_requests).get(&host).is_none_or(|request| request.send(true).is_err()) {
+            self.processes().request_restart(host);
+        }
+    }
+}

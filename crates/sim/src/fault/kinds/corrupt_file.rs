@@ -1,0 +1,52 @@
+//! The `corrupt_file` fault: stored data is damaged while a node is down.
+
+use super::prelude::*;
+use crate::fault::combined_effects::ProcessState;
+
+/// Damage to stored data. The process crashes, and one file is damaged before it restarts at the end of the fault.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct CorruptFile {
+    /// The targeted node or role.
+    pub target: Target,
+    /// A part of the file's path. The largest file that matches is damaged.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub file: String,
+    /// Whether the file is cut short. Otherwise one bit is flipped.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub truncate: bool,
+}
+
+impl fmt::Display for CorruptFile {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let file = if self.file.is_empty() { "largest file".to_owned() } else { format!("file `{}`", self.file) };
+        write!(f, "{file} of {} {}", self.target.0, if self.truncate { "truncated" } else { "corrupted" })
+    }
+}
+
+impl FaultDefinition for CorruptFile {
+    const DESCRIPTOR: FaultDescriptor = FaultDescriptor {
+        name: "corrupt_file",
+        family: FaultFamily::Disk,
+        title: "bad file",
+        summary: "the process crashes, and a file has a flipped bit or is truncated when it restarts",
+        fields: &[
+            FieldDescriptor::TARGET,
+            FieldDescriptor::new("file", FieldType::Text, "a part of the path (default: the largest file)").optional(),
+            FieldDescriptor::new("truncate", FieldType::Flag, "whether the file is truncated").optional(),
+        ],
+        nemesis_policy: NemesisPolicy::Never("most systems assume that synced data stays intact"),
+        min_nodes: 3,
+        impact: NodeImpact::Stopped,
+    };
+
+    fn effect(&self, resolver: &TargetResolver) -> FaultEffect {
+        FaultEffect::Process(resolver.resolve(&self.target), ProcessState::Crashed)
+    }
+
+    fn sample(sampler: &mut FaultParameterSampler) -> Self {
+        CorruptFile { target: sampler.random_node_or_role(), file: String::new(), truncate: sampler.one_in(2) }
+    }
+
+    single_target!();
+}

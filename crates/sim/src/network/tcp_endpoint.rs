@@ -1,0 +1,232 @@
+//! The state that a kernel keeps for its end of a TCP connection. `tcp_protocol` changes it.
+
+use super::link_model::ConnectionId;
+use super::sim_network::MessageMeta;
+use super::tcp_options::TcpOptions;
+use schism_trace::HostId;
+use std::collections::{BTreeMap, VecDeque};
+use std::io::ErrorKind;
+use std::task::Waker;
+
+/// The payload of a packet on Ethernet, with timestamps.
+pub(crate) const PACKET_BYTES: usize = 1448;
+/// The time from the first packet of a segment until the others have arrived too, in nanoseconds.
+const SEGMENT_SPREAD_NS: u64 = 1_000_000;
+
+/// Both ends of a connection.
+pub(crate) struct Connection {
+    pub id: ConnectionId,
+    pub is_loopback: bool,
+    /// Indexed by [`Side`].
+    pub ends: [Endpoint; 2],
+}
+
+/// One of the ends of a connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Side {
+    Client,
+    Server,
+}
+
+impl Side {
+    pub(crate) const BOTH: [Side; 2] = [Side::Client, Side::Server];
+
+    pub(crate) fn other(self) -> Side {
+        if self == Side::Client { Side::Server } else { Side::Client }
+    }
+}
+
+impl Connection {
+    /// Returns the end at `side`, and its peer.
+    pub(crate) fn ends(&mut self, side: Side) -> (&mut Endpoint, &mut Endpoint) {
+        let [client, server] = &mut self.ends;
+        if side == Side::Client { (client, server) } else { (server, client) }
+    }
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum EndpointState {
+    #[default]
+    Open,
+    /// The process has closed the socket at this time. The kernel still sends what was written.
+    Orphaned(u64),
+    /// The kernel no longer knows the connection, after a reset, a timeout or a power loss.
+    Closed,
+}
+
+/// A period in which acknowledgements do not arrive. Times are in nanoseconds.
+pub(crate) struct Stall {
+    /// The time at which the oldest unacknowledged segment was sent.
+    pub since_ns: u64,
+    /// The times of the last retransmission and of the next.
+    pub retries_ns: [u64; 2],
+    /// Whether packets were lost, as opposed to held.
+    pub has_losses: bool,
+    pub segments: usize,
+    pub bytes: usize,
+}
+
+/// The segment that was sent last. Times are in nanoseconds.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct LastSegment {
+    pub bytes: usize,
+    pub sent_ns: u64,
+    pub arrives_ns: u64,
+    /// The time at which its acknowledgement arrives, unless a fault prevents that.
+    pub acknowledged_ns: u64,
+}
+
+/// A received segment. An empty segment marks the end of the stream.
+pub(crate) struct ReceivedSegment {
+    pub bytes: Vec<u8>,
+    /// The number of bytes already read.
+    pub read: usize,
+    pub arrived_ns: u64,
+    /// The end of the packets that arrive first, until a read has reached it.
+    pub split_at: Option<usize>,
+    /// The metadata, until the delivery has been recorded.
+    pub meta: Option<MessageMeta>,
+}
+
+/// One end of a connection. Times are in nanoseconds.
+#[derive(Default)]
+pub(crate) struct Endpoint {
+    pub host: HostId,
+    pub port: u16,
+    pub options: TcpOptions,
+    pub state: EndpointState,
+    /// The error that the next call returns.
+    pub error: Option<ErrorKind>,
+    /// The time of the earliest timer in the run's table.
+    pub timer_ns: Option<u64>,
+
+    pub unsent: VecDeque<u8>,
+    /// The time since which nothing of `unsent` could be sent.
+    pub waiting_since_ns: u64,
+    pub is_write_shut_down: bool,
+    pub has_sent_end: bool,
+    pub sent_segments: u64,
+    pub last_segment: LastSegment,
+    pub stall: Option<Stall>,
+    /// Whether a write has found the send buffer full.
+    pub needs_room: bool,
+    pub writer: Option<Waker>,
+
+    /// The unread segments, by number. A segment that arrives early waits for its predecessors.
+    pub received: BTreeMap<u64, ReceivedSegment>,
+    /// The number of the first segment that has not arrived.
+    pub first_missing: u64,
+    /// The number of bytes that the peer has sent and that have not been read.
+    pub window_used: usize,
+    pub has_received_end: bool,
+    pub is_read_shut_down: bool,
+    /// The number of segments that precede a reset which has arrived.
+    pub reset_after: Option<u64>,
+    pub reader: Option<Waker>,
+
+    /// The time at which data last arrived.
+    pub last_data_ns: Option<u64>,
+    /// Whether acknowledgements wait for a response to carry them.
+    pub delays_acknowledgements: bool,
+    /// The time at which anything last arrived from the peer.
+    pub heard_ns: u64,
+    /// The number of unanswered keep-alive probes, and the time of the last.
+    pub probes: (u32, u64),
+}
+
+impl Endpoint {
+    /// Returns the number of bytes that have been written and not acknowledged.
+    pub(crate) fn queued_bytes(&self) -> usize {
+        self.unsent.len() + self.stall.as_ref().map_or(0, |stall| stall.bytes)
+    }
+
+    /// Returns whether a third of the send buffer is free, as `sk_stream_is_writeable` does in Linux.
+    pub(crate) fn has_room(&self) -> bool {
+        3 * self.queued_bytes() <= 2 * self.options.send_buffer_bytes
+    }
+
+    /// Returns the segments that can be read, in order.
+    pub(crate) fn readable(&mut self) -> impl Iterator<Item = &mut ReceivedSegment> {
+        self.received.range_mut(..self.first_missing).map(|(_, segment)| segment)
+    }
+
+    pub(crate) fn has_data(&mut self) -> bool {
+        self.readable().next().is_some_and(|segment| !segment.bytes.is_empty())
+    }
+
+    /// Returns whether no more data will arrive.
+    pub(crate) fn is_at_end(&self) -> bool {
+        self.has_received_end || self.is_read_shut_down || self.state == EndpointState::Closed
+    }
+
+    /// Returns whether the kernel has nothing more to do for this end.
+    pub(crate) fn is_finished(&self) -> bool {
+        match self.state {
+            EndpointState::Open => false,
+            EndpointState::Orphaned(_) => self.has_sent_end && self.stall.is_none(),
+            EndpointState::Closed => true,
+        }
+    }
+
+    pub(crate) fn hear_peer(&mut self, now_ns: u64) {
+        (self.heard_ns, self.probes) = (now_ns, (0, 0));
+    }
+
+    /// Stores a segment that has arrived.
+    pub(crate) fn receive(&mut self, number: u64, segment: ReceivedSegment) {
+        self.hear_peer(segment.arrived_ns);
+        self.last_data_ns = Some(segment.arrived_ns);
+        self.received.insert(number, segment);
+        while let Some(segment) = self.received.get(&self.first_missing) {
+            self.has_received_end |= segment.bytes.is_empty();
+            self.first_missing += 1;
+        }
+        if number < self.first_missing {
+            self.wake_reader();
+        }
+    }
+
+    /// Passes up to `max_bytes` to `consume`, and removes them unless `peeks` is set. Calls `on_delivery` for each segment
+    /// that is seen for the first time.
+    pub(crate) fn read(
+        &mut self,
+        (max_bytes, peeks, now_ns): (usize, bool, u64),
+        mut consume: impl FnMut(&[u8]),
+        on_delivery: impl Fn(MessageMeta),
+    ) {
+        let (mut total, mut is_split) = (0, false);
+        for segment in self.readable() {
+            if is_split || total == max_bytes || total > 0 && segment.bytes.is_empty() {
+                break;
+            }
+            segment.meta.take().into_iter().for_each(&on_delivery);
+            let split_at = segment.split_at.filter(|_| now_ns <= segment.arrived_ns + SEGMENT_SPREAD_NS);
+            let end = split_at.unwrap_or(segment.bytes.len()).min(segment.read.saturating_add(max_bytes - total));
+            consume(&segment.bytes[segment.read..end]);
+            total += end - segment.read;
+            is_split = split_at == Some(end);
+            segment.split_at = split_at.filter(|_| !is_split);
+            segment.read = if peeks { segment.read } else { end };
+        }
+        self.window_used -= if peeks { 0 } else { total };
+        // The end of the stream stays, so that later reads find it too.
+        while let Some(first) = self.received.first_entry()
+            && first.get().read > 0
+            && first.get().read == first.get().bytes.len()
+        {
+            first.remove();
+        }
+        // An edge-triggered reader takes a short read to mean that nothing is left.
+        if is_split {
+            self.wake_reader();
+        }
+    }
+
+    pub(crate) fn wake_reader(&mut self) {
+        self.reader.take().into_iter().for_each(Waker::wake);
+    }
+
+    pub(crate) fn wake_writer(&mut self) {
+        self.writer.take().into_iter().for_each(Waker::wake);
+    }
+}
