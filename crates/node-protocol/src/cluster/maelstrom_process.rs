@@ -91,6 +91,7 @@ fn single_node_spec() -> SimulationSpec {
         latency_ns: SimulationSpec::latency_matrix(&topology, |_, _| 0),
         topology,
         baseline: Default::default(),
+        crash_model: Default::default(),
         schedule: Default::default(),
         patterns: Default::default(),
         message_faults: None,

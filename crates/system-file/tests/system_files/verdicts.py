@@ -1,6 +1,7 @@
 """A key-value store without replication. The first argument selects its behaviour."""
 
 import os
+import signal
 import socket
 import sys
 import time
@@ -16,8 +17,12 @@ if mode == "slow-start":
 if mode == "never-ready":
     print("waiting for a licence", flush=True)
     time.sleep(1000)
-if mode == "sendfile" and is_restart:
-    os.sendfile(os.open("backup", os.O_WRONLY | os.O_CREAT), log.fileno(), 0, 100)
+if mode == "refused-call" and is_restart:
+    os.copy_file_range(log.fileno(), os.open("backup", os.O_WRONLY | os.O_CREAT), 100, 0)
+if mode == "flush-on-stop":
+    signal.signal(signal.SIGTERM, lambda *_: (time.sleep(0.1), log.flush(), os._exit(0)))
+if mode == "abort-on-stop":
+    signal.signal(signal.SIGTERM, lambda *_: os.abort())
 if mode == "dead" and is_restart:
     time.sleep(1000)
 if mode == "module":
@@ -38,7 +43,7 @@ def respond(method, key, value):
         return 503, ""
     if mode != "forgetful":
         data[key] = value
-        print(key, value, file=log, flush=True)
+        print(key, value, file=log, flush=mode != "flush-on-stop")
     if value == "41" and mode == "exit":
         sys.exit(3)
     if value == "41" and mode == "child-crash" and os.fork() == 0:

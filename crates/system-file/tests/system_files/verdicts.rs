@@ -47,6 +47,8 @@ fn scenario_starts_when_the_cluster_is_ready() {
     let dir = write_store("");
     assert_run(&dir, "slow-start", 0, "90 in all: 90 served");
     assert_run(&dir, "never-ready", 70, "on n1: waiting for a licence");
+    edit(&dir, "store.toml", "version = 1", "version = 1\nwarm_up = false");
+    assert_run(&dir, "never-ready", 1, "violated liveness");
 }
 
 #[test]
@@ -67,7 +69,7 @@ fn every_node_must_respond_after_the_faults() {
     edit(&dir, "short.toml", "get = 1,", "get = 30,");
     assert_run(&dir, "correct", 0, "not observable convergence");
     assert_run(&dir, "dead", 1, "n2 does not serve");
-    assert_run(&dir, "sendfile", 70, "does not implement (sendfile)");
+    assert_run(&dir, "refused-call", 70, "does not implement (copy_file_range)");
 }
 
 #[test]
@@ -78,6 +80,17 @@ fn every_kind_of_write_must_succeed_again() {
     assert_run(&dir, "correct", 0, "held");
     assert_run(&dir, "no-deletes", 1, "no delete that is sent to it succeeds");
     assert_run(&dir, "unreadable-key", 1, "violated liveness");
+}
+
+#[test]
+fn stop_lets_a_program_shut_down_until_the_fault_ends() {
+    let dir = write_store("{ fault = 'stop', target = 'n1', at_ms = 1000, for_ms = 500 }");
+    edit(&dir, "short.toml", "get = 1, put = 30", "get = 30, put = 5");
+    assert_run(&dir, "correct", 0, "during stop at 1 s");
+    assert_run(&dir, "flush-on-stop", 0, "during stop at 1 s");
+    assert_run(&dir, "abort-on-stop", 1, "SIGABRT");
+    edit(&dir, "short.toml", "for_ms = 500", "for_ms = 50");
+    assert_run(&dir, "flush-on-stop", 1, "lost_write");
 }
 
 #[test]
