@@ -50,6 +50,8 @@ thread_local! {
     static SIMULATED: Cell<Option<ThreadState>> = const { Cell::new(None) };
     /// Whether this thread is reading tokio's clock, which may call back into libc.
     static IS_READING_CLOCK: Cell<bool> = const { Cell::new(false) };
+    /// Whether this thread is in [`with_coarse_clock`].
+    static HAS_COARSE_CLOCK: Cell<bool> = const { Cell::new(false) };
 }
 
 /// The predicate that [`reject_lookups`] has set.
@@ -111,6 +113,23 @@ pub fn without_interposition<T>(f: impl FnOnce() -> T) -> T {
     let result = f();
     SIMULATED.set(state);
     result
+}
+
+/// Runs `f` with the real monotonic clock of this thread limited to a resolution of a few milliseconds.
+///
+/// tokio reads that clock for its metrics whenever a runtime starts or stops polling, even if its own clock is paused.
+/// The coarse clock is cheaper, and does not execute `rdtsc`, which faults on a thread that traces processes.
+pub fn with_coarse_clock<T>(f: impl FnOnce() -> T) -> T {
+    #[cfg(all(target_os = "linux", target_env = "gnu", not(target_feature = "crt-static")))]
+    libc_overrides::force_link();
+    struct Restore(bool);
+    impl Drop for Restore {
+        fn drop(&mut self) {
+            HAS_COARSE_CLOCK.set(self.0);
+        }
+    }
+    let _restore = Restore(HAS_COARSE_CLOCK.replace(true));
+    f()
 }
 
 /// Returns `true` if this thread is in a simulation.

@@ -116,6 +116,8 @@ unsafe extern "C" fn clock_gettime(id: clockid_t, to: *mut timespec) -> c_int {
         unsafe { to.write(timespec { tv_sec: now.as_secs() as _, tv_nsec: now.subsec_nanos().into() }) };
         return 0;
     }
+    let is_coarse = id == libc::CLOCK_MONOTONIC && super::HAS_COARSE_CLOCK.get();
+    let id = if is_coarse { libc::CLOCK_MONOTONIC_COARSE } else { id };
     type Function = unsafe extern "C" fn(clockid_t, *mut timespec) -> c_int;
     // SAFETY: as above.
     unsafe { transmute::<*mut c_void, Function>(CLOCK_GETTIME.address())(id, to) }

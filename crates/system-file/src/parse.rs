@@ -15,6 +15,7 @@ use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 use std::time::Duration;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
@@ -284,9 +285,10 @@ impl<'v, 'a> Parser<'v, 'a> {
 
     /// Checks the parameters and lists, and returns the placeholders of some node.
     fn validate_definitions(&self, definitions: &PlaceholderDefinitions) -> Checked<Placeholders> {
-        let layout = ClusterLayout::new(&find_built_in("service").expect("the scenario is embedded"));
+        static LAYOUT: LazyLock<ClusterLayout> =
+            LazyLock::new(|| ClusterLayout::new(&find_built_in("service").expect("the scenario is embedded")));
         let placeholders = |definitions: &PlaceholderDefinitions| {
-            definitions.placeholders(HostId(1), &layout, |_| DATA_DIR.to_owned()).expect("the lists are valid")
+            definitions.placeholders(HostId(1), &LAYOUT, |_| DATA_DIR.to_owned()).expect("the lists are valid")
         };
         let built_in = placeholders(&PlaceholderDefinitions::default());
         for (key, value) in entries(field(self.root, "parameters")) {

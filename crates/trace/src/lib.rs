@@ -42,6 +42,7 @@ impl HostId {
     pub const WORLD: HostId = HostId(0);
 
     /// Returns the index of this host in per-host tables.
+    #[inline]
     pub fn index(self) -> usize {
         usize::from(self.0)
     }

@@ -6,7 +6,7 @@
 #[cfg(feature = "interpose")]
 pub use schism_interpose::{
     InterposeGuard, disable_aslr_for_children, is_simulated, reject_lookups, rejected_lookup, set_simulated_time,
-    simulated_start_time, spawned_thread_count, start_interposition, without_interposition,
+    simulated_start_time, spawned_thread_count, start_interposition, with_coarse_clock, without_interposition,
 };
 
 #[cfg(not(feature = "interpose"))]
@@ -35,6 +35,11 @@ mod absent {
         f()
     }
 
+    /// Calls `f`, because interposition is disabled in this build.
+    pub fn with_coarse_clock<T>(f: impl FnOnce() -> T) -> T {
+        f()
+    }
+
     /// Returns 0, because threads are not tracked in this build.
     pub fn spawned_thread_count() -> u32 {
         0
@@ -55,5 +60,5 @@ mod absent {
 #[cfg(not(feature = "interpose"))]
 pub use absent::{
     InterposeGuard, disable_aslr_for_children, is_simulated, reject_lookups, rejected_lookup, set_simulated_time,
-    spawned_thread_count, start_interposition, without_interposition,
+    spawned_thread_count, start_interposition, with_coarse_clock, without_interposition,
 };

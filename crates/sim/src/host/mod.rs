@@ -81,6 +81,7 @@ impl Host {
     }
 
     /// Returns the ID of this host.
+    #[inline]
     pub fn id(&self) -> HostId {
         self.inner.id
     }
@@ -120,6 +121,7 @@ impl Host {
     }
 
     /// Returns the state shared by all hosts of the run.
+    #[inline]
     pub fn sim_state(&self) -> &Arc<SimState> {
         &self.inner.sim_state
     }
@@ -143,6 +145,7 @@ impl Host {
     }
 
     /// Returns the true simulated time, in nanoseconds since the start of the run.
+    #[inline]
     pub fn now_ns(&self) -> u64 {
         self.inner.sim_state.recorder().now_ns()
     }
@@ -241,6 +244,7 @@ impl Host {
     ///
     /// The disk operation during which the power fails returns an error, and destructors run after a crash. Such code
     /// has no effect through the host. Check this method before it changes state that the test shares between nodes.
+    #[inline]
     pub fn is_halted(&self) -> bool {
         self.inner.sim_state.processes().is_halted(self.inner.id)
     }

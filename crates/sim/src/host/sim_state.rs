@@ -166,6 +166,7 @@ impl SimState {
     }
 
     /// Returns whether the trace should hold the fields of messages.
+    #[inline]
     pub fn describes_messages(&self) -> bool {
         self.describes_messages
     }
@@ -196,6 +197,7 @@ impl SimState {
     }
 
     /// Returns whether `host` is a node.
+    #[inline]
     pub fn is_node(&self, host: HostId) -> bool {
         (1..=self.node_count).contains(&host.index())
     }
@@ -211,6 +213,7 @@ impl SimState {
     }
 
     /// Returns the event recorder.
+    #[inline]
     pub fn recorder(&self) -> &EventRecorder {
         &self.recorder
     }
@@ -241,6 +244,7 @@ impl SimState {
     }
 
     /// Returns the state of all processes.
+    #[inline]
     pub fn processes(&self) -> &ProcessTable {
         &self.processes
     }
@@ -251,6 +255,7 @@ impl SimState {
     }
 
     /// Returns the gate that pauses the tasks of `host`.
+    #[inline]
     pub fn pause_gate(&self, host: HostId) -> &PauseGate {
         self.processes.pause_gate(host)
     }

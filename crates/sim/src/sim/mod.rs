@@ -204,11 +204,11 @@ pub fn simulate_while<W: SimWorkload + 'static>(
         Ok(())
     };
     let controller = RunController::new(spec, sim_state.clone(), hosts.clone(), workload.clone());
-    let result = match simulator {
+    let result = interpose::with_coarse_clock(|| match simulator {
         Some(SimulatorKind::Turmoil) => turmoil_simulator::run(spec, &hosts, workload, controller, &check_continue),
         Some(SimulatorKind::Fast) => fast_simulator::run(spec, hosts, workload, controller, &check_continue),
         None => per_host_runtime::run(spec, &hosts, workload, controller, &check_continue),
-    };
+    });
     let output = check_aborted().and(result).map(|controller| finish(controller, workload, simulator));
     progress.end();
     output

@@ -19,8 +19,10 @@ use schism_trace::HostId;
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
+use std::future::poll_fn;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 use turmoil::Sim;
@@ -140,8 +142,9 @@ impl UdpNetwork {
     /// [`Host::spawn`].
     async fn serve(self: Rc<Self>, host: Host) -> turmoil::Result {
         let socket = Rc::new(UdpSocket::bind((Ipv4Addr::UNSPECIFIED, PORT)).await?);
-        let sender = tokio::task::spawn_local(self.clone().send(host.clone(), socket.clone()));
-        let receiver = tokio::task::spawn_local(self.receive(host, socket));
+        let sender =
+            tokio::task::spawn_local(with_host_clock(host.clone(), self.clone().send(host.clone(), socket.clone())));
+        let receiver = tokio::task::spawn_local(with_host_clock(host.clone(), self.receive(host, socket)));
         let Err(error) = tokio::select! {
             biased;
             result = sender => result?,
@@ -172,6 +175,16 @@ impl UdpNetwork {
             host.sim_state().receive_datagram(HostId(from as u16), host.id(), &buffer[..length]);
         }
     }
+}
+
+/// Polls `task` with the time taken from the runtime of `host`, which is much faster than asking turmoil.
+async fn with_host_clock<T>(host: Host, task: impl Future<Output = T>) -> T {
+    let mut task = pin!(task);
+    poll_fn(|context| {
+        let _polling = host.sim_state().recorder().enter_poll(host.id());
+        task.as_mut().poll(context)
+    })
+    .await
 }
 
 /// Returns the longest tick that divides every latency and does not exceed `spec.tick_ms`.

@@ -145,12 +145,9 @@ impl node_supervisor::SupervisedNode for RaftNode {
 
     /// Completes when openraft has stopped, which it does when its storage fails.
     async fn wait_for_storage_failure(&self) {
-        let mut metrics = self.raft.metrics();
-        while metrics.borrow_and_update().running_state.is_ok() {
-            if metrics.changed().await.is_err() {
-                return;
-            }
-        }
+        // This channel closes when openraft stops. Unlike `metrics`, it does not change with every entry.
+        let mut metrics = self.raft.server_metrics();
+        while metrics.changed().await.is_ok() {}
     }
 
     async fn shutdown(&self) {

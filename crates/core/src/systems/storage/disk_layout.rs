@@ -14,9 +14,10 @@
 
 use super::row_database::{self, Database, DatabaseOpenError};
 use super::state_types::{AppliedState, ApplyEffects, DurableLog, EngineTypes, StateChange, StoredSnapshot};
-use super::typed_rows::{self, decode_row};
+use super::typed_rows::decode_row;
 use crate::host::block_device::BlockDevice;
 use crate::kv::{Key, KvStore};
+use crate::systems::wire_codec::encode;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -55,7 +56,7 @@ impl RowKey {
     }
 
     fn set(self, value: &impl Serialize) -> row_database::RowChange {
-        row_database::RowChange::Set { row: self.encode(), value: typed_rows::encode(value) }
+        row_database::RowChange::Set { row: self.encode(), value: encode(value) }
     }
 
     /// Removes this row and all later rows of the same kind.

@@ -15,6 +15,7 @@
 use crate::host::block_device::BlockDevice;
 use crate::host::lock;
 use crate::rng;
+use crate::trace::postcard_encoding;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -348,10 +349,7 @@ fn apply_changes(rows: &mut RowMap, changes: Vec<RowChange>) {
     for change in changes {
         match change {
             RowChange::Set { row, value } => drop(rows.insert(row, value)),
-            RowChange::Remove { first, last } => {
-                let removed: Vec<Vec<u8>> = rows.range(first..=last).map(|(row, _)| row.clone()).collect();
-                removed.iter().for_each(|row| drop(rows.remove(row)));
-            }
+            RowChange::Remove { first, last } => rows.extract_if(first..=last, |_, _| true).for_each(drop),
             RowChange::Clear => rows.clear(),
         }
     }
@@ -396,7 +394,10 @@ fn is_blank(bytes: &[u8]) -> bool {
 
 /// Encodes `content` as a frame: length, checksum and payload.
 fn encode_frame(generation: u64, content: &impl Serialize) -> io::Result<Vec<u8>> {
-    let mut bytes = postcard::to_extend(content, vec![0; FRAME_HEADER_SIZE]).map_err(io::Error::other)?;
+    // Most frames fit in a sector.
+    let mut bytes = Vec::with_capacity(SECTOR_SIZE as usize);
+    bytes.resize(FRAME_HEADER_SIZE, 0);
+    bytes = postcard_encoding::append(content, bytes);
     let length = u32::try_from(bytes.len() - FRAME_HEADER_SIZE).map_err(io::Error::other)?;
     let checksum = rng::hash_bytes(generation, &bytes[FRAME_HEADER_SIZE..]);
     bytes[..4].copy_from_slice(&length.to_le_bytes());

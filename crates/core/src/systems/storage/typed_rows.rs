@@ -1,15 +1,12 @@
 //! Typed access to the rows of a [`Database`].
 
 use super::row_database::{Database, DatabaseOpenError};
+use crate::systems::wire_codec::encode;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::fmt::Display;
 
 pub use super::row_database::RowChange;
-
-pub(super) fn encode(value: &impl Serialize) -> Vec<u8> {
-    postcard::to_stdvec(value).expect("plain data should serialize")
-}
 
 impl RowChange {
     /// Returns a change that sets the row `name` to `value`.
