@@ -38,6 +38,7 @@ pub use child::Child;
 pub use command::{Command, DATA_DIR, TEMP_DIR};
 pub use error::ProcessError;
 pub use exit_description::{describe_exit, error_line, is_orderly_exit, last_lines};
+pub use linux::CpuPin;
 pub use output::OutputTail;
 pub use pipe::{PipeReader, PipeWriter};
 pub use placeholders::{Placeholders, UnknownPlaceholder};
@@ -48,6 +49,10 @@ mod linux {
     use crate::child::{ChildEnds, SignalSender};
     use crate::command::ResolvedCommand;
     use schism_sim::host::Host;
+
+    /// A guard that keeps this thread on one CPU. It has no effect on this platform.
+    #[derive(Default)]
+    pub struct CpuPin {}
 
     pub(crate) fn check_support() -> Result<(), ProcessError> {
         Err(ProcessError::UnsupportedPlatform)

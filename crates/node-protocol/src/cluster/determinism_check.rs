@@ -64,6 +64,7 @@ impl NodeTranscript {
     /// # Errors
     /// Returns an error if the process cannot be started or times out.
     pub(crate) fn find_divergence(&self, argv: &[String]) -> Result<Option<String>, EnvironmentError> {
+        let _pin = schism_process::CpuPin::default();
         let mut child = LockstepChild::spawn(argv, &self.node)?;
         for (index, (event, recorded)) in self.entries.iter().enumerate() {
             let output = child.send_event(event);

@@ -230,7 +230,7 @@ impl Cluster for NodesCluster {
         let (cluster, program) = (self.shared.clone(), self.shared.program);
         match program.protocol {
             NodeProtocol::Lockstep => {
-                // Spawn eagerly so that the processes of all nodes start in parallel.
+                host.run_local::<schism_process::CpuPin>();
                 let process = LockstepChild::spawn(&program.argv, host.name());
                 Box::pin(lockstep_node::run(cluster, host, process))
             }

@@ -48,12 +48,13 @@ use crate::ProcessError;
 use crate::child::{ChildEnds, SignalSender};
 use crate::command::ResolvedCommand;
 use machine::Machine;
-use sandbox::{CpuPin, Sandbox};
+use sandbox::Sandbox;
 use schism_sim::host::Host;
 use std::cell::RefCell;
 use std::rc::Rc;
 
 pub(crate) use raw::remove_traps;
+pub use sandbox::CpuPin;
 
 /// Checks that this user can create and trace a sandbox.
 pub(crate) fn check_support() -> Result<(), ProcessError> {

@@ -2,6 +2,7 @@
 
 use super::clock::{Clock, NANOS_PER_SECOND};
 use super::hardware::{CPU_COUNT, MEMORY_BYTES};
+use super::process::Process;
 use super::tracee::Tracee;
 
 /// The size of the address space and of the resident memory of every process, in pages.
@@ -14,7 +15,7 @@ const STABLE_STATUS_LINES: [&str; 10] =
     ["Name", "Umask", "Tgid", "Pid", "PPid", "Threads", "SigPnd", "SigBlk", "SigIgn", "SigCgt"];
 
 /// Returns the contents of the file at `path` in `/proc` for `thread` of `process`, if the simulator provides it.
-pub(super) fn contents(path: &str, clock: &Clock, process: Tracee, thread: Tracee) -> Option<String> {
+pub(super) fn contents(path: &str, clock: &Clock, process: &Process, thread: Tracee) -> Option<String> {
     let describe_cpu =
         |id| format!("processor\t: {id}\nphysical id\t: 0\ncore id\t\t: {id}\ncpu cores\t: {CPU_COUNT}\n\n");
     let (total_kib, free_kib, uptime) =
@@ -39,7 +40,7 @@ pub(super) fn contents(path: &str, clock: &Clock, process: Tracee, thread: Trace
                 "status" => describe_status,
                 _ => return None,
             };
-            let own_id = if directory.contains("self") { process.sandbox_id().ok()? } else { 0 };
+            let own_id = if directory.contains("self") { process.sandbox_id()? } else { 0 };
             let directory = match directory {
                 "thread-self" => format!("{own_id}/task/{}", thread.sandbox_id().ok()?),
                 _ => directory.replacen("self", &own_id.to_string(), 1),
@@ -56,16 +57,17 @@ fn state(real: &str) -> &'static str {
 
 fn describe_stat(real: &str) -> Option<String> {
     let (name, fields) = real.rsplit_once(") ")?;
-    let field = |(number, value): (usize, &str)| match number {
-        3 => state(value)[..1].to_owned(),
-        23 => (PROCESS_PAGES[0] << 12).to_string(),
-        24 => PROCESS_PAGES[1].to_string(),
+    let (address_space, resident) = ((PROCESS_PAGES[0] << 12).to_string(), PROCESS_PAGES[1].to_string());
+    let field = |(number, value)| match number {
+        3 => &state(value)[..1],
+        23 => &address_space,
+        24 => &resident,
         // The simulator's own priority does not count.
-        18 => "20".to_owned(),
-        _ if STABLE_STAT_FIELDS.iter().any(|fields| fields.contains(&number)) => value.to_owned(),
-        _ => "0".to_owned(),
+        18 => "20",
+        _ if STABLE_STAT_FIELDS.iter().any(|fields| fields.contains(&number)) => value,
+        _ => "0",
     };
-    Some(format!("{name}) {}\n", Vec::from_iter((3..).zip(fields.split_whitespace()).map(field)).join(" ")))
+    Some(format!("{name}) {}\n", Vec::from_iter((3..).zip(fields.split_ascii_whitespace()).map(field)).join(" ")))
 }
 
 fn describe_status(real: &str) -> Option<String> {

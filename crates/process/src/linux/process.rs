@@ -5,7 +5,7 @@ use super::descriptor::{Descriptor, OpenFile};
 use super::signals::SignalTimer;
 use super::tracee::Tracee;
 use crate::output::Output;
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::process::ExitStatus;
 use std::rc::Rc;
@@ -16,6 +16,8 @@ use tokio::task::AbortHandle;
 pub(super) struct Process {
     /// The first thread, whose ID is that of the process.
     pub leader: Tracee,
+    /// The ID in the sandbox, once it has been needed.
+    pub sandbox_id: OnceCell<Option<u32>>,
     /// The path of the executable, for errors.
     pub program: RefCell<String>,
     /// The threads that have not exited, with their tasks, oldest first.
@@ -41,6 +43,7 @@ impl Process {
     pub(super) fn new(leader: Tracee, descriptors: BTreeMap<i32, Descriptor>, output: Rc<Output>) -> Process {
         Process {
             leader,
+            sandbox_id: OnceCell::new(),
             program: RefCell::default(),
             threads: RefCell::default(),
             descriptors: RefCell::new(descriptors),
@@ -58,6 +61,11 @@ impl Process {
     pub(super) fn fork(&self, child: Tracee) -> Process {
         let (program, fault_action) = (self.program.clone(), self.fault_action.clone());
         Process { program, fault_action, ..Process::new(child, self.descriptors.borrow().clone(), self.output.clone()) }
+    }
+
+    /// Returns the ID that the process has in the sandbox.
+    pub(super) fn sandbox_id(&self) -> Option<u32> {
+        *self.sandbox_id.get_or_init(|| self.leader.sandbox_id().ok())
     }
 
     pub(super) fn descriptor(&self, fd: u64) -> Option<Descriptor> {

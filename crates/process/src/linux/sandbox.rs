@@ -281,7 +281,7 @@ fn start_init() -> Result<Injector, ProcessError> {
 
 /// A guard that keeps this thread, and the processes that it starts, on one CPU. Only one of them runs at a time, and a
 /// switch is several times faster on the same CPU.
-pub(super) struct CpuPin {
+pub struct CpuPin {
     /// The CPUs to restore, unless the thread was already pinned.
     previous: Option<CpuSet>,
 }

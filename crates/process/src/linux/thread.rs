@@ -90,6 +90,8 @@ pub(super) struct Thread {
     pub registers: Option<user_regs_struct>,
     /// The number of consecutive system calls that have found no descriptor ready, and have not waited.
     pub empty_polls: u64,
+    /// The number of processes that had ended when the thread last polled for a child.
+    pub seen_exits: u64,
     /// The number of process events when the thread last had no signal to handle.
     seen_events: u64,
 }
@@ -102,12 +104,16 @@ impl Thread {
             tracee,
             registers: None,
             empty_polls: 0,
+            seen_exits: 0,
             seen_events: 0,
         }
     }
 
     /// Runs the thread until it stops. A `signal` other than 0 is delivered.
     pub(super) async fn resume(&mut self, signal: i32) -> Result<Stop, ProcessError> {
+        if self.tracee == self.process.leader && self.process.threads.borrow().len() > 1 {
+            self.tracee.check_alive()?;
+        }
         self.machine.clock.publish();
         raw::match_tracee_traps();
         self.seen_events = self.machine.signals.events.notifications();

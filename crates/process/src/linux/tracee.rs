@@ -64,24 +64,25 @@ fn trace_error(error: Errno) -> ProcessError {
 }
 
 impl Tracee {
-    /// Runs the thread until it stops. A `signal` other than 0 is delivered.
+    /// Runs the thread until it stops. A `signal` other than 0 is delivered. Call [`Tracee::check_alive`] first if this
+    /// is the first of several threads.
     pub(super) fn resume(self, signal: i32) -> Result<Stop, ProcessError> {
-        self.run(false, signal)
+        raw::resume(self.0, false, signal).map_err(trace_error)?;
+        self.wait()
     }
 
     /// Runs the thread until its current system call has finished.
     pub(super) fn finish_syscall(self) -> Result<Stop, ProcessError> {
-        self.run(true, 0)
+        self.check_alive()?;
+        raw::resume(self.0, true, 0).map_err(trace_error)?;
+        self.wait()
     }
 
-    fn run(self, stops_at_syscall: bool, signal: i32) -> Result<Stop, ProcessError> {
-        // A thread that was killed has moved to its last stop. If it went on, its death might never be reported.
+    /// Fails if the thread has been killed, and has moved to its last stop. If a first thread went on from there, its
+    /// death would not be reported while the other threads are stopped.
+    pub(super) fn check_alive(self) -> Result<(), ProcessError> {
         let peek = WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG | WaitPidFlag::WNOWAIT | WaitPidFlag::__WALL;
-        if waitid(Id::Pid(self.0), peek) != Ok(WaitStatus::StillAlive) {
-            return Err(ProcessError::Killed);
-        }
-        raw::resume(self.0, stops_at_syscall, signal).map_err(trace_error)?;
-        self.wait()
+        if waitid(Id::Pid(self.0), peek) == Ok(WaitStatus::StillAlive) { Ok(()) } else { Err(ProcessError::Killed) }
     }
 
     /// Waits for the next stop.

@@ -43,8 +43,7 @@ impl Thread {
         };
         let path = self.tracee.read_path(path)?;
         if let Some(entry) = self.path_in_proc(dir_fd, &path) {
-            if let Some(contents) = proc_files::contents(&entry, &self.machine.clock, self.process.leader, self.tracee)
-            {
+            if let Some(contents) = proc_files::contents(&entry, &self.machine.clock, &self.process, self.tracee) {
                 return self.open_copy(&contents, flags);
             }
             let is_directory =
@@ -173,6 +172,12 @@ impl Thread {
             // The kernel would sync the real disks instead.
             Sysno::sync | Sysno::syncfs => {
                 self.sync_data_dir((syscall == Sysno::syncfs).then_some(args[0]))?;
+                0
+            }
+            // A file in memory has nothing to sync.
+            Sysno::fsync | Sysno::fdatasync
+                if matches!(self.process.descriptor(args[0]), Some(Descriptor::Writable { inode: Some(_), .. })) =>
+            {
                 0
             }
             _ => self.execute(syscall, &args)?,

@@ -68,6 +68,15 @@ impl Thread {
     pub(super) async fn wait_for_child(&mut self, syscall: Sysno, [a, b, c, d, e, _]: [u64; 6]) -> SyscallResult {
         const PID_OFFSET_IN_SIGINFO: u64 = 16;
         let no_hang = libc::WNOHANG as u64;
+        // Servers poll for children often. Unless one has ended since the last call, this saves a second stop.
+        let exits = self.machine.exit_count.get();
+        if syscall == Sysno::wait4
+            && c & no_hang != 0
+            && d == 0
+            && std::mem::replace(&mut self.seen_exits, exits) == exits
+        {
+            return Ok(Outcome::Passthrough);
+        }
         let (result, has_child, options, usage) = if syscall == Sysno::wait4 {
             let pid = self.execute(syscall, &[a, b, c | no_hang])?;
             (pid, pid != 0, c, d)
@@ -82,7 +91,7 @@ impl Thread {
             return Ok(Outcome::Return(result));
         }
         // Each exit is also a process event, which wakes all blocked threads.
-        let (machine, exits) = (self.machine.clone(), self.machine.exit_count.get());
+        let machine = self.machine.clone();
         self.block(Wait::restartable(None), |_| (machine.exit_count.get() > exits).then_some(())).await?;
         Ok(Outcome::Retry)
     }
