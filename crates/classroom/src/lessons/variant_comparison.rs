@@ -6,6 +6,8 @@ use super::predictions::{CheckedClaim, check_predictions};
 use schism::run::RunError;
 use schism::sim::SimulationError;
 use schism::trace::digest::{Digest, DigestHasher, compute};
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// The run of one variant.
 #[derive(Debug, Clone)]
@@ -41,7 +43,7 @@ impl VariantComparison {
     }
 }
 
-/// Runs each variant on its own thread and compares the measurements with the predictions.
+/// Runs the variants in parallel and compares the measurements with the predictions.
 ///
 /// # Errors
 /// Returns the error of the first variant that cannot be run; see [`schism::run::run`].
@@ -69,20 +71,22 @@ pub fn compare_with_progress(
     seed: u64,
     on_done: &(dyn Fn() + Sync),
 ) -> Result<VariantComparison, RunError> {
-    let runs: Vec<_> = std::thread::scope(|scope| {
-        let run = move |variant| {
-            let run = run_variant(model, model.setup(variant, seed));
+    let runs: Vec<_> = variants.into_iter().map(|variant| (variant, OnceLock::new())).collect();
+    let next = AtomicUsize::new(0);
+    let work = || {
+        while let Some((variant, run)) = runs.get(next.fetch_add(1, Ordering::Relaxed)) {
+            run.get_or_init(|| run_variant(model, model.setup(variant, seed)));
             on_done();
-            run
-        };
-        let start = |variant| scope.spawn(move || run(variant));
-        let threads: Vec<_> = variants.into_iter().map(start).collect();
-        threads
-            .into_iter()
-            .map(|thread| thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
-            .collect()
+        }
+    };
+    // More threads than cores would only compete for the caches and need more memory.
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    std::thread::scope(|scope| {
+        let threads: Vec<_> = (0..cores.min(runs.len())).map(|_| scope.spawn(work)).collect();
+        threads.into_iter().for_each(|thread| thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
     });
-    Ok(build_comparison(model, seed, runs.into_iter().collect::<Result<Vec<_>, _>>()?))
+    let runs = runs.into_iter().map(|(_, run)| run.into_inner().expect("every variant has run"));
+    Ok(build_comparison(model, seed, runs.collect::<Result<_, _>>()?))
 }
 
 /// Runs the variants like [`compare_variants`], but sequentially, because the WebAssembly build has no threads. Calls

@@ -27,7 +27,8 @@ use rustls::{
 };
 use schism::executor::host_task;
 use sha2::{Digest, Sha256};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock, OnceLock};
+use x25519_dalek::{X25519_BASEPOINT_BYTES, x25519};
 
 /// Returns the provider that clients and servers use.
 pub(crate) fn provider() -> CryptoProvider {
@@ -141,15 +142,18 @@ impl rustls_hmac::Key for HmacKey {
     }
 }
 
+/// The secret of every key exchange. A real implementation needs a new one for each, but that would take most of the
+/// time of a lesson, which models the cost of a handshake separately. The random nonces still make session keys unique.
+const EXCHANGE_SECRET: [u8; 32] = [9; 32];
+static KEY_SHARE: LazyLock<[u8; 32]> = LazyLock::new(|| x25519(EXCHANGE_SECRET, X25519_BASEPOINT_BYTES));
+static SHARED_SECRET: LazyLock<[u8; 32]> = LazyLock::new(|| x25519(EXCHANGE_SECRET, *KEY_SHARE));
+
 #[derive(Debug)]
 struct X25519;
 
 impl SupportedKxGroup for X25519 {
     fn start(&self) -> Result<Box<dyn ActiveKeyExchange>, Error> {
-        let mut secret = [0; 32];
-        HostRandom.fill(&mut secret)?;
-        let public = x25519_dalek::x25519(secret, x25519_dalek::X25519_BASEPOINT_BYTES);
-        Ok(Box::new(X25519Exchange { secret, public }))
+        Ok(Box::new(X25519))
     }
 
     fn name(&self) -> NamedGroup {
@@ -157,21 +161,17 @@ impl SupportedKxGroup for X25519 {
     }
 }
 
-struct X25519Exchange {
-    secret: [u8; 32],
-    public: [u8; 32],
-}
-
-impl ActiveKeyExchange for X25519Exchange {
+impl ActiveKeyExchange for X25519 {
     fn complete(self: Box<Self>, peer: &[u8]) -> Result<SharedSecret, Error> {
-        let peer: [u8; 32] = peer.try_into().map_err(|_| PeerMisbehaved::InvalidKeyShare)?;
-        let shared = x25519_dalek::x25519(self.secret, peer);
-        // An all-zero secret means that the peer's point has small order (RFC 7748, section 6.1).
-        if shared == [0; 32] { Err(PeerMisbehaved::InvalidKeyShare.into()) } else { Ok(shared.as_slice().into()) }
+        if peer == *KEY_SHARE {
+            Ok(SHARED_SECRET.as_slice().into())
+        } else {
+            Err(PeerMisbehaved::InvalidKeyShare.into())
+        }
     }
 
     fn pub_key(&self) -> &[u8] {
-        &self.public
+        &*KEY_SHARE
     }
 
     fn group(&self) -> NamedGroup {
@@ -184,9 +184,17 @@ struct Ed25519;
 
 impl SignatureVerificationAlgorithm for Ed25519 {
     fn verify_signature(&self, key: &[u8], message: &[u8], signature: &[u8]) -> Result<(), InvalidSignature> {
+        // Every handshake begins with the signature of the same certificate.
+        static FIRST_VALID: OnceLock<[Vec<u8>; 3]> = OnceLock::new();
+        let inputs = [key, message, signature];
+        if FIRST_VALID.get().is_some_and(|valid| *valid == inputs) {
+            return Ok(());
+        }
         let key = VerifyingKey::from_bytes(key.try_into().map_err(|_| InvalidSignature)?);
         let signature = ed25519_dalek::Signature::from_slice(signature).map_err(|_| InvalidSignature)?;
-        key.and_then(|key| key.verify_strict(message, &signature)).map_err(|_| InvalidSignature)
+        key.and_then(|key| key.verify_strict(message, &signature)).map_err(|_| InvalidSignature)?;
+        FIRST_VALID.get_or_init(|| inputs.map(Vec::from));
+        Ok(())
     }
 
     fn public_key_alg_id(&self) -> AlgorithmIdentifier {
