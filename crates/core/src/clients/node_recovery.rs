@@ -13,6 +13,7 @@ use crate::systems::Cluster;
 use crate::systems::client_protocol::ClientReply;
 use crate::trace::{EventKind, HostId, HostSet};
 use std::cell::{OnceCell, RefCell};
+use std::collections::BTreeMap;
 use std::mem::discriminant;
 
 #[derive(Default)]
@@ -55,11 +56,15 @@ impl NodeRecovery {
                 let selected = early.iter().filter(|(op, _)| is_selected(op));
                 selected.map(|(_, node)| *node).collect::<HostSet>().len() == traffic.len()
             };
+            // If each key has its own node, the others need not acknowledge the one key that a client writes at the end.
+            let mut owners = BTreeMap::new();
+            let is_sharded = early.iter().all(|(op, node)| *owners.entry(op.key()).or_insert(node) == node);
             let mut writes: Vec<EarlierWrite> = Vec::new();
             for (example, _) in early.iter().copied().filter(|(op, _)| op.is_write()) {
                 let is_same_kind = |op: &Op| discriminant(op) == discriminant(&example);
                 if !writes.iter().any(|known| is_same_kind(&known.example)) {
-                    writes.push(EarlierWrite { example, do_all_nodes_acknowledge: do_all_acknowledge(&is_same_kind) });
+                    let do_all_nodes_acknowledge = !is_sharded && do_all_acknowledge(&is_same_kind);
+                    writes.push(EarlierWrite { example, do_all_nodes_acknowledge });
                 }
             }
             let do_all_nodes_acknowledge = do_all_acknowledge(&|_| true);
