@@ -161,6 +161,9 @@ impl SimFile {
     fn pop_oldest_undo(&mut self) {
         let Some(oldest) = self.unsynced.pop_front() else { return };
         self.undo_bytes -= oldest.before.iter().map(|(_, bytes)| bytes.len()).sum::<usize>();
+        if matches!(oldest.kind, ChangeKind::Length(to) if to > oldest.length) {
+            return;
+        }
         // The kernel writes whole pages.
         let (at, end) = oldest.range();
         self.unwritten.retain(|page, _| page + PAGE_SIZE <= at || end <= *page);
@@ -176,8 +179,11 @@ impl SimFile {
     /// Simulates a sync that fails. Linux marks the pages as clean, so reads return the new data and a later sync succeeds,
     /// but the data never reaches the disk unless its page is written again (Rebello et al., "Can Applications Recover
     /// from fsync Failures?", USENIX ATC 2020, section 3.3).
-    pub fn fail_sync(&mut self) {
-        let writes = self.unsynced.iter().filter(|change| matches!(change.kind, ChangeKind::Write { .. }));
+    ///
+    /// A failed sync does not commit the journal, so the length after an append is not yet durable at `time`.
+    pub fn fail_sync(&mut self, crash_model: CrashModel, time: u64) {
+        let is_write = |change: &&UnsyncedChange| matches!(change.kind, ChangeKind::Write { .. });
+        let writes = self.unsynced.iter().filter(is_write);
         let pages = writes.map(UnsyncedChange::range).flat_map(|(at, end)| at / PAGE_SIZE..end.div_ceil(PAGE_SIZE));
         let offsets: Vec<u64> = pages.map(|page| page * PAGE_SIZE).collect();
         if offsets.is_empty() {
@@ -188,8 +194,13 @@ impl SimFile {
             let old = durable.iter().skip(offset as usize).copied().chain(std::iter::repeat(0));
             unwritten.entry(offset).or_insert_with(|| old.take(PAGE_SIZE as usize).collect());
         }
+        let old_length = self.unsynced.iter().rev().take_while(is_write).last().map(|first| first.length);
         self.sync();
         self.unwritten = unwritten;
+        if let Some(length) = old_length.filter(|length| *length < self.length) {
+            let (kind, journal_time) = (ChangeKind::Length(self.length), crash_model.metadata_journal_time(time));
+            self.unsynced.push_back(UnsyncedChange { kind, length, before: Vec::new(), time, journal_time });
+        }
     }
 
     /// Flips one bit or, if `truncates` is set, cuts the file short, at a position that `random` selects. Trailing zeros are
@@ -416,7 +427,7 @@ mod tests {
             file.write(0, b"old", 1);
             file.sync();
             file.write(0, b"newer", 2);
-            file.fail_sync();
+            file.fail_sync(CrashModel::Ext4, 2);
             assert_eq!(bytes(&file), b"newer");
             if rewrites {
                 file.write(4, b"!", 3);

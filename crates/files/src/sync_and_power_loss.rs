@@ -71,7 +71,8 @@ impl SimFileSystem {
 
     /// Discards the pending writes of a file, as [`SimFile::fail_sync`] describes.
     fn fail_sync(&mut self, id: InodeId) -> Errno {
-        self.change_file(id, SimFile::fail_sync);
+        let (crash_model, now) = (self.crash_model, self.now);
+        self.change_file(id, |file| file.fail_sync(crash_model, now));
         Errno::EIO
     }
 
@@ -86,17 +87,33 @@ impl SimFileSystem {
     /// Damages the largest file whose path contains `pattern`, as [`SimFile::damage`] describes. Returns `false` if no such
     /// file has any data.
     pub fn damage_file(&mut self, pattern: &str, random: u64, truncates: bool) -> bool {
+        let matching = self.regular_files().into_iter().filter(|(path, ..)| path.contains(pattern));
+        let mut files: Vec<_> = matching.map(|(_, id, file)| (Reverse(file.length()), id)).collect();
+        files.sort_unstable();
+        files.into_iter().any(|(_, id)| self.change_file(id, |file| file.damage(random, truncates)) == Some(true))
+    }
+
+    /// Returns the contents of each regular file as a program would read them now, by its path relative to the root.
+    pub fn export(&self) -> impl Iterator<Item = (String, Vec<u8>)> {
+        self.regular_files().into_iter().map(|(path, _, file)| {
+            let mut contents = Vec::new();
+            file.read(0, file.length(), &mut contents);
+            (path[1..].to_owned(), contents)
+        })
+    }
+
+    /// Returns the regular files, each with its absolute path.
+    fn regular_files(&self) -> Vec<(String, InodeId, &SimFile)> {
         let (mut files, mut pending) = (Vec::new(), vec![(String::new(), ROOT_INODE)]);
         while let Some((path, id)) = pending.pop() {
             match &self.inodes[&id].kind {
                 InodeKind::Directory(dir) => pending
                     .extend(dir.entries().map(|(name, id)| (format!("{path}/{}", String::from_utf8_lossy(name)), id))),
-                InodeKind::File(file) if path.contains(pattern) => files.push((Reverse(file.length()), id)),
+                InodeKind::File(file) => files.push((path, id, file)),
                 _ => {}
             }
         }
-        files.sort_unstable();
-        files.into_iter().any(|(_, id)| self.change_file(id, |file| file.damage(random, truncates)) == Some(true))
+        files
     }
 
     /// Makes everything durable, regardless of active faults.

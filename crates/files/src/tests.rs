@@ -424,8 +424,8 @@ fn disk_faults_affect_file_operations() {
     assert_eq!(bytes.iter().map(|byte| (byte ^ 7).count_ones()).sum::<u32>(), 1);
     assert_eq!(files.sync_and_failure_counts().1, 5, "every failed or corrupted operation should be counted");
     files.set_faults(DiskFaults::default());
-    // The failed sync has lost the only page. The directory entry is also lost, because the second sync was dropped.
-    assert_eq!(files.lose_power(0), LostChanges { writes: 1, dir_entries: 1 });
+    // The failed sync has lost the only page. The length and the name are also lost, because the second sync was dropped.
+    assert_eq!(files.lose_power(0), LostChanges { writes: 2, dir_entries: 1 });
     assert_eq!(files.lookup(ROOT_INODE, b"f"), Err(Errno::ENOENT));
     let id = files.create(ROOT_INODE, b"g", FILE, None).unwrap();
     let page_count = (0..).find(|at| files.write(id, at * 4096, &[1; 4096]).is_err());

@@ -85,6 +85,16 @@ def failed_sync_is_not_repaired_by_another(sync):
     os.symlink(" ".join(results), "results"), os.fsync(os.open(".", os.O_RDONLY))
 
 
+@probe(fault("disk_errors", 1, 1, target="n1"), fault("power_loss", 3, 0.5, target="n1"),
+       variants={"once": id, "repeated": os.fsync})
+def length_after_failed_sync(afterwards):
+    if os.path.exists("file"):
+        return os.path.getsize("file")
+    fd = os.open("file", os.O_WRONLY | os.O_CREAT)
+    os.fsync(fd), os.write(fd, b"new")
+    at(1.5), attempt(os.fsync, fd), at(2.5), afterwards(fd)
+
+
 @probe(POWER_LOSS)
 def power_loss_clears_shared_memory():
     is_restart = os.path.exists("file")
