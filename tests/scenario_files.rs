@@ -265,7 +265,7 @@ fn any_script() -> impl Strategy<Value = Vec<ScriptedOp>> {
                 _ => Op::Cas { key, expected, new: value },
             };
             let fixed_expectation = fixed && verb == 3;
-            ScriptedOp { id: index as u32 * 2, client, at_us, op, fixed_expectation }
+            ScriptedOp { id: index as u32 * 2, client, at_us, op, fixed_expectation, node: None }
         });
         ops.collect()
     })
@@ -310,6 +310,7 @@ prop_compose! {
 
 fn any_nemesis() -> impl Strategy<Value = Nemesis> {
     (1u32..20, prop::sample::subsequence(FaultKind::NAMES[..13].to_vec(), 0..5)).prop_map(|(faults, kinds)| Nemesis {
+        excluded_kinds: Vec::new(),
         faults,
         start_ms: 999,
         until_ms: 19_999,
@@ -372,6 +373,7 @@ requires_raft_state: false,
             sites: vec![site("a", 3, clients, false), site("b", 3, 4, false), site("c", 1, 0, witness)],
             latency: LatencyConfig { local_ms, wan_ms, between },
             timing: TimingConfig {
+                failover_ms: None,
                 tick_ms,
                 duration_ms: 20_000,
                 heartbeat_ms,
@@ -432,10 +434,10 @@ fn fault_reference_documents_every_field() {
     let shown = Scenario::parse("docs/reference/faults.md", file).unwrap();
     let defaults =
         Scenario::parse("docs/reference/faults.md", &file.lines().take(9).collect::<Vec<_>>().join("\n")).unwrap();
-    let takeover_after_ms = shown.timing.takeover_after_ms;
+    let TimingConfig { takeover_after_ms, failover_ms, .. } = shown.timing;
     assert_eq!(
         shown.timing,
-        TimingConfig { takeover_after_ms, ..defaults.timing },
+        TimingConfig { takeover_after_ms, failover_ms, ..defaults.timing },
         "the documented values should be the defaults"
     );
     assert_eq!((shown.workload, shown.messages), (defaults.workload, defaults.messages));

@@ -87,7 +87,7 @@ fn fault_starts_at_trigger_and_recording_replays_without_trigger() {
 
 #[test]
 fn patterns_are_recorded_as_timed_faults_that_replay_exactly() {
-    let mut scenario = load("service").unwrap();
+    let mut scenario = Scenario { swarm: None, ..load("service").unwrap() };
     (scenario.timing.duration_ms, scenario.workload.operations) = (10_000, 200);
     let nemesis = scenario.nemesis.as_mut().unwrap();
     (nemesis.faults, nemesis.until_ms) = (0, 9_003);
@@ -100,6 +100,24 @@ fn patterns_are_recorded_as_timed_faults_that_replay_exactly() {
     }
     scenario.sites.truncate(1);
     assert!(scenario.validate().unwrap_err().to_string().contains("patterns need at least three nodes"));
+}
+
+#[test]
+fn adaptive_runs_are_scaled_to_the_system_and_replay_exactly() {
+    let mut scenario = load("service").unwrap().prefer_fast();
+    (scenario.timing.election_min_ms, scenario.timing.election_max_ms, scenario.workload.operations) =
+        (2000, 3000, 100);
+    let adapted = schism_core::run::adapt_scenario(&scenario, System::RAFT, None).unwrap();
+    let profile = adapted.swarm.unwrap().profile.unwrap();
+    assert!(
+        profile.failover_ms > Some(4000) && profile.records_log && profile.assumptions.nodes == [1, 5],
+        "{profile}"
+    );
+    for seed in 1..=8 {
+        let first = run_raft(&scenario, seed);
+        let replayed = run_raft(&Scenario::parse("again", &first.to_recording().to_toml()).unwrap(), seed);
+        assert_eq!((replayed.outcome.digest, first.outcome.safety_violations().count()), (first.outcome.digest, 0));
+    }
 }
 
 /// Every trigger event must occur in one of these runs; otherwise no fault could ever wait for it.
@@ -137,8 +155,10 @@ fn every_trigger_event_is_reachable() {
         events.len() + 5 - run.plan.faults().len()
     };
     let unreached_alone = |event: &TriggerEvent| unreached(vec![*event], System::RAFT) > 0;
-    if unreached(TriggerEvent::ALL.to_vec(), System::RAFT) > 0 {
-        let never: Vec<&TriggerEvent> = TriggerEvent::ALL.iter().filter(|event| unreached_alone(event)).collect();
+    // The tests of system files cover the events that only programs have.
+    let events = Vec::from_iter(TriggerEvent::ALL.iter().copied().filter(|event| *event < TriggerEvent::FileRenamed));
+    if unreached(events.clone(), System::RAFT) > 0 {
+        let never: Vec<&TriggerEvent> = events.iter().filter(|event| unreached_alone(event)).collect();
         panic!("these trigger events never occur: {never:?}");
     }
 }

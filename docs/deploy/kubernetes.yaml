@@ -43,6 +43,9 @@ spec:
         - name: schism
           # Built from docs/deploy/Containerfile.
           image: registry.example.com/schism:latest
+          # Failing runs are recorded in the working directory.
+          workingDir: /logs
+          # For a search: [fuzz, --system=raft, --shard=job/8, --time-limit=8h]
           args:
             - sweep
             - every-fault

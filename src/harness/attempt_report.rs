@@ -38,19 +38,13 @@ pub(super) fn describe_operations(run: &CompletedRun, target: &RunTarget) -> Ope
     let ops: BTreeMap<_, _> = run.history.operations.iter().map(|operation| (operation.id, operation.op)).collect();
     let name = |node| run.plan.spec.topology.host_name(node);
     let mut logs = OperationLogs::new();
-    for &AttemptRecord { operation, node, start_ns, deadline_ns, reply } in &run.attempts {
+    for attempt @ &AttemptRecord { operation, node, start_ns, reply, .. } in &run.attempts {
         let op = ops[&operation];
         let text = target.checker.as_ref().and_then(|_| target.cluster.describe_operation(operation, op));
-        let describe = |(reply, end_ns): (ClientReply, u64)| match (reply, &text) {
-            (ClientReply::Ok { outcome, .. }, None) => outcome.to_string(),
-            (ClientReply::Ok { .. }, Some(text)) => text.response.clone().unwrap_or_else(|| "ok".into()),
-            (ClientReply::Refused { hint: None }, _) => "refused".into(),
-            (ClientReply::Refused { hint: Some(node) }, _) => format!("refused (try {})", name(node)),
-            (ClientReply::Failed, _) => "failed".into(),
-            (ClientReply::Unknown, _) if end_ns >= deadline_ns => "timed out (outcome unknown)".into(),
-            (ClientReply::Unknown, _) => "unknown".into(),
-        };
-        let response = reply.map(|reply| (describe(reply), reply.1));
+        let response = reply.map(|(reply, end_ns)| match (reply, &text) {
+            (ClientReply::Ok { .. }, Some(text)) => (text.response.clone().unwrap_or_else(|| "ok".into()), end_ns),
+            _ => (attempt.describe_reply().unwrap_or_default(), end_ns),
+        });
         let is_refused = matches!(reply, Some((ClientReply::Refused { .. } | ClientReply::Failed, _)));
         let (key, request) = match text {
             Some(OperationText { key, request, .. }) => (key, request),

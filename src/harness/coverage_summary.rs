@@ -22,7 +22,7 @@ const REPORTED_POINTS: [(CoveragePoint, &str, &str); 7] = [
     (CoveragePoint::TwoLeadersAtOnce, "two concurrent leaders", "host.record_role"),
     // Replication hides a power loss on a minority, even from a service that never syncs.
     (CoveragePoint::PowerLostOnMajority, "power loss on a majority", "host.data_dir"),
-    (CoveragePoint::ClockWrongOnLeader, "leader clock skew", "scenario `swarm`"),
+    (CoveragePoint::ClockWrongOnLeader, "leader clock skew", DEFAULT_SCENARIO_HINT),
 ];
 const DEFAULT_SCENARIO_HINT: &str = "scenario `service`";
 const DEFAULT_SCENARIO: &str = "service";
@@ -113,7 +113,7 @@ mod tests {
         let all: Vec<&str> = lines.iter().flat_map(|line| line.split_whitespace()).collect();
         let uncovered = "Not covered: request to a deposed leader, crash with a request in flight (use scenario `service`); two \
          concurrent leaders (use host.record_role); power loss on a majority (use host.data_dir); leader clock \
-         skew (use scenario `swarm`)";
+         skew (use scenario `service`)";
         assert!(all.join(" ").ends_with(uncovered) && lines.len() <= MAX_LINES, "{lines:#?}");
         assert!(summary.format_lines("shop", "service").iter().all(|line| !line.contains("`service`")));
         let all = REPORTED_POINTS.iter().map(|(point, ..)| (*point, 100_000)).collect();

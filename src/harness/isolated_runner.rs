@@ -21,8 +21,9 @@ use crate::host::lock;
 use crate::report::html::render_html_report;
 use crate::report::recording_file;
 use crate::rng::seed_range::SEED_ENV_VAR;
+use crate::run::measurement::{self, Measurement};
 use crate::run::{CompletedRun, InconclusiveReason, RunError, RunOptions, RunTarget, Verdict, run_target};
-use crate::scenario::{CoveragePoint, Scenario};
+use crate::scenario::{CoveragePoint, Scenario, SystemProfile};
 use crate::shrink::{FailedCheck, PANIC_CHECK, ShrinkOracle, TrialResult, join_check_names};
 use crate::sim::{SimulationError, StepCounter};
 use crate::sweep::worker_process::WorkerProcess;
@@ -33,7 +34,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 /// The environment variable that gives a child process the path of its [`ChildRequest`]. Parent and child communicate
@@ -84,11 +85,13 @@ pub(super) struct RunResult {
     pub explicit: Option<String>,
     /// The path of the HTML report, if requested.
     pub html_report: Option<PathBuf>,
+    /// What the run shows of the service's timing, if requested.
+    pub measurement: Option<Measurement>,
 }
 
 impl RunResult {
     fn from_run(
-        mut run: CompletedRun,
+        run: CompletedRun,
         attempts: &OperationLogs,
         duplicate: Option<u32>,
         capture: CaptureOptions,
@@ -99,19 +102,16 @@ impl RunResult {
         let partial = RunResult {
             reasons: if first_certificate.is_some() { Vec::new() } else { run.reasons.clone() },
             coverage: run.outcome.coverage.clone(),
-            sites: SiteCoverage::take(),
+            sites: SiteCoverage::take(&run.outcome.sometimes),
             table: attempt_report::format_table(&run.history, attempts, implicated, until_ns),
             attempts: attempt_report::format_retries(&run.history, attempts, implicated, duplicate),
             trace: capture.trace.then(|| recording_file::encode_trace(&run.trace, "")),
             digest: Some(run.outcome.digest),
             threads: interpose::spawned_thread_count(),
             programs: run.programs.clone(),
+            measurement: capture.measures.then(|| Measurement::from(&run)),
             ..RunResult::default()
         };
-        if run.outcome.violations.is_empty() {
-            // Hashing a debug build is slow, and only the recording of a failure is kept.
-            run.programs.clear();
-        }
         let TrialResult { failed, at_ns, simulated_ms, explicit, .. } = TrialResult::from(run);
         let explicit = explicit.filter(|_| !failed.is_empty()).map(|explicit| explicit.to_toml());
         RunResult { failed, at_ns, simulated_ms, explicit, ..partial }
@@ -144,6 +144,8 @@ pub(super) struct CaptureOptions {
     pub echo: bool,
     /// Whether to skip the search for the cause of a violation, because no report will show it.
     pub skips_diagnosis: bool,
+    /// Whether the run measures the service.
+    pub measures: bool,
 }
 
 /// The input of a run: a seed for the test's scenario, or a scenario in explicit form.
@@ -159,6 +161,7 @@ struct ChildRequest {
     seed: u64,
     /// A scenario in explicit form to run instead of the test's, as TOML.
     explicit: Option<String>,
+    profile: Option<SystemProfile>,
     capture: CaptureOptions,
     /// The parent of the nodes' data directories, if the process may mount file systems.
     data_dirs: Option<PathBuf>,
@@ -171,6 +174,8 @@ pub(super) type InstanceFactory = dyn Fn(&Scenario, u64) -> Result<TestInstance,
 pub(super) struct IsolatedRunner {
     pub settings: TestSettings,
     pub scenario: Scenario,
+    /// The profile of the service, if the scenario is adaptive and the seeds have started.
+    pub profile: OnceLock<SystemProfile>,
     pub factory: Box<InstanceFactory>,
     /// The directory for output files.
     pub output_dir: PathBuf,
@@ -179,6 +184,31 @@ pub(super) struct IsolatedRunner {
 }
 
 impl IsolatedRunner {
+    /// Measures the service if the scenario is adaptive. If only one seed will be run, pass it as `only_seed`.
+    pub(super) fn measure(self: &Arc<Self>, only_seed: Option<u64>) -> Result<(), String> {
+        if !measurement::needs_profile(&self.scenario) {
+            return Ok(());
+        }
+        let instance = (self.factory)(&self.scenario, 0).map_err(|error| error.to_string())?;
+        let run = |probe: &Scenario| {
+            let capture = CaptureOptions { skips_diagnosis: true, measures: true, ..CaptureOptions::default() };
+            let probe = probe.to_explicit(&self.settings.qualified_name(), measurement::SEED);
+            let RunResult { measurement, failed, .. } = self.run(RunInput::Explicit(&probe), capture)?;
+            let problem = failed.into_iter().next().map(|failed| failed.explanation);
+            Ok::<_, String>(measurement.unwrap_or(Measurement { problem, ..Measurement::default() }))
+        };
+        let adapted = measurement::with_profile(&self.scenario, &*instance.target.cluster, only_seed, &run)?;
+        adapted.swarm.and_then(|swarm| swarm.profile).into_iter().for_each(|profile| drop(self.profile.set(profile)));
+        Ok(())
+    }
+
+    /// Returns the test's scenario with the profile of the service.
+    pub(super) fn adapted_scenario(&self) -> Scenario {
+        let mut scenario = self.scenario.clone();
+        scenario.swarm.iter_mut().for_each(|swarm| swarm.profile = self.profile.get().cloned());
+        scenario
+    }
+
     /// Executes one run.
     ///
     /// # Errors
@@ -194,7 +224,8 @@ impl IsolatedRunner {
             return self.run_on_thread(seed, explicit.cloned(), capture, None);
         }
         let data_dirs = self.needs_mounts.load(Ordering::Relaxed).then(|| self.output_dir.join("folders"));
-        let request = ChildRequest { seed, explicit: explicit.map(Scenario::to_toml), capture, data_dirs };
+        let (explicit, profile) = (explicit.map(Scenario::to_toml), self.profile.get().cloned());
+        let request = ChildRequest { seed, explicit, profile, capture, data_dirs };
         match self.run_in_child(&request) {
             Err(error) if error.contains(data_dir::NEEDS_PROCESS_ISOLATION) && request.data_dirs.is_none() => {
                 check_can_mount()
@@ -210,8 +241,9 @@ impl IsolatedRunner {
     pub(crate) fn run_as_child(self: &Arc<Self>) -> bool {
         let Some(path) = std::env::var_os(CHILD_VAR).map(PathBuf::from) else { return false };
         let request = std::fs::read(&path).ok().and_then(|json| serde_json::from_slice(&json).ok());
-        let ChildRequest { seed, explicit, capture, data_dirs } =
+        let ChildRequest { seed, explicit, profile, capture, data_dirs } =
             request.expect("the parent should have written a valid request");
+        profile.into_iter().for_each(|profile| drop(self.profile.set(profile)));
         if capture.echo {
             output_attribution::enable_output_tags();
         }
@@ -251,7 +283,7 @@ impl IsolatedRunner {
             data_dir::init_run(data_dirs);
             progress.install();
             let run = || {
-                let scenario = explicit.as_ref().unwrap_or(&runner.scenario);
+                let scenario = &explicit.unwrap_or_else(|| runner.adapted_scenario());
                 let TestInstance { target, driver } = (runner.factory)(scenario, seed)?;
                 let mut options = RunOptions::default();
                 options.budget = runner.settings.budget;
@@ -394,9 +426,22 @@ fn wait_with_watchdog<T>(receiver: &Receiver<T>, progress: &StepCounter, interva
 pub(super) struct HarnessOracle<'a> {
     pub runner: Arc<IsolatedRunner>,
     pub progress: &'a ProgressLine,
+    /// Whether the nodes are unmodified programs.
+    pub is_slow: bool,
+    /// The file that holds the best scenario so far.
+    pub partial_file: &'a Path,
 }
 
 impl ShrinkOracle for HarnessOracle<'_> {
+    fn is_slow(&self) -> bool {
+        self.is_slow
+    }
+
+    fn save_progress(&self, best: &Scenario) {
+        // Without the file, an interrupted search only starts over.
+        let _ = crate::report::atomic_file::write_atomic(self.partial_file, best.to_toml());
+    }
+
     fn run(&self, candidate: &Scenario) -> TrialResult {
         self.progress.record_shrink_run(&self.runner.settings.libtest_name());
         let result = self

@@ -162,7 +162,7 @@ fn reconstruct_scenario(
     }
     let scripted = |operation: &Operation| {
         let Operation { id, client, op, start_ns, .. } = *operation;
-        ScriptedOp { id, client, at_us: start_ns / 1000, op, fixed_expectation: true }
+        ScriptedOp { id, client, at_us: start_ns / 1000, op, fixed_expectation: true, node: None }
     };
     plan.load.script = history.operations.iter().map(scripted).collect();
     // A scripted test need not end its faults, so liveness is not required.

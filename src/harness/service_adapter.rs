@@ -15,7 +15,8 @@ use crate::run::{CompletedRun, ModelChecker, RunError, RunOptions, RunTarget, Sy
 use crate::scenario::Scenario;
 use crate::systems::client_protocol::ClientReply;
 use crate::systems::{
-    AttemptFuture, AttemptResult, Cluster, OperationAttempt, OperationText, ProcessFuture, SystemProperties,
+    AttemptFuture, AttemptResult, Cluster, FaultAssumptions, OperationAttempt, OperationText, ProcessFuture,
+    SystemProperties,
 };
 use crate::trace::HostId;
 use std::any::Any;
@@ -178,6 +179,10 @@ impl<S: Service> ServiceCluster<S> {
 impl<S: Service> Cluster for ServiceCluster<S> {
     fn properties(&self) -> SystemProperties {
         self.service.properties()
+    }
+
+    fn assumptions(&self) -> FaultAssumptions {
+        self.service.assumptions()
     }
 
     fn node_process(&self, host: Host) -> ProcessFuture {

@@ -4,7 +4,9 @@ use super::consistency::Consistency;
 use crate::check::linearizability::sequential_model::Model;
 use crate::host::Host;
 use crate::kv::{self, RequestId, Response};
-use crate::systems::{ExecutorRequirement, Observability, PromisedAvailability, SystemCapabilities, SystemProperties};
+use crate::systems::{
+    ExecutorRequirement, FaultAssumptions, Observability, PromisedAvailability, SystemCapabilities, SystemProperties,
+};
 use std::fmt::Debug;
 use std::future::Future;
 use std::io;
@@ -81,6 +83,12 @@ pub trait Service: 'static {
             election_timeout: None,
             append_timeout: None,
         }
+    }
+
+    /// Returns the conditions under which the service keeps its promises, such as its number of nodes or its bound on
+    /// clock drift. The default scenario generates no others.
+    fn assumptions(&self) -> FaultAssumptions {
+        FaultAssumptions::default()
     }
 
     /// Returns `true` if the scenario should begin only once a write and a read have succeeded. Return `true` if the nodes

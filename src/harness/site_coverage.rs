@@ -9,9 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) struct SiteCoverage(BTreeMap<SiteKind, BTreeMap<String, u64>>);
 
 impl SiteCoverage {
-    /// Takes the coverage of the run on this thread.
-    pub(super) fn take() -> SiteCoverage {
-        let mut coverage = SiteCoverage::default();
+    /// Takes the coverage of the run on this thread, in which programs reported the assertions in `sometimes`.
+    pub(super) fn take(sometimes: &BTreeMap<String, u64>) -> SiteCoverage {
+        let mut coverage = SiteCoverage([(SiteKind::Sometimes, sometimes.clone())].into());
         for (Site { kind, name }, hits) in Site::take_hits() {
             coverage.0.entry(kind).or_default().insert(name.to_owned(), hits);
         }

@@ -124,6 +124,7 @@ impl SimulationTest {
         let runner = Arc::new(IsolatedRunner {
             settings,
             scenario,
+            profile: Default::default(),
             factory,
             output_dir: output_dir(),
             needs_mounts: false.into(),
@@ -150,6 +151,8 @@ impl SimulationTest {
             return Ok(scripted_run::without_workload_and_faults(scenario));
         }
         if !nemesis.is_empty() {
+            // An adaptive scenario would replace what the test has chosen.
+            scenario.swarm.take_if(|swarm| swarm.adaptive);
             scenario.nemesis = Some(override_nemesis(scenario.nemesis.unwrap_or_default(), self.settings.nemesis)?);
             scenario.validate().map_err(|error| error.to_plain_text())?;
         }

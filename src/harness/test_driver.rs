@@ -13,7 +13,7 @@ use crate::rng::seed_range::{SEED_ENV_VAR, SeedRange};
 use crate::run::UnmetRequirement;
 use crate::scenario::program_hashes::describe_changed_programs;
 use crate::scenario::{self, Scenario};
-use crate::shrink::{ScenarioSize, ShrinkLimits, ShrinkResult, recheck_minimized, shrink};
+use crate::shrink::{SLOW_BUDGET_RUNS, ScenarioSize, ShrinkLimits, ShrinkResult, recheck_minimized, shrink};
 use schism_viewer::event_format::describe_digest_mismatch;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -25,6 +25,8 @@ const MIN_SHRINK_BUDGET_MS: u64 = 2_000_000;
 /// The minimum default shrink budget, as a multiple of the failing run's duration. The budget scales with the duration
 /// because longer runs cost more to shrink.
 const MIN_SHRINK_BUDGET_RUNS: u64 = 250;
+/// The fraction of the seeds of an adaptive scenario that may be inconclusive. Some combine heavy faults with few clients.
+const ADAPTIVE_INCONCLUSIVE_FRACTION: f64 = 0.25;
 
 /// Executes all runs of one test.
 pub(super) struct TestDriver {
@@ -52,8 +54,9 @@ impl TestDriver {
         let seeds =
             SeedRange::from_env(self.settings().seeds).map_err(|error| TestFailure::Harness(error.to_string()))?;
         let jobs = jobs_from_env().map_err(TestFailure::Harness)?;
-        shrink_budget_ms(0).map_err(TestFailure::Harness)?;
+        shrink_budget_ms(0, false).map_err(TestFailure::Harness)?;
         let seed_list: Vec<u64> = seeds.iter().collect();
+        self.runner.measure(Some(seed_list[0]).filter(|_| seed_list.len() == 1)).map_err(TestFailure::Harness)?;
         self.check_determinism(seed_list[0])?;
         let capture = CaptureOptions { echo: is_single_seed, ..CaptureOptions::default() };
         let (mut tally, mut coverage) = (InconclusiveTally::default(), CoverageSummary::default());
@@ -83,11 +86,18 @@ impl TestDriver {
             }
         }
         let is_full_run = !is_single_seed && seeds.count() >= self.settings().seeds;
-        if let Some(shortfall) = tally.check(self.settings().inconclusive, is_full_run) {
+        let policy = match (self.settings().inconclusive, self.runner.profile.get()) {
+            (InconclusivePolicy::Fail, Some(_)) => InconclusivePolicy::UpTo(ADAPTIVE_INCONCLUSIVE_FRACTION),
+            (policy, _) => policy,
+        };
+        if let Some(shortfall) = tally.check(policy, is_full_run) {
             return Err(TestFailure::Inconclusive(shortfall));
         }
         if let Some(note) = tally.note() {
             failure_report::print_note(self.settings(), &note);
+        }
+        for reason in self.runner.profile.get().iter().flat_map(|profile| &profile.skipped_sizes) {
+            failure_report::print_note(self.settings(), &format!("one size was not tested, because {reason}"));
         }
         coverage.print_summary(self.settings());
         Ok(())
@@ -182,13 +192,14 @@ impl TestDriver {
         }
         let recorded = match &result.explicit {
             Some(text) => Scenario::parse("the recorded run", text).expect("a recorded run should be parseable"),
-            None => self.runner.scenario.to_explicit(&self.settings().qualified_name(), seed),
+            None => self.runner.adapted_scenario().to_explicit(&self.settings().qualified_name(), seed),
         };
         // Do not shrink a run that hangs. Detecting a hang takes a minute, and shrinking needs hundreds of runs.
         let budget = if result.failed[0].check == HANG_CHECK {
             0
         } else {
-            shrink_budget_ms(result.simulated_ms).expect("the shrink budget was validated before the first run")
+            shrink_budget_ms(result.simulated_ms, !result.programs.is_empty())
+                .expect("the shrink budget was validated before the first run")
         };
         let stem = format!("{}-{seed}", self.settings().location.function);
         // Derive the name from the scenario so that the next invocation finds the file.
@@ -221,7 +232,7 @@ impl TestDriver {
     /// Minimizes a failing run.
     ///
     /// If `file` holds an earlier minimized run that still fails, and `SCHISM_SHRINK` is unset, that run is reused
-    /// instead. The returned flag is `true` in this case.
+    /// instead. The returned flag is `true` in this case. A search that was interrupted continues from its best run.
     fn minimize(
         &self,
         recorded: &Scenario,
@@ -229,16 +240,21 @@ impl TestDriver {
         file: &Path,
         limits: &ShrinkLimits,
     ) -> Option<(ShrinkResult, bool)> {
-        let oracle = HarnessOracle { runner: self.runner.clone(), progress: &self.progress };
-        let text = std::fs::read_to_string(file).ok();
-        let cached = text.and_then(|text| Scenario::parse("the minimized run", &text).ok());
-        if let Some(cached) = cached.filter(|_| std::env::var_os(SHRINK_VAR).is_none())
+        let is_slow = recorded.explicit.as_ref().is_some_and(|explicit| !explicit.programs.is_empty());
+        let partial_file = &file.with_extension("partial");
+        let oracle = HarnessOracle { runner: self.runner.clone(), progress: &self.progress, is_slow, partial_file };
+        let read = |file: &Path| Scenario::parse("the minimized run", &std::fs::read_to_string(file).ok()?).ok();
+        if let Some(cached) = read(file).filter(|_| std::env::var_os(SHRINK_VAR).is_none())
             && let Ok(shrunk) =
                 recheck_minimized(&cached, ScenarioSize::from_scenario(recorded), check, &oracle, limits)
         {
             return Some((shrunk, true));
         }
-        Some((shrink(recorded, check, &oracle, limits).ok()?, false))
+        let resumed = read(partial_file).and_then(|partial| shrink(&partial, check, &oracle, limits).ok());
+        let shrunk = resumed.or_else(|| shrink(recorded, check, &oracle, limits).ok());
+        // The file does not exist if no candidate failed.
+        let _ = std::fs::remove_file(partial_file);
+        Some((ShrinkResult { before: ScenarioSize::from_scenario(recorded), ..shrunk? }, false))
     }
 
     /// Saves a run as a regression if `SCHISM_SAVE` is set.
@@ -257,8 +273,11 @@ impl TestDriver {
 
 /// Returns the shrink budget, in simulated milliseconds, for a run that lasted `run_ms`. A budget of 0 disables
 /// shrinking.
-fn shrink_budget_ms(run_ms: u64) -> Result<u64, String> {
-    let default_ms = MIN_SHRINK_BUDGET_MS.max(run_ms.saturating_mul(MIN_SHRINK_BUDGET_RUNS));
+fn shrink_budget_ms(run_ms: u64, is_slow: bool) -> Result<u64, String> {
+    let default_ms = match is_slow {
+        true => run_ms.saturating_mul(SLOW_BUDGET_RUNS),
+        false => MIN_SHRINK_BUDGET_MS.max(run_ms.saturating_mul(MIN_SHRINK_BUDGET_RUNS)),
+    };
     let Ok(text) = std::env::var(SHRINK_VAR) else { return Ok(default_ms) };
     let seconds = text.parse::<u64>().map_err(|_| {
         format!(

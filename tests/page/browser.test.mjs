@@ -272,6 +272,21 @@ test("the timeline starts within one screen of the summary, and the legend is op
   }
 });
 
+test("a single run opens at its violation, and its log can be searched and filtered by node", async () => {
+  const { page, context, errors } = await openFile(browser, pagePath("violation"));
+  const first = Math.min(...readJsonLines("violation").at(-1).violations.map(({ certificate }) => certificate.at_ns));
+  assert.equal((await viewOf(page)).t, first / 1e6);
+  assert.match(await page.locator(".log-line[aria-current]").getAttribute("class"), /violation/);
+  await page.locator("#log-query").fill("PUT k0");
+  await page.locator("#log-node").selectOption("4");
+  const lines = await page.locator(".log-line:not(.violation)").allTextContents();
+  assert.ok(lines.length > 2 && lines.every((line) => /put k0.* n4/.test(line)), lines.join("\n"));
+  await page.locator(".log-line").first().click();
+  assert.ok((await viewOf(page)).t < first / 1e6);
+  assert.deepEqual([errors, await accessibilityViolations(page)], [[], []]);
+  await context.close();
+});
+
 test("a search result is scrolled into view", async () => {
   for (const viewport of [{ width: 1280, height: 800 }, { width: 390, height: 844 }]) {
     const { page, context } = await openSplitBrain({ viewport });

@@ -10,6 +10,7 @@ compile_error!(
      there. Outside the repository, run: RUSTFLAGS=--cfg=tokio_unstable cargo install schism-cli"
 );
 
+mod breakpoint;
 mod catalogue;
 mod ci_reports;
 mod compare;
@@ -60,6 +61,7 @@ pub use compare::comparison_status as comparison_exit;
 pub use exit_status::{CliError, CommandStatus};
 pub use parameter_args::ParameterArgs;
 pub use seed_arg::SeedArg;
+pub use sweep_limits::parse_shard;
 pub use terminal::Terminal;
 #[cfg(target_os = "linux")]
 pub use worker_process::limit_memory;

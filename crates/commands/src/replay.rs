@@ -1,5 +1,6 @@
 //! `schism replay`: reruns recordings and reports whether they diverge.
 
+use super::breakpoint::BreakpointArgs;
 use super::determinism_check::DeterminismCheck;
 use super::exit_status::{CliError, CommandStatus};
 use super::overwrite_guard::scenario_inputs;
@@ -29,6 +30,8 @@ pub(crate) struct ReplayArgs {
     check_steps: Option<u64>,
     #[command(flatten)]
     show: RunOutputArgs,
+    #[command(flatten)]
+    breakpoint: BreakpointArgs,
     /// Overwrite each recording that has diverged but still has the same verdict.
     #[arg(long)]
     update: bool,
@@ -58,7 +61,8 @@ impl ReplayArgs {
         let is_single_file = self.files.len() == 1 && !self.files[0].is_dir();
         let ReplayOverrides { system_arg, seed, sim } = &self.overrides;
         let has_default_options = self.show == RunOutputArgs::default() && seed.is_none() && sim.sim.is_none();
-        match (is_single_file, has_default_options) {
+        match (is_single_file, has_default_options && self.breakpoint.at.is_none()) {
+            (true, _) if !self.update && self.breakpoint.at.is_some() => self.stop_at_breakpoint(terminal),
             (true, _) if !self.update => {
                 replay(&self.files[0].display().to_string(), &self.overrides, &options, &self.show, terminal)
             }
@@ -67,6 +71,17 @@ impl ReplayArgs {
                 "options for a single replay cannot be used with multiple recordings or with --update".into(),
             )),
         }
+    }
+
+    fn stop_at_breakpoint(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
+        let (file, overrides) = (self.files[0].display().to_string(), &self.overrides);
+        let recording = load_scenario(&file)?;
+        let explicit = recorded_run(&recording, &file)?;
+        let system = overrides.system_arg.selected()?.map_or_else(|| recorded_system(&explicit.system), Ok)?;
+        let run =
+            (&overrides.sim.apply(recording.clone(), &[system])?, system, overrides.seed.unwrap_or(explicit.seed));
+        let node = self.show.selected_node(recording.topology().node_count)?;
+        self.breakpoint.run(self.breakpoint.at.unwrap_or_default(), run, node, terminal)
     }
 }
 

@@ -6,11 +6,13 @@ use super::output_file_errors::{DeferredWriteErrors, UNWRITABLE_DIR_HINT};
 use super::overwrite_guard::ensure_no_overwrite;
 use super::recording_files;
 use super::terminal::Terminal;
-use crate::report::{RunReport, text_timeline};
+use crate::report::{RunReport, log_text, text_timeline};
 use clap::Args;
+use schism_core::report::event_log::event_log;
 use schism_core::report::html::render_html_report;
 use schism_core::report::recording_file;
 use schism_core::run::{CompletedRun, Verdict};
+use schism_core::trace::HostId;
 use std::path::{Path, PathBuf};
 
 /// The output options for a single run.
@@ -19,6 +21,12 @@ pub(crate) struct RunOutputArgs {
     /// Also print a timeline of the run.
     #[arg(long)]
     timeline: bool,
+    /// First print a log in simulated time: faults, the output of programs, every attempt, and the violations.
+    #[arg(long)]
+    log: bool,
+    /// Select one node, such as n2, for --log and for --at.
+    #[arg(long, value_name = "NODE")]
+    pub node: Option<String>,
     /// Check determinism by repeating the run: after other seeds, on another thread, and in a fresh process. If a
     /// digest differs, print the first differing event and exit with code 70.
     #[arg(long)]
@@ -75,6 +83,23 @@ impl RunOutputArgs {
         Some(recording_file::trace_path(out))
     }
 
+    /// Returns the node that `--node` names.
+    pub(crate) fn selected_node(&self, nodes: usize) -> Result<Option<HostId>, CliError> {
+        let find = |name: &String| {
+            let node = (1..=nodes as u16).map(HostId).find(|node| node.to_string() == *name);
+            node.ok_or_else(|| CliError::Usage(format!("unknown node `{name}`; expected n1 to n{nodes}")))
+        };
+        self.node.as_ref().map(find).transpose()
+    }
+
+    fn print_log(&self, run: &CompletedRun, terminal: &mut Terminal) -> Result<(), CliError> {
+        let node = self.selected_node(run.trace.nodes)?;
+        let mut entries = event_log(run);
+        entries.retain(|entry| node.is_none() || entry.host.is_none() || entry.host == node);
+        terminal
+            .print_note(&String::from_iter(entries.iter().map(|entry| log_text::format_entry(entry, terminal.style))))
+    }
+
     /// Prints a run and writes the requested files. `determinism_check` holds the run's parameters, and `command` is
     /// the shell command that reproduces the run. A failing run is recorded unless `is_recorded` indicates that a
     /// recording already exists.
@@ -92,6 +117,9 @@ impl RunOutputArgs {
             write_errors.warn_on_error(written.map_err(CliError::from), "choose another file with --trace-out")?;
         }
         let is_deterministic = !self.check_determinism || determinism.check(run, terminal)?;
+        if self.log {
+            self.print_log(run, terminal)?;
+        }
         if !terminal.json {
             terminal.print_report(&RunReport(run))?;
         }

@@ -15,8 +15,8 @@ use schism_core::run::{RunError, System, run};
 use schism_core::scenario::program_hashes::describe_changed_programs;
 use schism_core::scenario::{Scenario, is_system_file};
 use schism_core::shrink::{
-    DEFAULT_MIN_INTERVAL_MS, FailedCheck, InProcessOracle, PANIC_CHECK, ShrinkLimits, ShrinkOracle, ShrinkResult,
-    TrialResult, join_check_names, shrink,
+    FailedCheck, InProcessOracle, PANIC_CHECK, SLOW_BUDGET_RUNS, ShrinkLimits, ShrinkOracle, ShrinkResult, TrialResult,
+    join_check_names, shrink,
 };
 use schism_core::sim::SimulationError;
 use schism_viewer::terminal_style::{LINE_WIDTH, wrap_text};
@@ -26,8 +26,8 @@ use std::time::Instant;
 
 /// The suffix in the file name of a shrunk recording.
 const SHRUNK_SUFFIX: &str = "-shrunk";
-/// The shortest interval to remove from a run of simulated processes, where each candidate takes about a second.
-const SLOW_MIN_INTERVAL_MS: u64 = 1000;
+/// The default budget for systems other than unmodified programs, in simulated seconds.
+const DEFAULT_BUDGET_S: u64 = 14_000;
 
 /// Arguments of `schism shrink`.
 #[derive(Args)]
@@ -46,10 +46,11 @@ pub(crate) struct ShrinkArgs {
     check: Option<String>,
     #[command(flatten)]
     jobs: JobsArg,
-    /// Total budget for all candidates, in simulated seconds.
-    #[arg(long, value_name = "SECONDS", default_value_t = 14000)]
+    /// Total budget for all candidates, in simulated seconds [default: 14000, or the length of 90 full runs for
+    /// unmodified programs].
+    #[arg(long, value_name = "SECONDS")]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=MAX_SECONDS))]
-    budget: u64,
+    budget: Option<u64>,
     /// Write the shrunk recording to this file [default: a new file in target/schism/].
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
@@ -74,7 +75,13 @@ impl ShrinkArgs {
         ensure_no_overwrite(inputs, &[("--out", &self.out), ("the trace of --out", &trace)])?;
         let scenario = self.sim.apply(scenario, &[system])?;
         let oracle = InProcessOracle { system, options };
-        let recorded = if scenario.explicit.is_some() { scenario } else { scenario.to_explicit(system.name(), seed) };
+        let has_patterns = scenario.nemesis.as_ref().is_some_and(|nemesis| !nemesis.patterns.is_empty());
+        let recorded = match scenario.explicit {
+            Some(_) => scenario,
+            // Only a run shows which faults the patterns inject.
+            None if has_patterns => run(&scenario, system, seed, &options)?.to_recording(),
+            None => scenario.to_explicit(system.name(), seed),
+        };
         // The first trial determines which check to preserve, and is reused as the starting point.
         let first = match oracle.try_run(&recorded) {
             Err(error) if error.is_external() => return Err(error.into()),
@@ -85,7 +92,10 @@ impl ShrinkArgs {
         };
         let first =
             CachedOracle { oracle, recorded: &recorded, trial: first, interrupt: &interrupt, limit: OnceLock::new() };
-        let limits = ShrinkLimits { jobs: self.jobs.count(), simulated_ms: self.budget * 1000 };
+        let default_ms =
+            if first.is_slow() { SLOW_BUDGET_RUNS * first.trial.simulated_ms } else { DEFAULT_BUDGET_S * 1000 };
+        let limits =
+            ShrinkLimits { jobs: self.jobs.count(), simulated_ms: self.budget.map_or(default_ms, |s| s * 1000) };
         let shrunk =
             shrink(&recorded, &check, &first, &limits).map_err(|error| CliError::Harness(error.to_string()))?;
         if let Some(message) = first.limit.get() {
@@ -249,10 +259,6 @@ impl ShrinkOracle for CachedOracle<'_> {
 
     fn is_slow(&self) -> bool {
         self.trial.explicit.as_ref().is_some_and(|recording| !explicit_run(recording).programs.is_empty())
-    }
-
-    fn min_interval_ms(&self) -> u64 {
-        if self.is_slow() { SLOW_MIN_INTERVAL_MS } else { DEFAULT_MIN_INTERVAL_MS }
     }
 }
 

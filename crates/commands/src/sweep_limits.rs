@@ -93,7 +93,10 @@ impl SweepLimits {
 }
 
 /// Parses a shard whose index may come from a job scheduler's environment variable.
-fn parse_shard(text: &str) -> Result<SeedShard, String> {
+///
+/// # Errors
+/// Returns a message if the text or the variable is invalid.
+pub fn parse_shard(text: &str) -> Result<SeedShard, String> {
     let variable = |name: &str| std::env::var(name).ok();
     resolve_job_index(text, &variable)?
         .parse()

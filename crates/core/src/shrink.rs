@@ -6,6 +6,9 @@ use crate::run::{CompletedRun, RunError, RunOptions, System, Verdict, run};
 use crate::scenario::Scenario;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
+/// The simulated time that costs about as much as starting unmodified programs does, in milliseconds.
+const START_COST_MS: u64 = 4000;
+
 /// A shrink oracle that runs candidates in the current process. A panic is caught and reported as the failure `panic`.
 #[derive(Debug, Clone, Copy)]
 pub struct InProcessOracle {
@@ -67,7 +70,8 @@ impl From<CompletedRun> for TrialResult {
         TrialResult {
             verdict,
             at_ns: certificates().filter_map(|certificate| certificate.at_ns).min(),
-            simulated_ms: (outcome.simulated_s * 1000.0) as u64,
+            simulated_ms: (outcome.simulated_s * 1000.0) as u64
+                + if run.programs.is_empty() { 0 } else { START_COST_MS },
             // A recording hashes the programs of the run, and only that of a failure is used.
             explicit: (!failed.is_empty()).then(|| run.to_recording()),
             failed,

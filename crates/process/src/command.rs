@@ -11,14 +11,17 @@ pub const DATA_DIR: &str = "/dev/shm/data";
 /// The directory for temporary files, `$TMPDIR`. It is in memory, so disk faults do not affect it.
 pub const TEMP_DIR: &str = "/dev/shm/tmp";
 
+/// The file to which the Antithesis SDKs write their assertions.
+pub(crate) const ASSERTIONS_FILE: &str = "/dev/shm/.assertions";
+
 /// The directories that follow the program's own in `$PATH`.
 const SYSTEM_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// A program to run on a simulated host, with its arguments and environment.
 ///
 /// The program does not inherit the environment, because a run must depend only on its seed. It gets `HOME`, `TMPDIR`,
-/// `TZ=UTC`, a `PATH` of its own directory and the system's, and `GOMAXPROCS=1`, because Go's scheduler spins if it has
-/// several processors.
+/// `TZ=UTC`, `ANTITHESIS_SDK_LOCAL_OUTPUT`, a `PATH` of its own directory and the system's, and `GOMAXPROCS=1`,
+/// because Go's scheduler spins if it has several processors.
 #[derive(Debug, Clone)]
 #[must_use]
 pub struct Command {
@@ -92,6 +95,7 @@ impl Command {
     pub(crate) fn resolve(&self, program: &Path) -> ResolvedCommand<'_> {
         let path = format!("{}:{SYSTEM_PATH}", program.parent().unwrap_or(program).display());
         let mut env = BTreeMap::from([
+            ("ANTITHESIS_SDK_LOCAL_OUTPUT", ASSERTIONS_FILE),
             ("GOMAXPROCS", "1"),
             ("HOME", DATA_DIR),
             ("PATH", &path),

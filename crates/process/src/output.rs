@@ -97,6 +97,7 @@ impl Output {
             if has_stack_trace(line) {
                 self.stack_traces.update(|count| count + 1);
             }
+            self.host.sim_state().record_output(self.host.id(), None, line.to_owned());
             if LOG_LEVEL.is_some() || output_attribution::is_enabled() {
                 log(&self.host, line);
             }

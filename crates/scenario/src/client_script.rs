@@ -1,10 +1,11 @@
 //! Generation of the client script from a workload and a seed.
 
-use super::{ScriptedOp, WorkloadConfig};
+use super::compact_row_format::{parse_node, parse_operation};
+use super::{ClientBehaviour, ScriptedOp, TimedOp, WorkloadConfig};
 use rand::Rng;
 use rand::seq::SliceRandom;
 use schism_trace::kv::{Key, Op};
-use schism_trace::rng;
+use schism_trace::{HostId, rng};
 use std::collections::BTreeMap;
 
 /// Generates an open-loop client script that ends at `until_ms`. `client_sites` holds the site index of each client.
@@ -44,9 +45,51 @@ pub fn generate_script(workload: &WorkloadConfig, client_sites: &[usize], until_
         let at_us = from_us + rng::scale_below(stream.next_u64(), to_us - from_us);
         let id = index + 1;
         let op = choose_operation(workload, key, u64::from(id), stream.next_u64());
-        script.push(ScriptedOp { id, client, at_us, op, fixed_expectation: false });
+        script.push(ScriptedOp { id, client, at_us, op, fixed_expectation: false, node: None });
     }
     script
+}
+
+/// Changes a generated script for `nodes` nodes and `clients` clients so that they have this `behaviour`.
+pub(super) fn apply_behaviour(
+    script: &mut Vec<ScriptedOp>,
+    behaviour: ClientBehaviour,
+    [nodes, clients]: [u32; 2],
+    seed: u64,
+) {
+    let ClientBehaviour { read_only, pinned, burst, quiet_ms, chained_cas } = behaviour;
+    for burst in script.chunks_mut(burst.max(1) as usize) {
+        let at_us = burst[0].at_us;
+        for op in burst {
+            op.at_us = at_us;
+            op.node = (op.client < pinned).then_some(HostId((op.client % nodes) as u16 + 1));
+            if op.client >= clients.saturating_sub(read_only) {
+                op.op = Op::Get { key: op.op.key() };
+            }
+        }
+    }
+    let latest_start_us = script.last().map_or(0, |last| last.at_us).saturating_sub(quiet_ms * 1000);
+    script.retain(|op| {
+        let from_us = rng::scale_below(rng::hash(seed, &[op.client.into()]), latest_start_us + 1);
+        !(from_us..from_us + quiet_ms * 1000).contains(&op.at_us)
+    });
+    let mut latest = BTreeMap::new();
+    for write in script.iter_mut().filter(|op| chained_cas && op.op.is_write()) {
+        let previous = latest.insert(write.op.key(), write.op.written_value()).flatten();
+        if let Op::Cas { expected, .. } = &mut write.op {
+            (*expected, write.fixed_expectation) = (previous, true);
+        }
+    }
+}
+
+impl TimedOp {
+    /// Converts the operation at `index` in its list. Returns the name of the field that is invalid, if one is.
+    pub(super) fn to_scripted(&self, index: usize) -> Result<ScriptedOp, &'static str> {
+        let (op, fixed_expectation) = parse_operation(&self.op).ok_or("op")?;
+        let node = self.node.as_deref().map(|name| parse_node(name).ok_or("node")).transpose()?;
+        let (id, at_us) = (index as u32 + 1, self.at_ms.saturating_mul(1000));
+        Ok(ScriptedOp { id, client: self.client, at_us, op, fixed_expectation, node })
+    }
 }
 
 /// Generates the ticket sale. For each seat in turn, one client per site tries to buy that seat. The site that goes
@@ -106,6 +149,8 @@ mod tests {
         put: 3,
         delete: 1,
         cas: 2,
+        clients: ClientBehaviour { read_only: 0, pinned: 0, burst: 0, quiet_ms: 0, chained_cas: false },
+        script: Vec::new(),
         reads_at_leaders: false,
         consistency: ConsistencyLevel::StrictSerializable,
         sale: false,
@@ -165,6 +210,27 @@ mod tests {
             assert_eq!(pair.iter().filter(|op| op.client == 2).count(), 1, "one buyer at each site");
             assert!(pair.iter().all(|op| matches!(op.op, Op::Cas { expected: None, .. }) && op.fixed_expectation));
         }
+    }
+
+    #[test]
+    fn clients_behave_as_configured() {
+        let mut script = generate_script(&WORKLOAD, &[0; 6], 30_000, 11);
+        let behaviour = ClientBehaviour { read_only: 2, pinned: 4, burst: 3, quiet_ms: 9000, chained_cas: true };
+        apply_behaviour(&mut script, behaviour, [3, 6], 11);
+        let writes = Vec::from_iter(script.iter().map(|op| op.op).filter(|op| op.is_write() && op.key() == Key(0)));
+        let expectations = Vec::from_iter(writes.windows(2).filter_map(|pair| match pair[1] {
+            Op::Cas { expected, .. } => Some(expected == pair[0].written_value()),
+            _ => None,
+        }));
+        assert!(!expectations.is_empty() && !expectations.contains(&false));
+        for client in 0..6 {
+            let ops: Vec<_> = script.iter().filter(|op| op.client == client).collect();
+            assert_eq!(ops.iter().any(|op| op.op.is_write()), client < 4);
+            assert!(ops.iter().all(|op| op.node == [1, 2, 3, 1].get(client as usize).map(|node| HostId(*node))));
+            let times = Vec::from_iter([0].into_iter().chain(ops.iter().map(|op| op.at_us)).chain([30_000_000]));
+            assert!(times.windows(2).any(|pair| pair[1] - pair[0] >= 9_000_000), "client {client} is never quiet");
+        }
+        assert_eq!(script.chunk_by(|a, b| a.at_us == b.at_us).map(<[_]>::len).max(), Some(3));
     }
 
     #[test]

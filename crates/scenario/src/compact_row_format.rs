@@ -6,8 +6,8 @@
 //! message_faults = [["n1", "n3", "append_entries", 17, "delay", 30500]] # from, to, kind, index, action, microseconds
 //! ```
 //!
-//! In a CAS, `?` marks the expected value as a placeholder for the last value that the client observed. On client
-//! links, the message index is `"operation.attempt"`.
+//! A script row may end with the node that receives the first attempt. In a CAS, `?` marks the expected value as a
+//! placeholder for the last value that the client observed. On client links, the message index is `"operation.attempt"`.
 
 use super::ScriptedOp;
 use schism_sim::fault::message_chaos::{MessageFault, MessageFaultKind, MessageKey};
@@ -32,7 +32,7 @@ fn row_error(problem: impl Into<String>) -> RowError {
 
 /// Writes an operation as a row.
 pub(super) fn write_op(op: &ScriptedOp, out: &mut String) {
-    let ScriptedOp { id, client, at_us, op, fixed_expectation } = op;
+    let ScriptedOp { id, client, at_us, op, fixed_expectation, node } = op;
     let text = match op {
         // `?` marks the expected value as a placeholder. The placeholder's value follows the `?`, unless it is the
         // default (absent).
@@ -40,14 +40,18 @@ pub(super) fn write_op(op: &ScriptedOp, out: &mut String) {
         Op::Cas { key, expected: Some(seen), new } if !fixed_expectation => format!("cas {key} ?{seen}->{new}"),
         other => other.to_string(),
     };
-    writeln!(out, "  [{id}, {client}, {at_us}, \"{text}\"],").expect("writing to a String cannot fail");
+    let node = node.map_or_else(String::new, |node| format!(", \"{node}\""));
+    writeln!(out, "  [{id}, {client}, {at_us}, \"{text}\"{node}],").expect("writing to a String cannot fail");
 }
 
 /// Parses a script row.
 pub(super) fn read_op(row: &DeValue) -> Result<ScriptedOp, RowError> {
-    let [id, client, at_us, text] = row.as_array().map_or(&[][..], |row| &row[..]) else {
-        return Err(row_error("expected four elements in a script row"));
+    let (id, client, at_us, text, node) = match row.as_array().map_or(&[][..], |row| &row[..]) {
+        [id, client, at_us, text] => (id, client, at_us, text, None),
+        [id, client, at_us, text, node] => (id, client, at_us, text, Some(node.get_ref().as_str())),
+        _ => return Err(row_error("expected four elements in a script row")),
     };
+    let node = node.map(|name| name.and_then(parse_node).ok_or_else(|| row_error("expected a node, such as `n1`")));
     let text = text.get_ref().as_str().ok_or_else(|| row_error("expected the operation to be a string"))?;
     let (op, fixed_expectation) =
         parse_operation(text).ok_or_else(|| row_error(format!("invalid operation `{text}`")))?;
@@ -57,10 +61,17 @@ pub(super) fn read_op(row: &DeValue) -> Result<ScriptedOp, RowError> {
         at_us: parse_integer(at_us.get_ref(), "scheduled time")?,
         op,
         fixed_expectation,
+        node: node.transpose()?,
     })
 }
 
-fn parse_operation(text: &str) -> Option<(Op, bool)> {
+/// Parses the name of a node, such as `n2`.
+pub(super) fn parse_node(name: &str) -> Option<HostId> {
+    name.strip_prefix('n')?.parse().ok().map(HostId)
+}
+
+/// Parses an operation, and returns whether it is a CAS with a fixed expected value.
+pub(super) fn parse_operation(text: &str) -> Option<(Op, bool)> {
     let (verb, rest) = text.split_once(' ')?;
     let key = |text: &str| text.strip_prefix('k')?.parse().ok().map(Key);
     Some(match verb {

@@ -9,6 +9,7 @@
 //! * [`materialize()`] generates the faults and operations of a run before the run starts.
 //! * [`shrink`](mod@shrink) minimizes a failing scenario.
 
+mod adaptive_sampling;
 pub mod client_script;
 mod compact_row_format;
 mod coverage_points;
@@ -23,6 +24,7 @@ pub mod shrink;
 pub mod size_limits;
 pub mod swarm_testing;
 pub mod system_names;
+mod system_profile;
 mod validation;
 
 pub use coverage_points::CoveragePoint;
@@ -33,8 +35,10 @@ pub use nemesis_overrides::override_nemesis;
 pub use parse::ScenarioError;
 pub use parse::TomlDocument;
 pub use schism_sim::fault::nemesis::Nemesis;
+pub use schism_trace::FaultAssumptions;
 pub use swarm_testing::SwarmConfig;
 pub use system_names::{is_program, is_system_file};
+pub use system_profile::SystemProfile;
 
 use schism_check_core::history::list_append::ConsistencyLevel;
 use schism_sim::fault::message_chaos::MessageFault;
@@ -206,6 +210,10 @@ pub struct TimingConfig {
     /// The time without contact after which a dual-primary site takes over the other site's keys.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub takeover_after_ms: Option<u64>,
+    /// The time that the system takes to replace its leader or to restart. It scales the fault patterns and the deadlines
+    /// for recovery, but unlike the election timeouts it does not configure the system.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failover_ms: Option<u64>,
     /// The client timeout for a single attempt.
     pub attempt_timeout_ms: u64,
     /// The client timeout for an operation, including retries.
@@ -230,6 +238,12 @@ pub struct WorkloadConfig {
     pub delete: u32,
     /// Relative weight of compare-and-set operations.
     pub cas: u32,
+    /// How the clients differ from ones that take turns at a steady rate.
+    #[serde(skip_serializing_if = "ClientBehaviour::is_default")]
+    pub clients: ClientBehaviour,
+    /// Operations that replace the generated ones.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub script: Vec<TimedOp>,
     /// Whether each node has a co-located client that reads from the node while it is the leader. Partitions do not
     /// separate this client from its node. Applies only to systems that replicate a log.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -244,6 +258,46 @@ pub struct WorkloadConfig {
     /// the run exactly replayable.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub sale: bool,
+}
+
+/// The ways in which generated clients can behave.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct ClientBehaviour {
+    /// The number of clients that only read. They are the last ones.
+    pub read_only: u32,
+    /// The number of clients that send the first attempt of every operation to one node. They are the first ones, and
+    /// are spread over the nodes. Other clients stay with the node that last served them.
+    pub pinned: u32,
+    /// The number of operations that are scheduled at the same instant, if more than one.
+    pub burst: u32,
+    /// The duration of a period, at another time for each client, in which it sends nothing.
+    pub quiet_ms: u64,
+    /// Whether a CAS expects the value of the write to its key that is scheduled before it, instead of the value that its
+    /// client saw last. With many clients, few would succeed otherwise.
+    pub chained_cas: bool,
+}
+
+impl ClientBehaviour {
+    fn is_default(&self) -> bool {
+        *self == ClientBehaviour::default()
+    }
+}
+
+/// An operation that a scenario lists.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct TimedOp {
+    /// The scheduled time.
+    pub at_ms: u64,
+    /// The client. Clients are numbered from 0 across all sites.
+    #[serde(default)]
+    pub client: u32,
+    /// The operation, such as `put k0=1`.
+    pub op: String,
+    /// The node that receives the first attempt.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
 }
 
 fn is_default_consistency(consistency: &ConsistencyLevel) -> bool {
@@ -333,6 +387,9 @@ pub struct ScriptedOp {
     /// Whether a CAS uses the expected value in `op` instead of the last value that its client observed.
     #[serde(default)]
     pub fixed_expectation: bool,
+    /// The node that receives the first attempt. By default, it is the one that last served the client.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<HostId>,
 }
 
 impl ScriptedOp {
@@ -340,7 +397,7 @@ impl ScriptedOp {
     /// ID as the value.
     pub fn purchase(id: u32, client: u32, at_us: u64, key: Key) -> ScriptedOp {
         let op = Op::Cas { key, expected: None, new: u64::from(id) };
-        ScriptedOp { id, client, at_us, op, fixed_expectation: true }
+        ScriptedOp { id, client, at_us, op, fixed_expectation: true, node: None }
     }
 }
 
@@ -466,6 +523,7 @@ impl Default for TimingConfig {
             election_min_ms: 600,
             election_max_ms: 1200,
             takeover_after_ms: None,
+            failover_ms: None,
             attempt_timeout_ms: 500,
             operation_timeout_ms: 2000,
         }
@@ -482,6 +540,8 @@ impl Default for WorkloadConfig {
             put: 3,
             delete: 0,
             cas: 3,
+            clients: ClientBehaviour::default(),
+            script: Vec::new(),
             reads_at_leaders: false,
             consistency: ConsistencyLevel::default(),
             sale: false,

@@ -1,6 +1,6 @@
 //! Generation of the fault schedule and client script before a run starts.
 
-use super::{ExplicitRun, RecordedVerdict, Scenario, ScriptedOp, client_script};
+use super::{ExplicitRun, RecordedVerdict, Scenario, ScriptedOp, adaptive_sampling, client_script};
 use schism_sim::fault::message_chaos::MessageFault;
 use schism_sim::fault::schedule::FaultSchedule;
 use schism_trace::digest;
@@ -31,12 +31,34 @@ pub fn materialize(scenario: &Scenario, seed: u64) -> MaterializedRun {
     faults.extend(scenario.nemesis.iter().flat_map(|nemesis| nemesis.generate(&scenario.topology(), seed)));
     // The sort is stable, so faults with the same start time keep their original order.
     faults.sort_by_key(|fault| fault.at_ms);
-    let script =
-        client_script::generate_script(&scenario.workload, &scenario.client_sites(), scenario.timing.duration_ms, seed);
-    MaterializedRun { schedule: FaultSchedule { faults }, script, message_faults: None }
+    MaterializedRun { schedule: FaultSchedule { faults }, script: script(scenario, seed), message_faults: None }
+}
+
+/// Returns the operations that `scenario` lists, or else generates them.
+fn script(scenario: &Scenario, seed: u64) -> Vec<ScriptedOp> {
+    let (workload, client_sites) = (&scenario.workload, scenario.client_sites());
+    if !workload.script.is_empty() {
+        return workload.script.iter().enumerate().filter_map(|(index, op)| op.to_scripted(index).ok()).collect();
+    }
+    let mut script = client_script::generate_script(workload, &client_sites, scenario.timing.duration_ms, seed);
+    let counts = [scenario.topology().node_count as u32, client_sites.len() as u32];
+    client_script::apply_behaviour(&mut script, workload.clients, counts, seed);
+    script
 }
 
 impl Scenario {
+    /// Returns the scenario that `seed` samples from the swarm configuration.
+    ///
+    /// Returns the scenario unchanged if it has no swarm configuration or contains a recorded run.
+    #[must_use]
+    pub fn sample_for_seed(&self, seed: u64) -> Scenario {
+        match (&self.swarm, &self.explicit) {
+            (Some(swarm), None) if swarm.adaptive => adaptive_sampling::sample(self, swarm, seed),
+            (Some(swarm), None) => self.sample_swarm(swarm, seed),
+            _ => self.clone(),
+        }
+    }
+
     /// Returns the scenario in explicit form without running it.
     ///
     /// This generates the faults and operations. Message faults are not listed, so they are still derived by hashing.

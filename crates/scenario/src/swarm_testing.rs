@@ -8,7 +8,7 @@
 //! and Regehr, "Swarm Testing", ISSTA 2012). Durations are sampled below, near and far above each timeout of the system
 //! under test.
 
-use super::{Scenario, SiteConfig};
+use super::{Scenario, SiteConfig, SystemProfile};
 use schism_sim::fault::definition::NemesisPolicy;
 use schism_sim::fault::nemesis::Nemesis;
 use schism_sim::fault::nemesis_ranges::NemesisRanges;
@@ -41,6 +41,13 @@ pub struct SwarmConfig {
     pub max_stall_ms: u64,
     /// The maximum duration of a fault, including pauses, in milliseconds.
     pub max_fault_ms: u64,
+    /// Whether the system is measured first, and each seed but 0 also samples the workload, the timeouts and the fault
+    /// patterns. The measurements and the system's assumptions then replace the four maxima above.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub adaptive: bool,
+    /// The measurements. An adaptive scenario without them is run as it is written.
+    #[serde(skip)]
+    pub profile: Option<SystemProfile>,
 }
 
 impl Default for SwarmConfig {
@@ -56,6 +63,8 @@ impl Default for SwarmConfig {
             max_offset_ms: 2000,
             max_stall_ms: 5000,
             max_fault_ms: 8000,
+            adaptive: false,
+            profile: None,
         }
     }
 }
@@ -67,7 +76,7 @@ impl SwarmConfig {
     /// Returns the field name, error message and help text for the first invalid range.
     pub fn validate(&self) -> Result<(), (&'static str, String, String)> {
         let ranges = [
-            ("nodes", self.nodes.map(u64::from), 3, 15),
+            ("nodes", self.nodes.map(u64::from), if self.adaptive { 1 } else { 3 }, 15),
             ("sites", self.sites.map(u64::from), 1, 15),
             ("clients", self.clients.map(u64::from), 1, 100),
             ("keys", self.keys.map(u64::from), 1, 1000),
@@ -88,7 +97,7 @@ impl SwarmConfig {
     }
 
     /// Returns a variant of `nemesis` with randomly chosen fault kinds and intensities.
-    pub fn sample_nemesis(
+    pub(super) fn sample_nemesis(
         &self,
         scenario: &Scenario,
         nemesis: &Nemesis,
@@ -96,7 +105,7 @@ impl SwarmConfig {
     ) -> Nemesis {
         let mut kinds = nemesis.enabled_kinds(&scenario.topology());
         sampler.shuffle(&mut kinds);
-        let mut enabled = sampler.uniform_between(1, kinds.len() as u64) as usize;
+        let mut enabled = kinds.len().min(sampler.uniform_between(1, kinds.len().max(1) as u64) as usize);
         // Some services have no disk or membership changes, so enable at least one kind that affects every service.
         let is_universal = |kind: &&str| {
             FaultKind::DESCRIPTORS
@@ -125,16 +134,16 @@ impl SwarmConfig {
         };
         let [min_ms, max_ms] = sample_range(self.max_fault_ms, sampler);
         let ppm = |sampler: &mut FaultParameterSampler| {
-            let max = sample_log_uniform([1000, 600_000], sampler);
+            let max = sampler.log_uniform_in([1000, 600_000]);
             [max / 4 + 1, max]
         };
         let ranges = NemesisRanges {
             drift_ppm: if self.max_drift_ppm == 0 {
                 0
             } else {
-                sample_log_uniform([1.min(self.max_drift_ppm), self.max_drift_ppm], sampler)
+                sampler.log_uniform_in([1.min(self.max_drift_ppm), self.max_drift_ppm])
             },
-            offset_ms: sample_log_uniform([1, self.max_offset_ms], sampler),
+            offset_ms: sampler.log_uniform_in([1, self.max_offset_ms]),
             latency_ms: sample_range(self.max_stall_ms, sampler),
             flap_ms: sample_range(self.max_stall_ms, sampler),
             pause_ms: Some(sample_range(self.max_fault_ms, sampler)),
@@ -161,12 +170,8 @@ impl SwarmConfig {
 }
 
 impl Scenario {
-    /// Returns the scenario that `seed` samples from the swarm configuration.
-    ///
-    /// Returns the scenario unchanged if it has no swarm configuration or contains a recorded run.
-    #[must_use]
-    pub fn sample_for_seed(&self, seed: u64) -> Scenario {
-        let (Some(swarm), None) = (&self.swarm, &self.explicit) else { return self.clone() };
+    /// Samples the scenario of `seed` from a swarm configuration that is not adaptive.
+    pub(super) fn sample_swarm(&self, swarm: &SwarmConfig, seed: u64) -> Scenario {
         let topology = self.topology();
         let ranges = NemesisRanges::default();
         let mut sampler = FaultParameterSampler::with_stream_name("swarm", &topology, &ranges, seed);
@@ -191,6 +196,7 @@ impl Scenario {
             timing.election_min_ms,
             timing.election_max_ms,
             self.takeover_timeout_ms(),
+            timing.failover_ms.unwrap_or(timing.election_max_ms),
             timing.attempt_timeout_ms,
             timing.operation_timeout_ms,
         ];
@@ -201,7 +207,7 @@ impl Scenario {
 }
 
 /// Samples the sites, nodes, clients, keys and snapshot policy.
-fn sample_shape(sampled: &mut Scenario, swarm: &SwarmConfig, sampler: &mut FaultParameterSampler) {
+pub(super) fn sample_shape(sampled: &mut Scenario, swarm: &SwarmConfig, sampler: &mut FaultParameterSampler) {
     let mut within = |[min, max]: [u16; 2]| sampler.uniform_between(u64::from(min), u64::from(max)) as u16;
     let nodes = within(swarm.nodes);
     let sites = within(swarm.sites).min(nodes);
@@ -221,14 +227,14 @@ fn sample_shape(sampled: &mut Scenario, swarm: &SwarmConfig, sampler: &mut Fault
     sampled.latency.between.retain(|between| has(&between.a) && has(&between.b));
     let [min, max] = swarm.keys.map(u64::from);
     sampled.workload.keys = sampler.uniform_between(min, max) as u32;
-    sampled.snapshot_entries = Some(sample_log_uniform(swarm.snapshot_entries, sampler));
+    sampled.snapshot_entries = Some(sampler.log_uniform_in(swarm.snapshot_entries));
 }
 
 /// Samples a duration below, near or far above one of `thresholds`, clamped to `1..=max`.
 ///
 /// # Panics
 /// Panics if `thresholds` is empty or `max` is 0.
-pub fn sample_near_threshold(thresholds: &[u64], max: u64, sampler: &mut FaultParameterSampler) -> u64 {
+fn sample_near_threshold(thresholds: &[u64], max: u64, sampler: &mut FaultParameterSampler) -> u64 {
     let threshold = thresholds[sampler.uniform_between(0, thresholds.len() as u64 - 1) as usize];
     let percent = match sampler.uniform_between(0, 2) {
         0 => sampler.uniform_between(10, 90),
@@ -236,13 +242,6 @@ pub fn sample_near_threshold(thresholds: &[u64], max: u64, sampler: &mut FaultPa
         _ => sampler.uniform_between(125, 500),
     };
     (threshold * percent / 100).clamp(1, max)
-}
-
-/// Samples a value in the range so that each power of two is equally likely.
-fn sample_log_uniform([min, max]: [u64; 2], sampler: &mut FaultParameterSampler) -> u64 {
-    let doublings = u64::from((max / min.max(1)).max(1).ilog2());
-    let from = min << sampler.uniform_between(0, doublings);
-    sampler.uniform_between(from, (from * 2).min(max).max(from)).min(max)
 }
 
 #[cfg(test)]

@@ -2,10 +2,9 @@
 
 use super::name_suggestions::allowed_names_help;
 use super::system_names::{is_program, is_system_file};
-use super::{ExplicitRun, Scenario, SiteConfig, SwarmConfig, SystemExpectation, size_limits};
+use super::{ExplicitRun, Scenario, ScriptedOp, SiteConfig, SwarmConfig, SystemExpectation, size_limits};
 use schism_sim::fault::nemesis::Nemesis;
-use schism_sim::fault::pattern::PatternSchedule;
-use schism_sim::fault::schedule::Fault;
+use schism_sim::fault::schedule::{Fault, FaultKind};
 use schism_sim::fault::schedule_validation::{
     ScheduleError, validate_message_chaos, validate_schedule as validate_faults,
 };
@@ -118,6 +117,7 @@ pub(super) fn validate(scenario: &Scenario, systems: Option<&[&str]>) -> Validat
     validate_timing(scenario)?;
     validate_latency(scenario)?;
     validate_workload(scenario)?;
+    validate_listed_operations(scenario)?;
     validate_message_chaos(&scenario.messages)
         .or_else(|(field, problem, help)| invalid(path!["messages", field], problem, help))?;
     let duration_ms = scenario.timing.duration_ms;
@@ -282,6 +282,7 @@ fn validate_timing(scenario: &Scenario) -> ValidationResult {
         ("election_min_ms", timing.election_min_ms),
         ("election_max_ms", timing.election_max_ms),
         ("takeover_after_ms", timing.takeover_after_ms.unwrap_or(1)),
+        ("failover_ms", timing.failover_ms.unwrap_or(1)),
         ("attempt_timeout_ms", timing.attempt_timeout_ms),
         ("operation_timeout_ms", timing.operation_timeout_ms),
     ];
@@ -409,7 +410,7 @@ fn validate_nemesis(nemesis: &Nemesis, topology: &Topology, duration_ms: u64) ->
         let problem = format!("number of faults ({}) is out of range", nemesis.faults);
         return invalid(field_path("faults"), problem, "allowed: 1 to 1000; omit `[nemesis]` to generate no faults");
     }
-    if !nemesis.patterns.is_empty() && topology.node_count < PatternSchedule::MIN_NODES {
+    if nemesis.patterns.iter().any(|pattern| topology.node_count < pattern.min_nodes()) {
         return invalid(
             field_path("patterns"),
             "patterns need at least three nodes",
@@ -455,6 +456,10 @@ fn validate_nemesis(nemesis: &Nemesis, topology: &Topology, duration_ms: u64) ->
             return invalid(field_path(field), format!("percentage ({percent}) is out of range"), "allowed: 0 to 100");
         }
     }
+    if let Some(kind) = nemesis.excluded_kinds.iter().find(|kind| !FaultKind::NAMES.contains(&kind.as_str())) {
+        let help = allowed_names_help(kind, FaultKind::NAMES.to_vec());
+        return invalid(field_path("excluded_kinds"), format!("unknown fault `{kind}`"), help);
+    }
     let possible = Nemesis::possible_kinds(topology);
     for (index, kind) in nemesis.kinds.iter().enumerate() {
         if !possible.contains(&kind.as_str()) {
@@ -462,7 +467,7 @@ fn validate_nemesis(nemesis: &Nemesis, topology: &Topology, duration_ms: u64) ->
             return invalid(path!["nemesis", "kinds", index], problem, allowed_names_help(kind, possible));
         }
     }
-    if possible.is_empty() {
+    if topology.node_count == 1 && nemesis.faults > 0 {
         return invalid(path!["nemesis"], "cannot generate faults for a single node", "remove `[nemesis]`");
     }
     Ok(())
@@ -531,19 +536,54 @@ fn validate_explicit(explicit: &ExplicitRun, scenario: &Scenario, topology: &Top
     for (index, fault) in explicit.message_faults.iter().flatten().enumerate() {
         validate_at_most(path!["explicit", "message_faults", index], "delay in microseconds", fault.us, DAY_MS * 1000)?;
     }
-    let clients = scenario.client_sites().len();
+    validate_script(&explicit.script, scenario, "explicit")?;
+    let verdicts = ["pass", "violation", "inconclusive"];
+    let verdict = explicit.verdict.verdict.as_str();
+    if !verdicts.contains(&verdict) {
+        let help = allowed_names_help(verdict, verdicts.to_vec());
+        return invalid(path!["explicit", "verdict", "verdict"], format!("unknown verdict `{verdict}`"), help);
+    }
+    Ok(())
+}
+
+/// Validates `workload.script` and `workload.clients`.
+fn validate_listed_operations(scenario: &Scenario) -> ValidationResult {
+    let workload = &scenario.workload;
+    validate_at_most(path!["workload", "clients", "quiet_ms"], "duration", workload.clients.quiet_ms, DAY_MS)?;
+    let mut script = Vec::new();
+    for (index, listed) in workload.script.iter().enumerate() {
+        let op = listed.to_scripted(index).or_else(|field| {
+            let help = "`op` is `get k1`, `put k1=2`, `delete k1`, `cas k1 2->3`, `cas k1 absent->3` or `cas k1 ?->3`, \
+                        and `node` is a name such as `n1`";
+            invalid(path!["workload", "script", index, field], format!("invalid `{field}`"), help)
+        })?;
+        if op.op.key().0 >= workload.keys {
+            let help = format!("allowed: k0 to k{}; or raise `workload.keys`", workload.keys - 1);
+            return invalid(path!["workload", "script", index, "op"], format!("unknown key {}", op.op.key()), help);
+        }
+        script.push(op);
+    }
+    validate_script(&script, scenario, "workload")
+}
+
+/// Validates the operations in the field `script` of `table`.
+fn validate_script(script: &[ScriptedOp], scenario: &Scenario, table: &'static str) -> ValidationResult {
+    let (nodes, clients) = (scenario.topology().node_count, scenario.client_sites().len());
     let mut written = BTreeSet::new();
     let mut last = None;
-    for (index, op) in explicit.script.iter().enumerate() {
-        let row_path = || path!["explicit", "script", index];
+    for (index, op) in script.iter().enumerate() {
+        let row_path = || path![table, "script", index];
         validate_at_most(row_path(), "operation ID", op.id.into(), MAX_COUNT)?;
         validate_at_most(row_path(), "key", op.op.key().0.into(), size_limits::MAX_KEYS.into())?;
         if op.client as usize >= clients {
             let problem = format!("unknown client {}", op.client);
             return invalid(row_path(), problem, format!("allowed: 0 to {}", clients - 1));
         }
-        if op.at_us >= duration_ms * 1000 {
-            let help = format!("allowed: below {} microseconds", duration_ms * 1000);
+        if let Some(node) = op.node.filter(|node| !(1..=nodes).contains(&node.index())) {
+            return invalid(row_path(), format!("unknown node `n{}`", node.0), format!("allowed: n1 to n{nodes}"));
+        }
+        if op.at_us >= scenario.timing.duration_ms * 1000 {
+            let help = format!("allowed: below {} microseconds", scenario.timing.duration_ms * 1000);
             return invalid(row_path(), "operation is scheduled after the end of the run", help);
         }
         if last.is_some_and(|(id, at_us)| op.id <= id || op.at_us < at_us) {
@@ -558,12 +598,6 @@ fn validate_explicit(explicit: &ExplicitRun, scenario: &Scenario, topology: &Top
             let help = "written values must be unique so that each read identifies the write that it observed";
             return invalid(row_path(), format!("the value {value} is written twice"), help);
         }
-    }
-    let verdicts = ["pass", "violation", "inconclusive"];
-    let verdict = explicit.verdict.verdict.as_str();
-    if !verdicts.contains(&verdict) {
-        let help = allowed_names_help(verdict, verdicts.to_vec());
-        return invalid(path!["explicit", "verdict", "verdict"], format!("unknown verdict `{verdict}`"), help);
     }
     Ok(())
 }

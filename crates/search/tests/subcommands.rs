@@ -26,11 +26,26 @@ fn json_output_has_documented_fields_and_ends_with_summary() {
     assert_eq!(kinds("bugs cas-outside-log --measure --starts 1 --budget 4 --clean 2 --format json"), ["bug", "bugs"]);
     assert!(kinds("bugs --format json").iter().all(|kind| kind == "bug_info"));
     dir.write("fuzzed.toml", &(SMALL.to_owned() + FAULTS));
-    let fuzzed = kinds("fuzz fuzzed.toml --system dual-primary --runs 16 --report-interval 8 --jobs 1 --format json");
-    assert_eq!(fuzzed[fuzzed.len() - 3..], ["progress", "progress", "fuzz"]);
-    assert_eq!(fuzzed[0], "fuzz_failure", "most runs should fail");
+    let fuzzed = kinds("fuzz fuzzed.toml --system dual-primary --runs 16 --report-interval 0s --jobs 1 --format json");
+    assert_eq!(fuzzed[fuzzed.len() - 2..], ["progress", "fuzz"]);
+    assert!(fuzzed.contains(&"fuzz_failure".to_owned()));
+    assert_eq!(kinds("fuzz --system raft --runs 4 --format json"), ["profile", "fuzz"]);
     assert_eq!(kinds("upstream show restored-leader --format json"), ["reproduction_details"]);
     assert_eq!(kinds("upstream list --format json").pop().unwrap(), "upstream");
+}
+
+#[test]
+fn shards_divide_a_search_whatever_the_number_of_jobs() {
+    let dir = TestDir::new();
+    let failures = |options: &str| {
+        let output = dir.run(&format!("fuzz --system vote-not-synced --format json {options}"));
+        let failures = output.lines().into_iter().filter(|line| line["kind"] == "fuzz_failure");
+        Vec::from_iter(failures.map(|line| (line["seed"].as_u64().unwrap(), line["sentence"].to_string())))
+    };
+    let mut sharded = [failures("--runs 4 --shard 1/2 --jobs 1"), failures("--runs 4 --shard 2/2 --jobs 1")].concat();
+    sharded.sort();
+    assert!(sharded.len() > 2, "{sharded:?}");
+    assert_eq!(sharded, failures("--runs 8 --jobs 2"));
 }
 
 const TABLE: &str = r#"
@@ -125,7 +140,7 @@ fn outputs_do_not_overwrite_inputs_and_maximal_integers_are_rejected() {
         ("table table.toml", 65),
         ("table table.toml --seeds MAX", 64),
         ("fuzz --seed-timeout MAX", 64),
-        ("fuzz fuzzed.toml --system dual-primary --until-failure --seed MAX --runs MAX --report-interval MAX", 1),
+        ("fuzz fuzzed.toml --system dual-primary --until-failure --seed MAX --runs MAX", 1),
         ("bugs --seed-timeout MAX", 64),
     ] {
         let output = dir.run(&arguments.replace("MAX", &u64::MAX.to_string()));

@@ -3,12 +3,13 @@
 use crate::SystemFileError;
 use crate::http_spec::{HttpSpec, RequestTemplate, with_operation};
 use crate::spec::{AdapterConfig, ClientProtocol, DataModel, SystemSpec};
+use schism::fault::kinds::FaultKind;
 use schism::harness::{ClusterLayout, InitialLeader, PlaceholderDefinitions, Program};
 use schism::kv::{Key, Op};
 use schism::scenario::name_suggestions::allowed_names_help;
 use schism::scenario::stores::SYSTEM_FILES;
 use schism::scenario::system_names::split_parameters;
-use schism::scenario::{SystemExpectation, TomlDocument, find_built_in, size_limits};
+use schism::scenario::{FaultAssumptions, SystemExpectation, TomlDocument, find_built_in, size_limits};
 use schism::trace::HostId;
 use schism_process::{DATA_DIR, Placeholders, TEMP_DIR, UnknownPlaceholder};
 use serde::Deserialize;
@@ -49,6 +50,8 @@ struct Fields {
     failover: Option<bool>,
     warm_up: Option<bool>,
     election_ms: Option<u64>,
+    #[serde(default)]
+    assumptions: FaultAssumptions,
     #[serde(default)]
     initial_leader: InitialLeader,
     #[serde(default)]
@@ -130,6 +133,10 @@ impl SystemSpec {
             warm_up: fields.warm_up.unwrap_or(true),
             inputs: directory.map(|directory| parser.named_files(directory)).unwrap_or_default(),
             election_timeout: fields.election_ms.map(Duration::from_millis),
+            assumptions: match fields.single_node {
+                true => FaultAssumptions { nodes: [1, 1], ..fields.assumptions },
+                false => fields.assumptions,
+            },
             install: fields.install,
             definitions: PlaceholderDefinitions {
                 parameters: fields.parameters.into_iter().map(|(name, value)| (name, to_text(value))).collect(),
@@ -223,6 +230,7 @@ impl<'v, 'a> Parser<'v, 'a> {
             return self.error_at(self.root, "name", "the name is empty", "omit it to use the name of the file");
         }
         self.check_range(self.root, "election_ms", 0, MAX_DURATION_MS)?;
+        field(self.root, "assumptions").into_iter().try_for_each(|table| self.validate_assumptions(table))?;
         let placeholders = self.validate_definitions(&spec.definitions)?;
         let processes = elements(field(self.root, "process"));
         if processes.is_empty() {
@@ -254,6 +262,19 @@ impl<'v, 'a> Parser<'v, 'a> {
     }
 
     /// Checks that the integer `name`, if `table` has it, is within the bounds.
+    fn validate_assumptions(&self, table: &Value<'_>) -> Checked {
+        let FaultAssumptions { nodes: [min, max], excluded_faults, .. } = self.deserialize(table)?;
+        if min == 0 || min > max || max > 15 {
+            return self.error_at(table, "nodes", "`nodes` is out of range", "allowed: [min, max], both from 1 to 15");
+        }
+        if let Some(kind) = excluded_faults.iter().find(|kind| !FaultKind::NAMES.contains(&kind.as_str())) {
+            let help = allowed_names_help(kind, FaultKind::NAMES.to_vec());
+            return self.error_at(table, "excluded_faults", format!("unknown fault `{kind}`"), &help);
+        }
+        self.check_range(table, "max_drift_ppm", 0, 900_000)?;
+        self.check_range(table, "max_offset_ms", 0, MAX_DURATION_MS)
+    }
+
     fn check_range(&self, table: &Value<'_>, name: &str, min: u64, max: u64) -> Checked {
         match field(table, name).map(|value| self.deserialize::<u64>(value)).transpose()? {
             Some(number) if number < min || number > max => {

@@ -12,7 +12,7 @@ use schism::run::system_registry::{ExternalProgram, SystemDescriptor, SystemInst
 use schism::run::{RunTarget, System, SystemError};
 use schism::scenario::stores::SYSTEM_FILES;
 use schism::scenario::{Scenario, is_system_file};
-use schism::systems::{Deployment, SystemProperties};
+use schism::systems::{Deployment, FaultAssumptions, SystemProperties};
 use std::cell::OnceCell;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -112,6 +112,10 @@ impl Service for SystemFile {
 
     fn properties(&self) -> SystemProperties {
         self.spec.properties()
+    }
+
+    fn assumptions(&self) -> FaultAssumptions {
+        self.spec.assumptions.clone()
     }
 
     /// Starts the programs of a node, and then monitors it.

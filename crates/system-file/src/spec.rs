@@ -2,7 +2,7 @@
 
 use crate::http_spec::HttpSpec;
 use schism::harness::{ClusterLayout, PlaceholderDefinitions, Program};
-use schism::scenario::{Scenario, SystemExpectation};
+use schism::scenario::{FaultAssumptions, Scenario, SystemExpectation};
 use schism::systems::{
     ExecutorRequirement, Observability, PromisedAvailability, PromisedConsistency, SystemCapabilities, SystemProperties,
 };
@@ -33,6 +33,7 @@ pub struct SystemSpec {
     /// The files next to the system file that its commands name.
     pub(crate) inputs: Vec<PathBuf>,
     pub(crate) election_timeout: Option<Duration>,
+    pub(crate) assumptions: FaultAssumptions,
     pub(crate) install: Option<String>,
     pub(crate) definitions: PlaceholderDefinitions,
     pub(crate) programs: Vec<Program>,

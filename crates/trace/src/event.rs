@@ -537,4 +537,13 @@ pub enum EventKind {
         /// The time for which the client now believes that it holds the lock, in nanoseconds. 0 after a release.
         remaining_ns: u64,
     },
+    /// An unmodified program is about to rename a file.
+    Rename,
+    /// An unmodified program accepted a TCP connection.
+    Accept,
+    /// An unmodified program printed a line of a shape that no node had printed in this run.
+    NewOutput {
+        /// The hash of the line without its numbers.
+        shape: u64,
+    },
 }

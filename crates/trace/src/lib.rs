@@ -9,6 +9,7 @@ mod attempt_id;
 pub mod digest;
 mod event;
 mod event_labels;
+mod fault_assumptions;
 mod host_set;
 pub mod kv;
 pub mod postcard_encoding;
@@ -17,6 +18,7 @@ pub mod rng;
 pub use attempt_id::AttemptId;
 pub use event::{DropReason, Event, EventKind, KeyScope, LogPosition, MessageId, MessageKind, Role, StorageItem};
 pub use event_labels::EventLabels;
+pub use fault_assumptions::FaultAssumptions;
 pub use host_set::HostSet;
 
 use serde::{Deserialize, Serialize};

@@ -6,6 +6,7 @@ import { drawTimeline, hitTestTimeline, readTimelineTheme } from "./timeline.mjs
 import { isMotionAllowed } from "./playback.mjs";
 import { buildElement, renderInspector } from "./inspector.mjs";
 import { createTimeScale, layoutTimeline } from "./timeline_layout.mjs";
+import { setUpLog } from "./log_view.mjs";
 import { indexMessages } from "./messages.mjs";
 import { buildRun } from "./run_model.mjs";
 import { createOverview, withRingIndexes } from "./overview.mjs";
@@ -30,6 +31,9 @@ export function prepareRun(page, raw, index) {
   run.requestSpansOf = (id) => (requests ??= new Map(decodeRequests(raw.spans).map((request, at) => [run.operations[at].id, request]))).get(id);
   return withRingIndexes(run);
 }
+
+/** The time before a violation that the report of a single run first shows, in milliseconds. */
+const VIOLATION_LEAD_MS = 2000;
 
 async function start() {
   const page = JSON.parse(await inflate(document.getElementById("data").textContent));
@@ -70,7 +74,13 @@ async function start() {
   setUpKeys(view, playback, tour);
   setUpZoom(view);
   view.set({ t: stops[0]?.t ?? 0 });
-  setUpOverview(view, runs, overview, playback.player);
+  const violation = page.log?.find((entry) => entry.kind === "violation");
+  if (page.log) setUpLog(document.getElementById("log"), page.log, runs[0], view);
+  if (violation && !location.hash) {
+    const t = violation.t_ns / 1e6;
+    view.show(t - VIOLATION_LEAD_MS, t + VIOLATION_LEAD_MS / 4, { t });
+  }
+  setUpOverview(view, runs, overview, violation ? null : playback.player);
   const raftView = setUpRaftView(page.scenario.title || page.scenario.name, view, runs, playback.player);
   syncHash(view, raftView);
   addEventListener("resize", redraw);
@@ -313,7 +323,7 @@ function setUpDifferences(page, runs, onSelect) {
 *
 * If the URL selects something in a timeline, the page scrolls to the timelines. If the URL specifies neither a
 * selection nor a time, playback starts automatically and stops at the first user input. Users who prefer reduced
-* motion see a still frame instead.
+* motion see a still frame instead. Without a `player`, the view stays where it is.
 */
 function setUpOverview(view, runs, overview, player) {
   // The playground shows its own rings above the embedded viewer.
@@ -329,9 +339,9 @@ function setUpOverview(view, runs, overview, player) {
     return targetsTimeline || t !== undefined;
   };
   addEventListener("hashchange", ({ newURL }) => {
-    if (followLink(new URL(newURL).hash)) player.stop();
+    if (followLink(new URL(newURL).hash)) player?.stop();
   });
-  if (followLink(location.hash) || !overview.highlights.length) return;
+  if (followLink(location.hash) || !player || !overview.highlights.length) return;
   view.set({ t: isMotionAllowed() ? playbackStartTime(overview.highlights) : stillFrameTime(runs, overview.highlights) });
   if (!isMotionAllowed()) return;
   player.start();

@@ -10,11 +10,14 @@ use serde_json::Value;
 
 /// Formats an event as time, host and description: `4.210123 s n2 sends append_entries m2.17 to n3`.
 pub fn format_event(trace: &Trace, event: &Event) -> String {
-    let (_, fields) = split_variant(&event.kind);
-    let description: String =
-        parse_template(event_template(&event.kind)).map(|segment| format_segment(segment, &fields, trace)).collect();
     let (s, us) = (event.t_ns / 1_000_000_000, event.t_ns / 1000 % 1_000_000);
-    format!("{s}.{us:06} s {} {description}", trace.name(event.host))
+    format!("{s}.{us:06} s {} {}", trace.name(event.host), describe_event(trace, event))
+}
+
+/// Describes an event without its time and host.
+pub fn describe_event(trace: &Trace, event: &Event) -> String {
+    let (_, fields) = split_variant(&event.kind);
+    parse_template(event_template(&event.kind)).map(|segment| format_segment(segment, &fields, trace)).collect()
 }
 
 /// Formats one segment of an event template.

@@ -28,6 +28,7 @@ macro_rules! message {
 }
 
 /// Returns the text template for an event.
+#[expect(clippy::too_many_lines, reason = "one arm for each kind of event")]
 pub fn event_template(kind: &EventKind) -> &'static str {
     match kind {
         EventKind::Send { .. } => concat!("sends {class} ", message!(), " to {to:host}"),
@@ -77,6 +78,9 @@ pub fn event_template(kind: &EventKind) -> &'static str {
         EventKind::Final { .. } => "holds state {state:hash} at the end of the run",
         EventKind::PowerOff { .. } => "loses power and {lost} unsynced writes",
         EventKind::Wipe => "loses all data on its disk",
+        EventKind::Rename => "renames a file",
+        EventKind::Accept => "accepts a connection",
+        EventKind::NewOutput { .. } => "prints a new kind of line",
         EventKind::ElectionTimer { after_ns: None } => "stops its election timer",
         EventKind::ElectionTimer { after_ns: Some(_) } => "sets its election timer to {after_ns:seconds}",
         EventKind::Progress { .. } => "has nextIndex {next_index} and matchIndex {match_index} for {follower:host}",

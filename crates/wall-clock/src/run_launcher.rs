@@ -67,6 +67,8 @@ pub(crate) fn run_on_real_processes(
         serde_json::from_str(&output.message_faults).map_err(|error| RealRunError::Harness(error.to_string()))?;
     let sim_output = SimOutput {
         programs: Default::default(),
+        program_output: Default::default(),
+        assertions: Default::default(),
         simulator: None,
         trace,
         schedule: plan.spec.schedule.clone(),

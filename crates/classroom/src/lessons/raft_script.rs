@@ -129,6 +129,7 @@ impl RaftScript {
         for (id, &(at_ms, node, op)) in (1..).zip(&self.requests) {
             let client = &mut next_clients[usize::from(node) - 1];
             explicit.script.push(ScriptedOp {
+                node: None,
                 id,
                 client: *client as u32,
                 at_us: at_ms * 1000,

@@ -231,7 +231,7 @@ fn with_writes(scenario: &Scenario, seed: u64, writes: &[AddedWrite]) -> Result<
         let value = script.iter().filter_map(|op| op.op.written_value()).max().unwrap_or(0) + 1;
         script[position..].iter_mut().for_each(|op| op.id += 1);
         let op = Op::Put { key: Key(0), value };
-        script.insert(position, ScriptedOp { id, client, at_us, op, fixed_expectation: false });
+        script.insert(position, ScriptedOp { id, client, at_us, op, fixed_expectation: false, node: None });
     }
     Ok(edited)
 }

@@ -9,6 +9,7 @@
 
 mod comparison_rows;
 pub(crate) mod fault_table;
+pub(crate) mod log_text;
 pub mod perfetto_export;
 pub(crate) mod replay_result;
 mod report_trait;

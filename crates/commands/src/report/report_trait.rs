@@ -1,5 +1,6 @@
 //! The [`Report`] trait, which renders a command's result as text or JSON, and the [`TextBuilder`] for the text form.
 
+use schism_core::history::text_escaping::escape_control_chars;
 use schism_core::report::json_lines;
 use schism_core::run::SimulatorKind;
 use schism_viewer::terminal_style::{Highlight, TerminalStyle, wrap_with_prefix};
@@ -67,6 +68,14 @@ impl TextBuilder {
     /// Appends an indented list item.
     pub fn list_item(&mut self, highlight: impl Into<Option<Highlight>>, body: impl AsRef<str>) {
         self.prefixed_paragraph(highlight, "  ", body, 4);
+    }
+
+    /// Appends the explanation of a violation after `indent`. Its lines after the first are the output of a program, and
+    /// are not wrapped.
+    pub fn certificate(&mut self, indent: &str, explanation: &str) {
+        let mut lines = explanation.lines();
+        self.prefixed_paragraph(Highlight::Bad, indent, lines.next().unwrap_or_default(), indent.len() + 2);
+        lines.for_each(|line| self.line(format!("{indent}  | {}", escape_control_chars(&line.replace('\t', "    ")))));
     }
 
     /// Appends a two-column row whose value starts at `column`.

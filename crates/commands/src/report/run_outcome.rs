@@ -9,6 +9,7 @@ use schism_core::report::availability::{
 };
 use schism_core::report::violation_text::{MAX_CERTIFICATES_SHOWN, format_certificates, format_properties};
 use schism_core::run::{CompletedRun, OperationCounts, RunCounters, RunOutcome, Verdict, WriteOutage};
+use schism_core::trace::EventKind;
 use schism_viewer::terminal_style::{Highlight, format_seconds, pluralize};
 use serde::{Serialize, Serializer};
 use std::cmp::Reverse;
@@ -39,10 +40,7 @@ impl Report for RunReport<'_> {
         let title = format!("{scenario} under {system}, seed {seed}{}: ", simulator_suffix(*sim));
         text.prefixed_paragraph(highlight, &title, outcome.verdict.name(), 2);
         for certificate in format_certificates(outcome, MAX_CERTIFICATES_SHOWN, usize::MAX) {
-            // The lines after the first are the output of a program.
-            let mut lines = certificate.lines();
-            text.list_item(Highlight::Bad, lines.next().unwrap_or_default());
-            lines.for_each(|line| text.line(format!("    | {}", escape_control_chars(&line.replace('\t', "    ")))));
+            text.certificate("  ", &certificate);
         }
         outcome.inconclusive.iter().for_each(|reason| text.list_item(Highlight::Warn, reason));
         let mut metric = |name: &str, value: String| text.row(VALUE_COLUMN, &format!("  {name}"), value);
@@ -65,7 +63,9 @@ impl Report for RunReport<'_> {
             metric("writes", format!("{lost} acknowledged but lost, {conflicting} conflicting"));
         }
         longest_outages(&outcome.outages).into_iter().for_each(|found| metric("write stall", describe_outage(found)));
-        metric("leaders", describe_leaders(run));
+        if run.trace.events.iter().any(|event| matches!(event.kind, EventKind::Role { .. })) {
+            metric("leaders", describe_leaders(run));
+        }
         metric("messages", format_message_counters(&outcome.counters));
         metric("faults", format_fault_counters(&outcome.counters));
         outcome
@@ -73,6 +73,11 @@ impl Report for RunReport<'_> {
             .iter()
             .take(MAX_CERTIFICATES_SHOWN)
             .for_each(|exit| metric("exit", exit.split("; its last output").next().unwrap_or_default().into()));
+        for (name, is_met) in [("covered", true), ("not covered", false)] {
+            let messages = outcome.sometimes.iter().filter(|(_, count)| (**count > 0) == is_met);
+            let messages: Vec<_> = messages.map(|(message, _)| escape_control_chars(message)).collect();
+            Some(messages.join("; ")).filter(|text| !text.is_empty()).into_iter().for_each(|text| metric(name, text));
+        }
         if outcome.verdict != Verdict::Pass && !outcome.refused_calls.is_empty() {
             let calls = Vec::from_iter(outcome.refused_calls.iter().cloned()).join(", ");
             metric("simulator", format!("refused these system calls, which it does not implement: {calls}"));

@@ -111,7 +111,7 @@ impl Report for ShrinkReport<'_> {
             text.prefixed_paragraph(None, "operations: ", closing, 2);
         }
         if let Some(explanation) = &shrunk.explanation {
-            text.paragraph(Highlight::Bad, format!("{check}: {explanation}"));
+            text.certificate("", &format!("{check}: {explanation}"));
         }
         if !shrunk.necessity.is_empty() {
             text.line("result of removing each fault:");

@@ -20,6 +20,20 @@ pub struct AttemptRecord {
     pub reply: Option<(ClientReply, u64)>,
 }
 
+impl AttemptRecord {
+    /// Describes the reply in a few words, or returns `None` if the run ended first.
+    pub fn describe_reply(&self) -> Option<String> {
+        self.reply.map(|(reply, end_ns)| match reply {
+            ClientReply::Ok { outcome, .. } => outcome.to_string(),
+            ClientReply::Refused { hint: None } => "refused".into(),
+            ClientReply::Refused { hint: Some(node) } => format!("refused (try {node})"),
+            ClientReply::Failed => "failed".into(),
+            ClientReply::Unknown if end_ns >= self.deadline_ns => "timed out (outcome unknown)".into(),
+            ClientReply::Unknown => "unknown".into(),
+        })
+    }
+}
+
 /// The attempts of a run, in the order in which they started.
 #[derive(Default)]
 pub struct AttemptLog(RefCell<Vec<AttemptRecord>>);

@@ -100,6 +100,7 @@ impl Client {
                 }
                 op => op,
             };
+            scripted.node.into_iter().for_each(|node| self.prefer(node));
             self.perform(scripted.id, scripted.at_us * 1000, op).await;
         }
     }
@@ -114,6 +115,11 @@ impl Client {
             }
             OperationSource::Sale(receiver) => receiver.recv().await,
         }
+    }
+
+    /// Sends the next request to `node`.
+    pub(super) fn prefer(&mut self, node: HostId) {
+        self.preferred = self.nodes.iter().position(|known| *known == node).unwrap_or(0);
     }
 
     pub(super) async fn sleep_until(&self, t_ns: u64) {

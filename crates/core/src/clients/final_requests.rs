@@ -109,10 +109,6 @@ impl Client {
         }
     }
 
-    fn prefer(&mut self, node: HostId) {
-        self.preferred = self.nodes.iter().position(|known| *known == node).unwrap_or(0);
-    }
-
     /// Returns a value that no client has written.
     fn next_value(&mut self) -> Value {
         self.unscripted_writes += 1;

@@ -39,7 +39,7 @@ use crate::trace::{Event, EventKind, HostId, digest};
 use client::{Client, OperationSource};
 use serde::{Deserialize, Serialize};
 use shared_state::SharedClientState;
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -64,6 +64,17 @@ pub struct ClientReport {
     pub is_scripted: bool,
 }
 
+/// A point at which a run stops so that its nodes can be inspected.
+pub struct Breakpoint {
+    /// The scenario time.
+    pub at: Duration,
+    /// Called with the nodes, while none of them runs. Returns the time of the next stop, or `None` to end the run.
+    pub inspect: Box<Inspector>,
+}
+
+/// See [`Breakpoint::inspect`].
+pub type Inspector = dyn FnMut(&[Host]) -> Option<Duration>;
+
 /// The simulation workload that consists of a cluster and its clients.
 pub struct ClusterSimulation {
     topology: Topology,
@@ -75,6 +86,10 @@ pub struct ClusterSimulation {
     is_warmed_up: Rc<Cell<bool>>,
     /// See [`SimWorkload::describes_messages`].
     pub describes_messages: bool,
+    /// The next stop. Ending the run there aborts it.
+    pub breakpoint: RefCell<Option<Breakpoint>>,
+    /// The nodes that have started, if there is a breakpoint.
+    nodes: RefCell<BTreeMap<HostId, Host>>,
 }
 
 impl ClusterSimulation {
@@ -97,6 +112,8 @@ impl ClusterSimulation {
             administrator,
             next_poll_ns: Cell::new(0),
             describes_messages: false,
+            breakpoint: RefCell::default(),
+            nodes: RefCell::default(),
         }
     }
 
@@ -183,6 +200,21 @@ impl ClusterSimulation {
         self.shared.attempts.take()
     }
 
+    /// Stops at the breakpoint if it is due. Returns the time of the next one.
+    fn check_breakpoint(&self, now: Duration, sim_state: &SimState) -> Option<Duration> {
+        let mut slot = self.breakpoint.borrow_mut();
+        if let Some(breakpoint) = slot.as_mut().filter(|breakpoint| breakpoint.at <= now) {
+            match (breakpoint.inspect)(&Vec::from_iter(self.nodes.borrow().values().cloned())) {
+                Some(next) => breakpoint.at = next,
+                None => {
+                    *slot = None;
+                    sim_state.abort("the run ended at a breakpoint".into());
+                }
+            }
+        }
+        slot.as_ref().map(|breakpoint| breakpoint.at)
+    }
+
     /// Returns the key-value map of each node that exposes its state.
     fn node_states(&self) -> BTreeMap<HostId, BTreeMap<Key, Value>> {
         let nodes = self.topology.node_ids();
@@ -194,6 +226,9 @@ impl SimWorkload for ClusterSimulation {
     type Output = History;
 
     fn node_process(&self, host: Host) -> ProcessFuture {
+        if self.breakpoint.borrow().is_some() {
+            self.nodes.borrow_mut().insert(host.id(), host.clone());
+        }
         let process = self.shared.cluster.node_process(host.clone());
         let Some(interval_ms) = self
             .load
@@ -256,7 +291,9 @@ impl SimWorkload for ClusterSimulation {
         if now_ns >= self.shared.quiet_from_ns + self.drain_timeout().as_nanos() as u64 {
             self.shared.cluster.check_final_state(now_ns);
         }
-        self.shared.sale.as_ref()?.dispatch_due(now, self.shared.quiet_from_ns, sim_state)
+        let sale =
+            self.shared.sale.as_ref().and_then(|sale| sale.dispatch_due(now, self.shared.quiet_from_ns, sim_state));
+        sale.into_iter().chain(self.check_breakpoint(now, sim_state)).min()
     }
 
     fn is_done(&self, now_ns: u64) -> bool {

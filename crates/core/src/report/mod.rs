@@ -2,6 +2,7 @@
 
 pub mod atomic_file;
 pub mod availability;
+pub mod event_log;
 pub mod html;
 pub mod json_lines;
 pub mod recording_file;

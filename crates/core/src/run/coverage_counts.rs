@@ -42,9 +42,11 @@ pub(crate) fn count_coverage_points(
     let has_roles = trace.events.iter().any(|event| matches!(event.kind, EventKind::Role { .. }));
     let mut client_coverage = ClientCoverage::new(trace.nodes, history);
     for event in &trace.events {
+        // A crash ends the leadership that it counts for.
+        let crashed_leader = client_coverage.leader().filter(|_| event.kind == EventKind::Crash);
         client_coverage.observe(event);
         if !has_roles {
-            let leader = client_coverage.leader();
+            let leader = client_coverage.leader().or(crashed_leader);
             (1u16..).zip(&mut tracker.nodes[1..]).for_each(|(id, node)| node.is_leader = leader == Some(HostId(id)));
         }
         tracker.observe(event);

@@ -2,6 +2,7 @@
 //! function of its inputs.
 
 // * `plan`: the faults and operations generated for a seed.
+// * `measurement`: measures a system for an adaptive scenario.
 // * `verdict_checks`: runs all checks and determines the verdict.
 // * `process_failures`: checks of panics and of nodes that cannot start.
 // * `promised_properties`, `property_table`: the evidence for each property, and the verdict that follows.
@@ -26,6 +27,8 @@ pub(crate) mod fault_spans;
 mod history_coverage_points;
 #[doc(hidden)]
 pub mod inconclusive;
+#[doc(hidden)]
+pub mod measurement;
 mod metrics;
 #[doc(hidden)]
 pub mod operation_spans;
@@ -62,11 +65,15 @@ pub use target_and_checker::{ModelCheckResult, ModelChecker, RunTarget};
 
 pub use crate::sim::SimulatorKind;
 
-use crate::clients::{ClusterSimulation, InteractiveCustomers};
+use crate::clients::{Breakpoint, ClusterSimulation, InteractiveCustomers};
+use crate::host::lock;
 use crate::scenario::Scenario;
 use crate::sim::{SimulationError, simulate_while};
 use crate::systems::ExecutorRequirement;
+use measurement::Measurement;
+use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::sync::Mutex;
 
 /// An error that prevented a run from completing. It is caused by the harness or the scenario, never by the system
 /// under test.
@@ -114,7 +121,7 @@ pub fn run_while(
     options: &RunOptions,
     should_continue: &dyn Fn() -> bool,
 ) -> Result<CompletedRun, RunError> {
-    run_system(scenario, system, seed, options, should_continue, None)
+    run_system(scenario, system, seed, options, should_continue, Interaction::default())
 }
 
 /// Like [`run`], but runs a ticket sale with interactive customers. The result records the purchases that the customers
@@ -132,7 +139,57 @@ pub fn run_interactive(
     options: &RunOptions,
     customers: Rc<dyn InteractiveCustomers>,
 ) -> Result<CompletedRun, RunError> {
-    run_system(scenario, system, seed, options, &|| true, Some(customers))
+    run_system(scenario, system, seed, options, &|| true, Interaction { customers: Some(customers), breakpoint: None })
+}
+
+/// Like [`run`], but stops at `breakpoint`.
+///
+/// # Errors
+/// Returns an error if [`run`] would. If the breakpoint ends the run, the error is [`SimulationError::Aborted`].
+///
+/// # Panics
+/// Panics if the system under test panics.
+pub fn run_with_breakpoint(
+    scenario: &Scenario,
+    system: System,
+    seed: u64,
+    breakpoint: Breakpoint,
+) -> Result<CompletedRun, RunError> {
+    let interaction = Interaction { customers: None, breakpoint: Some(breakpoint) };
+    run_system(scenario, system, seed, &RunOptions::default(), &|| true, interaction)
+}
+
+/// The ways in which a caller can take part in a run.
+#[derive(Default)]
+struct Interaction {
+    customers: Option<Rc<dyn InteractiveCustomers>>,
+    breakpoint: Option<Breakpoint>,
+}
+
+/// Returns `scenario` with the [profile](measurement) of `system`, if it is adaptive. A process measures each system once.
+/// If only one seed will be run, pass it as `only_seed`.
+///
+/// # Errors
+/// Returns an error if the system cannot be run.
+pub fn adapt_scenario(scenario: &Scenario, system: System, only_seed: Option<u64>) -> Result<Scenario, RunError> {
+    static ADAPTED: Mutex<BTreeMap<(System, String), Scenario>> = Mutex::new(BTreeMap::new());
+    if !measurement::needs_profile(scenario) {
+        return Ok(scenario.clone());
+    }
+    // Other threads wait for the measurement instead of repeating it.
+    let (mut known, key) = (lock(&ADAPTED), (system, scenario.to_toml()));
+    if let Some(adapted) = known.get(&key) {
+        return Ok(adapted.clone());
+    }
+    let measure = |probe: &Scenario| {
+        run(probe, system, measurement::SEED, &RunOptions::default()).map(|run| Measurement::from(&run))
+    };
+    let adapted =
+        measurement::with_profile(scenario, &*create_target(scenario, system, 0).cluster, only_seed, &measure)?;
+    if only_seed != Some(0) {
+        known.insert(key, adapted.clone());
+    }
+    Ok(adapted)
 }
 
 fn run_system(
@@ -141,12 +198,12 @@ fn run_system(
     seed: u64,
     options: &RunOptions,
     should_continue: &dyn Fn() -> bool,
-    customers: Option<Rc<dyn InteractiveCustomers>>,
+    interaction: Interaction,
 ) -> Result<CompletedRun, RunError> {
-    let scenario = &scenario.sample_for_seed(seed);
+    let scenario = &adapt_scenario(scenario, system, Some(seed))?.sample_for_seed(seed);
     let plan = build_plan(scenario, seed);
     let target = system.instantiate(scenario, &build_deployment(scenario, &plan));
-    run_plan(scenario, plan, &target, options, should_continue, customers)
+    run_plan(scenario, plan, &target, options, should_continue, interaction)
 }
 
 /// Instantiates `system` as [`run`] would for `scenario` and `seed`. Use the result for one call to [`run_target`].
@@ -169,7 +226,7 @@ pub fn run_target(
     options: &RunOptions,
 ) -> Result<CompletedRun, RunError> {
     let scenario = &scenario.sample_for_seed(seed);
-    run_plan(scenario, build_plan(scenario, seed), target, options, &|| true, None)
+    run_plan(scenario, build_plan(scenario, seed), target, options, &|| true, Interaction::default())
 }
 
 fn run_plan(
@@ -178,7 +235,7 @@ fn run_plan(
     target: &RunTarget,
     options: &RunOptions,
     should_continue: &dyn Fn() -> bool,
-    customers: Option<Rc<dyn InteractiveCustomers>>,
+    Interaction { customers, breakpoint }: Interaction,
 ) -> Result<CompletedRun, RunError> {
     let properties = target.cluster.properties();
     if properties.executor == ExecutorRequirement::Fast {
@@ -188,6 +245,7 @@ fn run_plan(
     let is_interactive = customers.is_some();
     let mut clients = ClusterSimulation::new(&plan.spec, &plan.load, target.cluster.clone(), customers);
     clients.describes_messages = options.describes_messages;
+    clients.breakpoint = breakpoint.into();
     let clients = Rc::new(clients);
     let cluster = &target.cluster;
     let keep_running = || should_continue() && cluster.external_failure().is_none();

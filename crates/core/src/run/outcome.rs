@@ -8,8 +8,9 @@ use crate::check::{CheckName, Violation};
 use crate::clients::attempt_log::AttemptRecord;
 use crate::fault::message_chaos::MessageFault;
 use crate::history::History;
+use crate::host::program_output::ProgramOutput;
 use crate::scenario::program_hashes::hash_programs;
-use crate::scenario::{CoveragePoint, ExplicitRun, RecordedVerdict, Scenario};
+use crate::scenario::{CoveragePoint, ExplicitRun, RecordedVerdict, Scenario, ScriptedOp};
 use crate::sim::SimulatorKind;
 use crate::trace::Trace;
 use crate::trace::digest::Digest;
@@ -43,6 +44,8 @@ pub struct CompletedRun {
     pub bytes_between_nodes: u64,
     /// The executables and scripts that ran as simulated processes.
     pub programs: BTreeSet<PathBuf>,
+    /// The lines that those programs printed, and the errors of their clients.
+    pub program_output: ProgramOutput,
 }
 
 impl CompletedRun {
@@ -51,6 +54,15 @@ impl CompletedRun {
     pub fn add_inconclusive_reason(&mut self, reason: InconclusiveReason) {
         self.reasons.push(reason);
         self.outcome.decide(&self.reasons);
+    }
+
+    /// Returns the script. For unmodified programs, each operation names the node that it first went to, which then
+    /// does not change if the shrinker removes earlier ones.
+    fn recorded_script(&self) -> Vec<ScriptedOp> {
+        let attempts = self.attempts.iter().rev().filter(|_| !self.programs.is_empty());
+        let first_nodes: BTreeMap<_, _> = attempts.map(|attempt| (attempt.operation, attempt.node)).collect();
+        let pin = |op: &ScriptedOp| ScriptedOp { node: first_nodes.get(&op.id).copied().or(op.node), ..*op };
+        self.plan.load.script.iter().map(pin).collect()
     }
 
     /// Returns a scenario in explicit form that replays this run. This reads the run's programs to hash them.
@@ -63,7 +75,7 @@ impl CompletedRun {
             seed: outcome.seed,
             system: outcome.system.clone(),
             schedule: self.plan.faults().to_vec(),
-            script: self.plan.load.script.clone(),
+            script: self.recorded_script(),
             message_faults: Some(self.message_faults.clone()),
             verdict: RecordedVerdict {
                 verdict: outcome.verdict.name().to_owned(),
@@ -276,6 +288,9 @@ pub struct RunOutcome {
     pub fault_kinds: BTreeSet<String>,
     /// The hit count of each coverage point that can be observed for the system.
     pub coverage: BTreeMap<CoveragePoint, u64>,
+    /// The number of processes that met each Antithesis assertion that should be met, by message.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub sometimes: BTreeMap<String, u64>,
 }
 
 fn default_model() -> CheckName {

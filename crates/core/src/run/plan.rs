@@ -11,6 +11,9 @@ use std::time::Duration;
 /// The recovery deadline after the last fault, as a multiple of the maximum election timeout.
 pub const RECOVERY_ELECTION_TIMEOUTS: u64 = 10;
 
+/// The attempts by which that deadline is extended if the scenario gives a failover time.
+const RECOVERY_ATTEMPTS: u64 = 4;
+
 /// The time for which a fault pattern waits for an election, as a multiple of the maximum election timeout.
 const PATTERN_WAIT_ELECTION_TIMEOUTS: u64 = 4;
 
@@ -40,6 +43,9 @@ impl RunPlan {
 pub fn build_plan(scenario: &Scenario, seed: u64) -> RunPlan {
     let materialized = materialize(scenario, seed);
     let (topology, timing) = (scenario.topology(), &scenario.timing);
+    let election_ms = timing.election_max_ms.max(timing.failover_ms.unwrap_or(0));
+    // Clients that wait for longer than a failover need a few attempts to find the new leader.
+    let attempts_ms = timing.failover_ms.map_or(0, |_| RECOVERY_ATTEMPTS * timing.attempt_timeout_ms);
     let load = ClientLoadConfig {
         clients: scenario.sites.iter().map(|site| site.clients).collect(),
         script: materialized.script,
@@ -48,7 +54,7 @@ pub fn build_plan(scenario: &Scenario, seed: u64) -> RunPlan {
         attempt_timeout_ms: timing.attempt_timeout_ms,
         operation_timeout_ms: timing.operation_timeout_ms,
         leader_read_interval_ms: scenario.workload.reads_at_leaders.then_some(timing.heartbeat_ms),
-        recovery_ms: RECOVERY_ELECTION_TIMEOUTS * timing.election_max_ms,
+        recovery_ms: RECOVERY_ELECTION_TIMEOUTS * election_ms + attempts_ms,
     };
     // An explicit run lists the faults that its patterns injected.
     let nemesis = scenario.nemesis.as_ref().filter(|_| scenario.explicit.is_none());
@@ -56,9 +62,14 @@ pub fn build_plan(scenario: &Scenario, seed: u64) -> RunPlan {
     let patterns =
         nemesis.map_or(PatternSchedule { is_replay, ..PatternSchedule::default() }, |nemesis| PatternSchedule {
             patterns: nemesis.patterns.clone(),
+            kinds: nemesis.enabled_kinds(&topology),
+            ranges: nemesis.ranges.clone(),
+            excluded_kinds: nemesis.excluded_kinds.clone(),
+            failover_ms: timing.failover_ms.unwrap_or(timing.election_max_ms),
+            restart_wait_ms: timing.attempt_timeout_ms.max(2 * timing.failover_ms.unwrap_or(0)),
             start_ms: nemesis.start_ms,
             until_ms: nemesis.until_ms,
-            max_wait_ms: PATTERN_WAIT_ELECTION_TIMEOUTS * timing.election_max_ms,
+            max_wait_ms: PATTERN_WAIT_ELECTION_TIMEOUTS * election_ms,
             attempt_timeout_ms: timing.attempt_timeout_ms,
             // Half must be acknowledged. The last recovery and the generated faults may cost the other quarter.
             max_failures: load.script.len() as u64 / 4,

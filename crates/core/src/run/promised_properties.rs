@@ -35,6 +35,7 @@ pub(super) fn list(input: &CheckInput<'_>, recovery: &RecoveryEvidence) -> (Prop
     builder.add_protocol_properties();
     builder.add_recovery_properties(recovery);
     builder.require(&[Panic], builder.count_events(|kind| *kind == EventKind::Start), "node start");
+    builder.add_if_observed(&[Assertion], input.output.assertions.held, "reported evaluation");
     builder.add_if_observed(&[FaultCoverage], fault_spans(&input.output.trace).len(), "fault");
     (builder.table, builder.reasons)
 }

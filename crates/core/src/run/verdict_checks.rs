@@ -51,7 +51,7 @@ pub fn check_run(
     table.apply(&unsupported, input.model_property(), &[]);
     reasons.extend(unsupported.into_iter().filter(|_| !is_explained));
     let outcome = input.build_outcome(results, table, &reasons, coverage);
-    let SimOutput { simulator, trace, message_faults, bytes_between_nodes, programs, .. } = output;
+    let SimOutput { simulator, trace, message_faults, bytes_between_nodes, programs, program_output, .. } = output;
     let scenario = Scenario { sim: simulator, ..scenario.clone() };
     let placeholders = history.operations.iter().filter(|_| target.checker.is_some());
     let requests = placeholders
@@ -71,6 +71,7 @@ pub fn check_run(
         reasons,
         bytes_between_nodes,
         programs,
+        program_output,
     }
 }
 
@@ -118,6 +119,8 @@ impl CheckInput<'_> {
         violations.splice(0..0, invalid.map(|violation| Violation { check: CheckName::ValidResponse, ..violation }));
         // Report the test's own assertion failures first.
         violations.splice(0..0, test_panics.iter().map(|panic| assertion_violation(panic, history)));
+        violations
+            .splice(0..0, self.output.assertions.failure.iter().map(|failure| assertion_violation(failure, history)));
         if let Some(panic) = self.target.cluster.failed_assertion() {
             // A node's panic can poison a lock or leave a partial update, and so cause the assertion to fail.
             let is_consequence = node_panics.iter().any(|node_panic| node_panic.t_ns <= panic.t_ns);
@@ -204,7 +207,11 @@ impl CheckInput<'_> {
         let own_ms =
             self.properties.election_timeout.filter(|_| !self.properties.exposes_state).unwrap_or_default().as_millis()
                 as u64;
-        let lease_ms = timing.election_max_ms.max(self.scenario.takeover_timeout_ms()).max(own_ms);
+        let lease_ms = timing
+            .election_max_ms
+            .max(self.scenario.takeover_timeout_ms())
+            .max(own_ms)
+            .max(timing.failover_ms.unwrap_or(0));
         let limit_ns = (5 * lease_ms + topology.node_count as u64 * timing.attempt_timeout_ms) * 1_000_000;
         let slack_ns = self.negligible_delay_ns();
         let majorities =
@@ -372,6 +379,7 @@ impl CheckInput<'_> {
             },
             fault_kinds: self.plan.faults().iter().map(|fault| fault.kind.name().to_owned()).collect(),
             coverage,
+            sometimes: self.output.assertions.coverage.clone(),
         };
         outcome.decide(reasons);
         outcome.digest = run_digest(&outcome, trace, history);

@@ -46,6 +46,7 @@ use client_protocol::{ClientReply, ClientRequest};
 pub use properties::{
     ExecutorRequirement, Observability, PromisedAvailability, PromisedConsistency, SystemCapabilities, SystemProperties,
 };
+pub use schism_trace::FaultAssumptions;
 
 /// A cluster under test, which owns the state that outlives processes, such as disks.
 ///
@@ -53,6 +54,11 @@ pub use properties::{
 pub trait Cluster {
     /// Returns the properties of the system, which do not change during a run.
     fn properties(&self) -> SystemProperties;
+
+    /// Returns the conditions under which the system keeps its promises.
+    fn assumptions(&self) -> FaultAssumptions {
+        FaultAssumptions::default()
+    }
 
     /// Returns the process of one node. Called again after each restart.
     fn node_process(&self, host: Host) -> ProcessFuture;

@@ -88,7 +88,7 @@ fn correct_program_passes_and_broken_one_shrinks_and_replays() {
     let correct = "maelstrom/broadcast:python3 node";
     project.schism(&["sweep", "brief.toml", "--system", correct, "--seeds", "2", "--expect", "pass"], 0);
     let broken = "maelstrom/broadcast:./node --send-once";
-    project.schism(&["shrink", "brief.toml", "--system", broken, "--budget", "100", "--out", "shrunk.toml"], 0);
+    project.schism(&["shrink", "brief.toml", "--system", broken, "--out", "shrunk.toml"], 0);
     let shrunk = parse_scenario(&fs::read_to_string(project.0.path().join("shrunk.toml")).unwrap());
     assert!(shrunk.explicit.unwrap().script.len() < 10);
     let replayed = project.schism(&["replay", "shrunk.toml"], 1);

@@ -1,5 +1,6 @@
 //! The state that the processes of a host share. It outlives crashes, and ends with a power loss.
 
+use super::assertion_file::AssertionFile;
 use super::clock::{CLOCK_FILE, Clock};
 use super::cpuid_patch;
 use super::descriptor::{Descriptor, Object, OpenFile};
@@ -17,21 +18,39 @@ use crate::exit_description::file_name;
 use crate::{DATA_DIR, ProcessError};
 use nix::libc::{CLOCK_REALTIME, SIGKILL};
 use nix::sys::signal::Signal;
+use nix::unistd::Pid;
 use rand::Rng;
 use schism_sim::host::Host;
+use schism_sim::host::inspection::{HostPrograms, ProcessInfo};
 use schism_sim::network::ip_address::host_address;
 use schism_trace::HostId;
-use schism_trace::rng::{self, RngStream};
+use schism_trace::rng;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::process::ExitStatusExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use std::rc::{Rc, Weak};
 
 /// The files that commands have installed on a host, each with the number of disk wipes before it.
 #[derive(Default)]
 struct InstalledFiles(RefCell<BTreeSet<(u32, String)>>);
+
+/// Random numbers that depend only on the current millisecond and on how many were taken during it. If the shrinker
+/// removes an operation, the decisions at other times therefore stay as they were.
+struct TimedRandom {
+    seed: u64,
+    /// The last millisecond in which a number was taken, and the count of those numbers.
+    position: Cell<[u64; 2]>,
+}
+
+impl TimedRandom {
+    fn next(&self, host: &Host) -> u64 {
+        let ([last_ms, count], now_ms) = (self.position.get(), host.now_ns() / 1_000_000);
+        self.position.set(if now_ms > last_ms { [now_ms, 0] } else { [last_ms, count + 1] });
+        rng::hash(self.seed, &self.position.get())
+    }
+}
 
 /// The simulated kernel of a host.
 pub(super) struct Machine {
@@ -49,8 +68,9 @@ pub(super) struct Machine {
     pub exit_count: Cell<u64>,
     /// The processes, oldest first.
     processes: RefCell<Vec<Rc<Process>>>,
-    scheduling: RefCell<RngStream>,
-    entropy: RefCell<RngStream>,
+    scheduling: TimedRandom,
+    entropy: TimedRandom,
+    pub assertions: AssertionFile,
     pub sandbox: Sandbox,
 }
 
@@ -63,9 +83,10 @@ impl Machine {
         let clock = Clock::new(host, &sandbox.outside_path(CLOCK_FILE)).map_err(cannot("create the clock"))?;
         let root = sandbox.outside_path(WRITABLE_ROOT).metadata().map_err(cannot("access a sandbox"))?;
         let file_times = FileTimes::new(&root, clock.read(CLOCK_REALTIME as u64));
-        let boot = u64::from(host.reboot_count()) << 32;
-        let stream =
-            |purpose: &str| RefCell::new(rng::stream(sim_state.seed() ^ boot, &format!("{purpose} {}", host.id().0)));
+        let stream = |purpose: u64| TimedRandom {
+            seed: rng::hash(sim_state.seed(), &[purpose, host.id().0.into(), host.reboot_count().into()]),
+            position: Cell::default(),
+        };
         Ok(Machine {
             host: host.clone(),
             clock: Rc::new(clock),
@@ -76,20 +97,21 @@ impl Machine {
             unix_sockets: RefCell::default(),
             exit_count: Cell::new(0),
             processes: RefCell::default(),
-            scheduling: stream("threads"),
-            entropy: stream("entropy"),
+            scheduling: stream(0),
+            entropy: stream(1),
+            assertions: AssertionFile::new(&sandbox)?,
             sandbox,
         })
     }
 
     /// Returns a random number below `bound` for a scheduling decision.
     pub(super) fn random_below(&self, bound: u64) -> u64 {
-        rng::scale_below(self.scheduling.borrow_mut().next_u64(), bound)
+        rng::scale_below(self.scheduling.next(&self.host), bound)
     }
 
     /// Fills `bytes` with random numbers for a program.
     pub(super) fn fill_random(&self, bytes: &mut [u8]) {
-        self.entropy.borrow_mut().fill_bytes(bytes);
+        rng::stream(self.entropy.next(&self.host), "entropy").fill_bytes(bytes);
     }
 
     /// Creates the process of a command. It is stopped before its first instruction.
@@ -206,5 +228,37 @@ impl Machine {
                 self.end_process(&process, Some(SIGKILL));
             }
         }
+    }
+}
+
+impl HostPrograms for Machine {
+    fn processes(&self) -> Vec<ProcessInfo> {
+        let describe = |process: &Rc<Process>| {
+            let name = file_name(&*process.program.borrow());
+            let is_piped = process.file(1).is_some_and(|stdout| matches!(stdout.object, Object::PipeWriter(_)));
+            let is_auxiliary = is_piped || ["sh", "bash", "dash"].contains(&name.as_str());
+            ProcessInfo { pid: process.leader.0.as_raw(), name, is_auxiliary }
+        };
+        self.processes.borrow().iter().map(describe).collect()
+    }
+
+    fn send_signal(&self, pid: i32, signal: &str) -> bool {
+        let Ok(signal) = format!("SIG{signal}").parse() else { return false };
+        Tracee(Pid::from_raw(pid)).kill(signal);
+        self.signals.events.notify();
+        true
+    }
+
+    fn detach(&self, pid: i32) {
+        // A debugger that this thread starts would inherit them.
+        super::raw::remove_traps();
+        for process in self.processes.borrow().iter().filter(|process| process.leader.0.as_raw() == pid) {
+            process.leader.kill(Signal::SIGSTOP);
+            process.threads.borrow().iter().for_each(|(thread, _)| thread.detach());
+        }
+    }
+
+    fn data_dir_in_memory(&self) -> Option<PathBuf> {
+        (!self.has_simulated_disk).then(|| self.sandbox.outside_path(DATA_DIR))
     }
 }

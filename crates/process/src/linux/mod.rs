@@ -10,10 +10,12 @@
 //! * `sandbox`: the namespaces and mounts of a host. `seccomp` selects the system calls that stop a thread.
 //! * `clock`, `file_times` and `futex`: the clocks, file times and futexes of a host. `hardware`, `interfaces` and
 //!   `proc_files` describe the host and its processes.
+//! * `assertion_file`: the output of the Antithesis SDKs.
 //! * `injector`: makes a stopped process perform system calls.
 //! * `tracee`: a safe interface to `ptrace`. `watchdog` detects threads that do not stop.
 //! * `raw`: all unsafe code.
 
+mod assertion_file;
 mod clock;
 mod counter;
 mod cpuid_patch;
@@ -50,6 +52,7 @@ use crate::command::ResolvedCommand;
 use machine::Machine;
 use sandbox::Sandbox;
 use schism_sim::host::Host;
+use schism_sim::host::inspection::HostPrograms;
 use std::cell::RefCell;
 use std::rc::Rc;
 
@@ -74,14 +77,14 @@ pub(crate) fn spawn(host: &Host, command: &ResolvedCommand, ends: ChildEnds) -> 
         None => Rc::new(Machine::new(host)?),
     };
     slot.replace(Some((reboots, machine.clone())));
+    host.set_programs(Rc::downgrade(&machine) as _);
     let process = machine.start_program(command, ends)?;
     syscalls::start_thread(&machine, &process, process.leader);
-    let (signals, process) = (machine.signals.clone(), Rc::downgrade(&process));
+    let (machine, process) = (Rc::downgrade(&machine), Rc::downgrade(&process));
     Ok(Box::new(move |signal| {
         let process = process.upgrade().filter(|process| !process.threads.borrow().is_empty());
-        if let Some((process, signal)) = process.zip(format!("SIG{signal}").parse().ok()) {
-            process.leader.kill(signal);
-            signals.events.notify();
+        if let Some((machine, process)) = machine.upgrade().zip(process) {
+            machine.send_signal(process.leader.0.as_raw(), signal);
         }
     }))
 }

@@ -24,7 +24,7 @@ const UNTRACED: &[Sysno] = &[
     // Files.
     lseek, pread64, preadv, fadvise64, readahead, sync_file_range, truncate, getdents, getdents64, statfs, fstatfs,
     access, faccessat, faccessat2, getcwd, chdir, fchdir, readlink, readlinkat, memfd_create,
-    mkdir, mkdirat, rmdir, unlink, unlinkat, rename, renameat, renameat2, link, linkat, symlink, symlinkat,
+    mkdir, mkdirat, rmdir, unlink, unlinkat, link, linkat, symlink, symlinkat,
     chmod, fchmod, fchmodat, chown, fchown, lchown, fchownat,
     getxattr, lgetxattr, fgetxattr, listxattr, llistxattr, flistxattr, setxattr, lsetxattr, fsetxattr,
     // System V shared memory, which is private to the sandbox.

@@ -119,6 +119,15 @@ impl Tracee {
         let _ = nix::sys::signal::kill(self.0, signal);
     }
 
+    /// Ends the tracing of the thread, without executing the system call at which it has stopped.
+    pub(super) fn detach(self) {
+        // These fail only if the thread no longer exists.
+        let _ = self
+            .registers()
+            .and_then(|registers| self.set_registers(user_regs_struct { orig_rax: NO_SYSCALL, ..registers }));
+        let _ = ptrace::detach(self.0, None);
+    }
+
     /// Waits until a thread that is exiting, or has been killed, no longer exists.
     pub(super) fn reap(self) {
         loop {

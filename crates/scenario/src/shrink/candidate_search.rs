@@ -46,7 +46,7 @@ impl<'a> ShrinkSearch<'a> {
         }
         let best = trial.explicit.clone().unwrap_or_else(|| recorded.clone());
         let spent_ms = trial.simulated_ms;
-        let requires_scripted_evidence = has_scripted_evidence(&trial, check, recorded);
+        let requires_scripted_evidence = !oracle.is_slow() && has_scripted_evidence(&trial, check, recorded);
         let cache = BTreeMap::new();
         Ok(ShrinkSearch {
             oracle,
@@ -99,9 +99,10 @@ impl<'a> ShrinkSearch<'a> {
         self.oracle.is_slow()
     }
 
-    /// Returns [`ShrinkOracle::min_interval_ms`].
+    /// Returns the length of the shortest interval to remove from a run, in milliseconds. Halving it can double the number
+    /// of candidates.
     pub(super) fn min_interval_ms(&self) -> u64 {
-        self.oracle.min_interval_ms()
+        if self.is_slow() { 1000 } else { 50 }
     }
 
     /// Allows the failure to be exposed by the unscripted operations that end every run. Returns `true` if this was not
@@ -173,6 +174,7 @@ impl<'a> ShrinkSearch<'a> {
         self.best = known.trial.explicit.clone().unwrap_or(candidate);
         self.trial = known.trial;
         self.accepted += 1;
+        self.oracle.save_progress(&self.best);
         true
     }
 

@@ -82,7 +82,9 @@ fn retain_hosts(base: &Scenario, node: impl Fn(usize) -> bool, client: impl Fn(u
     let explicit = smaller.explicit.as_mut()?;
     explicit.schedule = explicit.schedule.iter().filter_map(|fault| mapping.map_fault(fault)).collect();
     let script = explicit.script.iter().filter(|op| is_retained(op.client as usize));
-    explicit.script = script.map(|op| ScriptedOp { client: new_client(op.client), ..*op }).collect();
+    let new_node = |op: &ScriptedOp| mapping.hosts[op.node?.index()];
+    explicit.script =
+        script.map(|op| ScriptedOp { client: new_client(op.client), node: new_node(op), ..*op }).collect();
     if let Some(message_faults) = &mut explicit.message_faults {
         *message_faults =
             message_faults.iter().filter_map(|message_fault| mapping.map_message_fault(message_fault)).collect();

@@ -41,6 +41,7 @@ pub(super) fn sync_workload(base: &Scenario) -> Scenario {
         reads_at_leaders: base.workload.reads_at_leaders,
         consistency: base.workload.consistency,
         sale: base.workload.sale,
+        ..WorkloadConfig::default()
     };
     scenario
 }

@@ -11,11 +11,13 @@
 //!   threads.
 //! * `ddmin`: removes chunks of a list, largest first.
 //! * `list_reductions`, `time_reductions`, `host_reductions`: the reductions.
+//! * `episodes`: cuts a long run of unmodified programs down to a few faults.
 //! * `random_restart`: samples small scenarios, for violations that depend on a race.
 //! * `fault_necessity`: determines whether each remaining fault is needed.
 
 mod candidate_search;
 mod ddmin;
+mod episodes;
 mod fault_necessity;
 mod host_reductions;
 mod list_reductions;
@@ -25,7 +27,7 @@ mod random_restart;
 mod tests;
 mod time_reductions;
 
-pub use oracle::{DEFAULT_MIN_INTERVAL_MS, FailedCheck, PANIC_CHECK, ShrinkOracle, TrialResult, join_check_names};
+pub use oracle::{FailedCheck, PANIC_CHECK, ShrinkOracle, TrialResult, join_check_names};
 
 use crate::Scenario;
 use candidate_search::{ShrinkSearch, explicit_run};
@@ -40,6 +42,10 @@ pub struct ShrinkLimits {
     /// The total budget for all candidates, in simulated milliseconds.
     pub simulated_ms: u64,
 }
+
+/// The default budget for unmodified programs, as a multiple of the length of the failing run. Candidates have few
+/// operations, so they take about half as much CPU time per simulated second.
+pub const SLOW_BUDGET_RUNS: u64 = 90;
 
 /// The size of a scenario in explicit form.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -72,7 +78,7 @@ pub struct ShrinkResult {
     /// A one-sentence explanation of the preserved failure, if there is one.
     pub explanation: Option<String>,
     /// The effect of removing each remaining fault, each message fault, and the jitter. Empty if the search was
-    /// cancelled.
+    /// cancelled, or if many faults remain in a slow run.
     pub necessity: Vec<FaultNecessity>,
     /// The number of candidates that were run.
     pub trials: u64,
@@ -134,6 +140,9 @@ pub fn shrink(
     let before = ScenarioSize::from_scenario(search.best());
     let title = format!("{check} under {}, shrunk from a run of {}", explicit_run(recorded).system, recorded.name);
     reduce_initially(&mut search, &title);
+    if search.is_slow() {
+        reduce_to_episode(&mut search, check);
+    }
     reduce_to_fixed_point(&mut search);
     // The budget may be too small to find a failure that scripted operations expose. In that case, also accept a
     // failure that is exposed by the unscripted operations at the end of the run.
@@ -141,7 +150,7 @@ pub fn shrink(
         reduce_to_fixed_point(&mut search);
     }
     let finished = !search.is_exhausted();
-    if !finished {
+    if !finished && can_test_each_fault(&search) {
         remove_unnecessary_faults(&mut search);
     }
     Ok(build_result(search, before, check, finished))
@@ -162,7 +171,8 @@ pub fn recheck_minimized(
 }
 
 fn build_result(mut search: ShrinkSearch<'_>, before: ScenarioSize, check: &str, finished: bool) -> ShrinkResult {
-    let necessity = if search.is_cancelled() { Vec::new() } else { fault_necessity::necessity_table(&mut search) };
+    let necessity =
+        if can_test_each_fault(&search) { fault_necessity::necessity_table(&mut search) } else { Vec::new() };
     let scenario = search.best().clone();
     ShrinkResult {
         before,
@@ -173,6 +183,22 @@ fn build_result(mut search: ShrinkSearch<'_>, before: ScenarioSize, check: &str,
         finished,
         scenario,
     }
+}
+
+/// Returns whether a run for each remaining fault is affordable beyond the budget.
+fn can_test_each_fault(search: &ShrinkSearch<'_>) -> bool {
+    !search.is_cancelled() && (!search.is_slow() || explicit_run(search.best()).schedule.len() <= MAX_READABLE_ITEMS)
+}
+
+/// Tries the large reductions that usually succeed, for runs that are too slow to find them by bisection.
+fn reduce_to_episode(search: &mut ShrinkSearch<'_>, check: &str) {
+    let (base, trial) = (search.best().clone(), search.best_trial());
+    let evidence = trial.failure(check).and_then(|failed| failed.operations.first().cloned()).unwrap_or_default();
+    let at_ms = trial.at_ns.map_or(base.timing.duration_ms, |ns| ns / 1_000_000);
+    search.try_candidates(episodes::candidates(&base, &evidence, at_ms));
+    let selections = list_reductions::related_operations(search.best(), &search.best_trial().certificate_operations());
+    search.try_candidates(selections.into_iter().map(Some));
+    search.try_candidates([host_reductions::without_idle_clients(search.best())]);
 }
 
 /// Removes unnecessary faults one at a time, even if the budget has run out. Readers assume that every fault in a

@@ -20,15 +20,9 @@ pub trait ShrinkOracle: Sync {
         false
     }
 
-    /// Returns the length of the shortest interval that the shrinker tries to remove from a run, in milliseconds.
-    /// Halving it can double the number of candidates.
-    fn min_interval_ms(&self) -> u64 {
-        DEFAULT_MIN_INTERVAL_MS
-    }
+    /// Called with each smaller scenario that still fails, so that an interruption does not lose it.
+    fn save_progress(&self, _best: &Scenario) {}
 }
-
-/// The default of [`ShrinkOracle::min_interval_ms`].
-pub const DEFAULT_MIN_INTERVAL_MS: u64 = 50;
 
 /// The result of running one shrink candidate.
 #[derive(Debug, Clone, Default, PartialEq)]

@@ -264,7 +264,7 @@ fn two_sites() -> Scenario {
     scenario.sites[1].clients = 1;
     let group = |names: &[&str]| -> Vec<Target> { names.iter().map(|name| Target((*name).into())).collect() };
     let fault = |at_ms, kind| Fault { at_ms, for_ms: Some(500), kind, when: None };
-    let op = |id, client, at_us, op| ScriptedOp { id, client, at_us, op, fixed_expectation: false };
+    let op = |id, client, at_us, op| ScriptedOp { id, client, at_us, op, fixed_expectation: false, node: None };
     let message_fault = |from, to| {
         let message_key = MessageKey { from: HostId(from), to: HostId(to), kind: MessageKind::Request, n: 0 };
         MessageFault { key: message_key, action: MessageFaultKind::Lose, us: 0 }

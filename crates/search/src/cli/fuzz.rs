@@ -1,35 +1,39 @@
-//! `schism fuzz`: a coverage-guided search for failing schedules.
+//! `schism fuzz`: searches for failures without a scenario.
 
-use crate::fuzz::{FailingRun, FuzzConfig, FuzzEvent, FuzzProgress, Fuzzer, HarnessError, default_scenarios};
+use crate::fuzz::{FuzzConfig, FuzzProgress, FuzzResult, Fuzzer};
 use clap::Args;
+use schism::history::text_escaping::escape_control_chars;
 use schism::report::atomic_file::write_atomic;
 use schism::report::recording_file::recording_file_name;
-use schism::run::System;
-use schism::scenario::Scenario;
-use schism::sweep::SweepConfig;
+use schism::rng::seed_range::SeedShard;
+use schism::run::adapt_scenario;
+use schism::scenario::{Scenario, SystemProfile};
+use schism::sweep::{SweepConfig, SweepControl};
 use schism_commands::recording_files::{self, RECORDINGS_DIR};
 use schism_commands::report::{Report, TextBuilder};
 use schism_commands::stop_signals::InterruptFlag;
 use schism_commands::{
-    CliError, CommandStatus, JobsArg, MAX_SECONDS, SeedArg, SystemArg, Terminal, ensure_program_starts, load_scenario,
+    CliError, CommandStatus, JobsArg, MAX_SECONDS, SeedArg, SystemArg, Terminal, load_scenario, parse_shard,
     run_options,
 };
 use schism_viewer::terminal_style::pluralize;
 use serde::Serialize;
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// The maximum number of failing runs saved per check. Later failures are usually duplicates.
+/// The maximum number of failing runs that are saved per check, and of errors that are shown. Later ones are usually
+/// duplicates.
 const MAX_FILES_PER_CHECK: u64 = 3;
+/// The maximum number of new features that a progress report lists as text.
+const MAX_NEWS: usize = 3;
 const DEFAULT_TIME_LIMIT: Duration = Duration::from_secs(300);
 
 /// Arguments of `schism fuzz`.
 #[derive(Args)]
 pub struct FuzzArgs {
-    /// Scenario names (see `schism list`) or files to start from [default: every scenario that the system is expected
-    /// to pass; for a program, the scenarios in its system file, or else `service`].
-    #[arg(value_name = "SCENARIO")]
+    /// Scenario names (see `schism list`) or files. Half of the runs of a fixed scenario get additional random faults.
+    #[arg(value_name = "SCENARIO", default_value = "service")]
     scenarios: Vec<String>,
     /// Step limit for the search checker; reaching it makes the verdict inconclusive.
     #[arg(long, value_name = "STEPS")]
@@ -41,290 +45,281 @@ pub struct FuzzArgs {
     /// Do not start new runs after this duration, such as 90s, 5m or 8h [default: 5m, unless --runs is given].
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
     time_limit: Option<Duration>,
-    /// Stop after COUNT runs, rounded up to a multiple of eight. Results do not depend on the number of jobs.
+    /// Stop after COUNT runs. Results do not depend on the number of jobs.
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(1..))]
     runs: Option<u64>,
     /// Stop at the first failing run.
     #[arg(long)]
     until_failure: bool,
-    /// Disable coverage guidance and use random seeds, as a baseline.
-    #[arg(long)]
-    random: bool,
-    /// Number of runs between progress records in JSON output.
-    #[arg(long, value_name = "RUNS", default_value_t = 64, value_parser = clap::value_parser!(u64).range(1..))]
-    report_interval: u64,
+    /// Run one shard of the search, such as 1/8 for the first of eight. `job/8` takes the index from Kubernetes or Slurm.
+    #[arg(long, env = "SCHISM_SHARD", value_name = "INDEX/COUNT", default_value = "1/1", value_parser = parse_shard)]
+    shard: SeedShard,
+    /// Time between progress reports.
+    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = humantime::parse_duration)]
+    report_interval: Duration,
     #[command(flatten)]
     jobs: JobsArg,
-    /// Wall-clock limit per run, in seconds. A run that exceeds the limit is retried alone with four times the limit.
-    /// If it times out again, it counts as hung.
+    /// Wall-clock time for which a run may make no progress, in seconds.
     #[arg(long, default_value_t = 120, value_parser = clap::value_parser!(u64).range(1..=MAX_SECONDS))]
     seed_timeout: u64,
 }
 
 #[derive(Serialize)]
-struct FailureReport<'a> {
+struct ProfileReport<'a>(&'a SystemProfile);
+
+#[derive(Serialize)]
+struct FailureReport {
     run: u64,
+    seed: u64,
     checks: Vec<&'static str>,
-    sentence: &'a str,
+    sentence: String,
+    nodes: usize,
     faults: usize,
     wall_s: f64,
     replay: Option<String>,
 }
 
 #[derive(Serialize)]
-struct HarnessErrorReport<'a> {
+struct HarnessErrorReport {
     run: u64,
-    message: &'a str,
+    seed: u64,
+    message: String,
     file: Option<String>,
 }
 
 #[derive(Serialize)]
-struct ProgressReport {
+struct ProgressReport<'a> {
     #[serde(flatten)]
-    progress: FuzzProgress,
+    progress: &'a FuzzProgress,
+    new: Vec<String>,
     wall_s: f64,
 }
 
 #[derive(Serialize)]
-struct FuzzSummary<'a> {
-    scenario: &'a str,
+struct FuzzSummary {
+    scenario: String,
     system: &'static str,
     seed: u64,
-    random: bool,
     #[serde(flatten)]
-    progress: &'a FuzzProgress,
+    progress: FuzzProgress,
     first_violation: Option<u64>,
-    checks: &'a BTreeMap<&'static str, u64>,
+    /// The number of runs in which each check was the first to fail.
+    checks: BTreeMap<&'static str, u64>,
+    sometimes: BTreeMap<String, u64>,
     wall_s: f64,
     jobs: usize,
 }
 
 impl FuzzArgs {
-    /// Runs the fuzzer, saves failing runs and prints a summary.
+    /// Runs the search, saves failing runs and prints a summary.
     pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
-        let (scenarios, system) = self.scenarios_and_system()?;
-        let name = describe_scenarios(&scenarios);
-        let (seed, options) = (self.seed.seed, run_options(self.check_steps));
-        let config = FuzzConfig { scenarios, system, seed, options, random: self.random };
-        let mut fuzzer = Fuzzer::new(config).map_err(|error| CliError::Usage(error.to_string()))?;
-        let jobs = self.jobs.count();
-        let pool = SweepConfig { jobs, seed_timeout: Duration::from_secs(self.seed_timeout) };
-        let interrupt = InterruptFlag::install()?;
-        let started = Instant::now();
+        let (started, config) = (Instant::now(), self.config()?);
+        let profiles = config.scenarios.iter().filter_map(|scenario| scenario.swarm.as_ref()?.profile.as_ref());
+        profiles.map(ProfileReport).try_for_each(|profile| terminal.print_report(&profile))?;
+        let pool = SweepConfig { jobs: self.jobs.count(), seed_timeout: Duration::from_secs(self.seed_timeout) };
+        let (mut summary, interrupt) = (FuzzSummary::new(&config, pool.jobs), InterruptFlag::install()?);
         let time_limit = self.time_limit.or(self.runs.is_none().then_some(DEFAULT_TIME_LIMIT));
-        let bar = terminal.progress_bar(self.runs, &format!("{name} {system}"));
-        let (mut first_violation, mut checks, mut report_error) = (None, BTreeMap::new(), None);
-        let (mut harness_errors, mut progress_reports, mut last_reported) = (0, Vec::new(), 0);
-        fuzzer.run(
-            &pool,
-            |progress| {
-                bar.set_position(progress.runs);
-                if progress.runs >= last_reported + self.report_interval {
-                    last_reported = progress.runs;
-                    progress_reports
-                        .push(ProgressReport { progress: progress.clone(), wall_s: started.elapsed().as_secs_f64() });
-                }
-                let should_stop = time_limit.is_some_and(|time_limit| started.elapsed() >= time_limit)
-                    || self.runs.is_some_and(|runs| progress.runs >= runs)
-                    || interrupt.is_set();
-                !should_stop
-            },
-            |event| {
-                let failing_run = match event {
-                    FuzzEvent::Failure(failing_run) => failing_run,
-                    FuzzEvent::HarnessError(HarnessError { is_external: true, message, .. }) => {
-                        report_error = Some(CliError::Harness(message));
-                        return false;
-                    }
-                    FuzzEvent::HarnessError(harness_error) => {
-                        harness_errors += 1;
-                        report_error =
-                            bar.suspend(|| report_harness_error(&harness_error, harness_errors, terminal)).err();
-                        return report_error.is_none();
-                    }
-                };
-                first_violation = first_violation.or(Some(failing_run.run));
-                let occurrence = failing_run.checks.first().map_or(0, |check| {
-                    let occurrence = checks.entry(check.name()).or_insert(0);
-                    *occurrence += 1;
-                    *occurrence
-                });
-                report_error = bar.suspend(|| report_failure(&failing_run, occurrence, started, terminal)).err();
-                report_error.is_none() && !self.until_failure
-            },
-        );
-        bar.finish_and_clear();
-        if let Some(failure) = report_error {
-            return Err(failure);
-        }
-        progress_reports.iter().try_for_each(|point| terminal.print_report(point))?;
-        let (scenario, system, progress, checks) = (name.as_str(), system.name(), fuzzer.progress(), &checks);
-        let (random, wall_s) = (self.random, started.elapsed().as_secs_f64());
-        terminal.print_report(&FuzzSummary {
-            scenario,
-            system,
-            seed,
-            random,
-            progress,
-            first_violation,
-            checks,
-            wall_s,
-            jobs,
-        })?;
-        Ok(exit_status(progress))
-    }
-
-    /// Returns the starting scenarios and the system under test.
-    fn scenarios_and_system(&self) -> Result<(Vec<Scenario>, System), CliError> {
-        let scenarios = self
-            .scenarios
-            .iter()
-            .map(|name| load_scenario(name).map(Scenario::prefer_fast))
-            .collect::<Result<Vec<Scenario>, CliError>>()?;
-        if let Some(first) = scenarios.first() {
-            let system = self.system.resolve(first)?;
-            if let Some(other) = scenarios.iter().find(|other| other.program != first.program) {
-                return Err(CliError::Usage(format!(
-                    "{} and {} test different programs; fuzz them separately",
-                    first.name, other.name
-                )));
+        let poll_control = || match time_limit {
+            _ if interrupt.is_set() => SweepControl::Stop,
+            Some(limit) if started.elapsed() >= limit => SweepControl::Finish,
+            _ => SweepControl::Continue,
+        };
+        let runs = if poll_control() == SweepControl::Continue { self.runs.unwrap_or(u64::MAX) } else { 0 };
+        let bar = terminal.progress_bar(self.runs, &format!("{} {}", summary.scenario, summary.system));
+        let (mut fuzzer, mut error, mut last_report) = (Fuzzer::new(config), None, Instant::now());
+        fuzzer.run(runs, &pool, &poll_control, |fuzzer, result| {
+            bar.inc(1);
+            summary.wall_s = started.elapsed().as_secs_f64();
+            error = bar.suspend(|| summary.report_run(fuzzer, result, terminal)).err();
+            if error.is_none() && last_report.elapsed() >= self.report_interval {
+                let (new, progress) = (std::mem::take(&mut fuzzer.news), &fuzzer.progress);
+                error = bar
+                    .suspend(|| terminal.print_report(&ProgressReport { progress, new, wall_s: summary.wall_s }))
+                    .err();
+                last_report = Instant::now();
             }
-            return Ok((scenarios, system));
-        }
-        let system = ensure_program_starts(self.system.selected()?.unwrap_or(System::RAFT))?;
-        let scenarios = default_scenarios(system);
-        if scenarios.is_empty() {
-            return Err(CliError::Usage(format!(
-                "{system} is not expected to pass any scenario; specify a scenario to fuzz"
-            )));
-        }
-        Ok((scenarios, system))
+            let is_done = self.until_failure && fuzzer.progress.violations > 0 || terminal.has_write_error();
+            if is_done || error.is_some() { SweepControl::Stop } else { poll_control() }
+        });
+        bar.finish_and_clear();
+        error.map_or(Ok(()), Err)?;
+        let Fuzzer { progress, sometimes, .. } = fuzzer;
+        let status = exit_status(&progress);
+        terminal.print_report(&FuzzSummary {
+            progress,
+            sometimes,
+            wall_s: started.elapsed().as_secs_f64(),
+            ..summary
+        })?;
+        Ok(status)
     }
-}
 
-/// Returns the scenario's name if there is only one, and otherwise the number of scenarios.
-fn describe_scenarios(scenarios: &[Scenario]) -> String {
-    match scenarios {
-        [only] => only.name.clone(),
-        all => pluralize(all.len() as u64, "scenario"),
+    /// Loads the scenarios, and measures the system for those that are adaptive.
+    fn config(&self) -> Result<FuzzConfig, CliError> {
+        let load = |name: &String| load_scenario(name).map(Scenario::prefer_fast);
+        let scenarios: Vec<Scenario> = self.scenarios.iter().map(load).collect::<Result<_, _>>()?;
+        if let Some(Scenario { name, .. }) = scenarios.iter().find(|scenario| scenario.explicit.is_some()) {
+            let remedy = "use the scenario from which it was recorded";
+            return Err(CliError::Usage(format!("cannot fuzz {name}: it is a recorded run; {remedy}")));
+        }
+        let (first, system) = (&scenarios[0], self.system.resolve(&scenarios[0])?);
+        if let Some(other) = scenarios.iter().find(|other| other.program != first.program) {
+            let names = format!("{} and {}", first.name, other.name);
+            return Err(CliError::Usage(format!("{names} test different programs; fuzz them separately")));
+        }
+        let scenarios =
+            scenarios.iter().map(|scenario| adapt_scenario(scenario, system, None)).collect::<Result<_, _>>()?;
+        Ok(FuzzConfig {
+            scenarios,
+            system,
+            seed: self.seed.seed,
+            shard: self.shard,
+            options: run_options(self.check_steps),
+        })
     }
 }
 
 fn exit_status(progress: &FuzzProgress) -> CommandStatus {
-    match (progress.panics + progress.hangs, progress.violations) {
-        (1.., _) => CommandStatus::Harness,
-        (_, 1..) => CommandStatus::Violation,
-        // No run was conclusive.
-        _ if progress.inconclusive == progress.runs => CommandStatus::Inconclusive,
+    match (progress.violations, progress.errors) {
+        (1.., _) => CommandStatus::Violation,
+        (_, 1..) => CommandStatus::Harness,
+        _ if 2 * progress.inconclusive >= progress.runs => CommandStatus::Inconclusive,
         _ => CommandStatus::Expected,
     }
 }
 
-/// Reports a failing run. `occurrence` is the number of runs that have failed the same check so far, including this
-/// run.
-fn report_failure(
-    failure: &FailingRun,
-    occurrence: u64,
-    started: Instant,
-    terminal: &mut Terminal,
-) -> Result<(), CliError> {
-    let explicit = failure.recorded.explicit.as_ref().expect("the failing run should be recorded");
-    terminal.print_report(&FailureReport {
-        run: failure.run,
-        checks: failure.checks.iter().map(|check| check.name()).collect(),
-        sentence: &failure.summary,
-        faults: explicit.schedule.len(),
-        wall_s: started.elapsed().as_secs_f64(),
-        replay: save_scenario(&failure.recorded, occurrence)?
-            .map(|path| recording_files::format_replay_command(&path, &explicit.system)),
-    })
-}
-
-/// Reports a harness error. `occurrence` is the number of harness errors so far, including this one.
-fn report_harness_error(
-    harness_error: &HarnessError,
-    occurrence: u64,
-    terminal: &mut Terminal,
-) -> Result<(), CliError> {
-    let file = save_scenario(&harness_error.scenario, occurrence)?.map(|path| path.display().to_string());
-    terminal.print_report(&HarnessErrorReport { run: harness_error.run, message: &harness_error.message, file })
-}
-
-/// Saves `scenario` and returns its path, or returns `None` if `occurrence` exceeds [`MAX_FILES_PER_CHECK`].
-fn save_scenario(scenario: &Scenario, occurrence: u64) -> Result<Option<PathBuf>, CliError> {
-    if occurrence > MAX_FILES_PER_CHECK {
-        return Ok(None);
+impl FuzzSummary {
+    fn new(FuzzConfig { scenarios, system, seed, .. }: &FuzzConfig, jobs: usize) -> FuzzSummary {
+        let scenario = match &scenarios[..] {
+            [only] => only.name.clone(),
+            all => pluralize(all.len() as u64, "scenario"),
+        };
+        let (progress, first_violation, checks, sometimes, wall_s) = Default::default();
+        FuzzSummary {
+            scenario,
+            system: system.name(),
+            seed: *seed,
+            progress,
+            first_violation,
+            checks,
+            sometimes,
+            wall_s,
+            jobs,
+        }
     }
-    let path = Path::new(RECORDINGS_DIR).join(recording_file_name(scenario, "-fuzz"));
-    write_atomic(&path, scenario.to_toml())?;
-    Ok(Some(path))
+
+    /// Counts, saves and prints the latest run, if it failed or has no verdict.
+    fn report_run(&mut self, fuzzer: &Fuzzer, result: FuzzResult, terminal: &mut Terminal) -> Result<(), CliError> {
+        let run = fuzzer.progress.runs - 1;
+        let (scenario, seed) = fuzzer.config.input(run);
+        let save = |scenario: &Scenario, occurrence: u64| {
+            let path = Path::new(RECORDINGS_DIR).join(recording_file_name(scenario, "-fuzz"));
+            (occurrence <= MAX_FILES_PER_CHECK)
+                .then(|| write_atomic(&path, scenario.to_toml()).map(|()| path))
+                .transpose()
+        };
+        match result {
+            FuzzResult::NoViolation => Ok(()),
+            // The program probably cannot start.
+            FuzzResult::Error(message) if run == 0 && scenario.swarm.is_none() => Err(CliError::Harness(message)),
+            FuzzResult::Error(message) => {
+                let sampled = Scenario { name: format!("{}-{seed}", scenario.name), ..scenario.sample_for_seed(seed) };
+                let file = save(&sampled, fuzzer.progress.errors)?.map(|path| path.display().to_string());
+                terminal.print_report(&HarnessErrorReport { run, seed, message, file })
+            }
+            FuzzResult::Violation { checks, summary: sentence, recording } => {
+                self.first_violation.get_or_insert(run);
+                let occurrence = *self.checks.entry(checks[0].name()).and_modify(|count| *count += 1).or_insert(1);
+                let replay = save(&recording, occurrence)?
+                    .map(|path| recording_files::format_replay_command(&path, self.system));
+                let nodes = recording.topology().node_count;
+                let faults = recording.explicit.map_or(0, |explicit| explicit.schedule.len());
+                let checks = checks.iter().map(|check| check.name()).collect();
+                terminal.print_report(&FailureReport {
+                    run,
+                    seed,
+                    checks,
+                    sentence,
+                    nodes,
+                    faults,
+                    wall_s: self.wall_s,
+                    replay,
+                })
+            }
+        }
+    }
 }
 
-impl Report for FailureReport<'_> {
+impl Report for ProfileReport<'_> {
+    const KIND: &'static str = "profile";
+
+    fn write_text(&self, text: &mut TextBuilder) {
+        text.paragraph(None, format!("measured: {}", self.0));
+        self.0.skipped_sizes.iter().for_each(|reason| text.list_item(None, reason));
+    }
+}
+
+impl Report for FailureReport {
     const KIND: &'static str = "fuzz_failure";
 
     fn write_text(&self, text: &mut TextBuilder) {
         let Some(replay) = &self.replay else { return };
         let (checks, faults) = (self.checks.join(", "), pluralize(self.faults as u64, "fault"));
-        text.paragraph(None, format!("run {}: {checks} with {faults}: {}", self.run, self.sentence));
+        text.certificate("", &format!("run {}: {checks} with {faults}: {}", self.run, self.sentence));
         text.line(format!("  replay: {replay}"));
     }
 }
 
-impl Report for HarnessErrorReport<'_> {
+impl Report for HarnessErrorReport {
     const KIND: &'static str = "harness_error";
 
     fn write_text(&self, text: &mut TextBuilder) {
         let Some(file) = &self.file else { return };
         text.paragraph(None, format!("run {}: {}", self.run, self.message));
-        text.line(format!("  schedule: {file}"));
+        text.line(format!("  scenario, for --seed {}: {file}", self.seed));
     }
 }
 
-impl Report for ProgressReport {
-    const KIND: &str = "progress";
+impl Report for ProgressReport<'_> {
+    const KIND: &'static str = "progress";
 
-    /// Prints nothing, because the progress bar shows the same information.
-    fn write_text(&self, _text: &mut TextBuilder) {}
+    fn write_text(&self, text: &mut TextBuilder) {
+        let FuzzProgress { runs, simulated_s, violations, .. } = *self.progress;
+        let (runs, new) = (pluralize(runs, "run"), self.new.len());
+        text.line(format!(
+            "{:.0} s: {runs}, {simulated_s:.0} simulated s, {violations} failing, {new} new",
+            self.wall_s
+        ));
+        // The latest are the rarest.
+        for description in self.new.iter().rev().take(MAX_NEWS) {
+            let words = Vec::from_iter(description.split_whitespace()).join(" ");
+            text.line(format!("  new: {:.160}", escape_control_chars(&words)));
+        }
+    }
 }
 
-impl Report for FuzzSummary<'_> {
+impl Report for FuzzSummary {
     const KIND: &'static str = "fuzz";
 
     fn write_text(&self, text: &mut TextBuilder) {
         let FuzzSummary { scenario, system, seed, progress, checks, wall_s, jobs, .. } = self;
-        let FuzzProgress { runs, inconclusive, simulated_s, features, coverage_pairs, panics, hangs, .. } = **progress;
-        let mode = if self.random { "random" } else { "guided" };
+        let FuzzProgress { runs, inconclusive, simulated_s, features, violations, errors } = *progress;
         let result = match self.first_violation {
             None if runs == 0 => "no runs".to_owned(),
             None => "no failures".to_owned(),
             Some(first) => {
-                let checks: Vec<String> = checks.iter().map(|(check, runs)| format!("{check} {runs}")).collect();
-                format!(
-                    "{} (first at run {first}); failures by check: {}",
-                    pluralize(progress.violations, "failing run"),
-                    checks.join(", ")
-                )
+                let checks = Vec::from_iter(checks.iter().map(|(check, runs)| format!("{check} {runs}"))).join(", ");
+                format!("{} (first at run {first}); failures by check: {checks}", pluralize(violations, "failing run"))
             }
         };
-        text.paragraph(None, format!("{scenario} under {system}, seed {seed}, {mode}: {result}"));
+        text.paragraph(None, format!("{scenario} under {system}, seed {seed}: {result}"));
         let time = format!("{simulated_s:.0} simulated s in {wall_s:.1} s ({jobs} in parallel)");
         text.row(13, "  runs", format!("{runs}, {inconclusive} inconclusive, {time}"));
-        let corpus = pluralize(progress.corpus, "schedule");
-        text.row(
-            13,
-            "  coverage",
-            format!("{features} features ({coverage_pairs} from coverage point pairs); {corpus} in the corpus"),
-        );
-        if progress.retried > 0 {
-            text.row(
-                13,
-                "  retried",
-                format!("{} timed out once and completed on retry", pluralize(progress.retried, "run")),
-            );
-        }
-        if panics + hangs > 0 {
-            text.row(13, "  harness", format!("{}, {}", pluralize(panics, "panic"), pluralize(hangs, "hang")));
+        text.row(13, "  coverage", pluralize(features, "feature"));
+        let unmet = self.sometimes.iter().filter(|(_, count)| **count == 0);
+        unmet.for_each(|(message, _)| text.row(13, "  never true", escape_control_chars(message)));
+        if errors > 0 {
+            text.row(13, "  no verdict", pluralize(errors, "run"));
         }
     }
 }

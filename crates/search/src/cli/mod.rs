@@ -12,7 +12,7 @@ use schism_commands::{CliError, CliExtension, CommandStatus, Terminal};
 /// Subcommands for fuzzing, bug detection and comparison tables.
 #[derive(Subcommand)]
 pub enum SearchCommand {
-    /// Search for failing fault schedules with coverage-guided fuzzing.
+    /// Search for failures, with faults that are scaled to the system.
     #[command(after_help = example("fuzz chaos --system raft --time-limit 5m"))]
     Fuzz(fuzz::FuzzArgs),
     /// Compare systems across the scenarios listed in a table file.

@@ -1,7 +1,7 @@
 //! Extracts coverage features from a run.
 //!
 //! A feature is a hash of something that happened in the run. Features are coarse enough that most runs produce no new
-//! ones, but fine enough to distinguish rare combinations of roles, logs and faults. There are four kinds:
+//! ones, but fine enough to distinguish rare combinations of roles, logs and faults. The kinds are:
 //!
 //! * A significant event together with the cluster state. The state consists of the active fault families and, for each
 //!   node, its role, whether it is running, and how its log compares with the longest log and the commit index. Node
@@ -10,25 +10,35 @@
 //! * A pair of coverage points ([`schism::scenario::CoveragePoint`]) with their hit counts.
 //! * A near miss: an entry committed with at most one spare replica, an acknowledgement from a deposed leader, or a
 //!   power loss with unsynced writes.
+//! * A coverage point, a program's assertion that was met, or the shape of a line of its output.
 
 use schism::fault::definition::FaultFamily;
 use schism::rng;
 use schism::run::CompletedRun;
 use schism::trace::{Event, EventKind, MessageKind, Role};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-/// Returns the distinct features of a run, in ascending order.
-pub(crate) fn extract_features(run: &CompletedRun) -> Vec<u64> {
+/// The features of a run, each with a description if a reader would want to know of it.
+pub(super) type RunFeatures = BTreeMap<u64, Option<String>>;
+
+/// Returns the features of a run.
+pub(super) fn extract_features(run: &CompletedRun) -> RunFeatures {
     let nodes = vec![NodeState::default(); run.trace.nodes + 1];
     let mut collector = FeatureCollector { run, nodes, active_faults: Vec::new(), features: BTreeSet::new() };
     run.trace.events.iter().for_each(|event| collector.observe(event));
-    let mut features = collector.features;
-    features.extend(coverage_pairs(run));
-    features.into_iter().collect()
+    let mut features: RunFeatures =
+        collector.features.into_iter().chain(coverage_pairs(run)).map(|f| (f, None)).collect();
+    let points = run.outcome.coverage.iter().filter(|(_, count)| **count > 0).map(|(point, _)| point.name().to_owned());
+    let met = run.outcome.sometimes.iter().filter(|(_, count)| **count > 0).map(|(message, _)| message.clone());
+    features.extend(points.chain(met).map(|name| (rng::hash_bytes(1, name.as_bytes()), Some(name))));
+    for line in &run.program_output.lines {
+        features.entry(schism::host::program_output::line_shape(&line.text)).or_insert_with(|| Some(line.text.clone()));
+    }
+    features
 }
 
 /// Returns a hash for each pair of coverage points hit in a run. Hit counts are bucketed as 1, 2, or more.
-pub(crate) fn coverage_pairs(run: &CompletedRun) -> Vec<u64> {
+fn coverage_pairs(run: &CompletedRun) -> Vec<u64> {
     let occurred = run.outcome.coverage.iter().filter(|(_, count)| **count > 0);
     let occurred: Vec<(u64, u64)> = occurred.map(|(point, count)| (*point as u64, (*count).min(3))).collect();
     let pairs = occurred

@@ -53,6 +53,10 @@ mod absent {
             false
         }
 
+        pub(crate) fn export(&self, _visit: &mut dyn FnMut(&str, &[u8])) -> bool {
+            false
+        }
+
         pub(crate) fn wipe(&self) {}
 
         pub(crate) fn power_on(&self) {}

@@ -349,6 +349,13 @@ impl Host {
         disk.sim_state.recorder().record(disk.host, EventKind::Wipe);
     }
 
+    /// Calls `visit` with the relative path and the contents of each file in the data directory. Returns `false` if the
+    /// host has no data directory on its simulated disk.
+    #[doc(hidden)]
+    pub fn export_data_dir(&self, visit: &mut dyn FnMut(&str, &[u8])) -> bool {
+        self.disk_device().data_dir.export(visit)
+    }
+
     /// Returns the number of times that a fault has erased this host's disk.
     pub fn disk_wipe_count(&self) -> u32 {
         lock(&self.disk_device().state).wipes

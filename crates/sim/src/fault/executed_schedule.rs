@@ -55,9 +55,18 @@ impl FaultKind {
         if !self.targets_role(role) {
             return self.clone();
         }
+        self.with_renamed_targets(&|name| (name == role.name()).then(|| node.to_owned()))
+    }
+
+    /// Returns a copy of this fault in which each target for which `rename` returns a name is replaced.
+    ///
+    /// # Panics
+    /// Panics if the fault does not round-trip through JSON, which would be a bug in its definition.
+    #[must_use]
+    pub fn with_renamed_targets(&self, rename: &dyn Fn(&str) -> Option<String>) -> FaultKind {
         // Each kind keeps its targets in different fields, so rewrite the serialized form.
         let mut value = serde_json::to_value(self).expect("faults are plain data");
-        replace_role(&mut value, role, node);
+        rename_strings(&mut value, rename);
         serde_json::from_value(value).expect("replacing a target name keeps the fault valid")
     }
 
@@ -104,12 +113,12 @@ impl FaultKind {
     }
 }
 
-fn replace_role(value: &mut serde_json::Value, role: TargetRole, node: &str) {
+fn rename_strings(value: &mut serde_json::Value, rename: &dyn Fn(&str) -> Option<String>) {
     use serde_json::Value;
     match value {
-        Value::String(text) if text == role.name() => node.clone_into(text),
-        Value::Array(list) => list.iter_mut().for_each(|value| replace_role(value, role, node)),
-        Value::Object(fields) => fields.values_mut().for_each(|value| replace_role(value, role, node)),
+        Value::String(text) => rename(text).into_iter().for_each(|name| *text = name),
+        Value::Array(list) => list.iter_mut().for_each(|value| rename_strings(value, rename)),
+        Value::Object(fields) => fields.values_mut().for_each(|value| rename_strings(value, rename)),
         _ => {}
     }
 }

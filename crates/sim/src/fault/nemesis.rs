@@ -7,7 +7,7 @@
 //! crash, a one-way partition and a partition. The first fault of such a schedule makes the leader unavailable while no
 //! other fault is active, so leadership changes at least once.
 
-use super::definition::{FaultDefinition, FaultDescriptor, NemesisPolicy, NodeImpact};
+use super::definition::{FaultDefinition, FaultDescriptor, FaultFamily, NemesisPolicy, NodeImpact};
 use super::kinds::{Crash, Isolate, Latency, OneWay, Partition, PowerLoss};
 use super::nemesis_ranges::NemesisRanges;
 use super::pattern::FaultPattern;
@@ -38,6 +38,10 @@ pub struct Nemesis {
     /// explicitly, because not every system supports them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub kinds: Vec<String>,
+    /// The fault kinds that neither the nemesis nor its patterns may inject. Patterns crash a node instead of taking its
+    /// power if `power_loss` is listed.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub excluded_kinds: Vec<String>,
     /// The ranges of the fault parameters.
     #[serde(skip_serializing_if = "NemesisRanges::is_default")]
     pub ranges: NemesisRanges,
@@ -76,6 +80,7 @@ impl Default for Nemesis {
             min_ms: 500,
             max_ms: 5000,
             kinds: Vec::new(),
+            excluded_kinds: Vec::new(),
             ranges: NemesisRanges::default(),
             triggered_percent: 0,
             correlated_percent: 0,
@@ -116,7 +121,9 @@ impl Nemesis {
         let descriptors = FaultKind::DESCRIPTORS
             .iter()
             .filter(|descriptor| !matches!(descriptor.nemesis_policy, NemesisPolicy::Never(_)));
-        descriptors.filter(move |descriptor| nodes >= descriptor.min_nodes)
+        // Only patterns run on a single node, and they need not keep a majority up.
+        let is_local = |family: FaultFamily| !family.affects_links() && family != FaultFamily::Members;
+        descriptors.filter(move |descriptor| nodes >= descriptor.min_nodes || nodes == 1 && is_local(descriptor.family))
     }
 
     /// Returns the fault kinds that this nemesis chooses from in `topology`, in declaration order.
@@ -126,6 +133,7 @@ impl Nemesis {
             false => self.kinds.iter().filter(|name| *name == descriptor.name).count(),
         };
         Nemesis::possible_descriptors(topology)
+            .filter(|descriptor| !self.excluded_kinds.iter().any(|name| name == descriptor.name))
             .flat_map(|descriptor| std::iter::repeat_n(descriptor.name, weight(descriptor)))
             .collect()
     }
@@ -245,11 +253,14 @@ impl Nemesis {
     /// Generates the schedule for `seed`, sorted by start time.
     ///
     /// # Panics
-    /// Panics if the durations are inconsistent or no fault kind is enabled. Scenario validation rules out both.
+    /// Panics if the durations are inconsistent, which scenario validation rules out.
     pub fn generate(&self, topology: &Topology, seed: u64) -> Vec<Fault> {
         let mut sampler = FaultParameterSampler::new(topology, &self.ranges, seed);
         let kinds = self.enabled_kinds(topology);
-        assert!(!kinds.is_empty() && self.min_ms <= self.max_ms && self.start_ms + self.max_ms <= self.until_ms);
+        if kinds.is_empty() {
+            return Vec::from_iter(self.final_isolation());
+        }
+        assert!(self.min_ms <= self.max_ms && self.start_ms + self.max_ms <= self.until_ms);
         let max_down = (topology.node_count - 1) / 2;
         let (mut faults, mut start_ms) = (Vec::<Fault>::new(), self.start_ms);
         let (required, others) = self.choose_kinds(&kinds, &mut sampler);

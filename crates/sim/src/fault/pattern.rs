@@ -5,6 +5,7 @@
 //! timeouts. A run records the faults of its patterns as timed faults, so replay and shrinking do not depend on
 //! patterns.
 
+use super::nemesis_ranges::NemesisRanges;
 use serde::{Deserialize, Serialize};
 
 /// A fault pattern.
@@ -33,6 +34,16 @@ pub enum FaultPattern {
     PowerLossAfterAck,
     /// Nodes lose power between a write and its sync, and then the others lose power too.
     PowerLossDuringWrite,
+    /// The disks are slow or fail one operation, and all nodes lose power just after the next acknowledgement.
+    PowerLossAfterDiskFault,
+    /// Each link of the leader is delayed, by its own amount, for longer than the leader takes to be replaced.
+    LateMessages,
+    /// A follower is isolated for long, catches up, and becomes the only node that can be elected.
+    LongAbsence,
+    /// The leader's messages to a follower are lost just after the follower has passed on a client's request.
+    LostPeerResponses,
+    /// Random faults start and end, each after a random delay or at an event that the nodes have shown before.
+    RandomSequence,
     /// All messages are delayed until two nodes are candidates.
     RivalCandidates,
     /// The votes for a candidate are delayed until it campaigns again.
@@ -58,11 +69,33 @@ pub enum FaultPattern {
     PowerLossAfterTruncation,
 }
 
+impl FaultPattern {
+    /// Returns the size of the smallest cluster in which the pattern can run. Three nodes can replace their leader.
+    pub fn min_nodes(self) -> usize {
+        use FaultPattern::*;
+        match self {
+            RandomSequence | LostResponses | CrashDuringRequest => 1,
+            PowerLossAfterAck | PowerLossDuringWrite | PowerLossAfterDiskFault => 1,
+            _ => 3,
+        }
+    }
+}
+
 /// The patterns of a run. They run one at a time, in an order that the seed determines, for as long as time remains.
 #[derive(Debug, Clone, Default)]
 pub struct PatternSchedule {
-    /// The patterns. Unless the list is empty, the cluster must have at least [`PatternSchedule::MIN_NODES`] nodes.
+    /// The patterns. The cluster must have their [`FaultPattern::min_nodes`].
     pub patterns: Vec<FaultPattern>,
+    /// The kinds of fault from which a random sequence chooses.
+    pub kinds: Vec<&'static str>,
+    /// The ranges of their parameters.
+    pub ranges: NemesisRanges,
+    /// The kinds of fault that no pattern may inject.
+    pub excluded_kinds: Vec<String>,
+    /// The time that the cluster takes to replace its leader or to restart, in milliseconds.
+    pub failover_ms: u64,
+    /// The time for which a pattern waits for nodes that never communicate, in milliseconds.
+    pub restart_wait_ms: u64,
     /// The earliest start time of a fault, in milliseconds.
     pub start_ms: u64,
     /// The time by which every fault has ended, in milliseconds.
@@ -76,9 +109,4 @@ pub struct PatternSchedule {
     pub max_failures: u64,
     /// Whether this run replays one that had patterns. Their faults are then part of the fault schedule.
     pub is_replay: bool,
-}
-
-impl PatternSchedule {
-    /// The size of the smallest cluster that can replace its leader.
-    pub const MIN_NODES: usize = 3;
 }

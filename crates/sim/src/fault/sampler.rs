@@ -41,6 +41,18 @@ impl<'a> FaultParameterSampler<'a> {
         self.uniform_between(min, max)
     }
 
+    /// Samples from an inclusive range so that each power of two is equally likely.
+    pub fn log_uniform_in(&mut self, [min, max]: [u64; 2]) -> u64 {
+        let doublings = u64::from((max / min.max(1)).max(1).ilog2());
+        let from = min << self.uniform_between(0, doublings);
+        self.uniform_between(from, (from * 2).min(max).max(from)).min(max)
+    }
+
+    /// Samples one of `items`, which must not be empty.
+    pub fn choose<T: Copy>(&mut self, items: &[T]) -> T {
+        items[self.uniform_between(0, items.len() as u64 - 1) as usize]
+    }
+
     /// Samples uniformly from `-max..=max`.
     pub(crate) fn symmetric(&mut self, max: u64) -> i64 {
         self.uniform_between(0, 2 * max) as i64 - max as i64

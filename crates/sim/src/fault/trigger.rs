@@ -67,15 +67,20 @@ trigger_events! {
     LeaderSilence = "leader_silence", "the leader receives nothing from other nodes for the given duration";
     Restarted = "restarted", "a node restarts";
     RequestArriving = "request_arriving", "a client request reaches a node";
+    FileSynced = "file_synced", "a node syncs its disk";
+    FileRenamed = "file_renamed", "a program renames a file";
+    ConnectionAccepted = "connection_accepted", "a program accepts a connection";
+    NewLogLine = "new_log_line", "a program prints a new kind of line";
 }
 
 impl TriggerEvent {
-    /// Samples an event uniformly. `RequestArriving` is excluded because it would fire almost immediately.
+    /// Samples an event of a consensus protocol uniformly. `RequestArriving` and the later events are excluded, because
+    /// they would fire almost immediately or only for unmodified programs.
     pub fn sample(sampler: &mut FaultParameterSampler) -> TriggerEvent {
         let candidates: Vec<TriggerEvent> = TriggerEvent::ALL
             .iter()
             .copied()
-            .filter(|trigger_event| *trigger_event != TriggerEvent::RequestArriving)
+            .filter(|trigger_event| *trigger_event < TriggerEvent::RequestArriving)
             .collect();
         candidates[sampler.uniform_between(0, candidates.len() as u64 - 1) as usize]
     }
@@ -106,6 +111,10 @@ impl TriggerEvent {
             | (TriggerEvent::SnapshotArriving, EventKind::Deliver { class: MessageKind::InstallSnapshot, .. })
             | (TriggerEvent::SnapshotInstalled, EventKind::SnapshotInstalled { .. })
             | (TriggerEvent::CommandAcknowledged, EventKind::Acknowledge { .. })
+            | (TriggerEvent::FileSynced, EventKind::Sync { .. })
+            | (TriggerEvent::FileRenamed, EventKind::Rename)
+            | (TriggerEvent::ConnectionAccepted, EventKind::Accept)
+            | (TriggerEvent::NewLogLine, EventKind::NewOutput { .. })
             // The simulator separately checks that the sender is a client and, for a segment, that the segment carries
             // data.
             | (TriggerEvent::RequestArriving, EventKind::Deliver { class: MessageKind::Request | MessageKind::Segment, .. }) => true,

@@ -8,11 +8,14 @@
 use super::lock;
 use crate::executor::livelock_detection::LivelockDetector;
 use schism_trace::{Event, EventKind, HostId, KeyScope, MessageId, Role, Trace};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::Instant;
+
+/// The number of messages between nodes, per node, from which the leader of a service without roles is inferred.
+const RECENT_MESSAGES_PER_NODE: usize = 8;
 
 /// A source of time other than the simulator's.
 pub trait RecorderClock: Send + Sync {
@@ -326,11 +329,12 @@ impl EventRecorder {
     /// Returns the current leader. If several nodes claim to lead, returns the one with the highest term, breaking ties
     /// by lowest ID. In a sharded system, returns the leader of the first shard that has one.
     ///
-    /// If no host has ever reported a role, returns the node that last acknowledged a write.
+    /// If no host has ever reported a role, returns the node that last acknowledged a write, or the one to which that
+    /// node forwards requests.
     pub fn leader(&self) -> Option<HostId> {
         let log = lock(&self.log);
         if !log.has_roles {
-            return log.last_writer;
+            return log.last_writer.map(|writer| forwarding_target(&log.trace, writer).unwrap_or(writer));
         }
         log.roles
             .iter()
@@ -348,6 +352,22 @@ impl EventRecorder {
         trace.events.splice(0..0, warm_up);
         trace
     }
+}
+
+/// Returns the only peer to which `node` has sent messages recently, if that peer has sent messages to all other nodes.
+/// A follower that forwards requests to its leader has this pattern of traffic.
+fn forwarding_target(trace: &Trace, node: HostId) -> Option<HostId> {
+    let is_node = |host: HostId| (1..=trace.nodes).contains(&host.index());
+    // Earlier messages may be those of a leader that the fault has deposed.
+    let recent = trace.events.iter().rev().take_while(|event| !matches!(event.kind, EventKind::FaultStart { .. }));
+    let links = recent.filter_map(|event| match event.kind {
+        EventKind::Send { to, .. } if is_node(event.host) && is_node(to) && to != event.host => Some((event.host, to)),
+        _ => None,
+    });
+    let links: BTreeSet<_> = links.take(RECENT_MESSAGES_PER_NODE * trace.nodes).collect();
+    let receivers = |sender| links.iter().filter(move |(from, _)| *from == sender).map(|(_, to)| *to);
+    let peer = receivers(node).next().filter(|_| receivers(node).count() == 1)?;
+    (trace.nodes > 2 && receivers(peer).count() == trace.nodes - 1).then_some(peer)
 }
 
 #[cfg(test)]
@@ -374,6 +394,22 @@ mod tests {
             tokio::time::advance(Duration::from_millis(5)).await;
             assert_eq!(now_ns(), 5_000_000);
         });
+    }
+
+    #[test]
+    fn leader_is_the_node_to_which_the_last_writer_forwards() {
+        let recorder = EventRecorder::new(["world", "n1", "n2", "n3"].map(String::from).into(), 3);
+        let send = |from, to| {
+            let (message, class) = (MessageId { host: HostId(from), number: 1 }, schism_trace::MessageKind::Request);
+            recorder.record(HostId(from), EventKind::Send { to: HostId(to), message, class, cause: None, payload: 0 });
+        };
+        recorder.record_write_ack(HostId(1));
+        [(1, 2), (2, 1)].into_iter().for_each(|(from, to)| send(from, to));
+        assert_eq!(recorder.leader(), Some(HostId(1)));
+        send(2, 3);
+        assert_eq!(recorder.leader(), Some(HostId(2)));
+        send(1, 3);
+        assert_eq!(recorder.leader(), Some(HostId(1)));
     }
 
     #[test]

@@ -10,12 +10,16 @@
 //! * `run_local`: state that outlives a host's processes, such as the sandbox of its programs.
 //! * [`manual_faults`]: faults injected by test code.
 //! * [`instrumentation`] and [`fault_points`]: `sometimes!` and `buggify!` in the code of a service.
+//! * [`program_output`], [`sdk_assertions`] and [`inspection`]: the output, assertions and processes of programs.
 
 pub mod event_recorder;
 pub mod fault_points;
+pub mod inspection;
 pub mod instrumentation;
 pub mod manual_faults;
+pub mod program_output;
 pub(crate) mod run_local;
+pub mod sdk_assertions;
 pub mod sim_state;
 
 use crate::disk::sim_disk::Disk;

@@ -9,6 +9,8 @@
 use super::event_recorder::EventRecorder;
 use super::fault_points::FaultPoints;
 use super::lock;
+use super::program_output::{OutputLine, ProgramOutput};
+use super::sdk_assertions::SdkAssertions;
 use crate::clock::local_clock::Clocks;
 use crate::executor::host_task::PauseGate;
 use crate::executor::process_table::{NodePanic, ProcessTable, SimulatorLimits};
@@ -77,6 +79,8 @@ pub struct SimState {
     bytes_between_nodes: AtomicU64,
     client_traffic: Mutex<Vec<ClientTraffic>>,
     limits: Mutex<SimulatorLimits>,
+    output: Mutex<ProgramOutput>,
+    assertions: Mutex<SdkAssertions>,
     /// The files to damage before their nodes restart.
     pub(crate) pending_damage: Mutex<Vec<(HostId, CorruptFile)>>,
     /// Whether requests and replies travel on an external network.
@@ -126,6 +130,8 @@ impl SimState {
             processes: ProcessTable::new(host_names.len(), config.seed),
             client_traffic: Mutex::new(vec![ClientTraffic::default(); host_names.len()]),
             limits: Mutex::default(),
+            output: Mutex::default(),
+            assertions: Mutex::default(),
             pending_damage: Mutex::default(),
             host_names,
             latency_ns: config.latency_ns,
@@ -398,6 +404,28 @@ impl SimState {
     /// Calls `f` with the limits of the simulator that the run has met.
     pub fn with_limits<T>(&self, f: impl FnOnce(&mut SimulatorLimits) -> T) -> T {
         f(&mut lock(&self.limits))
+    }
+
+    /// Records a line that a program on `host` has printed, or the error of the current attempt of `client`.
+    pub fn record_output(&self, host: HostId, client: Option<u32>, text: String) {
+        let shape = self.is_node(host).then(|| lock(&self.output).add_shape(&text)).flatten();
+        lock(&self.output).push(OutputLine { t_ns: self.recorder.scenario_ns(), host, client, text });
+        shape.into_iter().for_each(|shape| self.recorder.record(host, EventKind::NewOutput { shape }));
+    }
+
+    /// Takes the output so far.
+    pub fn take_output(&self) -> ProgramOutput {
+        std::mem::take(&mut lock(&self.output))
+    }
+
+    /// Records a line of an Antithesis SDK on `host`. One that cannot be read ends the run without a verdict.
+    pub fn record_sdk_line(&self, host: HostId, line: &str) {
+        let result = lock(&self.assertions).read_line(host, self.recorder.scenario_ns(), line);
+        result.unwrap_or_else(|reason| self.abort(reason));
+    }
+
+    pub(crate) fn take_assertions(&self) -> SdkAssertions {
+        std::mem::take(&mut lock(&self.assertions))
     }
 
     /// Returns the number of payload bytes sent between nodes.

@@ -34,7 +34,9 @@ use crate::fault::message_chaos::MessageFault;
 use crate::fault::schedule::{FaultSchedule, IneffectiveFault};
 use crate::host::Host;
 use crate::host::event_recorder::EventRecorder;
+use crate::host::program_output::ProgramOutput;
 use crate::host::run_local::RunLocals;
+use crate::host::sdk_assertions::SdkAssertions;
 use crate::host::sim_state::{SimState, SimStateConfig};
 use run_controller::RunController;
 use schism_trace::{EventKind, HostId, MAX_EVENTS, Trace};
@@ -92,6 +94,10 @@ pub struct SimOutput {
     pub bytes_between_nodes: u64,
     /// The executables and scripts that ran as simulated processes. A replay needs the same ones.
     pub programs: BTreeSet<PathBuf>,
+    /// The lines that those programs printed.
+    pub program_output: ProgramOutput,
+    /// The assertions that they made.
+    pub assertions: SdkAssertions,
 }
 
 /// An error that prevents a simulation from completing.
@@ -264,6 +270,8 @@ fn finish<W: SimWorkload>(
         ended_ns: ended_at.as_nanos() as u64,
         bytes_between_nodes: sim_state.bytes_between_nodes(),
         programs: sim_state.take_programs(),
+        program_output: sim_state.take_output(),
+        assertions: sim_state.take_assertions(),
     };
     (output, record)
 }

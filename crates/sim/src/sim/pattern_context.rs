@@ -2,13 +2,16 @@
 //!
 //! A pattern observes only what any service reveals: messages, responses to clients, and roles if it reports them.
 
+use crate::fault::kinds::Crash;
 use crate::fault::pattern::PatternSchedule;
 use crate::fault::schedule::{Fault, FaultKind, Target};
 use crate::fault::timeline::{FaultTransition, TransitionKind};
 use crate::fault::topology::Topology;
+use crate::fault::trigger::TriggerEvent;
 use crate::host::sim_state::SimState;
 use schism_trace::{Event, EventKind, HostId, Role, rng};
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::Poll;
@@ -32,39 +35,68 @@ pub(super) struct PatternContext {
     /// The transitions that the injector has not taken yet.
     pub transitions: RefCell<Vec<FaultTransition>>,
     activity: Cell<Activity>,
+    /// The number of events that have been searched for triggers, and the triggers among them.
+    seen_triggers: RefCell<(usize, BTreeSet<TriggerEvent>)>,
 }
 
 /// An active fault of a pattern.
 #[must_use = "the fault ends when the guard is dropped"]
 pub(super) struct FaultGuard<'a> {
     context: &'a PatternContext,
-    fault: u32,
+    /// `None` if the kind of fault is excluded.
+    fault: Option<u32>,
     at_ms: u64,
 }
 
 impl Drop for FaultGuard<'_> {
     fn drop(&mut self) {
+        let Some(fault) = self.fault else { return };
         // A fault's duration must be positive.
         let end_ms = self.context.now_ms.get().max(self.at_ms + 1);
-        self.context.sim_state.with_active_faults(|active| active.set_end(self.fault, end_ms));
-        self.context.push_transition(self.fault, TransitionKind::End, end_ms);
+        self.context.sim_state.with_active_faults(|active| active.set_end(fault, end_ms));
+        self.context.push_transition(fault, TransitionKind::End, end_ms);
     }
 }
 
 impl PatternContext {
     pub(super) fn new(schedule: PatternSchedule, topology: Topology, sim_state: Arc<SimState>) -> PatternContext {
-        let (now_ms, transitions, activity) = Default::default();
-        PatternContext { schedule, topology, sim_state, now_ms, transitions, activity }
+        let (now_ms, transitions, activity, seen_triggers) = Default::default();
+        PatternContext { schedule, topology, sim_state, now_ms, transitions, activity, seen_triggers }
     }
 
-    /// Starts a fault before the next step.
+    /// Starts a fault before the next step. An excluded power loss becomes a crash, and other excluded faults are skipped.
     pub(super) fn inject(&self, kind: impl Into<FaultKind>) -> FaultGuard<'_> {
-        let at_ms = self.now_ms.get();
-        let fault = Fault { at_ms, for_ms: None, when: None, kind: kind.into() };
-        let fault = self.sim_state.with_active_faults(|active| active.register(fault));
-        let fault = fault.expect("a pattern's faults are valid in a cluster of three or more nodes");
-        self.push_transition(fault, TransitionKind::Start, at_ms);
+        let is_excluded = |kind: &FaultKind| self.schedule.excluded_kinds.iter().any(|name| name == kind.name());
+        let (at_ms, mut kind) = (self.now_ms.get(), kind.into());
+        if let (true, FaultKind::PowerLoss(loss)) = (is_excluded(&kind), &kind) {
+            kind = Crash { target: loss.target.clone() }.into();
+        }
+        let fault = (!is_excluded(&kind)).then(|| {
+            let fault = Fault { at_ms, for_ms: None, when: None, kind };
+            let fault = self.sim_state.with_active_faults(|active| active.register(fault));
+            fault.expect("a pattern's faults are valid in a cluster that is large enough for it")
+        });
+        fault.into_iter().for_each(|fault| self.push_transition(fault, TransitionKind::Start, at_ms));
         FaultGuard { context: self, fault, at_ms }
+    }
+
+    /// Returns the triggers that have occurred on nodes in this run, except `RequestArriving`.
+    pub(super) fn seen_triggers(&self) -> Vec<TriggerEvent> {
+        let (examined, seen) = &mut *self.seen_triggers.borrow_mut();
+        *examined += self.sim_state.recorder().with_events_since(*examined, |events| {
+            for trigger in TriggerEvent::ALL.iter().filter(|trigger| **trigger != TriggerEvent::RequestArriving) {
+                if !seen.contains(trigger) && events.iter().any(|event| self.firing_node(*trigger, event).is_some()) {
+                    seen.insert(*trigger);
+                }
+            }
+            events.len()
+        });
+        seen.iter().copied().collect()
+    }
+
+    /// Returns the node on which `event` fires `trigger`, if it does.
+    pub(super) fn firing_node(&self, trigger: TriggerEvent, event: &Event) -> Option<HostId> {
+        trigger.firing_host(event).filter(|host| self.sim_state.is_node(*host))
     }
 
     fn push_transition(&self, fault: u32, kind: TransitionKind, at_ms: u64) {
@@ -112,11 +144,11 @@ impl PatternContext {
 
     /// Returns the time to wait for an election. Nodes that never communicate do not hold any.
     pub(super) fn election_wait_ms(&self) -> u64 {
-        if self.activity().has_peer_messages { self.schedule.max_wait_ms } else { self.schedule.attempt_timeout_ms }
+        if self.activity().has_peer_messages { self.schedule.max_wait_ms } else { self.schedule.restart_wait_ms }
     }
 
     /// Waits until `condition` returns a value, but for at most `limit_ms`.
-    async fn wait<T>(&self, limit_ms: u64, mut condition: impl FnMut() -> Option<T>) -> Option<T> {
+    pub(super) async fn wait<T>(&self, limit_ms: u64, mut condition: impl FnMut() -> Option<T>) -> Option<T> {
         let deadline_ms = self.now_ms.get() + limit_ms;
         poll_fn(|_| match condition() {
             None if self.now_ms.get() < deadline_ms => Poll::Pending,
@@ -196,7 +228,8 @@ impl PatternContext {
     /// write. Returns that node.
     pub(super) async fn new_leader(&self, old: HostId) -> Option<HostId> {
         if !self.has_roles() {
-            return self.write_ack(Some(old)).await;
+            let writer = self.write_ack(Some(old)).await?;
+            return self.sim_state.recorder().leader().filter(|leader| *leader != old).or(Some(writer));
         }
         self.election(|node| node != old).await
     }

@@ -3,7 +3,6 @@
 use super::pattern_context::PatternContext;
 use super::pattern_steps;
 use super::simulation_spec::SimulationSpec;
-use crate::fault::nemesis_ranges::NemesisRanges;
 use crate::fault::sampler::FaultParameterSampler;
 use crate::fault::timeline::FaultTransition;
 use crate::host::sim_state::SimState;
@@ -51,8 +50,8 @@ impl PatternRunner {
 
 /// Runs the patterns in repeated shuffles, so that all occur about equally often.
 async fn run_patterns(context: Rc<PatternContext>) {
-    let (ranges, seed) = (NemesisRanges::default(), context.sim_state.seed());
-    let mut sampler = FaultParameterSampler::with_stream_name("patterns", &context.topology, &ranges, seed);
+    let (ranges, seed) = (&context.schedule.ranges, context.sim_state.seed());
+    let mut sampler = FaultParameterSampler::with_stream_name("patterns", &context.topology, ranges, seed);
     let mut patterns = context.schedule.patterns.clone();
     context.sleep(context.schedule.start_ms).await;
     loop {

@@ -1,12 +1,14 @@
 //! The steps of each [`FaultPattern`], with the bugs that it exposes.
 //!
 //! A fault lasts until its guard is dropped. A pattern ends early, and returns `None`, if the cluster does not react.
-//! No pattern does anything that a correct service need not tolerate: disks keep what was synced, and clocks are right.
+//! No fixed pattern does anything that a correct service need not tolerate: disks keep what was synced, and clocks are
+//! right.
 
 mod raft_rules;
+mod random_sequence;
 
 use super::pattern_context::{FaultGuard, PatternContext};
-use crate::fault::kinds::{Crash, Hold, Isolate, Messages, OneWay, Pause, PowerLoss};
+use crate::fault::kinds::{Crash, DiskErrors, Hold, Isolate, Latency, Messages, OneWay, Pause, PowerLoss, SlowDisk};
 use crate::fault::pattern::FaultPattern;
 use crate::fault::sampler::FaultParameterSampler;
 use crate::fault::schedule::{MessageChaos, Target};
@@ -39,6 +41,11 @@ pub(super) async fn run(
         FaultPattern::CrashDuringRequest => steps.crash_during_request().await,
         FaultPattern::PowerLossAfterAck => steps.power_loss_after_ack().await,
         FaultPattern::PowerLossDuringWrite => steps.power_loss_during_write().await,
+        FaultPattern::PowerLossAfterDiskFault => steps.power_loss_after_disk_fault().await,
+        FaultPattern::LateMessages => steps.late_messages().await,
+        FaultPattern::LongAbsence => steps.long_absence().await,
+        FaultPattern::LostPeerResponses => steps.lost_peer_responses().await,
+        FaultPattern::RandomSequence => steps.random_sequence().await,
         FaultPattern::RivalCandidates => steps.rival_candidates().await,
         FaultPattern::StaleVotes => steps.stale_votes().await,
         FaultPattern::DuplicateVotes => steps.duplicate_votes().await,
@@ -185,6 +192,61 @@ impl Steps<'_, '_> {
         Some(())
     }
 
+    /// Exposes a deposed leader that takes an old message for a response to a new one. Until the delayed news of its
+    /// successor arrive, it hears from its followers as if it still led.
+    async fn late_messages(&mut self) -> Option<()> {
+        let (failover_ms, leader) = (self.context.schedule.failover_ms, self.target(self.leader));
+        let node = self.any_node();
+        self.context.request(node).await;
+        self.context.peer_message(Some(self.leader)).await?;
+        let delay_ms = self.sampler.uniform_between(failover_ms * 5 / 4, failover_ms * 2);
+        let delay = |peer| {
+            let extra_ms = delay_ms + self.sampler.uniform_between(0, failover_ms);
+            self.context.inject(Latency { a: vec![leader.clone()], b: vec![peer], extra_ms })
+        };
+        let _delays: Vec<_> =
+            self.context.peers(self.leader).into_iter().map(|peer| self.context.target(peer)).map(delay).collect();
+        // A paused leader cannot step down. Without clients, it also has no backlog of requests when it resumes.
+        let pause = self.context.inject(Pause { target: leader.clone() });
+        let clients = self.context.topology.all_clients().iter().map(|client| self.target(client)).collect();
+        let partition = self.sampler.one_in(2).then(|| self.context.inject(OneWay { from: clients, to: vec![leader] }));
+        self.context.sleep(delay_ms).await;
+        drop((pause, partition));
+        self.context.sleep(failover_ms).await;
+        Some(())
+    }
+
+    /// Exposes mistakes in sending and restoring snapshots. Clients see a node's state only once it leads.
+    async fn long_absence(&mut self) -> Option<()> {
+        let (context, failover_ms) = (self.context, self.context.schedule.failover_ms);
+        let follower = self.sampler.choose(&context.peers(self.leader));
+        let absence = self.isolate(follower);
+        self.sleep([failover_ms, 4 * failover_ms]).await;
+        drop(absence);
+        self.sleep([failover_ms / 2, failover_ms]).await;
+        context.write_ack(None).await?;
+        let leader = context.sim_state.recorder().leader().filter(|leader| *leader != follower)?;
+        // As many nodes as the cluster can spare miss a write, and so cannot be elected.
+        let others = context.peers(leader).into_iter().filter(|node| *node != follower);
+        let lags: Vec<_> = others.take((context.topology.node_count - 1) / 2).map(|node| self.isolate(node)).collect();
+        self.sleep(OBSERVATION_MS).await;
+        context.write_ack(None).await;
+        let _isolation = self.isolate(leader);
+        drop(lags);
+        context.new_leader(leader).await.map(drop)
+    }
+
+    /// Exposes a node that forwards a request again although the leader has executed it.
+    async fn lost_peer_responses(&mut self) -> Option<()> {
+        let (context, failover_ms) = (self.context, self.context.schedule.failover_ms);
+        let follower = self.sampler.choose(&context.peers(self.leader));
+        context.request(follower).await?;
+        context.peer_message(Some(follower)).await?;
+        let _loss = context.inject(OneWay { from: vec![self.target(self.leader)], to: vec![self.target(follower)] });
+        self.sleep([failover_ms / 4, failover_ms * 3 / 2]).await;
+        Some(())
+    }
+
     /// Exposes requests that are applied in part, or again after a restart.
     async fn crash_during_request(&mut self) -> Option<()> {
         self.context.request(self.leader).await;
@@ -207,11 +269,29 @@ impl Steps<'_, '_> {
         self.power_cycle(Vec::new()).await
     }
 
+    /// Exposes a sync that is not awaited, or whose timeout or error is ignored. Only a power loss shows what such a sync
+    /// has left on the disk (Rebello et al., "Can Applications Recover from fsync Failures?", USENIX ATC 2020).
+    async fn power_loss_after_disk_fault(&mut self) -> Option<()> {
+        let (is_slow, at_operation) = (self.sampler.one_in(2), Some(self.sampler.uniform_between(1, 3)));
+        let extra_ms =
+            self.sampler.log_uniform_in([RESTART_MS[0], RESTART_MS[0] + self.context.schedule.attempt_timeout_ms]);
+        let start = |node| match is_slow {
+            true => self.context.inject(SlowDisk { target: self.target(node), extra_ms }),
+            false => self.context.inject(DiskErrors { target: self.target(node), at_operation }),
+        };
+        let faults = self.context.topology.node_ids().map(start).collect();
+        // The first acknowledgement may belong to a write from before the fault.
+        for _ in 0..self.sampler.uniform_between(1, 2) {
+            self.context.write_ack(None).await;
+        }
+        self.power_cycle(faults).await
+    }
+
     /// Exposes recovery that cannot handle a torn write, and a reply that is sent just before its sync.
     async fn power_loss_during_write(&mut self) -> Option<()> {
         let mut nodes = self.context.peers(self.leader);
         // If the leader keeps running, it can act on the followers' last replies.
-        nodes.extend(self.sampler.one_in(2).then_some(self.leader));
+        nodes.extend((self.sampler.one_in(2) || nodes.is_empty()).then_some(self.leader));
         // The first operation is a write. Its sync is usually the second, but a record may take several writes.
         let operation = if self.sampler.one_in(3) { self.sampler.uniform_between(3, 4) } else { 2 };
         let losses = nodes.into_iter().map(|node| self.power_off(node, Some(operation))).collect();
@@ -251,6 +331,10 @@ impl<'a> Steps<'a, '_> {
 
     async fn sleep(&mut self, range_ms: [u64; 2]) {
         self.context.sleep(self.sampler.uniform_in(range_ms)).await;
+    }
+
+    fn any_node(&mut self) -> HostId {
+        HostId(self.sampler.uniform_between(1, self.context.topology.node_count as u64) as u16)
     }
 
     fn target(&self, host: HostId) -> Target {

@@ -26,6 +26,8 @@ pub(crate) struct TriggerWatcher {
     last_heard_ns: BTreeMap<HostId, u64>,
     /// Messages without a payload, which close streams.
     stream_closes: BTreeSet<MessageId>,
+    /// The number of writes that clients have seen acknowledged, or `None` if the nodes record their acknowledgements.
+    write_acks: Option<u64>,
 }
 
 struct PendingTrigger {
@@ -51,6 +53,7 @@ impl TriggerWatcher {
             examined_events: 0,
             last_heard_ns: BTreeMap::new(),
             stream_closes: BTreeSet::new(),
+            write_acks: Some(0),
         }
     }
 
@@ -110,7 +113,7 @@ impl TriggerWatcher {
 
     /// Matches the events of the last step against the pending triggers.
     fn scan_events(&mut self, sim_state: &SimState, hosts: &[Host], now: Duration) {
-        let TriggerWatcher { topology, pending, examined_events, last_heard_ns, stream_closes, .. } = self;
+        let TriggerWatcher { topology, pending, examined_events, last_heard_ns, stream_closes, write_acks, .. } = self;
         let nodes = 1..=topology.node_count;
         let is_node = |host: HostId| nodes.contains(&host.index());
         // A message can fire a trigger at its receiver only if the link is open and the receiver is running.
@@ -129,6 +132,7 @@ impl TriggerWatcher {
                     EventKind::Deliver { from, .. } if is_node(from) => last_heard_ns.insert(event.host, event.t_ns),
                     // A leader's own election counts as contact.
                     EventKind::Role { .. } => last_heard_ns.insert(event.host, event.t_ns),
+                    EventKind::Acknowledge { .. } => write_acks.take(),
                     _ => None,
                 };
             }
@@ -150,6 +154,9 @@ impl TriggerWatcher {
             }
             events.len()
         });
+        let (count, writer) = sim_state.recorder().write_acks();
+        let writer = writer.filter(|_| write_acks.is_some_and(|before| before < count));
+        *write_acks = write_acks.and(Some(count));
         for pending in
             pending.iter_mut().filter(|pending| pending.due.is_none() && pending.spec.at_ms * 1_000_000 <= now_ns)
         {
@@ -159,6 +166,7 @@ impl TriggerWatcher {
                     let target = topology.node_ids().find(|node| hosts[node.index()].has_unsynced_writes());
                     pending.due = target.map(|target| (target, now + delay));
                 }
+                TriggerEvent::CommandAcknowledged => pending.due = writer.map(|target| (target, now + delay)),
                 TriggerEvent::LeaderSilence => {
                     let silent = |node: &HostId| {
                         last_heard_ns.get(node).is_some_and(|ns| now >= Duration::from_nanos(*ns) + delay)

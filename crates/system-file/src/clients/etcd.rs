@@ -50,11 +50,13 @@ impl EtcdClient {
     async fn execute(&self, invocation: &StoreInvocation) -> Result<StoreResponse, StoreError> {
         let (client, node) = (Some(invocation.client_index), invocation.node);
         let connection = self.take_connection(client, invocation.client_host, node).await;
-        let mut connection = connection.map_err(|_| StoreError::Refused)?;
+        let mut connection = connection.map_err(|error| invocation.fail(StoreError::Refused, error))?;
         invocation.is_sent.set(true);
         let (path, body) = build_request(&invocation.op, self.local_reads);
         // No error is definite. For example, etcd 3.5.16 stores some puts that fail with "database space exceeded".
-        let response = post(&mut connection, path, &body).await.map_err(|_| StoreError::Indeterminate)?;
+        let response = post(&mut connection, path, &body)
+            .await
+            .map_err(|error| invocation.fail(StoreError::Indeterminate, error))?;
         self.idle_connections.borrow_mut().insert((client, node), connection);
         let (outcome, term) = parse_outcome(&invocation.op, &response).ok_or_else(|| {
             let range = response.pointer("/responses/0/response_range").unwrap_or(&response);

@@ -38,8 +38,8 @@ pub(super) struct HttpClient {
 struct WriteAttempts {
     /// The number of requests that were sent and not refused.
     unrefused: u32,
-    /// The last refused request, and its response.
-    refusal: String,
+    /// The first refused request with each distinct response, by that response. Any of them may have taken effect.
+    refusals: BTreeMap<String, String>,
 }
 
 /// The furthest that any request of one kind has got, with the last such request and its result.
@@ -137,13 +137,13 @@ impl HttpClient {
             }
         };
         // The checkers would report only the consequences, and not that `refused` may be wrong.
-        match value.and_then(|value| {
-            self.writes.borrow().get(&value).filter(|write| write.unrefused == 0).map(|write| write.refusal.clone())
-        }) {
-            Some(refusal) => Err(StoreError::Invalid(format!(
-                "{}, although the write of that value was refused: {refusal}. If such a write can take effect, remove \
+        let writes = self.writes.borrow();
+        match value.and_then(|value| writes.get(&value)).filter(|write| write.unrefused == 0) {
+            Some(write) => Err(StoreError::Invalid(format!(
+                "{}, although the write of that value was refused: {}. If such a write can take effect, remove \
                  the status from `refused`",
-                describe()
+                describe(),
+                Vec::from_iter(write.refusals.values().cloned()).join("; ")
             ))),
             None => Ok(value),
         }
@@ -159,7 +159,7 @@ impl HttpClient {
         let sent = format!("{} {url}", request.method());
         let failed = |stage, error: io::Error, result| {
             self.record_progress(op, stage, || format!("{sent} failed: {error}"));
-            result
+            invocation.fail(result, error)
         };
         let connected =
             http_connection::connect(&*self.hosts, invocation.client_host, node, url.port_u16().unwrap_or(80));
@@ -178,14 +178,17 @@ impl HttpClient {
         let describe =
             || format!("{sent} returned {} with the body `{:.200}`", response.status(), response.body().trim());
         self.record_progress(op, Stage::Responded, describe);
+        let status = || format!("{} {:.200}", response.status(), response.body());
         let outcome = match (self.spec.classify(template, op, response.status().as_u16()), op) {
-            (StatusMeaning::Unknown, _) => return Err(StoreError::Indeterminate),
+            (StatusMeaning::Unknown, _) => return Err(invocation.fail(StoreError::Indeterminate, status())),
             (StatusMeaning::Refused, _) => {
-                self.record_write(op, |write| (write.unrefused, write.refusal) = (write.unrefused - 1, describe()));
+                self.record_write(op, |write| {
+                    write.unrefused -= 1;
+                    write.refusals.entry(status()).or_insert_with(describe);
+                });
                 let location = response.headers().get(LOCATION).and_then(|url| Uri::try_from(url.as_bytes()).ok());
-                return Err(location
-                    .and_then(|url| self.find_node(&url))
-                    .map_or(StoreError::Refused, StoreError::Redirected));
+                let leader = location.and_then(|url| self.find_node(&url));
+                return Err(invocation.fail(leader.map_or(StoreError::Refused, StoreError::Redirected), status()));
             }
             (StatusMeaning::Success, Op::Get { .. }) => {
                 let pointer =
@@ -230,8 +233,15 @@ impl StoreClient for HttpClient {
     fn status<'a>(&'a self, node: HostId) -> LocalBoxFuture<'a, io::Result<NodeStatus>> {
         Box::pin(async move {
             let (op, is_sent) = (Op::Get { key: Key(0) }, Cell::new(false));
-            let read =
-                StoreInvocation { client_index: 0, client_host: node, node, op, timeout: Duration::ZERO, is_sent };
+            let read = StoreInvocation {
+                client_index: 0,
+                client_host: node,
+                node,
+                op,
+                timeout: Duration::ZERO,
+                is_sent,
+                error: Cell::default(),
+            };
             let _ = self.execute(&read).await;
             let status = NodeStatus { role: None, term: 0, is_ready: true };
             read.is_sent.get().then_some(status).ok_or_else(|| io::ErrorKind::ConnectionRefused.into())

@@ -64,6 +64,16 @@ pub struct StoreInvocation {
     pub timeout: Duration,
     /// Whether the operation may have reached a node. Set before its first byte is written.
     pub is_sent: Cell<bool>,
+    /// The error that the store or the network gave, for the log of the run.
+    pub error: Cell<Option<String>>,
+}
+
+impl StoreInvocation {
+    /// Records the `cause` of `error`, and returns `error`.
+    fn fail(&self, error: StoreError, cause: impl std::fmt::Display) -> StoreError {
+        self.error.set(Some(Vec::from_iter(cause.to_string().split_whitespace()).join(" ")));
+        error
+    }
 }
 
 /// The result of an operation that took effect.
@@ -248,13 +258,20 @@ impl StoreClients {
             op: *call.op,
             timeout: call.timeout,
             is_sent: Cell::new(false),
+            error: Cell::default(),
         };
         let result = match &self.locks {
             Some(locks) => Box::pin(locks.perform(client, &invocation)),
             None => self.store.perform(&invocation),
         };
         let name = |node| sim_state.host_name(node).to_owned();
-        match tokio::time::timeout(call.timeout, result).await {
+        let result = tokio::time::timeout(call.timeout, result).await;
+        invocation
+            .error
+            .take()
+            .into_iter()
+            .for_each(|text| sim_state.record_output(client.id(), Some(call.client_id), text));
+        match result {
             Ok(Ok(StoreResponse { outcome, responder, term })) => {
                 CallResult::OkFrom { ret: outcome, node: name(responder), term }
             }

@@ -77,9 +77,10 @@ impl RedisClient {
         let (leader, mut connection) = match cached {
             Some(cached) => cached,
             None => {
-                let leader = self.find_leader(invocation).await.map_err(|_| StoreError::Refused)?;
+                let leader =
+                    self.find_leader(invocation).await.map_err(|error| invocation.fail(StoreError::Refused, error))?;
                 let connected = self.connect(invocation.client_host, leader, self.port).await;
-                (leader, connected.map_err(|_| StoreError::Refused)?)
+                (leader, connected.map_err(|error| invocation.fail(StoreError::Refused, error))?)
             }
         };
         invocation.is_sent.set(true);
@@ -90,12 +91,12 @@ impl RedisClient {
                     parse_reply(invocation.op, reply).map_err(|value| invalid_value(leader, invocation.op, &value))?;
                 Ok(StoreResponse { outcome, responder: leader, term: 0 })
             }
-            Err(error) if is_refusal(&error) => Err(StoreError::Refused),
+            Err(error) if is_refusal(&error) => Err(invocation.fail(StoreError::Refused, error)),
             // A crash can cut a response short.
             Err(error) if error.kind() == ErrorKind::Parse && !error.to_string().contains("end of input") => {
                 Err(malformed_response(leader, invocation.op, error))
             }
-            Err(_) => Err(StoreError::Indeterminate),
+            Err(error) => Err(invocation.fail(StoreError::Indeterminate, error)),
         }
     }
 

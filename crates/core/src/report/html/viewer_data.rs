@@ -30,9 +30,13 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::io::Write;
 
-/// Returns the viewer data for `runs`, compressed and base64-encoded.
+/// Returns the viewer data for `runs`, compressed and base64-encoded. That of a single run includes its log.
 pub fn encode_runs(runs: &[CompletedRun], comparison: Option<&SystemComparison>) -> String {
-    compress_to_base64(&runs_to_json(runs, comparison).to_string())
+    let mut json = runs_to_json(runs, comparison);
+    if let [run] = runs {
+        json["log"] = json!(crate::report::event_log::event_log(run));
+    }
+    compress_to_base64(&json.to_string())
 }
 
 /// Compresses `text` with zlib and encodes it as base64. The viewer's `inflate` function reverses this.

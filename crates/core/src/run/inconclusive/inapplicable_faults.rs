@@ -116,9 +116,9 @@ pub(super) fn is_excused(
 ) -> bool {
     let is_same_kind = |name: &str| reason.fault_kind.as_deref() == Some(name);
     let family = FaultKind::DESCRIPTORS.iter().find(|kind| is_same_kind(kind.name)).map(|kind| kind.family);
-    // Whether the fault affects only links that carry no messages.
-    let is_idle_link =
-        reason.requirement == UnmetRequirement::FaultEffective && family.is_some_and(FaultFamily::affects_links);
+    // Whether the fault affects only links that carry no messages, or connections of which there are none.
+    let is_idle_link = reason.requirement == UnmetRequirement::FaultEffective
+        && (family.is_some_and(FaultFamily::affects_links) || is_same_kind("reset"));
     let is_unsupported = match reason.requirement {
         UnmetRequirement::RoleReported => !capabilities.leader,
         _ => is_idle_link || family.is_some_and(|family| !supports_family(capabilities, family)),

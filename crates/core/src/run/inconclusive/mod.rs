@@ -73,7 +73,7 @@ pub(super) fn find_reasons(
         planned: script.len(),
         last_planned: script.last().map_or(u32::MAX, |op| op.id),
         last_fault_end_ns: plan.spec.timeline().last_end_ns().unwrap_or(0),
-        needs_two_leaders: scenario.nemesis.is_some() && properties.must_fail_over,
+        needs_two_leaders: scenario.nemesis.is_some() && properties.must_fail_over && output.trace.nodes > 1,
     };
     reasons.extend(too_few_acks::check(history, &params));
     if properties.consistency != PromisedConsistency::Linearizable && !plan.spec.schedule.all_faults_end() {

@@ -124,6 +124,11 @@ impl Cluster for PrimaryBackupCluster {
         }
     }
 
+    /// A lease has no margin for drift.
+    fn assumptions(&self) -> super::FaultAssumptions {
+        super::FaultAssumptions { max_drift_ppm: 0, ..Default::default() }
+    }
+
     fn node_process(&self, host: Host) -> ProcessFuture {
         let config = self.config.clone();
         self.states.process(host, STORAGE_FORMAT, move |host, database, replica| {

@@ -136,6 +136,11 @@ impl Cluster for RaftCluster {
         }
     }
 
+    /// The safety of Raft does not depend on clocks (Raft paper, section 5.6).
+    fn assumptions(&self) -> super::FaultAssumptions {
+        super::FaultAssumptions { max_drift_ppm: 600_000, ..Default::default() }
+    }
+
     fn node_process(&self, host: Host) -> ProcessFuture {
         let (config, persistent) = (self.config.clone(), self.nodes[&host.id()].clone());
         Box::pin(node_supervisor::supervise(host, async move |host: &Host| {

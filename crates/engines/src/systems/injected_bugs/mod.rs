@@ -218,8 +218,7 @@ bugs! {
     FailedInstallTaken = "failed-install-taken", Snapshots, Raft,
         "A snapshot that could not be written to disk is treated as installed.",
         ("atomix #1038", "https://github.com/atomix/atomix/issues/1038"),
-        rare "Writing a received snapshot must fail, and power must be lost before the next snapshot arrives. `cargo \
-         run -- fuzz every-fault --system failed-install-taken` finds the bug.";
+        rare "Writing a received snapshot must fail, and power must be lost before the next snapshot arrives.";
     ReplyToWrongRequest = "reply-to-wrong-request", Network, Raft,
         "A response that arrives after its request timed out is matched to the next request.",
         ("redis-py #2624", "https://github.com/redis/redis-py/issues/2624");
@@ -293,7 +292,7 @@ bugs! {
         ("etcd #13883", "https://github.com/etcd-io/etcd/issues/13883"),
         rare "A node must install a snapshot, become leader, and serve a key that was last written while it was \
          unavailable, but `every-fault` writes each key several times per second. `cargo run -- fuzz \
-         every-fault --system value-cache-kept` finds the bug.";
+         --system value-cache-kept` finds the bug.";
     CasOutsideLog = "cas-outside-log", Writes, Raft,
         "A compare-and-set compares against the leader's applied state and then proposes an unconditional write.",
         ("nats-server #4320", "https://github.com/nats-io/nats-server/issues/4320");

@@ -138,6 +138,11 @@ impl Thread {
         };
         self.touch(args[0]);
         match self.process.descriptor(args[0]) {
+            Some(Descriptor::Writable { inode, .. }) if inode == Some(self.machine.assertions.inode) => {
+                let written = self.execute(syscall, &args)?;
+                self.machine.assertions.drain(&self.machine.host)?;
+                Ok(Outcome::Return(written))
+            }
             Some(Descriptor::Writable { flags, .. }) if flags & libc::O_DIRECT != 0 && is_unaligned => {
                 Err(Errno::EINVAL.into())
             }
@@ -146,6 +151,12 @@ impl Thread {
             }
             _ => Ok(Outcome::Passthrough),
         }
+    }
+
+    /// Records a rename, which often commits a snapshot or a configuration, so that a fault can follow it.
+    pub(super) fn rename(&self) -> SyscallResult {
+        self.machine.host.record(EventKind::Rename);
+        Ok(Outcome::Passthrough)
     }
 
     pub(super) fn resize(&self, syscall: Sysno, [fd, mode, offset, length, ..]: [u64; 6]) -> SyscallResult {

@@ -176,6 +176,7 @@ impl Thread {
             fsync | fdatasync | msync | sync | syncfs => self.sync(syscall, args).await,
             ftruncate | fallocate => self.resize(syscall, args),
             flock => self.lock_file(syscall, args, [a, b | libc::LOCK_NB as u64, 0]).await,
+            rename | renameat | renameat2 => self.rename(),
             utimensat => self.set_times(a, b),
             utime | utimes => self.set_times(libc::AT_FDCWD as u64, a),
 

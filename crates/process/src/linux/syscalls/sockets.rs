@@ -227,6 +227,7 @@ impl Thread {
         let outcome = self.open_object(object, flags)?;
         if let (Outcome::Return(fd), Object::Tcp(_)) = (&outcome, &file.object) {
             self.process.file(*fd).map(|accepted| accepted.options.replace(file.options.borrow().clone()));
+            self.machine.host.record(schism_trace::EventKind::Accept);
         }
         Ok(outcome)
     }

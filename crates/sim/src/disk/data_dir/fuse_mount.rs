@@ -197,6 +197,14 @@ impl DataDir {
         lock(&self.mount).as_ref().is_some_and(|mount| mount.disk.file_system().damage_file(pattern, random, truncates))
     }
 
+    /// Calls `visit` with the path and the contents of each file. Returns `false` if the directory has never been used.
+    pub(crate) fn export(&self, visit: &mut dyn FnMut(&str, &[u8])) -> bool {
+        let mount = lock(&self.mount);
+        let Some(mount) = &*mount else { return false };
+        mount.disk.file_system().export().for_each(|(path, contents)| visit(&path, &contents));
+        true
+    }
+
     /// Erases a detached directory.
     pub(crate) fn wipe(&self) {
         lock(&self.mount).iter().for_each(|mount| mount.disk.file_system().wipe());

@@ -279,11 +279,10 @@ fn every_kind_follows_its_nemesis_policy() {
         assert_eq!(is_generated, descriptor.nemesis_policy == NemesisPolicy::ByDefault, "{}", descriptor.name);
         let too_few =
             SiteSpec { name: "a".into(), nodes: descriptor.min_nodes as u16 - 1, has_clients: true, is_witness: false };
-        assert!(
-            !Nemesis::possible_kinds(&Topology::from_sites([too_few])).contains(&descriptor.name),
-            "{}",
-            descriptor.name
-        );
+        // Patterns may inject a fault into a single node, although no majority then remains.
+        let is_local = too_few.nodes == 1 && !descriptor.family.affects_links();
+        let is_possible = Nemesis::possible_kinds(&Topology::from_sites([too_few])).contains(&descriptor.name);
+        assert_eq!(is_possible, is_local, "{}", descriptor.name);
     }
 }
 

@@ -123,9 +123,10 @@ impl AdapterClient {
         request["timeout_ms"] = json!(invocation.timeout.as_millis() as u64);
         invocation.is_sent.set(true);
         let completion = process.call(request).await.ok_or(StoreError::Indeterminate)?;
+        let cause = completion.fields.get("error").and_then(|error| error.as_str()).unwrap_or("no details");
         match completion.status {
-            CompletionStatus::Fail => Err(StoreError::Refused),
-            CompletionStatus::Info => Err(StoreError::Indeterminate),
+            CompletionStatus::Fail => Err(invocation.fail(StoreError::Refused, cause)),
+            CompletionStatus::Info => Err(invocation.fail(StoreError::Indeterminate, cause)),
             CompletionStatus::Ok => {
                 let returns_value = match (self.config.model, invocation.op) {
                     (DataModel::Queue, op) => op.written_value().is_none(),

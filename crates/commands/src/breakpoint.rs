@@ -1,0 +1,174 @@
+//! `schism replay --at`: stops a run, to copy the nodes' files or to inspect a process.
+
+use super::exit_status::{CliError, CommandStatus};
+use super::terminal::Terminal;
+use crate::report::log_text::format_entry;
+use clap::Args;
+use schism_core::clients::Breakpoint;
+use schism_core::host::Host;
+use schism_core::host::inspection::{HostPrograms, ProcessInfo};
+use schism_core::report::event_log::{LogEntry, LogKind};
+use schism_core::run::{System, run_with_breakpoint};
+use schism_core::scenario::Scenario;
+use schism_core::trace::HostId;
+use schism_viewer::terminal_style::{TerminalStyle, format_seconds, pluralize};
+use std::cell::RefCell;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use std::time::Duration;
+use std::{fs, io};
+
+/// The simulated time for which a run continues after `--signal`, so that the process can print its response.
+const SIGNAL_RESPONSE_TIME: Duration = Duration::from_secs(1);
+
+/// The options that stop a replay.
+#[derive(Args, Clone)]
+pub(crate) struct BreakpointArgs {
+    /// Stop at this simulated time, such as 12.5s or 800ms, and list the processes of the nodes.
+    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
+    pub at: Option<Duration>,
+    /// At that time, copy the data directory of each node into this new directory.
+    #[arg(long, value_name = "DIR", requires = "at")]
+    copy_data: Option<PathBuf>,
+    /// At that time, send this signal to a process of --node, and print what it writes in the next second. QUIT makes
+    /// Go and Java programs print their stacks.
+    #[arg(long, value_name = "NAME", requires_all = ["at", "node"])]
+    signal: Option<String>,
+    /// At that time, run this shell command with the ID of a stopped process of --node appended [default: gdb -p].
+    #[arg(long, value_name = "COMMAND", num_args = 0..=1, require_equals = true, default_missing_value = "gdb -p")]
+    #[arg(requires_all = ["at", "node"], conflicts_with = "signal")]
+    debug: Option<String>,
+    /// The executable of that process [default: the oldest that is not a shell or an adapter].
+    #[arg(long, value_name = "NAME", requires = "at")]
+    process: Option<String>,
+}
+
+impl BreakpointArgs {
+    /// Runs `scenario` until `at`, and inspects `node` or all nodes.
+    pub(crate) fn run(
+        &self,
+        at: Duration,
+        (scenario, system, seed): (&Scenario, System, u64),
+        node: Option<HostId>,
+        terminal: &mut Terminal,
+    ) -> Result<CommandStatus, CliError> {
+        if let Some(dir) = self.copy_data.as_ref().filter(|dir| dir.exists()) {
+            return Err(CliError::Usage(format!("{} exists; give --copy-data a new directory", dir.display())));
+        }
+        let result: Rc<RefCell<Option<Result<String, CliError>>>> = Rc::default();
+        let (args, report, style) = (self.clone(), result.clone(), terminal.style);
+        let inspect = move |nodes: &[Host]| {
+            let nodes = Vec::from_iter(nodes.iter().filter(|host| node.is_none_or(|node| node == host.id())));
+            if let Some(Ok(text)) = &mut *report.borrow_mut() {
+                *text += &format_new_output(nodes[0], style);
+                return None;
+            }
+            let is_ok = report.borrow_mut().insert(args.inspect(at, &nodes)).is_ok();
+            (is_ok && args.signal.is_some()).then_some(at + SIGNAL_RESPONSE_TIME)
+        };
+        let run = run_with_breakpoint(scenario, system, seed, Breakpoint { at, inspect: Box::new(inspect) });
+        match result.take() {
+            Some(text) => terminal.print_note(text?.trim_end()).map(|()| CommandStatus::Expected),
+            None => {
+                let end = format_seconds((run?.outcome.simulated_s * 1e9) as u64);
+                Err(CliError::Usage(format!("the run ends at {end}; give --at an earlier time")))
+            }
+        }
+    }
+
+    /// Acts on the stopped `nodes`, and returns the text to print.
+    fn inspect(&self, at: Duration, nodes: &[&Host]) -> Result<String, CliError> {
+        let mut text = format!("stopped at {}\n", format_seconds(at.as_nanos() as u64));
+        for host in nodes {
+            let processes = host.programs().map(|programs| programs.processes()).unwrap_or_default();
+            let names = Vec::from_iter(processes.into_iter().map(|process| process.name)).join(", ");
+            let state = if host.is_halted() {
+                "is down"
+            } else if names.is_empty() {
+                "runs within schism"
+            } else {
+                "runs "
+            };
+            text += &format!("  {} {state}{names}\n", host.name());
+            if let Some(dir) = self.copy_data.as_ref().map(|dir| dir.join(host.name())) {
+                let failed = |error| {
+                    CliError::Usage(format!("cannot copy the data of {} to {}: {error}", host.name(), dir.display()))
+                };
+                text += &format!(
+                    "    copied {} to {}\n",
+                    pluralize(copy_data(host, &dir).map_err(failed)?, "file"),
+                    dir.display()
+                );
+            }
+        }
+        if let Some(signal) = &self.signal {
+            let (programs, process) = self.select_process(nodes)?;
+            nodes[0].sim_state().take_output();
+            if !programs.send_signal(process.pid, signal.trim_start_matches("SIG")) {
+                return Err(CliError::Usage(format!("unknown signal `{signal}`; use a name such as QUIT or USR1")));
+            }
+            text += &format!("sent {signal} to {}\n", process.name);
+        }
+        if let Some(debugger) = &self.debug {
+            let (programs, process) = self.select_process(nodes)?;
+            programs.detach(process.pid);
+            let status = std::process::Command::new("sh").args(["-c", &format!("{debugger} {}", process.pid)]).status();
+            if !status.is_ok_and(|status| status.success()) {
+                return Err(CliError::Usage(format!("`{debugger}` failed; install it, or use --debug=COMMAND")));
+            }
+        }
+        Ok(text)
+    }
+
+    fn select_process(&self, nodes: &[&Host]) -> Result<(Rc<dyn HostPrograms>, ProcessInfo), CliError> {
+        let is_named = |process: &ProcessInfo| self.process.as_ref().is_none_or(|name| *name == process.name);
+        let found = nodes.first().and_then(|host| host.programs()).and_then(|programs| {
+            let process =
+                programs.processes().into_iter().filter(is_named).min_by_key(|process| process.is_auxiliary)?;
+            Some((programs, process))
+        });
+        let message = "the node has no such process at this time; --at alone lists the processes";
+        found.ok_or_else(|| CliError::Usage(message.into()))
+    }
+}
+
+/// Formats the lines that `host` has printed since the output was last taken.
+fn format_new_output(host: &Host, style: TerminalStyle) -> String {
+    let lines = host.sim_state().take_output().lines.into_iter().filter(|line| line.host == host.id());
+    let source = || host.name().to_owned();
+    let entries = lines.map(|line| LogEntry {
+        t_ns: line.t_ns,
+        kind: LogKind::Output,
+        host: None,
+        source: source(),
+        text: line.text,
+    });
+    entries.map(|entry| format_entry(&entry, style)).collect()
+}
+
+/// Copies the regular files in the data directory of `host`, and returns their number.
+fn copy_data(host: &Host, to: &Path) -> io::Result<u64> {
+    if let Some(dir) = host.programs().and_then(|programs| programs.data_dir_in_memory()) {
+        return copy_tree(&dir, to);
+    }
+    let mut result = Ok(0);
+    let mut write = |name: &str, contents: &[u8]| {
+        let path = to.join(name);
+        let written = fs::create_dir_all(path.parent().unwrap_or(to)).and_then(|()| fs::write(&path, contents));
+        result = std::mem::replace(&mut result, Ok(0)).and_then(|count| written.map(|()| count + 1));
+    };
+    if host.export_data_dir(&mut write) { result } else { Err(io::Error::other("it has no data directory")) }
+}
+
+fn copy_tree(from: &Path, to: &Path) -> io::Result<u64> {
+    fs::create_dir_all(to)?;
+    let copy = |entry: io::Result<fs::DirEntry>| {
+        let entry = entry?;
+        match (entry.file_type()?, to.join(entry.file_name())) {
+            (kind, to) if kind.is_dir() => copy_tree(&entry.path(), &to),
+            (kind, to) if kind.is_file() => fs::copy(entry.path(), to).map(|_| 1),
+            _ => Ok(0),
+        }
+    };
+    fs::read_dir(from)?.map(copy).sum()
+}

@@ -1,0 +1,22 @@
+//! The log of a run as text, with one line per entry so that it can be searched.
+
+use schism_core::history::text_escaping::escape_control_chars;
+use schism_core::report::event_log::{LogEntry, LogKind};
+use schism_viewer::terminal_style::{Highlight, TerminalStyle, format_seconds};
+
+/// Formats an entry. The attempts that a violation cites are marked with `>`.
+pub(crate) fn format_entry(entry: &LogEntry, style: TerminalStyle) -> String {
+    let (mark, highlight) = match entry.kind {
+        LogKind::Fault => (' ', Some(Highlight::Warn)),
+        LogKind::Node => (' ', Some(Highlight::Strong)),
+        LogKind::Output => ('|', None),
+        LogKind::Attempt => (' ', Some(Highlight::Dim)),
+        LogKind::Evidence | LogKind::Violation => ('>', Some(Highlight::Bad)),
+    };
+    let format_line = |text: &str| {
+        let text = escape_control_chars(&text.replace('\t', "    ")).into_owned();
+        let line = format!("{:>9} {:<9} {mark} {text}", format_seconds(entry.t_ns), entry.source);
+        highlight.map(|highlight| style.paint(highlight, &line)).unwrap_or(line) + "\n"
+    };
+    entry.text.split('\n').map(format_line).collect()
+}

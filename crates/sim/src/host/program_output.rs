@@ -1,0 +1,91 @@
+//! The lines that programs and their clients print, in scenario time.
+//!
+//! The lines are not part of the trace. Only the first line of each *shape* is recorded there, as
+//! [`EventKind::NewOutput`](schism_trace::EventKind::NewOutput), because it shows that a program has reached code that
+//! had not run before.
+
+use schism_trace::{HostId, rng};
+use std::collections::{BTreeSet, VecDeque};
+
+/// The size of the lines that are kept, in bytes. Beyond it, the oldest are dropped.
+const MAX_BYTES: usize = 16 << 20;
+/// The length at which a line is truncated, in bytes.
+const MAX_LINE_BYTES: usize = 2000;
+/// The number of shapes that are distinguished. A program that prints random words would have any number.
+const MAX_SHAPES: usize = 1000;
+/// The number of words that determine a shape.
+const SHAPE_WORDS: usize = 16;
+
+/// A line of output.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct OutputLine {
+    /// The scenario time, in nanoseconds.
+    pub t_ns: u64,
+    /// The host of the program or client.
+    pub host: HostId,
+    /// The client, if the line is the error of its current attempt.
+    pub client: Option<u32>,
+    /// The text, without a line break.
+    pub text: String,
+}
+
+/// The output of a run.
+#[derive(Debug, Clone, Default)]
+pub struct ProgramOutput {
+    /// The latest lines, in the order in which they were printed.
+    pub lines: VecDeque<OutputLine>,
+    /// The number of earlier lines.
+    pub dropped_lines: u64,
+    bytes: usize,
+    shapes: BTreeSet<u64>,
+}
+
+/// Returns the hash of the first words of `line` that contain no digit, and so are not times, counts or identifiers.
+pub fn line_shape(line: &str) -> u64 {
+    let words = line.split(|c: char| !c.is_ascii_alphanumeric());
+    let words = words.filter(|word| word.len() > 1 && word.bytes().all(|byte| byte.is_ascii_alphabetic()));
+    words.take(SHAPE_WORDS).fold(0, |hash, word| rng::hash_bytes(hash, word.as_bytes()))
+}
+
+impl ProgramOutput {
+    /// Appends a line.
+    pub fn push(&mut self, mut line: OutputLine) {
+        let end = (0..=MAX_LINE_BYTES.min(line.text.len())).rfind(|end| line.text.is_char_boundary(*end));
+        line.text.truncate(end.unwrap_or(0));
+        self.bytes += size_of::<OutputLine>() + line.text.len();
+        self.lines.push_back(line);
+        while self.bytes > MAX_BYTES
+            && let Some(oldest) = self.lines.pop_front()
+        {
+            self.bytes -= size_of::<OutputLine>() + oldest.text.len();
+            self.dropped_lines += 1;
+        }
+    }
+
+    /// Records the shape of `line`, and returns it if it is new.
+    pub fn add_shape(&mut self, line: &str) -> Option<u64> {
+        Some(line_shape(line)).filter(|shape| self.shapes.len() < MAX_SHAPES && self.shapes.insert(*shape))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lines_that_differ_only_in_numbers_have_one_shape() {
+        let mut output = ProgramOutput::default();
+        assert!(output.add_shape("12:00:01 8e9e05c5 became leader at term 2").is_some());
+        assert!(output.add_shape("12:07:44 91bc3c39 became leader at term 17").is_none());
+        assert!(output.add_shape("12:07:45 91bc3c39 became follower at term 18").is_some());
+    }
+
+    #[test]
+    fn long_output_keeps_its_end() {
+        let mut output = ProgramOutput::default();
+        (0..20_000)
+            .for_each(|t_ns| output.push(OutputLine { t_ns, host: HostId(1), client: None, text: "é".repeat(1500) }));
+        assert!(output.dropped_lines > 0 && output.lines[0].t_ns == output.dropped_lines);
+        assert_eq!(output.lines.back().map(|line| (line.t_ns, line.text.len())), Some((19_999, MAX_LINE_BYTES)));
+    }
+}

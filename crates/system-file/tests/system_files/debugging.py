@@ -1,0 +1,49 @@
+"""A single server that syncs and renames its file for each write, and reports assertions as an Antithesis SDK does."""
+
+import faulthandler
+import json
+import os
+import signal
+from http.server import BaseHTTPRequestHandler, HTTPServer
+
+bug, data = os.environ["BUG"], json.load(open("data")) if os.path.exists("data") else {}
+faulthandler.register(signal.SIGUSR1)
+
+
+def report(assert_type, message, condition):
+    assertion = dict(assert_type=assert_type, message=message, condition=condition, hit=True, must_hit=True)
+    with open(os.environ["ANTITHESIS_SDK_LOCAL_OUTPUT"], "a") as output:
+        print(json.dumps({"antithesis_assert": assertion}), file=output)
+
+
+class Handler(BaseHTTPRequestHandler):
+    def do_GET(self):
+        report("sometimes", "a key is present", self.path in data)
+        report("sometimes", "there are many keys", len(data) > 100)
+        self.respond(data.get(self.path, ""))
+
+    def do_PUT(self):
+        data[self.path] = self.rfile.read(int(self.headers["Content-Length"])).decode()
+        report("always", "the value is not 7", bug != "assertion" or data[self.path] != "7")
+        with open("next", "w") as file:
+            json.dump(data, file)
+            file.flush()
+            os.fsync(file.fileno())
+        os.rename("next", "data")
+        if bug != "no-directory-sync":
+            directory = os.open(".", os.O_RDONLY)
+            os.fsync(directory)
+            os.close(directory)
+        print("stored", self.path, data[self.path], flush=True)
+        self.respond("")
+
+    def respond(self, body):
+        self.send_response(200)
+        self.end_headers()
+        self.wfile.write(body.encode())
+
+    def log_message(self, *_):
+        pass
+
+
+HTTPServer(("0.0.0.0", 80), Handler).serve_forever()

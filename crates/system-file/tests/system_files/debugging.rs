@@ -1,0 +1,145 @@
+//! Finding and explaining failures of the server in `debugging.py`: listed operations, triggers, assertions, the log,
+//! breakpoints, the search and shrinking.
+
+use super::{assert_prints, edit};
+use std::os::unix::fs::PermissionsExt;
+use tempfile::TempDir;
+
+const SYSTEM: &str = r#"
+version = 1
+single_node = true
+parameters = { bug = "" }
+assumptions = { excluded_faults = ["disk_errors", "full_disk"] }
+process = [{ command = ["python3", "-I", "-S", "server.py"], env = { BUG = "{bug}" } }]
+protocol = { kind = "http", get = { url = "http://{node}/{key}" }, put = { url = "http://{node}/{key}" } }
+"#;
+
+const SCENARIO: &str = r#"
+version = 1
+name = "listed"
+title = "A few listed operations"
+sites = [{ name = "here", nodes = 1, clients = 2 }]
+timing = { duration_ms = 3000 }
+faults = []
+
+[workload]
+keys = 2
+script = [
+  { at_ms = 500, op = "put k1=7" },
+  { at_ms = 550, client = 1, op = "get k1", node = "n1" },
+  { at_ms = 1500, op = "put k1=8" },
+  { at_ms = 2500, client = 1, op = "get k1" },
+]
+"#;
+
+fn write_store(faults: &str) -> TempDir {
+    let dir = tempfile::tempdir().unwrap();
+    let scenario = SCENARIO.replace("faults = []", &format!("faults = [{faults}]"));
+    for (name, text) in
+        [("listed.toml", &*scenario), ("store.toml", SYSTEM), ("server.py", include_str!("debugging.py"))]
+    {
+        std::fs::write(dir.path().join(name), text).unwrap();
+    }
+    dir
+}
+
+#[test]
+fn log_has_output_faults_and_attempts_with_their_errors_in_order() {
+    let dir = write_store(r#"{ fault = "crash", target = "n1", at_ms = 1400, for_ms = 200 }"#);
+    let log = assert_prints(&dir, "run listed.toml --system store.toml --log --node n1", 0, "pass");
+    let expected = [
+        "<- n1: done 0.000 s warm-up",
+        "0.500 s client 0 #1 put k1=7 -> n1",
+        "n1 | stored /k1 7",
+        "1.400 s fault starts: crash of n1",
+        "#3 put k1=8 <- n1: refused: ",
+        "n1 | stored /k1 8",
+    ];
+    let positions = expected.map(|text| log.find(text).unwrap_or_else(|| panic!("no `{text}` in {log}")));
+    assert!(positions.is_sorted(), "{log}");
+    assert_prints(&dir, "run listed.toml --system store.toml --log --node n2", 64, "unknown node `n2`");
+}
+
+#[test]
+fn crash_of_a_leader_that_reports_no_role_is_covered() {
+    let dir = write_store(r#"{ fault = "crash", target = "n1", at_ms = 1400, for_ms = 200 }"#);
+    assert_prints(&dir, "run listed.toml --system store.toml --format json", 0, r#""leader_crashed":1"#);
+}
+
+#[test]
+fn invalid_listed_operations_and_assumptions_are_located() {
+    for (file, from, to, expected) in [
+        ("listed.toml", "put k1=8", "put k1", "listed.toml:14:24: invalid `op`"),
+        ("listed.toml", "put k1=8", "put k1=7", "the value 7 is written twice"),
+        ("listed.toml", "put k1=8", "put k2=8", "unknown key k2"),
+        ("listed.toml", "\"n1\"", "\"n2\"", "unknown node `n2`"),
+        ("store.toml", "full_disk", "ful_disk", "did you mean `full_disk`?"),
+    ] {
+        let dir = write_store("");
+        edit(&dir, file, from, to);
+        assert_prints(&dir, "run listed.toml --system store.toml", 65, expected);
+    }
+}
+
+#[test]
+fn triggers_fire_on_what_a_program_shows() {
+    for event in ["command_acknowledged", "file_synced", "file_renamed", "connection_accepted"] {
+        let when = format!("when = {{ event = '{event}', delay_ms = 100 }}");
+        let dir = write_store(&format!("{{ fault = 'crash', target = '@there', at_ms = 1000, for_ms = 100, {when} }}"));
+        let log = assert_prints(&dir, "run listed.toml --system store.toml --log", 2, "fault starts: crash of n1");
+        assert!(log[..log.find(" s fault starts").unwrap()].rsplit(' ').next().unwrap().starts_with("1.6"), "{log}");
+    }
+    let dir =
+        write_store("{ fault = 'crash', target = 'n1', at_ms = 1, for_ms = 100, when = { event = 'new_log_line' } }");
+    assert_prints(&dir, "run listed.toml --system store.toml", 2, "never triggered");
+    edit(&dir, "server.py", "print(\"stored\"", "print(\"lucky\" if data[self.path] == \"7\" else \"stored\"");
+    assert_prints(&dir, "run listed.toml --system store.toml", 0, "during crash at 0.5");
+}
+
+#[test]
+fn sdk_assertions_are_violations_and_coverage() {
+    let dir = write_store("");
+    assert_prints(
+        &dir,
+        "run listed.toml --system store.toml",
+        0,
+        "covered a key is present; the value is not 7 not covered there are many",
+    );
+    assert_prints(&dir, "run listed.toml --system store.toml:bug=assertion", 1, "`the value is not 7` is false on n1");
+    edit(&dir, "server.py", "json.dumps({\"anti", "str({\"anti");
+    assert_prints(&dir, "run listed.toml --system store.toml", 70, "that is not valid");
+}
+
+#[test]
+fn replay_stops_to_copy_data_and_to_inspect_a_process() {
+    // A disk fault moves the data directory from memory to the simulated disk.
+    for faults in ["", "{ fault = 'slow_disk', target = 'n1', at_ms = 0, for_ms = 3000, extra_ms = 1 }"] {
+        let dir = write_store(faults);
+        assert_prints(&dir, "run listed.toml --system store.toml --out run.toml", 0, "pass");
+        let replay = |options: &str, code, expected| {
+            assert_prints(&dir, &format!("replay run.toml --system store.toml {options}"), code, expected)
+        };
+        replay("--at 1s --copy-data copy", 0, "stopped at 1.000 s n1 runs python");
+        assert!(std::fs::read_to_string(dir.path().join("copy/n1/data")).unwrap().contains(r#""/k1": "7""#));
+        replay("--at 1s --copy-data copy", 64, "copy exists");
+        replay("--at 1s --node n1 --signal USR1", 0, "in serve_forever");
+        // The state of a process that is stopped, but not by a tracer.
+        let (script, text) = (dir.path().join("state"), "until grep 'T (stopped)' /proc/$1/status; do sleep 0.1; done");
+        std::fs::write(&script, text).unwrap();
+        std::fs::set_permissions(script, PermissionsExt::from_mode(0o755)).unwrap();
+        replay("--at 1s --node n1 --debug=./state", 0, "T (stopped)");
+        replay("--at 1h", 64, "the run ends at");
+    }
+}
+
+#[test]
+fn search_needs_no_scenario_and_its_failure_shrinks() {
+    let (dir, broken) = (write_store(""), "store.toml:bug=no-directory-sync");
+    assert_prints(&dir, "fuzz --system store.toml --runs 2", 0, "1 node");
+    let found = assert_prints(&dir, &format!("fuzz --system {broken} --until-failure --runs 20"), 1, "linearizability");
+    let file = found.split(' ').find(|word| word.contains("-fuzz-")).unwrap();
+    let shrunk =
+        assert_prints(&dir, &format!("shrink {file} --system {broken} --format json"), 0, r#""faults_after":1,"#);
+    let operations = shrunk.split(r#""operations_after":"#).nth(1).and_then(|rest| rest.split(',').next()).unwrap();
+    assert!(operations.parse::<u32>().unwrap() <= 20, "{shrunk}");
+}

@@ -1,0 +1,31 @@
+//! What a system declares about the faults that it tolerates.
+
+use serde::{Deserialize, Serialize};
+
+/// The conditions under which a system keeps its promises. An adaptive scenario generates no others.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct FaultAssumptions {
+    /// The smallest and the largest number of nodes.
+    pub nodes: [u16; 2],
+    /// The kinds of fault that the system does not tolerate, such as `power_loss`.
+    pub excluded_faults: Vec<String>,
+    /// Whether the cluster survives damage to a file on one node. Most systems assume that synced data stays intact.
+    pub tolerates_corruption: bool,
+    /// The maximum drift of a clock, in parts per million. The default is the most that NTP corrects (RFC 5905).
+    pub max_drift_ppm: u64,
+    /// The maximum offset of a wall clock, in milliseconds.
+    pub max_offset_ms: u64,
+}
+
+impl Default for FaultAssumptions {
+    fn default() -> FaultAssumptions {
+        FaultAssumptions {
+            nodes: [1, 15],
+            excluded_faults: Vec::new(),
+            tolerates_corruption: false,
+            max_drift_ppm: 500,
+            max_offset_ms: 2000,
+        }
+    }
+}
