@@ -39,6 +39,15 @@ impl Drift {
         let elapsed_ns = i128::from(now_ns - self.true_ns) * (MILLION + i128::from(self.ppm)) / MILLION;
         self.local_ns + elapsed_ns as u64
     }
+
+    fn true_duration(self, duration: Duration) -> Duration {
+        if self.ppm == 0 || duration.is_zero() {
+            return duration;
+        }
+        let ns = duration.as_nanos() as i128 * MILLION / (MILLION + i128::from(self.ppm)).max(1);
+        // A loop that sleeps until a deadline would never end if its last nanosecond took no time.
+        Duration::from_nanos(u64::try_from(ns).unwrap_or(u64::MAX).max(1))
+    }
 }
 
 impl Clocks {
@@ -76,13 +85,7 @@ impl Host {
 
     /// Converts a duration on this host's clock to true time.
     pub fn true_duration(&self, duration: Duration) -> Duration {
-        match self.sim_state().clocks().drift(self.id()) {
-            Some(Drift { ppm, .. }) if ppm != 0 => {
-                let ns = duration.as_nanos() as i128 * MILLION / (MILLION + i128::from(ppm)).max(1);
-                Duration::from_nanos(u64::try_from(ns).unwrap_or(u64::MAX))
-            }
-            _ => duration,
-        }
+        self.sim_state().clocks().drift(self.id()).map_or(duration, |drift| drift.true_duration(duration))
     }
 
     /// Returns this host's wall-clock time, including any offset, in nanoseconds since the start of the run.
@@ -110,6 +113,13 @@ impl Host {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn shortest_sleep_on_a_fast_clock_takes_time() {
+        let fast = Drift { ppm: 500, ..Drift::default() };
+        let true_ns = [0, 1, 1_000_500].map(|ns| fast.true_duration(Duration::from_nanos(ns)).as_nanos());
+        assert_eq!(true_ns, [0, 1, 1_000_000]);
+    }
 
     #[test]
     fn accumulated_drift_is_kept_when_rate_changes() {
