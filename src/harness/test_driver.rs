@@ -243,8 +243,12 @@ impl TestDriver {
         let is_slow = recorded.explicit.as_ref().is_some_and(|explicit| !explicit.programs.is_empty());
         let partial_file = &file.with_extension("partial");
         let oracle = HarnessOracle { runner: self.runner.clone(), progress: &self.progress, is_slow, partial_file };
-        let read = |file: &Path| Scenario::parse("the minimized run", &std::fs::read_to_string(file).ok()?).ok();
-        if let Some(cached) = read(file).filter(|_| std::env::var_os(SHRINK_VAR).is_none())
+        // With an explicit budget, the result must not depend on an earlier or a concurrent search.
+        let read = |file: &Path| {
+            let text = std::fs::read_to_string(file).ok().filter(|_| std::env::var_os(SHRINK_VAR).is_none())?;
+            Scenario::parse("the minimized run", &text).ok()
+        };
+        if let Some(cached) = read(file)
             && let Ok(shrunk) =
                 recheck_minimized(&cached, ScenarioSize::from_scenario(recorded), check, &oracle, limits)
         {
