@@ -7,6 +7,7 @@ use schism_core::rng;
 use schism_core::run::{CompletedRun, SimulatorKind};
 use schism_core::scenario::{ExplicitRun, Scenario, is_system_file};
 use schism_viewer::command_name;
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
@@ -20,9 +21,20 @@ const REGRESSIONS_DIR: &str = "sims/regressions";
 pub(crate) fn build_id() -> &'static str {
     static BUILD: OnceLock<String> = OnceLock::new();
     BUILD.get_or_init(|| {
-        let bytes = std::env::current_exe().and_then(std::fs::read).unwrap_or_default();
-        format!("{}-{:016x}", env!("CARGO_PKG_VERSION"), rng::hash_bytes(0, &bytes))
+        let hash = std::env::current_exe().and_then(|path| hash_file(&path)).unwrap_or_default();
+        format!("{}-{hash:016x}", env!("CARGO_PKG_VERSION"))
     })
+}
+
+/// Hashes a file in chunks. The executable is larger than the memory of most runs.
+fn hash_file(path: &Path) -> io::Result<u64> {
+    const CHUNK_BYTES: u64 = 1 << 18;
+    let (file, mut chunk, mut hash) = (std::fs::File::open(path)?, Vec::new(), 0);
+    while (&file).take(CHUNK_BYTES).read_to_end(&mut chunk)? > 0 {
+        hash = rng::hash_bytes(hash, &chunk);
+        chunk.clear();
+    }
+    Ok(hash)
 }
 
 /// Writes a recording and its trace to the default directory, and returns the recording's path.

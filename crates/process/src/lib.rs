@@ -42,6 +42,7 @@ pub use linux::CpuPin;
 pub use output::OutputTail;
 pub use pipe::{PipeReader, PipeWriter};
 pub use placeholders::{Placeholders, UnknownPlaceholder};
+pub use python::resolve_interpreter;
 
 #[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
 mod linux {

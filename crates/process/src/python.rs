@@ -1,7 +1,7 @@
 //! Finds the interpreter behind the command `python`.
 //!
 //! A version manager such as pyenv installs a script under that name, which needs the user's environment and is slow to
-//! simulate.
+//! start.
 
 use crate::linux;
 use schism_sim::host::lock;
@@ -12,7 +12,7 @@ use std::sync::Mutex;
 
 /// Returns the interpreter that `program` starts if it is Python, and otherwise `program`. The interpreter of a virtual
 /// environment is returned as it is.
-pub(crate) fn resolve_interpreter(program: PathBuf) -> PathBuf {
+pub fn resolve_interpreter(program: PathBuf) -> PathBuf {
     static KNOWN: Mutex<BTreeMap<PathBuf, PathBuf>> = Mutex::new(BTreeMap::new());
     if !program.file_name().is_some_and(|name| name == "python" || name == "python3") {
         return program;

@@ -12,9 +12,10 @@ use schism::network::link_model::ConnectionId;
 use schism::run::request_spans::{RequestSpan, RequestTimeline, SpanKind};
 use schism::trace::HostId;
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::pin::Pin;
+use std::sync::Arc;
 
 /// Identifies the request, and the call within it, that a task is working on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -65,7 +66,7 @@ impl<T, E> RequestOutcome for Result<T, E> {
 struct SpanStart {
     t_ns: u64,
     kind: SpanKind,
-    label: String,
+    label: Arc<str>,
     /// The propagation delay, or 0 if unknown. If the span lasts longer, the excess is attributed to packet loss.
     min_ns: u64,
     /// Whether the span is shown even if it has zero length.
@@ -99,6 +100,7 @@ struct Tracer {
 thread_local! {
     // A simulation runs on one thread, and a thread runs one simulation at a time.
     static TRACER: RefCell<Tracer> = RefCell::default();
+    static LABELS: RefCell<BTreeSet<Arc<str>>> = RefCell::default();
 }
 
 tokio::task_local! {
@@ -107,7 +109,19 @@ tokio::task_local! {
 
 /// Resets the tracer for a simulation that is about to run on this thread.
 pub(super) fn start_tracing() {
-    TRACER.with(|tracer| tracer.take());
+    TRACER.take();
+    LABELS.take();
+}
+
+/// Returns a shared copy of `label`. A lesson has up to a million spans, but few distinct labels.
+fn intern(label: &str) -> Arc<str> {
+    LABELS.with_borrow_mut(|labels| {
+        labels.get(label).cloned().unwrap_or_else(|| {
+            let label = Arc::<str>::from(label);
+            labels.insert(label.clone());
+            label
+        })
+    })
 }
 
 /// Returns the request timelines of the simulation that ran on this thread. Message delays are rounded to simulation
@@ -160,11 +174,11 @@ pub(super) fn annotate(host: &Host, kind: SpanKind, label: &str) {
 impl TraceContext {
     /// Starts a span at `t_ns`, which may be in the future if work is scheduled ahead.
     pub(crate) fn begin_span(self, t_ns: u64, kind: SpanKind, label: &str) {
-        self.record(SpanStart { t_ns, kind, label: label.into(), min_ns: 0, is_annotation: false });
+        self.record(SpanStart { t_ns, kind, label: intern(label), min_ns: 0, is_annotation: false });
     }
 
     fn annotate(self, t_ns: u64, kind: SpanKind, label: &str) {
-        self.record(SpanStart { t_ns, kind, label: label.into(), min_ns: 0, is_annotation: true });
+        self.record(SpanStart { t_ns, kind, label: intern(label), min_ns: 0, is_annotation: true });
     }
 
     /// Records the start of a span, unless the call has been abandoned.
@@ -217,7 +231,7 @@ impl CallGuard {
                 context
             });
             let (t_ns, kind) = (host.now_ns(), SpanKind::Distance);
-            context.record(SpanStart { t_ns, kind, label: label.into(), min_ns, is_annotation: false });
+            context.record(SpanStart { t_ns, kind, label: intern(label), min_ns, is_annotation: false });
             context
         });
         CallGuard { host: host.clone(), context, key, is_complete: false }
@@ -240,7 +254,7 @@ impl Drop for CallGuard {
                 // Either the request or its response was lost.
                 if let Some(last) = last.filter(|last| is_open && last.kind == SpanKind::Distance && last.t_ns < t_ns) {
                     last.kind = SpanKind::Lost;
-                    last.label.push_str(": no response, abandoned");
+                    last.label = intern(&format!("{}: no response, abandoned", last.label));
                 }
             });
         }
@@ -249,7 +263,9 @@ impl Drop for CallGuard {
             if let Some(call) = tracer.calls.get_mut(context.call) {
                 call.is_open = false;
             }
-            tracer.in_flight.retain(|key, _| Some(key) != self.key.as_ref());
+            if let Some(key) = &self.key {
+                tracer.in_flight.remove(key);
+            }
         });
     }
 }
@@ -276,7 +292,7 @@ where
     Box::pin(async move {
         let Some((context, return_ns)) = in_flight else { return handler_future.await };
         let response = CONTEXT.scope(context, handler_future).await;
-        let label = format!("response from {}", host.name());
+        let label = intern(&format!("response from {}", host.name()));
         context.record(SpanStart {
             t_ns: host.now_ns(),
             kind: SpanKind::Distance,
@@ -301,7 +317,7 @@ impl RequestTrace {
             let SpanStart { t_ns: from_ns, kind, label, min_ns, is_annotation } = span_start;
             let longest_ns = min_ns + slack_ns;
             if kind == SpanKind::Distance && min_ns > 0 && until_ns.saturating_sub(from_ns) > longest_ns {
-                let late = format!("{label}: retransmitted or delayed");
+                let late = intern(&format!("{label}: retransmitted or delayed"));
                 spans.push(RequestSpan { kind: SpanKind::Lost, label: late, from_ns, until_ns: until_ns - longest_ns });
                 spans.push(RequestSpan { kind, label, from_ns: until_ns - longest_ns, until_ns });
             } else if from_ns < until_ns || (is_annotation && from_ns == until_ns) {
@@ -319,7 +335,7 @@ mod tests {
     fn timeline(ended_ns: Option<u64>, span_starts: &[(u64, SpanKind, u64)]) -> RequestTimeline {
         let span_start = |(t_ns, kind, min_ns): &(u64, SpanKind, u64)| {
             let (t_ns, kind, min_ns) = (*t_ns, *kind, *min_ns);
-            SpanStart { t_ns, kind, label: format!("{kind:?}"), min_ns, is_annotation: false }
+            SpanStart { t_ns, kind, label: format!("{kind:?}").into(), min_ns, is_annotation: false }
         };
         RequestTrace { at_ns: 10, ended_ns, served: None, span_starts: span_starts.iter().map(span_start).collect() }
             .into_timeline(2)

@@ -29,9 +29,9 @@ impl RequestSpanTable {
             let mut row = row_header(request).to_vec();
             for span in &request.spans {
                 let next = span_kinds.len() as i64;
-                let index = *known.entry((span.kind, span.label.as_str())).or_insert(next);
+                let index = *known.entry((span.kind, &*span.label)).or_insert(next);
                 if index == next {
-                    span_kinds.push((span.kind, span.label.clone()));
+                    span_kinds.push((span.kind, span.label.to_string()));
                 }
                 // Round the endpoints, not the durations, so that the spans add up to the rounded latency.
                 row.extend([index, to_micros(span.until_ns) - to_micros(span.from_ns)]);

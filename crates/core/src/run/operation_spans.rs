@@ -161,7 +161,7 @@ impl SpanBuilder {
     /// Adds a span that ends at `until_ns`, unless it would be empty.
     fn push(&mut self, until_ns: u64, kind: SpanKind, label: String) {
         if until_ns > self.at_ns {
-            self.spans.push(RequestSpan { kind, label, from_ns: self.at_ns, until_ns });
+            self.spans.push(RequestSpan { kind, label: label.into(), from_ns: self.at_ns, until_ns });
             self.at_ns = until_ns;
         }
     }

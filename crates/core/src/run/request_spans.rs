@@ -2,6 +2,7 @@
 //! contiguous, so their durations add up to the request's latency.
 
 use serde::Serialize;
+use std::sync::Arc;
 
 /// The category of time spent in a span.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, strum::VariantArray, strum::IntoStaticStr)]
@@ -27,8 +28,8 @@ pub enum SpanKind {
 pub struct RequestSpan {
     /// The category.
     pub kind: SpanKind,
-    /// A description, such as `request to n1`.
-    pub label: String,
+    /// A description, such as `request to n1`. Many spans share one.
+    pub label: Arc<str>,
     /// The start time, in simulated nanoseconds.
     pub from_ns: u64,
     /// The end time, in simulated nanoseconds. Equal to the start time for an instantaneous event such as a cache hit.

@@ -7,7 +7,9 @@ use super::interruptible_pipe::InterruptiblePipe;
 use super::orphan_guard::GuardedGroup;
 #[cfg(unix)]
 use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
+use std::ffi::OsStr;
 use std::io::{self, ErrorKind};
+use std::path::PathBuf;
 use std::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -52,7 +54,11 @@ impl ProcessGroup {
     /// Returns an error if the program does not exist or cannot be started.
     pub(crate) fn spawn(argv: &[String], node: &str) -> Result<(ProcessGroup, StdioPipes), EnvironmentError> {
         let launcher = LAUNCHER.get();
-        let mut arguments = launcher.map_or(&[][..], |launcher| &launcher.prefix).iter().chain(argv);
+        // Resolving an interpreter runs it without the launcher, so a path into a submission must not be resolved.
+        let program = PathBuf::from(&argv[0]);
+        let program = if argv[0].contains('/') { program } else { schism_process::resolve_interpreter(program) };
+        let prefix = launcher.into_iter().flat_map(|launcher| &launcher.prefix).map(OsStr::new);
+        let mut arguments = prefix.chain([program.as_os_str()]).chain(argv[1..].iter().map(OsStr::new));
         let mut command = Command::new(arguments.next().expect("the command line is not empty"));
         command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         // Without a fixed hash seed, Python iterates over sets of strings in a different order in each run.

@@ -4,7 +4,11 @@ use super::clock::{Clock, NANOS_PER_SECOND};
 use super::hardware::{CPU_COUNT, MEMORY_BYTES};
 use super::process::Process;
 use super::tracee::Tracee;
+use std::fs::File;
+use std::io::Read;
 
+/// The number of bytes that are read from a real file, which is several times the size of the largest.
+const MAX_FILE_BYTES: usize = 8192;
 /// The size of the address space and of the resident memory of every process, in pages.
 const PROCESS_PAGES: [u64; 2] = [1 << 16, 1 << 12];
 /// The fields of `/proc/PID/stat` that are the same in every run, counting from 1: IDs, the number of threads, addresses
@@ -45,7 +49,11 @@ pub(super) fn contents(path: &str, clock: &Clock, process: &Process, thread: Tra
                 "thread-self" => format!("{own_id}/task/{}", thread.sandbox_id().ok()?),
                 _ => directory.replacen("self", &own_id.to_string(), 1),
             };
-            describe(&std::fs::read_to_string(thread.proc_path(&format!("root/proc/{directory}/{name}"))).ok()?)?
+            // One read returns the whole file. Redis opens its `stat` ten times per second.
+            let mut file = File::open(thread.proc_path(&format!("root/proc/{directory}/{name}"))).ok()?;
+            let mut buffer = [0; MAX_FILE_BYTES];
+            let length = file.read(&mut buffer).ok()?;
+            describe(str::from_utf8(&buffer[..length]).ok()?)?
         }
     })
 }
