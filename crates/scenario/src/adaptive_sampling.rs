@@ -24,6 +24,8 @@ const MIN_TIMEOUT_LATENCIES: u64 = 8;
 const MAX_TIMED_FAULTS: u64 = 6;
 /// The range of the probability of each fault that affects single messages throughout a run.
 const BACKGROUND_PPM: [u64; 2] = [4000, 40_000];
+/// The interval between the seeds that run the scenario as it is written, if the system fails over fast enough for it.
+const UNCHANGED_INTERVAL: u64 = 3;
 
 /// The state of sampling one scenario.
 struct AdaptiveSampler<'a> {
@@ -41,7 +43,9 @@ pub(super) fn sample(base: &Scenario, swarm: &SwarmConfig, seed: u64) -> Scenari
     if let Some(nemesis) = &mut scenario.nemesis {
         nemesis.excluded_kinds.extend(profile.assumptions.excluded_faults.iter().cloned());
     }
-    if base.is_run_as_written(seed, profile.assumptions.nodes) {
+    // A sampled run has time for only a few patterns, so a system that the scenario suits gets all of them regularly.
+    let is_suited = profile.failover_ms.is_some_and(|ms| ms <= base.timing.election_max_ms);
+    if base.is_run_as_written(if is_suited { seed % UNCHANGED_INTERVAL } else { seed }, profile.assumptions.nodes) {
         return scenario;
     }
     let (topology, ranges) = (base.topology(), NemesisRanges::default());
@@ -105,7 +109,7 @@ impl AdaptiveSampler<'_> {
         workload.clients = ClientBehaviour {
             read_only: one_in(3, [0, clients / 3]) as u32,
             pinned: one_in(2, [clients.div_ceil(2), clients]) as u32,
-            burst: one_in(3, [2, clients.clamp(2, 8)]) as u32,
+            burst: one_in(2, [2, clients.clamp(2, 8)]) as u32,
             quiet_ms: one_in(4, [self.failover_ms, duration_ms / 2]),
             chained_cas: !sampler.one_in(3),
         };

@@ -8,6 +8,10 @@ use schism_trace::kv::{Key, Op};
 use schism_trace::{HostId, rng};
 use std::collections::BTreeMap;
 
+/// The factors by which consecutive bursts shorten the intervals between their operations. Some races need simultaneous
+/// requests, and others need one request to end while another is in flight.
+const BURST_COMPRESSIONS: [u64; 3] = [u64::MAX, 16, 4];
+
 /// Generates an open-loop client script that ends at `until_ms`. `client_sites` holds the site index of each client.
 ///
 /// Operations are spread evenly, with jitter within each time slot. Clients take turns, in a new random order each
@@ -58,28 +62,34 @@ pub(super) fn apply_behaviour(
     seed: u64,
 ) {
     let ClientBehaviour { read_only, pinned, burst, quiet_ms, chained_cas } = behaviour;
-    for burst in script.chunks_mut(burst.max(1) as usize) {
-        let at_us = burst[0].at_us;
+    let latest_start_us = script.last().map_or(0, |last| last.at_us).saturating_sub(quiet_ms * 1000);
+    let is_quiet = |op: &ScriptedOp| {
+        let from_us = rng::scale_below(rng::hash(seed, &[op.client.into()]), latest_start_us + 1);
+        (from_us..from_us + quiet_ms * 1000).contains(&op.at_us)
+    };
+    // The value that each key has if the operations take effect in the order of the script.
+    let mut values: BTreeMap<Key, Option<u64>> = BTreeMap::new();
+    for (burst, compression) in script.chunks_mut(burst.max(1) as usize).zip(BURST_COMPRESSIONS.iter().cycle()) {
+        let (start_us, key) = (burst[0].at_us, burst[0].op.key());
+        let value = values.entry(key).or_default();
+        let expected = *value;
         for op in burst {
-            op.at_us = at_us;
+            op.at_us = start_us + (op.at_us - start_us) / compression;
             op.node = (op.client < pinned).then_some(HostId((op.client % nodes) as u16 + 1));
-            if op.client >= clients.saturating_sub(read_only) {
-                op.op = Op::Get { key: op.op.key() };
+            op.op = match op.op {
+                _ if op.client >= clients.saturating_sub(read_only) => Op::Get { key },
+                Op::Get { .. } => Op::Get { key },
+                Op::Put { value, .. } => Op::Put { key, value },
+                Op::Delete { .. } => Op::Delete { key },
+                Op::Cas { new, .. } => Op::Cas { key, expected: expected.filter(|_| chained_cas), new },
+            };
+            op.fixed_expectation |= chained_cas && matches!(op.op, Op::Cas { .. });
+            if op.op.is_write() && !is_quiet(op) && (!op.fixed_expectation || *value == expected) {
+                *value = op.op.written_value();
             }
         }
     }
-    let latest_start_us = script.last().map_or(0, |last| last.at_us).saturating_sub(quiet_ms * 1000);
-    script.retain(|op| {
-        let from_us = rng::scale_below(rng::hash(seed, &[op.client.into()]), latest_start_us + 1);
-        !(from_us..from_us + quiet_ms * 1000).contains(&op.at_us)
-    });
-    let mut latest = BTreeMap::new();
-    for write in script.iter_mut().filter(|op| chained_cas && op.op.is_write()) {
-        let previous = latest.insert(write.op.key(), write.op.written_value()).flatten();
-        if let Op::Cas { expected, .. } = &mut write.op {
-            (*expected, write.fixed_expectation) = (previous, true);
-        }
-    }
+    script.retain(|op| !is_quiet(op));
 }
 
 impl TimedOp {
@@ -217,12 +227,20 @@ mod tests {
         let mut script = generate_script(&WORKLOAD, &[0; 6], 30_000, 11);
         let behaviour = ClientBehaviour { read_only: 2, pinned: 4, burst: 3, quiet_ms: 9000, chained_cas: true };
         apply_behaviour(&mut script, behaviour, [3, 6], 11);
-        let writes = Vec::from_iter(script.iter().map(|op| op.op).filter(|op| op.is_write() && op.key() == Key(0)));
-        let expectations = Vec::from_iter(writes.windows(2).filter_map(|pair| match pair[1] {
-            Op::Cas { expected, .. } => Some(expected == pair[0].written_value()),
-            _ => None,
-        }));
-        assert!(!expectations.is_empty() && !expectations.contains(&false));
+        let (mut values, mut races) = (BTreeMap::new(), 0);
+        for burst in script.chunk_by(|a, b| (a.id - 1) / 3 == (b.id - 1) / 3) {
+            assert!(burst.iter().all(|op| op.op.key() == burst[0].op.key()));
+            let value: &mut Option<u64> = values.entry(burst[0].op.key()).or_default();
+            let before = *value;
+            for write in burst.iter().map(|op| op.op).filter(Op::is_write) {
+                match write {
+                    Op::Cas { expected, .. } if expected != before => panic!("{write} cannot succeed"),
+                    Op::Cas { expected, .. } if expected != *value => races += 1,
+                    _ => *value = write.written_value(),
+                }
+            }
+        }
+        assert!(races > 0);
         for client in 0..6 {
             let ops: Vec<_> = script.iter().filter(|op| op.client == client).collect();
             assert_eq!(ops.iter().any(|op| op.op.is_write()), client < 4);

@@ -269,11 +269,11 @@ pub struct ClientBehaviour {
     /// The number of clients that send the first attempt of every operation to one node. They are the first ones, and
     /// are spread over the nodes. Other clients stay with the node that last served them.
     pub pinned: u32,
-    /// The number of operations that are scheduled at the same instant, if more than one.
+    /// The number of operations that are scheduled on one key at about the same time, if more than one.
     pub burst: u32,
     /// The duration of a period, at another time for each client, in which it sends nothing.
     pub quiet_ms: u64,
-    /// Whether a CAS expects the value of the write to its key that is scheduled before it, instead of the value that its
+    /// Whether a CAS expects the value that the script gives its key before its burst, instead of the value that its
     /// client saw last. With many clients, few would succeed otherwise.
     pub chained_cas: bool,
 }

@@ -84,6 +84,8 @@ class Monitor(Client):
     def status(self):
         # Use the monitoring port, which reports this node's own view. The JetStream API is always served by the leader.
         report = http_json(self.node, self.config.settings["monitoring_port"], "/jsz?accounts=true&streams=true")
+        if report.get("disabled"):
+            return {"leader": False, "ready": False}
         streams = [s for account in report.get("account_details") or [] for s in account.get("stream_detail") or []]
         if not streams:
             return {"leader": False, "ready": self.has_stream()}

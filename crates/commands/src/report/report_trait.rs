@@ -70,12 +70,11 @@ impl TextBuilder {
         self.prefixed_paragraph(highlight, "  ", body, 4);
     }
 
-    /// Appends the explanation of a violation after `indent`. Its lines after the first are the output of a program, and
-    /// are not wrapped.
+    /// Appends the explanation of a violation after `indent`.
     pub fn certificate(&mut self, indent: &str, explanation: &str) {
-        let mut lines = explanation.lines();
-        self.prefixed_paragraph(Highlight::Bad, indent, lines.next().unwrap_or_default(), indent.len() + 2);
-        lines.for_each(|line| self.line(format!("{indent}  | {}", escape_control_chars(&line.replace('\t', "    ")))));
+        let (sentence, output) = split_certificate(explanation);
+        self.prefixed_paragraph(Highlight::Bad, indent, sentence, indent.len() + 2);
+        output.for_each(|line| self.line(format!("{indent}{line}")));
     }
 
     /// Appends a two-column row whose value starts at `column`.
@@ -96,4 +95,11 @@ impl TextBuilder {
 /// Returns a title suffix such as `" on turmoil"`, or an empty string if no simulator was used.
 pub(super) fn simulator_suffix(simulator: Option<SimulatorKind>) -> String {
     simulator.map_or(String::new(), |simulator| format!(" on {simulator}"))
+}
+
+/// Splits the explanation of a violation into its first line and the quoted output of a program, which must not be wrapped.
+pub(super) fn split_certificate(explanation: &str) -> (&str, impl Iterator<Item = String>) {
+    let mut lines = explanation.lines();
+    let sentence = lines.next().unwrap_or_default();
+    (sentence, lines.map(|line| format!("  | {}", escape_control_chars(&line.replace('\t', "    ")))))
 }

@@ -1,7 +1,7 @@
 //! The report of a comparison, which shows several systems under the same faults side by side.
 
 use super::comparison_rows::{MIN_DURATION_S, describe_two_writers, render_table};
-use super::report_trait::{Report, TextBuilder, simulator_suffix};
+use super::report_trait::{Report, TextBuilder, simulator_suffix, split_certificate};
 use super::run_outcome::RunReport;
 use super::text_timeline::render_timeline;
 use schism_core::fault::schedule::Fault;
@@ -92,13 +92,16 @@ fn stale_leader_note(runs: &[CompletedRun]) -> Option<String> {
 fn evidence_lines(comparison: &SystemComparison, verbose: bool, style: TerminalStyle) -> Vec<String> {
     let names = &comparison.runs[0].scenario.names;
     let wrap = |text: &str| wrap_text(&names.substitute(text), LINE_WIDTH, 2);
-    let mut certificates = Vec::new();
+    let (mut lines, mut certificates) = (Vec::new(), Vec::new());
     for run in &comparison.runs {
         let limit = if verbose { MAX_CERTIFICATES_SHOWN } else { 1 };
         let texts = format_certificates(&run.outcome, limit, if verbose { usize::MAX } else { 1 });
-        certificates.extend(texts.iter().map(|text| format!("{}, {text}", run.outcome.system)));
+        for (sentence, output) in texts.iter().map(|text| split_certificate(text)) {
+            lines.push(wrap(&format!("{}, {sentence}", run.outcome.system)));
+            lines.extend(output);
+        }
+        certificates.extend(texts);
     }
-    let mut lines: Vec<String> = certificates.iter().map(|text| wrap(text)).collect();
     lines.extend(stale_leader_note(&comparison.runs).map(|text| wrap(&text)));
     if verbose {
         lines.extend(describe_differences(comparison).iter().map(|text| wrap(text)));

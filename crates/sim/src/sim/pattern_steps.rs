@@ -196,16 +196,17 @@ impl Steps<'_, '_> {
     /// successor arrive, it hears from its followers as if it still led.
     async fn late_messages(&mut self) -> Option<()> {
         let (failover_ms, leader) = (self.context.schedule.failover_ms, self.target(self.leader));
-        let node = self.any_node();
-        self.context.request(node).await;
+        let follower = self.sampler.choose(&self.context.peers(self.leader));
+        self.context.request(self.sampler.choose(&[follower, follower, follower, self.leader])).await;
         self.context.peer_message(Some(self.leader)).await?;
         let delay_ms = self.sampler.uniform_between(failover_ms * 5 / 4, failover_ms * 2);
+        // One follower is heard first, so that its retries overtake the responses of the others.
         let delay = |peer| {
-            let extra_ms = delay_ms + self.sampler.uniform_between(0, failover_ms);
-            self.context.inject(Latency { a: vec![leader.clone()], b: vec![peer], extra_ms })
+            let extra_ms =
+                delay_ms + self.sampler.uniform_between(0, failover_ms * 3 / 4) * u64::from(peer != follower);
+            self.context.inject(Latency { a: vec![leader.clone()], b: vec![self.context.target(peer)], extra_ms })
         };
-        let _delays: Vec<_> =
-            self.context.peers(self.leader).into_iter().map(|peer| self.context.target(peer)).map(delay).collect();
+        let _delays: Vec<_> = self.context.peers(self.leader).into_iter().map(delay).collect();
         // A paused leader cannot step down. Without clients, it also has no backlog of requests when it resumes.
         let pause = self.context.inject(Pause { target: leader.clone() });
         let clients = self.context.topology.all_clients().iter().map(|client| self.target(client)).collect();
