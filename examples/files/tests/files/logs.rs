@@ -40,17 +40,21 @@ pub fn read(dir: &Path, key: u64) -> io::Result<Vec<u64>> {
     Ok(bytes.chunks_exact(RECORD_SIZE).map(|record| u64::from_le_bytes(record[..8].try_into().unwrap())).collect())
 }
 
-/// Truncates each log at its first torn record.
+/// Replaces each log with a durable copy that ends before its first torn record. Syncing the log again would not be
+/// enough, because Linux marks pages as clean after a failed sync.
 fn recover(dir: &Path) -> io::Result<()> {
-    for entry in fs::read_dir(dir)? {
-        let path = entry?.path();
+    let paths = fs::read_dir(dir)?.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>()?;
+    let copy = dir.join("copy");
+    for path in paths.iter().filter(|path| **path != copy) {
+        let bytes = fs::read(path)?;
         let is_intact = |record: &&[u8]| (0..8).all(|at| record[at] == !record[8 + at]);
-        let intact = fs::read(&path)?.chunks_exact(RECORD_SIZE).take_while(is_intact).count();
-        let log = File::options().write(true).open(path)?;
-        log.set_len((intact * RECORD_SIZE) as u64)?;
+        let intact = bytes.chunks_exact(RECORD_SIZE).take_while(is_intact).count();
+        let mut log = File::create(&copy)?;
+        log.write_all(&bytes[..intact * RECORD_SIZE])?;
         log.sync_all()?;
+        fs::rename(&copy, path)?;
     }
-    Ok(())
+    File::open(dir)?.sync_all()
 }
 
 impl Service for Logs {
@@ -66,7 +70,12 @@ impl Service for Logs {
         }
         let handler = move |(key, op)| {
             Ok(match op {
-                LogOp::Append(record) => LogResponse::Appended(Some(append(host.data_dir(), key, record, self.syncs)?)),
+                LogOp::Append(record) => {
+                    // After an error, a read could return a record that is not durable.
+                    let index =
+                        append(host.data_dir(), key, record, self.syncs).unwrap_or_else(|error| host.exit(error));
+                    LogResponse::Appended(Some(index))
+                }
                 LogOp::Read { from } => {
                     LogResponse::Records(read(host.data_dir(), key)?.into_iter().skip(from as usize).collect())
                 }
