@@ -35,7 +35,7 @@ use crate::kv::{Key, Value};
 use crate::scenario::ScriptedOp;
 use crate::sim::{SimWorkload, SimulationSpec};
 use crate::systems::{Cluster, ExecutorRequirement, Observability, ProcessFuture};
-use crate::trace::{Event, EventKind, HostId, digest};
+use crate::trace::{Event, EventKind, HostId, Trace, digest};
 use client::{Client, OperationSource};
 use serde::{Deserialize, Serialize};
 use shared_state::SharedClientState;
@@ -52,6 +52,8 @@ const CONVERGENCE_POLL_INTERVAL: Duration = Duration::from_millis(20);
 const WARM_UP_TIMEOUT: Duration = Duration::from_secs(60);
 /// The first session of the warm-up. It is larger than those of the scripted clients.
 const WARM_UP_SESSION: u64 = 1 << 31;
+/// The minimum number of events between two evaluations of an [`EndCondition`].
+const END_CONDITION_EVENTS: usize = 2000;
 
 /// What the clients of a run have observed, apart from the history.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -62,7 +64,12 @@ pub struct ClientReport {
     pub invalid_response: Option<NodePanic>,
     /// Whether a test function drove the clients. Its author then decides what the run must cover.
     pub is_scripted: bool,
+    /// Whether an [`EndCondition`] ended the run.
+    pub has_ended_early: bool,
 }
+
+/// A condition that ends a run. It gets the trace, the history and the number of bytes sent between nodes so far.
+pub type EndCondition = Box<dyn Fn(&Trace, &History, u64) -> bool>;
 
 /// A point at which a run stops so that its nodes can be inspected.
 pub struct Breakpoint {
@@ -88,6 +95,10 @@ pub struct ClusterSimulation {
     pub describes_messages: bool,
     /// The next stop. Ending the run there aborts it.
     pub breakpoint: RefCell<Option<Breakpoint>>,
+    /// The condition that ends the run early.
+    pub end_condition: Option<EndCondition>,
+    /// The number of events at which that condition is evaluated next, or `None` once it has held.
+    next_evaluation: Cell<Option<usize>>,
     /// The nodes that have started, if there is a breakpoint.
     nodes: RefCell<BTreeMap<HostId, Host>>,
 }
@@ -113,6 +124,8 @@ impl ClusterSimulation {
             next_poll_ns: Cell::new(0),
             describes_messages: false,
             breakpoint: RefCell::default(),
+            end_condition: None,
+            next_evaluation: Cell::new(Some(END_CONDITION_EVENTS)),
             nodes: RefCell::default(),
         }
     }
@@ -187,7 +200,12 @@ impl ClusterSimulation {
     pub fn take_report(&self) -> ClientReport {
         let (unserving_nodes, invalid_response) =
             (self.shared.recovery.take_failures(), self.shared.cluster.invalid_response());
-        ClientReport { unserving_nodes, invalid_response, is_scripted: false }
+        ClientReport {
+            unserving_nodes,
+            invalid_response,
+            is_scripted: false,
+            has_ended_early: self.next_evaluation.get().is_none(),
+        }
     }
 
     /// Takes the purchases that were made in a ticket sale. Returns an empty list for other workloads.
@@ -305,6 +323,20 @@ impl SimWorkload for ClusterSimulation {
         let mut states = states.values();
         let first = states.next();
         states.all(|state| Some(state) == first) && self.shared.cluster.check_final_state(now_ns)
+    }
+
+    fn ends_early(&self, sim_state: &SimState) -> bool {
+        let (Some(condition), recorder) = (&self.end_condition, sim_state.recorder()) else { return false };
+        let count = recorder.event_count();
+        if self.next_evaluation.get().is_some_and(|next| count >= next) {
+            let events = recorder.with_events_since(0, <[Event]>::to_vec);
+            let mut trace = Trace { nodes: self.topology.node_count, events, ..Trace::default() };
+            trace.sort();
+            let holds = condition(&trace, &self.shared.history(), sim_state.bytes_between_nodes());
+            // Each evaluation reads the whole trace, so growing intervals keep the total time linear.
+            self.next_evaluation.set((!holds).then_some(count + END_CONDITION_EVENTS.max(count / 4)));
+        }
+        self.next_evaluation.get().is_none()
     }
 
     fn drain_timeout(&self) -> Duration {

@@ -65,7 +65,7 @@ pub use target_and_checker::{ModelCheckResult, ModelChecker, RunTarget};
 
 pub use crate::sim::SimulatorKind;
 
-use crate::clients::{Breakpoint, ClusterSimulation, InteractiveCustomers};
+use crate::clients::{Breakpoint, ClusterSimulation, EndCondition, InteractiveCustomers};
 use crate::host::lock;
 use crate::scenario::Scenario;
 use crate::sim::{SimulationError, simulate_while};
@@ -124,6 +124,23 @@ pub fn run_while(
     run_system(scenario, system, seed, options, should_continue, Interaction::default())
 }
 
+/// Like [`run_while`], but ends the run soon after `condition` holds, and checks its safety so far. Such a run never passes.
+///
+/// # Errors
+/// Returns an error if [`run_while`] would.
+#[doc(hidden)]
+pub fn run_until(
+    scenario: &Scenario,
+    system: System,
+    seed: u64,
+    options: &RunOptions,
+    should_continue: &dyn Fn() -> bool,
+    condition: EndCondition,
+) -> Result<CompletedRun, RunError> {
+    let interaction = Interaction { end_condition: Some(condition), ..Interaction::default() };
+    run_system(scenario, system, seed, options, should_continue, interaction)
+}
+
 /// Like [`run`], but runs a ticket sale with interactive customers. The result records the purchases that the customers
 /// made and the faults that they injected.
 ///
@@ -139,7 +156,8 @@ pub fn run_interactive(
     options: &RunOptions,
     customers: Rc<dyn InteractiveCustomers>,
 ) -> Result<CompletedRun, RunError> {
-    run_system(scenario, system, seed, options, &|| true, Interaction { customers: Some(customers), breakpoint: None })
+    let interaction = Interaction { customers: Some(customers), ..Interaction::default() };
+    run_system(scenario, system, seed, options, &|| true, interaction)
 }
 
 /// Like [`run`], but stops at `breakpoint`.
@@ -155,7 +173,7 @@ pub fn run_with_breakpoint(
     seed: u64,
     breakpoint: Breakpoint,
 ) -> Result<CompletedRun, RunError> {
-    let interaction = Interaction { customers: None, breakpoint: Some(breakpoint) };
+    let interaction = Interaction { breakpoint: Some(breakpoint), ..Interaction::default() };
     run_system(scenario, system, seed, &RunOptions::default(), &|| true, interaction)
 }
 
@@ -164,6 +182,7 @@ pub fn run_with_breakpoint(
 struct Interaction {
     customers: Option<Rc<dyn InteractiveCustomers>>,
     breakpoint: Option<Breakpoint>,
+    end_condition: Option<EndCondition>,
 }
 
 /// Returns `scenario` with the [profile](measurement) of `system`, if it is adaptive. A process measures each system once.
@@ -235,7 +254,7 @@ fn run_plan(
     target: &RunTarget,
     options: &RunOptions,
     should_continue: &dyn Fn() -> bool,
-    Interaction { customers, breakpoint }: Interaction,
+    Interaction { customers, breakpoint, end_condition }: Interaction,
 ) -> Result<CompletedRun, RunError> {
     let properties = target.cluster.properties();
     if properties.executor == ExecutorRequirement::Fast {
@@ -246,6 +265,7 @@ fn run_plan(
     let mut clients = ClusterSimulation::new(&plan.spec, &plan.load, target.cluster.clone(), customers);
     clients.describes_messages = options.describes_messages;
     clients.breakpoint = breakpoint.into();
+    clients.end_condition = end_condition;
     let clients = Rc::new(clients);
     let cluster = &target.cluster;
     let keep_running = || should_continue() && cluster.external_failure().is_none();

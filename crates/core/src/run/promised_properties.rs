@@ -132,7 +132,7 @@ impl TableBuilder<'_> {
         let states =
             self.count_events(|kind| matches!(kind, EventKind::State { .. } | EventKind::SnapshotBuilt { .. }));
         self.add_if_observed(&[SnapshotAgreement], states, "recorded state");
-        if properties.observability == Observability::AppliedLog {
+        if properties.observability == Observability::AppliedLog || scenario.requires_raft_state && appended > 0 {
             let is_read = |operation: &&Operation| !operation.op.is_write() && operation.outcome().is_some();
             self.add_if_observed(&[ReadIndex], history.operations.iter().filter(is_read).count(), "read");
         } else if scenario.workload.reads_at_leaders {

@@ -94,10 +94,7 @@ fn format_step(step: &CourseStep) -> String {
     }
     text.push_str(&format!("\nService: {}\n\nTrials\n", step.service.name()));
     for trial in &step.trials {
-        text.push_str(&format!(
-            "\n{}\n",
-            wrap_with_prefix("  ", &format!("{}: {}", trial.name, trial.faults.trim()), 4)
-        ));
+        text.push_str(&format!("\n{}\n", wrap_with_prefix("  ", &format!("{}: {}", trial.name, trial.describe()), 4)));
         let Trial { points, practice, held_out, scenario, .. } = trial;
         let seeds = format!("practice seeds {practice}, held-out seeds {held_out}; {points} points for each set");
         text.push_str(&format!("{}\n", wrap_with_prefix("    ", &format!("{scenario}; {seeds}"), 4)));

@@ -1,11 +1,12 @@
 //! The `--course` option, which selects and loads a course.
 
-use crate::course::{Course, CourseStep, LoadedStep};
+use crate::course::{Course, CourseStep, LoadedStep, Trial};
 use clap::Args;
 use schism::scenario::name_suggestions::allowed_names_help;
 use schism_commands::recording_files::shell_quote;
 use schism_commands::{CliError, load_scenario};
 use schism_viewer::command_name;
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 /// The path of the built-in course, relative to the repository root.
@@ -37,21 +38,30 @@ impl CourseDirArg {
         Course::parse(&text).map_err(|error| CliError::input(format!("{display_path}: {error}")))
     }
 
-    /// Loads the named steps, or all steps if `names` is empty, with their scenarios.
-    pub(crate) fn load_steps<'a>(&self, course: &'a Course, names: &[String]) -> Result<Vec<LoadedStep<'a>>, CliError> {
-        for name in names {
+    /// Loads the named trials of the named steps, with their scenarios. An empty list selects all.
+    pub(crate) fn load_steps<'a>(
+        &self,
+        course: &'a Course,
+        steps: &[String],
+        trials: &[String],
+    ) -> Result<Vec<LoadedStep<'a>>, CliError> {
+        for name in steps {
             find_step(course, name)?;
         }
-        let steps = course.steps.iter().filter(|step| names.is_empty() || names.contains(&step.name));
-        steps
-            .map(|step| {
-                let trials = step
-                    .trials
-                    .iter()
-                    .map(|trial| Ok((trial, load_scenario(&self.course.join(&trial.scenario).display().to_string())?)));
-                Ok(LoadedStep { step, trials: trials.collect::<Result<_, CliError>>()? })
-            })
-            .collect()
+        let steps = course.steps.iter().filter(|step| steps.is_empty() || steps.contains(&step.name));
+        let known: BTreeSet<&str> = steps.clone().flat_map(|step| &step.trials).map(|trial| &*trial.name).collect();
+        if let Some(name) = trials.iter().find(|name| !known.contains(name.as_str())) {
+            return Err(unknown_name_error("trial", name, known.into_iter()));
+        }
+        let is_selected = |trial: &&Trial| trials.is_empty() || trials.contains(&trial.name);
+        let load =
+            |trial: &'a Trial| Ok((trial, load_scenario(&self.course.join(&trial.scenario).display().to_string())?));
+        let mut loaded = Vec::new();
+        for step in steps {
+            let trials: Vec<_> = step.trials.iter().filter(is_selected).map(load).collect::<Result<_, CliError>>()?;
+            loaded.extend((!trials.is_empty()).then_some(LoadedStep { step, trials }));
+        }
+        Ok(loaded)
     }
 
     /// Formats a shell command that runs a subcommand of `course` on this course, from the current directory.

@@ -1,6 +1,6 @@
 //! `course debug`: runs one seed of a trial, minimizes its failure and writes the report.
 
-use super::course_dir::{CourseDirArg, unknown_name_error};
+use super::course_dir::CourseDirArg;
 use super::feedback::{Feedback, format_debug_command};
 use super::grader_process::{Grader, GraderArgs, TrialSpec};
 use super::report_files::write_report;
@@ -11,10 +11,15 @@ use crate::course::minimizer::{Reduction, RunSize};
 use clap::Args;
 use schism::rng::seed_range::parse_seed;
 use schism_commands::report::{Report, TextBuilder};
+use schism_commands::warn::warn;
 use schism_commands::{CliError, CommandStatus, MAX_SECONDS, Terminal};
 use schism_viewer::terminal_style::{format_seconds, pluralize};
 use serde::Serialize;
 use std::path::PathBuf;
+use std::slice::from_ref;
+
+/// The number of runs between two lines of progress, if no progress bar can be shown.
+const PROGRESS_RUNS: u64 = 20;
 
 /// Arguments of `course debug`.
 #[derive(Args)]
@@ -33,7 +38,7 @@ pub(crate) struct DebugArgs {
     #[arg(long, value_parser = parse_seed)]
     seed: u64,
     /// Budget for minimizing, in simulated seconds. With 0, the seed runs only once.
-    #[arg(long, value_name = "SECONDS", default_value_t = 800)]
+    #[arg(long, value_name = "SECONDS", default_value_t = 400)]
     #[arg(value_parser = clap::value_parser!(u64).range(..=MAX_SECONDS))]
     budget: u64,
     #[command(flatten)]
@@ -53,10 +58,8 @@ impl DebugArgs {
     /// Runs the seed as `course grade` does, in the same sandbox, and prints the minimized failure.
     pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         let course = self.course_dir.read()?;
-        let loaded = self.course_dir.load_steps(&course, std::slice::from_ref(&self.step))?.remove(0);
-        let step = loaded.step;
-        let unknown = || unknown_name_error("trial", &self.trial, step.trials.iter().map(|trial| trial.name.as_str()));
-        let (trial, scenario) = loaded.trials.iter().find(|(trial, _)| trial.name == self.trial).ok_or_else(unknown)?;
+        let loaded = self.course_dir.load_steps(&course, from_ref(&self.step), from_ref(&self.trial))?.remove(0);
+        let (step, (trial, scenario)) = (loaded.step, &loaded.trials[0]);
         let submission = find_single_submission(&self.dir)?;
         let to_error = |(_, reason)| CliError::input(format!("{}: {reason}", self.dir.display()));
         let system = submission.system_for(step).map_err(to_error)?;
@@ -64,10 +67,17 @@ impl DebugArgs {
         let mut grader = Grader::start(&setup).map_err(to_error)?;
         grader.check_starts(system).map_err(to_error)?.map_err(CliError::input)?;
 
-        let spec =
-            TrialSpec::new(system, scenario, Some(format_debug_command(&self.course_dir, &submission, step, trial)));
+        let command = format_debug_command(&self.course_dir, &submission, step, trial);
+        let spec = TrialSpec::new(system, step, trial, scenario, Some(command));
         let bar = terminal.progress_bar(None, "runs");
-        let result = grader.minimize(spec, self.seed, self.budget * 1000, || bar.inc(1));
+        let result = grader.minimize(spec, self.seed, self.budget * 1000, || {
+            bar.inc(1);
+            match bar.position() {
+                2 => bar.suspend(|| warn("The seed fails. Minimizing the run; --budget 0 skips this.")),
+                runs if bar.is_hidden() && runs % PROGRESS_RUNS == 0 => warn(&format!("{runs} runs")),
+                _ => {}
+            }
+        });
         bar.finish_and_clear();
         let Some((failed, minimized)) = result.map_err(to_error)?.map_err(CliError::input)? else {
             terminal.print_report(&DebugReport::default())?;
@@ -78,7 +88,7 @@ impl DebugArgs {
         let set = if is_practice { SeedSet::Practice } else { SeedSet::HeldOut };
         let report =
             write_report(&failed, &format!("{}-{}-{}", step.name, trial.name, self.seed), set, &submission, &[]);
-        let feedback = Feedback { report, ..Feedback::new(&failed, &course, step) };
+        let feedback = Feedback { report, ..Feedback::new(&failed, &course, step, trial) };
         terminal.print_report(&DebugReport { feedback, minimized })?;
         Ok(match failed.diagnosis.reason {
             FailureReason::Inconclusive(_) => CommandStatus::Inconclusive,

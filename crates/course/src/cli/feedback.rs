@@ -39,13 +39,18 @@ fn serialize_reason<S: Serializer>(reason: &Option<FailureReason>, serializer: S
 
 impl Feedback {
     /// Returns the explanation of a failed run, without a report or a command.
-    pub(crate) fn new(FailedRun { seed, diagnosis, .. }: &FailedRun, course: &Course, step: &CourseStep) -> Feedback {
+    pub(crate) fn new(
+        FailedRun { seed, diagnosis, .. }: &FailedRun,
+        course: &Course,
+        step: &CourseStep,
+        trial: &Trial,
+    ) -> Feedback {
         Feedback {
             reason: Some(diagnosis.reason),
             seed: Some(*seed),
             message: Some(diagnosis.message.clone()),
             symptom: diagnosis.symptom.clone(),
-            hint: course.hint(step, diagnosis.reason).map(|hint| hint.trim().to_owned()),
+            hint: course.hint(step, trial, diagnosis).map(|hint| hint.trim().to_owned()),
             ..Feedback::default()
         }
     }

@@ -25,6 +25,12 @@ pub(crate) struct GradeArgs {
     /// Grade only this step (may be repeated).
     #[arg(long, value_name = "NAME")]
     step: Vec<String>,
+    /// Grade only this trial (may be repeated).
+    #[arg(long, value_name = "NAME")]
+    trial: Vec<String>,
+    /// Skip the remaining trials of a step after one has failed.
+    #[arg(long)]
+    until_failure: bool,
     /// Read the salt for the held-out seeds from the first line of FILE, or of standard input (`-`). The salt can also
     /// be set with SCHISM_COURSE_SALT. Without a salt, only the practice seeds are run.
     #[arg(long, value_name = "FILE")]
@@ -47,7 +53,7 @@ impl GradeArgs {
         let salt_file = self.salt_file.as_ref().filter(|file| file.is_file()).and_then(|file| file.canonicalize().ok());
         let salt = load_salt(self.salt_file.as_deref())?;
         let course = self.course_dir.read()?;
-        let steps = self.course_dir.load_steps(&course, &self.step)?;
+        let steps = self.course_dir.load_steps(&course, &self.step, &self.trial)?;
         let submissions = match self.outputs.is_for_one_student() {
             true => vec![find_single_submission(&self.dir)?],
             false => find_submissions(&self.dir)?,
@@ -146,9 +152,16 @@ impl StudentGrading<'_> {
                     seeds.len() as u64,
                     &format!("{} {} {}", self.submission.student, step.name, trial.name),
                 );
+                bar.tick();
                 // Reports of held-out seeds are written only by `course debug`, so that none is handed out by accident.
                 let command = format_debug_command(&self.args.course_dir, self.submission, step, trial);
-                let spec = TrialSpec::new(system, scenario, (seed_set == SeedSet::Practice).then(|| command.clone()));
+                let spec = TrialSpec::new(
+                    system,
+                    step,
+                    trial,
+                    scenario,
+                    (seed_set == SeedSet::Practice).then(|| command.clone()),
+                );
                 // Replacements of inconclusive seeds are additional runs.
                 let on_run = || bar.inc(u64::from(bar.position() < seeds.len() as u64));
                 let result = match is_aborted {
@@ -160,7 +173,9 @@ impl StudentGrading<'_> {
                 let row = match self.discard_grader_on_error(result) {
                     Ok(result) => {
                         let SeedSetResult { run, redrawn, failed } = result.map_err(CliError::input)?;
-                        is_aborted |= failed.as_ref().is_some_and(|failed| failed.diagnosis.reason.is_timeout());
+                        is_aborted |= failed
+                            .as_ref()
+                            .is_some_and(|failed| self.args.until_failure || failed.diagnosis.reason.is_timeout());
                         let feedback = failed.map(|failed| self.explain(&failed, step, trial, seed_set, &command));
                         row.with_result(run, redrawn, feedback.unwrap_or_default())
                     }
@@ -177,7 +192,7 @@ impl StudentGrading<'_> {
 
     /// Returns the feedback on a failed run, and writes its report. `command` is the debug command up to the seed.
     fn explain(&self, failed: &FailedRun, step: &CourseStep, trial: &Trial, set: SeedSet, command: &str) -> Feedback {
-        let feedback = Feedback::new(failed, self.course, step);
+        let feedback = Feedback::new(failed, self.course, step, trial);
         if set == SeedSet::HeldOut && !self.args.reveal {
             return feedback.redact();
         }

@@ -106,7 +106,8 @@ impl GradeRow {
         let is_same_scope =
             !self.concerns_algorithm() || self.step == earlier.step && (self.part == earlier.part || is_redacted);
         let [rule, earlier_rule] = [self, earlier].map(|row| row.feedback.message.as_deref().map(find_rule));
-        self.has_same_result(earlier) && is_same_scope && (is_redacted || rule == earlier_rule)
+        let is_same_hint = self.feedback.hint == earlier.feedback.hint || !self.concerns_algorithm();
+        self.has_same_result(earlier) && is_same_scope && is_same_hint && (is_redacted || rule == earlier_rule)
     }
 
     /// Returns the name of the seed set, for people.
@@ -125,7 +126,7 @@ impl GradeRow {
             "failed" => format!("failed in run {} of {}", self.run, self.seeds),
             "no_response" => "a node did not respond in time".to_owned(),
             "too_slow" => "a run exceeded the limit on time or events".to_owned(),
-            "not_run" => "skipped after an earlier timeout".to_owned(),
+            "not_run" => "skipped after an earlier failure".to_owned(),
             "not_handed_in" => "no program for this step".to_owned(),
             "grader_ended" => "the grader process exited".to_owned(),
             "does_not_start" => "the program does not start".to_owned(),

@@ -6,8 +6,10 @@
 //! receives the seeds, but never the salt.
 
 use super::student_submission::Submission;
+use crate::course::limits::Limits;
 use crate::course::minimizer::{MinimizedFailure, minimize};
 use crate::course::trial_runner::{SeedSetResult, TrialRunner};
+use crate::course::{CourseStep, Trial};
 use clap::Args;
 use schism::run::{RunError, System};
 use schism::scenario::Scenario;
@@ -16,7 +18,7 @@ use schism::sweep::worker_process::{self, WorkerError, WorkerProcess};
 use schism_commands::limit_memory;
 use schism_commands::warn::warn;
 use schism_commands::{CliError, CommandStatus, JobsArg, ensure_program_starts};
-use schism_node_protocol::response_timeout;
+use schism_node_protocol::{NodeService, response_timeout};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::io;
@@ -42,7 +44,7 @@ const ALLOWED_ENV_VARS: [&str; 8] =
 /// The options of the commands that start a grader.
 #[derive(Args)]
 pub(crate) struct GraderArgs {
-    /// Wall-clock time limit per run, in seconds.
+    /// Wall-clock time limit per run, in seconds. Only a program that is slow to handle each event reaches it.
     #[arg(long, value_name = "SECONDS", default_value_t = 300)]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=86_400))]
     limit: u64,
@@ -102,13 +104,22 @@ impl GraderSetup {
 pub(crate) struct TrialSpec {
     system: String,
     scenario: String,
+    service: NodeService,
+    limits: Limits,
     debug_command: Option<String>,
 }
 
 impl TrialSpec {
-    /// Creates the specification from the fields of the same names in [`TrialRunner`].
-    pub(crate) fn new(system: System, scenario: &Scenario, debug_command: Option<String>) -> TrialSpec {
-        TrialSpec { system: system.name().to_owned(), scenario: scenario.to_toml(), debug_command }
+    /// Creates the specification of `trial`, whose scenario has been loaded.
+    pub(crate) fn new(
+        system: System,
+        step: &CourseStep,
+        trial: &Trial,
+        scenario: &Scenario,
+        debug_command: Option<String>,
+    ) -> TrialSpec {
+        let (service, limits) = (step.service, trial.limits.clone());
+        TrialSpec { system: system.name().to_owned(), scenario: scenario.to_toml(), service, limits, debug_command }
     }
 }
 
@@ -288,7 +299,9 @@ fn serve_trial<T: Serialize>(
     let runner = TrialRunner {
         scenario: Scenario::parse("the scenario of a trial", &trial.scenario)?,
         system: System::from_trusted_name(&trial.system).map_err(CliError::input)?,
-        limit: setup.limit,
+        service: trial.service,
+        limits: trial.limits,
+        timeout: setup.limit,
         jobs: setup.jobs,
         debug_command: trial.debug_command,
         // If the parent has stopped reading, it is about to terminate this process.

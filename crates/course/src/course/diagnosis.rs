@@ -1,8 +1,10 @@
 //! Explains why a run did not pass, and decides whether the program is responsible.
 
+use super::limits::Limits;
 use schism::check::{Certificate, CheckName, Violation};
 use schism::run::{CompletedRun, RunError, UnmetRequirement};
 use schism::sim::SimulationError;
+use schism::trace::{EventKind, Role};
 use schism_node_protocol::abbreviate;
 use serde::{Deserialize, Serialize};
 
@@ -12,6 +14,10 @@ use serde::{Deserialize, Serialize};
 pub(crate) enum FailureReason {
     /// A check failed.
     Check(CheckName),
+    /// The run exceeded one of the trial's [`Limits`].
+    OverLimit,
+    /// Nodes campaigned, but none was elected.
+    NoLeader,
     /// No client operation was acknowledged.
     Unserved,
     /// No check failed, but the run did not test enough.
@@ -27,12 +33,14 @@ pub(crate) enum FailureReason {
 impl FailureReason {
     /// The names of the reasons that are not checks.
     pub(crate) const NON_CHECK_NAMES: &'static [&'static str] =
-        &["unserved", "inconclusive", "nondeterministic", "no_response", "too_slow"];
+        &["over_limit", "no_leader", "unserved", "inconclusive", "nondeterministic", "no_response", "too_slow"];
 
     /// Returns the name used in files: the name of a check or one of [`Self::NON_CHECK_NAMES`].
     pub(crate) fn name(self) -> &'static str {
         match self {
             FailureReason::Check(check) => check.name(),
+            FailureReason::OverLimit => "over_limit",
+            FailureReason::NoLeader => "no_leader",
             FailureReason::Unserved => "unserved",
             FailureReason::Inconclusive(_) => "inconclusive",
             FailureReason::Nondeterministic => "nondeterministic",
@@ -51,7 +59,9 @@ impl FailureReason {
     pub(crate) fn concerns_algorithm(self) -> bool {
         match self {
             FailureReason::Check(check) => !matches!(check, CheckName::Panic | CheckName::ReportedState),
-            reason => matches!(reason, FailureReason::Inconclusive(_)),
+            reason => {
+                matches!(reason, FailureReason::Inconclusive(_) | FailureReason::OverLimit | FailureReason::NoLeader)
+            }
         }
     }
 }
@@ -122,12 +132,14 @@ impl Diagnosis {
     }
 
     /// Returns the diagnosis of `run`, or `None` if it passed.
-    pub(crate) fn from_run(run: &CompletedRun) -> Option<Diagnosis> {
+    pub(crate) fn from_run(run: &CompletedRun, limits: &Limits) -> Option<Diagnosis> {
         let (cause, symptom) = find_cause_and_symptom(&run.outcome.violations);
-        let operations = &run.history.operations;
-        if cause.is_none() && !operations.is_empty() && operations.iter().all(|op| op.outcome().is_none()) {
-            let message = format!("none of the {} client operations was acknowledged", operations.len());
-            return Some(Diagnosis::new(FailureReason::Unserved, message));
+        if !cause.or(symptom).is_some_and(|violation| violation.check.is_safety()) {
+            let excess = limits.find_excess(&run.trace, run.bytes_between_nodes);
+            let excess = excess.map(|message| Diagnosis::new(FailureReason::OverLimit, message));
+            if let Some(diagnosis) = diagnose_unserved(run).or(excess) {
+                return Some(diagnosis);
+            }
         }
         let Some(Violation { check, certificate }) = cause.or(symptom) else { return diagnose_inconclusive(run) };
         // A process that has ended serves no client, which needs no explanation.
@@ -156,6 +168,30 @@ fn find_cause_and_symptom(violations: &[Violation]) -> (Option<&Violation>, Opti
     };
     let internal = violations.iter().filter(|violation| !is_symptom(violation));
     (internal.min_by_key(|cause| cause.certificate.at_ns.unwrap_or(u64::MAX)), violations.iter().find(is_symptom))
+}
+
+/// Explains a run in which clients gave up on operations, and none was acknowledged.
+fn diagnose_unserved(run: &CompletedRun) -> Option<Diagnosis> {
+    let operations = &run.history.operations;
+    if operations.iter().all(|op| op.end_ns == u64::MAX) || operations.iter().any(|op| op.outcome().is_some()) {
+        return None;
+    }
+    let [campaigns, leaders] = [Role::Candidate, Role::Leader].map(|wanted| {
+        run.trace
+            .events
+            .iter()
+            .filter(|event| matches!(event.kind, EventKind::Role { role, .. } if role == wanted))
+            .count()
+    });
+    Some(if campaigns > 0 && leaders == 0 {
+        Diagnosis::new(
+            FailureReason::NoLeader,
+            format!("nodes became candidates {campaigns} times, but none was elected"),
+        )
+    } else {
+        let message = format!("none of the {} client operations was acknowledged", operations.len());
+        Diagnosis::new(FailureReason::Unserved, message)
+    })
 }
 
 fn diagnose_inconclusive(run: &CompletedRun) -> Option<Diagnosis> {

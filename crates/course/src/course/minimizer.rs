@@ -78,7 +78,7 @@ fn reduce(
     let limits = ShrinkLimits { jobs: runner.jobs, simulated_ms: budget_ms };
     let shrunk = shrink(&recording, check.name(), &oracle, &limits).ok()?;
     let run = runner.run(&shrunk.scenario, seed, &|| true).ok()?;
-    let diagnosis = Diagnosis::from_run(&run).filter(|diagnosis| diagnosis.has_same_cause(original))?;
+    let diagnosis = Diagnosis::from_run(&run, &runner.limits).filter(|diagnosis| diagnosis.has_same_cause(original))?;
     let faults = run.plan.faults().iter().map(ToString::to_string).collect();
     let (before, after) = (shrunk.before.into(), shrunk.after.into());
     Some((diagnosis, run, Reduction { before, after, faults, finished: shrunk.finished }))
@@ -118,7 +118,8 @@ impl ShrinkOracle for SameCauseOracle<'_> {
                 return TrialResult::default();
             }
         };
-        let is_same = Diagnosis::from_run(&run).is_some_and(|diagnosis| diagnosis.has_same_cause(self.original));
+        let is_same = Diagnosis::from_run(&run, &self.runner.limits)
+            .is_some_and(|diagnosis| diagnosis.has_same_cause(self.original));
         let is_accepted = is_same && count_events_until(&run, self.check) <= self.max_events;
         let mut result = TrialResult::from(run);
         result.simulated_ms += STARTUP_COST_MS;

@@ -6,15 +6,18 @@
 //!
 //! * [`trial_runner`]: runs the seeds of a trial.
 //! * [`diagnosis`]: explains a run that did not pass.
+//! * [`limits`]: limits on messages and other counts.
 //! * [`minimizer`]: minimizes a failing run.
 //! * [`starter`]: the directory that students start from.
 
 pub(crate) mod diagnosis;
+pub(crate) mod limits;
 pub(crate) mod minimizer;
 pub(crate) mod starter;
 pub(crate) mod trial_runner;
 
-use diagnosis::FailureReason;
+use diagnosis::{Diagnosis, FailureReason};
+use limits::Limits;
 use schism::check::CheckName;
 use schism::rng::seed_range::SeedRange;
 use schism::scenario::Scenario;
@@ -46,6 +49,9 @@ pub(crate) struct Course {
     /// Hints by failure reason. A step can override them.
     #[serde(default)]
     pub hints: BTreeMap<String, String>,
+    /// Hints by a phrase in the failure's message, which override all others. One reason can have several causes.
+    #[serde(default)]
+    pub cause_hints: BTreeMap<String, String>,
 }
 
 /// One assignment of a course.
@@ -84,6 +90,12 @@ pub(crate) struct Trial {
     pub practice: String,
     /// The number of held-out seeds.
     pub held_out: u64,
+    /// The limits for each run.
+    #[serde(default)]
+    pub limits: Limits,
+    /// Hints by failure reason, which override those of the step.
+    #[serde(default, skip_serializing)]
+    pub hints: BTreeMap<String, String>,
 }
 
 /// One of the two seed sets of a trial.
@@ -117,7 +129,10 @@ impl Course {
             validate_hints(&step.hints).map_err(in_step)?;
             validate_names("trial", step.trials.iter().map(|trial| trial.name.as_str())).map_err(in_step)?;
             for trial in &step.trials {
-                trial.practice_seeds().map_err(|reason| in_step(format!("trial `{}`: {reason}", trial.name)))?;
+                trial
+                    .practice_seeds()
+                    .and_then(|_| validate_hints(&trial.hints))
+                    .map_err(|reason| in_step(format!("trial `{}`: {reason}", trial.name)))?;
                 if trial.points > MAX_POINTS {
                     return Err(in_step(format!("trial `{}`: at most {MAX_POINTS} points can be awarded", trial.name)));
                 }
@@ -129,14 +144,20 @@ impl Course {
         Ok(course)
     }
 
-    /// Returns the hint for a program that failed `step` for the given reason.
-    pub(crate) fn hint<'a>(&'a self, step: &'a CourseStep, reason: FailureReason) -> Option<&'a str> {
-        let name = reason.name();
-        step.hints.get(name).or_else(|| self.hints.get(name)).map(String::as_str)
+    /// Returns the most specific hint for a failure in `trial` of `step`.
+    pub(crate) fn hint<'a>(&'a self, step: &'a CourseStep, trial: &'a Trial, failure: &Diagnosis) -> Option<&'a str> {
+        let by_cause = self.cause_hints.iter().find(|(phrase, _)| failure.message.contains(*phrase));
+        let by_reason = [&trial.hints, &step.hints, &self.hints].map(|hints| hints.get(failure.reason.name()));
+        by_cause.map(|(_, hint)| hint).or(by_reason.into_iter().flatten().next()).map(String::as_str)
     }
 }
 
 impl Trial {
+    /// Describes the faults and the limits, on one line.
+    pub(crate) fn describe(&self) -> String {
+        Vec::from_iter([self.faults.trim().replace('\n', " ")].into_iter().chain(self.limits.describe())).join(" ")
+    }
+
     /// Returns the practice seeds.
     ///
     /// # Errors

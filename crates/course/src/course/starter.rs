@@ -54,8 +54,8 @@ impl Starter {
             let (name, service) = (&step.name, step.service.name());
             text += &format!("## {number}. {}\n\nStep `{name}`, service `{service}`.\n\n", step.title);
             text += &format!("{}\n\n| Trial | Points | Faults |\n|---|---|---|\n", step.build.trim());
-            for Trial { name, points, faults, .. } in &step.trials {
-                text += &format!("| `{name}` | {points} | {} |\n", faults.trim().replace('\n', " "));
+            for trial @ Trial { name, points, .. } in &step.trials {
+                text += &format!("| `{name}` | {points} | {} |\n", trial.describe());
             }
             text.push('\n');
         }

@@ -2,11 +2,16 @@
 
 use super::SEED_BITS;
 use super::diagnosis::{Diagnosis, FailureReason, Responsibility};
+use super::limits::Limits;
+use schism::check::raft::check_reported;
+use schism::history::History;
 use schism::host::lock;
 use schism::report::html::render_html_report;
 use schism::rng;
-use schism::run::{CompletedRun, RunError, RunOptions, System, run_while};
+use schism::run::{CompletedRun, RunError, RunOptions, System, run_until};
 use schism::scenario::Scenario;
+use schism::trace::Trace;
+use schism_node_protocol::NodeService;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -44,8 +49,12 @@ pub(crate) struct TrialRunner<'a> {
     pub scenario: Scenario,
     /// The program.
     pub system: System,
+    /// The service that it implements.
+    pub service: NodeService,
+    /// The trial's limits.
+    pub limits: Limits,
     /// The wall-clock time that one run may take.
-    pub limit: Duration,
+    pub timeout: Duration,
     /// The number of concurrent runs, which does not affect any result.
     pub jobs: usize,
     /// The command that reports show, up to the seed. If `None`, no reports are rendered.
@@ -132,12 +141,12 @@ impl TrialRunner<'_> {
         is_needed: &dyn Fn() -> bool,
     ) -> Result<Option<(Diagnosis, Option<CompletedRun>)>, RunError> {
         match self.run(&self.scenario, seed, is_needed) {
-            Ok(run) => Ok(Diagnosis::from_run(&run).map(|diagnosis| (diagnosis, Some(run)))),
+            Ok(run) => Ok(Diagnosis::from_run(&run, &self.limits).map(|diagnosis| (diagnosis, Some(run)))),
             Err(error) => Ok(Some((Diagnosis::from_timeout(&error).ok_or(error)?, None))),
         }
     }
 
-    /// Runs `scenario` until it ends, reaches the time limit or is no longer needed.
+    /// Runs `scenario` until it ends, breaks a Raft rule, exceeds a limit or is no longer needed.
     pub(super) fn run(
         &self,
         scenario: &Scenario,
@@ -145,9 +154,15 @@ impl TrialRunner<'_> {
         is_needed: &dyn Fn() -> bool,
     ) -> Result<CompletedRun, RunError> {
         let started = Instant::now();
-        let should_continue = || started.elapsed() < self.limit && is_needed();
+        let should_continue = || started.elapsed() < self.timeout && is_needed();
         let options = RunOptions::default().with_message_descriptions(self.debug_command.is_some());
-        let result = run_while(scenario, self.system, seed, &options, &should_continue);
+        let (limits, is_store, is_required) =
+            (self.limits.clone(), self.service == NodeService::LinKv, scenario.requires_raft_state);
+        let has_failed = move |trace: &Trace, history: &History, bytes| {
+            limits.find_excess(trace, bytes).is_some()
+                || check_reported(trace, is_store.then_some(history), is_required).is_some()
+        };
+        let result = run_until(scenario, self.system, seed, &options, &should_continue, Box::new(has_failed));
         (self.on_run)();
         result
     }

@@ -39,6 +39,17 @@ impl CheckedWorkload for LeaderWorkload {
             );
             return vec![service_violation(message, &[call])];
         }
+        for (call, term, node) in responses() {
+            if let Some(reported) = call.operation.acknowledger().map(|by| by.term).filter(|reported| *reported > term)
+            {
+                let message = format!(
+                    "{} received a response in which {node} claimed to be leader of term {term}, but {node} had \
+                     reported term {reported}",
+                    call.describe_client()
+                );
+                return vec![service_violation(message, &[call])];
+            }
+        }
         let Some((term, nodes)) = leaders.iter().find(|(_, nodes)| nodes.len() > 1) else { return Vec::new() };
         let names: Vec<String> = nodes.iter().map(HostId::to_string).collect();
         let served: BTreeMap<HostId, &RecordedCall> = responses()

@@ -56,6 +56,10 @@ impl<W: SimWorkload> RunController<W> {
             recorder.end_warm_up();
         }
         let elapsed = recorder.scenario_start().map(|start| now - start);
+        if let Some(elapsed) = elapsed.filter(|_| self.workload.ends_early(&self.sim_state)) {
+            self.ended_at = elapsed;
+            return true;
+        }
         self.workload_deadline = elapsed.and_then(|elapsed| self.workload.begin_instant(elapsed, &self.sim_state));
         self.injector.apply_due(processes, now);
         self.last_poll = now;

@@ -56,6 +56,11 @@ pub trait SimWorkload {
         true
     }
 
+    /// Returns `true` if the simulation must end now, whether or not the faults have ended.
+    fn ends_early(&self, _sim_state: &SimState) -> bool {
+        false
+    }
+
     /// Returns how long the quiet period may last before the run ends with the workload unfinished.
     fn drain_timeout(&self) -> Duration {
         Duration::ZERO

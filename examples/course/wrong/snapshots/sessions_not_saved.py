@@ -12,11 +12,5 @@ class NoSessions(Snapshots):
     def snapshot(self):
         return {**super().snapshot(), "sessions": {}}
 
-    def apply(self):
-        base = self.base
-        super().apply()
-        if self.base > base:
-            self.store.sessions = {}
-
 
 run(NoSessions())

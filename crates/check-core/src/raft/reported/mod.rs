@@ -7,6 +7,7 @@
 
 mod elections;
 mod observations;
+mod reads;
 mod replication;
 #[cfg(test)]
 mod tests;
@@ -70,19 +71,20 @@ fn invariants() -> [Invariant; 3] {
 
 /// Returns the first violation of a rule in a sorted trace. Later ones are usually its consequences.
 ///
-/// If `is_required` is set, every node must report its state. `history` is given if the service is a key-value store,
-/// whose writes must go through the log.
+/// `history` is given if the service is a key-value store, whose writes must go through the log. If `is_required` is set,
+/// every node must report its state, and such a store must also follow the rules for reads, which exclude leases.
 pub fn check_reported(trace: &Trace, history: Option<&History>, is_required: bool) -> Option<Violation> {
-    let operations = history.iter().flat_map(|history| &history.operations);
-    let writes: SortedMap<RequestId, u64> = operations
-        .filter(|operation| operation.op.is_write())
-        .map(|operation| (operation.request_id, operation.start_ns))
-        .collect();
+    let [writes, reads] = [true, false].map(|is_write| -> SortedMap<RequestId, u64> {
+        let operations = history.iter().flat_map(|history| &history.operations);
+        let selected = operations.filter(|operation| operation.op.is_write() == is_write);
+        selected.map(|operation| (operation.request_id, operation.start_ns)).collect()
+    });
     let (mut cluster, mut seen, mut invariants) = (ClusterState::default(), Observations::new(trace), invariants());
     for event in trace.events.iter().filter(|event| (1..=trace.nodes).contains(&event.host.index())) {
         let violation = check_completeness(event, &seen, &writes, is_required)
             .or_else(|| elections::check(event, &cluster, &seen))
             .or_else(|| replication::check(event, &cluster, &seen))
+            .or_else(|| history.filter(|_| is_required).and_then(|_| reads::check(event, &cluster, &seen, &reads)))
             .or_else(|| invariants.iter_mut().find_map(|invariant| check_invariant(invariant, event, &cluster, &seen)));
         if violation.is_some() {
             return violation;

@@ -27,6 +27,12 @@ pub(super) struct Process {
     pub heard_commit: u64,
     /// The number of successive round trips in which the process, as leader, had a response from a higher term.
     pub outdated_rounds: u32,
+    /// The time at which the process last became leader.
+    pub elected_ns: u64,
+    /// For each node, the time at which it sent the newest message that the process has received.
+    heard_ns: SortedMap<HostId, u64>,
+    /// For each node, the start of the newest round trip from the process to that node and back.
+    round_trip_ns: SortedMap<HostId, u64>,
 }
 
 /// The past actions of a node, which a restart does not undo.
@@ -41,6 +47,9 @@ struct NodeRecord {
 
 /// The most that a message can tell its receiver.
 struct MessageFacts {
+    sent_ns: u64,
+    /// The time at which the receiver sent the newest message that the sender had received.
+    heard_ns: u64,
     sender_term: u64,
     sender_commit: u64,
     /// The receiver's term when the message was sent, to which `has_voted` and `matched` refer.
@@ -64,6 +73,8 @@ pub(super) struct Observations {
     pub created_ns: SortedMap<LogPosition, u64>,
     /// The time at which the newest committed entry was first appended.
     pub newest_committed_ns: u64,
+    /// The start of the newest round of messages from a leader to a majority and back.
+    pub newest_round_ns: u64,
     processes: Vec<Process>,
     records: Vec<NodeRecord>,
     /// The log with which each former leader ended its term.
@@ -94,6 +105,12 @@ impl Observations {
         nodes.len() * 2 > self.nodes.len()
     }
 
+    /// Returns `node` and the nodes that may have responded to a message that it sent at `since_ns` or later.
+    pub(super) fn responders(&self, node: HostId, since_ns: u64) -> HostSet {
+        let recent = self.node(node).round_trip_ns.iter().filter(|(_, start_ns)| **start_ns >= since_ns);
+        recent.map(|(peer, _)| *peer).chain([node]).collect()
+    }
+
     /// Returns the log that the leader of `term` has, or had when its term ended.
     pub(super) fn leader_log<'a>(&'a self, term: u64, cluster: &'a ClusterState) -> Option<&'a ReplicaState> {
         let leader = *self.leaders.get(&term)?;
@@ -118,7 +135,7 @@ impl Observations {
             EventKind::Role { role, term, .. } => {
                 process.is_candidate = role == Role::Candidate;
                 if role == Role::Leader {
-                    process.leader_term = Some(term);
+                    (process.leader_term, process.elected_ns) = (Some(term), event.t_ns);
                     self.leaders.insert(term, host);
                 } else if role == Role::Candidate {
                     self.campaigns.insert((term, host), before.node(host).last_term_and_index());
@@ -131,7 +148,7 @@ impl Observations {
                 self.newest_committed_ns = self.newest_committed_ns.max(created_ns);
             }
             EventKind::Send { to, message, cause, .. } if process.has_reported && self.nodes.contains(to) => {
-                let facts = self.record_send(host, to, cause, before);
+                let facts = self.record_send(event, to, cause, before);
                 self.messages.insert(message, facts);
             }
             EventKind::Deliver { message, .. } => self.record_delivery(host, message),
@@ -165,7 +182,7 @@ impl Observations {
 
     fn record_send(
         &mut self,
-        from: HostId,
+        &Event { host: from, t_ns: sent_ns, .. }: &Event,
         to: HostId,
         cause: Option<MessageId>,
         cluster: &ClusterState,
@@ -181,6 +198,8 @@ impl Observations {
             record.promised_vote = Some((sender.term, to));
         }
         MessageFacts {
+            sent_ns,
+            heard_ns: sender.heard_ns.get(&to).copied().unwrap_or(0),
             sender_term: sender.term,
             sender_commit: sender.commit_index,
             receiver_term,
@@ -194,8 +213,18 @@ impl Observations {
     fn record_delivery(&mut self, host: HostId, message: MessageId) {
         let Some(facts) = self.messages.get(&message) else { return };
         let (process, from) = (&mut self.processes[host.index()], message.host);
-        let heard_term = process.heard_terms.entry(from).or_default();
-        *heard_term = facts.sender_term.max(*heard_term);
+        let raise = |values: &mut SortedMap<HostId, u64>, value: u64| {
+            let known = values.entry(from).or_default();
+            *known = value.max(*known);
+        };
+        raise(&mut process.heard_terms, facts.sender_term);
+        raise(&mut process.heard_ns, facts.sent_ns);
+        raise(&mut process.round_trip_ns, facts.heard_ns);
+        if process.leader_term.is_some() {
+            let starts = || process.round_trip_ns.values().copied();
+            let is_complete = |round: &u64| starts().filter(|start| start >= round).count() >= self.nodes.len() / 2;
+            self.newest_round_ns = starts().filter(is_complete).fold(self.newest_round_ns, u64::max);
+        }
         process.last_heard_term = facts.sender_term;
         process.heard_commit = process.heard_commit.max(facts.sender_commit);
         if facts.receiver_term != process.term {
@@ -204,8 +233,7 @@ impl Observations {
         if facts.has_voted {
             process.voters = process.voters.union(HostSet::singleton(from));
         }
-        let acknowledged = process.acknowledged.entry(from).or_default();
-        *acknowledged = facts.matched.max(*acknowledged);
+        raise(&mut process.acknowledged, facts.matched);
         let request = facts.cause.filter(|cause| cause.host == host).and_then(|cause| self.messages.get(&cause));
         if let Some((term, rounds)) = request.and_then(|request| request.leadership)
             && term == process.term

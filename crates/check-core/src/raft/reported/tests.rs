@@ -2,7 +2,9 @@
 //! rules on whole runs, so these tests concentrate on what correct implementations may do.
 
 use super::*;
+use crate::history::{Operation, OperationStatus};
 use crate::raft::testing::{append, at, n, trace, vote};
+use schism_trace::kv::{Key, Op};
 use schism_trace::{KeyScope, MessageId, MessageKind, Role};
 
 /// The events of a run of five nodes.
@@ -164,6 +166,29 @@ fn leader_steps_down_after_responses_from_a_higher_term() {
     let mut ignored = round_trip(outdated).message(1, 2);
     ignored.0.pop();
     ignored.breaks("becomes a follower");
+}
+
+/// Returns the broken rule if `node` ends `run` by serving a read that was invoked at the end of `start`.
+fn serve_read(start: &Run, run: impl Fn(Run) -> Run, node: u16) -> Option<String> {
+    let invoked_ns = trace(&start.0).events.last().unwrap().t_ns;
+    let read = Operation::new(0, Op::Get { key: Key(0) }, invoked_ns..u64::MAX, OperationStatus::Info);
+    let response = EventKind::Acknowledge { request_id: read.request_id, key: Key(0), term: 1 };
+    let (trace, history) = (trace(&run(start.clone()).then(node, response).0), History { operations: vec![read] });
+    assert_eq!(check_reported(&trace, Some(&history), false), None);
+    check_reported(&trace, Some(&history), true).map(|violation| violation.certificate.explanation)
+}
+
+#[test]
+fn read_needs_a_committed_entry_and_a_new_round_of_messages() {
+    let (send, respond) = (|run: Run| run.message(1, 2).message(1, 3), |run: Run| run.message(2, 1).message(3, 1));
+    let (round, replicated) = (|run| respond(send(run)), Run::new().replicate(&[2, 3]));
+    let committed = replicated.clone().commit(1).commit(2);
+    for node in [1, 2] {
+        assert_eq!(serve_read(&committed, round, node), None);
+        assert!(serve_read(&send(committed.clone()), respond, node).unwrap().contains("1 of 5 nodes"));
+    }
+    assert!(serve_read(&committed, |run| send(run).message(2, 1), 1).unwrap().contains("2 of 5 nodes"));
+    assert!(serve_read(&replicated, round, 1).unwrap().contains("entry of its own term"));
 }
 
 #[test]
