@@ -99,9 +99,9 @@ impl Steps<'_, '_> {
         let mut voters = self.context.peers(winner);
         voters.retain(|node| *node != self.leader);
         let restarts: Vec<_> = voters.into_iter().map(|voter| self.power_off(voter, None)).collect();
-        drop(crash);
         self.sleep(RESTART_MS).await;
-        drop(restarts);
+        // If the old leader connected to a voter without power, TCP would retry only after its first campaign.
+        drop((restarts, crash));
         let successor = self.context.write_ack(Some(winner)).await?;
         self.sleep(OBSERVATION_MS).await;
         // If the winner still counts as leader, let clients see its state.
@@ -125,7 +125,8 @@ impl Steps<'_, '_> {
     async fn leader_churn(&mut self) -> Option<()> {
         let mut leader = self.leader;
         let mut _isolation = self.isolate(leader);
-        if self.sampler.one_in(2) {
+        let mut has_longer_log = self.sampler.one_in(2);
+        if has_longer_log {
             // Delay the election, so that the old leader collects more entries than its successor will.
             let _hold = self.hold(self.context.peers(leader)[0]);
             self.context.sleep(self.context.schedule.attempt_timeout_ms).await;
@@ -133,9 +134,10 @@ impl Steps<'_, '_> {
         for _ in 0..self.sampler.uniform_between(1, 3) {
             let old = leader;
             leader = self.context.new_leader(old).await?;
-            match self.sampler.uniform_between(1, 4) {
-                1 => {}
-                2 | 3 if self.context.has_roles() => drop(self.context.write_ack(Some(old)).await),
+            // The longer log can do harm only if the first successor has acknowledged a write.
+            match (self.sampler.uniform_between(1, 4), std::mem::take(&mut has_longer_log)) {
+                (1, false) => {}
+                (2 | 3, _) | (_, true) if self.context.has_roles() => drop(self.context.write_ack(Some(old)).await),
                 _ => self.sleep(ROUND_TRIPS_MS).await,
             }
             _isolation = self.isolate(leader);
