@@ -54,6 +54,8 @@ const WARM_UP_TIMEOUT: Duration = Duration::from_secs(60);
 const WARM_UP_SESSION: u64 = 1 << 31;
 /// The minimum number of events between two evaluations of an [`EndCondition`].
 const END_CONDITION_EVENTS: usize = 2000;
+/// The longest time between two checks of whether an evaluation is due.
+const END_CONDITION_INTERVAL: Duration = Duration::from_millis(20);
 
 /// What the clients of a run have observed, apart from the history.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -311,7 +313,8 @@ impl SimWorkload for ClusterSimulation {
         }
         let sale =
             self.shared.sale.as_ref().and_then(|sale| sale.dispatch_due(now, self.shared.quiet_from_ns, sim_state));
-        sale.into_iter().chain(self.check_breakpoint(now, sim_state)).min()
+        let evaluation = self.end_condition.as_ref().map(|_| now + END_CONDITION_INTERVAL);
+        sale.into_iter().chain(evaluation).chain(self.check_breakpoint(now, sim_state)).min()
     }
 
     fn is_done(&self, now_ns: u64) -> bool {

@@ -1,4 +1,4 @@
-//! The limits of a trial on what a program may use in one run. They count events, so they do not depend on the machine.
+//! The limits of a trial on what a program may use in one run. They do not depend on the machine.
 
 use schism::trace::{EventKind, HostId, Role, Trace};
 use serde::{Deserialize, Serialize};
@@ -16,6 +16,7 @@ enum Resource {
     Messages,
     Bytes,
     Retries,
+    OutageMs,
 }
 
 impl Resource {
@@ -26,14 +27,18 @@ impl Resource {
             Resource::Messages => "messages between nodes",
             Resource::Bytes => "bytes between nodes",
             Resource::Retries => "retries by clients",
+            Resource::OutageMs => "consecutive ms without a served request",
         }
     }
 
     fn count(self, trace: &Trace, bytes_between_nodes: u64) -> u64 {
         let is_node = |host: HostId| (1..=trace.nodes).contains(&host.index());
         let (mut terms, mut last_index, [mut messages, mut requests, mut operations]) = (BTreeSet::new(), 0, [0; 3]);
+        let (mut served_ns, mut outage_ns) = (0, 0);
         for event in &trace.events {
+            outage_ns = outage_ns.max(event.t_ns - served_ns);
             match event.kind {
+                EventKind::Ok { .. } => served_ns = event.t_ns,
                 EventKind::Role { role: Role::Leader, term, .. } => drop(terms.insert(term)),
                 EventKind::Append { at, .. } => last_index = at.index.max(last_index),
                 EventKind::Send { .. } if !is_node(event.host) => requests += 1,
@@ -48,6 +53,7 @@ impl Resource {
             Resource::Messages => messages,
             Resource::Bytes => bytes_between_nodes,
             Resource::Retries => u64::saturating_sub(requests, operations),
+            Resource::OutageMs => outage_ns / 1_000_000,
         }
     }
 }

@@ -4,7 +4,8 @@ import sys
 
 sys.path.append(f"{sys.path[0]}/../../solutions")
 
+import snapshots
 from elections import run
-from persistence import Persistent
 
-run(Persistent())
+snapshots.SNAPSHOT_AFTER = float("inf")
+run(snapshots.Snapshots())
