@@ -135,7 +135,7 @@ impl Trial {
     }
 }
 
-fn python_files(dir: &Path) -> Vec<PathBuf> {
+pub(crate) fn python_files(dir: &Path) -> Vec<PathBuf> {
     let paths = std::fs::read_dir(dir).expect("cannot read the directory").flatten().map(|entry| entry.path());
     let mut files: Vec<_> = paths.filter(|path| path.extension().is_some_and(|extension| extension == "py")).collect();
     files.sort();
@@ -143,13 +143,30 @@ fn python_files(dir: &Path) -> Vec<PathBuf> {
 }
 
 /// Returns a submission with an incorrect program and the solutions that it imports.
-fn incorrect_submission(program: &Path) -> TempDir {
+pub(crate) fn incorrect_submission(program: &Path) -> TempDir {
     let dir = tempfile::tempdir().expect("cannot create the directory");
     for module in python_files(&example_course().join("solutions")) {
         std::fs::copy(&module, dir.path().join(module.file_name().unwrap())).expect("cannot write the file");
     }
     std::fs::copy(program, dir.path().join("main.py")).expect("cannot write the file");
     std::fs::write(dir.path().join("nodes.toml"), "node = \"python3 main.py\"\n").expect("cannot write the file");
+    dir
+}
+
+/// Returns the program in `independent/` after these replacements. It was written from the starter directory alone, and
+/// differs from the solutions in most design choices.
+pub(crate) fn independent_submission(replacements: &[[String; 2]]) -> TempDir {
+    let (source, dir) =
+        (Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/course/independent"), TempDir::new().unwrap());
+    let mut unused = Vec::from_iter(replacements);
+    for file in std::fs::read_dir(source).unwrap().map(Result::unwrap) {
+        let text = std::fs::read_to_string(file.path()).unwrap();
+        unused.retain(|[from, _]| !text.contains(from));
+        let text = replacements.iter().fold(text, |text, [from, to]| text.replace(from, to));
+        std::fs::write(dir.path().join(file.file_name()), text).unwrap();
+    }
+    assert!(unused.is_empty(), "the source does not contain {unused:?}");
+    std::fs::copy(example_course().join("../nodes/javascript/node.mjs"), dir.path().join("node.mjs")).unwrap();
     dir
 }
 
@@ -206,17 +223,10 @@ fn solutions_get_full_marks_under_every_salt() {
     assert_full_marks(&example_course().join("solutions"));
 }
 
-/// This program was written from the starter directory alone, and differs from the solutions in most design choices.
 #[test]
 #[ignore = "takes a minute per salt"]
 fn independent_solution_gets_full_marks_under_every_salt() {
-    let (source, dir) =
-        (Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/course/independent"), TempDir::new().unwrap());
-    let files = std::fs::read_dir(source).unwrap().map(|entry| entry.unwrap().path());
-    for file in files.chain([example_course().join("../nodes/javascript/node.mjs")]) {
-        std::fs::copy(&file, dir.path().join(file.file_name().unwrap())).expect("cannot write the file");
-    }
-    assert_full_marks(dir.path());
+    assert_full_marks(independent_submission(&[]).path());
 }
 
 fn assert_full_marks(solutions: &Path) {
@@ -370,6 +380,8 @@ fn grades_are_exported_for_gradescope_and_junit() {
     assert_eq!(usage.status.code(), Some(65));
     let usage = run_grader(course.path(), class.path(), &["--step", "ehco"]);
     assert!(usage.status.code() == Some(64) && String::from_utf8_lossy(&usage.stderr).contains("echo"));
+    let usage = run_grader(course.path(), class.path(), &["--trial", "secnod"]);
+    assert!(usage.status.code() == Some(64) && String::from_utf8_lossy(&usage.stderr).contains("second"));
     let no_course = run_grader(&class.path().join("good"), class.path(), &[]);
     assert!(no_course.status.code() == Some(65) && String::from_utf8_lossy(&no_course.stderr).contains("--course"));
 }

@@ -3,5 +3,6 @@
 mod course;
 #[cfg(unix)]
 mod course_feedback;
+mod mutants;
 #[cfg(target_os = "linux")]
 mod sandbox;
