@@ -134,10 +134,14 @@ impl Steps<'_, '_> {
         for _ in 0..self.sampler.uniform_between(1, 3) {
             let old = leader;
             leader = self.context.new_leader(old).await?;
-            // The longer log can do harm only if the first successor has acknowledged a write.
-            match (self.sampler.uniform_between(1, 4), std::mem::take(&mut has_longer_log)) {
-                (1, false) => {}
-                (2 | 3, _) | (_, true) if self.context.has_roles() => drop(self.context.write_ack(Some(old)).await),
+            match self.sampler.uniform_between(1, 4) {
+                // The longer log must replace several acknowledged writes, because the first are retries of its own.
+                _ if std::mem::take(&mut has_longer_log) => {
+                    self.context.write_ack(Some(old)).await;
+                    self.sleep([ROUND_TRIPS_MS[1], OBSERVATION_MS[1] / 2]).await;
+                }
+                1 => {}
+                2 | 3 if self.context.has_roles() => drop(self.context.write_ack(Some(old)).await),
                 _ => self.sleep(ROUND_TRIPS_MS).await,
             }
             _isolation = self.isolate(leader);
