@@ -1,0 +1,17 @@
+"""Bug: a leader that steps down does not start its election timer."""
+
+import sys
+
+sys.path.append(f"{sys.path[0]}/../../solutions")
+
+from elections import node, run
+from log import Log
+
+
+class NoTimer(Log):
+    def stepped_down(self):
+        super().stepped_down()
+        node.stop("election")
+
+
+run(NoTimer())
