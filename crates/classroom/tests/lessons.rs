@@ -41,7 +41,7 @@ fn run(dir: &TestDir, args: &str, code: i32) -> CommandOutput {
     output
 }
 
-const RAFT_LESSONS: [&str; 4] = ["raft-election", "raft-replication", "raft-log-repair", "raft-figure-8"];
+const RAFT_LESSONS: [&str; 5] = ["raft-intro", "raft-election", "raft-replication", "raft-log-repair", "raft-figure-8"];
 
 /// Returns the lessons that run in a second or two.
 fn short_lessons() -> impl Iterator<Item = LessonFile> {
@@ -193,7 +193,8 @@ fn every_seed_meets_every_prediction() {
 /// The scripts leave nothing to the seed, and the predictions hold for every value of the parameters.
 #[test]
 fn raft_lessons_follow_their_scripts() {
-    let changes: [(&str, &[i64]); 4] = [
+    let changes: [(&str, &[i64]); 5] = [
+        ("crashed_nodes", &[1]),
         ("gap_ms", &[0, 99, 100, 145]),
         ("reachable_followers", &[0, 2, 4]),
         ("candidate", &[2, 3, 4, 6, 7]),

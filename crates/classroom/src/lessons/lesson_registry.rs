@@ -43,6 +43,7 @@ lessons! {
     "split-brain": split_brain::SplitBrain;
     "consistency-or-availability": consistency_or_availability::ConsistencyOrAvailability;
     "five-data-centres": five_data_centres::FiveDataCentres;
+    "raft-intro": raft::RaftIntro;
     "raft-election": raft::RaftElection;
     "raft-replication": raft::RaftReplication;
     "raft-log-repair": raft::RaftLogRepair;

@@ -16,6 +16,10 @@ pub(super) const LOCAL_MS: u64 = 50;
 pub(super) const REMOTE_MS: u64 = 150;
 /// The time from a node's election timeout until it has won within its site, but its first entry is still in flight.
 pub(super) const ELECTED_MS: u64 = 2 * LOCAL_MS + LOCAL_MS / 2;
+/// The earliest time at which a script can make a node time out. At time 0, the node has no timer yet.
+pub(super) const START_MS: u64 = 1;
+/// The shortest election timeout, after which `n1` starts the first election unless the script has started one.
+pub(super) const ELECTION_MIN_MS: u64 = 6000;
 /// The only key.
 const KEY: Key = Key(0);
 
@@ -32,13 +36,15 @@ pub(crate) fn classroom_system_names() -> Vec<&'static str> {
     classroom_systems().into_iter().map(System::name).collect()
 }
 
-/// A scripted run. Times are in milliseconds, and nodes are numbered from 1. `n1` starts an election at time 0.
+/// A scripted run. Times are in milliseconds, and nodes are numbered from 1.
 #[derive(Debug, Clone, PartialEq)]
 pub struct RaftScript {
     /// The system to run.
     pub(crate) system: System,
     /// The moment at which the student predicts what happens next.
     pub(crate) question_ms: u64,
+    /// The moment that each paragraph of the background describes, if the browser presents them one at a time.
+    pub(crate) paragraph_ms: Vec<u64>,
     /// The end of the part of the run that the lesson is about. The clients' final checks follow it.
     pub(crate) end_ms: u64,
     /// The time after which a client gives up a request.
@@ -59,6 +65,7 @@ impl RaftScript {
         RaftScript {
             system: RAFT_PAPER,
             question_ms: 0,
+            paragraph_ms: Vec::new(),
             end_ms: 0,
             client_timeout_ms: 12 * LOCAL_MS,
             sites: sites.to_vec(),
@@ -91,8 +98,8 @@ impl RaftScript {
         }
     }
 
-    /// Sends a write to `node`, which must be at the first site. It arrives after `3 * LOCAL_MS`, because the client
-    /// first connects.
+    /// Sends a write to `node`, which must be at the first site. It arrives after `LOCAL_MS` if an earlier request
+    /// has left an idle connection to that node, and otherwise after `3 * LOCAL_MS`.
     pub(super) fn write(&mut self, at_ms: u64, node: u16) {
         self.requests.push((at_ms, node, Op::Put { key: KEY, value: self.requests.len() as u64 + 1 }));
     }
@@ -152,7 +159,7 @@ impl RaftScript {
             timing: TimingConfig {
                 duration_ms: self.end_ms,
                 heartbeat_ms: 1000,
-                election_min_ms: 6000,
+                election_min_ms: ELECTION_MIN_MS,
                 election_max_ms: 9000,
                 attempt_timeout_ms: self.client_timeout_ms,
                 operation_timeout_ms: self.client_timeout_ms,

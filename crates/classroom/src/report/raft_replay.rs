@@ -14,6 +14,7 @@ pub(crate) struct RaftReplay {
     description: String,
     /// The moment that the questions are about, in milliseconds.
     question_ms: u64,
+    paragraph_ms: Vec<u64>,
     html: String,
 }
 
@@ -32,6 +33,7 @@ pub(crate) fn render_replays(file: &LessonFile, seed: u64, is_answered: bool) ->
                 variant: variant.name,
                 description: file.model.describe_variant(variant),
                 question_ms: script.question_ms,
+                paragraph_ms: script.paragraph_ms,
                 html: render_page(file, &[run], seed),
             })
         })

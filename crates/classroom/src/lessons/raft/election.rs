@@ -4,7 +4,7 @@ use super::node_states::{count_votes, leader_of};
 use super::script_results::run_script;
 use crate::lessons::model_trait::{LessonModel, VariantResults, VariantSetup};
 use crate::lessons::predictions::{Measurement, Predictions};
-use crate::lessons::raft_script::{LOCAL_MS, REMOTE_MS, RaftScript};
+use crate::lessons::raft_script::{LOCAL_MS, REMOTE_MS, RaftScript, START_MS};
 use schism::run::RunError;
 use serde::{Deserialize, Serialize};
 
@@ -51,6 +51,7 @@ impl LessonModel for RaftElection {
     fn raft_script(&self, variant: &str) -> Option<RaftScript> {
         let mut script = RaftScript::new(&[("west", 3), ("east", 2)]);
         script.client_timeout_ms = 10 * REMOTE_MS;
+        script.time_out(START_MS, 1);
         script.write(400, 1);
         script.write(600, 1);
         script.crash(2000, END_MS, 1);

@@ -5,7 +5,7 @@ use super::node_states::{leader_of, states_at};
 use super::script_results::run_script;
 use crate::lessons::model_trait::{LessonModel, VariantResults, VariantSetup};
 use crate::lessons::predictions::{Measurement, Predictions};
-use crate::lessons::raft_script::{ELECTED_MS, LOCAL_MS, RaftScript};
+use crate::lessons::raft_script::{ELECTED_MS, LOCAL_MS, RaftScript, START_MS};
 use crate::lessons::replication_helpers::{indicator, majority};
 use schism::run::RunError;
 use schism::trace::HostId;
@@ -76,6 +76,7 @@ impl LessonModel for RaftFigure8 {
         }
         // The election of term 1 fails, so that the terms of the disputed entries are those of the paper.
         script.partition(0, 300, [1]);
+        script.time_out(START_MS, 1);
         script.time_out(500, 1);
         // (a) The write reaches only n2.
         script.partition(1800, 2500, [1, 2]);

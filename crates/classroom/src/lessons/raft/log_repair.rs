@@ -5,7 +5,7 @@ use super::node_states::{count_votes, states_at};
 use super::script_results::run_script;
 use crate::lessons::model_trait::{LessonModel, VariantResults, VariantSetup};
 use crate::lessons::predictions::{Measurement, Predictions};
-use crate::lessons::raft_script::{ELECTED_MS, RaftScript};
+use crate::lessons::raft_script::{ELECTED_MS, RaftScript, START_MS};
 use crate::lessons::replication_helpers::{indicator, majority};
 use schism::run::RunError;
 use serde::{Deserialize, Serialize};
@@ -57,9 +57,7 @@ impl RaftLogRepair {
         let mut script = RaftScript::new(&[("cluster", NODES)]);
         let mut now_ms = 0;
         for (leader, periods) in TERMS {
-            if now_ms > 0 {
-                script.time_out(now_ms, leader);
-            }
+            script.time_out(now_ms.max(START_MS), leader);
             now_ms += ELECTED_MS;
             for &(connected, writes) in periods {
                 (0..writes).for_each(|write| script.write(now_ms + write * STEP_MS, leader));

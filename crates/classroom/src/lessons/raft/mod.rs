@@ -1,5 +1,6 @@
 //! The lessons on Raft. Each follows a [script](super::raft_script), and measures the state that the nodes recorded in the trace.
 //!
+//! * `intro`: an election, a write and a crash, for students who have not read the Raft paper.
 //! * `election`: elections and split votes.
 //! * `replication`: replication and commit.
 //! * `log_repair`: the logs of the Raft paper's figure 7.
@@ -9,6 +10,7 @@
 
 mod election;
 mod figure_8;
+mod intro;
 mod log_repair;
 mod node_states;
 mod replication;
@@ -16,5 +18,6 @@ mod script_results;
 
 pub(super) use election::RaftElection;
 pub(super) use figure_8::RaftFigure8;
+pub(super) use intro::RaftIntro;
 pub(super) use log_repair::RaftLogRepair;
 pub(super) use replication::RaftReplication;

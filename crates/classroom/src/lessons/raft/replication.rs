@@ -5,7 +5,7 @@ use super::node_states::states_at;
 use super::script_results::run_script;
 use crate::lessons::model_trait::{LessonModel, VariantResults, VariantSetup};
 use crate::lessons::predictions::{Measurement, Predictions};
-use crate::lessons::raft_script::RaftScript;
+use crate::lessons::raft_script::{LOCAL_MS, RaftScript, START_MS};
 use crate::lessons::replication_helpers::majority;
 use schism::run::RunError;
 use schism::trace::{EventKind, Trace};
@@ -21,6 +21,7 @@ const COPIES: &str = "copies of entry 3 at the end";
 const NODES: u16 = 5;
 /// The index of the write in question. It follows the no-op and one committed write.
 const INDEX: u64 = 3;
+const WRITE_MS: u64 = 1600;
 const HEALED_MS: u64 = 3500;
 const END_MS: u64 = 5800;
 
@@ -58,10 +59,12 @@ impl LessonModel for RaftReplication {
     fn raft_script(&self, variant: &str) -> Option<RaftScript> {
         let mut script = RaftScript::new(&[("cluster", NODES)]);
         script.client_timeout_ms = 4000;
+        script.time_out(START_MS, 1);
         script.write(400, 1);
         script.partition(1500, HEALED_MS, 1..=self.leader_side(variant));
-        script.write(1600, 1);
-        (script.question_ms, script.end_ms) = (1770, END_MS);
+        script.write(WRITE_MS, 1);
+        // The write has reached the leader, but no follower.
+        (script.question_ms, script.end_ms) = (WRITE_MS + LOCAL_MS + LOCAL_MS / 2, END_MS);
         Some(script)
     }
 

@@ -106,7 +106,13 @@ impl Replica {
             replica.recorder.record_commit(upto);
         }
         // As on openraft, the first node starts the first election, so that a scenario has the same leader on both.
-        if vote.term == 0 && node_config.initial_members.voters.first() == Some(&config.id) {
+        let is_first = node_config.initial_members.voters.first() == Some(&config.id);
+        if vote.term == 0 && hooks.follows_paper {
+            // In the paper, only a timeout starts an election, so the first node gets the shortest one.
+            let (min, max) = replica.election_ticks;
+            let late_ticks = max - 1 - replica.host.random_below((max - min).div_ceil(2) as u64) as usize;
+            replica.election_timeout = ((0, StateRole::Follower, 0), if is_first { min } else { late_ticks });
+        } else if vote.term == 0 && is_first {
             replica.raw.campaign()?;
         }
         replica.after_step();

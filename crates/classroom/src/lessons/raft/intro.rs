@@ -1,0 +1,69 @@
+//! The `raft-intro` lesson: three nodes elect a leader and commit a write, and then the leader crashes.
+
+use super::node_states::{leader_of, states_at};
+use super::script_results::run_script;
+use crate::lessons::model_trait::{LessonModel, VariantResults, VariantSetup};
+use crate::lessons::predictions::{Measurement, Predictions};
+use crate::lessons::raft_script::{ELECTED_MS, ELECTION_MIN_MS, LOCAL_MS, RaftScript};
+use crate::lessons::replication_helpers::{indicator, majority};
+use schism::run::RunError;
+use serde::{Deserialize, Serialize};
+
+const LEADER_DOWN: &str = "leader-down";
+const MORE_DOWN: &str = "more-down";
+
+const IS_ELECTED: &str = "n2 becomes leader (1: yes)";
+const HAS_WRITE: &str = "n2 keeps the write (1: yes)";
+
+const NODES: u16 = 3;
+const WRITE_MS: u64 = 7500;
+const CRASH_MS: u64 = 8500;
+const END_MS: u64 = 13_000;
+
+/// The lesson's parameters, documented in `lessons/raft-intro.toml`.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct RaftIntro {
+    crashed_nodes: u16,
+}
+
+impl RaftIntro {
+    fn crashed_nodes(&self, variant: &str) -> u16 {
+        if variant == MORE_DOWN { self.crashed_nodes } else { 1 }
+    }
+}
+
+impl LessonModel for RaftIntro {
+    fn add_predictions(&self, claims: &mut Predictions) {
+        for variant in [LEADER_DOWN, MORE_DOWN] {
+            let has_majority = NODES - self.crashed_nodes(variant) >= majority(NODES);
+            claims.add_exact(IS_ELECTED, variant, has_majority.into(), "a candidate needs two of the three votes");
+            claims.add_exact(HAS_WRITE, variant, 1, "no node deletes a committed entry");
+        }
+    }
+
+    fn raft_script(&self, variant: &str) -> Option<RaftScript> {
+        let mut script = RaftScript::new(&[("cluster", NODES)]);
+        script.write(WRITE_MS, 1);
+        for node in [1, 3].into_iter().take(self.crashed_nodes(variant).into()) {
+            script.crash(CRASH_MS, END_MS, node);
+        }
+        script.time_out(10_000, 2);
+        script.write(11_000, 2);
+        (script.question_ms, script.end_ms) = (CRASH_MS + LOCAL_MS, END_MS);
+        let (candidate_ms, leader_ms) = (ELECTION_MIN_MS + LOCAL_MS / 2, ELECTION_MIN_MS + ELECTED_MS);
+        let stored_ms = WRITE_MS + 3 * LOCAL_MS + LOCAL_MS / 2;
+        script.paragraph_ms =
+            vec![0, 0, candidate_ms, leader_ms, stored_ms, stored_ms + 2 * LOCAL_MS, script.question_ms];
+        Some(script)
+    }
+
+    fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
+        run_script(self, setup, |run| {
+            vec![
+                Measurement::new(IS_ELECTED, indicator(leader_of(&run.trace, 2).is_some())),
+                Measurement::new(HAS_WRITE, indicator(states_at(&run.trace, END_MS)[1].log.starts_with(&[1, 1]))),
+            ]
+        })
+    }
+}
