@@ -107,6 +107,8 @@ const IS_TRUE = {
   lost_writes: (oracle, { count }) => count === oracle.certificates("lost_write").filter(({ at_ns }) => at_ns / 1e6 <= oracle.t).length,
   violation: (oracle, { check, at }) => at <= oracle.t && oracle.certificates(check).length > 0,
   takeover: (oracle, { node }) => node === standbyOf(oracle) && oracle.leads(node),
+  local_takeover: (oracle, claim) => isOnlyLeader(oracle, claim) && claim.standby === standbyOf(oracle)
+    && oracle.page.scenario.sites.some(({ name, nodes }) => name === claim.site && nodes.indexOf(claim.node) > 0 && !nodes.includes(claim.standby)),
   split_brain: (oracle, { nodes }) => isSame(nodes, nodesOf(oracle.leaders.filter((a) => oracle.leaders.some((b) => a !== b && a.shard === b.shard))))
     && (oracle.raw.outcome.two_writers_s > 0 || oracle.certificates("split_brain").length > 0),
   leader: (oracle, claim) => isOnlyLeader(oracle, claim) && (!oracle.isRaft || oracle.isQuorum(peersOf(oracle, claim.node))) && (!claim.isNew || oracle.elected.length > 1),

@@ -43,12 +43,13 @@ const waitBriefly = (page) => page.evaluate(() => new Promise((done) => setTimeo
 /** Asserts that the first screen contains the two rings and the slider, and that `below` is off screen. */
 async function assertFitsScreen(page, viewport, below) {
   const boxes = await page.locator(".ground canvas").evaluateAll((all) => all.map((item) => item.getBoundingClientRect().toJSON()));
-  const [left, right] = boxes;
+  const [first, second] = boxes;
   assert.equal(boxes.length, 2);
-  assert.ok(left.top === right.top && left.right <= right.left, "side by side");
-  assert.ok(left.height > viewport.height * 0.4, `rings ${left.height} pixels high`);
+  const isStacked = viewport.width < viewport.height;
+  assert.ok(isStacked ? first.bottom <= second.top : first.top === second.top && first.right <= second.left, "stacked on a phone, and otherwise side by side");
+  assert.ok(first.height > viewport.height * (isStacked ? 0.2 : 0.4), `rings ${first.height} pixels high`);
   const slider = await page.locator("#time").boundingBox();
-  assert.ok(slider.y > left.bottom && slider.y + slider.height <= viewport.height, "the slider is on the first screen, below the rings");
+  assert.ok(slider.y > second.bottom && slider.y + slider.height <= viewport.height, "the slider is on the first screen, below the rings");
   assert.ok((await page.locator(below).first().boundingBox()).y >= viewport.height, `${below} is below the fold`);
   assert.ok((await page.evaluate(() => document.scrollingElement.scrollWidth)) <= viewport.width, "no horizontal overflow");
 }

@@ -15,7 +15,7 @@ export function claimsOf(scene) {
   const leadership = leadershipClaims(scene);
   if (scene.saleClaims?.length) {
     // The sale is the subject, so only a change of leader is added.
-    const isChange = ({ kind, isNew }) => ["leader_down", "election", "no_leader"].includes(kind) || (isNew && run.isRaft);
+    const isChange = ({ kind, isNew }) => ["leader_down", "election", "no_leader"].includes(kind) || (isNew && (run.isRaft || kind === "local_takeover"));
     return [...scene.saleClaims, ...(scene.saleClaims[0].kind === "sold_once" ? [] : leadership.filter(isChange))].slice(0, MAX_CLAIMS);
   }
   const isIntroduction = run.scene.featured && (run.isRaft || run.scene.standby !== null) && run.faults.every(({ from }) => t < from);
@@ -60,7 +60,10 @@ function leaderClaim({ run, t, states, blockedLinks }, tenures) {
   const isReachable = (peer) => peer === node || (states.get(peer).stop === null && isLinked(blockedLinks, node, peer));
   const quorum = missingQuorum(run, run.nodes.filter(isReachable), t);
   if (quorum) return { kind: "leader_without_quorum", node, term, ...quorum };
-  return { kind: "leader", node, term, isNew: t < from + NEW_LEADER_MS && run.tenures.some((other) => other.from < from) };
+  const isNew = t < from + NEW_LEADER_MS && run.tenures.some((other) => other.from < from);
+  const [{ standby }, site] = [run.scene, run.sites[run.siteOfHost.get(node)]];
+  if (standby !== null && !site.standby && node !== site.nodes[0]) return { kind: "local_takeover", node, term, site: site.name, standby, isNew };
+  return { kind: "leader", node, term, isNew };
 }
 
 const isLinked = (blockedLinks, a, b) => !blockedLinks.has(`${a} ${b}`) && !blockedLinks.has(`${b} ${a}`);
@@ -149,6 +152,7 @@ const CLAIM_SENTENCES = {
   lost_writes: ["bad", ({ count }) => `${formatCount(count, "acknowledged write")} ${choose(count, "was", "were")} lost.`],
   violation: ["bad", ({ check, at }) => `The ${formatCheckName(check)} check failed at ${formatSeconds(at)}.`],
   takeover: ["bad", () => "The standby has taken over."],
+  local_takeover: ["", ({ node, site, standby }, run) => `${run.name(node)} has taken over: servers in the ${site} come before the standby, ${run.name(standby)}.`],
   split_brain: ["bad", ({ nodes }, run) => `Split-brain: ${formatNodes(run, nodes)} are ${nodes.length === 2 ? `both ${run.leaderLabel}` : `each ${run.leaderLabel} for overlapping keys`}.`],
   leader: ["", ({ node, term, isNew }, run) => (isNew && run.isRaft ? `${run.name(node)} has won the election for term ${term}.`
     : `${run.name(node)} is the ${isNew ? "new " : ""}${run.leaderLabel}${formatTerm(term, run)}.`)],

@@ -7,21 +7,27 @@ import { newestLeader } from "./raft_steps.mjs";
 
 /** The number of columns that fit without scrolling. */
 const LOG_GRID_COLUMNS = 13;
-/** The number of colours that raft.css defines for terms. */
-const TERM_COLOURS = 8;
+/** The golden angle in degrees. As the difference in hue between consecutive terms, it keeps nearby terms far apart. */
+const TERM_HUE_STEP = 137.5;
 
-/** Returns the CSS colour of a term. */
-export const raftTermColour = (term) => `var(--raft-term${term % TERM_COLOURS})`;
+/** Returns the CSS colour of a term. Terms that are 5, 8 or 13 apart have similar hues, so they differ in lightness. */
+export const raftTermColour = (term) => (term ? `oklch(${[0.9, 0.81, 0.72][term % 3]} 0.12 ${(75 + (term - 1) * TERM_HUE_STEP) % 360})` : "#c9ced6");
 
 /**
- * Returns the state whose log the others are compared with: the newest leader's, or the most up-to-date one if there is
- * no leader or a log holds an entry of a later leader. Unless a rule was broken, this log has every committed entry.
+ * Returns the state whose log the others are compared with: the newest leader's, unless a log holds an entry of a later
+ * leader. Otherwise, it is that of the only candidate of the newest term if its log lets it win, or else the most
+ * up-to-date one. Unless a rule was broken, this log has every committed entry.
  */
-function referenceStateOf(states) {
+function referenceStateOf({ voters }, states) {
+  const hasFixedVoters = voters?.length === states.size;
   const compare = (a, b) => a.term - b.term || (a.leader ?? 0) - (b.leader ?? 0);
-  const [latest] = [...states.values()].sort((a, b) => compare(lastLogPosition(b), lastLogPosition(a)) || b.log.length - a.log.length);
+  const compareLogs = (a, b) => compare(lastLogPosition(a), lastLogPosition(b)) || a.log.length - b.log.length;
+  const all = [...states.values()].sort((a, b) => compareLogs(b, a));
   const leader = newestLeader(states);
-  return leader && compare({ term: leader.term, leader: leader.node }, lastLogPosition(latest)) >= 0 ? leader : latest;
+  if (leader && compare({ term: leader.term, leader: leader.node }, lastLogPosition(all[0])) >= 0) return leader;
+  const [candidate, rival] = all.filter((state) => raftRoleOf(state) === "candidate" && all.every(({ term }) => term <= state.term));
+  const canWin = candidate && !rival && all.filter((voter) => compareLogs(candidate, voter) >= 0).length * 2 > all.length;
+  return canWin && hasFixedVoters ? candidate : all[0];
 }
 
 /** Returns the leader's `{ next, match }` for a follower, if it has reported them. */
@@ -31,7 +37,7 @@ const progressOf = (leader, state) => (state === leader ? undefined : leader?.pr
 function classifyEntry(state, index, reference, wasCommitted) {
   const [entry, other] = [state.log[index], reference.log[index]];
   // A leader may send an entry before its own copy is durable, so only older entries beyond its log are extraneous.
-  const referenceTerm = raftRoleOf(reference) === "leader" ? reference.term : lastLogPosition(reference).term;
+  const referenceTerm = ["leader", "candidate"].includes(raftRoleOf(reference)) ? reference.term : lastLogPosition(reference).term;
   const isDivergent = other ? !isSameEntry(entry, other) : index >= reference.log.length && entry.term < referenceTerm;
   const status = index <= (state.committed ?? -1) ? "committed" : wasCommitted ? "above-commit-index" : "uncommitted";
   if (!isDivergent) return ["entry", status];
@@ -44,7 +50,7 @@ function classifyEntry(state, index, reference, wasCommitted) {
  * with the oldest.
  */
 export function layoutLogColumns({ run: { events }, narrator }, step, states) {
-  const [rows, reference, leader] = [[...states.values()], referenceStateOf(states), newestLeader(states)];
+  const [rows, reference, leader] = [[...states.values()], referenceStateOf(narrator, states), newestLeader(states)];
   const appended = new Set(step.events.filter((i) => events.name(i) === "append").map((i) => events.field(i, "at.index")));
   const cellAt = (state, index) => {
     const [entry, progress] = [state.log[index], progressOf(leader, state)];
@@ -72,9 +78,9 @@ export function layoutLogColumns({ run: { events }, narrator }, step, states) {
 }
 
 /** Returns what the classes of the cells mean, in the order of the legend. */
-function describeCellClasses(run, states) {
-  const [reference, leader] = [referenceStateOf(states), newestLeader(states)];
-  const conflict = `conflicts with ${run.name(reference.node)}, ${reference === leader ? "the leader" : "the most up-to-date log"}`;
+function describeCellClasses({ run, narrator }, states) {
+  const [reference, leader] = [referenceStateOf(narrator, states), newestLeader(states)];
+  const conflict = `conflicts with ${run.name(reference.node)}, ${reference === leader ? "the leader" : raftRoleOf(reference) === "candidate" ? "the candidate" : "the most up-to-date log"}`;
   return {
     "committed-divergent": `was committed, but ${conflict}`,
     committed: "committed",
@@ -90,7 +96,7 @@ function describeCellClasses(run, states) {
 /** Builds the grid from the `columns` and `states` after `step`. */
 export function buildLogGrid({ run, narrator }, step, states, columns) {
   if (!narrator.hasLog) return buildElement("p", { class: "raft-hint" }, "No log entries were reported.");
-  const meanings = describeCellClasses(run, states);
+  const meanings = describeCellClasses({ run, narrator }, states);
   const leader = newestLeader(states);
   const heading = (text, name = "") => buildElement("th", { scope: "col", class: name }, text);
   const rows = [...states.values()].map((state, row) => {
@@ -117,9 +123,9 @@ function buildLogCell(run, state, { first, last }, { term, classes }, meanings) 
 }
 
 /** Builds the items of the legend for the kinds of cell that occur in `columns`. */
-export function buildLogKeys(run, states, columns) {
+export function buildLogKeys(model, states, columns) {
   const cells = columns.flatMap((column) => column.cells);
-  const keys = Object.entries(describeCellClasses(run, states)).flatMap(([name, meaning]) => {
+  const keys = Object.entries(describeCellClasses(model, states)).flatMap(([name, meaning]) => {
     const example = cells.find(({ classes }) => classes.includes(name));
     if (!example) return [];
     const isEntry = !["snapshot", "next", "match"].includes(name);

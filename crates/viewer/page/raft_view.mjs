@@ -29,16 +29,17 @@ const markOf = ({ violations, isWarning }) => (violations.length ? "Violation" :
  *
  * `onMove(position)` and `onClose(position)` report the user's navigation. `getActions(target, run, step)`, if given,
  * returns the actions on a node (`{ state }`), a message (`{ rpc }`) or the cluster (`{}`) as `{ label, act }`.
+ * `onExtend()` loads a longer version of an open-ended run, and resolves to whether it did. `buttons` join the heading.
  */
 export class RaftView {
-  constructor(container, { closeLabel, onMove, onClose, getActions = null }) {
-    Object.assign(this, { container, onMove, onClose, getActions, runs: [], selection: null, timer: null });
+  constructor(container, { closeLabel, onMove, onClose, getActions = null, onExtend = null, buttons = [] }) {
+    Object.assign(this, { container, onMove, onClose, getActions, onExtend, runs: [], selection: null, timer: null });
     const part = (name, tag, attributes = {}, ...children) => (this.parts[name] = buildElement(tag, { class: `raft-${name}`, ...attributes }, ...children));
     const button = (name, label, onclick, attributes = {}) => part(name, "button", { type: "button", onclick, ...attributes }, label);
     this.parts = {};
     Object.assign(container, { className: "raft", tabIndex: -1, ariaLabel: "Raft view" });
     container.append(buildElement("div", { class: "raft-screen" },
-      buildElement("div", { class: "raft-head" }, part("title", "h2"), part("status", "p", { role: "status" }), part("systems", "span"), part("actions", "span"), button("close", closeLabel, () => this.close())),
+      buildElement("div", { class: "raft-head" }, part("title", "h2"), part("status", "p", { role: "status" }), part("systems", "span"), part("actions", "span"), buttons, button("close", closeLabel, () => this.close())),
       part("narration", "div", { "aria-live": "polite" }),
       part("cluster", "div", { role: "group", "aria-label": "Nodes and messages" }),
       buildElement("div", { class: "raft-side" }, part("logs", "div", { role: "region", "aria-label": "Logs", tabindex: "0" }), part("key", "div"),
@@ -63,8 +64,12 @@ export class RaftView {
     return { system: this.model.run.system, t: this.step.t, node: this.step.node, step: this.step.index };
   }
 
-  /** Sets the runs that the view can show. Those without Raft state are ignored. */
-  load(title, runs) {
+  /**
+   * Sets the runs that the view can show. Those without Raft state are ignored. If `openEndMs` is given, the runs are
+   * open-ended: they are shown up to that time, at which the final checks begin, and then extended.
+   */
+  load(title, runs, openEndMs = null) {
+    this.openEndMs = openEndMs;
     this.parts.title.textContent = title;
     this.runs = runs.filter(hasRaftState);
   }
@@ -101,7 +106,10 @@ export class RaftView {
   selectRun(run, position) {
     // The steps of a long run take a moment to compute, so they are computed on first use.
     this.model = run.raftSteps ??= new RaftSteps(run);
-    this.visible = this.model.steps.filter(({ isIdle }) => this.parts.idle.checked || !isIdle);
+    const steps = this.model.steps.filter(({ until, violations }) => until + 1 < (this.openEndMs ?? Infinity) || violations.length);
+    // Once nothing else happens in an open-ended run, the leader's heartbeats show that time passes.
+    const lastChange = this.openEndMs ? steps.findLast(({ isIdle }) => !isIdle)?.index : Infinity;
+    this.visible = steps.filter(({ isIdle, index, received }) => this.parts.idle.checked || !isIdle || (index > lastChange && !received.length));
     this.renderSlider();
     this.parts.violation.hidden = !run.outcome.violations.length;
     this.go(this.model.find(position));
@@ -121,7 +129,15 @@ export class RaftView {
 
   move(direction) {
     this.stopPlayback();
-    this.go(this.adjacentStep(direction));
+    if (direction > 0 && !this.adjacentStep(1)) this.extend(() => this.move(1));
+    else this.go(this.adjacentStep(direction));
+  }
+
+  /** Extends an open-ended run, and calls `resume` if there is then a next step. */
+  async extend(resume) {
+    if (!this.openEndMs || this.container.ariaBusy === "true" || !(await this.onExtend())) return;
+    if (this.adjacentStep(1)) resume();
+    else this.setStatus("Nothing more happens until you restart a node.");
   }
 
   nextElection() {
@@ -136,8 +152,10 @@ export class RaftView {
   togglePlayback() {
     if (this.timer !== null) return this.stopPlayback();
     const advance = () => {
-      this.go(this.adjacentStep(1));
-      if (!this.adjacentStep(1) || this.step.violations.length) this.stopPlayback();
+      const next = this.adjacentStep(1);
+      this.go(next);
+      if (!next || this.step.violations.length) this.stopPlayback();
+      if (!next) this.extend(() => this.togglePlayback());
     };
     this.timer = setInterval(advance, PLAYBACK_STEP_MS);
     this.parts.play.textContent = "Pause";
@@ -190,7 +208,7 @@ export class RaftView {
     parts.logs.replaceChildren(buildLogGrid(model, step, states, columns));
     // Keep the newest entries in view, to the left of the three columns of indexes.
     parts.logs.scrollLeft = Math.max(...[...parts.logs.querySelectorAll(".entry")].map(({ offsetLeft }) => offsetLeft)) - 0.6 * parts.logs.clientWidth;
-    const keys = [...buildLogKeys(model.run, states, columns), ...(rpcs.length ? buildRpcKeys() : []), buildUnreportedKey(model)];
+    const keys = [...buildLogKeys(model, states, columns), ...(rpcs.length ? buildRpcKeys() : []), buildUnreportedKey(model)];
     parts.key.replaceChildren(buildElement("ul", { class: "raft-legend", "aria-label": "Legend" }, keys), model.narrator.isOpenraft ? buildElement("p", { class: "raft-note" }, OPENRAFT_NOTE) : "");
     const selected = selectedRpcs ? this.buildRpcDetails(selectedRpcs) : this.selection ? [this.buildNodeDetails(states.get(this.selection.node))] : [];
     parts.panel.replaceChildren(...this.buildFaults(), ...selected, ...this.buildViolations(), ...(selected.length || step.violations.length ? [] : this.buildHints(states)));
@@ -223,7 +241,7 @@ export class RaftView {
     parts.slider.value = this.visible.findLastIndex(({ index }) => index <= step.index);
     parts.time.textContent = parts.slider.ariaValueText = formatSeconds(step.t);
     parts.back.disabled = !this.adjacentStep(-1);
-    parts.forward.disabled = !this.adjacentStep(1);
+    parts.forward.disabled = !this.adjacentStep(1) && !this.openEndMs;
     parts.election.disabled = !this.nextElection();
   }
 
@@ -241,7 +259,8 @@ export class RaftView {
 
   buildHints(states) {
     const isAhead = [...newestLeader(states)?.progress.values() ?? []].some(({ next, match }) => next > match + 1);
-    const usage = `Click a node or a message${this.getActions ? " to inspect it or to change the run" : " for details"}. \u2190 and \u2192 step, and the space bar plays.`;
+    const purpose = this.getActions ? "Select a node to crash it, time it out or partition it, or a message to drop it." : "Select a node or a message for details.";
+    const usage = matchMedia("(pointer: coarse)").matches ? purpose : `${purpose} \u2190 and \u2192 step, and the space bar plays.`;
     return [...(isAhead ? [NEXT_INDEX_NOTE] : []), usage].map((text) => buildElement("p", { class: "raft-hint" }, text));
   }
 

@@ -2,11 +2,11 @@
 import { visibleClients } from "./seat_sale.mjs";
 
 /** Node radius as a fraction of the canvas size, and its limits in pixels. */
-const NODE_RADIUS = { fraction: 0.073, min: 15, max: 42 };
+const NODE_RADIUS = { fraction: 0.073, min: 17, max: 42 };
 /** Angle of the first site in a tall layout. */
 const ANGLE_TOP = -Math.PI / 2;
-/** Height of a site's name in a column of clients, as a fraction of the height of a client. */
-const NAME_ROWS = 0.5;
+/** Heights in a column of clients, in node radii: of a site's name, and of a client with its receipt. */
+const ROW_HEIGHT = { name: 1.1, client: 2.3 };
 /** Maximum number of customers drawn per site, in the wide and the tall layout. */
 const MAX_CUSTOMERS = { wide: 5, tall: 3 };
 
@@ -27,11 +27,11 @@ export function layoutRing(run, width, height) {
   const centre = { x: width / 2, y: height / 2 + unit * (tall ? 0 : 0.4) };
   const inner = tall
     ? { x: width / 2 - unit * 1.6, y: Math.min(height / 2 - unit * 5.3, width) }
-    : { x: Math.min(width / 2 - unit * 4.3, height * 0.42), y: height / 2 - unit * 2.1 };
+    : { x: Math.min(width / 2 - unit * 4.3, Math.max(height * 0.42, unit * 5.2)), y: height / 2 - unit * 2.1 };
   // Clients go along the edge, leaving room for a receipt.
   const outer = tall
     ? { x: width / 2 - unit, y: inner.y + unit * 3.2 }
-    : { x: width / 2 - Math.max(unit * 1.2, 52), y: height / 2 - unit * 1.7 };
+    : { x: width / 2 - Math.min(unit * 2.2, 52), y: height / 2 - unit * 1.7 };
   const at = (ellipse, angle) => ({
     x: centre.x + ellipse.x * Math.cos(angle), y: centre.y + ellipse.y * Math.sin(angle),
     out: { x: Math.cos(angle), y: Math.sin(angle) },
@@ -47,7 +47,7 @@ export function layoutRing(run, width, height) {
     const middle = from + ((slots[index] - 1) / 2) * step;
     site.nodes.forEach((node, number) => positions.set(node, isAlone ? { ...centre, out: { x: 0, y: -1 } } : at(inner, from + number * step)));
     angle = from + slots[index] * step;
-    const shown = visibleClients(run, site, tall ? MAX_CUSTOMERS.tall : MAX_CUSTOMERS.wide);
+    const shown = visibleClients(run, site, tall ? MAX_CUSTOMERS.tall : Math.min(MAX_CUSTOMERS.wide, Math.floor((height / unit - 1 - ROW_HEIGHT.name) / ROW_HEIGHT.client)));
     return { name: site.name, nodes: site.nodes, clients: shown, from, rim: at(outer, middle), centre: at(inner, middle) };
   });
   const ring = { width, height, tall, unit, centre, inner, outer, step, positions, clients: new Map(), sites, at };
@@ -74,16 +74,17 @@ function placeClientsInRow({ width, unit, clients }, site) {
  */
 function placeClientsInColumn({ height, unit, centre, outer, clients }, sites, side) {
   const x = centre.x + side * outer.x;
-  const rows = sites.reduce((sum, site) => sum + (site.clients.length ? site.clients.length + NAME_ROWS : 0), 0);
-  const spacing = Math.min(unit * 2.3, (height - unit) / rows);
-  let y = Math.min(centre.y, height / 2) - (rows * spacing) / 2;
+  const rows = sites.reduce((sum, site) => sum + site.clients.length, 0);
+  const namesHeight = sites.filter((site) => site.clients.length).length * ROW_HEIGHT.name * unit;
+  const spacing = Math.min(unit * ROW_HEIGHT.client, (height - unit - namesHeight) / rows);
+  let y = Math.min(centre.y, height / 2) - (rows * spacing + namesHeight) / 2;
   for (const site of sites.toSorted((a, b) => a.rim.y - b.rim.y)) {
     if (!site.clients.length) {
       site.label = { x: site.centre.x + side * unit * 2.2, y: site.centre.y - unit * 1.2 };
       continue;
     }
-    site.label = { x, y: y + (NAME_ROWS * spacing) / 2 };
-    y += NAME_ROWS * spacing;
+    site.label = { x, y: y + (ROW_HEIGHT.name * unit) / 2 };
+    y += ROW_HEIGHT.name * unit;
     site.rim = { ...site.rim, x, y: y + (site.clients.length * spacing) / 2 };
     // The clients follow the nodes' clockwise order.
     for (const client of side < 0 ? site.clients.toReversed() : site.clients) {

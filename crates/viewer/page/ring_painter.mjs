@@ -55,6 +55,13 @@ function paintLabel({ context, ring }, text, x, y) {
   context.fillText(text, Math.min(Math.max(x, half), ring.width - half), Math.min(Math.max(y, margin), ring.height - margin));
 }
 
+/** Shortens a text with an ellipsis until it fits into `maxWidth` in the current font. */
+function ellipsize(context, text, maxWidth) {
+  let shortened = text;
+  for (let length = [...text].length - 1; length > 0 && context.measureText(shortened).width > maxWidth; length--) shortened = `${[...text].slice(0, length).join("")}\u2026`;
+  return shortened;
+}
+
 /** Paints the background of each site around its nodes. */
 function paintSites({ context, ring, scene, colours }) {
   for (const { nodes } of ring.sites) {
@@ -258,7 +265,7 @@ function paintNodeLabel(paint, { node, term: known }, colour) {
   setFont(paint, ring.unit * (name.length > 3 ? 0.5 : 0.74), 700);
   context.fillText(name, x, y - (term === null ? 0 : ring.unit * 0.2));
   if (term === null) return;
-  setFont(paint, Math.max(10, ring.unit * 0.4), 500);
+  setFont(paint, Math.max(9, ring.unit * 0.4), 500);
   context.fillText(`term ${term}`, x, y + ring.unit * 0.42, ring.unit * 1.75);
 }
 
@@ -292,6 +299,8 @@ function paintClients(paint) {
   const { context, ring, scene, colours, run } = paint;
   const waits = new Map(scene.waiting.map(({ client, fraction }) => [client, fraction]));
   setFont(paint, Math.max(12, ring.unit * 0.55), 650);
+  // A name and its figure must fit between the edge and the nodes.
+  const maxNameWidth = ring.tall ? Infinity : ring.centre.x - ring.inner.x - ring.unit * 2;
   for (const [client, position] of ring.clients) {
     const { y } = position;
     const size = ring.unit * 0.3;
@@ -299,7 +308,7 @@ function paintClients(paint) {
     // Dim the customers who have not requested the current seat.
     context.globalAlpha = run.scene.featured && !scene.tickets.some((ticket) => ticket.client === client) ? 0.4 : 1;
     context.fillStyle = fraction === undefined ? colours.ink : colours.faint;
-    const name = run.scene.featured ? run.clientName(client) : "";
+    const name = run.scene.featured ? ellipsize(context, run.clientName(client), maxNameWidth) : "";
     const width = name ? context.measureText(name).width + size * 0.4 : 0;
     // Keep long names inside the canvas.
     const x = Math.max(size + 2, Math.min(position.x - width / 2, ring.width - size - width - 2));
@@ -402,7 +411,8 @@ function paintTicket(paint, { client, text, tone, since, isVoid }) {
 function paintNotes(paint) {
   const { context, ring, scene, colours } = paint;
   setFont(paint, Math.max(12, ring.unit * 0.55), 700);
-  for (const { node, text, tone } of scene.notes) {
+  for (const { node, text: fullText, tone } of scene.notes) {
+    const text = ellipsize(context, fullText, ring.unit * 5.2);
     const { x, y } = ring.positions.get(node);
     const width = context.measureText(text).width + ring.unit * 0.4;
     context.fillStyle = colours.paper;

@@ -216,8 +216,8 @@ function roleNotes({ run, states, notes }) {
 export const systemTitle = ({ system }) => (system === "raft" || system === "dual-primary" ? capitalizeSentence(system) : system);
 
 /** Returns one sentence that explains to beginners how the system decides a sale, or "" if no explanation applies. */
-export const describeSaleRule = ({ system, scene }) => (!scene.featured ? "" : system === "raft" ? "A majority (quorum) must accept each sale."
-  : scene.standby !== null ? "If heartbeats stop, the standby takes over." : "");
+export const describeSaleRule = ({ system, scene }) => (!scene.featured ? "" : ["raft", "raft-paper"].includes(system) ? "A majority (quorum) must accept each sale."
+  : scene.standby !== null ? "If heartbeats stop, the next server takes over." : "");
 
 /** Returns a headline that summarizes the outcome of each run. `title` describes the scenario. */
 export function summarizeRuns(title, runs) {
