@@ -13,18 +13,20 @@ export const staticSiteDir = path.join(root, "target/playground");
 /** The path of the `schism` executable. */
 export const schismBinary = path.resolve(root, process.env.CARGO_TARGET_DIR ?? "target", "debug/schism");
 
-const CONTENT_TYPES = { ".html": "text/html", ".css": "text/css", ".js": "text/javascript", ".mjs": "text/javascript", ".json": "application/json" };
+const CONTENT_TYPES = { ".html": "text/html", ".css": "text/css", ".js": "text/javascript", ".json": "application/json" };
 
-/** Starts a minimal static file server that, like some school servers, does not know the WebAssembly content type. */
+const SITE_PATH = "/course/schism/";
+
+/** Serves the static site like a course page: in a subdirectory, and without content types for `.wasm` and `.mjs`. */
 async function serveFiles() {
   const files = http.createServer((request, response) => {
-    const file = path.join(staticSiteDir, request.url === "/" ? "index.html" : path.normalize(request.url));
-    if (!fs.existsSync(file)) return response.writeHead(404).end();
+    const file = path.join(staticSiteDir, path.normalize(request.url).slice(SITE_PATH.length) || "index.html");
+    if (!request.url.startsWith(SITE_PATH) || !fs.existsSync(file)) return response.writeHead(404).end();
     response.writeHead(200, { "content-type": CONTENT_TYPES[path.extname(file)] ?? "application/octet-stream" });
     return fs.createReadStream(file).pipe(response);
   });
   await new Promise((listening) => files.listen(0, "127.0.0.1", listening));
-  return { address: `http://127.0.0.1:${files.address().port}/`, stop: () => files.close() };
+  return { address: `http://127.0.0.1:${files.address().port}${SITE_PATH}`, stop: () => files.close() };
 }
 
 /** Starts `cargo run -- playground`. With `--class`, `phones` is the URL for players. */
@@ -59,7 +61,7 @@ export function setUpPlayground() {
 * the page sends the same requests to both and the build checks that their responses match.
 */
 export function testWithEngine(engine, name, body) {
-  for (const each of process.env.ENGINES === "all" ? ["wasm", "native"] : [engine]) test(`${each}: ${name}`, () => body(each));
+  for (const each of process.env.ENGINES === "all" ? ["wasm", "native"] : [engine]) test(`${each}: ${name}`, (t) => body(each, t));
 }
 
 /** Launches headless Chromium. */

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import path from "node:path";
 import { test } from "node:test";
+import { raftTermColour } from "../../crates/viewer/page/raft_log_grid.mjs";
 import { hasRaftState, RaftSteps } from "../../crates/viewer/page/raft_steps.mjs";
 import { buildRun } from "../../crates/viewer/page/run_model.mjs";
 import { accessibilityViolations, schismBinary, openFile, setUpPlayground, testWithEngine, waitUntil } from "./browser.mjs";
@@ -21,7 +22,8 @@ const digestOf = (page) => page.locator("#verdicts li").getAttribute("data-diges
 async function stepUntil(page, pattern) {
   const isFound = await page.evaluate((source) => {
     const [next, matches] = [document.querySelector(".raft-forward"), () => new RegExp(source).test(document.querySelector(".raft-sentence").textContent)];
-    do next.click(); while (!matches() && !next.disabled);
+    // At the end of an open-ended run, the button starts a longer run instead of being disabled.
+    do next.click(); while (!matches() && !next.disabled && !("busy" in document.documentElement.dataset));
     return matches();
   }, pattern.source);
   assert.ok(isFound, `no step matches ${pattern}`);
@@ -48,7 +50,7 @@ testWithEngine("native", "each action forks the run at the current step, and the
   await fork(page, "Submit a write");
   await stepUntil(page, /^n1 appends index 2, which holds a client's command: put k0=/);
   await page.click('[data-key="node 1"]');
-  assert.deepEqual(await page.locator(".raft-panel button").allTextContents(), ["Crash n1"]);
+  assert.deepEqual(await page.locator(".raft-panel button").allTextContents(), ["Crash n1", "Partition n1 from the others"]);
   await fork(page, "Crash n1");
   await stepUntil(page, /^n1 crashes/);
   await stepUntil(page, /^n\d appends index/);
@@ -84,6 +86,8 @@ testWithEngine("native", "each action forks the run at the current step, and the
 testWithEngine("wasm", "the actions work in the Raft view of another run", async (engine) => {
   const { page, context, errors } = await fixture.visit(engine, { hash: "#run=seat-14c&seed=7&systems=dual-primary,raft&t=1", viewport });
   await page.getByRole("button", { name: "Raft view" }).click();
+  await page.getByRole("button", { name: "raft-paper", pressed: true }).waitFor();
+  assert.doesNotMatch(await page.locator("#raft").textContent(), /not reported/i);
   assert.equal(await page.getByRole("button", { name: "Submit a write" }).count(), 0, "a sale has only purchases");
   await page.click('[data-key="node 5"]');
   await page.getByRole("button", { name: "Time out n5" }).click();
@@ -92,6 +96,38 @@ testWithEngine("wasm", "the actions work in the Raft view of another run", async
   assert.match(await sentenceOf(page), /^n5 times out early/);
   assert.deepEqual(errors, []);
   await context.close();
+});
+
+testWithEngine("wasm", "Explore Raft starts before the first timeout, offers partitions, and continues past the scenario's end", async (engine) => {
+  const { page, context, errors } = await fixture.visit(engine, { hash: "#raft", viewport, reducedMotion: "reduce" });
+  await page.waitForSelector(".raft-sentence");
+  assert.equal(await page.locator(".raft-node.follower", { hasText: /term 0.*timeout in/ }).count(), 5);
+  await page.click(".raft-forward");
+  assert.match(await sentenceOf(page), /^n1 times out and starts an election for term 1/);
+  await stepUntil(page, /^n1 commits index 2/);
+  await page.click('[data-key="node 1"]');
+  await fork(page, "Partition n1 from the others");
+  await page.click('[data-key="node 2"]');
+  await fork(page, "Move n2 to the other side");
+  await stepUntil(page, /^n[345] becomes the leader/);
+  const [early, position] = [await screenOf(page), await page.locator(".raft-slider").inputValue()];
+  for (let endS = 30; endS <= 120; endS += 30) {
+    await page.keyboard.press("End");
+    await page.click(".raft-forward");
+    await waitUntil(page, (seconds) => parseFloat(document.querySelector(".raft-time").textContent) > seconds - 0.01, endS);
+  }
+  assert.deepEqual([await page.locator(".link.cut").count(), await page.locator(".raft-node.leader").count()], [12, 2], "the partition lasts");
+  await fork(page, "Submit a write");
+  await stepUntil(page, /^n[345] appends .* a client's command/);
+  await fork(page, "Heal the partition");
+  await stepUntil(page, /^n1 steps down/);
+  await page.locator(".raft-slider").fill(position);
+  assert.deepEqual([await screenOf(page), errors], [early, []]);
+  await context.close();
+});
+
+test("the first hundred terms have different colours", () => {
+  assert.equal(new Set(Array.from({ length: 100 }, (_, term) => raftTermColour(term))).size, 100);
 });
 
 test("every system of the playground that has a Raft view supports the action Time out", async () => {

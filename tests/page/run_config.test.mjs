@@ -38,7 +38,7 @@ test("a fault template targets the clicked item, and stopping faults come first"
   assert.deepEqual(onNode("isolate from all hosts", "n3"), { fault: "isolate", target: "n3", from_clients: true });
   assert.equal(faultTemplates(kinds, "link")[0].label, "partition link");
   assert.equal(faultTemplates(kinds, "node")[0].label, "crash node");
-  assert.deepEqual([...stoppingKindNames].sort(), ["crash", "pause", "power_loss", "wipe"]);
+  assert.deepEqual([...stoppingKindNames].sort(), ["corrupt_file", "crash", "pause", "power_loss", "stop", "wipe"]);
   assert.equal(kinds.flatMap((kind) => kind.clicks).length, faultTemplates(kinds, "link").length + faultTemplates(kinds, "node").length);
 });
 
@@ -63,7 +63,7 @@ test("overlapping faults with the same effect are rejected", () => {
 });
 
 test("a node can be made to time out more than once", () => {
-  const [run, state] = [{ name: (node) => `n${node}` }, { node: 2, up: true, roles: new Map() }];
+  const [run, state] = [{ nodes: [1, 2], name: (node) => `n${node}` }, { node: 2, up: true, roles: new Map() }];
   const timeOut = (config, until) => raftActions(config, run, { until }, { state }, kinds).find(({ label }) => label === "Time out n2").edit(config);
   const config = [2000, 3000, 1000].reduce(timeOut, defaultConfig());
   assert.deepEqual(faultsOf(config).filter(({ fault }) => fault === "election_timeout").map(({ at_ms }) => at_ms), [1001, 2001, 3001]);

@@ -3,6 +3,7 @@
 use crate::game;
 use crate::playground::http_server::{serve, serve_with_limits};
 use axum::Router;
+use axum::http::Uri;
 use clap::Args;
 use schism::report::json_lines;
 use schism_commands::{CliError, CommandStatus, JobsArg, Terminal};
@@ -27,6 +28,9 @@ pub struct PlaygroundArgs {
     /// IP address to listen on for phones [default: this machine's address on its default route].
     #[arg(long, value_name = "ADDRESS", requires = "class")]
     address: Option<IpAddr>,
+    /// URL at which you host the static site. Copied links point there [default: with --class, the phones' address].
+    #[arg(long, value_name = "URL", value_parser = parse_site_url)]
+    site_url: Option<String>,
     #[command(flatten)]
     jobs: JobsArg,
 }
@@ -49,6 +53,8 @@ impl PlaygroundArgs {
             let port = listener.local_addr()?.port();
             let address = format!("http://{}", listener.local_addr()?);
             let phones = if self.class { Some(self.open_game(port).await?) } else { None };
+            let site_url =
+                phones.as_ref().map(|(_, game)| &game.site_url).or(self.site_url.as_ref()).cloned().unwrap_or_default();
             if terminal.json {
                 let phones = phones.as_ref().map(|(_, game)| game.join_url.clone());
                 terminal.line(&json_lines::to_json_line("playground", ServerAddresses { address, phones }))?;
@@ -58,10 +64,15 @@ impl PlaygroundArgs {
                     terminal
                         .line(&format!("class:      {address}/class (project this page); phones: {}", game.join_url))?;
                 }
+                if !site_url.is_empty() {
+                    terminal.line(&format!("links:      {site_url}"))?;
+                }
             }
-            let Some((phone_listener, game)) = phones else { match serve(listener, jobs, Router::new()).await {} };
+            let Some((phone_listener, game)) = phones else {
+                match serve(listener, jobs, &site_url, Router::new()).await {}
+            };
             tokio::select! {
-                never = serve(listener, jobs, game.teacher) => match never {},
+                never = serve(listener, jobs, &site_url, game.teacher) => match never {},
                 never = serve_with_limits(phone_listener, game.phones, &game::CONNECTION_LIMITS) => match never {},
             }
         })
@@ -85,8 +96,16 @@ impl PlaygroundArgs {
         }
         let phone_listener = bind(host, phone_port).await?;
         let address = phone_listener.local_addr()?;
-        Ok((phone_listener, game::create_session(address, self.sale * 1000)))
+        Ok((phone_listener, game::create_session(address, self.sale * 1000, self.site_url.as_deref())))
     }
+}
+
+fn parse_site_url(text: &str) -> Result<String, &'static str> {
+    let is_absolute = |uri: Uri| matches!(uri.scheme_str(), Some("http" | "https")) && uri.host() != Some("");
+    if text.contains('#') || !text.parse().is_ok_and(is_absolute) {
+        return Err("expected an http or https URL without `#`, such as https://example.edu/schism/");
+    }
+    Ok(text.to_owned())
 }
 
 async fn bind(address: IpAddr, port: u16) -> Result<TcpListener, CliError> {

@@ -23,6 +23,7 @@ mod tests;
 
 pub(crate) use phone_api::CONNECTION_LIMITS;
 
+use crate::playground::http_server::student_router;
 use axum::Router;
 use rand::random_range;
 use std::net::SocketAddr;
@@ -35,6 +36,8 @@ const JOIN_CODE_LEN: usize = 5;
 pub(crate) struct GameSession {
     /// The URL for phones, including the join code.
     pub join_url: String,
+    /// The URL of the playground to which copied links point.
+    pub site_url: String,
     /// The teacher's routes. Must be served only to the local machine.
     pub teacher: Router,
     /// The routes served to the room's network.
@@ -42,12 +45,17 @@ pub(crate) struct GameSession {
 }
 
 /// Creates a game with a random join code. Each sale lasts `length_ms` milliseconds. Phones connect to the socket
-/// address `join_url`.
-pub(crate) fn create_session(join_url: SocketAddr, length_ms: u64) -> GameSession {
+/// address `join_url`, where they also find the playground unless it is hosted at `site_url`.
+pub(crate) fn create_session(join_url: SocketAddr, length_ms: u64, site_url: Option<&str>) -> GameSession {
     let code: String =
         (0..JOIN_CODE_LEN).map(|_| char::from(JOIN_CODE_ALPHABET[random_range(0..JOIN_CODE_ALPHABET.len())])).collect();
     let join_url = format!("http://{join_url}/{code}");
     let shared = shared_state::SharedGame::new(length_ms);
-    let teacher = teacher_api::router(shared.clone(), &join_url);
-    GameSession { join_url, teacher, phones: phone_api::router(shared, &code) }
+    let phones = phone_api::router(shared.clone(), &code);
+    let (site_url, phones) = match site_url {
+        Some(site_url) => (site_url.to_owned(), phones),
+        None => (format!("{join_url}/playground/"), phones.merge(student_router(&format!("/{code}/playground")))),
+    };
+    let teacher = teacher_api::router(shared, &join_url, &site_url);
+    GameSession { join_url, site_url, teacher, phones }
 }

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 /// The maximum number of players. Matches the playground's client limit, so that a saved round can be opened there.
-pub(crate) const MAX_PLAYERS: usize = 64;
+pub(crate) const MAX_PLAYERS: usize = 100;
 /// The maximum number of phones per IP address. The limit stops one device from taking every slot, while leaving room
 /// for many phones behind one NAT router.
 const MAX_PLAYERS_PER_ADDRESS: usize = MAX_PLAYERS / 2;

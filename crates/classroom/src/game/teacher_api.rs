@@ -5,7 +5,7 @@ use super::purchase_ledger::{PurchaseLedger, PurchaseOutcome, clients_with_outco
 use super::round_runner;
 use super::sale_round::{BreakableComponent, FaultSeverity, Round, ServerStatus};
 use super::shared_state::{GameState, RoundPhase, SharedGame, to_json};
-use crate::playground::http_server::{json_error_response, read_json_body, text_response};
+use crate::playground::http_server::{json_error_response, read_json_body, text_response, with_site_url};
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::{StatusCode, header};
@@ -105,14 +105,14 @@ struct SeatResult<'a> {
     waited: Vec<&'a str>,
 }
 
-/// Returns the teacher's routes. `address` is the join URL for phones.
-pub(crate) fn router(shared: Arc<SharedGame>, address: &str) -> Router {
+/// Returns the teacher's routes. `address` is the join URL for phones, and `site_url` the target of copied links.
+pub(crate) fn router(shared: Arc<SharedGame>, address: &str, site_url: &str) -> Router {
     let code = QrCode::new(address).expect("the URL fits in a QR code");
     let qr_svg = code.render::<svg::Color>().min_dimensions(200, 200).build();
     let qr_svg = qr_svg.split_once("?>").map_or(qr_svg.as_str(), |(_, svg)| svg).to_owned();
     let html =
         include_str!("page/projector.html").replace("{{address}}", &escape_html(address.trim_start_matches("http://")));
-    let html = html.replace("{{qr}}", &qr_svg);
+    let html = with_site_url(&html.replace("{{qr}}", &qr_svg), site_url);
     let static_file = |media_type, text: &'static str| get(move || async move { text_response(media_type, text) });
     Router::new()
         .route("/class", get(move || async move { text_response("text/html", html) }))

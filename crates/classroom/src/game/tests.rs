@@ -57,7 +57,7 @@ fn join(router: &Router, name: &str) -> String {
 #[test]
 fn phones_can_reach_only_game_routes_under_join_code() {
     let (shared, phones) = new_class();
-    let teacher = teacher_api::router(shared, "http://192.168.0.1:7879/abcde");
+    let teacher = teacher_api::router(shared, "http://192.168.0.1:7879/abcde", "");
     let get = |router: &Router, path: &str| send(router, TestRequest { path, cookie: "", body: "" });
     for path in ["/class", "/class/news", "/class/round.toml", "/class/runs"] {
         assert_ne!(get(&teacher, path).body, "", "{path}: the teacher's router must serve it");

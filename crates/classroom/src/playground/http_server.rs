@@ -2,6 +2,7 @@
 //!
 //! The server listens on loopback and accepts only requests with a loopback `Host` header, which prevents DNS
 //! rebinding. Requiring JSON prevents cross-site form submissions.
+//! During a class game, the phones' server can also serve the playground, under the join code.
 //!
 //! The size of a run (see [`run_config`](super::run_config)) and the number of concurrent runs are limited. When all
 //! workers are busy, the server queues a few runs and rejects the rest. Requests that need no run bypass the queue. If
@@ -65,7 +66,7 @@ const PLAYGROUND_LIMITS: ConnectionLimits =
     ConnectionLimits { max_total: 64, max_per_address: 64, max_lifetime: Duration::from_secs(300) };
 
 /// The path, contents and media type of each static file.
-const STATIC_FILES: [(&str, &str, &str); 22] = [
+const STATIC_FILES: [(&str, &str, &str); 23] = [
     ("/playground.css", include_str!("page/playground.css"), "text/css"),
     ("/main.mjs", include_str!("page/main.mjs"), "text/javascript"),
     ("/engine.mjs", include_str!("page/engine.mjs"), "text/javascript"),
@@ -74,6 +75,7 @@ const STATIC_FILES: [(&str, &str, &str); 22] = [
     ("/fault_actions.mjs", include_str!("page/fault_actions.mjs"), "text/javascript"),
     ("/raft_actions.mjs", include_str!("page/raft_actions.mjs"), "text/javascript"),
     ("/share_link.mjs", include_str!("page/share_link.mjs"), "text/javascript"),
+    ("/copy_link.mjs", include_str!("page/copy_link.mjs"), "text/javascript"),
     ("/ring_player.mjs", include_str!("page/ring_player.mjs"), "text/javascript"),
     ("/headline.mjs", include_str!("page/headline.mjs"), "text/javascript"),
     // The HTML viewer's styles. Its modules are added in `router`.
@@ -117,9 +119,21 @@ impl RequestQueue {
 }
 
 /// Serves the playground and the routes in `extra_routes` to local clients, with up to `jobs` concurrent runs. Never
-/// returns.
-pub(crate) async fn serve(listener: TcpListener, jobs: usize, extra_routes: Router) -> Infallible {
-    serve_with_limits(listener, router(RequestQueue::new(jobs), extra_routes), &PLAYGROUND_LIMITS).await
+/// returns. Copied links point to `site_url`, or to this server if it is empty.
+pub(crate) async fn serve(listener: TcpListener, jobs: usize, site_url: &str, extra_routes: Router) -> Infallible {
+    let router = router(RequestQueue::new(jobs), "", site_url, extra_routes);
+    serve_with_limits(listener, router.layer(middleware::from_fn(require_loopback_host)), &PLAYGROUND_LIMITS).await
+}
+
+/// Returns the playground's routes under the secret path `prefix`, for clients on the room's network. They share one
+/// worker and have their own queue, so that they cannot keep the teacher's runs waiting.
+pub(crate) fn student_router(prefix: &str) -> Router {
+    router(RequestQueue::new(1), prefix, "", Router::new())
+}
+
+/// Sets the address to which the links that are copied from a page point.
+pub(crate) fn with_site_url(html: &str, site_url: &str) -> String {
+    html.replacen("data-site-url=\"\"", &format!("data-site-url=\"{}\"", html_page::escape_html(site_url)), 1)
 }
 
 /// Serves `router` on `listener` within `limits`, with one request per connection. Adds the client's [`IpAddr`] to each
@@ -174,18 +188,20 @@ async fn serve_connection(stream: TcpStream, peer: IpAddr, router: Router) -> hy
         .await
 }
 
-fn router(queue: Arc<RequestQueue>, extra_routes: Router) -> Router {
+fn router(queue: Arc<RequestQueue>, prefix: &str, site_url: &str, extra_routes: Router) -> Router {
     let index = INDEX.replacen("data-engine=\"wasm\"", "data-engine=\"native\"", 1);
     let index = index.replacen("{{page-script}}", &html_page::csp_script_source(), 1);
     let index = index.replacen("{{page-style}}", &html_page::csp_style_source(), 1);
     let policy = HeaderValue::from_str(&content_security_policy(&index)).expect("the policy is ASCII");
+    let index = with_site_url(&index, site_url);
     let page = move || async move { text_response("text/html", index) };
-    let mut router = Router::new().route("/", get(page)).route("/ask", post(handle_post));
+    let mut router =
+        Router::new().route(&format!("{prefix}/"), get(page)).route(&format!("{prefix}/ask"), post(handle_post));
     let modules = html_page::SCRIPT_MODULES.map(|(name, text)| (format!("/page/{name}"), text, "text/javascript"));
     for (path, text, media_type) in
         STATIC_FILES.map(|(path, text, media_type)| (path.to_owned(), text, media_type)).into_iter().chain(modules)
     {
-        router = router.route(&path, get(move || async move { text_response(media_type, text) }));
+        router = router.route(&format!("{prefix}{path}"), get(move || async move { text_response(media_type, text) }));
     }
     let with_policy = move |request, next: Next| {
         let policy = policy.clone();
@@ -196,8 +212,7 @@ fn router(queue: Arc<RequestQueue>, extra_routes: Router) -> Router {
             response
         }
     };
-    let router = router.with_state(queue).merge(extra_routes);
-    router.layer(middleware::from_fn(require_loopback_host)).layer(middleware::from_fn(with_policy))
+    router.with_state(queue).merge(extra_routes).layer(middleware::from_fn(with_policy))
 }
 
 /// Returns the page's content security policy, extended with `frame-ancestors`. That directive is valid only in an HTTP
@@ -354,7 +369,7 @@ mod tests {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let port = listener.local_addr().unwrap().port();
             tokio::select! {
-                never = serve_with_limits(listener, router(Arc::clone(queue), Router::new()), &PLAYGROUND_LIMITS) => match never {},
+                never = serve_with_limits(listener, router(Arc::clone(queue), "", "", Router::new()), &PLAYGROUND_LIMITS) => match never {},
                 result = timeout(Duration::from_secs(60), client(port)) => result.expect("the server responds within a minute"),
             }
         })

@@ -56,7 +56,7 @@ pub enum EngineRequest {
         /// The configuration from which this one was forked. If set, the response reports where each run diverges from
         /// the original.
         #[serde(default)]
-        fork_of: Option<PlaygroundRunConfig>,
+        fork_of: Option<Box<PlaygroundRunConfig>>,
     },
     /// Lists the lessons and case studies.
     Lessons,
@@ -205,7 +205,7 @@ fn dispatch(request: &EngineRequest, should_continue: &dyn Fn() -> bool) -> Resu
             Ok(json_lines::to_json_line("plan", plan(&config.scenario()?, config.seed()?)))
         }
         EngineRequest::Run { config, systems, fork_of } => {
-            Ok(run_systems(config, systems, fork_of.as_ref(), should_continue)?)
+            Ok(run_systems(config, systems, fork_of.as_deref(), should_continue)?)
         }
         EngineRequest::Lessons => Ok(lesson_api::list()),
         EngineRequest::Lesson { run } => lesson_api::questions(run, should_continue),

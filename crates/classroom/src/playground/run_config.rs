@@ -7,15 +7,18 @@ use schism::kv::{Key, Op};
 use schism::rng::seed_range::parse_seed;
 use schism::run::System;
 use schism::scenario::{self, Scenario, ScriptedOp, SiteConfig};
+use schism::trace::HostId;
 use serde::Deserialize;
 
 /// Limits per request, chosen so that a browser tab or a teacher's laptop finishes a run in seconds.
 mod limits {
-    /// The maximum simulated duration.
-    pub(crate) const MAX_DURATION_MS: u64 = 120_000;
+    /// The maximum simulated duration in heartbeat intervals, which determine the cost of a run with few operations.
+    pub(crate) const MAX_HEARTBEATS: u64 = 3600;
+    /// The bounds on the maximum simulated duration, whatever the heartbeat interval.
+    pub(crate) const MAX_DURATION_RANGE_MS: (u64, u64) = (120_000, 3_600_000);
     pub(crate) const MAX_OPERATIONS: u32 = 10_000;
     pub(crate) const MAX_NODES: usize = 9;
-    pub(crate) const MAX_CLIENTS: usize = 64;
+    pub(crate) const MAX_CLIENTS: usize = 100;
     pub(crate) const MAX_FAULTS: usize = 200;
     /// The maximum number of writes that are added to a scenario.
     pub(crate) const MAX_WRITES: usize = 200;
@@ -64,6 +67,9 @@ pub struct PlaygroundRunConfig {
     /// Additional writes. Not valid for a sale workload.
     #[serde(default)]
     writes: Option<Vec<AddedWrite>>,
+    /// A duration that replaces that of the scenario. The operations keep their times.
+    #[serde(default)]
+    duration_ms: Option<u64>,
 }
 
 /// A request to write a new value to the first key.
@@ -74,6 +80,9 @@ pub(crate) struct AddedWrite {
     at_ms: u64,
     /// The index of the client.
     client: u32,
+    /// The node that receives the first attempt.
+    #[serde(default)]
+    node: Option<HostId>,
 }
 
 /// A request to buy a seat.
@@ -126,7 +135,11 @@ impl PlaygroundRunConfig {
     }
 
     fn is_edited(&self) -> bool {
-        self.sites.is_some() || self.faults.is_some() || self.purchases.is_some() || self.writes.is_some()
+        self.sites.is_some()
+            || self.faults.is_some()
+            || self.purchases.is_some()
+            || self.writes.is_some()
+            || self.duration_ms.is_some()
     }
 
     /// Returns the scenario with the edits applied. An edited scenario gets a title that lists the edits, and loses its
@@ -145,6 +158,12 @@ impl PlaygroundRunConfig {
             _ => return Err("expected exactly one of `scenario` and `toml`".into()),
         };
         let mut scenario = scenario.prefer_fast();
+        if let Some(duration_ms) = self.duration_ms {
+            // A generated script depends on the duration, so generate it first, unless it is too large.
+            check_limits(&scenario)?;
+            scenario = scenario.to_explicit(System::RAFT.name(), self.seed()?);
+            scenario.timing.duration_ms = duration_ms;
+        }
         if self.is_edited() {
             self.apply_edits(&mut scenario)?;
             scenario.validate().map_err(|error| error.to_plain_text())?;
@@ -181,6 +200,7 @@ impl PlaygroundRunConfig {
             (self.faults.is_some(), "other faults"),
             (self.purchases.is_some(), "more customers"),
             (self.writes.is_some(), "more writes"),
+            (self.duration_ms.is_some(), "another duration"),
         ];
         let changed: Vec<&str> =
             changed.into_iter().filter(|(is_edited, _)| *is_edited).map(|(_, label)| label).collect();
@@ -224,14 +244,14 @@ fn with_writes(scenario: &Scenario, seed: u64, writes: &[AddedWrite]) -> Result<
     }
     let mut edited = scenario.to_explicit(System::RAFT.name(), seed);
     let script = &mut edited.explicit.as_mut().expect("a materialized scenario is explicit").script;
-    for &AddedWrite { at_ms, client } in writes {
+    for &AddedWrite { at_ms, client, node } in writes {
         let at_us = at_ms.saturating_mul(1000);
         let position = script.partition_point(|op| op.at_us <= at_us);
         let id = script[..position].last().map_or(1, |previous| previous.id + 1);
         let value = script.iter().filter_map(|op| op.op.written_value()).max().unwrap_or(0) + 1;
         script[position..].iter_mut().for_each(|op| op.id += 1);
         let op = Op::Put { key: Key(0), value };
-        script.insert(position, ScriptedOp { id, client, at_us, op, fixed_expectation: false, node: None });
+        script.insert(position, ScriptedOp { id, client, at_us, op, fixed_expectation: false, node });
     }
     Ok(edited)
 }
@@ -245,8 +265,10 @@ fn check_limits(scenario: &Scenario) -> Result<(), String> {
     let generated = scenario.nemesis.as_ref().map_or(0, |nemesis| nemesis.faults as usize);
     let faults = explicit.map_or(scenario.faults.len() + generated, |explicit| explicit.schedule.len());
     let message_faults = explicit.and_then(|explicit| explicit.message_faults.as_ref()).map_or(0, Vec::len);
+    let (low_ms, high_ms) = limits::MAX_DURATION_RANGE_MS;
+    let max_duration_ms = (limits::MAX_HEARTBEATS * scenario.timing.heartbeat_ms).clamp(low_ms, high_ms);
     let sizes = [
-        (scenario.timing.duration_ms / 1000, limits::MAX_DURATION_MS / 1000, "simulated seconds"),
+        (scenario.timing.duration_ms / 1000, max_duration_ms / 1000, "simulated seconds"),
         (operations, u64::from(limits::MAX_OPERATIONS), "operations"),
         (nodes as u64, limits::MAX_NODES as u64, "nodes"),
         (clients as u64, limits::MAX_CLIENTS as u64, "clients"),

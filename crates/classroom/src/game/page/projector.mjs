@@ -1,10 +1,13 @@
 // The projector page of the classroom game, with the teacher's controls.
+import { setUpCopyButton } from "./copy_link.mjs";
 import { createElement, createSvgElement } from "./page/elements.mjs";
 import { formatList } from "./page/format.mjs";
 import { encodeShareLink } from "./share_link.mjs";
 
 const byId = (id) => document.getElementById(id);
 const CROWN = "M2 20 0 5l7 6 5-10 5 10 7-6-2 15z";
+/** The number of players whose names fit on the screen in large type. */
+const MAX_LARGE_NAMES = 24;
 /** The systems in the order of a seat's results. */
 const SYSTEMS = ["dual-primary", "Raft"];
 
@@ -75,6 +78,7 @@ function render(view) {
   }
   for (const id of ["save", "open", "link"]) byId(id).hidden = !isOver;
   if (!isOver) byId("link").textContent = "Copy the link";
+  document.body.classList.toggle("crowded", view.players.length > MAX_LARGE_NAMES);
   document.body.classList.toggle("over", isOver);
   document.documentElement.dataset.ready = "true";
 }
@@ -189,12 +193,10 @@ for (const id of ["begin", "end", "clear", "raft", "keyboard", "bots", "cable"])
   byId(id).onclick = () => sendAction({ do: id });
 }
 
-byId("link").onclick = async () => {
+setUpCopyButton(byId("link"), async () => {
   const toml = await (await fetch("class/round.toml")).text();
-  const address = new URL(`/${await encodeShareLink({ toml, seed: currentView.number }, ["dual-primary", "raft"])}`, location);
-  await navigator.clipboard.writeText(address);
-  byId("link").textContent = "Copied";
-};
+  return encodeShareLink({ toml, seed: currentView.number }, ["dual-primary", "raft"]);
+});
 
 document.addEventListener("keydown", ({ key, repeat, ctrlKey, metaKey, altKey }) => {
   const player = currentView?.players.find((item) => item.key === key.toLowerCase());

@@ -1,5 +1,8 @@
 // Clients for the two engines, with one interface: a local server, or WebAssembly in a web worker.
 
+/** The mean delay before a request is repeated, in ms. A class that opens one link at once overfills the server's queue. */
+const RETRY_DELAY_MS = 2000;
+
 /** Returns an engine that sends requests to the server that served the page. */
 export function createNativeEngine() {
   const inFlight = new Set();
@@ -10,7 +13,11 @@ export function createNativeEngine() {
       try {
         const headers = { "content-type": "application/json" };
         const body = JSON.stringify(request);
-        return await (await fetch("ask", { method: "POST", headers, body, signal: cancel.signal })).json();
+        while (true) {
+          const response = await fetch("ask", { method: "POST", headers, body, signal: cancel.signal });
+          if (response.status !== 503) return await response.json();
+          await new Promise((resolve) => setTimeout(resolve, RETRY_DELAY_MS * (0.5 + Math.random())));
+        }
       } finally {
         inFlight.delete(cancel);
       }

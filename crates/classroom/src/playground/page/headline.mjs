@@ -66,7 +66,8 @@ export class Headline {
 /** Returns instructions for buying a seat, either by clicking a customer or by pressing a site's initial letter. */
 function buyingInstructions({ scene, sites }) {
   const letters = sites.filter(({ clients }) => clients.length).map(({ name }) => name[0].toUpperCase());
-  return scene.featured ? `Want a seat yourself? Click a customer, or press ${letters.join(" or ")}.` : "";
+  const instruction = matchMedia("(pointer: coarse)").matches ? "Tap a customer" : `Click a customer, or press ${letters.join(" or ")}`;
+  return scene.featured ? `Want a seat yourself? ${instruction}.` : "";
 }
 
 /**

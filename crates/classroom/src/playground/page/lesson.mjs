@@ -4,6 +4,7 @@
 import { buildLessonRequest, isLessonHash, parseCaseHash, parseLessonHash, sliderToValue, toCaseHash, toLessonHash, valueToSlider } from "./lesson_url.mjs";
 import { createElement } from "./page/elements.mjs";
 import { renderClaims, renderEvidenceChart } from "./report/evidence_charts.mjs";
+import { setUpCopyButton } from "./copy_link.mjs";
 import { renderCase } from "./case.mjs";
 import { renderLessonDiagram } from "./network_diagram.mjs";
 import { buildElement } from "./page/inspector.mjs";
@@ -29,6 +30,7 @@ export async function startLessons(lessonEngine, engineLocation) {
   const listLink = createElement("a", { href: "#lessons", textContent: "All lessons" });
   const playgroundLink = createElement("a", { href: "#", textContent: "Playground" });
   const header = createElement("header", {}, createElement("h1", { textContent: "schism lessons" }), createElement("nav", {}, listLink, " \u00b7 ", playgroundLink),
+    setUpCopyButton(createElement("button"), () => location.hash.replace(/&student=[^&]*/, "")),
     createElement("p", { className: "faint", textContent: `Simulations run ${engineLocation}. No data is sent elsewhere.` }));
   header.querySelector("nav").setAttribute("aria-label", "Site navigation");
   document.body.replaceChildren(createElement("a", { className: "skip", href: "#lesson", textContent: "Skip to the lesson", onclick: skipToLesson }), header, main);
@@ -96,14 +98,52 @@ const caseItem = ({ name, title, minutes }) => createElement("li", {}, createEle
 
 function renderLesson(params, lesson) {
   document.title = `${lesson.title}: a lesson`;
-  const evidence = lesson.replays.length
-    ? renderReplays("The run so far", "The run is paused here. Step back with Previous to see how it got here, and click a message for its fields.", lesson.replays)
-    : createElement("section", {}, createElement("h3", { textContent: "Evidence" }), ...lesson.evidence.map(renderEvidenceChart));
   const background = createElement("section", { className: "text" }, ...renderParagraphs(lesson.background));
   const result = createElement("section", { id: "outcome", tabIndex: -1, hidden: true });
   result.setAttribute("aria-label", "Results");
-  main.replaceChildren(createElement("h2", { textContent: lesson.title }), renderStudentForm(params), background, evidence, ...renderDiagrams(lesson.diagrams),
-    renderPredictionForm(params, lesson, result), result);
+  const form = renderPredictionForm(params, lesson, result);
+  const body = lesson.replays.length ? renderPausedRun(lesson, background, form)
+    : [background, createElement("section", {}, createElement("h3", { textContent: "Evidence" }), ...lesson.evidence.map(renderEvidenceChart)), ...renderDiagrams(lesson.diagrams), form];
+  main.replaceChildren(createElement("h2", { textContent: lesson.title }), renderStudentForm(params), ...body, result);
+}
+
+/** Renders the run of a lesson on Raft beside its questions. A guided lesson first presents its background there. */
+function renderPausedRun({ background: paragraphs, replays: [replay] }, background, form) {
+  const { frame, seek } = createReplayFrame(replay, replay.paragraph_ms[0] ?? replay.question_ms);
+  const stage = createElement("div", { className: "replay" }, frame);
+  if (replay.paragraph_ms.length) return [createElement("div", { className: "paused-run" }, renderGuide(paragraphs, (at) => seek(replay.paragraph_ms[at]), form), stage, form)];
+  const help = createElement("p", { className: "faint", textContent: "The run is paused here. Step back with Previous to see how it got here, and select a message for its fields." });
+  return [background, help, createElement("div", { className: "paused-run" }, stage, form)];
+}
+
+/** Renders one paragraph at a time, and reveals `form` with the last. `onMove` receives the index of the paragraph. */
+function renderGuide(paragraphs, onMove, form) {
+  let at = 0;
+  const [text, progress] = [createElement("p", { ariaLive: "polite" }), createElement("span", { className: "faint" })];
+  const [back, next] = [["Back", -1], ["Continue", 1]].map(([textContent, direction]) => createElement("button", { type: "button", textContent, onclick: () => {
+    if (at + direction === paragraphs.length) return form.scrollIntoView();
+    at += direction;
+    update();
+    guide.scrollIntoView();
+    return onMove(at);
+  } }));
+  const guide = createElement("section", { className: "guide", ariaLabel: "Introduction" }, createElement("p", { className: "row go" }, back, next, progress), text);
+  const update = () => {
+    [text.textContent, progress.textContent] = [paragraphs[at], `${at + 1} of ${paragraphs.length}`];
+    [back.disabled, form.hidden] = [at === 0, at < paragraphs.length - 1];
+  };
+  update();
+  return guide;
+}
+
+/** Creates a frame that shows a run in the Raft view at `startMs`. `seek(ms)` moves it to another time. */
+function createReplayFrame({ variant, html, paragraph_ms }, startMs) {
+  const page = URL.createObjectURL(new Blob([html], { type: "text/html" }));
+  replayUrls.push(page);
+  const urlAt = (ms) => `${page}#view=raft&t=${ms / 1000}`;
+  const frame = createElement("iframe", { title: `Raft view of the variant ${variant}`, src: urlAt(startMs) });
+  frame.onload = () => (frame.contentDocument.documentElement.dataset.lesson = paragraph_ms.length ? "guided" : "unguided");
+  return { frame, seek: (ms) => frame.contentWindow.location.replace(urlAt(ms)) };
 }
 
 /** Renders the section with the lesson's network diagrams, if it has any. */
@@ -114,14 +154,11 @@ function renderDiagrams(diagrams) {
 }
 
 /** Renders runs in the Raft view, one at a time. Each opens at the moment that the questions are about. */
-function renderReplays(heading, help, replays, first = replays[0].variant) {
+function renderReplays(heading, help, replays, first) {
   const stage = createElement("div", { className: "replay" });
-  const inputs = replays.map(({ variant, question_ms, html }) => createElement("input", { type: "radio", name: "replay", value: variant, onchange: () => {
-    const page = URL.createObjectURL(new Blob([html], { type: "text/html" }));
-    replayUrls.push(page);
-    // A new frame adds no entry to the browser's history.
-    stage.replaceChildren(createElement("iframe", { title: `Raft view of the variant ${variant}`, src: `${page}#view=raft&t=${question_ms / 1000}` }));
-  } }));
+  // A new frame adds no entry to the browser's history.
+  const show = (replay) => stage.replaceChildren(createReplayFrame(replay, replay.question_ms).frame);
+  const inputs = replays.map((replay) => createElement("input", { type: "radio", name: "replay", value: replay.variant, onchange: () => show(replay) }));
   const selected = inputs.find(({ value }) => value === first);
   selected.checked = true;
   selected.onchange();

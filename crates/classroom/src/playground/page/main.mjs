@@ -1,4 +1,5 @@
 // Entry point of the playground: connects the ring player, the configuration form, the network diagram and the results.
+import { setUpCopyButton } from "./copy_link.mjs";
 import { availableActions, crashLeaderAction } from "./fault_actions.mjs";
 import * as engines from "./engine.mjs";
 import { isLessonHash } from "./lesson_url.mjs";
@@ -7,10 +8,10 @@ import { decodeShareLink, encodeShareLink } from "./share_link.mjs";
 import { drawNetwork } from "./network_diagram.mjs";
 import { RaftView } from "./page/raft_view.mjs";
 import { fromRaftLink, toRaftLink } from "./page/view.mjs";
-import { EXPLORE_RAFT_LINK, raftActions } from "./raft_actions.mjs";
+import { EXPLORE_RAFT_LINK, isOpenEnded, raftActions } from "./raft_actions.mjs";
 import {
-  buildRunRequest, createConfig, faultsOf, faultTemplates, forkConfig, formatShortSeconds, isBeforeFork, isEdited,
-  sitesOf, stoppingKinds, toEngineConfig, withExecutedFaults, withFault, withoutFault, withPurchase, withSite,
+  buildRunRequest, createConfig, durationOf, faultsOf, faultTemplates, forkConfig, formatShortSeconds, isBeforeFork, isEdited,
+  sitesOf, stoppingKinds, toEngineConfig, withExecutedFaults, withFault, withLaterEnd, withoutFault, withPurchase, withSite,
 } from "./run_config.mjs";
 import { commonEventPrefix, createRingPlayer, decodeRunsFromHtml, isMotionAllowed } from "./ring_player.mjs";
 
@@ -64,10 +65,10 @@ function renderForm() {
   const { plan } = config;
   // The title and description apply to the unedited scenario. The engine generates a title for an edited one.
   const [title, description] = isEdited(config) ? [config.title ?? `${plan.scenario}, edited`, ""] : [plan.title, plan.description];
-  byId("title").textContent = `${title}. ${plan.duration_ms / 1000} simulated seconds, ${plan.operations} operations.`;
+  byId("title").textContent = `${title}. ${durationOf(config) / 1000} simulated seconds, ${plan.operations} operations.`;
   byId("description-text").replaceChildren(...description.trim().split(/\n\s*\n/).map((text) => createElement("p", { textContent: text })));
   byId("description").hidden = !description.trim();
-  byId("at").max = plan.duration_ms;
+  byId("at").max = durationOf(config);
   byId("at").value = faultStartMs();
   renderSites();
   byId("systems").querySelectorAll("input").forEach((box) => (box.checked = config.systems.includes(box.value)));
@@ -228,7 +229,7 @@ async function addRun(requested, response, duration, display) {
 
 function setBusy(busy, isInitial = false) {
   byId("run").disabled = busy && !isInitial;
-  byId("crash-leader").disabled = busy || !currentRun;
+  byId("crash-leader").disabled = byId("open-raft").disabled = byId("copy-link").disabled = busy || !currentRun;
   raftView.setBusy(busy);
   byId("stop").hidden = !busy;
   byId("state").textContent = busy ? "running" : "";
@@ -265,7 +266,7 @@ function showRun(index, display = { t: ringPlayer.view.t }) {
   byId("whole").href = url;
   byId("command").textContent = response.command;
   byId("fork-at").value = faultStartMs() / 1000;
-  byId("fork-at").max = runConfig.plan.duration_ms / 1000;
+  byId("fork-at").max = durationOf(runConfig) / 1000;
   setViewerUrl(url);
   byId("parity").textContent = `${duration === null ? "Recorded at build time on" : `${(duration / 1000).toFixed(1)} s on`} ${response.target}. ${parity}`;
   byId("fork").onclick = () => {
@@ -301,7 +302,7 @@ async function showInRingPlayer(run, display) {
 
 /** Gives the ring player's runs to the Raft view, which opens if `display.raft` is a position in it. */
 function showInRaftView(run, { raft = null, status = "" }) {
-  raftView.load(runTitle(run.config), ringPlayer.runs);
+  raftView.load(runTitle(run.config), ringPlayer.runs, isOpenEnded(run.config) ? durationOf(run.config) : null);
   raftView.open(raft);
   raftView.setStatus(status);
   byId("open-raft").hidden = !raftView.runs.length;
@@ -313,6 +314,8 @@ function createRaftView() {
   return new RaftView(byId("raft"), {
     closeLabel: "Playground",
     onMove: updateUrl,
+    onExtend: extendCurrentRun,
+    buttons: [setUpCopyButton(createElement("button"), () => encodeView(currentRun.config))],
     onClose: ({ t }) => {
       ringPlayer.view.go(t);
       byId("open-raft").focus();
@@ -320,6 +323,26 @@ function createRaftView() {
     },
     getActions: (target, run, step) => raftActions(currentRun.config, run, step, target, catalogue.kinds).map((action) => ({ label: action.label, act: () => fork(action) })),
   });
+}
+
+/** Repeats the current run with a later end, and stays at the current step. Returns whether the run completed. */
+async function extendCurrentRun() {
+  const longer = withLaterEnd(currentRun.config);
+  const isExtended = await executeRun(longer, buildRunRequest({ ...longer, fork: null }), { t: raftView.position.t, raft: raftView.position });
+  if (isExtended) loadConfig(currentRun.config);
+  return isExtended;
+}
+
+/** Opens the Raft view. A sale is for beginners, so it is first repeated on the system that follows the Raft paper. */
+async function openRaftView() {
+  ringPlayer.player.stop();
+  const [{ t }, { systems }] = [ringPlayer.view, currentRun.config];
+  const raft = { t, system: "raft-paper" };
+  if (!ringPlayer.runs[0].scene.featured || !systems.includes("raft") || systems.includes(raft.system)) return raftView.open(raft);
+  await updateUrl();
+  isNewEntry = true;
+  loadConfig({ ...currentRun.config, systems: systems.map((system) => (system === "raft" ? raft.system : system)) });
+  return executeRun(config, buildRunRequest({ ...config, fork: null }), { t, raft, status: "The same sale, repeated on Raft as in the paper." });
 }
 
 const runTitle = (runConfig) => (runConfig.fork ? `Your run, changed at ${formatShortSeconds(runConfig.fork.at_ms)}`
@@ -361,20 +384,25 @@ async function forkCurrentRun({ edit }, ms, display = { t: ms, autoplay: true })
 /** Whether the next URL update adds a history entry, and a counter that identifies the latest update. */
 let [isNewEntry, urlVersion] = [false, 0];
 
+/** Returns the URL fragment for a configuration at the current time or step. */
+async function encodeView(runConfig) {
+  const raftPosition = raftView.isOpen ? `&${toRaftLink(raftView.position)}` : "";
+  return await encodeShareLink(toEngineConfig(runConfig), runConfig.systems, raftPosition || ringPlayer.headline.isAsking ? null : ringPlayer.view.t) + raftPosition;
+}
+
 /** Writes the configuration and the current time to the URL. */
 async function updateUrl() {
   if (isLessonHash(location.hash) || !currentRun) return;
   urlVersion += 1;
   const version = urlVersion;
-  const raftPosition = raftView.isOpen ? `&${toRaftLink(raftView.position)}` : "";
-  const hash = await encodeShareLink(toEngineConfig(config), config.systems, raftPosition || ringPlayer.headline.isAsking ? null : ringPlayer.view.t) + raftPosition;
+  const hash = await encodeView(config);
   if (version !== urlVersion) return;
   if (hash !== location.hash) history[isNewEntry ? "pushState" : "replaceState"](null, "", hash);
   isNewEntry = false;
 }
 
 /** Builds the configuration for a parsed link. Missing fields take their values from the catalogue. */
-async function configFromLink({ scenario, toml, seed = "7", systems, sites, faults, purchases, writes }) {
+async function configFromLink({ scenario, toml, seed = "7", systems, sites, faults, purchases, writes, duration_ms }) {
   const known = catalogue.scenarios.find((plan) => plan.scenario === scenario);
   if (scenario !== undefined && !known) throw new Error(`There is no scenario \`${scenario}\`.`);
   const plan = toml ? await engine.request({ request: "plan", config: { toml, seed } }) : known ?? catalogue.scenarios[0];
@@ -382,7 +410,7 @@ async function configFromLink({ scenario, toml, seed = "7", systems, sites, faul
   const config = createConfig(plan, seed, toml);
   if (systems?.length) config.systems = systems;
   if (config.systems.length === 0) config.systems = ["raft", "dual-primary"];
-  return { ...config, sites: sites ?? null, faults: faults ?? null, purchases: purchases ?? null, writes: writes ?? null };
+  return { ...config, sites: sites ?? null, faults: faults ?? null, purchases: purchases ?? null, writes: writes ?? null, duration_ms: duration_ms ?? null };
 }
 
 /** Shows the run that the URL specifies, executing it unless it is already stored. */
@@ -413,7 +441,7 @@ async function openLink(recorded = null) {
     await addRun(linkConfig, recorded.answer, null, { isAlreadyShown: true });
     return setBusy(false);
   }
-  ringPlayer.showPlaceholder(runTitle(linkConfig), sitesOf(linkConfig), linkConfig.systems, linkConfig.plan.duration_ms, "Running the simulation.");
+  ringPlayer.showPlaceholder(runTitle(linkConfig), sitesOf(linkConfig), linkConfig.systems, durationOf(linkConfig), "Running the simulation.");
   setBusy(true, true);
   document.documentElement.dataset.ready = "true";
   // Ignore edits made in the meantime, which are not part of the link.
@@ -454,10 +482,8 @@ function installListeners() {
     ringPlayer.player.stop();
     forkCurrentRun(crashLeaderAction(ms, catalogue.kinds), ms);
   };
-  byId("open-raft").onclick = () => {
-    ringPlayer.player.stop();
-    raftView.open({ t: ringPlayer.view.t });
-  };
+  byId("open-raft").onclick = openRaftView;
+  setUpCopyButton(byId("copy-link"), () => encodeView(currentRun.config));
   // Until the catalogue has arrived, `start` opens the link.
   addEventListener("popstate", () => catalogue && openLink());
   new IntersectionObserver((entries) => {
@@ -483,7 +509,7 @@ function installListeners() {
 }
 
 async function start() {
-  const engineLocation = isNative ? "on this machine" : "in this tab, as WebAssembly";
+  const engineLocation = isNative ? "on the machine that serves this page" : "in this tab, as WebAssembly";
   const showsLessons = isLessonHash(location.hash);
   addEventListener("hashchange", () => isLessonHash(location.hash) !== showsLessons && location.reload());
   if (showsLessons) return startLessons(engine, engineLocation);

@@ -1,10 +1,14 @@
 // The actions of the Raft view. Each edits the run configuration, so that the run forks at the current step. Does not
 // touch the DOM.
 import { activeFaultsOn } from "./fault_actions.mjs";
-import { faultTemplates, formatShortSeconds, stoppingKinds, withFault, withFaultEnd, withWrite } from "./run_config.mjs";
+import { durationOf, faultsOf, faultTemplates, formatShortSeconds, stoppingKinds, withFault, withFaultEnd, withoutFault, withWrite } from "./run_config.mjs";
 
+const EXPLORE_SCENARIO = "raft-basics";
 /** The run that `#raft` opens. */
-export const EXPLORE_RAFT_LINK = "#run=raft-basics&seed=1&systems=raft-paper&view=raft";
+export const EXPLORE_RAFT_LINK = `#run=${EXPLORE_SCENARIO}&seed=1&systems=raft-paper&view=raft`;
+
+/** Returns whether the Raft view extends a run at its end. Other runs end with final reads, which may reveal a violation. */
+export const isOpenEnded = (config) => config.plan.scenario === EXPLORE_SCENARIO;
 
 /**
  * Returns the actions at a step on a node (`{ state }`), a message (`{ rpc }`) or the cluster (`{}`). Each is
@@ -14,9 +18,10 @@ export const EXPLORE_RAFT_LINK = "#run=raft-basics&seed=1&systems=raft-paper&vie
 export function raftActions(config, run, step, { state, rpc }, kinds) {
   // The first instant that leaves this step and all earlier ones unchanged.
   const ms = Math.floor(step.until) + 1;
-  if (ms >= config.plan.duration_ms) return [];
+  if (ms >= durationOf(config)) return [];
   if (rpc) return rpc.receivedIn?.index <= step.index ? [] : [dropAction(run, rpc, kinds)];
-  const actions = state ? nodeActions(config, run, state, ms, kinds) : writeActions(run, step, ms);
+  const actions = state ? [...nodeActions(config, run, state, ms, kinds), ...partitionActions(config, run, run.name(state.node), ms, kinds)]
+    : [...healActions(config, ms), ...writeActions(run, step, ms)];
   return actions.map((action) => ({ ...action, ms, outcome: `${action.outcome} at ${formatShortSeconds(ms)}` }));
 }
 
@@ -32,6 +37,36 @@ function nodeActions(config, run, { node, up, paused, roles }, ms, kinds) {
     ...(hasTimer ? [{ label: `Time out ${target}`, outcome: `${target} times out`, edit: inject("election_timeout") }] : []),
     { label: `Crash ${target}`, outcome: `${target} crashes`, edit: inject("crash") },
   ];
+}
+
+/** Returns the partitions at `ms`, including those that an earlier action at the same step has added. */
+function partitionsAt(config, ms) {
+  const isActive = ({ fault, at_ms, for_ms }) => fault === "partition" && at_ms <= ms && ms < at_ms + (for_ms ?? Infinity);
+  return faultsOf(config).map((fault, index) => ({ ...fault, index })).filter(isActive);
+}
+
+function withoutPartitions(config, ms) {
+  return partitionsAt(config, ms).reduceRight((edited, { at_ms, index }) => (at_ms === ms ? withoutFault(edited, index) : withFaultEnd(edited, index, ms)), config);
+}
+
+function healActions(config, ms) {
+  return partitionsAt(config, ms).length ? [{ label: "Heal the partition", outcome: "the partition heals", edit: (current) => withoutPartitions(current, ms) }] : [];
+}
+
+/** Returns the action that moves a node to the other side of the partition, or starts a partition if there is none. */
+function partitionActions(config, run, target, ms, kinds) {
+  const names = run.nodes.map(run.name);
+  const [{ groups: sides } = { groups: [[], names] }, ...others] = partitionsAt(config, ms);
+  // A scenario's own partition may separate sites with their clients, or have more sides.
+  if (others.length || sides.length !== 2 || !names.every((name) => sides.flat().includes(name))) return [];
+  const groups = sides.map((side) => names.filter((name) => side.includes(name) !== (name === target)));
+  if (groups.some((group) => !group.length)) return healActions(config, ms);
+  return [{
+    label: sides[0].length ? `Move ${target} to the other side` : `Partition ${target} from the others`,
+    outcome: `partition ${groups.map((group) => group.join(", ")).join(" | ")}`,
+    // The partition ends with the run, so that the final requests do not wait for a stale leader.
+    edit: (current) => withFault(withoutPartitions(current, ms), { at_ms: ms, for_ms: durationOf(config) - ms, fault: "partition", groups }, stoppingKinds(kinds)),
+  }];
 }
 
 /**
@@ -58,5 +93,5 @@ function writeActions(run, step, ms) {
   const cost = (client) => 2 * isBusy(client) + (run.siteOfClient.get(client) !== run.siteOfHost.get(leader));
   const [client] = [...run.siteOfClient.keys()].sort((a, b) => cost(a) - cost(b));
   if (client === undefined) return [];
-  return [{ label: "Submit a write", outcome: `${run.clientName(client)} submits a write`, edit: (current) => withWrite(current, { at_ms: ms, client }) }];
+  return [{ label: "Submit a write", outcome: `${run.clientName(client)} submits a write`, edit: (current) => withWrite(current, { at_ms: ms, client, node: leader }) }];
 }

@@ -27,7 +27,7 @@ export const withoutDerivedFields = ({ description, links, nodes, ...fault }) =>
 
 /** Creates a configuration from a scenario plan. Its `title` is null until the configuration is edited. */
 export function createConfig(plan, seed, toml) {
-  return { plan, toml, seed, sites: null, faults: null, purchases: null, writes: null, title: null, systems: [...plan.systems], fork: null };
+  return { plan, toml, seed, sites: null, faults: null, purchases: null, writes: null, duration_ms: null, title: null, systems: [...plan.systems], fork: null };
 }
 
 /** Returns the faults of a configuration: the edited ones, or else the scenario's. */
@@ -42,6 +42,9 @@ export const withExecutedFaults = (config, faults) => (config.faults ? config : 
 /** Returns the sites of a configuration: the edited ones, or else the scenario's. */
 export const sitesOf = (config) => config.sites ?? config.plan.sites;
 
+/** Returns the duration of a configuration in ms: the edited one, or else the scenario's. */
+export const durationOf = (config) => config.duration_ms ?? config.plan.duration_ms;
+
 /** Returns the sites with the names of their nodes. Nodes are numbered consecutively across sites. */
 export function sitesWithNodeNames(config) {
   let number = 0;
@@ -55,7 +58,7 @@ export function sitesWithNodeNames(config) {
 * Returns whether a configuration differs from its scenario. If it does, the scenario's title, description and
 * expectations no longer apply.
 */
-export const isEdited = (config) => config.sites !== null || config.faults !== null || config.purchases !== null || config.writes !== null;
+export const isEdited = (config) => [config.sites, config.faults, config.purchases, config.writes, config.duration_ms].some((edit) => edit !== null);
 
 const byStartTime = (a, b) => a.at_ms - b.at_ms;
 const endOf = ({ at_ms, for_ms }) => (for_ms === undefined || for_ms === null ? Infinity : at_ms + for_ms);
@@ -93,9 +96,16 @@ export function withFault(config, fault, stoppingKindNames) {
 /** Returns the configuration with a purchase, `{ at_ms, client, key }`, added. */
 export const withPurchase = (config, purchase) => ({ ...config, purchases: [...(config.purchases ?? []), purchase] });
 
-/** Returns the configuration with a write, `{ at_ms, client }`, added. Keeps the faults, which may depend on the writes. */
+/** Returns the configuration with a write, `{ at_ms, client, node }`, added. Keeps the faults, which may depend on the writes. */
 export function withWrite(config, write) {
   return { ...config, faults: faultsOf(config).length ? faultsOf(config) : config.faults, writes: [...(config.writes ?? []), write] };
+}
+
+/** Returns the configuration with the scenario's duration added to the run, and to the faults that end with it. */
+export function withLaterEnd(config) {
+  const [endMs, extraMs] = [durationOf(config), config.plan.duration_ms];
+  const extend = (fault) => (endOf(fault) === endMs ? { ...fault, for_ms: fault.for_ms + extraMs, description: undefined } : fault);
+  return { ...config, duration_ms: endMs + extraMs, faults: config.faults?.map(extend) ?? null };
 }
 
 /** Returns whether a fault starts before the fork point and therefore cannot be removed. */
@@ -139,6 +149,7 @@ export function toEngineConfig(config) {
   if (config.faults) result.faults = config.faults.map(withoutDerivedFields);
   if (config.purchases) result.purchases = config.purchases;
   if (config.writes) result.writes = config.writes;
+  if (config.duration_ms) result.duration_ms = config.duration_ms;
   return result;
 }
 

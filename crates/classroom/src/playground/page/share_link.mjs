@@ -4,7 +4,8 @@
 //
 // `sites` and `faults` are present only if they differ from those of the scenario. `purchases` and `writes` are present
 // only if the user added some. If the scenario was loaded from a file, `toml` holds the compressed file. `t` is the
-// playback position in seconds. A bare name such as `#split-brain` selects a scenario.
+// playback position in seconds. A bare name such as `#split-brain` selects a scenario. `duration_ms` is present if the
+// run was extended.
 import { isLessonHash } from "./lesson_url.mjs";
 
 const encodeBase64Url = (bytes) => btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(""))
@@ -16,21 +17,22 @@ const compress = async (text) => encodeBase64Url(await pipeBytes(new TextEncoder
 const decompress = async (text) => new TextDecoder().decode(await pipeBytes(decodeBase64Url(text), new DecompressionStream("deflate-raw")));
 
 /** Returns the URL fragment for a configuration (as returned by `toEngineConfig`), its systems, and a time in ms. */
-export async function encodeShareLink({ scenario, toml, seed, sites, faults, purchases, writes }, systems, t = null) {
+export async function encodeShareLink({ scenario, toml, seed, sites, faults, purchases, writes, duration_ms }, systems, t = null) {
   const parts = toml ? [["toml", await compress(toml)]] : [["run", scenario]];
   parts.push(["seed", String(seed)], ["systems", systems.join()]);
   if (sites) parts.push(["sites", JSON.stringify(sites)]);
   if (faults) parts.push(["faults", JSON.stringify(faults)]);
   if (purchases) parts.push(["purchases", JSON.stringify(purchases)]);
   if (writes) parts.push(["writes", JSON.stringify(writes)]);
+  if (duration_ms) parts.push(["duration_ms", String(duration_ms)]);
   if (t !== null) parts.push(["t", String(Math.round(t) / 1000)]);
   // Commas need no escaping in a fragment.
   return `#${parts.map(([name, value]) => `${name}=${encodeURIComponent(value).replaceAll("%2C", ",")}`).join("&")}`;
 }
 
 /**
- * Parses a URL fragment into `{ scenario | toml, seed, systems, sites, faults, purchases, writes, t }`. Absent fields
- * are undefined.
+ * Parses a URL fragment into `{ scenario | toml, seed, systems, sites, faults, purchases, writes, duration_ms, t }`.
+ * Absent fields are undefined.
  *
  * @throws {Error} If the fragment is malformed. The message is suitable for display.
  */
@@ -49,6 +51,7 @@ export async function decodeShareLink(hash) {
     faults: parseListParam(params, "faults"),
     purchases: parseListParam(params, "purchases"),
     writes: parseListParam(params, "writes"),
+    duration_ms: parseIntegerParam(params, "duration_ms"),
     t: params.get("t") && Number.isFinite(t) ? t : undefined,
   };
 }
@@ -59,6 +62,11 @@ function decodeParam(name, text) {
   } catch {
     return throwInvalidParam(name, "invalid percent-encoding");
   }
+}
+
+function parseIntegerParam(params, name) {
+  if (!params.has(name)) return undefined;
+  return /^[1-9]\d*$/.test(params.get(name)) ? Number(params.get(name)) : throwInvalidParam(name, "expected a positive integer");
 }
 
 function parseListParam(params, name) {
