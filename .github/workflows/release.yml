@@ -1,4 +1,4 @@
-# Builds the command for a tag such as v0.1.0 and attaches it to a draft release.
+# Builds the command and the playground's static site for a tag such as v0.1.0, and attaches them to a draft release.
 name: release
 on:
   push:
@@ -34,8 +34,22 @@ jobs:
         with:
           name: ${{ env.NAME }}
           path: ${{ env.NAME }}.tar.gz
+  site:
+    runs-on: ubuntu-latest
+    env:
+      NAME: schism-${{ github.ref_name }}-site
+    steps:
+      - uses: actions/checkout@v4
+      - name: Build
+        run: crates/classroom/src/playground/build "$NAME"
+      - name: Archive
+        run: tar -czf "$NAME.tar.gz" "$NAME"
+      - uses: actions/upload-artifact@v4
+        with:
+          name: ${{ env.NAME }}
+          path: ${{ env.NAME }}.tar.gz
   publish:
-    needs: build
+    needs: [build, site]
     runs-on: ubuntu-latest
     permissions:
       contents: write
