@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { decodeRequests, formatMicros, latencyOf, timeByCategory } from "../../crates/viewer/page/waterfall.mjs";
-import { binRequests, createRequestScale } from "../../target/playground/report/request_chart.mjs";
+import { binRequests, createRequestScale } from "../../target/playground/report/request_chart.js";
 import { accessibilityViolations, launchBrowser, openFile } from "./browser.mjs";
 import { pagePath, readJsonLines, readPageData } from "./pages.mjs";
 
