@@ -5,7 +5,7 @@ use schism_core::fault::definition::FaultFamily;
 use schism_core::fault::schedule::FaultKind;
 use schism_core::host::Host;
 use schism_core::network::rpc_transport::RpcRequest;
-use schism_core::run::build_plan;
+use schism_core::run::{RunOptions, System, Verdict, build_plan};
 use schism_core::scenario::Scenario;
 use schism_core::sim::{SimulatorKind, simulate};
 use schism_core::trace::{HostId, MessageKind};
@@ -206,4 +206,20 @@ fn datagram_under_turmoil_is_an_error() {
     let scenario = schism_core::scenario::load("seat-14c").unwrap();
     let (output, ()) = simulate(&build_plan(&scenario, 3).spec, &Rc::new(sender)).unwrap();
     assert!(output.panics[0].message.contains("turmoil carries only"), "{:?}", output.panics);
+}
+
+#[test]
+fn clients_reach_the_majority_although_a_follower_names_the_old_leader() {
+    let text = r#"
+        version = 1
+        name = "stale-hints"
+        title = "A follower keeps naming a leader that has no majority"
+        sites = [{ name = "a", nodes = 5, clients = 5 }]
+        timing = { duration_ms = 6000 }
+        workload = { operations = 50 }
+        faults = [{ fault = "partition", groups = [["n1", "n2"], ["n3", "n4", "n5"]], at_ms = 3000 }]
+    "#;
+    let scenario = Scenario::parse("the test", text).unwrap();
+    let outcome = schism_core::run::run(&scenario, System::RAFT, 0, &RunOptions::default()).unwrap().outcome;
+    assert_eq!(outcome.verdict, Verdict::Pass, "{:?} {:?}", outcome.violations, outcome.inconclusive);
 }

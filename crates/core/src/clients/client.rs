@@ -19,6 +19,9 @@ use tokio::sync::mpsc;
 
 /// The delay before retrying after a refusal without a leader hint.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
+/// The number of unanswered attempts in the quiet period after which a client ignores hints that name the node. Under a
+/// partition that never ends, the followers of a deposed leader would otherwise keep it from reaching the majority.
+const MAX_UNANSWERED_ATTEMPTS: u32 = 2;
 /// The interval at which a client checks whether the warm-up has ended.
 const WARM_UP_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -39,6 +42,8 @@ pub(crate) struct Client {
     pub unscripted_writes: u64,
     /// The last value observed for each key, which the next CAS uses as its expected value.
     seen: BTreeMap<Key, Option<Value>>,
+    /// The number of attempts in the quiet period that each node has left unanswered since it last served this client.
+    unanswered: BTreeMap<HostId, u32>,
 }
 
 /// The source of a client's operations.
@@ -80,6 +85,7 @@ impl Client {
             request_id,
             unscripted_writes: 0,
             seen: BTreeMap::new(),
+            unanswered: BTreeMap::new(),
         }
     }
 
@@ -197,16 +203,23 @@ impl Client {
                 timeout,
             };
             attempts += 1;
+            let is_quiet = self.host.scenario_ns() >= self.shared.quiet_from_ns;
             let AttemptResult { reply, hash } = self.shared.attempts.attempt(&*self.shared.cluster, attempt).await;
+            if is_quiet && matches!(reply, ClientReply::Unknown) {
+                *self.unanswered.entry(node).or_default() += 1;
+            }
             let hint = match reply {
                 ClientReply::Ok { outcome, acknowledged_by, term } => {
+                    self.unanswered.remove(&node);
                     if command.op.is_write() && self.shared.properties.capabilities.leader {
                         self.host.sim_state().recorder().record_write_ack(acknowledged_by);
                     }
                     let by = Some(Acknowledger { node: acknowledged_by, term });
                     return OperationResult { status: OperationStatus::Ok { outcome, by }, hash, attempts };
                 }
-                ClientReply::Refused { hint } => hint,
+                ClientReply::Refused { hint } => {
+                    hint.filter(|hint| self.unanswered.get(hint).is_none_or(|count| *count < MAX_UNANSWERED_ATTEMPTS))
+                }
                 ClientReply::Failed if is_definite => {
                     return OperationResult { status: OperationStatus::Fail, hash: 0, attempts };
                 }
