@@ -147,10 +147,10 @@ for (const viewport of SCREENS) {
 }
 
 testWithEngine("native", "a fork keeps the faults of fault patterns", async (engine) => {
-  const { page, context, errors } = await start(engine, { hash: "#run=service&seed=7&t=15" });
-  assert.ok((await page.locator("#faults li").count()) > 2, "the scenario plans two faults, and its patterns add more");
+  const { page, context, errors } = await start(engine, { hash: "#run=service&seed=7&t=8" });
+  assert.ok((await page.locator("#faults li").count()) > 2, "the list includes the faults of patterns");
   await triggerRun(page, () => page.click("#crash-leader"));
-  assert.match(await page.locator("#partings").textContent(), /^raft: both runs have the same \d+ events until 15 s\. dual-primary: .* until 15 s/);
+  assert.match(await page.locator("#partings").textContent(), /^raft: both runs have the same \d+ events until 8 s\. dual-primary: .* until 8 s/);
   assert.deepEqual(errors, []);
   await context.close();
 });

@@ -21,7 +21,7 @@ pub mod run_config;
 use crate::lessons::raft_script::{classroom_system_names, classroom_systems};
 use crate::report::case_study_view::CaseStudySteps;
 use fork_divergence::Divergence;
-use run_config::{JsonSeed, PlaygroundRunConfig};
+use run_config::{JsonSeed, PlaygroundRunConfig, sample_scenario};
 use schism::fault::effect::TargetResolver;
 use schism::fault::kinds::{FaultCatalogueEntry, FaultKind};
 use schism::fault::schedule::Fault;
@@ -202,7 +202,8 @@ fn dispatch(request: &EngineRequest, should_continue: &dyn Fn() -> bool) -> Resu
     match request {
         EngineRequest::Catalogue => Ok(json_lines::to_json_line("catalogue", catalogue())),
         EngineRequest::Plan { config } => {
-            Ok(json_lines::to_json_line("plan", plan(&config.scenario()?, config.seed()?)))
+            let seed = config.seed()?;
+            Ok(json_lines::to_json_line("plan", plan(&sample_scenario(&config.scenario()?, seed)?, seed)))
         }
         EngineRequest::Run { config, systems, fork_of } => {
             Ok(run_systems(config, systems, fork_of.as_deref(), should_continue)?)

@@ -5,7 +5,7 @@ use schism::fault::schedule::Fault;
 use schism::fault::timeline::max_flap_transitions;
 use schism::kv::{Key, Op};
 use schism::rng::seed_range::parse_seed;
-use schism::run::System;
+use schism::run::{System, adapt_scenario};
 use schism::scenario::{self, Scenario, ScriptedOp, SiteConfig};
 use schism::trace::HostId;
 use serde::Deserialize;
@@ -158,6 +158,9 @@ impl PlaygroundRunConfig {
             _ => return Err("expected exactly one of `scenario` and `toml`".into()),
         };
         let mut scenario = scenario.prefer_fast();
+        if self.is_edited() {
+            scenario = sample_scenario(&scenario, self.seed()?)?;
+        }
         if let Some(duration_ms) = self.duration_ms {
             // A generated script depends on the duration, so generate it first, unless it is too large.
             check_limits(&scenario)?;
@@ -209,6 +212,17 @@ impl PlaygroundRunConfig {
         scenario.name = base + EDITED_SUFFIX;
         Ok(())
     }
+}
+
+/// Returns the scenario that `seed` runs if Raft is the first system. Plans and edits refer to that one.
+///
+/// # Errors
+/// Returns an error message if an adaptive scenario is too large, or cannot be run.
+pub(super) fn sample_scenario(scenario: &Scenario, seed: u64) -> Result<Scenario, String> {
+    if scenario.swarm.is_some() {
+        check_limits(scenario)?;
+    }
+    Ok(adapt_scenario(scenario, System::RAFT, Some(seed)).map_err(|error| error.to_string())?.sample_for_seed(seed))
 }
 
 /// Returns a copy of a sale scenario with `purchases` added. Operation IDs are assigned in time order, so the run is
