@@ -108,15 +108,17 @@ fn go_and_java_report_their_state() {
 
 #[test]
 fn reports_must_account_for_acknowledged_writes() {
-    let (_dir, command) = write_python_program(
-        r#"node.report_raft(lambda: dict(role="leader", term=1, voted_for="n1"))
+    let first_check = |prefix: &str, log: &str| {
+        let (_dir, command) = write_python_program(&format!(
+            r#"node.report_raft(lambda: dict(role="leader", term=1, voted_for="n1", log={log}))
 node.on("write")(lambda message: node.reply(message, type="write_ok"))
-node.run()"#,
-    );
-    let first_check = |prefix: &str| {
+node.run()"#
+        ));
         let run = run_program(&format!("{prefix}{ONE_SECOND}"), &command, NodeService::LinKv, 1).unwrap();
         run.outcome.violations.first().map(|violation| violation.check)
     };
-    assert_eq!(first_check("requires_raft_state = true\n"), Some(CheckName::ReportedState));
-    assert_ne!(first_check(""), Some(CheckName::ReportedState));
+    let required = "requires_raft_state = true\n";
+    assert_eq!(first_check(required, "[[1, None]]"), Some(CheckName::ReportedState));
+    assert_eq!(first_check(required, "[]"), Some(CheckName::CommitQuorum), "the leader has no no-op entry");
+    assert_ne!(first_check("", "[]"), Some(CheckName::ReportedState));
 }
