@@ -1,7 +1,8 @@
 //! Replaces the parts of a file's status that differ between runs.
 
 use super::clock::NANOS_PER_SECOND;
-use std::cell::RefCell;
+use nix::libc::{S_IFDIR, S_IFMT};
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
@@ -28,6 +29,8 @@ pub(super) fn special_file(file_type: u32) -> Stat {
 pub(super) struct FileTimes {
     /// The device number of the sandbox's memory.
     device: u64,
+    /// The device number of the simulated disk, if it is mounted.
+    disk_device: Cell<Option<u64>>,
     /// The real time at which the sandbox was created, in seconds and nanoseconds. Simulated times are years earlier.
     real_start: [u64; 2],
     /// The time of directories and of files that no program has written, in nanoseconds.
@@ -41,9 +44,9 @@ pub(super) struct FileTimes {
 impl FileTimes {
     /// Creates the table from the metadata of the sandbox's writable directory.
     pub(super) fn new(root: &Metadata, initial_ns: u64) -> FileTimes {
-        let (modified_ns, devices) = Default::default();
+        let (disk_device, modified_ns, devices) = Default::default();
         let real_start = [root.atime() as u64, root.atime_nsec() as u64];
-        FileTimes { device: root.dev(), real_start, initial_ns, modified_ns, devices }
+        FileTimes { device: root.dev(), disk_device, real_start, initial_ns, modified_ns, devices }
     }
 
     pub(super) fn is_in_memory(&self, file: &Metadata) -> bool {
@@ -54,15 +57,21 @@ impl FileTimes {
         self.modified_ns.borrow_mut().insert(inode, wall_ns);
     }
 
-    /// Forgets the device numbers, because a new mount may or may not reuse the number of the one that it replaces.
-    pub(super) fn forget_devices(&self) {
+    /// Records a new mount of the simulated disk.
+    pub(super) fn set_disk_device(&self, device: u64) {
+        self.disk_device.set(Some(device));
+        // It may or may not reuse the number of the mount that it replaces.
         self.devices.take();
     }
 
     /// Makes a status the same in every run. The times of access and of the last change become that of modification.
     pub(super) fn normalize(&self, stat: &mut Stat) {
         let mut modified = [stat[MODIFIED], stat[MODIFIED + 1]];
-        if modified >= self.real_start {
+        // Any new file changes the time of its directory, and Python then lists the directory again at the next import.
+        let is_machine_directory = stat[MODE] as u32 & S_IFMT == S_IFDIR
+            && stat[DEVICE] != self.device
+            && Some(stat[DEVICE]) != self.disk_device.get();
+        if is_machine_directory || modified >= self.real_start {
             let written = self.modified_ns.borrow().get(&stat[INODE]).copied().filter(|_| stat[DEVICE] == self.device);
             let wall_ns = written.unwrap_or(self.initial_ns);
             modified = [wall_ns / NANOS_PER_SECOND, wall_ns % NANOS_PER_SECOND];

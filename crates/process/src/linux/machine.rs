@@ -123,7 +123,7 @@ impl Machine {
         // A new mount has none of the pages that the kernel cached before a power loss.
         if self.has_simulated_disk && self.processes.borrow().is_empty() {
             self.host.serve_data_dir(self.sandbox.mount_fuse().map_err(ProcessError::NoFuse)?);
-            self.file_times.forget_devices();
+            self.file_times.set_disk_device(self.sandbox.data_device().map_err(cannot("find the simulated disk"))?);
         }
         for (name, contents) in command.files {
             let path = Path::new(DATA_DIR).join(name).display().to_string();

@@ -192,6 +192,18 @@ impl Sandbox {
         Ok(device)
     }
 
+    /// Returns the device number of the FUSE file system. Only processes in the sandbox may `stat` its files.
+    pub(super) fn data_device(&self) -> io::Result<u64> {
+        let parse = |line: &str| {
+            let [_, _, device, _, DATA_DIR, ..] = Vec::from_iter(line.split(' '))[..] else { return None };
+            let (major, minor) = device.split_once(':')?;
+            Some(libc::makedev(major.parse().ok()?, minor.parse().ok()?))
+        };
+        let mounts = fs::read(self.init.tracee.proc_path("mountinfo"))?;
+        let device = String::from_utf8_lossy(&mounts).lines().rev().find_map(parse);
+        device.ok_or_else(|| io::ErrorKind::NotFound.into())
+    }
+
     /// Removes the FUSE file system, if any, and discards the pages that the kernel has not written back.
     fn unmount_fuse(&self) {
         let _ = self.init.run(Sysno::umount2, &[Str(DATA_DIR), Int((libc::MNT_FORCE | libc::MNT_DETACH).into())]);

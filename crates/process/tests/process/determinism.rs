@@ -32,6 +32,27 @@ fn seed_determines_everything_that_a_program_observes() {
 }
 
 #[test]
+fn only_directories_on_the_simulated_disk_change_their_time() {
+    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    // The machine's directory gets a file when the program prints its path.
+    let script = r#"stat -c %y "$0" .; echo "$0"; sleep 1; : > file; stat -c %y "$0" .; ls "$0""#;
+    let run = Run {
+        has_simulated_disk: true,
+        on_line: |_, line| {
+            if line.starts_with('/') {
+                std::fs::write(format!("{line}/unrelated"), "").unwrap();
+            }
+        },
+        ..Run::new(&["sh", "-c", script, dir.path().to_str().unwrap()])
+    };
+    let output = run.output();
+    let [machine, disk, _, machine_later, disk_later, "unrelated"] = Vec::from_iter(output.lines())[..] else {
+        panic!("{output}")
+    };
+    assert!(machine == machine_later && disk < disk_later, "{output}");
+}
+
+#[test]
 fn patching_hides_rdrand_from_programs_and_libraries() {
     if let Some(path) = rerun_argument() {
         return print!("{}", Run::new(&[&path]).output());
