@@ -2,7 +2,9 @@
 
 use crate::fuzz::{FuzzConfig, FuzzProgress, FuzzResult, Fuzzer};
 use clap::Args;
+use schism::check::CheckName;
 use schism::history::text_escaping::escape_control_chars;
+use schism::host::program_output::line_shape;
 use schism::report::atomic_file::write_atomic;
 use schism::report::recording_file::recording_file_name;
 use schism::rng::seed_range::SeedShard;
@@ -22,9 +24,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// The maximum number of failing runs that are saved per check, and of errors that are shown. Later ones are usually
+/// The maximum number of failing runs that are saved per symptom, and of errors that are shown. Later ones are usually
 /// duplicates.
-const MAX_FILES_PER_CHECK: u64 = 3;
+const MAX_FILES_PER_SYMPTOM: u64 = 3;
 /// The maximum number of new features that a progress report lists as text.
 const MAX_NEWS: usize = 3;
 const DEFAULT_TIME_LIMIT: Duration = Duration::from_secs(300);
@@ -105,6 +107,9 @@ struct FuzzSummary {
     first_violation: Option<u64>,
     /// The number of runs in which each check was the first to fail.
     checks: BTreeMap<&'static str, u64>,
+    /// The number of runs with each [`symptom`].
+    #[serde(skip)]
+    symptoms: BTreeMap<Symptom, u64>,
     sometimes: BTreeMap<String, u64>,
     wall_s: f64,
     jobs: usize,
@@ -179,8 +184,17 @@ impl FuzzArgs {
     }
 }
 
+/// The checks that a run failed, and the shape of the text with which a program ended, if any.
+type Symptom = (Vec<CheckName>, Option<u64>);
+
+/// Classifies a failure, so that a frequent kind does not hide a rare one.
+fn symptom(checks: &[CheckName], explanation: &str) -> Symptom {
+    let last_line = explanation.lines().last().filter(|_| checks[0] == CheckName::Panic);
+    (checks.to_vec(), last_line.map(line_shape))
+}
+
 fn exit_status(progress: &FuzzProgress) -> CommandStatus {
-    match (progress.violations, progress.errors) {
+    match (progress.violations, progress.errors + progress.nondeterministic) {
         (1.., _) => CommandStatus::Violation,
         (_, 1..) => CommandStatus::Harness,
         _ if 2 * progress.inconclusive >= progress.runs => CommandStatus::Inconclusive,
@@ -194,7 +208,7 @@ impl FuzzSummary {
             [only] => only.name.clone(),
             all => pluralize(all.len() as u64, "scenario"),
         };
-        let (progress, first_violation, checks, sometimes, wall_s) = Default::default();
+        let (progress, first_violation, checks, symptoms, sometimes, wall_s) = Default::default();
         FuzzSummary {
             scenario,
             system: system.name(),
@@ -202,6 +216,7 @@ impl FuzzSummary {
             progress,
             first_violation,
             checks,
+            symptoms,
             sometimes,
             wall_s,
             jobs,
@@ -214,7 +229,7 @@ impl FuzzSummary {
         let (scenario, seed) = fuzzer.config.input(run);
         let save = |scenario: &Scenario, occurrence: u64| {
             let path = Path::new(RECORDINGS_DIR).join(recording_file_name(scenario, "-fuzz"));
-            (occurrence <= MAX_FILES_PER_CHECK)
+            (occurrence <= MAX_FILES_PER_SYMPTOM)
                 .then(|| write_atomic(&path, scenario.to_toml()).map(|()| path))
                 .transpose()
         };
@@ -229,7 +244,9 @@ impl FuzzSummary {
             }
             FuzzResult::Violation { checks, summary: sentence, recording } => {
                 self.first_violation.get_or_insert(run);
-                let occurrence = *self.checks.entry(checks[0].name()).and_modify(|count| *count += 1).or_insert(1);
+                *self.checks.entry(checks[0].name()).or_default() += 1;
+                let occurrence =
+                    *self.symptoms.entry(symptom(&checks, &sentence)).and_modify(|count| *count += 1).or_insert(1);
                 let replay = save(&recording, occurrence)?
                     .map(|path| recording_files::format_replay_command(&path, self.system));
                 let nodes = recording.topology().node_count;
@@ -303,7 +320,8 @@ impl Report for FuzzSummary {
 
     fn write_text(&self, text: &mut TextBuilder) {
         let FuzzSummary { scenario, system, seed, progress, checks, wall_s, jobs, .. } = self;
-        let FuzzProgress { runs, inconclusive, simulated_s, features, violations, errors } = *progress;
+        let FuzzProgress { runs, inconclusive, simulated_s, features, violations, errors, nondeterministic } =
+            *progress;
         let result = match self.first_violation {
             None if runs == 0 => "no runs".to_owned(),
             None => "no failures".to_owned(),
@@ -321,5 +339,26 @@ impl Report for FuzzSummary {
         if errors > 0 {
             text.row(13, "  no verdict", pluralize(errors, "run"));
         }
+        if nondeterministic > 0 {
+            let runs = pluralize(nondeterministic, "run");
+            let remedy = "`run --check-determinism` looks for the cause";
+            text.row(13, "  repeated", format!("{runs} differed, so failures may not replay; {remedy}"));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use CheckName::{Linearizability, LostWrite, Panic};
+
+    #[test]
+    fn symptoms_differ_by_check_and_by_the_last_output_of_an_exit() {
+        let exit = |line: &str| symptom(&[Panic], &format!("n1 exited; its last output:\nstarting\n{line}"));
+        assert_eq!(exit("12:01 record 7 is invalid"), exit("12:09 record 31 is invalid"));
+        assert_ne!(exit("12:01 record 7 is invalid"), exit("12:01 file 7 is missing"));
+        let stale_read = symptom(&[Linearizability], "client 1 read 3");
+        assert_eq!(stale_read, symptom(&[Linearizability], "client 1 found k0 absent"));
+        assert_ne!(stale_read, symptom(&[Linearizability, LostWrite], "client 1 read 3"));
     }
 }

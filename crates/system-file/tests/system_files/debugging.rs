@@ -143,3 +143,21 @@ fn search_needs_no_scenario_and_its_failure_shrinks() {
     let operations = shrunk.split(r#""operations_after":"#).nth(1).and_then(|rest| rest.split(',').next()).unwrap();
     assert!(operations.parse::<u32>().unwrap() <= 20, "{shrunk}");
 }
+
+#[test]
+fn search_detects_a_program_that_depends_on_the_machine() {
+    let (dir, command) = (write_store(""), "fuzz listed.toml --system store.toml --runs 4");
+    let input = dir.path().join("input");
+    let delay =
+        format!("__import__('time').sleep(os.path.getsize('{}') % 97 / 1000); self.end_headers()", input.display());
+    edit(&dir, "server.py", "self.end_headers()", &delay);
+    let mut file = std::fs::File::create(input).unwrap();
+    assert_prints(&dir, command, 0, "no failures");
+    std::thread::scope(|scope| {
+        let search = scope.spawn(|| assert_prints(&dir, command, 70, "1 run differed"));
+        while !search.is_finished() {
+            std::io::Write::write_all(&mut file, b".").unwrap();
+            std::thread::sleep(std::time::Duration::from_millis(1));
+        }
+    });
+}
