@@ -103,7 +103,7 @@ impl TableBuilder<'_> {
     }
 
     fn add_protocol_properties(&mut self) {
-        let CheckInput { scenario, history, properties, .. } = *self.input;
+        let CheckInput { scenario, target, history, properties, .. } = *self.input;
         let appended = self.count_events(|kind| matches!(kind, EventKind::Append { .. }));
         let applied = self.count_events(|kind| matches!(kind, EventKind::ApplyEntry { .. }));
         let log_checks = [LogMatching, LeaderCompleteness, CommitQuorum, LogDurability, CommittedImmutable, Monotonic];
@@ -132,7 +132,9 @@ impl TableBuilder<'_> {
         let states =
             self.count_events(|kind| matches!(kind, EventKind::State { .. } | EventKind::SnapshotBuilt { .. }));
         self.add_if_observed(&[SnapshotAgreement], states, "recorded state");
-        if properties.observability == Observability::AppliedLog || scenario.requires_raft_state && appended > 0 {
+        let checks_reported_reads =
+            self.input.uses_node_protocol() && scenario.requires_raft_state && target.checker.is_none();
+        if properties.observability == Observability::AppliedLog || checks_reported_reads && appended > 0 {
             let is_read = |operation: &&Operation| !operation.op.is_write() && operation.outcome().is_some();
             self.add_if_observed(&[ReadIndex], history.operations.iter().filter(is_read).count(), "read");
         } else if scenario.workload.reads_at_leaders {

@@ -38,18 +38,19 @@ pub fn check_run(
     };
     let mut results = input.run_checks(options);
     let coverage = input.count_coverage_points();
-    let mut reasons = inconclusive::find_reasons(&input, results.is_model_checked, &coverage);
+    let mut reasons = if clients.has_ended_early {
+        results.violations.retain(|violation| violation.check.is_safety());
+        results.liveness = LivenessResult::NotRequired;
+        let message = "recovery was not checked, because the run ended early".to_owned();
+        vec![InconclusiveReason::new(UnmetRequirement::Evidence(CheckName::Liveness), message)]
+    } else {
+        inconclusive::find_reasons(&input, results.is_model_checked, &coverage)
+    };
     if !results.is_majority_checked {
         let message = "not checked: the search for a connected majority reached its limit; use fewer nodes or fewer \
                        simultaneous link faults";
         let requirement = UnmetRequirement::Evidence(CheckName::ConnectedMajority);
         reasons.push(InconclusiveReason::new(requirement, message.to_owned()));
-    }
-    if clients.has_ended_early {
-        results.violations.retain(|violation| violation.check.is_safety());
-        results.liveness = LivenessResult::NotRequired;
-        let message = "recovery was not checked, because the run ended early".to_owned();
-        reasons = vec![InconclusiveReason::new(UnmetRequirement::Evidence(CheckName::Liveness), message)];
     }
     let (mut table, unsupported) = promised_properties::list(&input, &results.evidence);
     // Too few acknowledgements already explain why evidence is missing.

@@ -31,7 +31,8 @@ impl Resource {
         }
     }
 
-    fn count(self, trace: &Trace, bytes_between_nodes: u64) -> u64 {
+    /// Reads the trace once, and returns a function that gives the amount of each resource that the run has used.
+    fn measure(trace: &Trace, bytes_between_nodes: u64) -> impl Fn(Resource) -> u64 {
         let is_node = |host: HostId| (1..=trace.nodes).contains(&host.index());
         let (mut terms, mut last_index, [mut messages, mut requests, mut operations]) = (BTreeSet::new(), 0, [0; 3]);
         let (mut served_ns, mut outage_ns) = (0, 0);
@@ -47,7 +48,7 @@ impl Resource {
                 _ => {}
             }
         }
-        match self {
+        move |resource| match resource {
             Resource::Elections => terms.len() as u64,
             Resource::Entries => last_index,
             Resource::Messages => messages,
@@ -67,8 +68,9 @@ impl Limits {
     pub(crate) fn find_excess(&self, trace: &Trace, bytes_between_nodes: u64) -> Option<String> {
         let limits: BTreeMap<_, _> = DEFAULT_LIMITS.into_iter().chain(self.0.clone()).collect();
         let elapsed = schism::check::format_seconds(trace.events.last()?.t_ns);
+        let used = Resource::measure(trace, bytes_between_nodes);
         limits.into_iter().find_map(|(resource, limit)| {
-            let (count, unit) = (resource.count(trace, bytes_between_nodes), resource.unit());
+            let (count, unit) = (used(resource), resource.unit());
             (count > limit).then(|| format!("the run had {count} {unit} after {elapsed}, but the trial allows {limit}"))
         })
     }

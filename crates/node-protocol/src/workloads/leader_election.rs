@@ -31,24 +31,17 @@ impl CheckedWorkload for LeaderWorkload {
     fn check(&self, calls: &[RecordedCall], CheckContext { leaders, .. }: &CheckContext) -> Vec<Violation> {
         let responses = || calls.iter().filter_map(|call| Some((call, call.response::<u64>("term")?, call.node()?)));
         let has_reported = |term: u64, node: HostId| leaders.get(&term).is_some_and(|nodes| nodes.contains(&node));
-        if let Some((call, term, node)) = responses().find(|(_, term, node)| !has_reported(*term, *node)) {
+        for (call, term, node) in responses() {
+            let contradiction = match call.operation.acknowledger() {
+                _ if !has_reported(term, node) => "had not reported becoming leader".to_owned(),
+                Some(by) if by.term > term => format!("had reported term {}", by.term),
+                _ => continue,
+            };
             let message = format!(
-                "{} received a response in which {node} claimed to be leader of term {term}, but {node} had not \
-                 reported becoming leader",
+                "{} received a response in which {node} claimed to be leader of term {term}, but {node} {contradiction}",
                 call.describe_client()
             );
             return vec![service_violation(message, &[call])];
-        }
-        for (call, term, node) in responses() {
-            if let Some(reported) = call.operation.acknowledger().map(|by| by.term).filter(|reported| *reported > term)
-            {
-                let message = format!(
-                    "{} received a response in which {node} claimed to be leader of term {term}, but {node} had \
-                     reported term {reported}",
-                    call.describe_client()
-                );
-                return vec![service_violation(message, &[call])];
-            }
         }
         let Some((term, nodes)) = leaders.iter().find(|(_, nodes)| nodes.len() > 1) else { return Vec::new() };
         let names: Vec<String> = nodes.iter().map(HostId::to_string).collect();

@@ -122,3 +122,12 @@ node.run()"#
     assert_eq!(first_check(required, "[]"), Some(CheckName::CommitQuorum), "the leader has no no-op entry");
     assert_ne!(first_check("", "[]"), Some(CheckName::ReportedState));
 }
+
+#[test]
+fn read_rule_is_not_listed_for_a_service_without_reads() {
+    let (_dir, command) = write_python_program(PYTHON);
+    let run =
+        run_program(&format!("requires_raft_state = true\n{ONE_SECOND}"), &command, NodeService::Echo, 1).unwrap();
+    let held = [CheckName::LogMatching, CheckName::ReadIndex].map(|check| run.outcome.properties.has_held(check));
+    assert_eq!(held, [Some(true), None]);
+}
