@@ -4,7 +4,7 @@
 # notices a lost quorum after 10 s, whereas the followers elect a leader after 4 to 9 s (server/raft.go). Needs Node.
 #
 # Expected: reads from the leader are monotonic. Observed: in about half of the partitions, a program reads "new" at one node, and then
-# "old" at the other for about two seconds.
+# "old" at the other for 2 to 11 s.
 set -euo pipefail
 directory=$(mktemp -d)
 trap 'kill $(jobs -p) 2> /dev/null || true; wait; rm -rf "$directory"' EXIT
