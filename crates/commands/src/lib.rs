@@ -61,6 +61,7 @@ pub use compare::comparison_status as comparison_exit;
 pub use exit_status::{CliError, CommandStatus};
 pub use parameter_args::ParameterArgs;
 pub use seed_arg::SeedArg;
+pub use seed_runner::DeterminismSample;
 pub use sweep_limits::parse_shard;
 pub use terminal::Terminal;
 #[cfg(target_os = "linux")]

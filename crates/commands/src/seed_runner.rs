@@ -58,20 +58,17 @@ pub(crate) struct SeedRunner {
     workers: WorkerPool,
 }
 
-/// The seeds that are run twice to check determinism. The sample is spread evenly and includes the last seed, which is
-/// the most likely to see state left by earlier seeds.
+/// The seeds that are run twice to check determinism. The sample is spread evenly.
 #[derive(Clone, Copy)]
-pub(crate) enum DeterminismSample {
-    /// A fixed number of the given seeds.
+pub enum DeterminismSample {
+    /// A fixed number of the given seeds. They include the last, which is the most likely to see state left by others.
     Count(SeedRange, u64),
-    /// Every nth seed, for an unbounded sweep.
-    Every(u64),
+    /// Every fiftieth seed of an unbounded sweep or search. The first is the fourth, so that a short search checks one,
+    /// and a search that fails at once checks none.
+    EveryFiftieth,
 }
 
 impl DeterminismSample {
-    /// The default for an unbounded sweep.
-    pub(crate) const EVERY_FIFTIETH: DeterminismSample = DeterminismSample::Every(50);
-
     /// Selects `count` of the given seeds. The default is one seed, plus another for every 50 seeds in the range, up to
     /// five in total.
     pub(crate) fn new(seeds: SeedRange, count: Option<u64>) -> DeterminismSample {
@@ -79,10 +76,11 @@ impl DeterminismSample {
         DeterminismSample::Count(seeds, count.unwrap_or_else(default_count).min(seeds.count()))
     }
 
-    fn contains(&self, seed: u64) -> bool {
+    /// Returns whether `seed` is run twice.
+    pub fn contains(&self, seed: u64) -> bool {
         let (seeds, count) = match self {
             DeterminismSample::Count(seeds, count) => (seeds, count),
-            DeterminismSample::Every(period) => return seed % period == period - 1,
+            DeterminismSample::EveryFiftieth => return seed % 50 == 3,
         };
         let index = u128::from(seed - seeds.iter().start);
         let (total, count) = (u128::from(seeds.count()), u128::from(*count));

@@ -172,7 +172,7 @@ impl SweepArgs {
     fn seed_runner(&self, scenario: &Scenario, system: System, seeds: SeedRange) -> Result<SeedRunner, CliError> {
         let sample = match (self.limits.is_unbounded(), self.determinism_samples) {
             (false, count) => DeterminismSample::new(seeds, count),
-            (true, None) => DeterminismSample::EVERY_FIFTIETH,
+            (true, None) => DeterminismSample::EveryFiftieth,
             (true, Some(_)) => return Err(CliError::Usage("--determinism-samples requires --seeds".into())),
         };
         let mode = match (self.processes, self.in_process) {

@@ -194,7 +194,7 @@ fn symptom(checks: &[CheckName], explanation: &str) -> Symptom {
 }
 
 fn exit_status(progress: &FuzzProgress) -> CommandStatus {
-    match (progress.violations, progress.errors + progress.nondeterministic) {
+    match (progress.violations, progress.errors + progress.nondeterministic_seeds.len() as u64) {
         (1.., _) => CommandStatus::Violation,
         (_, 1..) => CommandStatus::Harness,
         _ if 2 * progress.inconclusive >= progress.runs => CommandStatus::Inconclusive,
@@ -320,8 +320,7 @@ impl Report for FuzzSummary {
 
     fn write_text(&self, text: &mut TextBuilder) {
         let FuzzSummary { scenario, system, seed, progress, checks, wall_s, jobs, .. } = self;
-        let FuzzProgress { runs, inconclusive, simulated_s, features, violations, errors, nondeterministic } =
-            *progress;
+        let FuzzProgress { runs, inconclusive, simulated_s, features, violations, errors, .. } = *progress;
         let result = match self.first_violation {
             None if runs == 0 => "no runs".to_owned(),
             None => "no failures".to_owned(),
@@ -339,9 +338,9 @@ impl Report for FuzzSummary {
         if errors > 0 {
             text.row(13, "  no verdict", pluralize(errors, "run"));
         }
-        if nondeterministic > 0 {
-            let runs = pluralize(nondeterministic, "run");
-            let remedy = "`run --check-determinism` looks for the cause";
+        if let Some(seed) = progress.nondeterministic_seeds.first() {
+            let runs = pluralize(progress.nondeterministic_seeds.len() as u64, "run");
+            let remedy = format!("`run --seed {seed} --check-determinism` looks for the cause");
             text.row(13, "  repeated", format!("{runs} differed, so failures may not replay; {remedy}"));
         }
     }

@@ -12,15 +12,12 @@ use schism::rng::seed_range::SeedShard;
 use schism::run::{RunError, RunOptions, System, Verdict, run};
 use schism::scenario::Scenario;
 use schism::sweep::{SeedResult, SweepConfig, SweepControl, sweep_unordered};
+use schism_commands::DeterminismSample;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The distance between the seeds with which two searches start.
 const SEARCH_STRIDE: u64 = 1_000_000_000;
-/// The first run that is repeated to check determinism, and the distance to the next. A search that fails at once repeats
-/// none.
-const FIRST_REPEATED_RUN: u64 = 3;
-const REPETITION_PERIOD: u64 = 50;
 
 /// The configuration of a search.
 #[derive(Debug, Clone)]
@@ -50,8 +47,8 @@ pub(crate) struct FuzzProgress {
     pub inconclusive: u64,
     /// The number of runs that ended without a verdict.
     pub errors: u64,
-    /// The number of runs that differed when they were repeated.
-    pub nondeterministic: u64,
+    /// The seeds of the runs that differed when they were repeated.
+    pub nondeterministic_seeds: Vec<u64>,
 }
 
 /// The result of one run.
@@ -88,7 +85,8 @@ struct RunFeedback {
     simulated_s: f64,
     features: RunFeatures,
     sometimes: BTreeMap<String, u64>,
-    is_nondeterministic: bool,
+    /// The seed, if the run differed when it was repeated.
+    nondeterministic_seed: Option<u64>,
 }
 
 impl FuzzConfig {
@@ -156,7 +154,7 @@ impl Fuzzer {
     }
 
     fn add_feedback(&mut self, feedback: RunFeedback) -> FuzzResult {
-        let RunFeedback { result, verdict, simulated_s, features, sometimes, is_nondeterministic } = feedback;
+        let RunFeedback { result, verdict, simulated_s, features, sometimes, nondeterministic_seed } = feedback;
         let new = features.into_iter().filter(|(feature, _)| self.features.insert(*feature));
         self.news.extend(new.filter_map(|(_, description)| description));
         sometimes.into_iter().for_each(|(message, count)| *self.sometimes.entry(message).or_default() += count);
@@ -164,7 +162,7 @@ impl Fuzzer {
         self.progress.simulated_s += simulated_s;
         self.progress.violations += u64::from(verdict == Verdict::Violation);
         self.progress.inconclusive += u64::from(verdict == Verdict::Inconclusive);
-        self.progress.nondeterministic += u64::from(is_nondeterministic);
+        self.progress.nondeterministic_seeds.extend(nondeterministic_seed);
         result
     }
 }
@@ -173,8 +171,9 @@ fn run_one(config: &FuzzConfig, number: u64) -> Result<RunFeedback, RunError> {
     let (scenario, seed) = config.input(number);
     let run_seed = || run(&scenario, config.system, seed, &config.options);
     let run = run_seed()?;
-    let is_nondeterministic = number % REPETITION_PERIOD == FIRST_REPEATED_RUN
+    let is_nondeterministic = DeterminismSample::EveryFiftieth.contains(number)
         && !run_seed().is_ok_and(|again| again.outcome.digest == run.outcome.digest);
+    let nondeterministic_seed = is_nondeterministic.then_some(seed);
     let (violations, mut seen) = (&run.outcome.violations, BTreeSet::new());
     let result = violations.first().map_or(FuzzResult::NoViolation, |first| FuzzResult::Violation {
         checks: violations.iter().map(|violation| violation.check).filter(|check| seen.insert(*check)).collect(),
@@ -183,5 +182,5 @@ fn run_one(config: &FuzzConfig, number: u64) -> Result<RunFeedback, RunError> {
     });
     let features = coverage_features::extract_features(&run);
     let (verdict, simulated_s) = (run.outcome.verdict, run.outcome.simulated_s);
-    Ok(RunFeedback { result, verdict, simulated_s, features, sometimes: run.outcome.sometimes, is_nondeterministic })
+    Ok(RunFeedback { result, verdict, simulated_s, features, sometimes: run.outcome.sometimes, nondeterministic_seed })
 }

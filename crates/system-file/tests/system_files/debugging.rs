@@ -154,7 +154,8 @@ fn search_detects_a_program_that_depends_on_the_machine() {
     let mut file = std::fs::File::create(input).unwrap();
     assert_prints(&dir, command, 0, "no failures");
     std::thread::scope(|scope| {
-        let search = scope.spawn(|| assert_prints(&dir, command, 70, "1 run differed"));
+        let search = scope
+            .spawn(|| assert_prints(&dir, command, 70, "1 run differed, so failures may not replay; `run --seed 4"));
         while !search.is_finished() {
             std::io::Write::write_all(&mut file, b".").unwrap();
             std::thread::sleep(std::time::Duration::from_millis(1));
