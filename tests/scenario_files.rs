@@ -434,10 +434,10 @@ fn fault_reference_documents_every_field() {
     let shown = Scenario::parse("docs/reference/faults.md", file).unwrap();
     let defaults =
         Scenario::parse("docs/reference/faults.md", &file.lines().take(9).collect::<Vec<_>>().join("\n")).unwrap();
-    let TimingConfig { takeover_after_ms, failover_ms, .. } = shown.timing;
+    let TimingConfig { takeover_after_ms, failover_ms, late_refusal_ms, .. } = shown.timing;
     assert_eq!(
         shown.timing,
-        TimingConfig { takeover_after_ms, failover_ms, ..defaults.timing },
+        TimingConfig { takeover_after_ms, failover_ms, late_refusal_ms, ..defaults.timing },
         "the documented values should be the defaults"
     );
     assert_eq!((shown.workload, shown.messages), (defaults.workload, defaults.messages));

@@ -3,6 +3,7 @@
 //! Each seed samples the cluster, the clients, the timeouts and the faults. Times are multiples of the *failover time*
 //! of the system's [`SystemProfile`], so that one scenario suits elections of 100 ms and of 10 s.
 
+use super::client_script::COLD_INTERVAL;
 use super::swarm_testing::sample_shape;
 use super::{ClientBehaviour, Scenario, SwarmConfig, SystemProfile};
 use schism_sim::fault::kinds::{CorruptFile, SlowDisk};
@@ -20,6 +21,12 @@ const LONG_RUN_MS: u64 = 60_000;
 const MAX_FAILOVERS: u64 = 4;
 /// The shortest attempt, as a multiple of the system's latency.
 const MIN_TIMEOUT_LATENCIES: u64 = 8;
+/// The time after which a refusal is late, as a multiple of the system's latency.
+const LATE_REFUSAL_LATENCIES: u64 = 2;
+/// The smallest number of operations on each cold key.
+const OPERATIONS_PER_COLD_KEY: u32 = 8;
+/// The largest number of cold keys. The final reads cover each of them through every node.
+const MAX_COLD_KEYS: u32 = 32;
 /// The largest number of faults that are independent of the patterns. A system that records its log has twice as many.
 const MAX_TIMED_FAULTS: u64 = 6;
 /// The range of the probability of each fault that affects single messages throughout a run.
@@ -93,6 +100,7 @@ impl AdaptiveSampler<'_> {
         }
         timing.attempt_timeout_ms = timing.attempt_timeout_ms.max(min_timeout_ms).max(1);
         timing.operation_timeout_ms = (MAX_FAILOVERS * self.failover_ms).max(2 * timing.attempt_timeout_ms);
+        timing.late_refusal_ms = profile.latency_ms.map(|ms| (LATE_REFUSAL_LATENCIES * ms).max(timing.heartbeat_ms));
     }
 
     fn sample_workload(&mut self) {
@@ -112,7 +120,15 @@ impl AdaptiveSampler<'_> {
             burst: one_in(2, [2, clients.clamp(2, 8)]) as u32,
             quiet_ms: one_in(4, [self.failover_ms, duration_ms / 2]),
             chained_cas: !sampler.one_in(3),
+            cold_keys: 0,
         };
+        // The replicas of a system that records its log are compared directly, so clients need not read a wrong value.
+        if workload.delete > 0 && !self.profile.records_log {
+            workload.operations += workload.operations / (COLD_INTERVAL - 1);
+            workload.clients.cold_keys =
+                (workload.operations / COLD_INTERVAL / OPERATIONS_PER_COLD_KEY).min(MAX_COLD_KEYS);
+            workload.keys += workload.clients.cold_keys;
+        }
     }
 
     fn sample_faults(&mut self) {
@@ -229,6 +245,7 @@ mod tests {
             let clusters = || samples[1..].iter().filter(|sample| sample.topology().node_count > 1);
             assert!(clusters().all(|sample| sample.timing.duration_ms >= 8 * failover_ms));
             assert!(clusters().any(|sample| sample.timing.attempt_timeout_ms > failover_ms));
+            assert!(clusters().any(|sample| sample.workload.clients.cold_keys > 0));
             let kinds: BTreeSet<&String> =
                 samples.iter().flat_map(|sample| &sample.nemesis.as_ref().unwrap().kinds).collect();
             assert_eq!(kinds.len(), 18, "{kinds:?}");

@@ -11,12 +11,14 @@ use std::collections::BTreeMap;
 /// The factors by which consecutive bursts shorten the intervals between their operations. Some races need simultaneous
 /// requests, and others need one request to end while another is in flight.
 const BURST_COMPRESSIONS: [u64; 3] = [u64::MAX, 16, 4];
+/// The interval between the bursts that use the cold keys.
+pub(super) const COLD_INTERVAL: u32 = 4;
 
 /// Generates an open-loop client script that ends at `until_ms`. `client_sites` holds the site index of each client.
 ///
 /// Operations are spread evenly, with jitter within each time slot. Clients take turns, in a new random order each
-/// round. Each client cycles through random permutations of all keys. Each write uses its operation ID as the value, so
-/// values are unique and never 0.
+/// round. Each client cycles through random permutations of the keys that are not cold. Each write uses its operation
+/// ID as the value, so values are unique and never 0.
 ///
 /// # Panics
 /// Panics if the workload has operations but there are no clients or no keys.
@@ -41,7 +43,7 @@ pub fn generate_script(workload: &WorkloadConfig, client_sites: &[usize], until_
         let client = turns.pop().expect("there is at least one client");
         let keys = &mut remaining_keys[client as usize];
         if keys.is_empty() {
-            keys.extend(0..workload.keys);
+            keys.extend(0..workload.keys - workload.clients.cold_keys);
             keys.shuffle(&mut stream);
         }
         let key = Key(keys.pop().expect("there is at least one key"));
@@ -54,14 +56,14 @@ pub fn generate_script(workload: &WorkloadConfig, client_sites: &[usize], until_
     script
 }
 
-/// Changes a generated script for `nodes` nodes and `clients` clients so that they have this `behaviour`.
+/// Changes a generated script for `nodes` nodes and `clients` clients so that they behave as in `workload`.
 pub(super) fn apply_behaviour(
     script: &mut Vec<ScriptedOp>,
-    behaviour: ClientBehaviour,
+    workload: &WorkloadConfig,
     [nodes, clients]: [u32; 2],
     seed: u64,
 ) {
-    let ClientBehaviour { read_only, pinned, burst, quiet_ms, chained_cas } = behaviour;
+    let ClientBehaviour { read_only, pinned, burst, quiet_ms, chained_cas, cold_keys } = workload.clients;
     let latest_start_us = script.last().map_or(0, |last| last.at_us).saturating_sub(quiet_ms * 1000);
     let is_quiet = |op: &ScriptedOp| {
         let from_us = rng::scale_below(rng::hash(seed, &[op.client.into()]), latest_start_us + 1);
@@ -69,7 +71,17 @@ pub(super) fn apply_behaviour(
     };
     // The value that each key has if the operations take effect in the order of the script.
     let mut values: BTreeMap<Key, Option<u64>> = BTreeMap::new();
-    for (burst, compression) in script.chunks_mut(burst.max(1) as usize).zip(BURST_COMPRESSIONS.iter().cycle()) {
+    let mut cold_turns = 0..;
+    for (burst, number) in script.chunks_mut(burst.max(1) as usize).zip(1..) {
+        if cold_keys > 0 && number % COLD_INTERVAL == 0 {
+            for (op, turn) in burst.iter_mut().zip(&mut cold_turns) {
+                let is_writer = op.client < clients.saturating_sub(read_only);
+                let cold = cold_operation(workload, turn, op.id.into(), seed);
+                op.op = if is_writer { cold } else { Op::Get { key: cold.key() } };
+            }
+            continue;
+        }
+        let compression = BURST_COMPRESSIONS[(number - 1) as usize % BURST_COMPRESSIONS.len()];
         let (start_us, key) = (burst[0].at_us, burst[0].op.key());
         let value = values.entry(key).or_default();
         let expected = *value;
@@ -90,6 +102,20 @@ pub(super) fn apply_behaviour(
         }
     }
     script.retain(|op| !is_quiet(op));
+}
+
+/// Returns the operation with the number `turn` among those on the cold keys, which take turns. Each key is put in the
+/// first round, and deleted or put again in a random later one.
+fn cold_operation(workload: &WorkloadConfig, turn: u32, value: u64, seed: u64) -> Op {
+    let count = workload.clients.cold_keys;
+    let (key, round) = (Key(workload.keys - count + turn % count), u64::from(turn / count));
+    let rounds = u64::from(workload.operations / COLD_INTERVAL / count);
+    let second = 1 + rng::scale_below(rng::hash(seed, &[key.0.into(), rounds]), rounds.saturating_sub(2).max(1));
+    match round {
+        _ if round == second && workload.delete > 0 => Op::Delete { key },
+        _ if round == second || round == 0 => Op::Put { key, value },
+        _ => Op::Get { key },
+    }
 }
 
 impl TimedOp {
@@ -159,7 +185,7 @@ mod tests {
         put: 3,
         delete: 1,
         cas: 2,
-        clients: ClientBehaviour { read_only: 0, pinned: 0, burst: 0, quiet_ms: 0, chained_cas: false },
+        clients: ClientBehaviour { read_only: 0, pinned: 0, burst: 0, quiet_ms: 0, chained_cas: false, cold_keys: 0 },
         script: Vec::new(),
         reads_at_leaders: false,
         consistency: ConsistencyLevel::StrictSerializable,
@@ -225,8 +251,9 @@ mod tests {
     #[test]
     fn clients_behave_as_configured() {
         let mut script = generate_script(&WORKLOAD, &[0; 6], 30_000, 11);
-        let behaviour = ClientBehaviour { read_only: 2, pinned: 4, burst: 3, quiet_ms: 9000, chained_cas: true };
-        apply_behaviour(&mut script, behaviour, [3, 6], 11);
+        let clients =
+            ClientBehaviour { read_only: 2, pinned: 4, burst: 3, quiet_ms: 9000, chained_cas: true, cold_keys: 0 };
+        apply_behaviour(&mut script, &WorkloadConfig { clients, ..WORKLOAD }, [3, 6], 11);
         let (mut values, mut races) = (BTreeMap::new(), 0);
         for burst in script.chunk_by(|a, b| (a.id - 1) / 3 == (b.id - 1) / 3) {
             assert!(burst.iter().all(|op| op.op.key() == burst[0].op.key()));
@@ -249,6 +276,23 @@ mod tests {
             assert!(times.windows(2).any(|pair| pair[1] - pair[0] >= 9_000_000), "client {client} is never quiet");
         }
         assert_eq!(script.chunk_by(|a, b| a.at_us == b.at_us).map(<[_]>::len).max(), Some(3));
+    }
+
+    #[test]
+    fn cold_keys_are_put_and_deleted_once_and_then_read() {
+        let clients = ClientBehaviour { burst: 3, cold_keys: 20, ..WORKLOAD.clients };
+        let workload = WorkloadConfig { keys: 23, clients, ..WORKLOAD };
+        let mut script = generate_script(&workload, &[0; 6], 30_000, 11);
+        apply_behaviour(&mut script, &workload, [3, 6], 11);
+        let mut deleted_at_s = BTreeSet::new();
+        for key in (3..23).map(Key) {
+            let ops = Vec::from_iter(script.iter().filter(|op| op.op.key() == key));
+            let writes = Vec::from_iter(ops.iter().filter(|op| op.op.is_write()));
+            assert!(matches!(Vec::from_iter(writes.iter().map(|op| op.op))[..], [Op::Put { .. }, Op::Delete { .. }]));
+            assert_eq!(ops.last().unwrap().op, Op::Get { key });
+            deleted_at_s.insert(writes[1].at_us / 1_000_000);
+        }
+        assert!(deleted_at_s.len() >= 10, "{deleted_at_s:?}");
     }
 
     #[test]

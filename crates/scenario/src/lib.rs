@@ -218,6 +218,10 @@ pub struct TimingConfig {
     pub attempt_timeout_ms: u64,
     /// The client timeout for an operation, including retries.
     pub operation_timeout_ms: u64,
+    /// The time after which a refused write is recorded as failed, instead of being retried. A node that has held a write
+    /// may have replicated it, and a retry would hide that the refusal was wrong.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub late_refusal_ms: Option<u64>,
 }
 
 /// The parameters of the client workload, an open-loop script generated from the seed.
@@ -276,6 +280,10 @@ pub struct ClientBehaviour {
     /// Whether a CAS expects the value that the script gives its key before its burst, instead of the value that its
     /// client saw last. With many clients, few would succeed otherwise.
     pub chained_cas: bool,
+    /// The number of keys that are written twice and otherwise only read. They are the last ones, and get a quarter of the
+    /// operations, to which `pinned` and `burst` do not apply. A wrong value of any other key is often overwritten before a
+    /// client has read it.
+    pub cold_keys: u32,
 }
 
 impl ClientBehaviour {
@@ -526,6 +534,7 @@ impl Default for TimingConfig {
             failover_ms: None,
             attempt_timeout_ms: 500,
             operation_timeout_ms: 2000,
+            late_refusal_ms: None,
         }
     }
 }

@@ -42,7 +42,7 @@ fn script(scenario: &Scenario, seed: u64) -> Vec<ScriptedOp> {
     }
     let mut script = client_script::generate_script(workload, &client_sites, scenario.timing.duration_ms, seed);
     let counts = [scenario.topology().node_count as u32, client_sites.len() as u32];
-    client_script::apply_behaviour(&mut script, workload.clients, counts, seed);
+    client_script::apply_behaviour(&mut script, workload, counts, seed);
     script
 }
 

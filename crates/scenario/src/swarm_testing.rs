@@ -226,7 +226,7 @@ pub(super) fn sample_shape(sampled: &mut Scenario, swarm: &SwarmConfig, sampler:
     let has = |name: &String| sampled.sites.iter().any(|site| site.name == *name);
     sampled.latency.between.retain(|between| has(&between.a) && has(&between.b));
     let [min, max] = swarm.keys.map(u64::from);
-    sampled.workload.keys = sampler.uniform_between(min, max) as u32;
+    sampled.workload.keys = sampler.uniform_between(min, max) as u32 + sampled.workload.clients.cold_keys;
     sampled.snapshot_entries = Some(sampler.log_uniform_in(swarm.snapshot_entries));
 }
 

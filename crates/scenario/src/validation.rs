@@ -285,6 +285,7 @@ fn validate_timing(scenario: &Scenario) -> ValidationResult {
         ("failover_ms", timing.failover_ms.unwrap_or(1)),
         ("attempt_timeout_ms", timing.attempt_timeout_ms),
         ("operation_timeout_ms", timing.operation_timeout_ms),
+        ("late_refusal_ms", timing.late_refusal_ms.unwrap_or(1)),
     ];
     for (field, ms) in durations {
         if !(1..=DAY_MS).contains(&ms) {
@@ -550,6 +551,10 @@ fn validate_explicit(explicit: &ExplicitRun, scenario: &Scenario, topology: &Top
 fn validate_listed_operations(scenario: &Scenario) -> ValidationResult {
     let workload = &scenario.workload;
     validate_at_most(path!["workload", "clients", "quiet_ms"], "duration", workload.clients.quiet_ms, DAY_MS)?;
+    if workload.clients.cold_keys >= workload.keys {
+        let help = format!("allowed: 0 to {}; or raise `workload.keys`", workload.keys - 1);
+        return invalid(path!["workload", "clients", "cold_keys"], "all keys would be cold", help);
+    }
     let mut script = Vec::new();
     for (index, listed) in workload.script.iter().enumerate() {
         let op = listed.to_scripted(index).or_else(|field| {

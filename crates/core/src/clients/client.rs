@@ -2,7 +2,7 @@
 //!
 //! A client prefers the nodes of its own site, retries with the same request ID, and follows leader hints. After an
 //! unknown outcome, it continues as a new process with a new session. A command that may have been executed is retried
-//! only if the system deduplicates requests.
+//! only if the system deduplicates requests. A write is not retried after a late refusal.
 
 use super::shared_state::SharedClientState;
 use crate::history::{Acknowledger, Operation, OperationStatus};
@@ -60,6 +60,14 @@ struct OperationResult {
     /// The hash of the response.
     hash: u64,
     attempts: u32,
+}
+
+impl OperationResult {
+    /// Returns the result of an operation that was not acknowledged. If `is_definite`, none of its attempts took effect.
+    fn unacknowledged(is_definite: bool, attempts: u32) -> OperationResult {
+        let status = if is_definite { OperationStatus::Fail } else { OperationStatus::Info };
+        OperationResult { status, hash: 0, attempts }
+    }
 }
 
 impl Client {
@@ -128,6 +136,10 @@ impl Client {
         self.preferred = self.nodes.iter().position(|known| *known == node).unwrap_or(0);
     }
 
+    fn prefer_next_node(&mut self) {
+        self.preferred = (self.preferred + 1) % self.nodes.len();
+    }
+
     pub(super) async fn sleep_until(&self, t_ns: u64) {
         let now_ns = self.host.scenario_ns();
         if t_ns > now_ns {
@@ -187,8 +199,7 @@ impl Client {
         loop {
             let remaining = Duration::from_nanos(end_ns.saturating_sub(self.host.now_ns()));
             if remaining.is_zero() {
-                let status = if is_definite { OperationStatus::Fail } else { OperationStatus::Info };
-                return OperationResult { status, hash: 0, attempts };
+                return OperationResult::unacknowledged(is_definite, attempts);
             }
             let timeout = remaining.min(self.shared.attempt_timeout);
             let node = self.nodes[self.preferred];
@@ -203,11 +214,13 @@ impl Client {
                 timeout,
             };
             attempts += 1;
-            let is_quiet = self.host.scenario_ns() >= self.shared.quiet_from_ns;
+            let sent_ns = self.host.scenario_ns();
+            let is_quiet = sent_ns >= self.shared.quiet_from_ns;
             let AttemptResult { reply, hash } = self.shared.attempts.attempt(&*self.shared.cluster, attempt).await;
             if is_quiet && matches!(reply, ClientReply::Unknown) {
                 *self.unanswered.entry(node).or_default() += 1;
             }
+            let is_late = !is_quiet && self.host.scenario_ns() - sent_ns > self.shared.late_refusal_ns;
             let hint = match reply {
                 ClientReply::Ok { outcome, acknowledged_by, term } => {
                     self.unanswered.remove(&node);
@@ -217,20 +230,22 @@ impl Client {
                     let by = Some(Acknowledger { node: acknowledged_by, term });
                     return OperationResult { status: OperationStatus::Ok { outcome, by }, hash, attempts };
                 }
+                // If the write takes effect nonetheless, a successful retry would account for its value.
+                ClientReply::Refused { .. } if is_late && is_definite && command.op.is_write() => {
+                    self.prefer_next_node();
+                    return OperationResult::unacknowledged(true, attempts);
+                }
                 ClientReply::Refused { hint } => {
                     hint.filter(|hint| self.unanswered.get(hint).is_none_or(|count| *count < MAX_UNANSWERED_ATTEMPTS))
                 }
-                ClientReply::Failed if is_definite => {
-                    return OperationResult { status: OperationStatus::Fail, hash: 0, attempts };
-                }
                 // An earlier attempt may still have taken effect.
-                ClientReply::Failed => return OperationResult { status: OperationStatus::Info, hash: 0, attempts },
+                ClientReply::Failed => return OperationResult::unacknowledged(is_definite, attempts),
                 ClientReply::Unknown
                     if !self.shared.properties.deduplicates_requests && !self.shared.cluster.is_idempotent(id) =>
                 {
                     // A retry could execute the command twice. Send the next operation to another node.
-                    self.preferred = (self.preferred + 1) % self.nodes.len();
-                    return OperationResult { status: OperationStatus::Info, hash: 0, attempts };
+                    self.prefer_next_node();
+                    return OperationResult::unacknowledged(false, attempts);
                 }
                 ClientReply::Unknown => {
                     is_definite = false;
@@ -243,7 +258,7 @@ impl Client {
             match followed.and_then(|hint| self.nodes.iter().position(|known| *known == hint)) {
                 Some(index) => self.preferred = index,
                 None => {
-                    self.preferred = (self.preferred + 1) % self.nodes.len();
+                    self.prefer_next_node();
                     hinted = None;
                     self.host.sleep(RETRY_DELAY.min(remaining)).await;
                 }

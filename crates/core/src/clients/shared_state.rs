@@ -45,6 +45,8 @@ pub(crate) struct SharedClientState {
     pub attempt_timeout: Duration,
     /// The timeout for an operation, including retries.
     pub operation_timeout: Duration,
+    /// The duration of an attempt beyond which a refused write is not retried, in nanoseconds.
+    pub late_refusal_ns: u64,
     /// The dispatcher, if the workload is a ticket sale.
     pub sale: Option<SaleDispatcher>,
     /// The history so far. An operation is recorded with an unknown outcome when it is invoked.
@@ -88,6 +90,7 @@ impl SharedClientState {
             progress_ns: Cell::new(final_reads_from_ns + recovery_ns),
             attempt_timeout: Duration::from_millis(load.attempt_timeout_ms),
             operation_timeout: Duration::from_millis(load.operation_timeout_ms),
+            late_refusal_ns: load.late_refusal_ms.map_or(u64::MAX, |ms| ms * 1_000_000),
             sale: load.is_ticket_sale.then(|| SaleDispatcher::new(&load.script, customers)),
             history: RefCell::default(),
             ready: Cell::new(0),

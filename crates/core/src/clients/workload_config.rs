@@ -21,6 +21,8 @@ pub struct ClientLoadConfig {
     pub attempt_timeout_ms: u64,
     /// The timeout for an operation, including retries, in milliseconds.
     pub operation_timeout_ms: u64,
+    /// The duration of an attempt beyond which a refused write is not retried, in milliseconds.
+    pub late_refusal_ms: Option<u64>,
     /// The maximum interval between reads by the stale-read probe, which runs on the leader's host, in milliseconds.
     /// `None` disables the probe.
     pub leader_read_interval_ms: Option<u64>,

@@ -53,6 +53,7 @@ pub fn build_plan(scenario: &Scenario, seed: u64) -> RunPlan {
         is_ticket_sale: scenario.workload.sale,
         attempt_timeout_ms: timing.attempt_timeout_ms,
         operation_timeout_ms: timing.operation_timeout_ms,
+        late_refusal_ms: timing.late_refusal_ms,
         leader_read_interval_ms: scenario.workload.reads_at_leaders.then_some(timing.heartbeat_ms),
         recovery_ms: RECOVERY_ELECTION_TIMEOUTS * election_ms + attempts_ms,
     };

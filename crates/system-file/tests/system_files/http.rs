@@ -54,6 +54,19 @@ fn only_a_listed_status_is_definite() {
 }
 
 #[test]
+fn late_refusal_is_not_hidden_by_a_retry() {
+    let (dir, bug) = (write_store(), "--set bug=late-error-after-put");
+    edit(&dir, SYSTEM, "headers", "refused = [500]\nheaders");
+    // No other client can read the value before the retry has succeeded.
+    edit(&dir, "calm.toml", "clients = 3", "clients = 1");
+    assert_run(&dir, bug, 0, "pass");
+    edit(&dir, "calm.toml", "duration_ms", "late_refusal_ms = 300, duration_ms");
+    assert_run(&dir, bug, 0, "pass");
+    edit(&dir, "calm.toml", "late_refusal_ms = 300", "late_refusal_ms = 50");
+    assert_run(&dir, bug, 1, "violation");
+}
+
+#[test]
 fn requests_that_do_not_fit_the_store_are_explained() {
     let dir = write_store();
     assert_run(

@@ -3,6 +3,7 @@
 import json
 import os
 import sys
+import time
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
 address, leader = sys.argv[1:]
@@ -34,6 +35,9 @@ class Handler(BaseHTTPRequestHandler):
             with open("log", "a") as log:
                 print(json.dumps([key, data[key]]), file=log)
             status = 500 if bug == "error-after-write" and is_affected and data[key] else 200
+            if bug == "late-error-after-put" and is_affected and operation == "put":
+                time.sleep(0.1)
+                status = 500
         self.send_response(status)
         self.send_header("Location", f"http://{leader}{self.path}")
         self.end_headers()
