@@ -18,6 +18,9 @@ async fn disk_faults_cause_errors_and_delays(cluster: Cluster<Logs>) -> Result<(
         let handle = cluster.inject(fault);
         assert!(cluster.call("n1", (KEY, LogOp::Append(2))).await.is_err());
         cluster.end_fault(handle);
+        // The node has exited because of the error.
+        cluster.restart("n1");
+        cluster.call_any((KEY, LogOp::Read { from: 0 })).await?;
     }
     cluster.call("n1", (KEY, LogOp::Append(3))).await?;
 
