@@ -31,7 +31,7 @@
 //! * `interpose` (default): on Linux with glibc, makes tokio's scheduler, hash maps and the system clock deterministic.
 //!   Other platforms need `--cfg tokio_unstable`.
 //! * `process` (default): `harness::Program`, which runs an unmodified binary as a node on x86-64 Linux. Implies `files`.
-//! * `openraft`: the built-in Raft store, and wrappers for testing applications on openraft 0.9.
+//! * `openraft`: the built-in Raft store. The crate `schism-openraft` has wrappers for other openraft applications.
 //! * `proptest`: the `strategy` module, with proptest strategies for fault schedules.
 //! * `files`: a data directory on a simulated disk for each node (Linux only).
 //! * `axum`, `hyper`, `tonic`: listeners and connectors for these libraries.

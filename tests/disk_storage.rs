@@ -2,6 +2,7 @@
 //! rejected instead of overwritten.
 
 use schism_core::executor::host_task::ProcessFuture;
+use schism_core::executor::process_table::NodePanic;
 use schism_core::fault::kinds::{FaultKind, FullDisk, PowerLoss};
 use schism_core::fault::schedule::Fault;
 use schism_core::host::Host;
@@ -17,13 +18,13 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Runs a single-node cluster under `faults` for `duration_ms`.
+/// Runs a single-node cluster under `faults` for `duration_ms`. Returns the node's panics.
 pub(crate) fn simulate_single_node(
     faults: &str,
     duration_ms: u64,
     seed: u64,
     node: impl Fn(Host) -> ProcessFuture + 'static,
-) {
+) -> Vec<NodePanic> {
     let text = format!(
         r#"
 version = 1
@@ -36,7 +37,7 @@ faults = [{faults}]
 "#
     );
     let scenario = Scenario::parse("lives", &text).unwrap();
-    simulate(&build_plan(&scenario, seed).spec, &Rc::new(node)).unwrap();
+    simulate(&build_plan(&scenario, seed).spec, &Rc::new(node)).unwrap().0.panics
 }
 
 /// Opens a node's storage and saves a vote for each of `terms`.

@@ -22,6 +22,7 @@ mod link_faults;
 mod livelock;
 mod maximal_integers;
 mod one_build;
+mod raft_store;
 mod safety_and_liveness_properties;
 mod scenario_errors;
 mod scenario_files;

@@ -59,11 +59,11 @@ impl LeakyCluster {
         match self.leak {
             NondeterminismSource::RealClock => self.started.elapsed().as_nanos() as u64,
             NondeterminismSource::ProcessCounter => PROCESS_COUNTER.fetch_add(1, Ordering::Relaxed),
-            // `futures::select!` uses an unseeded thread-local generator, whereas tokio's `select!` is seeded through
+            // `futures_util::select!` uses an unseeded thread-local generator, whereas tokio's `select!` is seeded through
             // the runtime.
-            NondeterminismSource::UnbiasedSelect => futures::select! {
-                one = futures::future::ready(1) => one,
-                two = futures::future::ready(2) => two,
+            NondeterminismSource::UnbiasedSelect => futures_util::select! {
+                one = futures_util::future::ready(1) => one,
+                two = futures_util::future::ready(2) => two,
             },
             _ => 0,
         }
@@ -85,7 +85,7 @@ impl Cluster for LeakyCluster {
             observability: Observability::Events,
             executor: ExecutorRequirement::Any,
             election_timeout: None,
-            append_timeout: None,
+            max_round_trip: None,
         }
     }
 

@@ -102,6 +102,23 @@ fn patterns_are_recorded_as_timed_faults_that_replay_exactly() {
     assert!(scenario.validate().unwrap_err().to_string().contains("patterns need at least three nodes"));
 }
 
+/// The recording omits the fault, so its replay has no admin client.
+#[test]
+fn membership_fault_that_is_never_triggered_does_not_affect_the_run() {
+    let text = r#"version = 1
+        name = "untriggered"
+        title = "Untriggered"
+        sim = "fast"
+        sites = [{ name = "here", nodes = 3, clients = 6 }]
+        timing = { duration_ms = 4000 }
+        workload = { operations = 300, start_ms = 200 }
+        faults = [{ at_ms = 1000, for_ms = 500, fault = "membership", voters = ["n1", "n2"], when = { event = "snapshot_sent" } }]"#;
+    let first = run_raft(&Scenario::parse("untriggered", text).unwrap(), 0);
+    let recording = Scenario::parse("again", &first.to_recording().to_toml()).unwrap();
+    assert!(recording.explicit.as_ref().unwrap().schedule.is_empty());
+    assert_eq!(run_raft(&recording, 0).outcome.digest, first.outcome.digest);
+}
+
 #[test]
 fn adaptive_runs_are_scaled_to_the_system_and_replay_exactly() {
     let mut scenario = load("service").unwrap().prefer_fast();
@@ -132,7 +149,7 @@ fn every_trigger_event_is_reachable() {
         scenario.faults = vec![
             timed(1500, 2000, slow.into()),
             timed(2000, 4000, Isolate { target: Target("n3".into()), from_clients: true }.into()),
-            timed(5000, 2500, Isolate { target: Target("@leader".into()), from_clients: false }.into()),
+            timed(5000, 1300, Isolate { target: Target("@leader".into()), from_clients: false }.into()),
             timed(8000, 500, Crash { target: Target("n2".into()) }.into()),
             timed(
                 9000,

@@ -10,8 +10,8 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        check: [lints, platforms, package, examples, pages, languages, course, canaries, conformance, stores, adapters, agreement,
-          servers, assertions, deploy, docs]
+        check: [lints, platforms, package, unlocked, seeds, examples, pages, languages, course, canaries, conformance,
+          stores, adapters, agreement, servers, assertions, deploy, docs]
     runs-on: ubuntu-latest
     env:
       CHROMIUM: /usr/bin/google-chrome

@@ -81,7 +81,7 @@ pub trait Service: 'static {
             observability: Observability::Events,
             executor: ExecutorRequirement::RuntimePerHost,
             election_timeout: None,
-            append_timeout: None,
+            max_round_trip: None,
         }
     }
 

@@ -120,7 +120,7 @@ test("selecting an operation shows its waterfall", async () => {
   const { page, context } = await openSplitBrain({ hash: "#op=250" });
   await waitUntil(page, () => document.querySelectorAll(".life:not(:empty)").length === 2);
   const [raft, pair] = await page.locator(".life").allTextContents();
-  assert.match(raft, /^#250 of client 3, cas k3 214->250, issued at 6\.59 s, took 1\.88 s and was served\./);
+  assert.match(raft, /^#250 of client 3, cas k3 214->250, issued at 6\.59 s, took 1\.82 s and was served\./);
   assert.match(raft, /queued behind the client's previous operation.*request to n5.*waits for (replication|confirmation).*response from n5/);
   assert.match(pair, /request to n3.*n3 processes the request.*response from n3/);
   await page.keyboard.press("Escape");

@@ -21,7 +21,7 @@ test("a button opens the view, the keys step through it, and the link restores t
   await page.keyboard.press("ArrowLeft");
   assert.deepEqual(await positionOf(page), start);
   await page.keyboard.press("e");
-  assert.match(await sentenceOf(page), /times out and starts an election for term 2/);
+  assert.match(await sentenceOf(page), /starts an election for term 2, voting for itself: it has won the pre-vote/);
   await page.keyboard.press("ArrowRight");
   const position = await positionOf(page);
   await waitUntil(page, (step) => location.hash.endsWith(`&step=${step}`), position.step);

@@ -4,8 +4,8 @@
 use super::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use super::net::{TcpListener, TcpStream, UdpSocket};
 use super::run;
-use futures::future::join_all;
-use futures::{FutureExt, StreamExt, stream::FuturesUnordered};
+use futures_util::future::join_all;
+use futures_util::{FutureExt, StreamExt, stream::FuturesUnordered};
 use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::time::Duration;

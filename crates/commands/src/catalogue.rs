@@ -13,7 +13,6 @@ pub(crate) const SUBCOMMANDS: &[(&str, Option<&str>)] = &[
     ("fuzz", Some("Search for failures, with faults that are scaled to the system")),
     ("table", Some("Compare systems across the scenarios listed in a table file")),
     ("bugs", Some("List the injected bugs, or measure how many seeds are needed to detect each")),
-    ("upstream", Some("Show reproductions of real bugs in published consensus engines")),
     ("lesson", Some("Run a lesson or a case study")),
     ("playground", Some("Serve the interactive playground on localhost")),
     ("course", Some("Show the course on writing distributed nodes, or grade submissions")),
@@ -23,8 +22,7 @@ pub(crate) const SUBCOMMANDS: &[(&str, Option<&str>)] = &[
     ("mount", Some("Run commands on a simulated disk, with a power loss between them")),
 ];
 
-const ENGINES: &str =
-    "raft-rs raft-rs-fixed-timeout raft-paper raft-paper-figure-8 raft-0.10 raft-0.10-restored omnipaxos";
+const ENGINES: &str = "raft-rs raft-rs-fixed-timeout raft-paper raft-paper-figure-8 omnipaxos";
 
 const INJECTED_BUGS: &str = "\
     acknowledged-before-backup acknowledged-before-commit acknowledged-before-sync acknowledged-by-index \
@@ -34,16 +32,14 @@ const INJECTED_BUGS: &str = "\
     history-compared-by-length install-clears-first install-not-synced last-writer-wins late-duplicate-applied \
     lease-by-wall-clock lease-from-answer lease-read log-cache-kept membership-not-saved old-members-dropped \
     old-snapshot-restored old-writes-over-snapshot older-snapshot-kept own-grant-given-away purge-past-snapshot \
-    quorum-off-by-one raft-amnesia raft-unfenced read-after-restart read-before-noop read-not-awaited \
+    quorum-off-by-one raft-amnesia read-before-noop read-not-awaited \
     read-without-read-index refused-after-append released-by-anyone renewed-from-answer reply-to-wrong-request \
     retry-answered-early retry-applied-again sessions-capped sessions-expire-by-clock sessions-lost-at-restart \
     snapshot-behind-its-label snapshot-merged snapshot-of-newest-members snapshot-without-sessions \
     stale-leader-cache sync-error-ignored term-from-log truncated-frame-accepted truncation-lost unconfirmed-shown \
     unknown-cas-acknowledged value-cache-kept vote-compares-length vote-ignores-log vote-not-synced \
     vote-rewritten-in-place vote-timeout-ignored whole-log-committed written-behind-torn \
-    raft-0.10-acknowledged-before-sync raft-0.10-amnesia raft-0.10-blank-start raft-0.10-read-without-read-index \
-    raft-0.10-refused-after-append raft-0.10-retry-applied-again raft-0.10-snapshot-without-sessions \
-    raft-0.10-sync-error-ignored raft-rs-acknowledged-before-sync raft-rs-amnesia raft-rs-blank-start \
+    raft-rs-acknowledged-before-sync raft-rs-amnesia raft-rs-blank-start \
     raft-rs-read-without-read-index raft-rs-refused-after-append raft-rs-retry-applied-again \
     raft-rs-snapshot-without-sessions raft-rs-sync-error-ignored";
 

@@ -13,7 +13,7 @@ pub fn warn(text: &str) {
 
 /// Prints a warning if two nodes of `scenario` are too far apart for `system` to replicate between them.
 pub fn warn_about_latency(scenario: &Scenario, system: System) {
-    let Some(timeout) = create_target(scenario, system, 0).cluster.properties().append_timeout else { return };
+    let Some(timeout) = create_target(scenario, system, 0).cluster.properties().max_round_trip else { return };
     let topology = scenario.topology();
     let links = topology.node_ids().flat_map(|b| topology.node_ids().filter(move |a| *a < b).map(move |a| (a, b)));
     let round_trips = links.map(|(a, b)| (2 * scenario.one_way_latency_ns(&topology, a, b) / 1_000_000, a, b));
@@ -21,7 +21,7 @@ pub fn warn_about_latency(scenario: &Scenario, system: System) {
     if let Some((round_trip_ms, a, b)) = round_trips.max().filter(|(ms, ..)| *ms >= timeout_ms) {
         let message = format!(
             "warning: {system} cannot replicate between {a} and {b}: a round trip takes {round_trip_ms} ms, and it \
-             abandons an append after {timeout_ms} ms, a limit that it derives from the heartbeat interval; raise \
+             abandons a request after {timeout_ms} ms, a limit that it derives from its timeouts; raise \
              `heartbeat_ms` in [timing] from {} to {}, and keep the election timeouts above it",
             scenario.timing.heartbeat_ms,
             2 * round_trip_ms

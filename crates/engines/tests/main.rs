@@ -3,4 +3,3 @@
 mod database_crash_recovery;
 mod injected_bugs;
 mod recording_replay;
-mod upstream_reproductions;

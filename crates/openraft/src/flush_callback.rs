@@ -5,11 +5,11 @@
 //! would record events out of order. To avoid this, the closure runs in the channel's waker, at the moment when the
 //! storage invokes the callback.
 
-use openraft_0_10::RaftTypeConfig;
-use openraft_0_10::storage::IOFlushed;
-use openraft_0_10::type_config::TypeConfigExt;
-use openraft_0_10::type_config::alias::OneshotReceiverOf;
-use schism::host::lock;
+use openraft::RaftTypeConfig;
+use openraft::storage::IOFlushed;
+use openraft::type_config::TypeConfigExt;
+use openraft::type_config::alias::OneshotReceiverOf;
+use schism_sim::host::lock;
 use std::io;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
@@ -17,13 +17,10 @@ use std::task::{Context, Poll, Wake, Waker};
 
 type FlushHandler = Box<dyn FnOnce(io::Result<()>) + Send>;
 
-/// The receiving end of the channel, and the handler for its result.
-type PendingFlush<C> = (OneshotReceiverOf<C, io::Result<()>>, FlushHandler);
+/// A waker that holds the receiving end of the channel and the handler for its result, until the handler has run.
+struct FlushWaker<R>(Mutex<Option<(R, FlushHandler)>>);
 
-/// A waker that runs the handler. Holds `None` once the handler has run.
-struct FlushWaker<C: RaftTypeConfig>(Mutex<Option<PendingFlush<C>>>);
-
-impl<C: RaftTypeConfig> FlushWaker<C> {
+impl<R: Future<Output = Result<io::Result<()>, E>> + Unpin + Send + 'static, E> FlushWaker<R> {
     fn poll_result(self: &Arc<Self>) {
         let waker = Waker::from(self.clone());
         let mut waiting = lock(&self.0);
@@ -41,16 +38,19 @@ impl<C: RaftTypeConfig> FlushWaker<C> {
     }
 }
 
-impl<C: RaftTypeConfig> Wake for FlushWaker<C> {
+impl<R: Future<Output = Result<io::Result<()>, E>> + Unpin + Send + 'static, E> Wake for FlushWaker<R> {
     fn wake(self: Arc<Self>) {
         self.poll_result();
     }
 }
 
 /// Returns a callback that passes the flush result to `handler`.
-pub(crate) fn flush_callback<C: RaftTypeConfig>(handler: impl FnOnce(io::Result<()>) + Send + 'static) -> IOFlushed<C> {
+pub(crate) fn flush_callback<C: RaftTypeConfig>(handler: impl FnOnce(io::Result<()>) + Send + 'static) -> IOFlushed<C>
+where
+    OneshotReceiverOf<C, io::Result<()>>: Send,
+{
     let (sender, receiver) = C::oneshot();
-    let waiting: Arc<FlushWaker<C>> = Arc::new(FlushWaker(Mutex::new(Some((receiver, Box::new(handler))))));
+    let waiting = Arc::new(FlushWaker(Mutex::new(Some((receiver, Box::new(handler))))));
     waiting.poll_result();
     IOFlushed::signal(sender)
 }

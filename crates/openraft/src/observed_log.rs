@@ -1,41 +1,42 @@
 //! A log storage wrapper that records calls in the trace.
 
 use crate::flush_callback::flush_callback;
-use crate::{SupportedTypeConfig, entry_position, log_position, optional_position};
-use openraft_0_10::entry::RaftEntry;
-use openraft_0_10::storage::{IOFlushed, LogState, RaftLogStorage};
-use openraft_0_10::type_config::alias::{LogIdOf, VoteOf};
-use openraft_0_10::vote::RaftVote;
-use openraft_0_10::{Config, OptionalSend, RaftLogReader};
-use schism::host::Host;
-use schism::kv::RequestId;
-use schism::systems::storage_observer::{ObservedVote, StorageObserver, host_id};
-use schism::trace::postcard_encoding::hash;
+use crate::storage_contract::ObservedVote;
+use crate::storage_observer::{AppendedEntry, StorageObserver};
+use crate::trace_ids::{SupportedTypeConfig, entry_position, host_id, log_position, optional_position};
+use futures_util::Stream;
+use openraft::entry::RaftEntry;
+use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
+use openraft::type_config::alias::{LogIdOf, OneshotReceiverOf, VoteOf};
+use openraft::vote::RaftVote;
+use openraft::{OptionalSend, RaftLogReader};
+use schism_sim::host::Host;
+use schism_trace::kv::RequestId;
+use schism_trace::postcard_encoding::hash;
 use std::fmt::Debug;
 use std::io;
-use std::ops::RangeBounds;
+use std::ops::{RangeBounds, RangeInclusive};
 
 /// A wrapper around a log storage or log reader that records calls in the trace.
+///
+/// An entry counts as durable when the storage invokes its flush callback, not when `append` returns.
 pub struct ObservedLog<C: SupportedTypeConfig, L> {
     inner: L,
     observer: StorageObserver,
     /// The host whose disk faults apply to writes, or `None` if the inner storage is already subject to those faults.
     disk: Option<Host>,
     has_started: bool,
-    /// Whether a restarted leader resumes leadership in the same term.
-    restores_leader: bool,
     request_id_of: fn(&C::Entry) -> Option<RequestId>,
 }
 
 impl<C: SupportedTypeConfig, L> ObservedLog<C, L> {
-    /// Wraps `inner` and records the log operations of a node with configuration `config` on `host`.
+    /// Wraps `inner` and records the log operations of the node on `host`.
     ///
     /// Every write is subject to the host's disk faults: it is delayed if the disk is slow, and fails if the disk is
     /// full or faulty.
-    pub fn new(inner: L, host: Host, config: &Config) -> Self {
-        let restores_leader = config.enable_leader_restore.unwrap_or(true);
+    pub fn new(inner: L, host: Host) -> Self {
         let observer = StorageObserver::new(host.clone()).with_new_incarnation();
-        ObservedLog { inner, observer, disk: Some(host), has_started: false, restores_leader, request_id_of: |_| None }
+        ObservedLog { inner, observer, disk: Some(host), has_started: false, request_id_of: |_| None }
     }
 
     /// Disables disk faults in this wrapper. Use this for a log stored on [`Host::disk`], which is already subject to
@@ -74,19 +75,31 @@ impl<C: SupportedTypeConfig, L: RaftLogReader<C>> RaftLogReader<C> for ObservedL
         self.observer.observe_read(entry_position::<C>, self.inner.limited_get_log_entries(start, end)).await
     }
 
+    /// These entries are checked when the state machine receives them.
+    async fn entries_stream<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
+        &mut self,
+        range: RB,
+    ) -> impl Stream<Item = io::Result<C::Entry>> + OptionalSend {
+        self.inner.entries_stream(range).await
+    }
+
+    async fn get_key_log_ids(&mut self, range: RangeInclusive<LogIdOf<C>>) -> io::Result<Vec<LogIdOf<C>>> {
+        self.inner.get_key_log_ids(range).await
+    }
+
     async fn read_vote(&mut self) -> io::Result<Option<VoteOf<C>>> {
         let vote = self.inner.read_vote().await?;
-        let found = vote.as_ref().map(convert_vote::<C>);
-        self.observer.on_vote_read(found);
-        // If restoring the leader is disabled, openraft treats the saved vote as uncommitted, that is, not granted by a
-        // quorum.
-        let resumed = found.map(|vote| ObservedVote { committed: vote.committed && self.restores_leader, ..vote });
-        resumed.into_iter().for_each(|vote| self.observer.on_vote_restored(vote));
+        self.observer.on_vote_read(vote.as_ref().map(convert_vote::<C>));
         Ok(vote)
     }
 }
 
-impl<C: SupportedTypeConfig, L: RaftLogStorage<C>> RaftLogStorage<C> for ObservedLog<C, L> {
+// The `Send` bounds are implied unless the application enables openraft's `single-threaded` feature.
+impl<C: SupportedTypeConfig, L: RaftLogStorage<C>> RaftLogStorage<C> for ObservedLog<C, L>
+where
+    IOFlushed<C>: Send,
+    OneshotReceiverOf<C, io::Result<()>>: Send,
+{
     type LogReader = ObservedLog<C, L::LogReader>;
 
     async fn get_log_state(&mut self) -> io::Result<LogState<C>> {
@@ -100,9 +113,8 @@ impl<C: SupportedTypeConfig, L: RaftLogStorage<C>> RaftLogStorage<C> for Observe
 
     async fn get_log_reader(&mut self) -> Self::LogReader {
         let inner = self.inner.get_log_reader().await;
-        let ObservedLog { restores_leader, request_id_of, .. } = *self;
         let (observer, disk) = (self.observer.clone(), self.disk.clone());
-        ObservedLog { inner, observer, disk, has_started: true, restores_leader, request_id_of }
+        ObservedLog { inner, observer, disk, has_started: true, request_id_of: self.request_id_of }
     }
 
     async fn save_vote(&mut self, vote: &VoteOf<C>) -> io::Result<()> {
@@ -130,24 +142,23 @@ impl<C: SupportedTypeConfig, L: RaftLogStorage<C>> RaftLogStorage<C> for Observe
     {
         let entries: Vec<C::Entry> = entries.into_iter().collect();
         self.apply_disk_faults(entries.len()).await?;
-        entries.first().into_iter().for_each(|first| self.observer.invalidate_from(entry_position::<C>(first).index));
-        let appended: Vec<_> = entries
-            .iter()
-            .map(|entry| (entry_position::<C>(entry), hash(entry), (self.request_id_of)(entry)))
-            .collect();
-        for (entry, (position, payload, _)) in entries.iter().zip(&appended) {
-            self.observer.on_entry_accepted(*position, *payload);
+        let append = self.observer.on_append(entries.iter().map(|entry| AppendedEntry {
+            at: entry_position::<C>(entry),
+            payload: hash(entry),
+            command: (self.request_id_of)(entry),
+        }));
+        for entry in &entries {
             // A membership takes effect when it is appended, not when it becomes durable.
             if let Some(members) = entry.get_membership() {
-                self.observer.on_membership_appended(*position, members.get_joint_config(), members.learner_ids());
+                let (voters, learners) = (members.get_joint_config(), members.non_write_voter_ids());
+                self.observer.on_membership_appended(entry_position::<C>(entry), voters, learners);
             }
         }
         let observer = self.observer.clone();
         let callback = flush_callback(move |result| {
-            // Skip entries that were removed by a power loss or truncated by another leader before the flush.
-            let appended =
-                appended.into_iter().filter(|(position, ..)| result.is_ok() && observer.contains_entry(*position));
-            appended.for_each(|(position, payload, command)| observer.on_entry_durable(position, payload, command));
+            if result.is_ok() {
+                observer.on_flushed(append);
+            }
             callback.io_completed(result);
         });
         self.inner.append(entries, callback).await
@@ -155,11 +166,9 @@ impl<C: SupportedTypeConfig, L: RaftLogStorage<C>> RaftLogStorage<C> for Observe
 
     async fn truncate_after(&mut self, last: Option<LogIdOf<C>>) -> io::Result<()> {
         self.apply_disk_faults(1).await?;
-        self.inner.truncate_after(last).await?;
-        let from = last.map_or(0, |last| last.index + 1);
-        self.observer.on_truncated(from);
-        self.observer.invalidate_from(from);
-        Ok(())
+        // Record this first, because the truncation may be durable even if the call never returns.
+        self.observer.on_truncated(last.map_or(0, |last| last.index + 1));
+        self.inner.truncate_after(last).await
     }
 
     async fn purge(&mut self, upto: LogIdOf<C>) -> io::Result<()> {

@@ -1,15 +1,16 @@
 //! A state machine wrapper that records calls in the trace.
 
-use crate::{SupportedTypeConfig, entry_position, membership_id, optional_position};
+use crate::storage_observer::StorageObserver;
+use crate::trace_ids::{SupportedTypeConfig, entry_position, membership_id, optional_position};
 use futures_util::{Stream, TryStreamExt};
-use openraft_0_10::entry::RaftEntry;
-use openraft_0_10::storage::{EntryResponder, RaftStateMachine};
-use openraft_0_10::type_config::alias::{LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf};
-use openraft_0_10::{OptionalSend, RaftSnapshotBuilder};
-use schism::host::Host;
-use schism::kv::RequestId;
-use schism::systems::storage_observer::StorageObserver;
-use schism::trace::postcard_encoding::hash;
+use openraft::entry::RaftEntry;
+use openraft::storage::{EntryResponder, RaftStateMachine};
+use openraft::type_config::alias::{LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf};
+use openraft::{OptionalSend, RaftSnapshotBuilder};
+use schism_sim::host::Host;
+use schism_trace::LogPosition;
+use schism_trace::kv::RequestId;
+use schism_trace::postcard_encoding::hash;
 use std::io;
 
 /// A wrapper around a state machine or snapshot builder that records calls in the trace. `S` is the snapshot data type.
@@ -17,6 +18,8 @@ pub struct ObservedStateMachine<C: SupportedTypeConfig, M, S> {
     inner: M,
     observer: StorageObserver,
     has_started: bool,
+    /// The position of the snapshot that the state machine last returned as its current one.
+    own_snapshot: Option<LogPosition>,
     request_id_of: fn(&C::Entry) -> Option<RequestId>,
     hash_snapshot: fn(&S) -> Option<u64>,
 }
@@ -25,7 +28,14 @@ impl<C: SupportedTypeConfig, M, S> ObservedStateMachine<C, M, S> {
     /// Wraps `inner` and records its operations on `host`.
     pub fn new(inner: M, host: Host) -> Self {
         let observer = StorageObserver::new(host);
-        ObservedStateMachine { inner, observer, has_started: false, request_id_of: |_| None, hash_snapshot: |_| None }
+        ObservedStateMachine {
+            inner,
+            observer,
+            has_started: false,
+            own_snapshot: None,
+            request_id_of: |_| None,
+            hash_snapshot: |_| None,
+        }
     }
 
     /// Sets the function that extracts the client's request ID from a log entry.
@@ -41,7 +51,7 @@ impl<C: SupportedTypeConfig, M, S> ObservedStateMachine<C, M, S> {
 
     fn wrap_builder<B>(&self, inner: B) -> ObservedStateMachine<C, B, S> {
         let (observer, request_id_of, hash_snapshot) = (self.observer.clone(), self.request_id_of, self.hash_snapshot);
-        ObservedStateMachine { inner, observer, has_started: true, request_id_of, hash_snapshot }
+        ObservedStateMachine { inner, observer, has_started: true, own_snapshot: None, request_id_of, hash_snapshot }
     }
 }
 
@@ -112,17 +122,19 @@ where
         membership_id::<C>(&meta.last_membership)
             .into_iter()
             .for_each(|members| self.observer.on_membership_applied(members));
-        self.observer.on_snapshot_installed(optional_position::<C>(&meta.last_log_id), payload);
+        match optional_position::<C>(&meta.last_log_id) {
+            // At startup, openraft restores a volatile state machine by installing the node's own snapshot.
+            upto if upto == self.own_snapshot => self.observer.on_state_restored(upto),
+            upto => self.observer.on_snapshot_installed(upto, payload),
+        }
         Ok(())
     }
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<SnapshotOf<C, S>>> {
         let snapshot = self.inner.get_current_snapshot().await?;
         if let Some(found) = &snapshot {
-            self.observer.on_snapshot_read(
-                optional_position::<C>(&found.meta.last_log_id),
-                membership_id::<C>(&found.meta.last_membership),
-            );
+            self.own_snapshot = optional_position::<C>(&found.meta.last_log_id);
+            self.observer.on_snapshot_read(self.own_snapshot, membership_id::<C>(&found.meta.last_membership));
         }
         Ok(snapshot)
     }

@@ -216,8 +216,7 @@ impl TomlDocument<'_> {
 
     fn parse_scenario(&self, root: &DeTable, span: Range<usize>) -> Result<Scenario, ScenarioError> {
         // Parse the faults separately, one at a time, because serde loses the field spans of a flattened, tagged enum.
-        // Also leave out `upstream`, which describes an upstream bug and does not affect the run.
-        let parsed_separately = ["explicit", "faults", "upstream"];
+        let parsed_separately = ["explicit", "faults"];
         let mut rest = DeTable::new();
         for (key, value) in root.iter().filter(|(key, _)| !parsed_separately.contains(&key.get_ref().as_ref())) {
             rest.insert(key.clone(), value.clone());

@@ -30,8 +30,6 @@ fn json_output_has_documented_fields_and_ends_with_summary() {
     assert_eq!(fuzzed[fuzzed.len() - 2..], ["progress", "fuzz"]);
     assert!(fuzzed.contains(&"fuzz_failure".to_owned()));
     assert_eq!(kinds("fuzz --system raft --runs 4 --format json"), ["profile", "fuzz"]);
-    assert_eq!(kinds("upstream show restored-leader --format json"), ["reproduction_details"]);
-    assert_eq!(kinds("upstream list --format json").pop().unwrap(), "upstream");
 }
 
 #[test]
@@ -90,16 +88,14 @@ fn invalid_table_and_fuzz_inputs_are_reported() {
 }
 
 #[test]
-fn bugs_and_reproductions_are_shown_outside_a_checkout() {
+fn bugs_are_shown_outside_a_checkout() {
     assert_transcript(&TestDir::installed(), "installed");
 }
 
 #[test]
 fn lists_and_help_fit_in_80_columns() {
     let dir = TestDir::new();
-    for command in
-        ["fuzz --help", "table --help", "bugs --help", "upstream --help", "bugs --ascii", "upstream list --ascii"]
-    {
+    for command in ["fuzz --help", "table --help", "bugs --help", "bugs --ascii"] {
         let output = dir.run(command);
         assert_eq!(output.code, 0, "{command}: {}", output.err);
         assert!(output.out.lines().all(|line| line.chars().count() <= 80), "{command}: {}", output.out);
@@ -109,7 +105,7 @@ fn lists_and_help_fit_in_80_columns() {
 #[test]
 fn additional_engines_are_deterministic() {
     let dir = TestDir::new();
-    for system in ["raft-0.10", "raft-rs", "omnipaxos"] {
+    for system in ["raft-rs", "omnipaxos"] {
         let output =
             dir.run(&format!("run brief.toml --system {system} --check-determinism --no-record --format json"));
         assert_eq!(output.code, 0, "{system}: {}{}", output.out, output.err);

@@ -164,7 +164,7 @@ impl SystemSpec {
             executor: ExecutorRequirement::Fast,
             // A lock becomes available only when the session of its last holder has expired.
             election_timeout: self.election_timeout.max(self.protocol.lock_session().map(|session| session / 4)),
-            append_timeout: None,
+            max_round_trip: None,
         }
     }
 

@@ -51,7 +51,7 @@ pub enum MessageKind {
     Vote,
     /// The reply to `Vote`.
     VoteReply,
-    /// Raft's InstallSnapshot RPC, which carries one chunk of a snapshot.
+    /// Raft's InstallSnapshot RPC.
     InstallSnapshot,
     /// The reply to `InstallSnapshot`.
     InstallSnapshotReply,

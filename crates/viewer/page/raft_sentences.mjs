@@ -164,7 +164,7 @@ function describeVictory({ narrator, self, name, has, before, after }) {
   return narrator.isMajority(cast) ? withReason(text, votes) : warningClause(text, `only ${votes}`, "5.2");
 }
 
-function describeCandidacy({ step, self, has, before, after, votes }) {
+function describeCandidacy({ step, self, has, before, after, votes, receivedFor }) {
   const hasVoted = votes.includes(step.node) && !(currentVoteOf(before) === step.node && before.term === after.term);
   const isNewCandidate = raftRoleOf(after) === "candidate" && (raftRoleOf(before) !== "candidate" || before.term !== after.term);
   if (has("start") && after.term === before.term) return null;
@@ -173,7 +173,9 @@ function describeCandidacy({ step, self, has, before, after, votes }) {
   const subject = step.isForced ? `${self} times out early and` : isSpontaneous ? `${self} times out and` : self;
   const isNewTerm = hasVoted || after.term > (before.term ?? 0);
   const action = isNewTerm ? `starts an election for term ${after.term}${hasVoted ? ", voting for itself" : ""}` : `becomes a candidate without leaving term ${after.term}`;
-  const reason = raftRoleOf(before) === "candidate" && isNewTerm && isSpontaneous && before.term > 0 ? `it has not won term ${before.term}` : null;
+  const isRetry = raftRoleOf(before) === "candidate" && isNewTerm && isSpontaneous && before.term > 0;
+  const hasWonPreVote = isNewTerm && receivedFor("vote reply").some(({ isPreVote, isAccepted }) => isPreVote && isAccepted);
+  const reason = isRetry ? `it has not won term ${before.term}` : hasWonPreVote ? "it has won the pre-vote" : null;
   const cause = step.isForced ? `The scenario makes ${self}'s election timer expire ahead of time` : step.t === 0 && `${self} does not wait for a timeout before the first election`;
   return [{ ...withReason(`${subject} ${action}`, reason), isElection: true }, ...(cause ? [routineClause(cause)] : [])];
 }

@@ -1,15 +1,19 @@
-//! Tests an openraft 0.10 application under faults. The application uses schism's simulated sockets and openraft's
-//! in-memory store. Two wrappers around the store let schism check Raft's invariants.
+//! Tests an openraft application under faults, over schism's simulated sockets. Two wrappers around the store let schism
+//! check Raft's invariants.
 
 #[path = "../../failing/mod.rs"]
 mod failing;
 
-use openraft::alias::{SnapshotMetaOf, SnapshotOf, VoteOf};
-use openraft::errors::{ClientWriteError, NetworkError, RPCError, RaftError, ReplicationClosed, StreamingError};
+use openraft::alias::VoteOf;
+use openraft::errors::{ClientWriteError, RPCError, RaftError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::RPCOption;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse};
-use openraft::{Config, OptionalSend, Raft, RaftNetworkFactory, RaftNetworkV2, ReadPolicy};
-use openraft_memstore::{ClientRequest, MemLogStore, MemStateMachine, TypeConfig, new_mem_store};
+use openraft::raft::{
+    AppendEntriesRequest, AppendResult, SnapshotResponse, StreamAppendError, StreamAppendResult, VoteRequest,
+    VoteResponse,
+};
+use openraft::type_config::TypeConfigExt;
+use openraft::{Config, OptionalSend, Raft, RaftNetworkFactory, RaftNetworkV2, ReadPolicy, SnapshotPolicy};
+use openraft_application::{Disk, Put, Snapshot, Store, TypeConfig, Values};
 use schism::net::{TcpListener, TcpStream};
 use schism::prelude::*;
 use schism_openraft::{ObservedLog, ObservedStateMachine};
@@ -18,14 +22,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, from_value, to_value};
 use std::collections::BTreeMap;
 use std::error::Error;
-use std::future::Future;
-use std::io::{self, Cursor};
+use std::io;
 use std::sync::{Arc, Mutex};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 
-/// The in-memory contents of a snapshot.
-type SnapshotBytes = Cursor<Vec<u8>>;
-type Node = Raft<TypeConfig, ObservedStateMachine<TypeConfig, Arc<MemStateMachine>, SnapshotBytes>>;
+type Node = Raft<TypeConfig, ObservedStateMachine<TypeConfig, Store, Values>>;
 
 /// Performs one RPC on a new connection.
 async fn send_request<T: DeserializeOwned>(node: &str, method: &str, request: &impl Serialize) -> io::Result<T> {
@@ -49,38 +50,46 @@ impl RaftNetworkFactory<TypeConfig> for Network {
 struct Peer(String);
 
 impl Peer {
-    async fn call<T: DeserializeOwned>(&self, method: &str, rpc: impl Serialize) -> Result<T, RPCError<TypeConfig>> {
-        send_request(&self.0, method, &rpc).await.map_err(|error| RPCError::Network(NetworkError::new(&error)))
+    async fn call<T: DeserializeOwned>(
+        &self,
+        method: &str,
+        rpc: impl Serialize,
+        option: RPCOption,
+    ) -> Result<T, RPCError<TypeConfig>> {
+        // openraft leaves the timeout to the network.
+        let response = tokio::time::timeout(option.soft_ttl(), send_request(&self.0, method, &rpc)).await;
+        response.unwrap_or_else(|elapsed| Err(elapsed.into())).map_err(|error| Unreachable::new(&error).into())
     }
 }
 
 impl RaftNetworkV2<TypeConfig> for Peer {
-    type SnapshotData = SnapshotBytes;
+    type SnapshotData = Values;
 
     async fn append_entries(
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
-        _: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.call("append", rpc).await
+        option: RPCOption,
+    ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
+        let result: StreamAppendResult<TypeConfig> = self.call("append", rpc, option).await?;
+        Ok(result.map_err(Into::into))
     }
 
     async fn vote(
         &mut self,
         rpc: VoteRequest<TypeConfig>,
-        _: RPCOption,
+        option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.call("vote", rpc).await
+        self.call("vote", rpc, option).await
     }
 
     async fn full_snapshot(
         &mut self,
         vote: VoteOf<TypeConfig>,
-        snapshot: SnapshotOf<TypeConfig, SnapshotBytes>,
+        snapshot: Snapshot,
         _: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
-        _: RPCOption,
+        option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        Ok(self.call("snapshot", (vote, snapshot.meta, snapshot.snapshot.into_inner())).await?)
+        Ok(self.call("snapshot", (vote, snapshot.meta, snapshot.snapshot), option).await?)
     }
 }
 
@@ -94,55 +103,42 @@ enum Reply {
     Unknown,
 }
 
-async fn handle_rpc(raft: &Node, store: &MemStateMachine, method: &str, request: Json) -> Result<Json, Box<dyn Error>> {
+async fn handle_rpc(raft: &Node, store: &Store, method: &str, request: Json) -> Result<Json, Box<dyn Error>> {
     Ok(match method {
-        "append" => to_value(raft.append_entries(from_value(request)?).await?)?,
+        "append" => to_value(raft.append_entries(from_value(request)?).await?.map_err(StreamAppendError::from))?,
         "vote" => to_value(raft.vote(from_value(request)?).await?)?,
         "snapshot" => {
-            type Parts = (VoteOf<TypeConfig>, SnapshotMetaOf<TypeConfig>, Vec<u8>);
-            let (vote, meta, data): Parts = from_value(request)?;
-            to_value(
-                raft.install_full_snapshot(
-                    vote,
-                    SnapshotOf::<TypeConfig, SnapshotBytes> { meta, snapshot: Cursor::new(data) },
-                )
-                .await?,
-            )?
+            let (vote, meta, snapshot) = from_value(request)?;
+            to_value(raft.install_full_snapshot(vote, Snapshot { meta, snapshot }).await?)?
         }
         _ => to_value(match from_value(request)? {
-            Op::Put { key, value } => put(raft, key.0.to_string(), value).await,
+            Op::Put { key, value } => put(raft, Put { key: key.0, value }).await,
             // The store supports only put and get, so the scenario generates nothing else.
-            op => get(raft, store, op.key().0.to_string()).await,
+            op => get(raft, store, op.key().0).await,
         })?,
     })
 }
 
-async fn put(raft: &Node, client: String, serial: u64) -> Reply {
-    match raft.client_write(ClientRequest { client, serial, status: serial.to_string() }).await {
+async fn put(raft: &Node, command: Put) -> Reply {
+    match raft.client_write(command).await {
         Ok(_) => Reply::Ok(Response::Done),
         Err(RaftError::APIError(ClientWriteError::ForwardToLeader(to))) => Reply::NotLeader(to.leader_id),
         Err(_) => Reply::Unknown,
     }
 }
 
-async fn get(raft: &Node, store: &MemStateMachine, client: String) -> Reply {
+async fn get(raft: &Node, store: &Store, key: u32) -> Reply {
     match raft.ensure_linearizable(ReadPolicy::ReadIndex).await {
-        Ok(_) => {
-            let state = store.get_state_machine().await;
-            Reply::Ok(Response::Value(state.client_status.get(&client).map(|status| status.parse().unwrap())))
-        }
+        Ok(_) => Reply::Ok(Response::Value(store.get(key))),
         Err(error) => Reply::NotLeader(error.forward_to_leader().and_then(|to| to.leader_id)),
     }
 }
-
-/// The durable state of a node: its log and its state machine.
-type Disk = (Arc<MemLogStore>, Arc<MemStateMachine>);
 
 /// A cluster, represented by the durable state of each node.
 #[derive(Default)]
 struct RaftCluster {
     disks: Mutex<BTreeMap<u64, Disk>>,
-    has_volatile_log: bool,
+    reports_before_flush: bool,
 }
 
 impl Service for RaftCluster {
@@ -154,17 +150,17 @@ impl Service for RaftCluster {
 
     async fn run_node(self: Arc<Self>, host: Host) {
         let id = u64::from(host.id().0);
-        let (mut log, store) = self.disks.lock().unwrap().entry(id).or_insert_with(new_mem_store).clone();
-        if self.has_volatile_log {
-            log = new_mem_store().0;
-        }
+        let mut store = Store::open(self.disks.lock().unwrap().entry(id).or_default().clone());
+        store.reports_before_flush = self.reports_before_flush;
         let config = Config {
-            heartbeat_interval: 150,
+            heartbeat_interval: 250,
             election_timeout_min: 500,
             election_timeout_max: 1000,
+            snapshot_policy: SnapshotPolicy::LogsSinceLast(50),
+            max_in_snapshot_log_to_keep: 10,
             ..Config::default()
         };
-        let log = ObservedLog::new(log, host.clone(), &config);
+        let log = ObservedLog::new(store.clone(), host.clone());
         let machine = ObservedStateMachine::new(store.clone(), host.clone());
         let raft = Raft::new(id, Arc::new(config), Network, log, machine).await.unwrap();
         if id == 1 {
@@ -175,7 +171,7 @@ impl Service for RaftCluster {
         let listener = TcpListener::bind("0.0.0.0:80").await.unwrap();
         while let Ok((stream, _)) = listener.accept().await {
             let (raft, store) = (raft.clone(), store.clone());
-            tokio::spawn(async move {
+            TypeConfig::spawn(async move {
                 let (mut stream, mut line) = (BufReader::new(stream), String::new());
                 stream.read_line(&mut line).await?;
                 let (method, request): (String, Json) = serde_json::from_str(&line)?;
@@ -205,12 +201,12 @@ fn every_invariant_holds() -> RaftCluster {
 
 #[schism::test(scenario = "sims/chaos.toml", seeds = 5)]
 #[ignore = "expected to fail"]
-fn volatile_log() -> RaftCluster {
-    RaftCluster { has_volatile_log: true, ..RaftCluster::default() }
+fn early_flush_callback() -> RaftCluster {
+    RaftCluster { reports_before_flush: true, ..RaftCluster::default() }
 }
 
 #[test]
-fn volatile_log_violates_the_storage_contract() {
-    let report = failing::failure("volatile_log");
-    assert!(report.contains("storage_contract"), "{report}");
+fn early_flush_callback_violates_log_durability() {
+    let report = failing::failure("early_flush_callback");
+    assert!(report.contains("log_durability"), "{report}");
 }

@@ -16,7 +16,7 @@
 //! A node may crash after syncing entries but before recording the event for them. A restarted node is therefore
 //! assumed to hold every entry up to the end of the log that it recovered.
 
-use super::{ClusterState, LeaderId, Property, format_seconds, violation};
+use super::{ClusterState, LeaderId, Property, current_term_commit, format_seconds, violation};
 use crate::{CheckName, Violation};
 use schism_trace::{Event, EventKind, HostId, HostSet, LogPosition};
 use std::collections::BTreeMap;
@@ -32,7 +32,7 @@ struct Configuration {
     voters: Voters,
     /// The nodes that have applied the entry, or `None` if configurations take effect when appended.
     applied: Option<HostSet>,
-    /// The nodes that have appended the entry, durably or not, since they last started.
+    /// The nodes that have appended the entry, durably or not, and have not lost it since.
     appended: HostSet,
 }
 
@@ -44,6 +44,9 @@ pub(crate) struct CommitQuorum {
     hosts: HostSet,
     /// The entry that each node applied last.
     applied: BTreeMap<HostId, LogPosition>,
+    /// The last entry of its own term that each former leader could have committed when it was deposed. openraft may
+    /// pass such a commit to its storage only in a later term.
+    committable: BTreeMap<HostId, LogPosition>,
 }
 
 impl CommitQuorum {
@@ -62,6 +65,26 @@ impl CommitQuorum {
             };
             candidates.iter().find(is_active).map(|known| known.voters)
         })
+    }
+
+    /// Returns the nodes that hold the entry at `at`, and an active configuration of `host` in which they are not a
+    /// majority, if there is one.
+    fn missing_quorum(&self, host: HostId, at: LogPosition, cluster: &ClusterState) -> Option<(HostSet, HostSet)> {
+        let voters = self.active_voters(host, cluster)?;
+        let holders: HostSet = self.hosts.iter().filter(|host| holds_entry(cluster, *host, at)).collect();
+        // An empty set means that the configuration is not joint.
+        let is_lacking = |set: &HostSet| !set.is_empty() && holders.intersection(*set).len() * 2 <= set.len();
+        Some((holders, voters.into_iter().find(is_lacking)?))
+    }
+
+    /// If `host` is a leader, returns the last entry of its term that a quorum holds.
+    fn last_committable(&self, host: HostId, cluster: &ClusterState) -> Option<LogPosition> {
+        let node = cluster.node(host);
+        let (leader, _) = node.vote.filter(|(leader, is_elected)| *is_elected && leader.node == host)?;
+        self.active_voters(host, cluster)?;
+        let own = node.log.iter().rev().take_while(|(_, entry)| entry.leader == leader);
+        own.map(|(&index, _)| LogPosition { term: leader.term, leader: host, index })
+            .find(|at| self.missing_quorum(host, *at, cluster).is_none())
     }
 
     fn record_configuration(&mut self, host: HostId, at: LogPosition, voters: Voters) {
@@ -113,8 +136,8 @@ impl Property for CommitQuorum {
                 self.restore(event.host, upto);
                 None
             }
-            EventKind::FoundLog { .. } => {
-                self.forget(event.host, ..);
+            EventKind::FoundLog { last } => {
+                self.forget(event.host, last.map_or(0, |last| last.index + 1)..);
                 None
             }
             EventKind::Truncate { from } => {
@@ -125,16 +148,19 @@ impl Property for CommitQuorum {
                 self.forget(event.host, ..=upto.index);
                 None
             }
+            EventKind::Vote { .. } => {
+                self.committable.insert(event.host, self.last_committable(event.host, before)?);
+                None
+            }
             EventKind::Commit { upto } => {
                 if before.committed.last_key_value().is_some_and(|(known, _)| *known >= upto.index) {
                     return None;
                 }
-                let voters = self.active_voters(event.host, before)?;
-                let holders: HostSet = self.hosts.iter().filter(|host| holds_entry(before, *host, upto)).collect();
-                let lacking = voters.into_iter().find(|set| {
-                    // An empty set means that the configuration is not joint.
-                    !set.is_empty() && holders.intersection(*set).len() * 2 <= set.len()
-                })?;
+                let Some((holders, lacking)) = self.missing_quorum(event.host, upto, before) else {
+                    let earlier = self.committable.get(&event.host);
+                    let is_late = earlier.is_some_and(|last| last.term == upto.term && last.index >= upto.index);
+                    return if is_late { None } else { current_term_commit::check(event, upto, before) };
+                };
                 let holder_names = if holders.is_empty() { "no node".to_owned() } else { holders.to_string() };
                 let message = format!(
                     "{} committed index {} at {}, but the entry is durable on {holder_names}, which is not a majority of \
@@ -179,6 +205,34 @@ mod tests {
         }
         steps.push((1, EventKind::Commit { upto: at(1, 1, 2) }));
         !violated(&steps).contains(&CheckName::CommitQuorum)
+    }
+
+    #[test]
+    fn commit_may_be_recorded_in_a_later_term_if_the_quorum_preceded_it() {
+        let violated_by = |[first, second]: [(u16, EventKind); 2]| {
+            let led = [(1, members(0, &[1, 2, 3], &[])), (1, vote(1, 1, true)), (1, append(at(1, 1, 1), 1))];
+            let commit = (1, EventKind::Commit { upto: at(1, 1, 1) });
+            violated(&[&led[..], &[first, second, (1, vote(3, 1, true)), commit]].concat())
+        };
+        let (replicated, deposed) = ((2, append(at(1, 1, 1), 1)), (1, vote(2, 3, false)));
+        assert_eq!(violated_by([replicated, deposed]), []);
+        assert_eq!(violated_by([deposed, replicated]), [CheckName::CommitQuorum]);
+    }
+
+    #[test]
+    fn configuration_that_was_in_flight_at_a_crash_counts_if_it_is_recovered() {
+        let is_violated = |recovered| {
+            let next = at(2, 1, recovered + 1);
+            let steps = [
+                (1, members(0, &[1, 2], &[])),
+                (1, members(1, &[1], &[])),
+                (1, EventKind::FoundLog { last: Some(at(1, 1, recovered)) }),
+                (1, append(next, 2)),
+                (1, EventKind::Commit { upto: next }),
+            ];
+            violated(&steps).contains(&CheckName::CommitQuorum)
+        };
+        assert_eq!([0, 1].map(is_violated), [true, false]);
     }
 
     #[test]

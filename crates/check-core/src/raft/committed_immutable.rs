@@ -16,7 +16,8 @@
 //!   quorum.
 //! * A node may truncate entries that it does not yet know to be committed, provided that its next event installs a
 //!   snapshot that covers them. This is needed for openraft, which clears everything above its commit index before it
-//!   installs a snapshot over a conflicting suffix.
+//!   installs a snapshot over a conflicting suffix. If that suffix conflicts with a committed entry, a quorum without this
+//!   node has all earlier entries. The installation may then take time or end in a crash, but no append may precede it.
 
 use super::{ClusterState, LeaderId, Property, format_seconds, violation};
 use crate::sorted_map::SortedMap;
@@ -26,18 +27,30 @@ use schism_trace::{Event, EventKind, HostId, LogPosition};
 /// Checker for the immutability of the committed entries tracked in [`ClusterState`].
 #[derive(Default)]
 pub(crate) struct CommittedImmutable {
-    /// Truncations that are legal only if the node's next event installs a snapshot that covers them. Each value holds
-    /// the last committed index that was removed, and the violation to report if no such snapshot follows.
-    uncovered: SortedMap<HostId, (u64, Violation)>,
+    uncovered: SortedMap<HostId, Truncation>,
+}
+
+/// A truncation that is legal only if the node installs a snapshot that covers it.
+struct Truncation {
+    /// The last committed index that was removed.
+    last: u64,
+    /// Whether the removed suffix may have conflicted with a later committed entry.
+    had_conflict: bool,
+    /// The violation to report if no such snapshot follows.
+    violation: Violation,
 }
 
 impl Property for CommittedImmutable {
     fn observe(&mut self, event: &Event, before: &ClusterState) -> Option<Violation> {
-        if let Some((last, violation)) = self.uncovered.remove(&event.host) {
+        if let Some(truncation) = self.uncovered.remove(&event.host) {
             match event.kind {
                 EventKind::Purge { upto } | EventKind::SnapshotInstalled { upto: Some(upto), .. }
-                    if upto.index >= last => {}
-                _ => return Some(violation),
+                    if upto.index >= truncation.last => {}
+                EventKind::Crash if truncation.had_conflict => {}
+                kind if truncation.had_conflict && !matches!(kind, EventKind::Append { .. }) => {
+                    self.uncovered.insert(event.host, truncation);
+                }
+                _ => return Some(truncation.violation),
             }
         }
         match event.kind {
@@ -61,7 +74,8 @@ impl Property for CommittedImmutable {
                 if before.node(event.host).commit.is_some_and(|commit| from <= commit) {
                     return Some(violation);
                 }
-                self.uncovered.insert(event.host, (last, violation));
+                let had_conflict = may_conflict_with_committed(before, event.host, last + 1);
+                self.uncovered.insert(event.host, Truncation { last, had_conflict, violation });
                 None
             }
             EventKind::Append { at, payload, .. } => {
@@ -75,6 +89,14 @@ impl Property for CommittedImmutable {
             _ => None,
         }
     }
+}
+
+/// Returns whether the log of `host` may differ from the committed entries at index `from` or later.
+fn may_conflict_with_committed(cluster: &ClusterState, host: HostId, from: u64) -> bool {
+    let node = cluster.node(host);
+    cluster.committed.range(from..).any(|(index, known)| {
+        node.may_hold(*index) || node.log.get(index).is_some_and(|held| held.leader != known.leader)
+    })
 }
 
 fn check_snapshot_end(event: &Event, before: &ClusterState, upto: LogPosition, action: &str) -> Option<Violation> {
@@ -214,6 +236,28 @@ mod tests {
         assert_eq!(violated(&steps(2, 1)), []);
         assert!(is_violated(&steps(2, 0)), "the snapshot does not cover the entry");
         assert!(is_violated(&steps(1, 1)), "n1 knew of the commit");
+    }
+
+    #[test]
+    fn snapshot_over_a_conflicting_suffix_may_be_late_or_interrupted() {
+        let is_violated_by = |second_committed, next| {
+            let steps = vec![
+                (2, append(at(1, 1, 1), 1)),
+                (2, append(at(1, 1, 2), 2)),
+                (3, apply(at(1, 1, 1), 1)),
+                (3, apply(second_committed, 2)),
+                (2, EventKind::Truncate { from: 1 }),
+                (2, vote(3, 3, true)),
+                (2, next),
+                (2, append(at(3, 3, 3), 3)),
+            ];
+            is_violated(&steps)
+        };
+        let (conflicting, matching) = (at(2, 3, 2), at(1, 1, 2));
+        assert!(!is_violated_by(conflicting, EventKind::SnapshotInstalled { upto: Some(conflicting), payload: 0 }));
+        assert!(!is_violated_by(conflicting, EventKind::Crash));
+        assert!(is_violated_by(conflicting, append(at(1, 1, 1), 1)), "there was no snapshot");
+        assert!(is_violated_by(matching, EventKind::Crash), "the node may have been part of the quorum");
     }
 
     #[test]

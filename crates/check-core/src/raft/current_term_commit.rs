@@ -1,42 +1,36 @@
 //! A leader does not commit an entry of an earlier term by counting its replicas, because a later leader could still
 //! overwrite that entry (Raft paper, section 5.4.2 and figure 8).
 
-use super::{ClusterState, Property, format_seconds, violation};
+use super::{ClusterState, format_seconds, violation};
 use crate::{CheckName, Violation};
-use schism_trace::{Event, EventKind};
+use schism_trace::{Event, LogPosition};
 
 /// The rule, for explanations.
 pub(super) const CURRENT_TERM_RULE: &str = "a leader commits entries of earlier terms only together with an entry of \
                                             its own term, never by counting their replicas (Raft paper, section 5.4.2 \
                                             and figure 8)";
 
-/// Checker for the rule.
-pub(crate) struct CurrentTermCommit;
-
-impl Property for CurrentTermCommit {
-    fn observe(&mut self, event: &Event, before: &ClusterState) -> Option<Violation> {
-        let EventKind::Commit { upto } = event.kind else { return None };
-        let (leader, is_elected) = before.node(event.host).vote?;
-        // The event may be late for a commit that the node learned of as a follower.
-        let is_known = before.last_committed().is_some_and(|known| known.index >= upto.index);
-        // Paxos records its entries without a term.
-        if !is_elected || leader.node != event.host || is_known || !(1..leader.term).contains(&upto.term) {
-            return None;
-        }
-        let message = format!(
-            "{leader} committed index {} of term {} at {}, but {CURRENT_TERM_RULE}",
-            upto.index,
-            upto.term,
-            format_seconds(event.t_ns)
-        );
-        Some(violation(CheckName::CommitQuorum, event, &[event.host], &[leader.term], message))
+/// Checks the rule for `event`, at which a node is the first to commit up to `upto`.
+pub(super) fn check(event: &Event, upto: LogPosition, before: &ClusterState) -> Option<Violation> {
+    let (leader, is_elected) = before.node(event.host).vote?;
+    // Paxos records its entries without a term.
+    if !is_elected || leader.node != event.host || !(1..leader.term).contains(&upto.term) {
+        return None;
     }
+    let message = format!(
+        "{leader} committed index {} of term {} at {}, but {CURRENT_TERM_RULE}",
+        upto.index,
+        upto.term,
+        format_seconds(event.t_ns)
+    );
+    Some(violation(CheckName::CommitQuorum, event, &[event.host], &[leader.term], message))
 }
 
 #[cfg(test)]
 mod tests {
     use super::super::testing::*;
     use super::*;
+    use schism_trace::EventKind;
 
     #[test]
     fn leader_commits_old_entries_only_with_its_own() {

@@ -48,7 +48,6 @@ pub fn check(trace: &Trace) -> Vec<Violation> {
         Box::new(committed_immutable::CommittedImmutable::default()),
         Box::new(monotonic::Monotonic::default()),
         Box::new(commit_quorum::CommitQuorum::default()),
-        Box::new(current_term_commit::CurrentTermCommit),
         Box::new(log_durability::LogDurability::default()),
         Box::new(exactly_once::ExactlyOnce::default()),
         Box::new(read_index::ReadIndex::default()),

@@ -4,7 +4,7 @@
 //! entry). openraft requires every implementation of its storage traits to meet this contract.
 //!
 //! The storage observer compares each result with the stored value at the call site, and records only mismatches in the
-//! trace. The check is therefore available only for systems built on openraft 0.9 and for applications that wrap their
+//! trace. The check is therefore available only for the built-in Raft store and for applications that wrap their
 //! storage in `ObservedLog` and `ObservedStateMachine`.
 
 use super::{ClusterState, LeaderId, Property, format_seconds, violation};

@@ -119,8 +119,8 @@ fn latency_that_prevents_replication_is_reported_before_the_run() {
         let output = dir.run(&format!("run far.toml --system {system} --sim fast --no-record"));
         (output.code, output.err.contains("`heartbeat_ms`"))
     };
-    assert_eq!(run(80, 200, "raft"), (1, true));
+    assert_eq!(run(80, 35, "raft"), (1, true));
     assert_eq!(run(80, 320, "raft"), (0, false), "the suggested interval should work");
-    assert_eq!(run(70, 200, "raft"), (0, false));
-    assert_eq!(run(80, 200, "lease"), (0, false));
+    assert_eq!(run(80, 200, "raft"), (0, false));
+    assert_eq!(run(80, 35, "lease"), (0, false));
 }

@@ -90,17 +90,17 @@ fn outcomes_recordings_and_replay_commands_name_the_simulator() {
 #[test]
 fn declared_limitation_is_reported_and_does_not_fail_sweep() {
     let dir = TestDir::new();
-    // openraft leaves a connected majority unavailable in every seed of this scenario.
+    // `lease` leaves a connected majority unavailable in every seed of this scenario.
     let strict = include_str!("../../../../sims/partial-partition.toml");
     dir.write("strict.toml", strict);
     dir.write(
         "known.toml",
-        &format!("{strict}\n[expect.raft.tolerate]\nunavailable_percent = 50\nbecause = \"No pre-vote.\""),
+        &format!("{strict}\n[expect.lease.tolerate]\nunavailable_percent = 50\nbecause = \"No step-down.\""),
     );
     assert_transcript(&dir, "sweep-tolerated");
     assert!(dir.read("report.xml").contains(r#"skipped="1" errors="0" failures="0""#));
     assert_eq!(
-        dir.run("sweep known.toml --seeds 2 --determinism-samples 0").code,
+        dir.run("sweep known.toml --system lease --seeds 2 --determinism-samples 0").code,
         1,
         "the sweep should fail if the limitation occurs more often than declared"
     );

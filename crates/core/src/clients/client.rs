@@ -203,9 +203,8 @@ impl Client {
             }
             let timeout = remaining.min(self.shared.attempt_timeout);
             let node = self.nodes[self.preferred];
-            let client = &self.host;
             let attempt = OperationAttempt {
-                client,
+                client: &self.host,
                 node,
                 command,
                 client_id: self.id,
@@ -220,6 +219,8 @@ impl Client {
             if is_quiet && matches!(reply, ClientReply::Unknown) {
                 *self.unanswered.entry(node).or_default() += 1;
             }
+            // A refusal concerns one copy of a request. The node may accept another, before or afterwards.
+            is_definite &= !(matches!(reply, ClientReply::Refused { .. }) && attempt.is_duplicated_write());
             let is_late = !is_quiet && self.host.scenario_ns() - sent_ns > self.shared.late_refusal_ns;
             let hint = match reply {
                 ClientReply::Ok { outcome, acknowledged_by, term } => {

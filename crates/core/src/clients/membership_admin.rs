@@ -11,8 +11,8 @@ use crate::trace::HostId;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The interval between membership checks and between attempts.
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The interval between attempts.
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// The timeout for a membership request. A request may need three commits: one to add a learner and two to change the
 /// configuration.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(1500);
@@ -26,7 +26,9 @@ pub(crate) async fn run_admin(host: Host, cluster: Arc<dyn Cluster>) {
     loop {
         let voters = host.sim_state().with_active_faults(|active| active.voters());
         if confirmed == Some(voters) {
-            host.sleep(POLL_INTERVAL).await;
+            // Polling would change the order in which hosts run. If no membership fault is triggered, the replay has no
+            // admin client, and would then diverge.
+            host.sim_state().voters_changed().await;
             continue;
         }
         let request = ReconfigureRequest { client: &host, node: nodes[target], voters, timeout: REQUEST_TIMEOUT };
@@ -49,6 +51,6 @@ pub(crate) async fn run_admin(host: Host, cluster: Arc<dyn Cluster>) {
         };
         // The membership is unknown until a node reports success.
         confirmed = None;
-        host.sleep(POLL_INTERVAL).await;
+        host.sleep(RETRY_INTERVAL).await;
     }
 }

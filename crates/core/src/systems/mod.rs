@@ -6,8 +6,6 @@
 //! * [`quorum`]: leaderless replication with overlapping quorums.
 //! * [`client_protocol`]: the protocol between clients and nodes.
 //! * [`wire_codec`]: the wire format of messages.
-//! * [`storage_observer`]: records the storage operations of any Raft application.
-//! * [`host_runtime`]: time, tasks and randomness for engines with a pluggable runtime.
 //! * [`storage`]: disk storage shared by several systems.
 
 #[doc(hidden)]
@@ -15,18 +13,15 @@ pub mod client_protocol;
 #[doc(hidden)]
 pub mod dual_primary;
 #[doc(hidden)]
-pub mod host_runtime;
-#[doc(hidden)]
 pub mod primary_backup;
 mod properties;
 #[doc(hidden)]
 pub mod quorum;
 #[cfg(feature = "openraft")]
+#[doc(hidden)]
 pub mod raft;
 #[doc(hidden)]
 pub mod storage;
-#[doc(hidden)]
-pub mod storage_observer;
 #[doc(hidden)]
 pub mod wire_codec;
 
@@ -226,10 +221,20 @@ impl From<ClientReply> for AttemptResult {
 }
 
 impl OperationAttempt<'_> {
+    fn id(&self) -> AttemptId {
+        AttemptId { operation: self.operation, attempt: self.number }
+    }
+
+    /// Returns whether this is a write whose request the network has duplicated.
+    pub(crate) fn is_duplicated_write(&self) -> bool {
+        self.command.op.is_write()
+            && self.client.sim_state().is_request_duplicated(self.client.id(), self.node, self.id())
+    }
+
     /// Sends the command using the built-in client protocol and waits for the reply.
     async fn call(self) -> AttemptResult {
         let payload = wire_codec::encode(&ClientRequest { command: self.command });
-        let message_index = Some(AttemptId { operation: self.operation, attempt: self.number }.to_message_number());
+        let message_index = Some(self.id().to_message_number());
         let transport = self.client.transport();
         let reply = match transport.call(self.node, MessageKind::Request, payload, self.timeout, message_index).await {
             Ok(bytes) => postcard::from_bytes(&bytes).unwrap_or(ClientReply::Unknown),

@@ -38,9 +38,9 @@ pub struct SystemProperties {
     /// The system's own maximum election timeout, or `None` if it uses the scenario's. If it exceeds the scenario's, the
     /// system gets correspondingly more time to recover after the faults.
     pub election_timeout: Option<Duration>,
-    /// The time after which a leader abandons a request that replicates entries, if the heartbeat interval determines
-    /// it. Nothing is replicated over a link whose round trip takes longer.
-    pub append_timeout: Option<Duration>,
+    /// The time after which a node abandons a request to another, if the scenario's timeouts determine it. A link whose
+    /// round trip takes longer is of no use.
+    pub max_round_trip: Option<Duration>,
 }
 
 /// The consistency that a system promises.

@@ -1,27 +1,20 @@
 //! The timeouts that the built-in `raft` system effectively has. The other engines are configured to match them, so
 //! that a comparison measures the engines and not their interpretations of the same settings.
 //!
-//! The sources below refer to openraft 0.9.26. `docs/results/engines.md` lists the differences that remain.
+//! The sources below refer to openraft 0.10.2. `docs/results/engines.md` lists the differences that remain.
 
 use schism::systems::Deployment;
 use std::time::Duration;
 
-/// Returns the interval between heartbeats. openraft sends them only at ticks, whose period is 1.5 times the configured
-/// interval (`src/raft/mod.rs:250`). The result is below the minimum election timeout, as the other engines require.
-pub(super) fn heartbeat_interval(deployment: &Deployment) -> Duration {
-    (deployment.heartbeat * 3 / 2).min(deployment.election_timeout.0 - Duration::from_millis(1))
-}
-
 /// Returns the leader lease: the time after a leader's last message during which a follower refuses to vote. Its
-/// election timeout starts only afterwards (`src/engine/engine_config.rs:56`, `src/core/raft_core.rs:1477-1481`).
-#[cfg(feature = "raft-rs")]
+/// election timeout starts only afterwards (`src/engine/engine_config.rs:60`, `src/engine/engine_impl.rs:1154`).
 pub(super) fn leader_lease(deployment: &Deployment) -> Duration {
     deployment.election_timeout.1
 }
 
-#[cfg(all(test, feature = "engines", feature = "openraft-0-10"))]
+#[cfg(all(test, feature = "engines", feature = "openraft"))]
 mod tests {
-    use crate::systems::{OMNIPAXOS, RAFT_0_10, RAFT_RS};
+    use crate::systems::{OMNIPAXOS, RAFT_RS};
     use schism::run::{CompletedRun, RunOptions, System, Verdict, run};
     use schism::scenario::{Scenario, load};
     use schism::trace::{EventKind, HostId, MessageKind, Role};
@@ -60,7 +53,7 @@ mod tests {
             (0..8).map(detection_ms).sum::<u64>() / 8
         };
         let expected_ms = mean_ms(System::RAFT);
-        for system in [RAFT_0_10, RAFT_RS, OMNIPAXOS] {
+        for system in [RAFT_RS, OMNIPAXOS] {
             let actual_ms = mean_ms(system);
             assert!(actual_ms.abs_diff(expected_ms) <= expected_ms / 8, "{system}: {actual_ms}, not {expected_ms}");
         }
@@ -68,7 +61,7 @@ mod tests {
 
     #[test]
     fn raft_engines_send_heartbeats_at_the_same_rate() {
-        for system in [System::RAFT, RAFT_0_10, RAFT_RS] {
+        for system in [System::RAFT, RAFT_RS] {
             let events = run_crash(system, 0).trace.events;
             let idle = events.iter().filter(|event| (1_000_000_000..4_000_000_000).contains(&event.t_ns));
             let heartbeats = idle.filter(|event| match event.kind {
@@ -78,7 +71,7 @@ mod tests {
                 _ => false,
             });
             let count = heartbeats.count();
-            assert!((19..=21).contains(&count), "{system} sent {count} heartbeats in 3 s");
+            assert!((29..=31).contains(&count), "{system} sent {count} heartbeats in 3 s");
         }
     }
 
@@ -86,7 +79,7 @@ mod tests {
     fn engines_replace_a_leader_that_reaches_only_one_follower() {
         let mut scenario = load("partial-partition").unwrap().prefer_fast();
         scenario.workload.operations = 200;
-        for system in [RAFT_0_10, RAFT_RS, OMNIPAXOS] {
+        for system in [System::RAFT, RAFT_RS, OMNIPAXOS] {
             let outcome = run(&scenario, system, 0, &RunOptions::default()).unwrap().outcome;
             assert_eq!(outcome.verdict, Verdict::Pass, "{system}: {:?} {:?}", outcome.violations, outcome.inconclusive);
             assert!(outcome.outages[0].during_ms > 1200, "{system} should have had to fail over");

@@ -2,21 +2,19 @@
 //!
 //! * [`injected_bugs`]: injected bugs, each exposed as a separate system.
 //! * `engines` (features `raft-rs` and `engines`): the store on raft-rs and OmniPaxos.
-//! * `raft_0_10` (feature `openraft-0-10`): the store on an alpha release of openraft 0.10.
 //! * `effective_timeouts`: the timeouts that all engines share.
 //! * `bug_injection_hooks`: the engine-independent node behaviour that injected bugs override.
-//! * `injected_bug_ports`: a subset of the injected bugs on the additional engines.
+//! * `injected_bug_ports`: a subset of the injected bugs on raft-rs.
 
 pub(crate) mod bug_injection_hooks;
-#[cfg(any(feature = "raft-rs", feature = "openraft-0-10"))]
+#[cfg(feature = "raft-rs")]
 mod effective_timeouts;
 #[cfg(feature = "raft-rs")]
 mod engines;
+#[cfg(feature = "raft-rs")]
 mod injected_bug_ports;
 pub mod injected_bugs;
-#[cfg(feature = "openraft-0-10")]
-mod raft_0_10;
-#[cfg(all(test, feature = "engines", feature = "openraft-0-10"))]
+#[cfg(all(test, feature = "engines", feature = "openraft"))]
 mod tests;
 
 use schism::run::System;
@@ -43,7 +41,7 @@ macro_rules! systems {
 systems! {
     /// The replicated store on TiKV's raft-rs.
     RAFT_RS if "raft-rs" = "raft-rs", engines::raft_rs::RaftRsCluster::new, as "raft";
-    /// The store on raft-rs with an election timeout chosen once per process, as in openraft 0.9.
+    /// The store on raft-rs with an election timeout chosen once per process.
     RAFT_RS_FIXED_TIMEOUT if "raft-rs" =
         "raft-rs-fixed-timeout", engines::raft_rs::RaftRsCluster::with_fixed_election_timeout, as "raft-rs-fixed-timeout";
     /// The store on raft-rs, configured to follow the Raft paper and recording all the state of its figure 2.
@@ -51,11 +49,6 @@ systems! {
     /// Like `raft-paper`, but a leader commits entries of earlier terms by counting replicas (Raft paper, figure 8).
     RAFT_PAPER_FIGURE_8 if "raft-rs" =
         "raft-paper-figure-8", engines::raft_rs::RaftRsCluster::with_figure_8_bug, as "raft-paper";
-    /// The replicated store on an alpha release of openraft 0.10.
-    RAFT_0_10 if "openraft-0-10" = "raft-0.10", raft_0_10::Raft010Cluster::new, as "raft";
-    /// The store on openraft 0.10 with its default options, so a restarted leader resumes leading in the same term.
-    RAFT_0_10_RESTORED if "openraft-0-10" =
-        "raft-0.10-restored", raft_0_10::Raft010Cluster::with_leader_restore, as "raft-0.10-restored";
     /// The replicated store on OmniPaxos.
     OMNIPAXOS if "engines" = "omnipaxos", engines::omnipaxos::OmniPaxosCluster::new, as "raft";
 }
@@ -80,5 +73,6 @@ fn system_with_bug(
 pub fn register_systems() {
     System::register(ENGINES.iter().copied());
     System::register(injected_bugs::systems_with_bugs());
+    #[cfg(feature = "raft-rs")]
     System::register(injected_bug_ports::SYSTEMS.iter().copied());
 }

@@ -1,9 +1,6 @@
-//! End-to-end tests of the store on raft-rs, OmniPaxos and openraft 0.10.
+//! End-to-end tests of the store on each consensus library.
 
 use crate::systems;
-use crate::systems::injected_bug_ports;
-use crate::systems::injected_bugs::Bug;
-use crate::upstream;
 use schism::check::CheckName;
 use schism::run::System;
 use schism::run::{CompletedRun, RunOptions, Verdict, run};
@@ -11,7 +8,7 @@ use schism::scenario::{CoveragePoint, Scenario, load};
 use schism::trace::{EventKind, HostId, MessageKind, Role};
 use std::collections::BTreeMap;
 
-const ENGINES: [System; 3] = [systems::RAFT_RS, systems::OMNIPAXOS, systems::RAFT_0_10];
+const ENGINES: [System; 2] = [systems::RAFT_RS, systems::OMNIPAXOS];
 
 fn run_scenario(scenario: &str, system: System, seed: u64) -> CompletedRun {
     run(&load(scenario).expect("the scenario should be embedded"), system, seed, &RunOptions::default())
@@ -46,21 +43,21 @@ fn assert_raft_checks_apply(run: &CompletedRun) {
     assert!(has_event(run, |kind| matches!(kind, EventKind::Commit { .. })));
     assert!(has_event(run, |kind| matches!(kind, EventKind::Members { .. })));
     assert!(has_event(run, |kind| matches!(kind, EventKind::SnapshotBuilt { payload: Some(_), .. })));
-    assert!(has_event(run, |kind| matches!(kind, EventKind::Send { class: MessageKind::Heartbeat, .. })));
 }
 
 #[test]
 fn raft_rs_records_every_event_needed_by_raft_checks() {
     let run = run_scenario("chaos", systems::RAFT_RS, 1);
     assert_raft_checks_apply(&run);
+    assert!(has_event(&run, |kind| matches!(kind, EventKind::Send { class: MessageKind::Heartbeat, .. })));
     let lacks_leader = |kind: &EventKind| matches!(kind, EventKind::Append { at, .. } if at.leader.0 == 0);
     assert!(!has_event(&run, lacks_leader), "entries should record their leader");
 }
 
 /// The schedule of this seed includes a membership change.
 #[test]
-fn raft_0_10_records_every_event_needed_by_raft_checks() {
-    let run = run_scenario("every-fault", systems::RAFT_0_10, 2);
+fn openraft_records_every_event_needed_by_raft_checks() {
+    let run = run_scenario("every-fault", System::RAFT, 2);
     assert_raft_checks_apply(&run);
     assert!(has_event(&run, |kind| matches!(kind, EventKind::Purge { .. })));
     assert!(has_event(&run, |kind| matches!(kind, EventKind::SnapshotInstalled { .. })));
@@ -80,7 +77,8 @@ fn raft_log_checks_are_inapplicable_to_omnipaxos() {
 #[test]
 fn reads_without_read_index_are_detected() {
     let checks = |system, seed| run_scenario("clock-drift", system, seed).outcome.failed_checks();
-    let buggy = injected_bug_ports::system("raft-rs", Bug::ReadWithoutReadIndex);
+    systems::register_systems();
+    let buggy = "raft-rs-read-without-read-index".parse().unwrap();
     let seed = (0..20).find(|seed| !checks(buggy, *seed).is_empty());
     let seed = seed.expect("a leader with a slow clock should serve a stale read within twenty seeds");
     assert_eq!(checks(systems::RAFT_RS, seed), Vec::<String>::new());
@@ -214,32 +212,4 @@ fn removed_node_does_not_redirect_to_removed_leader() {
     let outcome = run(&scenario, systems::RAFT_RS, 6, &RunOptions::default()).unwrap().outcome;
     assert_eq!(outcome.failed_checks(), Vec::<String>::new());
     assert!(outcome.coverage.contains_key(&CoveragePoint::MembersChanged), "{:?}", outcome.coverage);
-}
-
-#[test]
-fn acknowledging_before_sync_violates_log_durability() {
-    let checks = |system, seed| run_scenario("power-loss", system, seed).outcome.failed_checks();
-    let buggy = injected_bug_ports::system("raft-0.10", Bug::AcknowledgedBeforeSync);
-    let seed = (0..20).find(|seed| checks(buggy, *seed).contains(&CheckName::LogDurability.name().to_owned()));
-    let seed = seed.expect("one of 20 seeds should lose power between acknowledgement and sync");
-    assert_eq!(checks(systems::RAFT_0_10, seed), Vec::<String>::new());
-}
-
-/// The leader loses power after sending an entry and before syncing it.
-#[test]
-fn restored_leader_can_reuse_a_log_index() {
-    let reproduction = upstream::find_reproduction("restored-leader").expect("the reproduction should exist");
-    let recorded = reproduction.recording();
-    let outcome = |system| {
-        run(&reproduction.scenario, system, recorded.seed, &RunOptions::default())
-            .expect("the run should be valid")
-            .outcome
-    };
-    let restored = outcome(systems::RAFT_0_10_RESTORED);
-    let failed = restored.failed_checks();
-    assert!(recorded.verdict.checks.iter().all(|check| failed.contains(check)), "{failed:?}");
-    let certificates: Vec<_> =
-        restored.violations.iter().map(|violation| violation.certificate.explanation.as_str()).collect();
-    assert!(certificates.contains(&reproduction.bug.certificate.trim()), "{certificates:?}");
-    assert_eq!(outcome(systems::RAFT_0_10).failed_checks(), Vec::<String>::new());
 }

@@ -222,7 +222,7 @@ impl Cluster for NodesCluster {
             observability: Observability::NodeProtocol,
             executor: ExecutorRequirement::Fast,
             election_timeout: None,
-            append_timeout: None,
+            max_round_trip: None,
         }
     }
 

@@ -191,9 +191,9 @@ mod tests {
         let rare = DetectionStats { trials: vec![None], total_seeds: 9, ..DetectionStats::default() };
         let undetected = DetectionStats { panics: 2, ..rare.clone() };
         let entry = |bug: Bug, stats| BugResult { bug, detection: stats, shrunk: None };
-        let explanation = Bug::RaftUnfenced.info().rarity_reason.expect("the bug should have an explanation");
+        let explanation = Bug::ValueCacheKept.info().rarity_reason.expect("the bug should have an explanation");
         let entries =
-            vec![entry(Bug::LeaseRead, detected), entry(Bug::BlankStart, undetected), entry(Bug::RaftUnfenced, rare)];
+            vec![entry(Bug::LeaseRead, detected), entry(Bug::BlankStart, undetected), entry(Bug::ValueCacheKept, rare)];
         let report =
             DetectionReport { entries, control: ControlResults { seeds: 5, ..ControlResults::default() }, budget: 9 };
         assert_eq!(format_row(&report.entries[0]), "lease-read                  8 (2 of 3)      commit_quorum");

@@ -3,7 +3,6 @@
 mod comparison_table;
 mod fuzz;
 mod injected_bugs;
-mod upstream_bugs;
 
 use clap::Subcommand;
 use schism_commands::help::example;
@@ -21,9 +20,6 @@ pub enum SearchCommand {
     /// List the injected bugs, or measure how many seeds are needed to detect each.
     #[command(after_help = example("bugs lease-read --measure"))]
     Bugs(injected_bugs::BugsArgs),
-    /// Show reproductions of real bugs in published consensus engines.
-    #[command(after_help = example("upstream list"))]
-    Upstream(upstream_bugs::UpstreamArgs),
 }
 
 impl CliExtension for SearchCommand {
@@ -32,7 +28,6 @@ impl CliExtension for SearchCommand {
             SearchCommand::Fuzz(command) => command.run(terminal),
             SearchCommand::Table(command) => command.run(terminal),
             SearchCommand::Bugs(command) => command.run(terminal),
-            SearchCommand::Upstream(command) => command.run(terminal),
         }
     }
 }

@@ -359,7 +359,7 @@ mod tests {
 
     #[test]
     fn outage_that_never_ends_lasts_until_the_end_of_the_run() {
-        let total = cell_of("latency = { wan_ms = 80 }");
+        let total = cell_of("latency = { wan_ms = 800 }");
         assert!(total.longest_outage_ms.0 >= Some(5000), "{total:?}");
         assert_eq!((total.recovery_ms, total.messages_per_op), ((None, None), None));
         let trailing =

@@ -148,8 +148,8 @@ mod tests {
 
     #[test]
     fn paths_are_the_same_on_every_machine() {
-        let crates = "/home/me/.cargo/registry/src/index.crates.io-1949/openraft-0.9.25/src/raft.rs";
-        assert_eq!(portable_path(crates), "openraft-0.9.25/src/raft.rs");
+        let crates = "/home/me/.cargo/registry/src/index.crates.io-1949/openraft-0.10.2/src/raft.rs";
+        assert_eq!(portable_path(crates), "openraft-0.10.2/src/raft.rs");
         assert_eq!(portable_path("/rustc/59807616/library/alloc/src/vec.rs"), "library/alloc/src/vec.rs");
         assert_eq!(
             portable_path("crates/sim/src/executor/panic_capture.rs"),

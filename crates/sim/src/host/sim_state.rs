@@ -16,7 +16,7 @@ use crate::executor::host_task::PauseGate;
 use crate::executor::process_table::{NodePanic, ProcessTable, SimulatorLimits};
 use crate::fault::active_faults::{ActiveFaults, LinkStatus};
 use crate::fault::kinds::CorruptFile;
-use crate::fault::message_chaos::{DeliveryDecision, MessageFault};
+use crate::fault::message_chaos::{DeliveryDecision, MessageFault, MessageKey};
 use crate::fault::schedule::IneffectiveFault;
 use crate::network::connection_table::ConnectionTable;
 use crate::network::datagram_table::DatagramTable;
@@ -26,12 +26,13 @@ use crate::network::sim_network::{MessageBody, MessageMeta, Network, SentMessage
 use crate::network::stream_table::StreamTable;
 use schism_disk::crash_model::CrashModel;
 use schism_trace::rng;
-use schism_trace::{EventKind, HostId, MessageId, MessageKind};
+use schism_trace::{AttemptId, EventKind, HostId, MessageId, MessageKind};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
+use tokio::sync::Notify;
 
 /// The configuration of a [`SimState`].
 pub struct SimStateConfig {
@@ -69,6 +70,8 @@ pub struct SimState {
     clocks: Clocks,
     fault_points: FaultPoints,
     active_faults: Mutex<ActiveFaults>,
+    /// Notified when the active faults request other voters.
+    pub(crate) voter_changes: Notify,
     decider: Mutex<DeliveryDecider>,
     /// The faults that could not take effect.
     ineffective: Mutex<BTreeSet<IneffectiveFault>>,
@@ -149,6 +152,7 @@ impl SimState {
             has_external_network: false,
             describes_messages: false,
             crash_model: CrashModel::default(),
+            voter_changes: Notify::new(),
             expects_disk_faults: AtomicBool::new(false),
             programs: Mutex::default(),
             abort_reason: OnceLock::new(),
@@ -339,6 +343,11 @@ impl SimState {
         f(&mut lock(&self.active_faults))
     }
 
+    /// Waits until the active faults request other voters. Only one task may wait.
+    pub async fn voters_changed(&self) {
+        self.voter_changes.notified().await;
+    }
+
     /// Returns whether the link from `from` to `to` is partitioned.
     pub fn is_partitioned(&self, from: HostId, to: HostId) -> bool {
         self.with_active_faults(|active| active.link_state(from, to).partitioned)
@@ -357,6 +366,12 @@ impl SimState {
     /// Takes the message faults applied so far, in the order in which they were decided.
     pub fn take_message_faults(&self) -> Vec<MessageFault> {
         lock(&self.decider).take_message_faults()
+    }
+
+    /// Returns whether the network duplicated the request of a client's attempt.
+    pub fn is_request_duplicated(&self, from: HostId, to: HostId, attempt: AttemptId) -> bool {
+        let key = MessageKey { from, to, kind: MessageKind::Request, n: attempt.to_message_number() };
+        lock(&self.decider).is_duplicated(&key)
     }
 
     /// Returns the delivery decision and the jitter, in nanoseconds, for the next message of `kind` on a link. On

@@ -56,6 +56,12 @@ impl DeliveryDecider {
         (decision, chaos.jitter_ns(self.seed, &key))
     }
 
+    /// Returns whether the message with `key` was duplicated. The key must be one that may recur.
+    pub(crate) fn is_duplicated(&self, key: &MessageKey) -> bool {
+        let decisions = self.explicit.as_ref().unwrap_or(&self.first_decisions);
+        decisions.get(key).is_some_and(|decision| decision.duplicate_ns.is_some())
+    }
+
     /// Takes the message faults applied so far, in the order in which they were decided.
     pub(crate) fn take_message_faults(&mut self) -> Vec<MessageFault> {
         std::mem::take(&mut self.message_faults)

@@ -21,9 +21,6 @@ pub trait MessageBody: Send + Sync {
     /// Handles delivery. Called in a task of the receiving host's process.
     fn on_delivery(self: Arc<Self>, receiver: &Host, meta: &MessageMeta);
 
-    /// Handles the loss of one copy of the message.
-    fn on_loss(&self, _reason: DropReason) {}
-
     /// Returns the wire encoding. Bodies sent with [`DeliveryPolicy::External`] must implement this method.
     fn encode(&self) -> Option<Vec<u8>> {
         None
@@ -362,9 +359,6 @@ impl Network {
 
     fn record(&self, effect: &LinkEffect<Packet>) {
         let packet = effect.message();
-        if let LinkEffect::Lost(_, reason) = effect {
-            packet.body.on_loss(*reason);
-        }
         if packet.is_recorded {
             self.recorder.record(packet.meta.from, packet.meta.effect_event(effect));
         }

@@ -73,7 +73,7 @@ impl Cluster for DualPrimaryCluster {
             observability: Observability::Events,
             executor: ExecutorRequirement::Any,
             election_timeout: None,
-            append_timeout: None,
+            max_round_trip: None,
         }
     }
 

@@ -120,7 +120,7 @@ impl Cluster for PrimaryBackupCluster {
             observability: Observability::Events,
             executor: ExecutorRequirement::Any,
             election_timeout: None,
-            append_timeout: None,
+            max_round_trip: None,
         }
     }
 

@@ -94,7 +94,7 @@ impl Cluster for QuorumCluster {
             observability: Observability::Events,
             executor: ExecutorRequirement::Any,
             election_timeout: None,
-            append_timeout: None,
+            max_round_trip: None,
         }
     }
 

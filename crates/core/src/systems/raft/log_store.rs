@@ -5,19 +5,16 @@
 //!
 //! # The committed index
 //!
-//! openraft's storage contract (`RaftLogStorage::save_committed`) allows three designs: the state machine is durable
-//! when `apply` returns; the committed log ID is durable; or the application guards reads after a restart. This store
-//! uses the third. The committed log ID is written with the next database commit, so it may be stale after a restart.
-//! This matters only for a leader that resumes its term, which openraft 0.9 allows. Such a leader serves no reads until
-//! it has applied its entire recovered log, which contains every acknowledged entry (see
-//! [`RaftClientService`](super::client_requests::RaftClientService)).
+//! The committed log ID is written with the next flush, so it may be stale after a restart, as may the state machine.
+//! Linearizable reads are not affected: a restarted node leads only after a new election, and serves reads only after
+//! it has applied an entry of its new term, and thus every acknowledged write (Raft paper, section 8).
 
 use super::state_types::{RaftPersistentState, RaftStateChange};
-use super::type_config::{Entry, NodeId, StorageError, TypeConfig};
+use super::type_config::{Entry, LogId, TypeConfig, Vote};
 use crate::host::lock;
 use crate::systems::storage::write_queue::WriteQueue;
-use openraft::storage::{LogFlushed, LogState, RaftLogStorage};
-use openraft::{LogId, OptionalSend, RaftLogReader, StorageIOError, Vote};
+use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
+use openraft::{LogIdOptionExt, OptionalSend, RaftLogReader};
 use std::fmt::Debug;
 use std::io;
 use std::ops::RangeBounds;
@@ -41,62 +38,56 @@ impl LogStore {
             queue.push(change());
         }
     }
-
-    /// Waits until every change made so far is durable.
-    async fn flushed(&self) -> io::Result<()> {
-        match &self.queue {
-            Some(queue) => queue.flushed().await,
-            None => Ok(()),
-        }
-    }
 }
 
 impl RaftLogReader<TypeConfig> for LogStore {
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: RB,
-    ) -> Result<Vec<Entry>, StorageError> {
+    ) -> io::Result<Vec<Entry>> {
         Ok(lock(&self.disk).log.range(range).map(|(_, entry)| entry.clone()).collect())
+    }
+
+    async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
+        Ok(lock(&self.disk).vote)
     }
 }
 
 impl RaftLogStorage<TypeConfig> for LogStore {
     type LogReader = LogStore;
 
-    async fn get_log_state(&mut self) -> Result<LogState<TypeConfig>, StorageError> {
+    async fn get_log_state(&mut self) -> io::Result<LogState<TypeConfig>> {
         let disk = lock(&self.disk);
-        let last = disk.log.last_key_value().map(|(_, entry)| entry.log_id);
-        Ok(LogState { last_purged_log_id: disk.purged, last_log_id: last.or(disk.purged) })
+        Ok(LogState { last_purged_log_id: disk.purged, last_log_id: disk.last_position() })
     }
 
     async fn get_log_reader(&mut self) -> LogStore {
         self.clone()
     }
 
-    async fn save_vote(&mut self, vote: &Vote<NodeId>) -> Result<(), StorageError> {
+    async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         lock(&self.disk).vote = Some(*vote);
         self.enqueue(|| RaftStateChange::Vote(*vote));
         // A vote must be durable before the node responds. A node that forgot its vote could vote twice in one term,
         // which could elect two leaders (Raft paper, section 5.2).
-        Ok(self.flushed().await.map_err(|error| StorageIOError::write_vote(&error))?)
+        match &self.queue {
+            Some(queue) => queue.flushed().await,
+            None => Ok(()),
+        }
     }
 
-    async fn read_vote(&mut self) -> Result<Option<Vote<NodeId>>, StorageError> {
-        Ok(lock(&self.disk).vote)
-    }
-
-    async fn save_committed(&mut self, committed: Option<LogId<NodeId>>) -> Result<(), StorageError> {
+    async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
         lock(&self.disk).committed = committed;
         self.enqueue(|| RaftStateChange::Committed(committed));
         // Deliberately not flushed; see the module documentation.
         Ok(())
     }
 
-    async fn read_committed(&mut self) -> Result<Option<LogId<NodeId>>, StorageError> {
+    async fn read_committed(&mut self) -> io::Result<Option<LogId>> {
         Ok(lock(&self.disk).committed)
     }
 
-    async fn append<I>(&mut self, entries: I, callback: LogFlushed<TypeConfig>) -> Result<(), StorageError>
+    async fn append<I>(&mut self, entries: I, callback: IOFlushed<TypeConfig>) -> io::Result<()>
     where
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
@@ -104,25 +95,22 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let entries: Vec<Entry> = entries.into_iter().collect();
         self.enqueue(|| RaftStateChange::Append(entries.clone()));
         lock(&self.disk).log.extend(entries.into_iter().map(|entry| (entry.log_id.index, entry)));
-        // openraft 0.9 waits for this callback before it continues, so waiting here adds no delay. Waiting also ensures
-        // that `ObservedLog` records an entry only after the entry is durable. If power fails before then, the lost
-        // entry is never counted as part of the log.
-        let flushed = self.flushed().await;
-        let write_error = flushed.as_ref().err().map(StorageIOError::write_logs);
-        callback.log_io_completed(flushed);
-        match write_error {
-            None => Ok(()),
-            Some(error) => Err(error.into()),
+        // Do not wait for the disk, so that a leader writes in parallel with its followers (Raft dissertation, section
+        // 10.2.1). openraft counts this node towards a majority only after the callback.
+        match &self.queue {
+            Some(queue) => queue.flush(|flushed| callback.io_completed(flushed)),
+            None => callback.io_completed(Ok(())),
         }
-    }
-
-    async fn truncate(&mut self, log_id: LogId<NodeId>) -> Result<(), StorageError> {
-        lock(&self.disk).log.split_off(&log_id.index);
-        self.enqueue(|| RaftStateChange::Truncate(log_id.index));
         Ok(())
     }
 
-    async fn purge(&mut self, log_id: LogId<NodeId>) -> Result<(), StorageError> {
+    async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
+        lock(&self.disk).log.split_off(&last.next_index());
+        self.enqueue(|| RaftStateChange::Truncate(last.next_index()));
+        Ok(())
+    }
+
+    async fn purge(&mut self, log_id: LogId) -> io::Result<()> {
         {
             let mut disk = lock(&self.disk);
             disk.log = disk.log.split_off(&(log_id.index + 1));

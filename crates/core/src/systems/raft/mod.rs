@@ -6,49 +6,30 @@
 //! * [`client_requests`]: the client protocol.
 //! * [`membership_changes`]: membership changes.
 //! * [`rpc_network`]: RPCs over the host's transport.
-//! * `message_fields`: the fields of RPCs, for reports.
-//! * [`leader_fence`]: keeps a deposed leader from replicating.
+//! * [`append_pipeline`]: pipelined replication.
+//! * [`messages`]: the messages between nodes.
 //! * [`state_types`]: openraft's types for the persistent state.
 //! * [`log_store`], [`state_machine`]: openraft's storage traits, implemented on that state.
-//! * [`appended_commands`]: tracks the commands that a process has appended.
 //! * [`type_config`]: openraft's type parameters.
 //! * [`runtime`]: time, tasks and randomness from the host.
 //!
-//! To test your own openraft application, change only its type parameters. Use [`runtime`] and these wrappers:
-//!
-//! * [`observed_storage`]: records Raft's storage calls through an [observer](crate::systems::storage_observer).
-//! * [`faulty_network`]: injects network faults into any `RaftNetwork`.
-//! * [`faulty_log`]: injects disk faults into any `RaftLogStorage`.
+//! [`schism_openraft`] records the storage calls for the checks, as it does for any other openraft application.
 
-#[doc(hidden)]
-pub mod appended_commands;
-#[doc(hidden)]
+pub mod append_pipeline;
 pub mod client_requests;
-pub mod faulty_log;
-pub mod faulty_network;
-#[doc(hidden)]
-pub mod leader_fence;
-#[doc(hidden)]
 pub mod log_store;
-#[doc(hidden)]
 pub mod membership_changes;
-mod message_fields;
-#[doc(hidden)]
+pub mod messages;
 pub mod node;
-pub mod observed_storage;
-#[doc(hidden)]
 pub mod rpc_network;
 pub mod runtime;
-#[doc(hidden)]
 pub mod state_machine;
-#[doc(hidden)]
 pub mod state_types;
-#[doc(hidden)]
 pub mod type_config;
 
 use super::client_protocol;
 use super::storage::node_supervisor;
-use super::storage::state_types::{LOGS_KEPT_AFTER_SNAPSHOT, LOGS_PER_SNAPSHOT, SNAPSHOT_LAG_THRESHOLD};
+use super::storage::state_types::{LOGS_KEPT_AFTER_SNAPSHOT, LOGS_PER_SNAPSHOT};
 use super::{
     Cluster, Deployment, ExecutorRequirement, Observability, ProcessFuture, PromisedAvailability, PromisedConsistency,
     ReconfigureFuture, ReconfigureRequest, SystemCapabilities, SystemProperties,
@@ -93,13 +74,24 @@ impl RaftCluster {
         let config = Config {
             cluster_name: "schism".to_owned(),
             heartbeat_interval: millis(deployment.heartbeat),
+            // A recent append replaces a heartbeat, as long as the two stay within an election timeout.
+            heartbeat_min_interval: Some(
+                millis(deployment.heartbeat.min(deployment.election_timeout.0 - deployment.heartbeat)) / 2,
+            ),
             election_timeout_min: millis(deployment.election_timeout.0),
             election_timeout_max: millis(deployment.election_timeout.1),
             snapshot_policy: SnapshotPolicy::LogsSinceLast(deployment.snapshot_entries.unwrap_or(LOGS_PER_SNAPSHOT)),
             max_in_snapshot_log_to_keep: deployment.retained_entries.unwrap_or(LOGS_KEPT_AFTER_SNAPSHOT),
-            replication_lag_threshold: SNAPSHOT_LAG_THRESHOLD,
-            purge_batch_size: 1,
             install_snapshot_timeout: millis(deployment.election_timeout.0),
+            // A node that cannot win an election does not depose the leader (Raft dissertation, section 9.6).
+            enable_pre_vote: Some(true),
+            // By default, a restarted leader skips the pre-vote, and so can depose its successor.
+            enable_leader_restore: Some(false),
+            // A leader without a quorum suspends its heartbeats, so that its remaining followers can vote for another
+            // node. This is the shortest interval that openraft accepts.
+            quorum_loss_probe_interval: Some(2 * millis(deployment.election_timeout.1)),
+            // Retry an unreachable node at a constant rate. The transport already backs off between connections.
+            backoff: Some(format!("{0}us ...{0}us", (deployment.heartbeat / 2).as_micros())),
             ..Config::default()
         };
         let config = Arc::new(config.validate().expect("scenario timeouts are validated"));
@@ -114,6 +106,9 @@ impl RaftCluster {
 
 impl Cluster for RaftCluster {
     fn properties(&self) -> SystemProperties {
+        let Config { heartbeat_interval, election_timeout_min, .. } = *self.config.config;
+        let vote_timeout = RPCOption::new(Duration::from_millis(election_timeout_min)).soft_ttl();
+        let append_timeout = Duration::from_millis(heartbeat_interval) * rpc_network::MAX_APPEND_HEARTBEATS;
         SystemProperties {
             consistency: PromisedConsistency::Linearizable,
             availability: PromisedAvailability::WithMajority,
@@ -130,9 +125,7 @@ impl Cluster for RaftCluster {
             observability: Observability::AppliedLog,
             executor: ExecutorRequirement::Any,
             election_timeout: None,
-            append_timeout: Some(
-                RPCOption::new(Duration::from_millis(self.config.config.heartbeat_interval)).soft_ttl(),
-            ),
+            max_round_trip: Some(vote_timeout.min(append_timeout)),
         }
     }
 

@@ -1,24 +1,24 @@
 //! Startup and request dispatch of a Raft node.
 
-use super::appended_commands::AppendedCommands;
 use super::client_requests::{RaftClientService, ReadMode};
-use super::leader_fence::FencedNetwork;
 use super::log_store::LogStore;
-use super::observed_storage::{ObservedLog, ObservedStateMachine};
 use super::rpc_network::HostNetworkFactory;
-use super::state_machine::{KvStateMachine, restore};
+use super::state_machine::KvStateMachine;
 use super::state_types::{RaftAppliedState, RaftPersistentState, RaftStateChange};
-use super::type_config::{NodeId, Raft, TypeConfig, node_id};
+use super::type_config::{Entry, NodeId, Raft, StateMachine, TypeConfig, entry_command, node_id};
 use super::{membership_changes, rpc_network};
 use crate::host::{Host, lock};
 use crate::network::rpc_transport::RpcRequest;
+use crate::rng;
 use crate::systems::storage::durability_probe::durability_probe;
 use crate::systems::storage::write_queue::WriteQueue;
 use crate::systems::storage::{disk_layout, node_supervisor};
 use crate::trace::MessageKind;
-use openraft::network::RaftNetworkFactory;
-use openraft::storage::{RaftLogStorage, RaftStateMachine};
+use openraft::network::{NetSnapshot, RaftNetworkFactory};
+use openraft::rt::WatchReceiver;
+use openraft::storage::RaftLogStorage;
 use openraft::{Config, EmptyNode};
+use schism_openraft::{ObservedLog, ObservedStateMachine};
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::rc::Rc;
@@ -56,9 +56,9 @@ pub struct PersistentState {
 }
 
 /// A running Raft node.
-pub struct RaftNode {
-    raft: Raft,
-    service: RaftClientService,
+pub struct RaftNode<M: StateMachine> {
+    raft: Raft<M>,
+    service: RaftClientService<M>,
 }
 
 /// Starts a node from the state on its disk.
@@ -69,9 +69,10 @@ pub async fn start_node(
     config: &RaftClusterConfig,
     host: &Host,
     persistent: &PersistentState,
-) -> Result<Rc<RaftNode>, Box<dyn Error>> {
+) -> Result<Rc<RaftNode<KvStateMachine>>, Box<dyn Error>> {
     let (disk, machine, queue) = match config.medium {
-        StorageMedium::Memory => (persistent.memory.clone(), restore(&persistent.memory)?, None),
+        // openraft rebuilds the state machine from the snapshot and the log.
+        StorageMedium::Memory => (persistent.memory.clone(), RaftAppliedState::default(), None),
         StorageMedium::Disk => {
             let database = disk_layout::open_database::<TypeConfig>(host.disk())?;
             let (disk, machine) = disk_layout::load_node_state(&database)?;
@@ -80,16 +81,13 @@ pub async fn start_node(
             (Arc::new(Mutex::new(disk)), machine, Some(queue))
         }
     };
-    let prior_leadership = lock(&disk).prior_leadership(node_id(host.id()));
     let log = LogStore::new(disk.clone(), queue.clone());
-    let machine = KvStateMachine::new(machine, disk.clone(), queue);
+    let machine = KvStateMachine::new(host.clone(), machine, disk, queue);
     let store = machine.shared_state();
     *lock(&persistent.applied_state) = Some(store.clone());
-    let network = FencedNetwork::new(HostNetworkFactory::new(host.clone()), disk);
-    let appended = AppendedCommands::default();
-    let raft = start_raft(config, host, network, log, machine, appended.clone()).await?;
-    let service =
-        RaftClientService::new(host.clone(), raft.clone(), store, appended, config.read_mode, prior_leadership);
+    let network = HostNetworkFactory::new(host.clone());
+    let raft = start_raft(config, host, network, log, machine).await?;
+    let service = RaftClientService::new(host.clone(), raft.clone(), store, config.read_mode);
     Ok(Rc::new(RaftNode::new(raft, service)))
 }
 
@@ -98,17 +96,19 @@ pub async fn start_node(
 ///
 /// # Errors
 /// Returns an error if Raft fails to start or the cluster cannot be initialized.
-pub async fn start_raft(
+pub async fn start_raft<M: StateMachine>(
     config: &RaftClusterConfig,
     host: &Host,
-    network: impl RaftNetworkFactory<TypeConfig>,
+    network: impl RaftNetworkFactory<TypeConfig, Network: NetSnapshot<TypeConfig, SnapshotData = Vec<u8>>>,
     log: impl RaftLogStorage<TypeConfig>,
-    machine: impl RaftStateMachine<TypeConfig>,
-    appended: AppendedCommands,
-) -> Result<Raft, Box<dyn Error>> {
+    machine: M,
+) -> Result<Raft<M>, Box<dyn Error>> {
     let id = node_id(host.id());
-    let log = ObservedLog::new(log, host.clone(), appended.clone());
-    let machine = ObservedStateMachine::new(machine, host.clone(), appended);
+    let request_id = |entry: &Entry| entry_command(entry).map(|command| command.request_id);
+    let log = ObservedLog::new(log, host.clone()).without_disk_faults().with_request_ids(request_id);
+    let machine = ObservedStateMachine::new(machine, host.clone())
+        .with_request_ids(request_id)
+        .with_snapshot_hash(|data: &Vec<u8>| Some(rng::hash_bytes(0, data)));
     let raft = Raft::new(id, config.config.clone(), network, log, machine).await?;
     // One node bootstraps the cluster. The others join when they receive its log.
     if config.members.keys().next() == Some(&id) && !raft.is_initialized().await? {
@@ -117,19 +117,20 @@ pub async fn start_raft(
     Ok(raft)
 }
 
-impl RaftNode {
+impl<M: StateMachine> RaftNode<M> {
     /// Creates a node from a Raft instance and its client service.
-    pub fn new(raft: Raft, service: RaftClientService) -> RaftNode {
+    pub fn new(raft: Raft<M>, service: RaftClientService<M>) -> Self {
         RaftNode { raft, service }
     }
 }
 
-impl node_supervisor::SupervisedNode for RaftNode {
+impl<M: StateMachine> node_supervisor::SupervisedNode for RaftNode<M> {
     const HAS_ELECTION_TIMER: bool = true;
 
     async fn expire_election_timer(&self) {
-        // This fails only if openraft has stopped.
-        let _ = self.raft.trigger().elect().await;
+        // Skip the pre-vote, which openraft does not start during the leader's lease. This fails only if
+        // openraft has stopped.
+        let _ = self.raft.trigger().elect(false).await;
     }
 
     async fn handle(self: Rc<Self>, incoming: RpcRequest) -> Option<Vec<u8>> {

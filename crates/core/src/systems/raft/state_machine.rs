@@ -2,34 +2,28 @@
 //! a [`WriteQueue`].
 
 use super::state_types::{RaftAppliedState, RaftApplyEffects, RaftPersistentState, RaftStateChange, StoredSnapshot};
-use super::type_config::{Entry, NodeId, StorageError, TypeConfig};
-use crate::host::lock;
-use crate::kv::ApplyResult;
-use crate::systems::storage::write_queue::WriteQueue;
-use openraft::storage::RaftStateMachine;
-use openraft::{
-    EmptyNode, LogId, OptionalSend, RaftSnapshotBuilder, Snapshot, SnapshotMeta, StorageIOError, StoredMembership,
+use super::type_config::{
+    Entry, LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig, entry_command, log_position,
 };
-use std::io::Cursor;
+use crate::host::{Host, lock};
+use crate::kv::{ApplyResult, Command};
+use crate::systems::storage::write_queue::WriteQueue;
+use crate::trace::EventKind;
+use futures_util::{Stream, TryStreamExt};
+use openraft::storage::{EntryResponder, RaftStateMachine};
+use openraft::{OptionalSend, RaftSnapshotBuilder};
+use std::io;
 use std::sync::{Arc, Mutex};
 
 /// The number of applied commands to batch before writing the state machine to disk, so that most commits touch fewer
 /// tables.
 const APPLY_BATCH_SIZE: usize = 64;
 
-/// Rebuilds the state machine from the latest in-memory snapshot. openraft then reapplies the log from that point.
-///
-/// # Errors
-/// Returns an error if the snapshot cannot be decoded.
-pub(crate) fn restore(disk: &Mutex<RaftPersistentState>) -> Result<RaftAppliedState, postcard::Error> {
-    let snapshot = lock(disk).snapshot.clone();
-    snapshot.map_or_else(|| Ok(RaftAppliedState::default()), |snapshot| snapshot.decode_state())
-}
-
 /// An implementation of openraft's state machine on a [`RaftAppliedState`]. Snapshots are stored in a
 /// [`RaftPersistentState`].
 #[derive(Clone)]
 pub struct KvStateMachine {
+    host: Host,
     machine: Arc<Mutex<RaftAppliedState>>,
     disk: Arc<Mutex<RaftPersistentState>>,
     queue: Option<WriteQueue<RaftStateChange>>,
@@ -40,11 +34,12 @@ pub struct KvStateMachine {
 impl KvStateMachine {
     /// Creates a state machine with the initial state `machine`. Without a queue, the state is kept in memory only.
     pub fn new(
+        host: Host,
         machine: RaftAppliedState,
         disk: Arc<Mutex<RaftPersistentState>>,
         queue: Option<WriteQueue<RaftStateChange>>,
     ) -> KvStateMachine {
-        KvStateMachine { machine: Arc::new(Mutex::new(machine)), disk, queue, unwritten: Arc::default() }
+        KvStateMachine { host, machine: Arc::new(Mutex::new(machine)), disk, queue, unwritten: Arc::default() }
     }
 
     /// Returns a shared handle to the applied state, for serving reads.
@@ -52,12 +47,28 @@ impl KvStateMachine {
         self.machine.clone()
     }
 
-    fn apply_committed(&self, entries: impl IntoIterator<Item = Entry>) -> Vec<Option<ApplyResult>> {
-        let mut machine = lock(&self.machine);
-        let mut effects = RaftApplyEffects::default();
-        let results = entries.into_iter().map(|entry| machine.apply(entry, &mut effects)).collect();
-        self.buffer_effects(effects);
-        results
+    /// Applies each entry with `apply`, and passes the result to the client that waits for it, if any.
+    ///
+    /// # Errors
+    /// Returns an error if the entries cannot be read.
+    pub async fn apply_with(
+        &self,
+        mut entries: impl Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin,
+        apply: impl Fn(&mut RaftAppliedState, Entry, &mut RaftApplyEffects) -> Option<ApplyResult>,
+    ) -> io::Result<()> {
+        while let Some((entry, responder)) = entries.try_next().await? {
+            let (command, at) = (entry_command(&entry), log_position(&entry.log_id));
+            let mut effects = RaftApplyEffects::default();
+            let result = apply(&mut lock(&self.machine), entry, &mut effects);
+            self.buffer_effects(effects);
+            if let (Some(Command { request_id, op }), Some(ApplyResult::Fresh(_))) = (command, result) {
+                self.host.record(EventKind::Apply { request_id, key: op.key(), entry: Some(at) });
+            }
+            if let Some(responder) = responder {
+                responder.send(result);
+            }
+        }
+        Ok(())
     }
 
     /// Buffers the effects of applied entries for a later write. If the node crashes before that write, it reapplies
@@ -81,10 +92,9 @@ impl KvStateMachine {
     ///
     /// # Errors
     /// Returns an error if the write fails.
-    pub async fn save_snapshot(&self, snapshot: StoredSnapshot) -> Result<(), StorageError> {
+    pub async fn save_snapshot(&self, snapshot: StoredSnapshot) -> io::Result<()> {
         lock(&self.disk).snapshot = Some(snapshot.clone());
-        let meta = snapshot.meta.clone();
-        self.persist_with_snapshot(&meta, [RaftStateChange::Snapshot(snapshot)]).await
+        self.persist_with_snapshot([RaftStateChange::Snapshot(snapshot)]).await
     }
 
     /// Replaces the applied state with the state from an installed snapshot. The state and the snapshot become durable
@@ -92,82 +102,66 @@ impl KvStateMachine {
     ///
     /// # Errors
     /// Returns an error if the write fails.
-    pub async fn replace_state(&self, machine: RaftAppliedState, snapshot: StoredSnapshot) -> Result<(), StorageError> {
+    pub async fn replace_state(&self, machine: RaftAppliedState, snapshot: StoredSnapshot) -> io::Result<()> {
         lock(&self.machine).clone_from(&machine);
         lock(&self.disk).snapshot = Some(snapshot.clone());
-        let meta = snapshot.meta.clone();
-        self.persist_with_snapshot(
-            &meta,
-            [RaftStateChange::ReplaceState(Box::new(machine)), RaftStateChange::Snapshot(snapshot)],
-        )
+        self.persist_with_snapshot([
+            RaftStateChange::ReplaceState(Box::new(machine)),
+            RaftStateChange::Snapshot(snapshot),
+        ])
         .await
     }
 
-    /// Writes the changes for the snapshot `meta` and waits until they are durable.
+    /// Writes the changes for a snapshot and waits until they are durable.
     ///
     /// # Errors
     /// Returns an error if the write fails.
-    pub async fn persist_with_snapshot(
-        &self,
-        meta: &SnapshotMeta<NodeId, EmptyNode>,
-        changes: impl IntoIterator<Item = RaftStateChange>,
-    ) -> Result<(), StorageError> {
+    pub async fn persist_with_snapshot(&self, changes: impl IntoIterator<Item = RaftStateChange>) -> io::Result<()> {
         let Some(queue) = &self.queue else { return Ok(()) };
         // Write the buffered effects first, because their entries are purged from the log after the snapshot.
         queue.push(RaftStateChange::Apply(self.take_effects()));
         changes.into_iter().for_each(|change| queue.push(change));
-        let written = queue.flushed().await;
-        Ok(written.map_err(|error| StorageIOError::write_snapshot(Some(meta.signature()), &error))?)
+        queue.flushed().await
     }
 }
 
 impl RaftSnapshotBuilder<TypeConfig> for KvStateMachine {
-    async fn build_snapshot(&mut self) -> Result<Snapshot<TypeConfig>, StorageError> {
-        let snapshot = lock(&self.machine).snapshot();
-        let snapshot = snapshot.map_err(|error| StorageIOError::write_snapshot(None, &error))?;
+    type SnapshotData = Vec<u8>;
+
+    async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
+        let snapshot = lock(&self.machine).snapshot().map_err(io::Error::other)?;
         self.save_snapshot(snapshot.clone()).await?;
         Ok(snapshot.into())
     }
 }
 
 impl RaftStateMachine<TypeConfig> for KvStateMachine {
+    type SnapshotData = Vec<u8>;
     type SnapshotBuilder = KvStateMachine;
 
-    async fn applied_state(
-        &mut self,
-    ) -> Result<(Option<LogId<NodeId>>, StoredMembership<NodeId, EmptyNode>), StorageError> {
+    async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
         let machine = lock(&self.machine);
         Ok((machine.applied, machine.membership.clone()))
     }
 
-    async fn apply<I>(&mut self, entries: I) -> Result<Vec<Option<ApplyResult>>, StorageError>
+    async fn apply<S>(&mut self, entries: S) -> io::Result<()>
     where
-        I: IntoIterator<Item = Entry> + OptionalSend,
-        I::IntoIter: OptionalSend,
+        S: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + OptionalSend,
     {
-        Ok(self.apply_committed(entries))
+        self.apply_with(entries, RaftAppliedState::apply).await
     }
 
     async fn get_snapshot_builder(&mut self) -> KvStateMachine {
         self.clone()
     }
 
-    async fn begin_receiving_snapshot(&mut self) -> Result<Box<Cursor<Vec<u8>>>, StorageError> {
-        Ok(Box::default())
-    }
-
-    async fn install_snapshot(
-        &mut self,
-        meta: &SnapshotMeta<NodeId, EmptyNode>,
-        snapshot: Box<Cursor<Vec<u8>>>,
-    ) -> Result<(), StorageError> {
-        let snapshot = StoredSnapshot { meta: meta.clone(), data: snapshot.into_inner() };
-        let machine = snapshot.decode_state();
-        let machine = machine.map_err(|error| StorageIOError::read_snapshot(Some(meta.signature()), &error))?;
+    async fn install_snapshot(&mut self, meta: &SnapshotMeta, data: Vec<u8>) -> io::Result<()> {
+        let snapshot = StoredSnapshot { meta: meta.clone(), data };
+        let machine = snapshot.decode_state().map_err(io::Error::other)?;
         self.replace_state(machine, snapshot).await
     }
 
-    async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<TypeConfig>>, StorageError> {
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
         Ok(lock(&self.disk).snapshot.clone().map(Snapshot::from))
     }
 }

@@ -1,12 +1,14 @@
-//! openraft's type parameters, and conversions from its IDs to those of the trace.
+//! openraft's type parameters, and the types that follow from them.
 
 use super::runtime::HostRuntime;
 use crate::kv::{ApplyResult, Command};
-use crate::trace::LogPosition;
-use openraft::{EmptyNode, LogId};
-use std::io::Cursor;
+use openraft::errors::RPCError;
+use openraft::storage::RaftStateMachine;
+use openraft::type_config::alias::{EntryOf, LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf, VoteOf};
+use openraft::{EmptyNode, EntryPayload};
+use schism_openraft::ObservedStateMachine;
 
-pub use crate::systems::storage_observer::{host_id, node_id};
+pub use schism_openraft::{host_id, log_position, node_id};
 
 /// A Raft node's ID, which equals its host ID.
 pub type NodeId = u64;
@@ -16,21 +18,37 @@ openraft::declare_raft_types!(
     pub TypeConfig:
         D = Command,
         R = Option<ApplyResult>,
-        NodeId = u64,
+        NodeId = NodeId,
         Node = EmptyNode,
-        Entry = openraft::Entry<TypeConfig>,
-        SnapshotData = Cursor<Vec<u8>>,
         AsyncRuntime = HostRuntime,
 );
 
-/// A running Raft node.
-pub type Raft = openraft::Raft<TypeConfig>;
-/// A log entry.
-pub type Entry = openraft::Entry<TypeConfig>;
-/// A storage error.
-pub type StorageError = openraft::StorageError<NodeId>;
+/// A state machine for the store. Injected bugs replace the correct one.
+pub trait StateMachine: RaftStateMachine<TypeConfig, SnapshotData = Vec<u8>> {}
 
-/// Converts an openraft log ID to a trace position.
-pub fn log_position(log_id: &LogId<NodeId>) -> LogPosition {
-    LogPosition { term: log_id.leader_id.term, leader: host_id(log_id.leader_id.node_id), index: log_id.index }
+impl<M: RaftStateMachine<TypeConfig, SnapshotData = Vec<u8>>> StateMachine for M {}
+
+/// A running Raft node with the state machine `M`.
+pub type Raft<M> = openraft::Raft<TypeConfig, ObservedStateMachine<TypeConfig, M, Vec<u8>>>;
+/// A log entry.
+pub type Entry = EntryOf<TypeConfig>;
+/// The ID of a log entry: its leader and its index.
+pub type LogId = LogIdOf<TypeConfig>;
+/// A node's vote, and whether a quorum has granted it.
+pub type Vote = VoteOf<TypeConfig>;
+/// A membership and the ID of its entry.
+pub type StoredMembership = StoredMembershipOf<TypeConfig>;
+/// The last entry and the membership that a snapshot covers.
+pub type SnapshotMeta = SnapshotMetaOf<TypeConfig>;
+/// An encoded snapshot with its metadata.
+pub type Snapshot = SnapshotOf<TypeConfig, Vec<u8>>;
+/// The result of an RPC: the peer's response or an error.
+pub type RpcResult<T> = Result<T, RPCError<TypeConfig>>;
+
+/// Returns the command in `entry`, or `None` for blank entries and membership changes.
+pub fn entry_command(entry: &Entry) -> Option<Command> {
+    match entry.payload {
+        EntryPayload::Normal(command) => Some(command),
+        EntryPayload::Blank | EntryPayload::Membership(_) => None,
+    }
 }

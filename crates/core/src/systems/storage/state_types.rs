@@ -17,8 +17,6 @@ pub const LOGS_PER_SNAPSHOT: u64 = 150;
 /// The number of log entries retained below a snapshot, so that a slightly lagging follower receives entries instead of
 /// a snapshot.
 pub const LOGS_KEPT_AFTER_SNAPSHOT: u64 = 30;
-/// The lag, in entries, above which a follower is sent a snapshot. Used by engines that have such a setting.
-pub const SNAPSHOT_LAG_THRESHOLD: u64 = 300;
 
 /// Data that can be stored on disk.
 pub trait Persistable: Clone + Debug + Serialize + DeserializeOwned + 'static {}

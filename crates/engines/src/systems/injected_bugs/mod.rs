@@ -154,13 +154,6 @@ bugs! {
     BlankStart = "blank-start", Storage, Raft,
         "A node that cannot open its storage starts with empty storage under its old ID.",
         ("etcd #12227", "https://github.com/etcd-io/etcd/issues/12227");
-    ReadAfterRestart = "read-after-restart", Storage, Raft,
-        "The commit index can be lost in a crash, so a leader that restarts within its term serves reads before \
-         it has reapplied acknowledged writes.",
-        ("openraft #1511", "https://github.com/databendlabs/openraft/issues/1511"),
-        rare "The leader must crash and restart before another node is elected. A partition must then prevent a \
-         majority from accepting its log, but not from confirming its leadership, until a client reads a \
-         previously written key.";
     FlushTimeoutIgnored = "flush-timeout-ignored", Storage, Raft,
         "An append whose flush takes longer than 250 ms is reported as durable.",
         ("viperblock #95", "https://github.com/mulgadc/viperblock/pull/95");
@@ -178,7 +171,9 @@ bugs! {
         ("ClickHouse #111454", "https://github.com/ClickHouse/ClickHouse/issues/111454");
     LogCacheKept = "log-cache-kept", Storage, Raft,
         "Log entries cached for replication are not invalidated when the log is truncated.",
-        ("cockroach #36360", "https://github.com/cockroachdb/cockroach/pull/36360");
+        ("cockroach #36360", "https://github.com/cockroachdb/cockroach/pull/36360"),
+        rare "A deposed leader must be elected again, without a restart, and replicate an index that it had truncated. \
+         `cargo run -- fuzz --system log-cache-kept` finds the bug.";
     WrittenBehindTorn = "written-behind-torn", Storage, Raft,
         "A restarted node appends to its journal after a torn record, where recovery will never read.",
         ("etcd #6267", "https://github.com/etcd-io/etcd/pull/6267"),
@@ -218,20 +213,14 @@ bugs! {
     FailedInstallTaken = "failed-install-taken", Snapshots, Raft,
         "A snapshot that could not be written to disk is treated as installed.",
         ("atomix #1038", "https://github.com/atomix/atomix/issues/1038"),
-        rare "Writing a received snapshot must fail, and power must be lost before the next snapshot arrives.";
+        rare "Writing a received snapshot must fail, and power must be lost before the next snapshot arrives. `cargo run -- \
+         sweep every-fault --system failed-install-taken --seeds 300` finds the bug.";
     ReplyToWrongRequest = "reply-to-wrong-request", Network, Raft,
         "A response that arrives after its request timed out is matched to the next request.",
         ("redis-py #2624", "https://github.com/redis/redis-py/issues/2624");
     TruncatedFrameAccepted = "truncated-frame-accepted", Network, Raft,
         "A large message is truncated after the first read but acknowledged in full.",
         ("requests #4956", "https://github.com/psf/requests/issues/4956");
-    RaftUnfenced = "raft-unfenced", Network, Raft,
-        "A deposed leader keeps replicating and sends entries that it received from its successor, as openraft \
-         0.9.24 and 0.9.25 do.",
-        ("openraft #1184", "https://github.com/databendlabs/openraft/issues/1184"),
-        rare "The deposed leader must hold its successor's entries while one of its replication tasks and a follower \
-         are both unaware of the successor. `cargo run -- sweep deposed-leader --system raft-unfenced` \
-         finds the bug.";
     VoteIgnoresLog = "vote-ignores-log", Elections, Raft,
         "A voter does not check whether the candidate's log is as up to date as its own.",
         ("akka-raft #51", "https://github.com/ktoso/akka-raft/issues/51");

@@ -86,7 +86,7 @@ impl Cluster for OmniPaxosCluster {
             observability: Observability::AppliedLog,
             executor: ExecutorRequirement::Any,
             election_timeout: None,
-            append_timeout: None,
+            max_round_trip: None,
         }
     }
 

@@ -140,11 +140,8 @@ impl RaftRsCluster {
     }
 
     fn with_hooks(deployment: &Deployment, hooks: RaftRsHooks) -> RaftRsCluster {
-        let (heartbeat, lease) = match hooks.follows_paper {
-            true => (deployment.heartbeat, Duration::ZERO),
-            false => (effective_timeouts::heartbeat_interval(deployment), effective_timeouts::leader_lease(deployment)),
-        };
-        let tick = heartbeat / TICKS_PER_HEARTBEAT;
+        let lease = if hooks.follows_paper { Duration::ZERO } else { effective_timeouts::leader_lease(deployment) };
+        let tick = deployment.heartbeat / TICKS_PER_HEARTBEAT;
         let ticks = |span: Duration| span.as_nanos().div_ceil(tick.as_nanos()) as usize;
         let min_ticks = ticks(deployment.election_timeout.0);
         let initial_members =
@@ -182,7 +179,7 @@ impl Cluster for RaftRsCluster {
                 ExecutorRequirement::Any
             },
             election_timeout: None,
-            append_timeout: None,
+            max_round_trip: None,
         }
     }
 

@@ -1,16 +1,17 @@
 //! Injected bugs in client request handling.
 
 use crate::systems::injected_bugs::Bug;
+use crate::systems::injected_bugs::raft::buggy_state_machine::BuggyStateMachine;
 use crate::systems::injected_bugs::raft::stale_caches::ValueCache;
-use openraft::EntryPayload;
+use openraft::ReadPolicy;
+use openraft::rt::WatchReceiver;
 use schism::host::{Host, lock};
 use schism::kv::{Command, Key, Op, Response};
 use schism::systems::client_protocol::{ClientReply, ClientRequest};
-use schism::systems::raft::appended_commands::AppendedCommands;
 use schism::systems::raft::client_requests::RaftClientService;
 use schism::systems::raft::node::RaftClusterConfig;
 use schism::systems::raft::state_types::{RaftAppliedState, RaftPersistentState};
-use schism::systems::raft::type_config::{Entry, Raft, host_id};
+use schism::systems::raft::type_config::{Entry, LogId, Raft, entry_command, host_id};
 use schism::systems::wire_codec::{decode, encode};
 use schism::trace::HostId;
 use std::cell::{Cell, RefCell};
@@ -24,15 +25,14 @@ const LEADER_CACHE_TTL: Duration = Duration::from_secs(2);
 
 /// A client request handler with an injected bug.
 pub(crate) struct BuggyService {
-    inner: RaftClientService,
+    inner: RaftClientService<BuggyStateMachine>,
     host: Host,
-    raft: Raft,
+    raft: Raft<BuggyStateMachine>,
     disk: Arc<Mutex<RaftPersistentState>>,
     machine: Arc<Mutex<RaftAppliedState>>,
     values: ValueCache,
     /// Per-key write locks, for [`Bug::CasUnderLeadersLock`].
     locks: RefCell<BTreeMap<Key, Rc<tokio::sync::Mutex<()>>>>,
-    appended: AppendedCommands,
     /// The lease duration. After hearing from the current leader, a follower does not vote for another node for this
     /// long.
     lease: Duration,
@@ -45,17 +45,16 @@ pub(crate) struct BuggyService {
 impl BuggyService {
     /// Wraps the service `inner` of the node `raft` and injects `bug`.
     pub(crate) fn new(
-        inner: RaftClientService,
+        inner: RaftClientService<BuggyStateMachine>,
         host: Host,
-        raft: Raft,
+        raft: Raft<BuggyStateMachine>,
         (disk, machine, values): (Arc<Mutex<RaftPersistentState>>, Arc<Mutex<RaftAppliedState>>, ValueCache),
-        appended: AppendedCommands,
         config: &RaftClusterConfig,
         bug: Bug,
     ) -> BuggyService {
         let lease = Duration::from_millis(config.config.election_timeout_max);
         let (locks, cached_leadership) = Default::default();
-        BuggyService { inner, host, raft, disk, machine, values, locks, appended, lease, cached_leadership, bug }
+        BuggyService { inner, host, raft, disk, machine, values, locks, lease, cached_leadership, bug }
     }
 
     /// Handles an encoded [`ClientRequest`]. Returns `None` if the payload cannot be decoded.
@@ -103,7 +102,7 @@ impl BuggyService {
             }
             Op::Cas { .. } if self.bug == Bug::UnknownCasAcknowledged => match self.inner.write(command).await {
                 ClientReply::Unknown => {
-                    let term = self.raft.metrics().borrow().current_term;
+                    let term = self.raft.metrics().borrow_watched().current_term;
                     self.inner.acknowledge(&command, Response::Swapped, term)
                 }
                 known => known,
@@ -112,7 +111,7 @@ impl BuggyService {
                 tokio::select! {
                     biased;
                     reply = self.inner.write(command) => reply,
-                    term = self.wait_for_append(command) => self.inner.acknowledge(&command, Response::Done, term),
+                    at = self.wait_for_append(command) => self.inner.acknowledge(&command, Response::Done, at.leader_id.term),
                 }
             }
             Op::Put { .. } | Op::Delete { .. } if self.bug == Bug::AcknowledgedByIndex => {
@@ -124,6 +123,14 @@ impl BuggyService {
                     else => ClientReply::Unknown,
                 }
             }
+            _ if self.bug == Bug::RefusedAfterAppend => {
+                let result = self.raft.client_write(command).await;
+                match result.as_ref().err().and_then(|error| error.forward_to_leader()) {
+                    // Bug: the error for a discarded entry names the leader too.
+                    Some(forward) => ClientReply::Refused { hint: forward.leader_id.map(host_id) },
+                    None => self.inner.reply_to_write(&command, result),
+                }
+            }
             _ => self.inner.write(command).await,
         }
     }
@@ -131,19 +138,19 @@ impl BuggyService {
     /// Waits until `command` has been appended and an entry is applied at its log index, even if that entry is a
     /// different one. Returns the term in which this node appended the command.
     async fn wait_for_index_applied(&self, command: Command) -> Option<u64> {
-        let term = self.wait_for_append(command).await;
-        let is_command = |entry: &&Entry| matches!(&entry.payload, EntryPayload::Normal(found) if found.request_id == command.request_id);
-        let index = lock(&self.disk).log.values().rev().find(is_command)?.log_id.index;
+        let LogId { leader_id, index } = self.wait_for_append(command).await;
         // Bug: another leader's entry may have replaced the command.
         self.raft.wait(None).applied_index_at_least(Some(index), "write").await.ok()?;
-        Some(term)
+        Some(leader_id.term)
     }
 
-    /// Waits until this node is leader and has appended `command`. Returns the term.
-    async fn wait_for_append(&self, command: Command) -> u64 {
+    /// Waits until this node is leader and has appended `command`. Returns the ID of the entry.
+    async fn wait_for_append(&self, command: Command) -> LogId {
+        let is_command = |entry: &&Entry| entry_command(entry) == Some(command);
         loop {
-            match self.leader_term() {
-                Some(term) if self.appended.contains(command.request_id) => return term,
+            let appended = lock(&self.disk).log.values().rfind(is_command).map(|entry| entry.log_id);
+            match appended {
+                Some(log_id) if self.leader_term().is_some() => return log_id,
                 _ => self.host.sleep(Duration::from_millis(1)).await,
             }
         }
@@ -152,7 +159,7 @@ impl BuggyService {
     /// Returns the current term if this node believes that it is leader.
     fn leader_term(&self) -> Option<u64> {
         let metrics = self.raft.metrics();
-        let metrics = metrics.borrow();
+        let metrics = metrics.borrow_watched();
         metrics.state.is_leader().then_some(metrics.current_term)
     }
 
@@ -180,7 +187,7 @@ impl BuggyService {
         }
         match self.values.get(key) {
             Some(value) if self.bug == Bug::ValueCacheKept => {
-                let term = self.raft.metrics().borrow().current_term;
+                let term = self.raft.metrics().borrow_watched().current_term;
                 self.inner.acknowledge(command, Response::Value(value), term)
             }
             _ => self.inner.read_applied(command, key),
@@ -196,7 +203,7 @@ impl BuggyService {
         }
         // Bug: at the start of its term, a leader may not know its predecessor's commit index.
         let committed = lock(&self.disk).committed;
-        self.raft.get_read_log_id().await.map_err(|_| None)?;
+        self.raft.get_read_log_id(ReadPolicy::ReadIndex).await.map_err(|_| None)?;
         if waits_for_apply {
             self.raft
                 .wait(None)
@@ -224,7 +231,7 @@ impl BuggyService {
         if leader_term.is_some() {
             return self.inner.read_applied(command, key);
         }
-        let leader = self.raft.metrics().borrow().current_leader.map(host_id);
+        let leader = self.raft.metrics().borrow_watched().current_leader.map(host_id);
         ClientReply::Refused { hint: leader.filter(|node| *node != self.host.id()) }
     }
 }

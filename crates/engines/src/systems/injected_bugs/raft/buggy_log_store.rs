@@ -1,17 +1,20 @@
 //! Injected bugs in the log storage.
 
 use crate::systems::injected_bugs::Bug;
-use crate::systems::injected_bugs::raft::stale_caches::{CachingLogReader, EntryCache, read_contiguous};
-use openraft::storage::{LogFlushed, LogState, RaftLogStorage};
-use openraft::{EntryPayload, LogId, Membership, OptionalSend, RaftLogReader, StorageIOError, Vote};
+use crate::systems::injected_bugs::raft::invariant_guards::check_campaign;
+use crate::systems::injected_bugs::raft::stale_caches::{EntryCache, read_contiguous};
+use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
+use openraft::{EntryPayload, LogIdOptionExt, Membership, OptionalSend, RaftLogReader};
 use schism::host::{Host, lock};
 use schism::systems::raft::log_store::LogStore;
 use schism::systems::raft::state_types::{RaftPersistentState, RaftStateChange};
-use schism::systems::raft::type_config::{Entry, NodeId, StorageError, TypeConfig};
+use schism::systems::raft::type_config::{Entry, LogId, TypeConfig, Vote, node_id};
 use schism::systems::storage::state_types::LOGS_KEPT_AFTER_SNAPSHOT;
 use schism::systems::storage::write_queue::WriteQueue;
 use std::fmt::Debug;
+use std::io;
 use std::ops::RangeBounds;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -33,19 +36,20 @@ fn leave_joint(entry: &mut Entry) {
     {
         // Bug: the old members are ignored too early. Until a majority of them has this entry, they can still elect a
         // leader of their own.
-        *members = Membership::new(vec![new.clone()], ());
+        *members = Membership::new_with_defaults(vec![new.clone()], []);
     }
 }
 
 /// A log store with an injected bug.
+#[derive(Clone)]
 pub(crate) struct BuggyLogStore {
     inner: LogStore,
     host: Host,
     disk: Arc<Mutex<RaftPersistentState>>,
     queue: WriteQueue<RaftStateChange>,
-    cache: Option<EntryCache>,
-    /// Whether openraft is still recovering, which is the case until its first commit after startup.
-    is_starting: bool,
+    cache: EntryCache,
+    /// Whether openraft is still loading its state.
+    is_recovering: Arc<AtomicBool>,
     bug: Bug,
 }
 
@@ -58,17 +62,27 @@ impl BuggyLogStore {
         queue: WriteQueue<RaftStateChange>,
         bug: Bug,
     ) -> BuggyLogStore {
-        let cache = (bug == Bug::LogCacheKept).then(EntryCache::default);
-        BuggyLogStore { inner, host, disk, queue, cache, is_starting: true, bug }
+        BuggyLogStore {
+            inner,
+            host,
+            disk,
+            queue,
+            cache: EntryCache::default(),
+            is_recovering: Arc::new(true.into()),
+            bug,
+        }
     }
-}
 
-impl BuggyLogStore {
-    async fn save_vote_and_wait(&mut self, vote: &Vote<NodeId>) -> Result<(), StorageError> {
+    /// Ends the bugs that affect only what openraft reads at startup.
+    pub(crate) fn finish_recovery(&self) {
+        self.is_recovering.store(false, Ordering::Relaxed);
+    }
+
+    async fn save_vote_and_wait(&mut self, vote: &Vote) -> io::Result<()> {
         if self.bug == Bug::VoteRewrittenInPlace {
             // Bug: the disk holds no vote until the next commit.
-            self.queue.push(RaftStateChange::Vote(Vote::default()));
-            self.queue.flushed().await.map_err(|error| StorageIOError::write_vote(&error))?;
+            self.queue.push(RaftStateChange::Vote(Vote::new(0, 0)));
+            self.queue.flushed().await?;
         }
         self.inner.save_vote(vote).await
     }
@@ -85,34 +99,51 @@ impl RaftLogReader<TypeConfig> for BuggyLogStore {
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: RB,
-    ) -> Result<Vec<Entry>, StorageError> {
+    ) -> io::Result<Vec<Entry>> {
         let mut entries = read_contiguous(&mut self.inner, range).await?;
-        if self.is_starting && self.bug == Bug::AppendedMembersForgotten {
+        let is_recovering = self.is_recovering.load(Ordering::Relaxed);
+        if is_recovering && self.bug == Bug::AppendedMembersForgotten {
             // Bug: these membership entries are hidden from openraft. In Raft, a membership entry takes effect as soon
             // as it is appended, even if it is not known to be committed.
             let changes = entries.iter_mut().filter(|entry| matches!(entry.payload, EntryPayload::Membership(_)));
             changes.for_each(|entry| entry.payload = EntryPayload::Blank);
         }
-        if self.is_starting && self.bug == Bug::OldMembersDropped {
+        if is_recovering && self.bug == Bug::OldMembersDropped {
             let committed = lock(&self.disk).committed;
             entries.iter_mut().filter(|entry| Some(entry.log_id) > committed).for_each(leave_joint);
         }
         Ok(entries)
     }
+
+    /// Reads entries for replication.
+    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
+        let entries = self.try_get_log_entries(start..end).await?;
+        if self.bug != Bug::LogCacheKept {
+            return Ok(entries);
+        }
+        let mut cache = lock(&self.cache);
+        // Bug: a truncated entry stays cached and hides its replacement.
+        Ok(entries.into_iter().map(|entry| cache.entry(entry.log_id.index).or_insert(entry).clone()).collect())
+    }
+
+    async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
+        self.inner.read_vote().await
+    }
 }
 
 impl RaftLogStorage<TypeConfig> for BuggyLogStore {
-    type LogReader = CachingLogReader;
+    type LogReader = BuggyLogStore;
 
-    async fn get_log_state(&mut self) -> Result<LogState<TypeConfig>, StorageError> {
+    async fn get_log_state(&mut self) -> io::Result<LogState<TypeConfig>> {
         self.inner.get_log_state().await
     }
 
-    async fn get_log_reader(&mut self) -> CachingLogReader {
-        CachingLogReader::new(self.inner.get_log_reader().await, self.cache.clone())
+    async fn get_log_reader(&mut self) -> BuggyLogStore {
+        self.clone()
     }
 
-    async fn save_vote(&mut self, vote: &Vote<NodeId>) -> Result<(), StorageError> {
+    async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
+        check_campaign(node_id(self.host.id()), *vote, &lock(&self.disk))?;
         if self.bug == Bug::VoteNotSynced {
             lock(&self.disk).vote = Some(*vote);
             let (host, queue, vote) = (self.host.clone(), self.queue.clone(), *vote);
@@ -134,20 +165,15 @@ impl RaftLogStorage<TypeConfig> for BuggyLogStore {
         }
     }
 
-    async fn read_vote(&mut self) -> Result<Option<Vote<NodeId>>, StorageError> {
-        self.inner.read_vote().await
-    }
-
-    async fn save_committed(&mut self, committed: Option<LogId<NodeId>>) -> Result<(), StorageError> {
-        self.is_starting = false;
+    async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
         self.inner.save_committed(committed).await
     }
 
-    async fn read_committed(&mut self) -> Result<Option<LogId<NodeId>>, StorageError> {
+    async fn read_committed(&mut self) -> io::Result<Option<LogId>> {
         self.inner.read_committed().await
     }
 
-    async fn append<I>(&mut self, entries: I, callback: LogFlushed<TypeConfig>) -> Result<(), StorageError>
+    async fn append<I>(&mut self, entries: I, callback: IOFlushed<TypeConfig>) -> io::Result<()>
     where
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
@@ -168,7 +194,7 @@ impl RaftLogStorage<TypeConfig> for BuggyLogStore {
                     flushed = queue.flushed() => flushed,
                     () = host.sleep(APPEND_FLUSH_TIMEOUT) => Ok(()),
                 };
-                callback.log_io_completed(result);
+                callback.io_completed(result);
             });
             return Ok(());
         }
@@ -176,24 +202,24 @@ impl RaftLogStorage<TypeConfig> for BuggyLogStore {
         if self.bug == Bug::AcknowledgedBeforeSync {
             self.queue.flush(|_| ());
         }
-        callback.log_io_completed(Ok(()));
+        callback.io_completed(Ok(()));
         Ok(())
     }
 
-    async fn truncate(&mut self, log_id: LogId<NodeId>) -> Result<(), StorageError> {
+    async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
         if self.bug != Bug::TruncationLost {
-            return self.inner.truncate(log_id).await;
+            return self.inner.truncate_after(last).await;
         }
-        lock(&self.disk).log.split_off(&log_id.index);
+        lock(&self.disk).log.split_off(&last.next_index());
         Ok(())
     }
 
-    async fn purge(&mut self, log_id: LogId<NodeId>) -> Result<(), StorageError> {
-        self.inner.purge(log_id).await?;
-        if self.bug == Bug::PurgePastSnapshot {
-            let mut disk = lock(&self.disk);
-            disk.log = disk.log.split_off(&(log_id.index + 1 + EXTRA_PURGED_ENTRIES));
+    async fn purge(&mut self, log_id: LogId) -> io::Result<()> {
+        if self.bug != Bug::PurgePastSnapshot {
+            return self.inner.purge(log_id).await;
         }
-        Ok(())
+        let range = log_id.index..=log_id.index + EXTRA_PURGED_ENTRIES;
+        let last = lock(&self.disk).log.range(range).next_back().map(|(_, entry)| entry.log_id);
+        self.inner.purge(last.unwrap_or(log_id)).await
     }
 }

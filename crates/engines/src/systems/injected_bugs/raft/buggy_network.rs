@@ -1,28 +1,35 @@
 //! Injected bugs in message and vote handling.
 
 use crate::systems::injected_bugs::Bug;
-use openraft::error::{InstallSnapshotError, RaftError};
-use openraft::network::{Backoff, RPCOption, RaftNetwork, RaftNetworkFactory};
+use crate::systems::injected_bugs::raft::invariant_guards::LostAckDetector;
+use futures_util::Stream;
+use openraft::base::BoxFuture;
+use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError};
+use openraft::network::RPCOption;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, InstallSnapshotRequest, InstallSnapshotResponse, VoteRequest,
-    VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
 };
-use openraft::{EmptyNode, LogId};
+use openraft::{EmptyNode, OptionalSend, RaftNetworkFactory, RaftNetworkV2};
 use schism::host::{Host, lock};
-use schism::network::rpc_transport::{RpcError, RpcRequest};
-use schism::systems::raft::rpc_network::{RpcResult, UNREACHABLE_BACKOFF, decode_reply};
+use schism::network::rpc_transport::RpcRequest;
+use schism::systems::raft::append_pipeline::{AppendResults, pipeline};
+use schism::systems::raft::messages::VoteCall;
+use schism::systems::raft::rpc_network::{HostNetworkFactory, PeerClient};
 use schism::systems::raft::state_types::RaftPersistentState;
-use schism::systems::raft::type_config::{NodeId, TypeConfig, host_id};
+use schism::systems::raft::type_config::{LogId, NodeId, RpcResult, Snapshot, TypeConfig, Vote};
 use schism::systems::wire_codec::{decode, encode};
-use schism::trace::{HostId, MessageKind};
-use serde::Serialize;
-use serde::de::DeserializeOwned;
+use schism::trace::MessageKind;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
 /// The number of entries that fit in one read, for [`Bug::TruncatedFrameAccepted`].
 const ENTRIES_PER_READ: usize = 8;
+
+/// The bugs for which [`rewrite_rpc`] changes requests.
+pub(crate) const REWRITING_BUGS: [Bug; 4] =
+    [Bug::TruncatedFrameAccepted, Bug::CommitPastMatch, Bug::VoteIgnoresLog, Bug::VoteComparesLength];
 
 /// Rewrites an incoming RPC so that the correct implementation behaves as if it had `bug`. Returns `None` if the RPC
 /// cannot be decoded.
@@ -42,16 +49,16 @@ pub(crate) fn rewrite_rpc(incoming: RpcRequest, disk: &Mutex<RaftPersistentState
         }
         // Bug: the candidate's log always appears up to date (Raft paper, section 5.4.1).
         MessageKind::Vote if bug == Bug::VoteIgnoresLog => {
-            let mut rpc: VoteRequest<NodeId> = decode(&incoming.payload)?;
-            rpc.last_log_id = Some(LogId::new(*rpc.vote.leader_id(), u64::MAX));
+            let mut rpc: VoteCall = decode(&incoming.payload)?;
+            rpc.request.last_log_id = Some(LogId::new(rpc.request.vote.leader_id, u64::MAX));
             encode(&rpc)
         }
         // Bug: the candidate's last entry is relabelled with the term of the election, so the voter never rejects the
         // log because of an old term.
         MessageKind::Vote if bug == Bug::VoteComparesLength => {
-            let mut rpc: VoteRequest<NodeId> = decode(&incoming.payload)?;
-            let leader = *rpc.vote.leader_id();
-            rpc.last_log_id = rpc.last_log_id.map(|last| LogId::new(leader, last.index));
+            let mut rpc: VoteCall = decode(&incoming.payload)?;
+            let leader = rpc.request.vote.leader_id;
+            rpc.request.last_log_id = rpc.request.last_log_id.map(|last| LogId::new(leader, last.index));
             encode(&rpc)
         }
         _ => return Some(incoming),
@@ -61,7 +68,7 @@ pub(crate) fn rewrite_rpc(incoming: RpcRequest, disk: &Mutex<RaftPersistentState
 
 /// Returns the last entry that a follower with [`Bug::CommitPastMatch`] assumes to match the leader's log after a
 /// heartbeat.
-fn assumed_match(heartbeat: &AppendEntriesRequest<TypeConfig>, disk: &RaftPersistentState) -> Option<LogId<NodeId>> {
+fn assumed_match(heartbeat: &AppendEntriesRequest<TypeConfig>, disk: &RaftPersistentState) -> Option<LogId> {
     let local_id = |index: u64| disk.log.get(&index).map(|entry| entry.log_id);
     let prev_log_id = heartbeat.prev_log_id;
     if prev_log_id.is_some_and(|prev_log_id| local_id(prev_log_id.index).or(disk.purged) != Some(prev_log_id)) {
@@ -76,157 +83,154 @@ fn assumed_match(heartbeat: &AppendEntriesRequest<TypeConfig>, disk: &RaftPersis
     }
 }
 
-/// A network for [`Bug::ReplyToWrongRequest`]. Its clients treat any response as the response to their latest request,
-/// like a connection without request IDs.
-pub(crate) struct UncorrelatedNetwork {
+/// The network of a node with an injected bug.
+pub(crate) struct BuggyNetwork {
     host: Host,
+    acks: LostAckDetector,
+    bug: Bug,
 }
 
-impl UncorrelatedNetwork {
+impl BuggyNetwork {
     /// Creates a network that sends from `host`.
-    pub(crate) fn new(host: Host) -> UncorrelatedNetwork {
-        UncorrelatedNetwork { host }
+    pub(crate) fn new(host: Host, bug: Bug) -> BuggyNetwork {
+        BuggyNetwork { host, acks: LostAckDetector::default(), bug }
     }
 }
 
-impl RaftNetworkFactory<TypeConfig> for UncorrelatedNetwork {
-    type Network = UncorrelatedClient;
+impl RaftNetworkFactory<TypeConfig> for BuggyNetwork {
+    type Network = BuggyClient;
 
-    async fn new_client(&mut self, target: NodeId, _node: &EmptyNode) -> UncorrelatedClient {
-        UncorrelatedClient { host: self.host.clone(), target: host_id(target), late: Arc::default() }
+    async fn new_client(&mut self, target: NodeId, node: &EmptyNode) -> BuggyClient {
+        let inner = HostNetworkFactory::new(self.host.clone()).new_client(target, node).await;
+        BuggyClient {
+            inner,
+            host: self.host.clone(),
+            target,
+            acks: self.acks.clone(),
+            late: Arc::default(),
+            bug: self.bug,
+        }
     }
 }
-
-/// A response that arrived after its request timed out: the request kind and the payload.
-type LateResponse = (MessageKind, Vec<u8>);
 
 /// The client for one peer.
-pub(crate) struct UncorrelatedClient {
+pub(crate) struct BuggyClient {
+    inner: PeerClient,
     host: Host,
-    target: HostId,
-    /// The most recent late response.
-    late: Arc<Mutex<Option<LateResponse>>>,
+    target: NodeId,
+    acks: LostAckDetector,
+    /// The most recent response that arrived after its request timed out, for [`Bug::ReplyToWrongRequest`].
+    late: Arc<Mutex<Option<AppendResult<TypeConfig>>>>,
+    bug: Bug,
 }
 
-impl UncorrelatedClient {
-    async fn call<Q, T, E>(&self, kind: MessageKind, request: Q, option: RPCOption) -> RpcResult<T, E>
-    where
-        Q: Serialize,
-        T: DeserializeOwned,
-        E: std::error::Error + DeserializeOwned,
-    {
-        decode_reply(self.send_request(kind, encode(&request), option.soft_ttl()).await, self.target)
+impl BuggyClient {
+    /// Takes only success or failure from a response, as in figure 2 of the Raft paper. The position that openraft adds
+    /// would mask the bugs that alter a request or mismatch its response.
+    async fn append(
+        &self,
+        request: AppendEntriesRequest<TypeConfig>,
+        heartbeat: Duration,
+    ) -> RpcResult<AppendResult<TypeConfig>> {
+        let (vote, previous, last) = (request.vote, request.prev_log_id, request.last_log_id());
+        // A stale cache causes this, and openraft assumes that it cannot happen.
+        let log_ids = previous.into_iter().chain(request.entries.iter().map(|entry| entry.log_id));
+        assert!(log_ids.is_sorted(), "the log returned an entry that is older than its predecessor");
+        let response = match self.bug {
+            Bug::ReplyToWrongRequest => self.append_uncorrelated(request, heartbeat).await?,
+            _ => self.inner.append(request, heartbeat).await?,
+        };
+        Ok(match response {
+            Ok(_) => {
+                self.acks.record_ack(self.target, vote, last);
+                Ok(last)
+            }
+            Err(AppendError::Conflict { .. }) => {
+                let log_id = previous.ok_or_else(|| NetworkError::from_string("conflict before the first entry"))?;
+                self.acks.check_rejection(self.target, vote, log_id);
+                Err(AppendError::Conflict { log_id, hint: None })
+            }
+            higher_vote => higher_vote,
+        })
     }
 
-    async fn send_request(&self, kind: MessageKind, payload: Vec<u8>, ttl: Duration) -> Result<Vec<u8>, RpcError> {
-        let (transport, target, late) = (self.host.transport(), self.target, self.late.clone());
-        let unread = lock(&late).take().filter(|(late_kind, _)| *late_kind == kind);
+    /// Treats any response as the response to the latest request, like a connection without request IDs.
+    async fn append_uncorrelated(
+        &self,
+        request: AppendEntriesRequest<TypeConfig>,
+        heartbeat: Duration,
+    ) -> RpcResult<AppendResult<TypeConfig>> {
+        let inner = HostNetworkFactory::new(self.host.clone()).new_client(self.target, &EmptyNode {}).await;
+        let late = self.late.clone();
         let (sender, response) = oneshot::channel();
         self.host.spawn(async move {
-            let call = transport.call(target, kind, payload, ttl * 20, None);
-            let Ok(bytes) = call.await else { return };
-            if sender.is_closed() || sender.send(Ok(bytes.clone())).is_err() {
-                *lock(&late) = Some((kind, bytes));
+            if let Err(Ok(unread)) = sender.send(inner.append(request, heartbeat * 20).await) {
+                *lock(&late) = Some(unread);
             }
         });
-        if let Some((_, bytes)) = unread {
-            return Ok(bytes);
+        if let Some(unread) = lock(&self.late).take() {
+            return Ok(unread);
         }
-        match tokio::time::timeout(ttl, response).await {
+        match tokio::time::timeout(heartbeat, response).await {
             Ok(Ok(response)) => response,
-            Ok(Err(_)) => Err(RpcError::Broken),
-            Err(_) => Err(RpcError::Deadline),
+            _ => Err(RPCError::Network(NetworkError::from_string("no response"))),
         }
     }
 }
 
-impl RaftNetwork<TypeConfig> for UncorrelatedClient {
+impl RaftNetworkV2<TypeConfig> for BuggyClient {
+    type SnapshotData = Vec<u8>;
+
     async fn append_entries(
         &mut self,
-        rpc: AppendEntriesRequest<TypeConfig>,
+        request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> RpcResult<AppendEntriesResponse<NodeId>, RaftError<NodeId>> {
-        self.call(MessageKind::AppendEntries, rpc, option).await
+    ) -> RpcResult<AppendResult<TypeConfig>> {
+        self.append(request, option.hard_ttl()).await
     }
 
-    async fn install_snapshot(
-        &mut self,
-        rpc: InstallSnapshotRequest<TypeConfig>,
-        option: RPCOption,
-    ) -> RpcResult<InstallSnapshotResponse<NodeId>, RaftError<NodeId, InstallSnapshotError>> {
-        self.call(MessageKind::InstallSnapshot, rpc, option).await
+    fn stream_append<'s, S>(&'s mut self, requests: S, option: RPCOption) -> BoxFuture<'s, RpcResult<AppendResults<'s>>>
+    where
+        S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
+    {
+        let client = &*self;
+        pipeline(requests, move |request| client.append(request, option.hard_ttl()))
     }
 
     async fn vote(
         &mut self,
-        rpc: VoteRequest<NodeId>,
+        request: VoteRequest<TypeConfig>,
         option: RPCOption,
-    ) -> RpcResult<VoteResponse<NodeId>, RaftError<NodeId>> {
-        self.call(MessageKind::Vote, rpc, option).await
+    ) -> RpcResult<VoteResponse<TypeConfig>> {
+        self.inner.vote(request, option).await
     }
 
-    fn backoff(&self) -> Backoff {
-        Backoff::new(std::iter::repeat(UNREACHABLE_BACKOFF))
-    }
-}
-
-/// One of two network types. Using one enum avoids monomorphizing openraft once per network type.
-pub(crate) enum EitherNetwork<A, B> {
-    Left(A),
-    Right(B),
-}
-
-impl<A: RaftNetworkFactory<TypeConfig>, B: RaftNetworkFactory<TypeConfig>> RaftNetworkFactory<TypeConfig>
-    for EitherNetwork<A, B>
-{
-    type Network = EitherNetwork<A::Network, B::Network>;
-
-    async fn new_client(&mut self, target: NodeId, node: &EmptyNode) -> Self::Network {
-        match self {
-            EitherNetwork::Left(network) => EitherNetwork::Left(network.new_client(target, node).await),
-            EitherNetwork::Right(network) => EitherNetwork::Right(network.new_client(target, node).await),
-        }
-    }
-}
-
-impl<A: RaftNetwork<TypeConfig>, B: RaftNetwork<TypeConfig>> RaftNetwork<TypeConfig> for EitherNetwork<A, B> {
-    async fn append_entries(
+    async fn pre_vote(
         &mut self,
-        rpc: AppendEntriesRequest<TypeConfig>,
+        request: VoteRequest<TypeConfig>,
         option: RPCOption,
-    ) -> RpcResult<AppendEntriesResponse<NodeId>, RaftError<NodeId>> {
-        match self {
-            EitherNetwork::Left(peer) => peer.append_entries(rpc, option).await,
-            EitherNetwork::Right(peer) => peer.append_entries(rpc, option).await,
-        }
+    ) -> RpcResult<VoteResponse<TypeConfig>> {
+        self.inner.pre_vote(request, option).await
     }
 
-    async fn install_snapshot(
+    async fn full_snapshot(
         &mut self,
-        rpc: InstallSnapshotRequest<TypeConfig>,
+        vote: Vote,
+        snapshot: Snapshot,
+        cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         option: RPCOption,
-    ) -> RpcResult<InstallSnapshotResponse<NodeId>, RaftError<NodeId, InstallSnapshotError>> {
-        match self {
-            EitherNetwork::Left(peer) => peer.install_snapshot(rpc, option).await,
-            EitherNetwork::Right(peer) => peer.install_snapshot(rpc, option).await,
-        }
+    ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
+        let last = snapshot.meta.last_log_id;
+        let response = self.inner.full_snapshot(vote, snapshot, cancel, option).await?;
+        self.acks.record_ack(self.target, vote, last);
+        Ok(response)
     }
 
-    async fn vote(
+    async fn transfer_leader(
         &mut self,
-        rpc: VoteRequest<NodeId>,
+        request: TransferLeaderRequest<TypeConfig>,
         option: RPCOption,
-    ) -> RpcResult<VoteResponse<NodeId>, RaftError<NodeId>> {
-        match self {
-            EitherNetwork::Left(peer) => peer.vote(rpc, option).await,
-            EitherNetwork::Right(peer) => peer.vote(rpc, option).await,
-        }
-    }
-
-    fn backoff(&self) -> Backoff {
-        match self {
-            EitherNetwork::Left(peer) => peer.backoff(),
-            EitherNetwork::Right(peer) => peer.backoff(),
-        }
+    ) -> RpcResult<TransferLeaderResponse<TypeConfig>> {
+        self.inner.transfer_leader(request, option).await
     }
 }

@@ -2,11 +2,9 @@
 
 use crate::systems::injected_bugs::Bug;
 use crate::systems::injected_bugs::raft::stale_caches::ValueCache;
-use openraft::storage::RaftStateMachine;
-use openraft::{
-    EmptyNode, EntryPayload, LogId, Membership, OptionalSend, RaftSnapshotBuilder, Snapshot, SnapshotMeta,
-    StorageIOError, StoredMembership, Vote,
-};
+use futures_util::Stream;
+use openraft::storage::{EntryResponder, RaftStateMachine};
+use openraft::{EntryPayload, Membership, OptionalSend, RaftSnapshotBuilder};
 use schism::host::{Host, lock};
 use schism::kv::{ApplyResult, Command, Key, KvStore, Op, Response, Value};
 use schism::systems::raft::node::RaftClusterConfig;
@@ -14,10 +12,10 @@ use schism::systems::raft::state_machine::KvStateMachine;
 use schism::systems::raft::state_types::{
     RaftAppliedState, RaftApplyEffects, RaftPersistentState, RaftStateChange, StoredSnapshot,
 };
-use schism::systems::raft::type_config::{Entry, NodeId, StorageError, TypeConfig};
+use schism::systems::raft::type_config::{Entry, LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig, Vote};
 use schism::systems::storage::write_queue::WriteQueue;
 use std::collections::BTreeMap;
-use std::io::Cursor;
+use std::io;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 
@@ -33,16 +31,16 @@ pub(crate) struct BuggyStateMachine {
     host: Host,
     disk: Arc<Mutex<RaftPersistentState>>,
     queue: WriteQueue<RaftStateChange>,
-    initial_membership: StoredMembership<NodeId, EmptyNode>,
+    initial_membership: StoredMembership,
     /// The time at which each session was last used, by this node's clock.
     last_used_ns: Arc<Mutex<BTreeMap<u64, u64>>>,
     value_cache: ValueCache,
     bug: Bug,
 }
 
-fn initial_membership(cluster_config: &RaftClusterConfig) -> StoredMembership<NodeId, EmptyNode> {
+fn initial_membership(cluster_config: &RaftClusterConfig) -> StoredMembership {
     let voters = cluster_config.members.keys().copied().collect();
-    StoredMembership::new(None, Membership::new(vec![voters], None))
+    StoredMembership::new(None, Membership::new_with_defaults(vec![voters], []))
 }
 
 /// Applies recovery bugs to the state loaded from disk.
@@ -141,42 +139,44 @@ impl BuggyStateMachine {
         is_expired || self.bug == Bug::RetryAppliedAgain
     }
 
-    /// Applies committed entries, injecting the session and compare-and-set bugs.
-    fn apply_committed(&self, entries: impl IntoIterator<Item = Entry>) -> Vec<Option<ApplyResult>> {
-        let machine = self.inner.shared_state();
-        let mut machine = lock(&machine);
-        let mut effects = RaftApplyEffects::default();
-        let before = (self.bug == Bug::BatchComparesBefore).then(|| machine.store.values().clone());
-        let apply = |entry: Entry| {
-            if let EntryPayload::Normal(command) = &entry.payload
-                && self.should_drop_session(command.request_id.session)
-            {
-                let mut sessions = machine.store.sessions().clone();
-                sessions.remove(&command.request_id.session);
-                machine.store = KvStore::from_parts(machine.store.values().clone(), sessions);
-            }
-            let applied = match &before {
-                Some(before) => apply_with_stale_compare(&mut machine, entry, before, &mut effects),
-                None => machine.apply(entry, &mut effects),
-            };
-            let oldest = |sessions: &BTreeMap<u64, _>| sessions.keys().next().copied();
-            if self.bug == Bug::SessionsCapped && machine.store.sessions().len() > MAX_SESSIONS {
-                let mut sessions = machine.store.sessions().clone();
-                oldest(&sessions).map(|session| sessions.remove(&session));
-                machine.store = KvStore::from_parts(machine.store.values().clone(), sessions);
-            }
-            match applied {
-                // Bug: a duplicate is reported as successful regardless of its stored result.
-                Some(ApplyResult::Repeated(Response::Mismatch { .. })) if self.bug == Bug::FailedRetrySucceeds => {
-                    Some(ApplyResult::Repeated(Response::Swapped))
-                }
-                applied => applied,
-            }
+    /// Applies an entry with the injected bug. `before` holds the values from before the batch, if the bug uses them.
+    fn apply_entry(
+        &self,
+        machine: &mut RaftAppliedState,
+        entry: Entry,
+        before: Option<&BTreeMap<Key, Value>>,
+        effects: &mut RaftApplyEffects,
+    ) -> Option<ApplyResult> {
+        if self.bug == Bug::AppliedIndexFirst {
+            // Bug: the applied index is committed to disk before the changes that it covers.
+            let last_applied = Some(entry.log_id);
+            self.queue.push(RaftStateChange::Apply(RaftApplyEffects { last_applied, ..RaftApplyEffects::default() }));
+        }
+        if let EntryPayload::Normal(command) = &entry.payload
+            && self.should_drop_session(command.request_id.session)
+        {
+            let mut sessions = machine.store.sessions().clone();
+            sessions.remove(&command.request_id.session);
+            machine.store = KvStore::from_parts(machine.store.values().clone(), sessions);
+        }
+        let applied = match before {
+            Some(before) => apply_with_stale_compare(machine, entry, before, effects),
+            None => machine.apply(entry, effects),
         };
-        let results = entries.into_iter().map(apply).collect();
         self.value_cache.update(&effects.values);
-        self.inner.buffer_effects(effects);
-        results
+        let oldest = |sessions: &BTreeMap<u64, _>| sessions.keys().next().copied();
+        if self.bug == Bug::SessionsCapped && machine.store.sessions().len() > MAX_SESSIONS {
+            let mut sessions = machine.store.sessions().clone();
+            oldest(&sessions).map(|session| sessions.remove(&session));
+            machine.store = KvStore::from_parts(machine.store.values().clone(), sessions);
+        }
+        match applied {
+            // Bug: a duplicate is reported as successful regardless of its stored result.
+            Some(ApplyResult::Repeated(Response::Mismatch { .. })) if self.bug == Bug::FailedRetrySucceeds => {
+                Some(ApplyResult::Repeated(Response::Swapped))
+            }
+            applied => applied,
+        }
     }
 
     /// Builds a snapshot, injecting the bugs that omit or alter part of the state.
@@ -203,22 +203,23 @@ impl BuggyStateMachine {
 impl BuggyStateMachine {
     /// Erases the disk, for [`Bug::InstallClearsFirst`]. The snapshot is not written until the next disk commit, so a
     /// crash before that commit loses all state.
-    async fn clear(&self, meta: &SnapshotMeta<NodeId, EmptyNode>) -> Result<(), StorageError> {
-        let start = LogId::default();
+    async fn clear(&self) -> io::Result<()> {
+        let no_vote = Vote::new(0, 0);
+        let start = LogId::new(no_vote.leader_id, 0);
         let blank = RaftAppliedState {
             applied: Some(start),
             membership: self.initial_membership.clone(),
             ..RaftAppliedState::default()
         };
-        let empty_snapshot = blank.snapshot().map_err(|error| StorageIOError::write_snapshot(None, &error))?;
+        let empty_snapshot = blank.snapshot().map_err(io::Error::other)?;
         let log = [
             RaftStateChange::Truncate(0),
             RaftStateChange::Purge(start),
             RaftStateChange::Committed(None),
-            RaftStateChange::Vote(Vote::default()),
+            RaftStateChange::Vote(no_vote),
         ];
         let state = [RaftStateChange::ReplaceState(Box::new(blank)), RaftStateChange::Snapshot(empty_snapshot)];
-        self.inner.persist_with_snapshot(meta, log.into_iter().chain(state)).await?;
+        self.inner.persist_with_snapshot(log.into_iter().chain(state)).await?;
         // Queue the vote and log again for the next commit.
         let disk = lock(&self.disk);
         disk.vote.into_iter().for_each(|vote| self.queue.push(RaftStateChange::Vote(vote)));
@@ -230,14 +231,9 @@ impl BuggyStateMachine {
 
     /// Replaces the state with a snapshot. With [`Bug::SnapshotMerged`], keys missing from the snapshot keep their old
     /// values.
-    async fn install(
-        &self,
-        meta: &SnapshotMeta<NodeId, EmptyNode>,
-        snapshot: Box<Cursor<Vec<u8>>>,
-    ) -> Result<(), StorageError> {
-        let snapshot = StoredSnapshot { meta: meta.clone(), data: snapshot.into_inner() };
-        let machine = snapshot.decode_state();
-        let mut machine = machine.map_err(|error| StorageIOError::read_snapshot(Some(meta.signature()), &error))?;
+    async fn install(&self, meta: &SnapshotMeta, data: Vec<u8>) -> io::Result<()> {
+        let snapshot = StoredSnapshot { meta: meta.clone(), data };
+        let mut machine = snapshot.decode_state().map_err(io::Error::other)?;
         if self.bug == Bug::SnapshotMerged {
             let mut values = lock(&self.inner.shared_state()).store.values().clone();
             values.extend(machine.store.values());
@@ -248,12 +244,12 @@ impl BuggyStateMachine {
 }
 
 impl RaftSnapshotBuilder<TypeConfig> for BuggyStateMachine {
-    async fn build_snapshot(&mut self) -> Result<Snapshot<TypeConfig>, StorageError> {
-        let snapshot = self.snapshot();
-        let mut snapshot = snapshot.map_err(|error| StorageIOError::write_snapshot(None, &error))?;
+    type SnapshotData = Vec<u8>;
+
+    async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
+        let mut snapshot = self.snapshot().map_err(io::Error::other)?;
         if self.bug == Bug::SnapshotBehindItsLabel {
-            let meta = snapshot.meta.clone();
-            self.inner.persist_with_snapshot(&meta, [RaftStateChange::Snapshot(snapshot.clone())]).await?;
+            self.inner.persist_with_snapshot([RaftStateChange::Snapshot(snapshot.clone())]).await?;
             let machine = self.inner.shared_state();
             let machine = lock(&machine);
             snapshot.meta.last_log_id = machine.applied;
@@ -261,7 +257,7 @@ impl RaftSnapshotBuilder<TypeConfig> for BuggyStateMachine {
         }
         if self.bug == Bug::OlderSnapshotKept {
             // Bug: after this write, the snapshot becomes current even if a newer one was installed meanwhile.
-            self.inner.persist_with_snapshot(&snapshot.meta, []).await?;
+            self.inner.persist_with_snapshot([]).await?;
         }
         self.inner.save_snapshot(snapshot.clone()).await?;
         Ok(snapshot.into())
@@ -269,58 +265,46 @@ impl RaftSnapshotBuilder<TypeConfig> for BuggyStateMachine {
 }
 
 impl RaftStateMachine<TypeConfig> for BuggyStateMachine {
+    type SnapshotData = Vec<u8>;
     type SnapshotBuilder = BuggyStateMachine;
 
-    async fn applied_state(
-        &mut self,
-    ) -> Result<(Option<LogId<NodeId>>, StoredMembership<NodeId, EmptyNode>), StorageError> {
+    async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
         self.inner.applied_state().await
     }
 
-    async fn apply<I>(&mut self, entries: I) -> Result<Vec<Option<ApplyResult>>, StorageError>
+    async fn apply<S>(&mut self, entries: S) -> io::Result<()>
     where
-        I: IntoIterator<Item = Entry> + OptionalSend,
-        I::IntoIter: OptionalSend,
+        S: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + OptionalSend,
     {
-        let entries: Vec<Entry> = entries.into_iter().collect();
-        if self.bug == Bug::AppliedIndexFirst {
-            // Bug: the applied index is committed to disk before the changes that it covers.
-            let last_applied = entries.last().map(|entry| entry.log_id);
-            self.queue.push(RaftStateChange::Apply(RaftApplyEffects { last_applied, ..RaftApplyEffects::default() }));
-        }
-        Ok(self.apply_committed(entries))
+        let before =
+            (self.bug == Bug::BatchComparesBefore).then(|| lock(&self.inner.shared_state()).store.values().clone());
+        self.inner
+            .apply_with(entries, |machine, entry, effects| self.apply_entry(machine, entry, before.as_ref(), effects))
+            .await
     }
 
     async fn get_snapshot_builder(&mut self) -> BuggyStateMachine {
         self.clone()
     }
 
-    async fn begin_receiving_snapshot(&mut self) -> Result<Box<Cursor<Vec<u8>>>, StorageError> {
-        self.inner.begin_receiving_snapshot().await
-    }
-
-    async fn install_snapshot(
-        &mut self,
-        meta: &SnapshotMeta<NodeId, EmptyNode>,
-        snapshot: Box<Cursor<Vec<u8>>>,
-    ) -> Result<(), StorageError> {
+    async fn install_snapshot(&mut self, meta: &SnapshotMeta, data: Vec<u8>) -> io::Result<()> {
         if self.bug == Bug::InstallClearsFirst {
-            self.clear(meta).await?;
+            self.clear().await?;
         }
         if self.bug == Bug::FailedInstallTaken {
-            if let Err(error) = self.install(meta, snapshot).await {
+            if let Err(error) = self.install(meta, data).await {
                 tracing::warn!("cannot install snapshot: {error}");
             }
             return Ok(());
         }
         if self.bug == Bug::OldWritesOverSnapshot {
             let older = self.inner.take_effects();
-            self.install(meta, snapshot).await?;
+            self.install(meta, data).await?;
             // Bug: these changes are written with the next entries and overwrite the snapshot's newer values.
             self.inner.buffer_effects(RaftApplyEffects { last_applied: None, ..older });
             return Ok(());
         }
-        let mut install = std::pin::pin!(self.install(meta, snapshot));
+        let mut install = std::pin::pin!(self.install(meta, data));
         if self.bug != Bug::InstallNotSynced {
             return install.await;
         }
@@ -332,7 +316,7 @@ impl RaftStateMachine<TypeConfig> for BuggyStateMachine {
         std::future::poll_fn(poll_once).await
     }
 
-    async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<TypeConfig>>, StorageError> {
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
         self.inner.get_current_snapshot().await
     }
 }

@@ -7,34 +7,31 @@
 //! * [`buggy_network`]: message and vote bugs.
 //! * [`buggy_client_service`]: bugs in client request handling.
 //! * [`stale_caches`]: stale log and value caches.
-//! * [`lost_ack_detector`]: stops a leader whose follower loses acknowledged entries.
+//! * [`invariant_guards`]: stops a node before a bug violates what openraft relies on.
 
 pub(crate) mod buggy_client_service;
 pub(crate) mod buggy_log_store;
 pub(crate) mod buggy_network;
 pub(crate) mod buggy_state_machine;
-pub(crate) mod lost_ack_detector;
+pub(crate) mod invariant_guards;
 pub(crate) mod stale_caches;
 
 use crate::systems::injected_bugs::Bug;
 use crate::systems::injected_bugs::engine_independent::open;
 use buggy_client_service::BuggyService;
 use buggy_log_store::BuggyLogStore;
-use buggy_network::{EitherNetwork, UncorrelatedNetwork};
+use buggy_network::BuggyNetwork;
 use buggy_state_machine::BuggyStateMachine;
-use lost_ack_detector::LostAckDetector;
 use openraft::Vote;
 use schism::host::{Host, lock};
 use schism::kv::{Key, Value};
 use schism::network::rpc_transport::RpcRequest;
-use schism::systems::raft::appended_commands::AppendedCommands;
 use schism::systems::raft::client_requests::RaftClientService;
-use schism::systems::raft::leader_fence::FencedNetwork;
 use schism::systems::raft::log_store::LogStore;
 use schism::systems::raft::node::{PersistentState, RaftClusterConfig, RaftNode, start_raft};
 use schism::systems::raft::state_machine::KvStateMachine;
 use schism::systems::raft::state_types::RaftPersistentState;
-use schism::systems::raft::type_config::{TypeConfig, node_id};
+use schism::systems::raft::type_config::{Raft, TypeConfig};
 use schism::systems::raft::{RaftCluster, RaftVariant};
 use schism::systems::storage::durability_probe::durability_probe;
 use schism::systems::storage::write_queue::{FlushFailurePolicy, WriteQueue};
@@ -84,9 +81,12 @@ impl Cluster for BuggyRaftCluster {
 }
 
 struct BuggyNode {
-    node: Rc<RaftNode>,
+    node: Rc<RaftNode<BuggyStateMachine>>,
     disk: Arc<Mutex<RaftPersistentState>>,
     service: BuggyService,
+    raft: Raft<BuggyStateMachine>,
+    /// Held while an RPC is handled, if the bug rewrites RPCs. The rewrite and the guard must see the effect of earlier ones.
+    rpc_lock: tokio::sync::Mutex<()>,
     bug: Bug,
 }
 
@@ -112,8 +112,6 @@ async fn start(
         // may overwrite them.
         disk.committed = disk.last_position();
     }
-    // Bug: a restarted leader is treated like a newly elected one.
-    let prior_leadership = if bug == Bug::ReadAfterRestart { None } else { disk.prior_leadership(node_id(host.id())) };
     let disk = Arc::new(Mutex::new(disk));
     let failure_policy =
         if bug == Bug::SyncErrorIgnored { FlushFailurePolicy::Ignore } else { FlushFailurePolicy::Stop };
@@ -128,43 +126,30 @@ async fn start(
         bug,
     );
     let machine = buggy_state_machine::recover(machine, &lock(&disk), config, bug);
-    let machine = KvStateMachine::new(machine, disk.clone(), Some(queue.clone()));
+    let machine = KvStateMachine::new(host.clone(), machine, disk.clone(), Some(queue.clone()));
     let store = machine.shared_state();
     *lock(&persistent.applied_state) = Some(store.clone());
     let machine = BuggyStateMachine::new(machine, host.clone(), (disk.clone(), queue), config, bug);
     let values = machine.value_cache();
-    let appended = AppendedCommands::default();
-    let network = match bug == Bug::ReplyToWrongRequest {
-        false => EitherNetwork::Left(schism::systems::raft::rpc_network::HostNetworkFactory::new(host.clone())),
-        true => EitherNetwork::Right(UncorrelatedNetwork::new(host.clone())),
-    };
-    let network = LostAckDetector::new(network);
-    let network = match bug == Bug::RaftUnfenced {
-        false => EitherNetwork::Left(FencedNetwork::new(network, disk.clone())),
-        true => EitherNetwork::Right(network),
-    };
-    let raft = start_raft(config, host, network, log, machine, appended.clone()).await?;
-    // Bug: without the set of appended commands, the service treats every `ForwardToLeader` as a definite rejection.
-    let service_appended = if bug == Bug::RefusedAfterAppend { AppendedCommands::default() } else { appended.clone() };
-    let service = RaftClientService::new(
-        host.clone(),
-        raft.clone(),
-        store.clone(),
-        service_appended,
-        config.read_mode,
-        prior_leadership,
-    );
-    let shared = (disk.clone(), store, values);
-    let buggy_service = BuggyService::new(service.clone(), host.clone(), raft.clone(), shared, appended, config, bug);
-    Ok(Rc::new(BuggyNode { node: Rc::new(RaftNode::new(raft, service)), disk, service: buggy_service, bug }))
+    let raft = start_raft(config, host, BuggyNetwork::new(host.clone(), bug), log.clone(), machine).await?;
+    log.finish_recovery();
+    let service = || RaftClientService::new(host.clone(), raft.clone(), store.clone(), config.read_mode);
+    let shared = (disk.clone(), store.clone(), values);
+    let buggy_service = BuggyService::new(service(), host.clone(), raft.clone(), shared, config, bug);
+    let node = Rc::new(RaftNode::new(raft.clone(), service()));
+    Ok(Rc::new(BuggyNode { node, disk, service: buggy_service, raft, rpc_lock: Default::default(), bug }))
 }
 
 impl node_supervisor::SupervisedNode for BuggyNode {
     async fn handle(self: Rc<Self>, incoming: RpcRequest) -> Option<Vec<u8>> {
-        match incoming.kind {
-            MessageKind::Request => self.service.handle_request(&incoming.payload).await,
-            _ => self.node.clone().handle(buggy_network::rewrite_rpc(incoming, &self.disk, self.bug)?).await,
+        if incoming.kind == MessageKind::Request {
+            return self.service.handle_request(&incoming.payload).await;
         }
+        let is_serialized = buggy_network::REWRITING_BUGS.contains(&self.bug) && incoming.kind != MessageKind::Members;
+        let _turn = if is_serialized { Some(self.rpc_lock.lock().await) } else { None };
+        let incoming = buggy_network::rewrite_rpc(incoming, &self.disk, self.bug)?;
+        invariant_guards::check_commits_kept(&incoming, &self.raft).await?;
+        self.node.clone().handle(incoming).await
     }
 
     async fn wait_for_storage_failure(&self) {

@@ -1,12 +1,13 @@
 //! Log and value caches that are deliberately never invalidated, and log reads that check for gaps.
 
-use openraft::{AnyError, OptionalSend, RaftLogReader, StorageIOError};
+use openraft::{OptionalSend, RaftLogReader};
 use schism::host::lock;
 use schism::kv::{Key, Value};
 use schism::systems::raft::log_store::LogStore;
-use schism::systems::raft::type_config::{Entry, StorageError, TypeConfig};
+use schism::systems::raft::type_config::Entry;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
+use std::io;
 use std::ops::{Bound, RangeBounds};
 use std::sync::{Arc, Mutex};
 
@@ -14,52 +15,20 @@ use std::sync::{Arc, Mutex};
 /// read at each index.
 pub(crate) type EntryCache = Arc<Mutex<BTreeMap<u64, Entry>>>;
 
-/// Reads a range of entries. Returns a storage error, which stops the node, if the range is reversed or has a gap.
+/// Reads a range of entries. Returns a storage error, which stops the node, if the range is reversed or incomplete.
 /// openraft would otherwise panic or continue with incomplete data.
 pub(crate) async fn read_contiguous<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
     log: &mut LogStore,
     range: RB,
-) -> Result<Vec<Entry>, StorageError> {
-    let read_error = |message: String| StorageError::from(StorageIOError::read_logs(AnyError::error(message)));
-    if let (Bound::Included(from), Bound::Excluded(end)) = (range.start_bound(), range.end_bound())
-        && from > end
-    {
-        return Err(read_error(format!("invalid log range {from}..{end}")));
+) -> io::Result<Vec<Entry>> {
+    let (Bound::Included(&from), Bound::Excluded(&end)) = (range.start_bound(), range.end_bound()) else {
+        return log.try_get_log_entries(range).await;
+    };
+    let entries = log.try_get_log_entries(from..end.max(from)).await?;
+    if from + entries.len() as u64 != end {
+        return Err(io::Error::other(format!("the log has only {} of the entries {from}..{end}", entries.len())));
     }
-    let entries = log.try_get_log_entries(range).await?;
-    let gap = entries.windows(2).find(|pair| pair[0].log_id.index + 1 != pair[1].log_id.index);
-    match gap {
-        Some(pair) => {
-            Err(read_error(format!("the entries between {} and {} are missing", pair[0].log_id, pair[1].log_id)))
-        }
-        None => Ok(entries),
-    }
-}
-
-/// The log reader used for replication.
-pub(crate) struct CachingLogReader {
-    inner: LogStore,
-    cache: Option<EntryCache>,
-}
-
-impl CachingLogReader {
-    /// Creates a reader for `inner` that prefers entries from `cache`, if given.
-    pub(crate) fn new(inner: LogStore, cache: Option<EntryCache>) -> CachingLogReader {
-        CachingLogReader { inner, cache }
-    }
-}
-
-impl RaftLogReader<TypeConfig> for CachingLogReader {
-    async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
-        &mut self,
-        range: RB,
-    ) -> Result<Vec<Entry>, StorageError> {
-        let entries = read_contiguous(&mut self.inner, range).await?;
-        let Some(cache) = &self.cache else { return Ok(entries) };
-        let mut cache = lock(cache);
-        // Bug: a truncated entry stays cached and hides its replacement.
-        Ok(entries.into_iter().map(|entry| cache.entry(entry.log_id.index).or_insert(entry).clone()).collect())
-    }
+    Ok(entries)
 }
 
 /// The value cache for [`Bug::ValueCacheKept`](crate::systems::injected_bugs::Bug::ValueCacheKept). Holds the value of

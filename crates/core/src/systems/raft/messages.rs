@@ -1,0 +1,126 @@
+//! The messages between nodes, and their fields for reports, under the names of the Raft paper's figure 2.
+//!
+//! openraft's log starts at index 0, so the index and term before the first entry are `null`.
+
+use super::type_config::{LogId, SnapshotMeta, TypeConfig, Vote, host_id};
+use openraft::raft::{
+    AppendEntriesRequest, AppendError, AppendResult, ConflictHint, TransferLeaderRequest, VoteRequest, VoteResponse,
+};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+/// A request for a vote or a pre-vote.
+#[derive(Serialize, Deserialize)]
+pub struct VoteCall {
+    /// The candidate's vote and last log entry.
+    pub request: VoteRequest<TypeConfig>,
+    /// Whether the candidate only asks if it would get the vote.
+    pub is_pre_vote: bool,
+}
+
+/// A request to install a snapshot, which is sent in one piece.
+#[derive(Serialize, Deserialize)]
+pub struct SnapshotRequest {
+    /// The leader's vote.
+    pub vote: Vote,
+    /// The last entry and the membership that the snapshot covers.
+    pub meta: SnapshotMeta,
+    /// The encoded state.
+    #[serde(with = "serde_bytes")]
+    pub data: Vec<u8>,
+}
+
+/// The wire format of an [`AppendResult`], which openraft leaves to the application.
+#[derive(Serialize, Deserialize)]
+pub(super) enum AppendResponse {
+    Matched(Option<LogId>),
+    Conflict { log_id: LogId, hint: Option<Vec<LogId>> },
+    HigherVote(Vote),
+}
+
+impl From<AppendResult<TypeConfig>> for AppendResponse {
+    fn from(result: AppendResult<TypeConfig>) -> AppendResponse {
+        match result {
+            Ok(last) => Self::Matched(last),
+            Err(AppendError::Conflict { log_id, hint }) => {
+                Self::Conflict { log_id, hint: hint.map(|hint| hint.log_ids) }
+            }
+            Err(AppendError::HigherVote(vote)) => Self::HigherVote(vote),
+        }
+    }
+}
+
+impl From<AppendResponse> for AppendResult<TypeConfig> {
+    fn from(response: AppendResponse) -> AppendResult<TypeConfig> {
+        match response {
+            AppendResponse::Matched(last) => Ok(last),
+            AppendResponse::Conflict { log_id, hint } => {
+                Err(AppendError::Conflict { log_id, hint: hint.map(ConflictHint::new) })
+            }
+            AppendResponse::HigherVote(vote) => Err(AppendError::HigherVote(vote)),
+        }
+    }
+}
+
+/// An RPC request or response that reports can show.
+pub(super) trait MessageFields: Serialize + Sync {
+    /// Returns the fields as a JSON object.
+    fn to_json(&self) -> String;
+}
+
+/// Formats the fields `{prefix}_index` and `{prefix}_term`.
+fn position(prefix: &str, id: Option<LogId>) -> String {
+    let (index, term) = (json!(id.map(|id| id.index)), json!(id.map(|id| id.leader_id.term)));
+    format!(r#""{prefix}_index":{index},"{prefix}_term":{term}"#)
+}
+
+impl MessageFields for VoteCall {
+    fn to_json(&self) -> String {
+        let VoteRequest { vote, last_log_id, .. } = self.request;
+        let (term, candidate) = (vote.leader_id.term, host_id(vote.leader_id.node_id));
+        let pre_vote = if self.is_pre_vote { r#","pre_vote":true"# } else { "" };
+        format!(r#"{{"term":{term},"candidate_id":"{candidate}",{}{pre_vote}}}"#, position("last_log", last_log_id))
+    }
+}
+
+impl MessageFields for VoteResponse<TypeConfig> {
+    fn to_json(&self) -> String {
+        format!(r#"{{"term":{},"vote_granted":{}}}"#, self.vote.leader_id.term, self.vote_granted)
+    }
+}
+
+impl MessageFields for AppendEntriesRequest<TypeConfig> {
+    fn to_json(&self) -> String {
+        let entries = self.entries.iter().map(|entry| entry.log_id);
+        let entries: Vec<_> =
+            entries.map(|id| format!(r#"{{"index":{},"term":{}}}"#, id.index, id.leader_id.term)).collect();
+        let (term, previous) = (self.vote.leader_id.term, position("prev_log", self.prev_log_id));
+        let commit = json!(self.leader_commit.map(|id| id.index));
+        format!(r#"{{"term":{term},{previous},"entries":[{}],"leader_commit":{commit}}}"#, entries.join(","))
+    }
+}
+
+impl MessageFields for AppendResponse {
+    /// The response has a term only if the follower has seen a later leader.
+    fn to_json(&self) -> String {
+        match self {
+            Self::HigherVote(vote) => format!(r#"{{"term":{},"success":false}}"#, vote.leader_id.term),
+            Self::Conflict { .. } => r#"{"success":false}"#.to_owned(),
+            Self::Matched(_) => r#"{"success":true}"#.to_owned(),
+        }
+    }
+}
+
+impl MessageFields for SnapshotRequest {
+    fn to_json(&self) -> String {
+        let (term, last) = (self.vote.leader_id.term, position("last_included", self.meta.last_log_id));
+        format!(r#"{{"term":{term},{last}}}"#)
+    }
+}
+
+impl MessageFields for TransferLeaderRequest<TypeConfig> {
+    fn to_json(&self) -> String {
+        let (term, successor) = (self.from_leader().leader_id.term, host_id(*self.to_node_id()));
+        format!(r#"{{"term":{term},"transfer_to":"{successor}"}}"#)
+    }
+}

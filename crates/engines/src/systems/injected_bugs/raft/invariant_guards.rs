@@ -1,0 +1,70 @@
+//! Guards for the invariants on which openraft relies. Some injected bugs violate them. A guard then stops the node with a
+//! clear message, before openraft sees the inconsistent data.
+
+use openraft::raft::AppendEntriesRequest;
+use schism::host::lock;
+use schism::network::rpc_transport::RpcRequest;
+use schism::systems::raft::messages::SnapshotRequest;
+use schism::systems::raft::state_types::RaftPersistentState;
+use schism::systems::raft::type_config::{LogId, NodeId, Raft, StateMachine, TypeConfig, Vote};
+use schism::systems::wire_codec::decode;
+use schism::trace::MessageKind;
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::{Arc, Mutex};
+
+/// The last entry that each peer acknowledged, by peer and by the term in which this node was leader.
+type AckedEntries = BTreeMap<(NodeId, u64), Option<LogId>>;
+
+/// The acknowledgements that a process has received. Clones share them, because openraft has several clients per peer.
+#[derive(Clone, Default)]
+pub(crate) struct LostAckDetector(Arc<Mutex<AckedEntries>>);
+
+impl LostAckDetector {
+    /// Records that `peer` acknowledged the entries up to `upto` to the leader with `vote`.
+    pub(crate) fn record_ack(&self, peer: NodeId, vote: Vote, upto: Option<LogId>) {
+        let mut entries = lock(&self.0);
+        let acked = entries.entry((peer, vote.leader_id.term)).or_default();
+        *acked = upto.max(*acked);
+    }
+
+    /// Panics if `peer` has acknowledged the entry that it now rejects.
+    pub(crate) fn check_rejection(&self, peer: NodeId, vote: Vote, rejected: LogId) {
+        let acked = lock(&self.0).get(&(peer, vote.leader_id.term)).copied().flatten();
+        assert!(Some(rejected) > acked, "n{peer} lost log data: it rejected an entry that it had acknowledged");
+    }
+}
+
+/// Panics if `incoming` shows that the current leader's log lacks an entry that `raft` has committed. Returns `None` if
+/// the request cannot be decoded or the node has stopped.
+pub(crate) async fn check_commits_kept(incoming: &RpcRequest, raft: &Raft<impl StateMachine>) -> Option<()> {
+    let (vote, log_ids): (Vote, Vec<LogId>) = match incoming.kind {
+        MessageKind::AppendEntries => {
+            let rpc: AppendEntriesRequest<TypeConfig> = decode(&incoming.payload)?;
+            (rpc.vote, rpc.prev_log_id.into_iter().chain(rpc.entries.iter().map(|entry| entry.log_id)).collect())
+        }
+        MessageKind::InstallSnapshot => {
+            let SnapshotRequest { vote, meta, .. } = decode(&incoming.payload)?;
+            (vote, meta.last_log_id.into_iter().collect())
+        }
+        _ => return Some(()),
+    };
+    let state = raft.with_raft_state(|state| (*state.vote_ref(), state.local_committed().copied()));
+    if let (own_vote, Some(committed)) = state.await.ok()?
+        && vote >= own_vote
+    {
+        // Within one log, log IDs increase with the index.
+        let is_consistent = log_ids.iter().all(|id| id.index.cmp(&committed.index) == id.cmp(&committed));
+        assert!(is_consistent, "the leader's log conflicts with an entry that this node has committed");
+    }
+    Some(())
+}
+
+/// Returns a storage error if `node`, having lost its vote, starts an election in a term that its log has already reached.
+pub(crate) fn check_campaign(node: NodeId, vote: Vote, disk: &RaftPersistentState) -> io::Result<()> {
+    let is_campaign = vote.leader_id.node_id == node && Some(vote.leader_id) > disk.vote.map(|vote| vote.leader_id);
+    if is_campaign && disk.last_position().is_some_and(|last| last.leader_id >= vote.leader_id) {
+        return Err(io::Error::other(format!("the vote {vote} is not newer than the log")));
+    }
+    Ok(())
+}

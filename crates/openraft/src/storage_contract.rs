@@ -1,0 +1,273 @@
+//! Checks the contract of openraft's storage traits: a node reads back what it has stored.
+//!
+//! A [`ContractChecker`] remembers what was written to a node's storage, across restarts, and
+//! compares it with what the storage returns. Bad data is detected as soon as it is read, before it can lead to a
+//! second leader. Examples are a vote that was lost in a restart, cached entries that survive a truncation, and a
+//! snapshot whose membership is newer than the snapshot itself. A mismatch is recorded as an event, which the
+//! `storage_contract` check reports. A correct storage implementation produces no such events.
+//!
+//! Uncertain state is not compared: entries that are being written or removed, the effects of failed calls, and entries
+//! that were overwritten but not yet durable when the process crashed.
+
+use crate::trace_ids::MembershipId;
+use schism_sim::host::{Host, lock};
+use schism_trace::postcard_encoding::hash;
+use schism_trace::{EventKind, HostId, LogPosition, StorageItem};
+use serde::Serialize;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard};
+
+/// A node's vote.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct ObservedVote {
+    /// The term of the vote.
+    pub term: u64,
+    /// The node that was voted for.
+    pub candidate: HostId,
+    /// Whether a quorum has granted the vote, making the candidate the leader.
+    pub committed: bool,
+}
+
+/// The data written to a node's storage, across restarts.
+#[derive(Default)]
+pub(crate) struct ExpectedStorage {
+    /// The last vote that was saved.
+    vote: Option<ObservedVote>,
+    entries: BTreeMap<u64, ExpectedEntry>,
+    /// The number of times that the node has started.
+    incarnation: u32,
+    /// The number of times that entries were removed or overwritten.
+    rewrite_count: u64,
+    /// The memberships that were applied or installed from a snapshot.
+    members: BTreeMap<u64, MembershipId>,
+    /// The kinds of item for which a mismatch has been reported. Later mismatches are usually consequences of the
+    /// first.
+    reported: Vec<StorageItem>,
+}
+
+/// An entry that was appended.
+#[derive(Clone, Copy)]
+struct ExpectedEntry {
+    at: LogPosition,
+    /// The hash of the payload.
+    payload: u64,
+    /// The incarnation of the node that appended this entry. If that incarnation crashes, an older entry that this one
+    /// overwrote may reappear.
+    incarnation: u32,
+}
+
+/// A read that contradicts what was stored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct StorageMismatch {
+    item: StorageItem,
+    found: Option<LogPosition>,
+    expected: LogPosition,
+}
+
+/// Compares what a node's storage returns with what was written to it.
+#[derive(Clone)]
+pub(crate) struct ContractChecker {
+    host: Host,
+    expected: Arc<Mutex<ExpectedStorage>>,
+}
+
+impl ContractChecker {
+    /// Returns the checker for the node on `host`. Its state survives restarts.
+    pub(crate) fn new(host: &Host) -> ContractChecker {
+        ContractChecker { host: host.clone(), expected: host.observer_state() }
+    }
+
+    /// Locks the expected state.
+    pub(crate) fn expected(&self) -> MutexGuard<'_, ExpectedStorage> {
+        lock(&self.expected)
+    }
+
+    /// Awaits a read of log entries and checks them.
+    ///
+    /// The check is skipped if entries were removed or overwritten during the read. A deposed leader's
+    /// replication task may still be reading the log while the new leader's entries overwrite it.
+    pub(crate) async fn observe_read<E: Serialize, Failure>(
+        &self,
+        position: fn(&E) -> LogPosition,
+        read: impl Future<Output = Result<Vec<E>, Failure>>,
+    ) -> Result<Vec<E>, Failure> {
+        let rewritten = self.expected().rewrite_count;
+        let entries = read.await?;
+        self.check(|expected| {
+            let mut compared = entries.iter().filter(|_| expected.rewrite_count == rewritten);
+            compared.find_map(|entry| expected.check_entry(position(entry), hash(entry)))
+        });
+        Ok(entries)
+    }
+
+    /// Records the mismatch that `compare` finds, unless one of the same kind has already been reported.
+    pub(crate) fn check(&self, compare: impl FnOnce(&ExpectedStorage) -> Option<StorageMismatch>) {
+        let mut state = self.expected();
+        let Some(StorageMismatch { item, found, expected }) = compare(&state) else { return };
+        if !state.reported.contains(&item) {
+            state.reported.push(item);
+            self.host.record(EventKind::Misread { item, found, expected });
+        }
+    }
+}
+
+/// Encodes a vote's term and candidate as a log position.
+fn vote_position(vote: ObservedVote) -> LogPosition {
+    LogPosition { term: vote.term, leader: vote.candidate, index: 0 }
+}
+
+impl ExpectedStorage {
+    pub(crate) fn record_vote(&mut self, vote: ObservedVote) {
+        self.vote = Some(vote);
+    }
+
+    /// Checks a vote that the storage returned. A newer vote is allowed, because the process may have crashed while
+    /// saving it.
+    pub(crate) fn check_vote(&self, found: Option<ObservedVote>) -> Option<StorageMismatch> {
+        let expected = self.vote?;
+        // For a committed vote, only the term must be preserved.
+        let rank = |vote: ObservedVote| (vote.term, if expected.committed { HostId(0) } else { vote.candidate });
+        let is_lost = found.is_none_or(|found| rank(found) < rank(expected));
+        is_lost.then_some(StorageMismatch {
+            item: StorageItem::Vote,
+            found: found.map(vote_position),
+            expected: vote_position(expected),
+        })
+    }
+
+    /// Records that a new process has started.
+    pub(crate) fn record_restart(&mut self) {
+        self.incarnation += 1;
+    }
+
+    /// Forgets the entries from `index` onwards, which are about to be written or removed.
+    pub(crate) fn invalidate_from(&mut self, index: u64) {
+        self.rewrite_count += u64::from(!self.entries.split_off(&index).is_empty());
+    }
+
+    pub(crate) fn record_append(&mut self, at: LogPosition, payload: u64) {
+        self.entries.insert(at.index, ExpectedEntry { at, payload, incarnation: self.incarnation });
+    }
+
+    /// Forgets the entries up to and including `upto`.
+    pub(crate) fn record_purge(&mut self, upto: u64) {
+        self.entries = self.entries.split_off(&(upto + 1));
+    }
+
+    /// Checks an entry that the storage returned.
+    pub(crate) fn check_entry(&self, found: LogPosition, payload: u64) -> Option<StorageMismatch> {
+        let expected = *self.entries.get(&found.index)?;
+        let is_wrong =
+            if found == expected.at { payload != expected.payload } else { expected.incarnation == self.incarnation };
+        is_wrong.then_some(StorageMismatch { item: StorageItem::Entry, found: Some(found), expected: expected.at })
+    }
+
+    /// Records a membership that was applied or installed from a snapshot.
+    pub(crate) fn record_membership(&mut self, members: MembershipId) {
+        self.members.insert(members.0.index, members);
+    }
+
+    /// Checks the membership that the storage returned with the state at `upto`. It must not be older than the last
+    /// membership that was applied up to that position. A newer membership is allowed, because openraft would find that
+    /// membership in the log anyway.
+    pub(crate) fn check_membership(
+        &self,
+        upto: Option<LogPosition>,
+        found: Option<MembershipId>,
+    ) -> Option<StorageMismatch> {
+        let (_, expected) = self.members.range(..=upto?.index).next_back()?;
+        let is_right = found.is_some_and(|found| found.0.index > expected.0.index || found == *expected);
+        (!is_right).then_some(StorageMismatch {
+            item: StorageItem::Members,
+            found: found.map(|found| found.0),
+            expected: expected.0,
+        })
+    }
+
+    /// Checks the membership returned with the snapshot at `upto`. The membership must not be newer than the snapshot,
+    /// because a node that installs the snapshot has no log from which to recover the correct membership.
+    pub(crate) fn check_snapshot(
+        &self,
+        upto: Option<LogPosition>,
+        found: Option<MembershipId>,
+    ) -> Option<StorageMismatch> {
+        let last = upto?;
+        if found.is_none_or(|found| found.0.index <= last.index) {
+            return self.check_membership(upto, found);
+        }
+        let expected = self.members.range(..=last.index).next_back().map_or(last, |(_, (expected, _))| *expected);
+        Some(StorageMismatch { item: StorageItem::Members, found: found.map(|found| found.0), expected })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(term: u64, index: u64) -> LogPosition {
+        LogPosition { term, leader: HostId(1), index }
+    }
+
+    #[test]
+    fn vote_may_be_newer_than_the_last_saved_but_not_older() {
+        let mut expected = ExpectedStorage::default();
+        assert_eq!(expected.check_vote(None), None, "nothing was saved");
+        let vote = |term, candidate| ObservedVote { term, candidate: HostId(candidate), committed: false };
+        expected.record_vote(vote(3, 2));
+        let reads = |expected: &ExpectedStorage, vote: Option<ObservedVote>| {
+            expected.check_vote(vote).map(|mismatch| mismatch.found.map(|found| found.term))
+        };
+        assert_eq!(reads(&expected, Some(vote(3, 2))), None);
+        assert_eq!(reads(&expected, Some(vote(4, 1))), None, "the process may have crashed while saving this vote");
+        assert_eq!(reads(&expected, Some(vote(3, 1))), Some(Some(3)));
+        assert_eq!(reads(&expected, Some(vote(2, 3))), Some(Some(2)));
+        assert_eq!(reads(&expected, None), Some(None));
+        expected.record_vote(ObservedVote { committed: true, ..vote(3, 2) });
+        assert_eq!(reads(&expected, Some(vote(3, 1))), None, "only the term of a committed vote matters");
+    }
+
+    #[test]
+    fn entry_is_checked_unless_it_may_have_changed() {
+        let mut expected = ExpectedStorage::default();
+        (1..=4).for_each(|index| expected.record_append(at(1, index), index));
+        assert_eq!(expected.rewrite_count, 0);
+        let is_wrong =
+            |expected: &ExpectedStorage, term, index, payload| expected.check_entry(at(term, index), payload).is_some();
+        assert!(!is_wrong(&expected, 1, 3, 3));
+        assert!(is_wrong(&expected, 1, 3, 4), "the payload differs");
+        expected.invalidate_from(3);
+        assert!(
+            !is_wrong(&expected, 1, 3, 3) && expected.rewrite_count == 1,
+            "the old entry may not have been removed yet"
+        );
+        expected.record_append(at(2, 3), 9);
+        assert!(is_wrong(&expected, 1, 3, 3), "a stale cache must not survive the truncation");
+        expected.record_restart();
+        assert!(!is_wrong(&expected, 1, 3, 3), "the process may have crashed before the truncation was durable");
+        assert!(is_wrong(&expected, 2, 3, 3), "the position matches but the payload differs");
+        expected.record_purge(3);
+        assert!(!is_wrong(&expected, 2, 3, 3));
+    }
+
+    #[test]
+    fn membership_must_not_be_older_than_the_last_applied() {
+        let (old, new) = ((at(1, 1), 123), (at(1, 7), 12));
+        let mut expected = ExpectedStorage::default();
+        expected.record_membership(old);
+        expected.record_membership(new);
+        let is_wrong =
+            |expected: &ExpectedStorage, upto, found| expected.check_membership(Some(at(1, upto)), found).is_some();
+        assert!(!is_wrong(&expected, 6, Some(old)) && !is_wrong(&expected, 7, Some(new)));
+        assert!(is_wrong(&expected, 7, Some(old)), "the membership was not saved with the state");
+        assert!(is_wrong(&expected, 7, Some((at(1, 7), 13))));
+        assert!(is_wrong(&expected, 7, None));
+        assert!(!is_wrong(&expected, 6, Some(new)), "a state may have a newer membership");
+        assert!(
+            expected.check_snapshot(Some(at(1, 6)), Some(new)).is_some(),
+            "a snapshot must not have a newer membership"
+        );
+        assert!(expected.check_snapshot(Some(at(1, 7)), Some(new)).is_none());
+        expected.record_membership((at(2, 9), 1));
+        assert!(is_wrong(&expected, 9, Some(new)) && !is_wrong(&expected, 8, Some(new)));
+    }
+}

@@ -1,0 +1,193 @@
+//! Records the storage operations of a Raft node as trace events, which the Raft invariant checks consume.
+
+use crate::storage_contract::{ContractChecker, ObservedVote};
+use crate::trace_ids::{MembershipId, host_id};
+use schism_sim::host::{Host, lock};
+use schism_trace::kv::RequestId;
+use schism_trace::{EventKind, HostSet, KeyScope, LogPosition, Role};
+use serde::Serialize;
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex};
+
+/// An entry that was passed to the storage.
+pub(crate) struct AppendedEntry {
+    pub at: LogPosition,
+    /// The hash of the entry.
+    pub payload: u64,
+    /// The ID of the client's request, if the entry has one.
+    pub command: Option<RequestId>,
+}
+
+/// The entries that the storage has not yet reported as durable.
+#[derive(Default)]
+struct UnflushedEntries {
+    /// The number of appends so far.
+    appends: u64,
+    /// The entries in order, each with the number of its append.
+    entries: Vec<(u64, AppendedEntry)>,
+}
+
+/// Records the storage events of one Raft process.
+#[derive(Clone)]
+pub(crate) struct StorageObserver {
+    host: Host,
+    role: Arc<Mutex<Option<(Role, u64)>>>,
+    unflushed: Arc<Mutex<UnflushedEntries>>,
+    contract: ContractChecker,
+}
+
+impl StorageObserver {
+    /// Creates an observer for the log or state machine of the node on `host`.
+    pub(crate) fn new(host: Host) -> StorageObserver {
+        StorageObserver { contract: ContractChecker::new(&host), host, role: Arc::default(), unflushed: Arc::default() }
+    }
+
+    /// Marks the start of a new process of the node, which recovers from disk.
+    pub(crate) fn with_new_incarnation(self) -> StorageObserver {
+        self.contract.expected().record_restart();
+        self
+    }
+
+    /// Records that a vote is durable.
+    pub(crate) fn on_vote_saved(&self, vote: ObservedVote) {
+        self.contract.expected().record_vote(vote);
+        let ObservedVote { term, candidate, committed } = vote;
+        self.host.record(EventKind::Vote { term, candidate, committed });
+        // A node becomes the leader by saving a committed vote for itself.
+        let role = match (candidate == self.host.id(), committed) {
+            (true, true) => Role::Leader,
+            (true, false) => Role::Candidate,
+            (false, _) => Role::Follower,
+        };
+        self.record_role(role, term);
+    }
+
+    /// Checks a vote that the storage returned.
+    pub(crate) fn on_vote_read(&self, vote: Option<ObservedVote>) {
+        self.contract.check(|expected| expected.check_vote(vote));
+        // Every process starts as a follower, whatever its saved vote.
+        if let Some(vote) = vote.filter(|_| lock(&self.role).is_none()) {
+            self.record_role(Role::Follower, vote.term);
+        }
+    }
+
+    fn record_role(&self, role: Role, term: u64) {
+        if lock(&self.role).replace((role, term)) != Some((role, term)) {
+            self.host.record_role(role, KeyScope::All, term);
+        }
+    }
+
+    /// Records the last log position that the storage reported at startup.
+    pub(crate) fn on_log_loaded(&self, last: Option<LogPosition>) {
+        self.host.record(EventKind::FoundLog { last });
+    }
+
+    /// Awaits a read of log entries and checks them against the appended entries.
+    ///
+    /// # Errors
+    /// Returns the error from `read`.
+    pub(crate) async fn observe_read<E: Serialize, Failure>(
+        &self,
+        position: fn(&E) -> LogPosition,
+        read: impl Future<Output = Result<Vec<E>, Failure>>,
+    ) -> Result<Vec<E>, Failure> {
+        self.contract.observe_read(position, read).await
+    }
+
+    /// Records that the log is committed up to `upto`.
+    pub(crate) fn on_committed(&self, upto: LogPosition) {
+        self.host.record(EventKind::Commit { upto });
+    }
+
+    /// Records that entries are passed to the storage. From now on, reads must return them, even though they may not be
+    /// durable yet. Returns the number of this append, for [`Self::on_flushed`].
+    pub(crate) fn on_append(&self, entries: impl Iterator<Item = AppendedEntry>) -> u64 {
+        let (mut expected, mut unflushed) = (self.contract.expected(), lock(&self.unflushed));
+        unflushed.appends += 1;
+        let append = unflushed.appends;
+        for (offset, entry) in entries.enumerate() {
+            if offset == 0 {
+                expected.invalidate_from(entry.at.index);
+            }
+            expected.record_append(entry.at, entry.payload);
+            unflushed.entries.push((append, entry));
+        }
+        append
+    }
+
+    /// Records that the entries of an append are durable. As in openraft, this implies the same for earlier appends.
+    pub(crate) fn on_flushed(&self, append: u64) {
+        let entries = &mut lock(&self.unflushed).entries;
+        let count = entries.partition_point(|(number, _)| *number <= append);
+        for (_, AppendedEntry { at, payload, command }) in entries.drain(..count) {
+            self.host.record(EventKind::Append { at, payload, command });
+        }
+    }
+
+    /// Records the membership that the entry at `at` puts into effect. `configs` holds one configuration, or the old
+    /// and new ones during joint consensus.
+    pub(crate) fn on_membership_appended(
+        &self,
+        at: LogPosition,
+        configs: &[BTreeSet<u64>],
+        learners: impl Iterator<Item = u64>,
+    ) {
+        let set = |nodes: &BTreeSet<u64>| -> HostSet { nodes.iter().map(|node| host_id(*node)).collect() };
+        let (voters, joint) = match configs {
+            [] => (HostSet::EMPTY, HostSet::EMPTY),
+            [voters] => (set(voters), HostSet::EMPTY),
+            [joint, voters, ..] => (set(voters), set(joint)),
+        };
+        self.host.record(EventKind::Members { at, voters, joint, learners: learners.map(host_id).collect() });
+    }
+
+    /// Records that the entries from index `from` onwards are being removed.
+    pub(crate) fn on_truncated(&self, from: u64) {
+        self.host.record(EventKind::Truncate { from });
+        self.contract.expected().invalidate_from(from);
+        lock(&self.unflushed).entries.retain(|(_, entry)| entry.at.index < from);
+    }
+
+    /// Records that the log is being purged up to and including `upto`.
+    pub(crate) fn on_purged(&self, upto: LogPosition) {
+        self.host.record(EventKind::Purge { upto });
+        self.contract.expected().record_purge(upto.index);
+        lock(&self.unflushed).entries.retain(|(_, entry)| entry.at.index > upto.index);
+    }
+
+    /// Records the last applied position with which a process starts.
+    pub(crate) fn on_state_restored(&self, upto: Option<LogPosition>) {
+        self.host.record(EventKind::Restored { upto });
+    }
+
+    /// Checks the membership that the storage returned with the state at `upto`.
+    pub(crate) fn on_membership_read(&self, upto: Option<LogPosition>, members: Option<MembershipId>) {
+        self.contract.check(|expected| expected.check_membership(upto, members));
+    }
+
+    /// Checks the membership that the storage returned with the snapshot at `upto`.
+    pub(crate) fn on_snapshot_read(&self, upto: Option<LogPosition>, members: Option<MembershipId>) {
+        self.contract.check(|expected| expected.check_snapshot(upto, members));
+    }
+
+    /// Records that an entry was applied.
+    pub(crate) fn on_entry_applied(&self, at: LogPosition, payload: u64, command: Option<RequestId>) {
+        self.host.record(EventKind::ApplyEntry { at, payload, command });
+    }
+
+    /// Records that a membership was applied or installed from a snapshot.
+    pub(crate) fn on_membership_applied(&self, members: MembershipId) {
+        self.contract.expected().record_membership(members);
+    }
+
+    /// Records that a snapshot was built. Pass its hash as `payload` only if snapshots at the same position are
+    /// identical on all nodes.
+    pub(crate) fn on_snapshot_built(&self, upto: Option<LogPosition>, payload: Option<u64>) {
+        self.host.record(EventKind::SnapshotBuilt { upto, payload });
+    }
+
+    /// Records that a snapshot replaced the state.
+    pub(crate) fn on_snapshot_installed(&self, upto: Option<LogPosition>, payload: u64) {
+        self.host.record(EventKind::SnapshotInstalled { upto, payload });
+    }
+}

@@ -1,0 +1,55 @@
+//! Conversions from openraft's IDs to those of the trace.
+
+use openraft::entry::RaftEntry;
+use openraft::impls::leader_id_adv::LeaderId;
+use openraft::type_config::alias::{EntryOf, LogIdOf, StoredMembershipOf};
+use openraft::{LogId, Membership, RaftTypeConfig};
+use schism_trace::postcard_encoding::hash;
+use schism_trace::{HostId, LogPosition};
+
+/// An openraft type configuration that the wrappers support: `NodeId`, `Term`, `LeaderId` and `Membership` are the
+/// defaults of `declare_raft_types!`.
+pub trait SupportedTypeConfig:
+    RaftTypeConfig<NodeId = u64, Term = u64, LeaderId = LeaderId<u64, u64>, Membership = Majorities<Self>>
+{
+}
+
+impl<C> SupportedTypeConfig for C where
+    C: RaftTypeConfig<NodeId = u64, Term = u64, LeaderId = LeaderId<u64, u64>, Membership = Majorities<C>>
+{
+}
+
+/// The membership whose quorums are majorities, as the checks assume.
+type Majorities<C> = Membership<u64, <C as RaftTypeConfig>::Node>;
+
+/// The position of the entry that defined a membership, and the hash of its encoding.
+pub(crate) type MembershipId = (LogPosition, u64);
+
+/// Converts a Raft node ID to a host ID. Node 1 is `n1`.
+pub fn host_id(node: u64) -> HostId {
+    HostId(node as u16)
+}
+
+/// Converts a host ID to a Raft node ID.
+pub fn node_id(host: HostId) -> u64 {
+    u64::from(host.0)
+}
+
+/// Converts an openraft log ID to a trace position.
+pub fn log_position(log_id: &LogId<LeaderId<u64, u64>>) -> LogPosition {
+    LogPosition { term: log_id.leader_id.term, leader: host_id(log_id.leader_id.node_id), index: log_id.index }
+}
+
+/// Returns the position of an entry in the log.
+pub(crate) fn entry_position<C: SupportedTypeConfig>(entry: &EntryOf<C>) -> LogPosition {
+    let (leader, index) = entry.log_id_parts();
+    LogPosition { term: leader.term, leader: host_id(leader.node_id), index }
+}
+
+pub(crate) fn optional_position<C: SupportedTypeConfig>(log_id: &Option<LogIdOf<C>>) -> Option<LogPosition> {
+    log_id.as_ref().map(log_position)
+}
+
+pub(crate) fn membership_id<C: SupportedTypeConfig>(stored: &StoredMembershipOf<C>) -> Option<MembershipId> {
+    stored.log_id().as_ref().map(|log_id| (log_position(log_id), hash(stored.membership())))
+}

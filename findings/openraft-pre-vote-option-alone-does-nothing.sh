@@ -1,0 +1,139 @@
+#!/usr/bin/env bash
+# openraft 0.10.2: `enable_pre_vote` has no effect unless the network also implements `pre_vote`. That method is optional,
+# and its default grants every pre-vote without sending it, even on an isolated node. The node therefore raises its term
+# and deposes the leader when it returns. The documentation says so, but nothing fails to compile or to validate.
+#
+# Fix: implement `RaftNetworkV2::pre_vote`, and pass the request to `Raft::pre_vote`.
+#
+# Expected: an error if the option is set and the network does not support it. Observed: no error; after a follower's
+# isolation of 5 s, the cluster's term is above 10, and 1 with the method.
+set -euo pipefail
+directory=$(mktemp -d)
+trap 'rm -rf "$directory"' EXIT
+cd "$directory"
+cargo init --quiet --name finding .
+cat >> Cargo.toml <<'TOML'
+futures-util = "0.3"
+openraft = { version = "=0.10.2", features = ["type-alias"] }
+openraft-rt = "=0.10.2"
+openraft-rt-tokio = "=0.10.2"
+tokio = { version = "1", features = ["macros", "rt", "test-util"] }
+TOML
+cat > src/main.rs <<'RUST'
+use futures_util::{Stream, TryStreamExt};
+use openraft::{alias::*, errors::*, network::RPCOption, raft::*, rt::WatchReceiver, storage::*};
+use openraft::{Config, RaftNetworkFactory, RaftNetworkV2};
+use std::{collections::BTreeSet, io, ops::RangeBounds, sync::*, time::Duration};
+use tokio::time::sleep;
+
+openraft::declare_raft_types!(C: D = u8, R = (), Node = ());
+
+/// A log in memory and a state machine without state. No node restarts, and the log is too short for a snapshot.
+#[derive(Clone, Default)]
+struct Store { log: Arc<Mutex<Vec<EntryOf<C>>>>, vote: Arc<Mutex<Option<VoteOf<C>>>> }
+
+impl RaftLogReader<C> for Store {
+    async fn try_get_log_entries<R: RangeBounds<u64>>(&mut self, range: R) -> io::Result<Vec<EntryOf<C>>> {
+        Ok(self.log.lock().unwrap().iter().filter(|entry| range.contains(&entry.log_id.index)).cloned().collect())
+    }
+    async fn read_vote(&mut self) -> io::Result<Option<VoteOf<C>>> { Ok(*self.vote.lock().unwrap()) }
+}
+
+impl RaftLogStorage<C> for Store {
+    type LogReader = Store;
+    async fn get_log_state(&mut self) -> io::Result<LogState<C>> { Ok(LogState::default()) }
+    async fn get_log_reader(&mut self) -> Store { self.clone() }
+    async fn save_vote(&mut self, vote: &VoteOf<C>) -> io::Result<()> { Ok(*self.vote.lock().unwrap() = Some(*vote)) }
+    async fn append<I: IntoIterator<Item = EntryOf<C>>>(&mut self, entries: I, flushed: IOFlushed<C>) -> io::Result<()> {
+        self.log.lock().unwrap().extend(entries);
+        Ok(flushed.io_completed(Ok(())))
+    }
+    async fn truncate_after(&mut self, last: Option<LogIdOf<C>>) -> io::Result<()> {
+        Ok(self.log.lock().unwrap().truncate(last.map_or(0, |last| last.index as usize + 1)))
+    }
+    async fn purge(&mut self, _: LogIdOf<C>) -> io::Result<()> { unreachable!() }
+}
+
+impl RaftSnapshotBuilder<C> for Store {
+    type SnapshotData = ();
+    async fn build_snapshot(&mut self) -> io::Result<SnapshotOf<C, ()>> { unreachable!() }
+}
+
+impl RaftStateMachine<C> for Store {
+    type SnapshotData = ();
+    type SnapshotBuilder = Store;
+    async fn applied_state(&mut self) -> io::Result<(Option<LogIdOf<C>>, StoredMembershipOf<C>)> { Ok(Default::default()) }
+    async fn apply<S: Stream<Item = io::Result<EntryResponder<C>>> + Unpin + Send>(&mut self, mut entries: S) -> io::Result<()> {
+        while let Some((_, client)) = entries.try_next().await? {
+            client.into_iter().for_each(|client| client.send(()));
+        }
+        Ok(())
+    }
+    async fn get_snapshot_builder(&mut self) -> Store { unreachable!() }
+    async fn install_snapshot(&mut self, _: &SnapshotMetaOf<C>, _: ()) -> io::Result<()> { unreachable!() }
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<SnapshotOf<C, ()>>> { Ok(None) }
+}
+
+static NODES: Mutex<Vec<Raft<C, Store>>> = Mutex::new(Vec::new());
+static ISOLATED: Mutex<Option<u64>> = Mutex::new(None);
+
+fn node(id: u64) -> Raft<C, Store> { NODES.lock().unwrap()[id as usize].clone() }
+fn term(id: u64) -> u64 { node(id).metrics().borrow_watched().current_term }
+
+struct Link { from: u64, to: u64 }
+
+impl Link {
+    async fn peer(&self) -> Result<Raft<C, Store>, RPCError<C>> {
+        sleep(Duration::from_millis(1)).await;
+        let is_down = ISOLATED.lock().unwrap().is_some_and(|id| id == self.from || id == self.to);
+        if is_down { Err(Unreachable::from_string("isolated").into()) } else { Ok(node(self.to)) }
+    }
+}
+
+impl RaftNetworkFactory<C> for Link {
+    type Network = Link;
+    async fn new_client(&mut self, to: u64, _: &()) -> Link { Link { to, ..*self } }
+}
+
+impl RaftNetworkV2<C> for Link {
+    type SnapshotData = ();
+    async fn append_entries(&mut self, request: AppendEntriesRequest<C>, _: RPCOption) -> Result<AppendResult<C>, RPCError<C>> {
+        Ok(self.peer().await?.append_entries(request).await.unwrap())
+    }
+    async fn vote(&mut self, request: VoteRequest<C>, _: RPCOption) -> Result<VoteResponse<C>, RPCError<C>> {
+        Ok(self.peer().await?.vote(request).await.unwrap())
+    }
+    #[cfg(feature = "pre-vote")]
+    async fn pre_vote(&mut self, request: VoteRequest<C>, _: RPCOption) -> Result<VoteResponse<C>, RPCError<C>> {
+        Ok(self.peer().await?.pre_vote(request).await.unwrap())
+    }
+    async fn full_snapshot(&mut self, _: VoteOf<C>, _: SnapshotOf<C, ()>, _: impl Future<Output = ReplicationClosed> + Send, _: RPCOption)
+    -> Result<SnapshotResponse<C>, StreamingError<C>> { unreachable!() }
+}
+
+/// Starts three nodes with election timeouts of 150 to 300 ms. Node 0 leads term 1.
+async fn start(config: Config) {
+    let config = Arc::new(config.validate().unwrap());
+    for id in 0..3 {
+        let raft = Raft::new(id, config.clone(), Link { from: id, to: id }, Store::default(), Store::default()).await;
+        NODES.lock().unwrap().push(raft.unwrap());
+    }
+    node(0).initialize(BTreeSet::from([0, 1, 2])).await.unwrap();
+    sleep(Duration::from_secs(1)).await;
+}
+
+#[tokio::main(flavor = "current_thread", start_paused = true)]
+async fn main() {
+    start(Config { enable_pre_vote: Some(true), ..Config::default() }).await;
+    for isolated in [Some(2), None] {
+        *ISOLATED.lock().unwrap() = isolated;
+        sleep(Duration::from_secs(5)).await;
+    }
+    println!("{}", term(0));
+}
+RUST
+printf '[features]\npre-vote = []\n' >> Cargo.toml
+without=$(cargo run --quiet)
+with=$(cargo run --quiet --features pre-vote)
+echo "the term with only the option: $without; with the option and the method: $with"
+[[ $without -gt 10 && $with == 1 ]]
