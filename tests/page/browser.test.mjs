@@ -117,10 +117,10 @@ test("the scrubber steps, seeks and plays, and the inspector follows", async () 
 });
 
 test("selecting an operation shows its waterfall", async () => {
-  const { page, context } = await openSplitBrain({ hash: "#op=250" });
+  const { page, context } = await openSplitBrain({ hash: "#op=257" });
   await waitUntil(page, () => document.querySelectorAll(".life:not(:empty)").length === 2);
   const [raft, pair] = await page.locator(".life").allTextContents();
-  assert.match(raft, /^#250 of client 3, cas k3 214->250, issued at 6\.59 s, took 1\.82 s and was served\./);
+  assert.match(raft, /^#257 of client 3, cas k3 250->257, issued at 6\.74 s, took 1\.68 s and was served\./);
   assert.match(raft, /queued behind the client's previous operation.*request to n5.*waits for (replication|confirmation).*response from n5/);
   assert.match(pair, /request to n3.*n3 processes the request.*response from n3/);
   await page.keyboard.press("Escape");

@@ -137,7 +137,7 @@ for (const viewport of SCREENS) {
     await seek(page, 9800);
     assert.equal(await headline(page), "The network is partitioned.");
     assert.equal(await caption(page, "dual-primary"), "Seat 14C is sold twice: to Ana and Ben.");
-    await seek(page, 18_000);
+    await seek(page, 15_980);
     assert.equal(await headline(page), VERDICT);
     assert.equal(await page.locator(".vote").textContent(), "You predicted: Dual-primary. That was correct. ");
     assert.equal(await caption(page, "dual-primary"), "The servers keep Ben's purchase. Ana's receipt for 14C is invalid.");
@@ -163,11 +163,11 @@ testWithEngine("wasm", "playback starts after the prediction and stops at the en
   await page.locator(".vote button", { hasText: "Raft" }).click();
   await waitUntil(page, (t) => Number(document.querySelector("#time").value) > t, first);
   // Seek near the end to keep the test fast.
-  await seek(page, 17_000);
+  await seek(page, 15_000);
   await page.click("#play");
   await waitUntil(page, () => document.querySelector("#play").textContent === "Play");
   assert.deepEqual([await headline(page), await page.locator(".vote").textContent()], [VERDICT, "You predicted: Raft. That was incorrect. "]);
-  assert.ok((await currentTime(page)) < 19_000);
+  assert.ok((await currentTime(page)) < 17_000);
   assert.deepEqual(errors, []);
   await context.close();
 });

@@ -151,6 +151,8 @@ test("an invalid configuration shows an error before and after Run is pressed", 
   await page.locator("#seed").blur();
   await page.click("#run");
   await page.locator("#refused:not([hidden])").waitFor();
+  await page.fill("#seed", "7");
+  await page.locator("#seed").blur();
   const broken = path.join(scratch, "broken.toml");
   fs.writeFileSync(broken, "version = 1\nnam = \"x\"\n");
   await page.setInputFiles("#open", broken);
@@ -233,13 +235,14 @@ test("the static site includes the licences", () => {
   }
 });
 
-test("the page reports whether the two engines agree", async () => {
+test("the two engines agree, and the page says so", async () => {
   const report = JSON.parse(fs.readFileSync(path.join(staticSiteDir, "parity.json"), "utf8"));
   assert.ok(report.tested >= 32);
+  assert.deepEqual(report.different, []);
   const { page, context } = await open("wasm");
   await run(page);
   const text = await page.locator("#parity").textContent();
-  assert.match(text, report.different.length === 0 ? /have the same digests/ : /differ from the native runs/);
+  assert.match(text, /have the same digests/);
   await context.close();
 });
 

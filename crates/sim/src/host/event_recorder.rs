@@ -10,8 +10,9 @@ use crate::executor::livelock_detection::LivelockDetector;
 use schism_trace::{Event, EventKind, HostId, KeyScope, MessageId, Role, Trace};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
+use tokio::runtime::Handle;
 use tokio::time::Instant;
 
 /// The number of messages between nodes, per node, from which the leader of a service without roles is inferred.
@@ -43,6 +44,8 @@ pub struct EventRecorder {
     /// Processes crash and start between steps, where no host's clock applies even though turmoil reports a current
     /// host.
     step_ns: AtomicU64,
+    /// The start of the run on the clock of the runtime that all hosts share, if they share one.
+    shared_runtime_start: OnceLock<Instant>,
     is_between_steps: AtomicBool,
     /// The cached time of the current poll, or [`UNKNOWN_TIME`] if no task is being polled or the time has not been read
     /// yet.
@@ -118,6 +121,7 @@ impl EventRecorder {
             log: Mutex::new(log),
             messages: (0..hosts).map(|_| AtomicU32::new(0)).collect(),
             step_ns: AtomicU64::new(0),
+            shared_runtime_start: OnceLock::new(),
             is_between_steps: AtomicBool::new(true),
             polled_ns: AtomicU64::new(UNKNOWN_TIME),
             polled: AtomicU16::new(HostId::WORLD.0),
@@ -191,9 +195,12 @@ impl EventRecorder {
         now_ns
     }
 
-    /// Returns turmoil's time. This is slow because turmoil looks up the current host by address.
+    /// Returns the simulator's time. This is slow on turmoil, which looks up the current host by address.
     fn elapsed_ns(&self) -> u64 {
-        let elapsed = turmoil::sim_elapsed();
+        let elapsed = match self.shared_runtime_start.get() {
+            Some(start) => Handle::try_current().is_ok().then(|| start.elapsed()),
+            None => turmoil::sim_elapsed(),
+        };
         elapsed.map_or_else(|| self.step_ns.load(Ordering::Relaxed), |elapsed| elapsed.as_nanos() as u64)
     }
 
@@ -218,6 +225,11 @@ impl EventRecorder {
     pub(crate) fn on_boot(&self, host: HostId) {
         let offset_ns = self.step_ns.load(Ordering::Relaxed).wrapping_sub(self.since_epoch_ns());
         self.offsets_ns[host.index()].store(offset_ns, Ordering::Relaxed);
+    }
+
+    /// Records that all hosts share the current runtime, on whose clock the run began at `start`.
+    pub(crate) fn set_shared_runtime_start(&self, start: Instant) {
+        self.shared_runtime_start.get_or_init(|| start);
     }
 
     /// Records which host is running. If the host uses the shared runtime instead of its own, pass [`HostId::WORLD`].

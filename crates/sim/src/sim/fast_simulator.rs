@@ -1,17 +1,20 @@
 //! The `fast` simulator. All hosts share one runtime, whose clock jumps from event to event, so idle time costs
-//! nothing. turmoil provides only that seeded runtime; [`crate::network::link_model`] delivers the messages.
+//! nothing. [`crate::network::link_model`] delivers the messages.
 //!
 //! Each host has a `LocalSet`. A crash drops the set, and with it all tasks started by `Host::spawn`. A task started by
 //! `tokio::spawn` would outlive its node. At each instant, faults and external input are applied first. The ready hosts
 //! are then polled in an order determined by the seed.
 
+use super::owned_runtime::OwnedRuntime;
 use super::run_controller::RunController;
 use super::simulation_spec::SimulationSpec;
 use super::workload::SimWorkload;
 use super::{ProcessControl, SimulationError, new_local_set, start_process};
 use crate::executor::host_task;
 use crate::host::{Host, lock};
+use rand::rngs::Xoshiro256PlusPlus;
 use rand::seq::SliceRandom;
+use rand::{RngExt, SeedableRng};
 use schism_trace::HostId;
 use schism_trace::rng::{self, RngStream};
 use std::cell::RefCell;
@@ -22,7 +25,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
-use tokio::task::LocalSet;
+use tokio::task::{LocalSet, spawn_local};
 use tokio::time::{Instant, sleep_until};
 
 /// The executor for all hosts except `HostId::WORLD`.
@@ -114,27 +117,23 @@ pub(crate) fn run<W: SimWorkload + 'static>(
     controller: RunController<W>,
     check_continue: &dyn Fn() -> Result<(), SimulationError>,
 ) -> Result<RunController<W>, SimulationError> {
-    let mut sim = turmoil::Builder::new()
-        .simulation_duration(Duration::from_secs(1 << 32))
-        .tick_duration(CANCEL_CHECK_INTERVAL)
-        .rng_seed(spec.seed)
-        .build();
+    let runtime = OwnedRuntime::new(&runtime_seed(spec.seed));
     let controller = Rc::new(RefCell::new(controller));
-    let (shared, seed) = (controller.clone(), spec.seed);
-    sim.host("world", move || {
-        // Skip `HostId::WORLD`, which has no process.
-        let run = event_loop(hosts[1..].to_vec(), workload.clone(), shared.clone(), seed);
-        async {
-            run.await;
-            Ok(())
-        }
-    });
+    // Skip `HostId::WORLD`, which has no process.
+    let run = event_loop(hosts[1..].to_vec(), workload.clone(), controller.clone(), spec.seed);
+    runtime.enter(|| drop(spawn_local(run)));
     while controller.borrow().ended_at == Duration::MAX {
         check_continue()?;
-        sim.step().map_err(|error| SimulationError::Host(error.to_string()))?;
+        runtime.run_for(CANCEL_CHECK_INTERVAL);
     }
-    drop(sim);
+    drop(runtime);
     Ok(Rc::into_inner(controller).expect("the simulation should have dropped its references").into_inner())
+}
+
+/// Derives the runtime's seed as turmoil does on 64-bit targets, on which existing recordings depend. turmoil itself
+/// uses another generator on 32-bit targets, so runs in WebAssembly would differ from native ones.
+fn runtime_seed(seed: u64) -> [u8; 32] {
+    Xoshiro256PlusPlus::from_seed(Xoshiro256PlusPlus::seed_from_u64(seed).random()).random()
 }
 
 /// Runs the main event loop: applies due faults, polls ready hosts in seeded order, and then sleeps until the next
@@ -154,6 +153,7 @@ async fn event_loop<W: SimWorkload>(
     let mut executor = SharedRuntimeExecutor { slots: hosts.into_iter().map(slot).collect(), workload };
     (1..=executor.slots.len() as u16).for_each(|id| executor.start(HostId(id)));
     let (start, mut order) = (Instant::now(), rng::stream(seed, "hosts"));
+    controller.borrow().sim_state.recorder().set_shared_runtime_start(start);
     let mut next = Duration::ZERO;
     let mut timer = pin!(sleep_until(start));
     poll_fn(|context| {

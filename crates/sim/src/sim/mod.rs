@@ -6,6 +6,7 @@
 //! * `run_controller`: applies due faults and ends the run.
 //! * `turmoil_simulator` and `fast_simulator`: the two [`SimulatorKind`]s.
 //! * `per_host_runtime`: the executor for users' services.
+//! * `owned_runtime`: the tokio runtime of that executor and of `fast_simulator`.
 //! * `trigger_watcher`: fires event-triggered faults.
 //! * `pattern_runner`, `pattern_steps` and `pattern_context`: run fault patterns.
 //! * `fault_injector`: applies each transition of the fault schedule.
@@ -14,6 +15,7 @@
 mod fast_simulator;
 mod fault_injector;
 mod hang_detection;
+mod owned_runtime;
 mod pattern_context;
 mod pattern_runner;
 mod pattern_steps;

@@ -3,10 +3,11 @@
 //! Tasks may be spawned in any way, including by `tokio::spawn` or a library, and a pause stops all of them. Time
 //! advances in ticks, and the hosts run in turn in each tick.
 
+use super::owned_runtime::OwnedRuntime;
 use super::run_controller::RunController;
 use super::simulation_spec::SimulationSpec;
 use super::workload::SimWorkload;
-use super::{ProcessControl, SimulationError, new_local_set, start_process};
+use super::{ProcessControl, SimulationError, start_process};
 use crate::clock::interpose;
 use crate::executor::{host_task, output_attribution, panic_capture};
 use crate::host::Host;
@@ -19,8 +20,6 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::runtime::Runtime;
-use tokio::task::LocalSet;
 
 struct PerHostExecutor<'a> {
     /// Simulated time since the start.
@@ -43,43 +42,13 @@ struct IsolatedHost<'a> {
     stalled: Option<(Duration, Duration)>,
 }
 
-/// A runtime with a manually advanced clock. The runtime is dropped before the local tasks.
-struct OwnedRuntime {
-    runtime: Runtime,
-    tasks: LocalSet,
-}
-
-impl OwnedRuntime {
-    fn new(seed: u64) -> OwnedRuntime {
-        let mut builder = tokio::runtime::Builder::new_current_thread();
-        #[cfg(tokio_unstable)]
-        builder
-            .unhandled_panic(tokio::runtime::UnhandledPanic::ShutdownRuntime)
-            .rng_seed(tokio::runtime::RngSeed::from_bytes(&seed.to_le_bytes()));
-        // Without `tokio_unstable`, the runtime cannot be seeded directly. tokio then gets its randomness from libc,
-        // whose entropy functions the simulator overrides.
-        let _ = seed;
-        let runtime = builder.enable_time().start_paused(true).build().expect("a runtime without I/O should build");
-        let owned = OwnedRuntime { runtime, tasks: new_local_set() };
-        // Align the clock to a whole millisecond, or timers would fire late.
-        owned.run_for(Duration::from_millis(1));
-        owned
-    }
-
-    fn run_for(&self, duration: Duration) {
-        // A timer must be created inside the runtime.
-        self.runtime.block_on(self.tasks.run_until(async { tokio::time::sleep(duration).await }));
-    }
-}
-
 impl<'a> IsolatedHost<'a> {
     fn boot<W: SimWorkload>(seed: u64, host: Host, workload: &'a W) -> IsolatedHost<'a> {
         let process_host = host.clone();
         let seeds = RefCell::new(rng::stream(seed, &format!("runtimes of {}", host.name())));
         let start = move || {
-            let owned = OwnedRuntime::new(seeds.borrow_mut().next_u64());
-            let starting = async { start_process(&process_host, workload) };
-            host_task::with_current_host(&process_host, || owned.runtime.block_on(owned.tasks.run_until(starting)));
+            let owned = OwnedRuntime::new(&seeds.borrow_mut().next_u64().to_le_bytes());
+            host_task::with_current_host(&process_host, || owned.enter(|| start_process(&process_host, workload)));
             owned
         };
         IsolatedHost { host, runtime: Some(start()), start: Box::new(start), paused_since: None, stalled: None }

@@ -1,0 +1,43 @@
+//! A seeded tokio runtime whose clock advances only on request.
+
+use super::new_local_set;
+use std::time::Duration;
+use tokio::runtime::Runtime;
+use tokio::task::LocalSet;
+
+/// A runtime and its local tasks. The runtime is dropped first.
+pub(super) struct OwnedRuntime {
+    runtime: Runtime,
+    tasks: LocalSet,
+}
+
+impl OwnedRuntime {
+    /// Creates a runtime in which `seed` determines the branch that `select!` polls first, and the order in which a
+    /// `watch` channel wakes its receivers.
+    pub(super) fn new(seed: &[u8]) -> OwnedRuntime {
+        let mut builder = tokio::runtime::Builder::new_current_thread();
+        #[cfg(tokio_unstable)]
+        builder
+            .unhandled_panic(tokio::runtime::UnhandledPanic::ShutdownRuntime)
+            .rng_seed(tokio::runtime::RngSeed::from_bytes(seed));
+        // Without `tokio_unstable`, the runtime cannot be seeded directly. tokio then gets its randomness from libc,
+        // whose entropy functions the simulator overrides.
+        let _ = seed;
+        let runtime = builder.enable_time().start_paused(true).build().expect("a runtime without I/O should build");
+        let owned = OwnedRuntime { runtime, tasks: new_local_set() };
+        // Align the clock to a whole millisecond, or timers would fire late.
+        owned.run_for(Duration::from_millis(1));
+        owned
+    }
+
+    /// Calls `function` inside the runtime, where it can spawn tasks.
+    pub(super) fn enter<T>(&self, function: impl FnOnce() -> T) -> T {
+        self.runtime.block_on(self.tasks.run_until(async { function() }))
+    }
+
+    /// Runs the tasks for `duration` of simulated time.
+    pub(super) fn run_for(&self, duration: Duration) {
+        // A timer must be created inside the runtime.
+        self.runtime.block_on(self.tasks.run_until(async { tokio::time::sleep(duration).await }));
+    }
+}
