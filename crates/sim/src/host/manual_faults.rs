@@ -8,6 +8,7 @@
 use super::lock;
 use super::sim_state::SimState;
 use crate::executor::process_table::ProcessStateChange;
+use crate::fault::active_faults::ActiveFaults;
 use crate::fault::combined_effects::ProcessState;
 use crate::fault::effect::TargetResolver;
 use crate::fault::kinds::Reset;
@@ -26,7 +27,7 @@ impl SimState {
         let fault = Fault { at_ms: self.now_ms(), for_ms: None, when: None, kind };
         let fault = self.with_active_faults(|active| active.register(fault))?;
         let role_holders = self.record_fault_start(fault);
-        self.update_faults(|sim_state| sim_state.with_active_faults(|active| active.start(fault, role_holders)));
+        self.update_faults(|active| active.start(fault, role_holders));
         Ok(fault)
     }
 
@@ -82,13 +83,13 @@ impl SimState {
         if self.with_active_faults(|active| active.active_indices().any(|active| active == fault)) {
             self.recorder().record(HostId::WORLD, EventKind::FaultEnd { fault });
             let now_ms = self.now_ms();
-            self.update_faults(|sim_state| sim_state.with_active_faults(|active| active.end_at(fault, now_ms)));
+            self.update_faults(|active| active.end_at(fault, now_ms));
         }
     }
 
     /// Takes the links of a flapping fault down or up.
     pub fn flap(&self, fault: u32, is_down: bool) {
-        self.update_faults(|sim_state| sim_state.with_active_faults(|active| active.flap(fault, is_down)));
+        self.update_faults(|active| active.flap(fault, is_down));
     }
 
     /// Returns the host that currently holds `role`. If there are several running followers, the follower role refers
@@ -117,15 +118,14 @@ impl SimState {
         self.recorder().now_ns() / 1_000_000
     }
 
-    fn update_faults(&self, change: impl FnOnce(&SimState)) {
+    fn update_faults(&self, change: impl FnOnce(&mut ActiveFaults)) {
         let states = || -> Vec<ProcessState> {
             self.with_active_faults(|active| {
                 (0..active.topology().host_count() as u16).map(|host| active.process_state(HostId(host))).collect()
             })
         };
         let before = states();
-        change(self);
-        self.apply_fault_state();
+        self.change_active_faults(change);
         let after = states();
         if before != after {
             self.processes().push_change(ProcessStateChange { states: [before, after], torn: self.torn_disks() });

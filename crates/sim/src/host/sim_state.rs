@@ -71,7 +71,7 @@ pub struct SimState {
     fault_points: FaultPoints,
     active_faults: Mutex<ActiveFaults>,
     /// Notified when the active faults request other voters.
-    pub(crate) voter_changes: Notify,
+    voter_changes: Notify,
     decider: Mutex<DeliveryDecider>,
     /// The faults that could not take effect.
     ineffective: Mutex<BTreeSet<IneffectiveFault>>,
@@ -335,10 +335,7 @@ impl SimState {
         std::mem::take(&mut lock(&self.disk_failures))
     }
 
-    /// Calls `f` with the active faults.
-    ///
-    /// If the simulator changes the faults between steps, it must then call [`SimState::apply_fault_state`]. It must
-    /// also call [`SimState::on_crash`] for each process that crashed.
+    /// Calls `f` with the active faults. A change that `f` makes is not applied to links, clocks or connections.
     pub fn with_active_faults<T>(&self, f: impl FnOnce(&mut ActiveFaults) -> T) -> T {
         f(&mut lock(&self.active_faults))
     }
@@ -473,8 +470,16 @@ impl SimState {
         self.network.next_departure_ns().into_iter().chain(self.streams.next_timer_ns()).min().map(Duration::from_nanos)
     }
 
-    /// Applies the current active faults to all links, clocks and TCP connections.
-    pub fn apply_fault_state(&self) {
+    /// Changes the active faults, and applies the result to all links, clocks and TCP connections. The caller must call
+    /// [`SimState::on_crash`] for each process that crashed.
+    pub(crate) fn change_active_faults(&self, change: impl FnOnce(&mut ActiveFaults)) {
+        self.with_active_faults(|active| {
+            let voters = active.voters();
+            change(active);
+            if active.voters() != voters {
+                self.voter_changes.notify_one();
+            }
+        });
         let hosts = || (0..self.host_names.len() as u16).map(HostId);
         for (from, to) in hosts().flat_map(|from| hosts().map(move |to| (from, to))) {
             self.network.set_link_state(from, to, self.with_active_faults(|active| active.link_state(from, to)));

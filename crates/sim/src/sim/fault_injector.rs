@@ -173,14 +173,7 @@ impl FaultInjector {
         change: impl FnOnce(&mut ActiveFaults, &mut BTreeMap<HostId, Duration>),
     ) {
         let before = self.states();
-        self.sim_state.with_active_faults(|active| {
-            let voters = active.voters();
-            change(active, &mut self.restart_times);
-            if active.voters() != voters {
-                self.sim_state.voter_changes.notify_one();
-            }
-        });
-        self.sim_state.apply_fault_state();
+        self.sim_state.change_active_faults(|active| change(active, &mut self.restart_times));
         self.apply_process_states(processes, &before, &self.states(), self.sim_state.torn_disks());
     }
 
