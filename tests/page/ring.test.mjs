@@ -130,7 +130,7 @@ test("a frame depends only on the time, not on earlier frames", () => {
       paintRing(canvas, sceneAt(run, t, 200), ring, animationTimingAt(0.2), colours);
       return JSON.stringify(log);
     };
-    const times = run.scene.featured ? [4300, 5060, 5100, 6600, 7600, 8290, 8330, 9700, 15_200] : [0, 2000, 5999, 6003, 7204, 7600, 8700, 18010, 20031, run.end];
+    const times = run.scene.featured ? [4300, 5060, 5100, 6600, 7600, 8290, 8330, 8900, 9700, 15_200] : [0, 2000, 5999, 6003, 7204, 7600, 8700, 18010, 20031, run.end];
     const forwards = times.map(painted);
     assert.deepEqual(times.toReversed().map(painted).toReversed(), forwards);
     assert.equal(new Set(forwards).size, forwards.length, "frames at different times differ");
