@@ -42,8 +42,7 @@ pub fn log_position(log_id: &LogId<LeaderId<u64, u64>>) -> LogPosition {
 
 /// Returns the position of an entry in the log.
 pub(crate) fn entry_position<C: SupportedTypeConfig>(entry: &EntryOf<C>) -> LogPosition {
-    let (leader, index) = entry.log_id_parts();
-    LogPosition { term: leader.term, leader: host_id(leader.node_id), index }
+    log_position(&entry.log_id())
 }
 
 pub(crate) fn optional_position<C: SupportedTypeConfig>(log_id: &Option<LogIdOf<C>>) -> Option<LogPosition> {

@@ -16,7 +16,7 @@ use openraft::{Config, OptionalSend, Raft, RaftNetworkFactory, RaftNetworkV2, Re
 use openraft_application::{Disk, Put, Snapshot, Store, TypeConfig, Values};
 use schism::net::{TcpListener, TcpStream};
 use schism::prelude::*;
-use schism_openraft::{ObservedLog, ObservedStateMachine};
+use schism_openraft::{ObservedLog, ObservedStateMachine, node_id};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, from_value, to_value};
@@ -149,7 +149,7 @@ impl Service for RaftCluster {
     }
 
     async fn run_node(self: Arc<Self>, host: Host) {
-        let id = u64::from(host.id().0);
+        let id = node_id(host.id());
         let mut store = Store::open(self.disks.lock().unwrap().entry(id).or_default().clone());
         store.reports_before_flush = self.reports_before_flush;
         let config = Config {

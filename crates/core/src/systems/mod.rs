@@ -221,7 +221,8 @@ impl From<ClientReply> for AttemptResult {
 }
 
 impl OperationAttempt<'_> {
-    fn id(&self) -> AttemptId {
+    /// Returns the ID by which message faults refer to this attempt's request and response.
+    pub fn id(&self) -> AttemptId {
         AttemptId { operation: self.operation, attempt: self.number }
     }
 

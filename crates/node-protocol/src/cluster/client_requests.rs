@@ -11,7 +11,7 @@ use schism::host::lock;
 use schism::kv::Response;
 use schism::systems::client_protocol::ClientReply;
 use schism::systems::{AttemptResult, OperationAttempt};
-use schism::trace::{AttemptId, HostId, MessageKind};
+use schism::trace::{HostId, MessageKind};
 use serde_json::Value;
 use serde_json::value::RawValue;
 use std::collections::BTreeMap;
@@ -68,7 +68,7 @@ impl RequestTracker {
 
     /// Sends one request to a node and waits for the response until the attempt times out.
     pub(crate) async fn attempt(&self, cluster: &ClusterState, attempt: OperationAttempt<'_>) -> AttemptResult {
-        let OperationAttempt { client, node, command, client_id, operation, number, timeout } = attempt;
+        let OperationAttempt { client, node, command, client_id, operation, timeout, .. } = attempt;
         let invocation = ClientInvocation { client: client_id, operation, op: command.op };
         let (msg_id, mut body) = self.register_attempt(invocation);
         let sim_state = client.sim_state();
@@ -80,7 +80,7 @@ impl RequestTracker {
             tokio::time::sleep(sim_state.round_trip_latency(client.id(), node).min(timeout)).await;
             return ClientReply::Refused { hint: None }.into();
         }
-        let (name, attempt_id) = (format!("c{client_id}"), AttemptId { operation, attempt: number });
+        let (name, attempt_id) = (format!("c{client_id}"), attempt.id());
         let (response_tx, response_rx) = oneshot::channel();
         let (request_id, key) = (command.request_id, command.op.key());
         cluster.router.register_request(

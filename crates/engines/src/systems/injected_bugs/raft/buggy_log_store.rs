@@ -1,8 +1,8 @@
 //! Injected bugs in the log storage.
 
 use crate::systems::injected_bugs::Bug;
-use crate::systems::injected_bugs::raft::invariant_guards::check_campaign;
-use crate::systems::injected_bugs::raft::stale_caches::{EntryCache, read_contiguous};
+use crate::systems::injected_bugs::raft::invariant_guards::{check_campaign, read_contiguous};
+use crate::systems::injected_bugs::raft::stale_caches::EntryCache;
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{EntryPayload, LogIdOptionExt, Membership, OptionalSend, RaftLogReader};
 use schism::host::{Host, lock};

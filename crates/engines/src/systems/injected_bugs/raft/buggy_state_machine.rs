@@ -135,8 +135,7 @@ impl BuggyStateMachine {
         }
         let now_ns = self.host.local_ns();
         let used_ns = lock(&self.last_used_ns).insert(session, now_ns);
-        let is_expired = used_ns.is_some_and(|used_ns| now_ns.saturating_sub(used_ns) > SESSION_IDLE_TIMEOUT_NS);
-        is_expired || self.bug == Bug::RetryAppliedAgain
+        used_ns.is_some_and(|used_ns| now_ns.saturating_sub(used_ns) > SESSION_IDLE_TIMEOUT_NS)
     }
 
     /// Applies an entry with the injected bug. `before` holds the values from before the batch, if the bug uses them.

@@ -2,15 +2,19 @@
 //! clear message, before openraft sees the inconsistent data.
 
 use openraft::raft::AppendEntriesRequest;
+use openraft::{OptionalSend, RaftLogReader};
 use schism::host::lock;
 use schism::network::rpc_transport::RpcRequest;
+use schism::systems::raft::log_store::LogStore;
 use schism::systems::raft::messages::SnapshotRequest;
 use schism::systems::raft::state_types::RaftPersistentState;
-use schism::systems::raft::type_config::{LogId, NodeId, Raft, StateMachine, TypeConfig, Vote};
+use schism::systems::raft::type_config::{Entry, LogId, NodeId, Raft, StateMachine, TypeConfig, Vote};
 use schism::systems::wire_codec::decode;
 use schism::trace::MessageKind;
 use std::collections::BTreeMap;
+use std::fmt::Debug;
 use std::io;
+use std::ops::{Bound, RangeBounds};
 use std::sync::{Arc, Mutex};
 
 /// The last entry that each peer acknowledged, by peer and by the term in which this node was leader.
@@ -67,4 +71,20 @@ pub(crate) fn check_campaign(node: NodeId, vote: Vote, disk: &RaftPersistentStat
         return Err(io::Error::other(format!("the vote {vote} is not newer than the log")));
     }
     Ok(())
+}
+
+/// Reads a range of entries. Returns a storage error, which stops the node, if the range is reversed or incomplete.
+/// openraft would otherwise panic or continue with incomplete data.
+pub(crate) async fn read_contiguous<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
+    log: &mut LogStore,
+    range: RB,
+) -> io::Result<Vec<Entry>> {
+    let (Bound::Included(&from), Bound::Excluded(&end)) = (range.start_bound(), range.end_bound()) else {
+        return log.try_get_log_entries(range).await;
+    };
+    let entries = log.try_get_log_entries(from..end.max(from)).await?;
+    if from + entries.len() as u64 != end {
+        return Err(io::Error::other(format!("the log has only {} of the entries {from}..{end}", entries.len())));
+    }
+    Ok(entries)
 }
