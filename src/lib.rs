@@ -1,77 +1,84 @@
-//! A consensus testbed: a key-value store on openraft runs in turmoil's deterministic network simulator, under injected
-//! faults.
+//! Two replicated key-value stores that run in a deterministic network simulator: one on Raft, which never has a
+//! split-brain, and a naive dual-primary design, which does.
 //!
-//! # Test a service
+//! Read the modules in this order:
 //!
-//! The [`macro@test`] attribute turns a function that returns a [`Service`](harness::Service) into a seeded
-//! fault-injection test. The [`prelude`] exports the types that such a test needs. [`net`] provides sockets, [`host`]
-//! provides a node's clock and disk, and [`fault`] defines the faults that a scripted test can inject. [`sometimes!`]
-//! and [`buggify!`] instrument the service's own code. A node is either an unmodified binary
-//! (`docs/guides/existing-service.md` in the repository) or code in the test's process (`docs/guides/test-a-service.md`).
+//! * [`kv`]: the state machine that both stores replicate.
+//! * [`dual_primary`]: failover after a timeout, without consensus.
+//! * [`raft`]: the store on openraft. [`raft::client_requests`] has its read and write paths.
+//! * [`storage`]: how a node keeps its log and its state on a simulated disk.
 //!
-//! # Run a built-in system
-//!
-//! A run is a pure function of a [`scenario`], a [`System`](run::System) and a seed:
+//! A node reaches the network, the clock and the disk only through its [`Host`](schism_core::host::Host).
+//! [`schism_core`] runs the nodes on turmoil, injects the faults of a scenario from `sims/`, and checks the responses.
+//! A run is a pure function of a scenario, a system and a seed:
 //!
 //! ```
-//! use schism::run::{RunOptions, System, Verdict, run};
-//! use schism::scenario;
+//! use schism_core::run::{RunOptions, Verdict, run};
 //!
-//! let scenario = scenario::load("split-brain")?;
-//! let run = run(&scenario, System::DUAL_PRIMARY, 7, &RunOptions::default())?;
-//! assert_eq!(run.outcome.verdict, Verdict::Violation);
+//! let scenario = schism_core::scenario::load("split-brain")?;
+//! let verdict = |system| run(&scenario, system, 7, &RunOptions::default()).map(|run| run.outcome.verdict);
+//! assert_eq!(verdict(schism_kv::RAFT)?, Verdict::Pass);
+//! assert_eq!(verdict(schism_kv::DUAL_PRIMARY)?, Verdict::Violation);
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! The `schism` command is in the `schism-cli` package. The checkers are in [`schism_check`], which can also be used on
-//! its own.
-//!
-//! # Features
-//!
-//! * `interpose` (default): on Linux with glibc, makes tokio's scheduler, hash maps and the system clock deterministic.
-//!   Other platforms need `--cfg tokio_unstable`.
-//! * `process` (default): `harness::Program`, which runs an unmodified binary as a node on x86-64 Linux. Implies `files`.
-//! * `openraft`: the built-in Raft store. The crate `schism-openraft` has wrappers for other openraft applications.
-//! * `proptest`: the `strategy` module, with proptest strategies for fault schedules.
-//! * `files`: a data directory on a simulated disk for each node (Linux only).
-//! * `axum`, `hyper`, `tonic`: listeners and connectors for these libraries.
-//!
-//! Items marked `#[doc(hidden)]` are for the testbed's own crates and may change in any release.
+//! `tests/split_brain.rs` tests the same claim under generated faults.
 
-// rustdoc does not receive `RUSTFLAGS`.
-#[cfg(not(any(tokio_unstable, all(feature = "interpose", target_os = "linux", target_env = "gnu"), doc, doctest)))]
-compile_error!(
-    "runs would not be deterministic. On Linux, enable schism's default feature `interpose`. On other platforms, \
-     add to .cargo/config.toml: [build] rustflags = [\"--cfg\", \"tokio_unstable\"] (the RUSTFLAGS environment \
-     variable overrides this setting)"
-);
+pub mod dual_primary;
+pub mod kv;
+pub mod raft;
+pub mod storage;
 
-pub mod harness;
+use dual_primary::DualPrimaryCluster;
+use raft::client_requests::ReadMode;
+use raft::node::StorageMedium;
+use raft::{RaftCluster, RaftVariant};
+use schism_core::run::{System, SystemDescriptor, SystemKind};
 
-pub use harness::prelude;
-#[doc(no_inline)]
-pub use schism_check::{self as check, history};
-#[doc(hidden)]
-pub use schism_core::{clients, clock, disk, executor, network, report, shrink, sim, sweep};
-#[doc(inline)]
-pub use schism_core::{fault, kv, run, scenario, systems};
-pub use schism_macros::test;
-#[doc(inline)]
-pub use schism_sim::{buggify, net, sometimes};
-#[cfg(feature = "proptest")]
-#[doc(inline)]
-pub use schism_strategy as strategy;
-#[doc(no_inline)]
-pub use schism_trace::{self as trace, rng};
+/// The systems of this crate, in the order of the columns of a comparison.
+pub const SYSTEMS: [System; 4] = [RAFT, RAFT_LOCAL_READS, DUAL_PRIMARY, RAFT_MEMORY];
 
-/// The interface between a node and the simulation: network, clock, disk, randomness and tasks.
-pub mod host {
-    #[doc(inline)]
-    pub use schism_core::host::*;
-    #[cfg(feature = "tonic")]
-    #[doc(inline)]
-    pub use schism_sim::net::grpc;
-    #[cfg(feature = "hyper")]
-    #[doc(inline)]
-    pub use schism_sim::net::http;
-}
+/// The key-value store replicated with openraft.
+pub const RAFT: System = System::new(&SystemDescriptor {
+    name: "raft",
+    title: "A key-value store replicated with openraft",
+    kind: SystemKind::Store,
+    factory: &|_, deployment| RaftCluster::new(deployment, RaftVariant::default()).into(),
+    expectations_from: None,
+    program: None,
+});
+
+/// Two primaries. Each takes over the other's keys when they lose contact.
+pub const DUAL_PRIMARY: System = System::new(&SystemDescriptor {
+    name: "dual-primary",
+    title: "Two primaries that take over from each other",
+    kind: SystemKind::Store,
+    factory: &|_, deployment| DualPrimaryCluster::new(deployment).into(),
+    expectations_from: None,
+    program: None,
+});
+
+/// Like [`RAFT`], but every node serves reads from its local state, which may be stale.
+pub const RAFT_LOCAL_READS: System = System::new(&SystemDescriptor {
+    name: "raft-local-reads",
+    title: "Raft with reads from any node's local state",
+    kind: SystemKind::Design,
+    factory: &|_, deployment| {
+        RaftCluster::new(deployment, RaftVariant { read_mode: ReadMode::Local, ..RaftVariant::default() }).into()
+    },
+    expectations_from: None,
+    program: None,
+});
+
+/// Like [`RAFT`], but nodes keep their state in memory that survives restarts. Comparing the two systems shows the cost
+/// of disk I/O.
+pub const RAFT_MEMORY: System = System::new(&SystemDescriptor {
+    name: "raft-memory",
+    title: "Raft without disk I/O",
+    kind: SystemKind::Design,
+    factory: &|_, deployment| {
+        RaftCluster::new(deployment, RaftVariant { medium: StorageMedium::Memory, ..RaftVariant::default() }).into()
+    },
+    expectations_from: Some("raft"),
+    program: None,
+});

@@ -5,6 +5,7 @@ use schism_core::fault::schedule::MessageChaos;
 use schism_core::run::{CompletedRun, LivenessResult, RunOptions, RunOutcome, System, run};
 use schism_core::scenario::Scenario;
 use schism_core::trace::{EventKind, HostId, KeyScope, Role};
+use schism_kv::DUAL_PRIMARY;
 
 const TWO_SITES: &str = "{ name = 'a', nodes = 3, clients = 3 }, { name = 'b', nodes = 2, clients = 3 }";
 const WITH_WITNESS: &str = "{ name = 'a', nodes = 2, clients = 3 }, { name = 'b', nodes = 2, clients = 3 }, \
@@ -31,7 +32,7 @@ fn scenario(sites: &str, faults: &str) -> Scenario {
 
 /// Runs a seed, and asserts that the clients are served and the replicas converge after the faults.
 fn run_to_recovery(scenario: &Scenario, seed: u64) -> CompletedRun {
-    let run = run(scenario, System::DUAL_PRIMARY, seed, &RunOptions::default()).unwrap();
+    let run = run(scenario, DUAL_PRIMARY, seed, &RunOptions::default()).unwrap();
     let RunOutcome { liveness, converged, violations, .. } = &run.outcome;
     assert!(*liveness == LivenessResult::Ok && *converged == Some(true), "seed {seed}: {violations:?}");
     run

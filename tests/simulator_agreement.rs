@@ -1,7 +1,7 @@
 //! Tests that the two simulators agree. Each implements latency, partitions and crashes independently, so each checks
 //! the other.
 //!
-//! `SCHISM_SEEDS=20 cargo test simulator_agreement -- --nocapture` runs more seeds, and prints the differences in
+//! `SCHISM_SEEDS=20 cargo test --test simulator_agreement -- --nocapture` runs more seeds, and prints the differences in
 //! availability.
 
 use schism_core::check::leader_tenures::tenures;
@@ -10,6 +10,7 @@ use schism_core::run::compare::unmet_expectations;
 use schism_core::run::{CompletedRun, OperationCounts, RunOptions, SimulatorKind, System, run};
 use schism_core::scenario::{ExpectedSafety, Scenario, built_in_scenarios, load};
 use schism_core::trace::{DropReason, EventKind, HostId};
+use schism_kv::{DUAL_PRIMARY, RAFT};
 use std::collections::BTreeMap;
 
 const SIMULATORS: [SimulatorKind; 2] = [SimulatorKind::Turmoil, SimulatorKind::Fast];
@@ -73,12 +74,12 @@ fn mean_and_standard_error(samples: &[f64]) -> (f64, f64) {
 
 #[test]
 fn raft_meets_expectations_on_both_simulators() {
-    assert_simulators_agree(System::RAFT);
+    assert_simulators_agree(RAFT);
 }
 
 #[test]
 fn dual_primary_meets_expectations_on_both_simulators() {
-    assert_simulators_agree(System::DUAL_PRIMARY);
+    assert_simulators_agree(DUAL_PRIMARY);
 }
 
 #[test]
@@ -87,7 +88,7 @@ fn split_brain_scenario_isolates_raft_leader_and_majority_elects_another() {
     let partition = &scenario.faults[0];
     let [from_ns, until_ns] = [partition.at_ms, partition.end_ms().unwrap()].map(|ms| ms * 1_000_000);
     for simulator in SIMULATORS {
-        let raft = run_on(simulator, &scenario, System::RAFT, 7);
+        let raft = run_on(simulator, &scenario, RAFT, 7);
         let site_sizes_of_leaders = |t_ns: u64| -> Vec<u16> {
             let leaders =
                 tenures(&raft.trace).into_iter().filter(|tenure| (tenure.from_ns..tenure.until_ns).contains(&t_ns));
@@ -98,7 +99,7 @@ fn split_brain_scenario_isolates_raft_leader_and_majority_elects_another() {
         assert_eq!(site_sizes_of_leaders(from_ns), [2]);
         assert_eq!(site_sizes_of_leaders(until_ns - 1), [2, 3], "expected a stale leader and a new one");
         assert_eq!(raft.outcome.two_writers_s, 0.0);
-        let two_writers_s = run_on(simulator, &scenario, System::DUAL_PRIMARY, 7).outcome.two_writers_s;
+        let two_writers_s = run_on(simulator, &scenario, DUAL_PRIMARY, 7).outcome.two_writers_s;
         assert!((10.0..12.0).contains(&two_writers_s), "{two_writers_s}");
     }
 }
@@ -123,7 +124,7 @@ fn two_sites(faults: &str) -> Scenario {
 #[test]
 fn turmoil_delivers_each_message_after_exactly_its_latency() {
     let scenario = two_sites("");
-    let run = run_on(SimulatorKind::Turmoil, &scenario, System::RAFT, 1);
+    let run = run_on(SimulatorKind::Turmoil, &scenario, RAFT, 1);
     let mut sent_ns = BTreeMap::new();
     let mut delivered = 0;
     // Earlier messages also wait for their connection.
@@ -151,7 +152,7 @@ fn turmoil_drops_and_records_one_direction_of_one_way_partition() {
             r#"{{ at_ms = 2000, for_ms = 2000, fault = "one_way", from = ["n{}"], to = ["n{}"] }}"#,
             from.0, to.0
         );
-        let run = run_on(SimulatorKind::Turmoil, &two_sites(&fault), System::RAFT, 1);
+        let run = run_on(SimulatorKind::Turmoil, &two_sites(&fault), RAFT, 1);
         let mut dropped = 0;
         for event in &run.trace.events {
             match event.kind {

@@ -11,6 +11,8 @@
 //! A failing case is shrunk, persisted in `tests/split_brain.proptest-regressions`, and printed with its replay
 //! command.
 
+mod strategies;
+
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::subsequence;
@@ -19,12 +21,11 @@ use schism_core::check::CheckName;
 use schism_core::fault::schedule::{Fault, FaultKind, MessageChaos};
 use schism_core::run::{CompletedRun, RunOptions, RunOutcome, SimulatorKind, System};
 use schism_core::scenario::{self, CoveragePoint, Scenario};
-use schism_strategy::{assume_conclusive, config, record_failure};
-use schism_strategy::{
-    crash, leader_isolation, message_loss, one_way_partition, partition, reordering, site_partition,
-};
+use schism_kv::{DUAL_PRIMARY, RAFT};
 use std::cell::RefCell;
 use std::path::Path;
+use strategies::{assume_conclusive, config, record_failure};
+use strategies::{crash, leader_isolation, message_loss, one_way_partition, partition, reordering, site_partition};
 
 /// Returns the cluster of the `split-brain` scenario: two nodes in the west, including the first leader, and three in
 /// the east.
@@ -79,7 +80,7 @@ fn fail(property: &str, run: &CompletedRun, message: &str) -> Result<(), TestCas
 fn raft_never_split_brains() {
     let outcomes = RefCell::new(Vec::new());
     proptest!(config(40), |(faults in schedule(), seed: u64)| {
-        let raft = run(System::RAFT, &faults, seed);
+        let raft = run(RAFT, &faults, seed);
         if let Some(violation) = raft.outcome.safety_violations().next() {
             return fail("raft_never_split_brains", &raft, &violation.certificate.explanation);
         }
@@ -108,7 +109,7 @@ proptest! {
     /// timeouts.
     #[test]
     fn raft_recovers_when_the_faults_end(faults in schedule(), seed: u64) {
-        let raft = run(System::RAFT, &faults, seed);
+        let raft = run(RAFT, &faults, seed);
         if let Some(violation) = raft.outcome.liveness_violations().next() {
             return fail("raft_recovers_when_the_faults_end", &raft, &violation.certificate.explanation);
         }
@@ -119,11 +120,11 @@ proptest! {
     #[test]
     fn dual_primary_split_brains_where_raft_does_not(partition in long_partition(), seed: u64) {
         let faults = [partition];
-        let dual_primary = run(System::DUAL_PRIMARY, &faults, seed);
+        let dual_primary = run(DUAL_PRIMARY, &faults, seed);
         if !dual_primary.outcome.violates(CheckName::SplitBrain) {
             return fail("dual_primary_split_brains", &dual_primary, "dual-primary did not split-brain");
         }
-        let raft = run(System::RAFT, &faults, seed);
+        let raft = run(RAFT, &faults, seed);
         if let Some(violation) = raft.outcome.safety_violations().next() {
             return fail("dual_primary_split_brains", &raft, &violation.certificate.explanation);
         }
@@ -147,7 +148,7 @@ fn minimal_split_brain(cases: impl Strategy<Value = (Vec<Fault>, u64)>) -> (Vec<
     // The failure is expected, so it is not persisted. Shrinking can end in a local minimum, so the seed is fixed.
     let config = ProptestConfig { cases: 100, rng_seed: RngSeed::Fixed(0), failure_persistence: None, ..config(0) };
     let result = TestRunner::new(config).run(&cases, |(faults, seed)| {
-        prop_assert!(!run(System::DUAL_PRIMARY, &faults, seed).outcome.violates(CheckName::SplitBrain));
+        prop_assert!(!run(DUAL_PRIMARY, &faults, seed).outcome.violates(CheckName::SplitBrain));
         Ok(())
     });
     let Err(TestError::Fail(_, minimal)) = result else { panic!("dual-primary never split-brained: {result:?}") };

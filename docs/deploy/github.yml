@@ -22,7 +22,7 @@ jobs:
             ~/.cargo/registry
             target
           key: schism-${{ runner.os }}-${{ hashFiles('Cargo.lock') }}
-      - run: cargo build --locked --release --bin schism
+      - run: cargo build --locked --release --package schism-cli
       # Replay the minimized runs of earlier bugs.
       - run: target/release/schism replay sims/regressions
         if: matrix.shard == 1
@@ -55,7 +55,7 @@ jobs:
             ~/.cargo/registry
             target
           key: schism-${{ runner.os }}-${{ hashFiles('Cargo.lock') }}
-      - run: cargo build --locked --release --bin schism
+      - run: cargo build --locked --release --package schism-cli
       - uses: actions/download-artifact@v4
         with:
           pattern: part-*

@@ -34,7 +34,7 @@ jobs:
           key: schism-${{ env.SCHISM_COMMIT }}-${{ hashFiles('schism/Cargo.lock') }}
       - name: Build
         working-directory: schism
-        run: cargo build --bin schism
+        run: cargo build --package schism-cli
       - name: Grade
         working-directory: schism
         env:

@@ -1,6 +1,6 @@
 //! The `schism` command, with all subcommands and all systems. It implements `check`, `export` and `mount` itself.
 //!
-//! `crates/commands/src/catalogue.rs` lists the same subcommands and systems, in the same order, for `cargo run`.
+//! `cargo run` starts the smaller executable of the root package, which hands over to this one when it needs to.
 
 mod check;
 mod export;

@@ -9,12 +9,15 @@ use super::terminal::Terminal;
 use super::warn::warn;
 use super::{ParameterArgs, ScenarioArgs, SeedArg, SimArg, ensure_program_starts, parse_system, scenario_program};
 use crate::report::system_comparison::ComparisonReport;
+use crate::{default_stores, hand_over};
 use clap::Args;
 use schism_core::report::html::render_html_report;
 use schism_core::report::recording_file::{recording_file_name, save_run};
 use schism_core::run::System;
+use schism_core::run::SystemKind;
 use schism_core::run::{SimulatorKind, SystemComparison, compare};
 use schism_core::scenario::Scenario;
+use schism_core::scenario::is_injected_bug;
 use schism_viewer::command_name;
 use std::path::PathBuf;
 
@@ -101,16 +104,18 @@ fn write_recordings(comparison: &SystemComparison, paths: &[PathBuf]) -> Result<
     Ok(())
 }
 
-/// Returns the systems to compare by default. If the scenario has an external program, these are `raft` and that
-/// program. Otherwise, they are the built-in systems for which the scenario states an expected result. If there are no such
-/// systems, they are `raft` and `dual-primary`.
+/// Returns the systems to compare by default. If the scenario has an external program, these are the first store and that
+/// program. Otherwise, they are the stores and designs for which the scenario states an expected result. If there are no
+/// such systems, they are the stores.
 fn default_systems(scenario: &Scenario) -> Result<Vec<System>, CliError> {
     if let Some(program) = scenario_program(scenario)? {
-        return Ok(vec![System::RAFT, program]);
+        return Ok(vec![default_stores()[0], program]);
     }
-    let mut systems = System::built_in().to_vec();
+    hand_over::require_systems(scenario.expect.keys().filter(|name| !is_injected_bug(name)));
+    let mut systems = System::all();
+    systems.retain(|system| matches!(system.kind(), SystemKind::Store | SystemKind::Design));
     systems.retain(|system| scenario.expect.contains_key(system.name()));
-    Ok(if systems.is_empty() { vec![System::RAFT, System::DUAL_PRIMARY] } else { systems })
+    Ok(if systems.is_empty() { default_stores() } else { systems })
 }
 
 /// Returns the exit status of a comparison. An unmet expectation takes precedence over an inconclusive run.

@@ -1,8 +1,7 @@
 //! The computed parts of the help pages.
 
-use super::{Cli, CliExtension, catalogue};
+use super::{Cli, CliExtension, default_stores};
 use clap::{Command, CommandFactory, Parser};
-use schism_core::run::System;
 use schism_viewer::command_name;
 
 const EXAMPLE_HEADING: &str = "Example:\n  ";
@@ -14,18 +13,8 @@ pub fn example(arguments: &str) -> String {
 
 /// Returns the help of an option that selects systems: `description`, followed by the most common values.
 pub fn with_system_names(description: &str) -> String {
-    let built_in = Vec::from_iter(System::built_in().iter().map(|system| system.name())).join(", ");
-    format!("{description} [possible values: {built_in}, FILE.toml, nodes:COMMAND, and others (see `list`)]")
-}
-
-/// Returns all the ways to name a system. The injected bugs would fill a screen, so they are only mentioned.
-pub(crate) fn system_summary() -> String {
-    let mut names = System::names();
-    names.retain(|name| !catalogue::is_injected_bug(name));
-    format!(
-        "{}, an injected bug (see `bugs`), a system file (FILE.toml), or a program (nodes:COMMAND, maelstrom:COMMAND)",
-        names.join(", ")
-    )
+    let stores = Vec::from_iter(default_stores().iter().map(|system| system.name())).join(", ");
+    format!("{description} [possible values: {stores}, FILE.toml, nodes:COMMAND, and others (see `list --all`)]")
 }
 
 /// Asserts that every visible subcommand has an [`example`] that parses and invokes that subcommand. For use in tests.
@@ -54,7 +43,7 @@ fn assert_subcommand_examples_parse<M: CliExtension>(parent: &Command, parent_pa
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::launcher::NoExtension;
+    use crate::hand_over::NoExtension;
     use crate::{CliError, CommandStatus, Terminal};
 
     #[derive(clap::Subcommand)]
@@ -82,8 +71,9 @@ mod tests {
 
     #[test]
     fn system_option_shows_default_and_values() {
+        schism_core::run::System::register(schism_kv::SYSTEMS);
         let help = Cli::<NoExtension>::command().find_subcommand_mut("run").unwrap().render_help().to_string();
         let help = Vec::from_iter(help.split_whitespace()).join(" ");
-        assert!(help.contains("[default: raft,") && help.contains("values: raft, raft-local-reads,"), "{help}");
+        assert!(help.contains("otherwise the first value] [possible values: raft, dual-primary,"), "{help}");
     }
 }

@@ -1,7 +1,7 @@
 //! The `schism` command line: argument parsing, exit codes and progress output, with one module per subcommand.
 //!
 //! [`main`] runs the command line, with the subcommands that other crates add through [`CliExtension`]. The `schism`
-//! executable in `crates/cli` combines them all. In a checkout, `cargo run` starts the smaller [`launcher`].
+//! executable in `crates/cli` combines them all. In a checkout, `cargo run` starts a smaller one: see [`hand_over`].
 
 #[cfg(not(any(tokio_unstable, doc)))]
 compile_error!(
@@ -11,13 +11,12 @@ compile_error!(
 );
 
 mod breakpoint;
-mod catalogue;
 mod ci_reports;
 mod compare;
 mod determinism_check;
 mod exit_status;
+pub mod hand_over;
 pub mod help;
-pub mod launcher;
 mod list;
 pub mod output_file_errors;
 pub mod overwrite_guard;
@@ -46,11 +45,11 @@ mod worker_process;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::error::ErrorKind;
-use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
+use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use help::{example, with_system_names};
-use schism_core::run::{RunOptions, SimulatorKind, System, SystemError, create_target};
+use schism_core::run::{RunOptions, SimulatorKind, System, SystemError, SystemKind, create_target};
 use schism_core::scenario::name_suggestions::{allowed_names_help, similar_name};
-use schism_core::scenario::{NodeProgram, Scenario, is_system_file};
+use schism_core::scenario::{NodeProgram, Scenario, is_injected_bug, is_system_file};
 use schism_core::systems::ExecutorRequirement;
 use schism_viewer::terminal_style::wrap_with_prefix;
 use std::error::Error;
@@ -175,7 +174,7 @@ impl ScenarioArgs {
 /// # Errors
 /// Returns an error if the scenario does not exist, is invalid, or refers to an unknown system.
 pub fn load_scenario(name_or_path: &str) -> Result<Scenario, CliError> {
-    Ok(schism_core::scenario::load_for_systems(name_or_path, Some(&System::names()))?)
+    Ok(schism_core::scenario::load_for_systems(name_or_path, Some(&hand_over::system_names()))?)
 }
 
 /// Returns the default run options, with the search checker's step limit set to `check_steps` if given.
@@ -205,7 +204,6 @@ impl SimArg {
     /// # Errors
     /// Returns an error if turmoil is requested for a system that cannot run on it.
     pub fn apply(self, mut scenario: Scenario, systems: &[System]) -> Result<Scenario, CliError> {
-        launcher::hand_over_for(systems.iter().copied());
         systems.iter().for_each(|system| system.add_expectation(&mut scenario));
         systems.iter().for_each(|system| warn::warn_about_latency(&scenario, *system));
         // Whether a cluster can use turmoil does not depend on the seed.
@@ -229,7 +227,7 @@ impl SimArg {
 pub struct SystemArg {
     /// The system, before `parameters` are applied to it.
     #[arg(long, value_parser = parse_system)]
-    #[arg(help = with_system_names("System to run [default: raft, unless the scenario or recording has its own]"))]
+    #[arg(help = with_system_names("System to run [default: the one in the scenario or recording, otherwise the first value]"))]
     pub system: Option<System>,
     /// The values for the parameters of a system file.
     #[command(flatten)]
@@ -246,7 +244,7 @@ impl SystemArg {
     }
 
     /// Returns the system to run. In order of precedence, this is the system given by `--system`, the system recorded
-    /// in the scenario, the scenario's external program, or `raft`.
+    /// in the scenario, the scenario's external program, or the first of [`default_stores`].
     ///
     /// # Errors
     /// Returns an error if the system is unknown or its program fails to start.
@@ -254,10 +252,21 @@ impl SystemArg {
         let system = match (self.selected()?, &scenario.explicit) {
             (Some(system), _) => system,
             (None, Some(explicit)) => recorded_system(&explicit.system)?,
-            (None, None) => scenario_program(scenario)?.unwrap_or(System::RAFT),
+            (None, None) => scenario_program(scenario)?.unwrap_or_else(|| default_stores()[0]),
         };
         ensure_program_starts(system)
     }
+}
+
+/// Returns the registered systems that commands use by default.
+pub fn default_stores() -> Vec<System> {
+    System::all().into_iter().filter(|system| system.kind() == SystemKind::Store).collect()
+}
+
+/// Looks up a system by a name that may contain a command line.
+fn find_system(name: &str) -> Result<System, SystemError> {
+    hand_over::require_systems([name]);
+    System::from_trusted_name(name)
 }
 
 /// Looks up the system that a recording names. A system file is refused, because a recording from someone else could
@@ -270,7 +279,7 @@ fn recorded_system(name: &str) -> Result<System, CliError> {
         )));
     }
     let unknown = |_| CliError::input(format!("the recording uses the unknown system `{name}`"));
-    System::from_trusted_name(name).map_err(unknown)
+    find_system(name).map_err(unknown)
 }
 
 /// Returns `system` after checking that its external program, if any, starts. Without this check, a broken program
@@ -289,7 +298,7 @@ pub fn ensure_program_starts(system: System) -> Result<System, CliError> {
 fn scenario_program(scenario: &Scenario) -> Result<Option<System>, CliError> {
     let Some(NodeProgram { nodes, service }) = &scenario.program else { return Ok(None) };
     let invalid = |error| CliError::input(format!("[program] of {}: {error}", scenario.name));
-    System::from_trusted_name(&format!("nodes/{service}:{nodes}")).map(Some).map_err(invalid)
+    find_system(&format!("nodes/{service}:{nodes}")).map(Some).map_err(invalid)
 }
 
 /// The maximum of an option in seconds, about 30 years. Such a duration can be converted to nanoseconds.
@@ -314,17 +323,19 @@ impl JobsArg {
     }
 }
 
-/// Parses a system name. If the name is unknown, the error lists the known systems. The command line is trusted input,
+/// Parses a system name. If the name is unknown, the error suggests a similar one. The command line is trusted input,
 /// so the name may refer to an external program.
 ///
 /// # Errors
 /// Returns an error if there is no such system, or if its file or command line is invalid.
 pub fn parse_system(text: &str) -> Result<System, Box<dyn Error + Send + Sync>> {
-    System::from_trusted_name(text).map_err(|error| match error {
-        SystemError::Unknown(_) if !text.contains(':') => {
-            let similar = similar_name(text, &System::names());
-            let suggestion = similar.map_or(String::new(), |name| format!("did you mean `{name}`? "));
-            let help = format!("{suggestion}allowed: {}", help::system_summary());
+    find_system(text).map_err(|error| match error {
+        SystemError::Unknown(_) if !text.contains(':') || is_injected_bug(text) => {
+            let mut names = hand_over::system_names();
+            names.retain(|name| is_injected_bug(name) == is_injected_bug(text));
+            let suggestion =
+                similar_name(text, &names).map_or(String::new(), |name| format!("did you mean `{name}`? "));
+            let help = format!("{suggestion}`{} list --all` shows the systems", schism_viewer::command_name());
             format!("unknown system `{text}`\n{}", wrap_with_prefix("  ", &help, 2)).into()
         }
         error => error.into(),
@@ -342,18 +353,10 @@ pub fn main<M: CliExtension>() -> ExitCode {
     run_command_line::<M>(Cli::<M>::command())
 }
 
-/// Returns the systems that `--system` and `--systems` name.
-fn selected_systems(matches: &ArgMatches) -> impl Iterator<Item = System> {
-    let values = |option| matches.subcommand()?.1.try_get_many::<System>(option).ok()?;
-    ["system", "systems"].into_iter().filter_map(values).flatten().copied()
-}
-
 fn run_command_line<M: CliExtension>(mut parser: clap::Command) -> ExitCode {
-    let parsed = parser.try_get_matches_from_mut(std::env::args_os()).and_then(|matches| {
-        // Hand over before the scenario is read, because it may come from a pipe.
-        launcher::hand_over_for(selected_systems(&matches));
-        Cli::<M>::from_arg_matches(&matches).map_err(|error| error.format(&mut parser))
-    });
+    let matches = parser.try_get_matches_from_mut(std::env::args_os());
+    let parsed =
+        matches.and_then(|matches| Cli::<M>::from_arg_matches(&matches).map_err(|error| error.format(&mut parser)));
     let cli = match parsed {
         Ok(cli) => cli,
         Err(error) => {

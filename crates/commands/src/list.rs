@@ -1,13 +1,14 @@
 //! `schism list`: lists the scenarios and systems, describes one scenario, or lists the kinds of fault.
 
 use super::exit_status::{CliError, CommandStatus};
-use super::load_scenario;
 use super::terminal::Terminal;
+use super::{default_stores, hand_over, load_scenario};
 use crate::report::{Report, TextBuilder, fault_table};
 use clap::Args;
 use schism_core::fault::kinds::FaultKind;
 use schism_core::report::atomic_file::write_atomic;
-use schism_core::scenario::{self, ExpectedSafety, SiteConfig, SystemExpectation};
+use schism_core::run::{System, SystemKind};
+use schism_core::scenario::{self, ExpectedSafety, Scenario, SiteConfig, SystemExpectation};
 use schism_viewer::command_name;
 use schism_viewer::terminal_style::Highlight;
 use serde::Serialize;
@@ -19,6 +20,9 @@ use std::path::PathBuf;
 pub(crate) struct ListArgs {
     /// Describe this scenario and its expectations for each system.
     scenario: Option<String>,
+    /// Also list the other designs, consensus libraries, third-party stores and injected bugs.
+    #[arg(long, conflicts_with_all = ["scenario", "faults"])]
+    all: bool,
     /// List the kinds of fault and their fields instead.
     #[arg(long, conflicts_with = "scenario")]
     faults: bool,
@@ -40,29 +44,42 @@ impl ListArgs {
             terminal.print_report(&FaultsFooter { kinds: FaultKind::NAMES.len() })?;
             return Ok(CommandStatus::Expected);
         }
-        let (scenarios, is_list) = match &self.scenario {
-            Some(name) => (vec![load_scenario(name)?], false),
-            None => (scenario::built_in_scenarios(), true),
-        };
-        let column = scenarios.iter().map(|scenario| scenario.name.len() + 2).max().filter(|_| is_list);
-        for scenario::Scenario { name, title, description, sites, timing, workload, expect, .. } in &scenarios {
-            let (duration_ms, operations) = (timing.duration_ms, workload.operations);
+        if let Some(name) = &self.scenario {
+            terminal.print_report(&ScenarioEntry::new(&load_scenario(name)?, None))?;
+            if terminal.json {
+                terminal.print_report(&ListFooter { scenarios: 1, systems: 0 })?;
+            }
+            return Ok(CommandStatus::Expected);
+        }
+        if self.all {
+            hand_over::require_complete_executable();
+        }
+        let (scenarios, mut systems) =
+            (scenario::built_in_scenarios(), if self.all { System::all() } else { default_stores() });
+        systems.sort_by_key(|system| system.kind());
+        let column = scenarios.iter().map(|scenario| column_after(&scenario.name)).max();
+        for scenario in &scenarios {
             terminal.print_report(&ScenarioEntry {
-                name,
-                title,
-                description,
-                sites,
-                duration_ms,
-                operations,
-                expect,
-                column,
+                is_first: scenario.name == scenarios[0].name,
+                ..ScenarioEntry::new(scenario, column)
             })?;
         }
-        if is_list || terminal.json {
-            terminal.print_report(&ListFooter { scenarios: scenarios.len() })?;
+        for group in systems.chunk_by(|a, b| a.kind() == b.kind()) {
+            let column = group.iter().map(|system| column_after(system.name())).chain(column).max().unwrap_or_default();
+            for system in group {
+                let (name, title, group, is_first) =
+                    (system.name(), system.title(), system.kind(), *system == group[0]);
+                terminal.print_report(&SystemEntry { name, title, group, is_first, column })?;
+            }
         }
+        terminal.print_report(&ListFooter { scenarios: scenarios.len(), systems: systems.len() })?;
         Ok(CommandStatus::Expected)
     }
+}
+
+/// Returns the first column at which a title can follow the indented `name`.
+fn column_after(name: &str) -> usize {
+    name.len() + 4
 }
 
 #[derive(Serialize)]
@@ -81,6 +98,7 @@ impl Report for FaultsFooter {
 #[derive(Serialize)]
 struct ListFooter {
     scenarios: usize,
+    systems: usize,
 }
 
 impl Report for ListFooter {
@@ -88,9 +106,50 @@ impl Report for ListFooter {
 
     fn write_text(&self, text: &mut TextBuilder) {
         let program = command_name();
-        text.paragraphs(&format!("Systems: {}.", super::help::system_summary()));
-        text.paragraphs(&format!("`{program} list NAME` describes a scenario, and `{program} compare NAME` runs it."));
-        text.line(format!("Lessons on other failures: `{program} lesson list`."));
+        text.paragraphs(
+            "A system can also be a system file (FILE.toml) or a program (nodes:COMMAND, maelstrom:COMMAND).",
+        );
+        text.line("");
+        for (arguments, effect) in [
+            ("list NAME", "describes a scenario"),
+            ("compare NAME", "runs it"),
+            ("list --all", "lists all systems"),
+            ("lesson list", "lists the lessons on other failures"),
+        ] {
+            text.line(format!("`{program} {arguments}` {effect}."));
+        }
+    }
+}
+
+#[derive(Serialize)]
+struct SystemEntry {
+    name: &'static str,
+    title: &'static str,
+    group: SystemKind,
+    /// Whether the heading of the group precedes the entry.
+    #[serde(skip)]
+    is_first: bool,
+    /// The column at which the title starts.
+    #[serde(skip)]
+    column: usize,
+}
+
+impl Report for SystemEntry {
+    const KIND: &str = "system";
+
+    fn write_text(&self, text: &mut TextBuilder) {
+        let heading = match self.group {
+            SystemKind::Store => "Stores",
+            SystemKind::Design => "Other replication designs",
+            SystemKind::Library => "Other consensus libraries",
+            SystemKind::Program => "Third-party stores, which must be installed",
+            SystemKind::InjectedBug => "Injected bugs",
+        };
+        if self.is_first {
+            text.line("");
+            text.paragraph(Highlight::Strong, heading);
+        }
+        text.row(self.column, &format!("  {}", self.name), self.title);
     }
 }
 
@@ -106,14 +165,28 @@ struct ScenarioEntry<'a> {
     /// The column at which the title starts in a list, or `None` to print the full description.
     #[serde(skip)]
     column: Option<usize>,
+    /// Whether the heading of the list precedes the entry.
+    #[serde(skip)]
+    is_first: bool,
+}
+
+impl ScenarioEntry<'_> {
+    fn new(scenario: &Scenario, column: Option<usize>) -> ScenarioEntry<'_> {
+        let Scenario { name, title, description, sites, timing, workload, expect, .. } = scenario;
+        let (duration_ms, operations) = (timing.duration_ms, workload.operations);
+        ScenarioEntry { name, title, description, sites, duration_ms, operations, expect, column, is_first: false }
+    }
 }
 
 impl Report for ScenarioEntry<'_> {
     const KIND: &'static str = "scenario";
 
     fn write_text(&self, text: &mut TextBuilder) {
+        if self.is_first {
+            text.paragraph(Highlight::Strong, "Scenarios");
+        }
         if let Some(column) = self.column {
-            return text.row(column, self.name, self.title);
+            return text.row(column, &format!("  {}", self.name), self.title);
         }
         text.paragraph(Highlight::Strong, format!("{}: {}", self.name, self.title));
         let site = |site: &SiteConfig| format!("{} ({} nodes, {} clients)", site.name, site.nodes, site.clients);

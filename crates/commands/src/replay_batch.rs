@@ -4,7 +4,7 @@ use super::exit_status::{CliError, CommandStatus};
 use super::overwrite_guard::ensure_no_overwrite;
 use super::recording_files::{self, load_trace_for, recorded_run};
 use super::terminal::Terminal;
-use super::{launcher, load_scenario, recorded_system};
+use super::{hand_over, load_scenario, recorded_system};
 use crate::report::replay_result::{ReplayEntry, ReplayStatus, ReplayTotals, summarize_verdict};
 use schism_core::report::recording_file::trace_path;
 use schism_core::run::{CompletedRun, RunOptions, System, run};
@@ -24,10 +24,10 @@ pub(crate) fn replay_all(
     update: bool,
     terminal: &mut Terminal,
 ) -> Result<CommandStatus, CliError> {
-    let recorded = |file: PathBuf| recorded_system(&load_scenario(file.to_str()?).ok()?.explicit?.system).ok();
-    launcher::hand_over_for(
-        paths.iter().flat_map(|path| list_recordings(path)).flatten().filter_map(recorded).chain(system),
-    );
+    if system.is_none() {
+        let recorded = |file: PathBuf| Some(load_scenario(file.to_str()?).ok()?.explicit?.system);
+        hand_over::require_systems(paths.iter().flat_map(|path| list_recordings(path)).flatten().filter_map(recorded));
+    }
     let (mut totals, mut has_harness_error) = (ReplayTotals::default(), false);
     for path in paths {
         for file in list_recordings(path)? {

@@ -169,6 +169,7 @@ fn parse_reply(reply: Result<Result<SeedResponse, SeedError>, WorkerError>) -> R
 mod tests {
     use super::*;
     use schism_core::trace::digest::Digest;
+    use schism_kv::RAFT;
 
     #[test]
     fn sample_is_evenly_spread_and_includes_last_seed() {
@@ -189,7 +190,7 @@ mod tests {
     #[cfg(unix)]
     fn fake_runner(mode: IsolationMode, leaks: bool) -> SeedRunner {
         let scenario = schism_core::scenario::load("split-brain").unwrap();
-        let mut outcome = schism_core::run::run(&scenario, System::RAFT, 0, &RunOptions::default()).unwrap().outcome;
+        let mut outcome = schism_core::run::run(&scenario, RAFT, 0, &RunOptions::default()).unwrap().outcome;
         outcome.digest = Digest(0);
         let reply = SeedResponse {
             outcome: schism_core::report::json_lines::outcome_to_json_line(&outcome),
@@ -211,7 +212,7 @@ mod tests {
         };
         let sample = DeterminismSample::new(SeedRange::with_count(6), None);
         let limits = (Duration::from_secs(60), 4096);
-        let runner = SeedRunner::new(&scenario, (System::RAFT, RunOptions::default()), (mode, sample), false, limits);
+        let runner = SeedRunner::new(&scenario, (RAFT, RunOptions::default()), (mode, sample), false, limits);
         let IsolationMode::Workers(seeds) = mode else { panic!("only workers can be replaced by a script") };
         SeedRunner { workers: WorkerPool::new(spawn, seeds, limits.0), ..runner }
     }

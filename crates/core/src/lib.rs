@@ -1,11 +1,10 @@
-//! The core of the schism testbed: the built-in systems, and the code that runs a system and decides its verdict.
+//! The core of the schism testbed: it runs a system, decides the verdict, and reports it.
 //!
-//! Use the `schism` crate, which re-exports these modules and adds the harness for other services. The core is a
-//! separate crate so that comparing the built-in systems does not compile that harness.
+//! A system implements [`systems::Cluster`]. This crate contains none: the Raft store and dual-primary are in `schism-kv`.
+//! To test a service, use the `schism` crate, which adds a smaller interface and `#[schism::test]`.
 
 #[doc(hidden)]
 pub mod clients;
-pub mod kv;
 #[doc(hidden)]
 pub mod report;
 pub mod run;
@@ -21,7 +20,7 @@ pub use schism_check_core::{self as check, history};
 #[doc(hidden)]
 pub use schism_sim::{buggify, clock, disk, executor, net, network, sim, sometimes};
 #[doc(no_inline)]
-pub use schism_trace::{self as trace, rng};
+pub use schism_trace::{self as trace, kv, rng};
 
 /// Fault definitions. See `docs/reference/faults.md` in the repository for a description of each kind.
 pub mod fault {

@@ -104,6 +104,8 @@ fn intern(program: NodeProgram) -> System {
     let check_startup = move || program.check_startup();
     let system = System::new(Box::leak(Box::new(SystemDescriptor {
         name: &program.name,
+        title: "Nodes that exchange JSON lines",
+        kind: system_registry::SystemKind::Program,
         factory: Box::leak(Box::new(factory)),
         expectations_from: None,
         program: Some(system_registry::ExternalProgram {

@@ -37,7 +37,7 @@ pub use parse::TomlDocument;
 pub use schism_sim::fault::nemesis::Nemesis;
 pub use schism_trace::FaultAssumptions;
 pub use swarm_testing::SwarmConfig;
-pub use system_names::{is_program, is_system_file};
+pub use system_names::{BUG_PREFIX, is_injected_bug, is_program, is_system_file};
 pub use system_profile::SystemProfile;
 
 use schism_check_core::history::list_append::ConsistencyLevel;

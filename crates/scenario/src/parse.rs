@@ -100,6 +100,7 @@ impl Scenario {
     }
 
     /// Like [`Scenario::parse`], but restricts the systems that expectations and recordings may name to `systems`.
+    /// An entry that ends in a colon allows every name with that prefix.
     ///
     /// # Errors
     /// Returns an error if [`Scenario::parse`] would, or if the scenario names a system that is not in `systems`.

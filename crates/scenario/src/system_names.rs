@@ -1,6 +1,14 @@
-//! The names of systems that are not registered: `nodes:COMMAND`, and `FILE.toml` with any number of `:NAME=VALUE`.
+//! The forms of system names: `bug:NAME`, `nodes:COMMAND`, and `FILE.toml` with any number of `:NAME=VALUE`.
 //!
 //! A name identifies its system completely, so that workers, recordings and printed commands need nothing else.
+
+/// The prefix of the name of a system with an injected bug.
+pub const BUG_PREFIX: &str = "bug:";
+
+/// Returns `true` if `name` has the prefix of an injected bug.
+pub fn is_injected_bug(name: &str) -> bool {
+    name.starts_with(BUG_PREFIX)
+}
 
 /// Returns `true` if `name` has the prefix that marks an external program. Any command line may follow the prefix.
 pub fn is_program(name: &str) -> bool {

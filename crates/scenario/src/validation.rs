@@ -163,8 +163,9 @@ fn is_name(name: &str) -> bool {
 }
 
 fn validate_system_name(name: &str, systems: Option<&[&str]>, path: impl Fn() -> Vec<PathSegment>) -> ValidationResult {
+    let allows = |known: &&str| *known == name || known.ends_with(':') && name.starts_with(known);
     match systems {
-        Some(systems) if !systems.contains(&name) && !is_program(name) && !is_system_file(name) => {
+        Some(systems) if !systems.iter().any(allows) && !is_program(name) && !is_system_file(name) => {
             invalid(path(), format!("unknown system `{name}`"), allowed_names_help(name, systems.to_vec()))
         }
         _ => Ok(()),

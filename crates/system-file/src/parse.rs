@@ -37,8 +37,8 @@ struct Fields {
     #[serde(rename = "version")]
     _version: IgnoredAny,
     name: Option<String>,
-    #[serde(rename = "title")]
-    _title: Option<String>,
+    #[serde(default)]
+    title: String,
     install: Option<String>,
     /// Parsed separately, because serde loses the locations within a tagged enum.
     #[serde(rename = "protocol")]
@@ -125,6 +125,7 @@ impl SystemSpec {
         let stem = || Path::new(file).file_stem().unwrap_or_default().to_string_lossy().into_owned();
         let spec = SystemSpec {
             name: fields.name.unwrap_or_else(stem),
+            title: fields.title,
             protocol: parser.parse_protocol(directory)?,
             version_command: fields.version_command,
             single_node: fields.single_node,

@@ -8,7 +8,7 @@ use crate::spec::SystemSpec;
 use schism::harness::{CallRequest, CallResult, ClusterLayout, Consistency, KeyValue, Service, run_target_for_service};
 use schism::host::Host;
 use schism::kv::{Op, Response};
-use schism::run::system_registry::{ExternalProgram, SystemDescriptor, SystemInstance};
+use schism::run::system_registry::{ExternalProgram, SystemDescriptor, SystemInstance, SystemKind};
 use schism::run::{RunTarget, System, SystemError};
 use schism::scenario::stores::SYSTEM_FILES;
 use schism::scenario::{Scenario, is_system_file};
@@ -39,7 +39,7 @@ pub fn register_systems() {
 /// Loads a system. It keeps `name`, so that other processes and printed commands can find it again.
 fn load_system(name: &str) -> Result<System, SystemError> {
     let spec = SystemSpec::load(name).map_err(|error| SystemError::InvalidFile(error.to_plain_text()))?;
-    let (expectations, inputs) = (spec.expect.clone(), spec.inputs.clone());
+    let (title, expectations, inputs) = (spec.title.clone().leak(), spec.expect.clone(), spec.inputs.clone());
     let factory = move |scenario: &Scenario, _: &Deployment| {
         let service = SystemFile { spec: spec.clone(), run: OnceCell::new() };
         let RunTarget { cluster, checker, .. } = run_target_for_service(&spec.name, service, scenario);
@@ -47,6 +47,8 @@ fn load_system(name: &str) -> Result<System, SystemError> {
     };
     Ok(System::new(Box::leak(Box::new(SystemDescriptor {
         name: name.to_owned().leak(),
+        title,
+        kind: SystemKind::Program,
         factory: Box::leak(Box::new(factory)),
         expectations_from: None,
         // Only a run shows whether the programs start, and it reports the error itself.

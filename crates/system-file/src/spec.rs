@@ -16,6 +16,8 @@ use std::time::Duration;
 pub struct SystemSpec {
     /// The name used in outcomes of runs on the wall clock.
     pub name: String,
+    /// A one-line description, which may be empty.
+    pub title: String,
     /// The absolute path of the file, unless it is embedded.
     pub path: Option<PathBuf>,
     /// The client protocol.

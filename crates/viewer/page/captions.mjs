@@ -1,5 +1,5 @@
 // The captions of the ring diagrams. A caption is a list of claims. A claim is plain data, `{ kind, ...details }`, which
-// is derived from the trace and the checkers' results and rendered as one sentence. `tests/page/captions.test.mjs`
+// is derived from the trace and the checkers' results and rendered as one sentence. `crates/cli/tests/page/captions.test.mjs`
 // checks every kind of claim against the trace.
 import { missingQuorum } from "./run_model.mjs";
 import { capitalizeSentence, formatCheckName, formatCount, formatList, formatReceipt, formatSeconds } from "./format.mjs";

@@ -9,7 +9,7 @@ pub fn command_name() -> &'static str {
     static IS_IN_CHECKOUT: LazyLock<bool> = LazyLock::new(|| {
         let is_checkout = |directory: &Path| {
             let manifest = std::fs::read_to_string(directory.join("crates/commands/Cargo.toml"));
-            manifest.is_ok_and(|manifest| manifest.contains("schism-launcher"))
+            manifest.is_ok_and(|manifest| manifest.contains(r#"name = "schism-commands""#))
         };
         std::env::var_os("CARGO").is_some()
             && std::env::current_dir().is_ok_and(|here| here.ancestors().any(is_checkout))

@@ -72,6 +72,7 @@ mod tests {
     use schism::check::Certificate;
     use schism::run::{LivenessResult, RunOptions, System, Verdict, run};
     use schism::scenario::Scenario;
+    use schism_kv::RAFT;
 
     const SECOND: u64 = 1_000_000_000;
     /// The recovery deadline is 10 s.
@@ -87,7 +88,7 @@ workload = { operations = 20, keys = 1 }
 
     fn passing_run() -> CompletedRun {
         let scenario = Scenario::parse("calm.toml", SCENARIO).unwrap();
-        let run = run(&scenario, System::RAFT, 0, &RunOptions::default()).unwrap();
+        let run = run(&scenario, RAFT, 0, &RunOptions::default()).unwrap();
         assert_eq!(run.outcome.verdict, Verdict::Pass, "{:?}", run.outcome.inconclusive);
         run
     }

@@ -91,6 +91,7 @@ mod tests {
     use super::*;
     use schism::run::{RunOptions, System, run};
     use schism::scenario::find_built_in;
+    use schism_kv::{DUAL_PRIMARY, RAFT};
 
     #[test]
     fn only_dual_primary_loses_confirmed_purchases() {
@@ -102,7 +103,7 @@ mod tests {
                 .filter(|(seat, owner)| receipt_holders(&ledger.outcomes, *seat).any(|holder| Some(holder) != **owner))
                 .count()
         };
-        let [dual_primary, raft] = [System::DUAL_PRIMARY, System::RAFT].map(ledger);
+        let [dual_primary, raft] = [DUAL_PRIMARY, RAFT].map(ledger);
         assert!(count_lost(&dual_primary) > 0);
         assert_eq!(count_lost(&raft), 0);
         for ledger in [dual_primary, raft] {

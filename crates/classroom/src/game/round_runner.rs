@@ -10,6 +10,7 @@ use schism::history::Operation;
 use schism::host::sim_state::SimState;
 use schism::kv::Key;
 use schism::run::{CompletedRun, RunError, RunOptions, System, run, run_interactive};
+use schism_kv::{DUAL_PRIMARY, RAFT};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -43,7 +44,7 @@ pub(crate) fn start_round(shared: &Arc<SharedGame>) -> Result<(), String> {
             started: Instant::now(),
             active_faults: RefCell::default(),
         });
-        let play = || run_interactive(&scenario, System::DUAL_PRIMARY, number, &RunOptions::default(), live_input);
+        let play = || run_interactive(&scenario, DUAL_PRIMARY, number, &RunOptions::default(), live_input);
         run_to_completion(&shared, play, RoundPhase::Closed);
     });
     Ok(())
@@ -60,11 +61,7 @@ pub(crate) fn replay_under_raft(shared: &Arc<SharedGame>) {
     let Some((scenario, number)) = recording else { return };
     let shared = Arc::clone(shared);
     std::thread::spawn(move || {
-        run_to_completion(
-            &shared,
-            || run(&scenario, System::RAFT, number, &RunOptions::default()),
-            RoundPhase::Compared,
-        );
+        run_to_completion(&shared, || run(&scenario, RAFT, number, &RunOptions::default()), RoundPhase::Compared);
     });
 }
 

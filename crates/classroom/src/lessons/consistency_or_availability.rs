@@ -19,6 +19,8 @@ use schism::kv::Op;
 use schism::run::RunError;
 use schism::run::System;
 use schism::scenario::Scenario;
+use schism_engines::systems::{LEASE, PRIMARY_BACKUP_ASYNC, PRIMARY_BACKUP_SYNC, QUORUM};
+use schism_kv::{DUAL_PRIMARY, RAFT};
 use serde::{Deserialize, Serialize};
 
 const READS: [&str; 2] = ["reads served in time, east", "reads served in time, west"];
@@ -43,12 +45,12 @@ enum NodeRequirement {
 
 /// Each design with its requirements for reads and for writes.
 const DESIGNS: [(System, NodeRequirement, NodeRequirement); 6] = [
-    (System::DUAL_PRIMARY, NodeRequirement::One, NodeRequirement::One),
-    (System::PRIMARY_BACKUP_ASYNC, NodeRequirement::One, NodeRequirement::One),
-    (System::PRIMARY_BACKUP_SYNC, NodeRequirement::Primary, NodeRequirement::All),
-    (System::LEASE, NodeRequirement::Majority, NodeRequirement::Majority),
-    (System::QUORUM, NodeRequirement::Majority, NodeRequirement::Majority),
-    (System::RAFT, NodeRequirement::Majority, NodeRequirement::Majority),
+    (DUAL_PRIMARY, NodeRequirement::One, NodeRequirement::One),
+    (PRIMARY_BACKUP_ASYNC, NodeRequirement::One, NodeRequirement::One),
+    (PRIMARY_BACKUP_SYNC, NodeRequirement::Primary, NodeRequirement::All),
+    (LEASE, NodeRequirement::Majority, NodeRequirement::Majority),
+    (QUORUM, NodeRequirement::Majority, NodeRequirement::Majority),
+    (RAFT, NodeRequirement::Majority, NodeRequirement::Majority),
 ];
 
 /// The lesson's parameters, documented with their symbols in `lessons/consistency-or-availability.toml`.

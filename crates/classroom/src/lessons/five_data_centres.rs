@@ -20,6 +20,7 @@ use schism::history::OperationStatus;
 use schism::run::System;
 use schism::run::{CompletedRun, RunError};
 use schism::scenario::{Scenario, SiteConfig};
+use schism_kv::RAFT;
 use serde::{Deserialize, Serialize};
 
 const FRANKFURT: &str = "leader-in-frankfurt";
@@ -95,7 +96,7 @@ impl FiveDataCentres {
     /// could appear to arrive up to one tick sooner than the distance allows.
     fn align_to_ticks(mut scenario: Scenario, seed: u64) -> Scenario {
         let step_us = scenario.timing.tick_ms * 1000;
-        scenario = scenario.to_explicit(System::RAFT.name(), seed);
+        scenario = scenario.to_explicit(RAFT.name(), seed);
         for scripted in scenario.explicit.iter_mut().flat_map(|explicit| &mut explicit.script) {
             scripted.at_us -= scripted.at_us % step_us;
         }
@@ -193,7 +194,7 @@ impl LessonModel for FiveDataCentres {
             .map(|(at_s, node)| timed_fault(at_s, DOWN_S, Crash { target: Target(node) }.into()))
             .collect::<Vec<Fault>>();
         let scenario = FiveDataCentres::align_to_ticks(scenario, setup.seed);
-        run_checked(&scenario, System::RAFT, setup, availability_table, |run| {
+        run_checked(&scenario, RAFT, setup, availability_table, |run| {
             let cities = ["frankfurt", "dublin", "virginia", "oregon", "tokyo"];
             let served_during_outage = |at_s: f64| {
                 let period_s = (at_s + DETECTION_S, at_s + DOWN_S - timeout_s(&run.scenario));

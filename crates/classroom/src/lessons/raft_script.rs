@@ -28,7 +28,7 @@ const KEY: Key = Key(0);
 /// The registry has more in a native build. They would make it differ from the WebAssembly build, and let a request to
 /// the playground start a third-party server.
 pub(crate) fn classroom_systems() -> Vec<System> {
-    [System::built_in(), &[RAFT_PAPER, RAFT_PAPER_FIGURE_8]].concat()
+    [&schism_kv::SYSTEMS[..], schism_engines::systems::DESIGNS, &[RAFT_PAPER, RAFT_PAPER_FIGURE_8]].concat()
 }
 
 /// Returns the names of the [`classroom_systems`].

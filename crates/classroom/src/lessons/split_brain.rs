@@ -17,7 +17,6 @@ use super::simulation_helpers::timed_fault;
 use schism::fault::kinds::Crash;
 use schism::fault::schedule::{Fault, Target};
 use schism::run::RunError;
-use schism::run::System;
 use serde::{Deserialize, Serialize};
 
 const DUAL_PRIMARY: &str = "dual-primary";
@@ -133,7 +132,7 @@ impl LessonModel for SplitBrain {
                 .extend((1..=self.east).map(|node| timed_fault(self.partition_at_s, self.partition_s, crash(node))));
         }
         scenario.sites[1].standby = setup.variant == DUAL_PRIMARY;
-        let system = if setup.variant == DUAL_PRIMARY { System::DUAL_PRIMARY } else { System::RAFT };
+        let system = if setup.variant == DUAL_PRIMARY { schism_kv::DUAL_PRIMARY } else { schism_kv::RAFT };
         let period_s = settled_period_s(&scenario, self.partition_at_s, self.partition_s);
         let evidence = |run: &_| last_contact_table(run, self.partition_at_s + LOG_SNAPSHOT_S);
         run_checked(&scenario, system, setup, evidence, |run| {

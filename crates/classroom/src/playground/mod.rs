@@ -319,6 +319,7 @@ fn compare_base(
 mod tests {
     use super::*;
     use schism::run::compare;
+    use schism_kv::{DUAL_PRIMARY, RAFT};
     use serde_json::{Value, json};
 
     fn send(request: &Value) -> Value {
@@ -348,7 +349,7 @@ mod tests {
         assert_eq!(response["kind"], "ran", "{response}");
         let saved = Scenario::parse("saved.toml", response["toml"].as_str().unwrap()).unwrap();
         assert_eq!(saved.faults.len(), 1);
-        let replayed = compare(&saved, &[System::RAFT, System::DUAL_PRIMARY], 7, &RunOptions::default()).unwrap();
+        let replayed = compare(&saved, &[RAFT, DUAL_PRIMARY], 7, &RunOptions::default()).unwrap();
         for (run, outcome) in replayed.runs.iter().zip(response["outcomes"].as_array().unwrap()) {
             assert_eq!(outcome["digest"], json!(run.outcome.digest), "{}", run.outcome.system);
         }

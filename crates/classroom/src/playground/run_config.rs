@@ -8,6 +8,7 @@ use schism::rng::seed_range::parse_seed;
 use schism::run::{System, adapt_scenario};
 use schism::scenario::{self, Scenario, ScriptedOp, SiteConfig};
 use schism::trace::HostId;
+use schism_kv::RAFT;
 use serde::Deserialize;
 
 /// Limits per request, chosen so that a browser tab or a teacher's laptop finishes a run in seconds.
@@ -164,7 +165,7 @@ impl PlaygroundRunConfig {
         if let Some(duration_ms) = self.duration_ms {
             // A generated script depends on the duration, so generate it first, unless it is too large.
             check_limits(&scenario)?;
-            scenario = scenario.to_explicit(System::RAFT.name(), self.seed()?);
+            scenario = scenario.to_explicit(RAFT.name(), self.seed()?);
             scenario.timing.duration_ms = duration_ms;
         }
         if self.is_edited() {
@@ -222,7 +223,7 @@ pub(super) fn sample_scenario(scenario: &Scenario, seed: u64) -> Result<Scenario
     if scenario.swarm.is_some() {
         check_limits(scenario)?;
     }
-    Ok(adapt_scenario(scenario, System::RAFT, Some(seed)).map_err(|error| error.to_string())?.sample_for_seed(seed))
+    Ok(adapt_scenario(scenario, RAFT, Some(seed)).map_err(|error| error.to_string())?.sample_for_seed(seed))
 }
 
 /// Returns a copy of a sale scenario with `purchases` added. Operation IDs are assigned in time order, so the run is
@@ -235,7 +236,7 @@ fn with_purchases(scenario: &Scenario, seed: u64, purchases: &[Purchase]) -> Res
     if let Some(purchase) = purchases.iter().find(|purchase| purchase.key >= workload.keys) {
         return Err(format!("unknown seat {}; expected 0 to {}", purchase.key, workload.keys - 1));
     }
-    let mut sale = scenario.to_explicit(System::RAFT.name(), seed);
+    let mut sale = scenario.to_explicit(RAFT.name(), seed);
     let explicit = sale.explicit.as_mut().expect("a materialized scenario is explicit");
     let to_op =
         |added: &Purchase| ScriptedOp::purchase(0, added.client, added.at_ms.saturating_mul(1000), Key(added.key));
@@ -256,7 +257,7 @@ fn with_writes(scenario: &Scenario, seed: u64, writes: &[AddedWrite]) -> Result<
     if writes.len() > limits::MAX_WRITES {
         return Err(format!("{} writes exceed the playground's limit of {}", writes.len(), limits::MAX_WRITES));
     }
-    let mut edited = scenario.to_explicit(System::RAFT.name(), seed);
+    let mut edited = scenario.to_explicit(RAFT.name(), seed);
     let script = &mut edited.explicit.as_mut().expect("a materialized scenario is explicit").script;
     for &AddedWrite { at_ms, client, node } in writes {
         let at_us = at_ms.saturating_mul(1000);

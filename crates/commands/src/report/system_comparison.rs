@@ -162,6 +162,8 @@ mod tests {
     use schism_core::run::compare::{compare, compare_runs};
     use schism_core::run::{RunOptions, System};
     use schism_core::scenario::Scenario;
+    use schism_engines::systems::{LEASE, PRIMARY_BACKUP_SYNC, QUORUM};
+    use schism_kv::{DUAL_PRIMARY, RAFT};
     use snapbox::{assert_data_eq, file};
 
     fn text(comparison: &SystemComparison, verbose: bool) -> String {
@@ -183,7 +185,7 @@ mod tests {
 
     /// Returns the report for a variant of a short scenario that has two sites and two faults.
     fn small_text(systems: &[System], edit: impl FnOnce(&mut Scenario)) -> String {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scenarios/small.toml");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../cli/tests/scenarios/small.toml");
         let mut scenario = schism_core::scenario::load(path).unwrap().prefer_fast();
         edit(&mut scenario);
         text(&compare(&scenario, systems, 0, &RunOptions::default()).unwrap(), false)
@@ -191,15 +193,15 @@ mod tests {
 
     #[test]
     fn several_faults_and_systems_match_snapshot() {
-        let systems = [System::RAFT, System::QUORUM, System::LEASE, System::PRIMARY_BACKUP_SYNC, System::DUAL_PRIMARY];
+        let systems = [RAFT, QUORUM, LEASE, PRIMARY_BACKUP_SYNC, DUAL_PRIMARY];
         assert_data_eq!(small_text(&systems, |_| {}), file!["snapshots/comparison-five-systems.txt"]);
     }
 
     #[test]
     fn availability_names_its_period_and_site() {
-        let pause = small_text(&[System::RAFT], |scenario| drop(scenario.faults.remove(0)));
+        let pause = small_text(&[RAFT], |scenario| drop(scenario.faults.remove(0)));
         assert!(pause.contains("availability during the fault (1.5 s to 2 s)\n  east (2 of 3 nodes) "), "{pause}");
-        let quiet = small_text(&[System::RAFT], |scenario| {
+        let quiet = small_text(&[RAFT], |scenario| {
             scenario.faults.clear();
             scenario.sites.truncate(1);
         });

@@ -29,20 +29,3 @@ pub fn to_json_line<T: Serialize>(kind: &str, content: T) -> String {
 pub fn outcome_to_json_line(outcome: &RunOutcome) -> String {
     to_json_line("outcome", outcome)
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::report::test_fixtures;
-    use serde_json::Value;
-
-    #[test]
-    fn outcome_round_trips_through_json() {
-        let run = test_fixtures::failing_run();
-        let text = outcome_to_json_line(&run.outcome);
-        let value: Value = serde_json::from_str(&text).unwrap();
-        assert_eq!((value["schema"].as_u64(), value["kind"].as_str()), (Some(1), Some("outcome")));
-        assert_eq!(value["violations"][0]["check"], "split_brain");
-        assert_eq!(serde_json::from_str::<RunOutcome>(&text).unwrap(), run.outcome);
-    }
-}

@@ -7,6 +7,4 @@ pub mod html;
 pub mod json_lines;
 pub mod recording_file;
 pub mod request_span_encoding;
-#[cfg(test)]
-pub(crate) mod test_fixtures;
 pub mod violation_text;

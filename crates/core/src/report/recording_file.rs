@@ -185,26 +185,6 @@ fn deserialize_bounded<'de, D: Deserializer<'de>, T: Deserialize<'de>, const MAX
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::test_fixtures;
-
-    #[test]
-    fn trace_round_trips_and_corruption_is_detected() {
-        let trace = test_fixtures::passing_run().trace;
-        let bytes = encode_trace(&trace, "build 1");
-        assert_eq!(decode_trace(&*bytes), Some(RecordedTrace { build: "build 1".into(), trace }));
-        assert_eq!(decode_trace(&bytes[1..]), None);
-        assert_eq!(decode_trace(&bytes[..bytes.len() - 1]), None);
-    }
-
-    #[test]
-    fn different_recordings_have_different_file_names() {
-        let run = test_fixtures::passing_run();
-        let (first, mut second) = (run.to_recording(), run.to_recording());
-        second.title.push('.');
-        let [first, again, second] = [&first, &first, &second].map(|recorded| recording_file_name(recorded, "-shrunk"));
-        assert!(first == again && first != second, "{first} {second}");
-        assert_eq!(first.rsplit_once('-').unwrap().0, second.rsplit_once('-').unwrap().0);
-    }
 
     #[test]
     fn oversized_list_is_rejected() {

@@ -117,11 +117,10 @@ mod tests {
     use super::*;
     use crate::history::{Operation, OperationStatus};
     use crate::kv::Response;
-    use crate::report::test_fixtures;
 
     #[test]
     fn offered_operations_are_in_time_late_or_unserved() {
-        let scenario = test_fixtures::scenario();
+        let scenario = crate::scenario::load("split-brain").unwrap();
         let plan = crate::run::build_plan(&scenario, 7);
         let script = &plan.load.script;
         let deadline_ns = plan.load.operation_timeout_ms * 1_000_000;

@@ -58,7 +58,7 @@ pub use outcome::{
 pub use plan::{RunPlan, build_deployment, build_plan};
 pub use property_table::{PropertyStatus, PropertyTable, Verdict};
 #[doc(inline)]
-pub use system_registry::{System, SystemError};
+pub use system_registry::{System, SystemDescriptor, SystemError, SystemKind};
 pub use target_and_checker::RunOptions;
 #[doc(hidden)]
 pub use target_and_checker::{ModelCheckResult, ModelChecker, RunTarget};

@@ -1,15 +1,7 @@
-//! The registry of systems under test.
-//!
-//! To add a built-in system, implement [`Cluster`] and add an entry here. Other crates use [`System::register`]
-//! instead.
+//! The systems under test, and the registry in which commands and files find them by name.
 
 use super::target_and_checker::{ModelChecker, RunTarget};
 use crate::scenario::{Scenario, SystemExpectation};
-use crate::systems::dual_primary::DualPrimaryCluster;
-use crate::systems::primary_backup::{PrimaryBackupCluster, ReplicationPolicy};
-use crate::systems::quorum::QuorumCluster;
-#[cfg(feature = "openraft")]
-use crate::systems::raft::{RaftCluster, RaftVariant, client_requests::ReadMode, node::StorageMedium};
 use crate::systems::{Cluster, Deployment};
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
@@ -22,12 +14,32 @@ use std::sync::{Arc, RwLock};
 pub struct SystemDescriptor {
     /// The name used on the command line and in files.
     pub name: &'static str,
+    /// A one-line description.
+    pub title: &'static str,
+    /// The group in which the system is listed.
+    pub kind: SystemKind,
     /// Creates a new instance.
     pub factory: &'static (dyn Fn(&Scenario, &Deployment) -> SystemInstance + Sync),
     /// The system whose scenario expectations this one inherits, if any.
     pub expectations_from: Option<&'static str>,
     /// Information about the external program, if the nodes are processes.
     pub program: Option<ExternalProgram>,
+}
+
+/// A group of systems.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum SystemKind {
+    /// A store that commands use by default.
+    Store,
+    /// A variant of such a store, or another replication design.
+    Design,
+    /// A store on another consensus library.
+    Library,
+    /// An external program.
+    Program,
+    /// A system with an injected bug.
+    InjectedBug,
 }
 
 /// The properties of a system whose nodes are processes of an external program.
@@ -60,48 +72,6 @@ impl<C: Cluster + 'static> From<C> for SystemInstance {
 #[derive(Clone, Copy)]
 pub struct System(&'static SystemDescriptor);
 
-/// Defines the built-in systems. Each entry has a documented constant, a name, an optional feature, a factory, and
-/// optionally the system whose expectations it inherits.
-macro_rules! systems {
-    ($($(#[$attr:meta])* $system:ident = $name:literal $(if $feature:tt)?, $make:expr $(, as $parent:literal)?;)*) => {
-        impl System {
-            $($(#[$attr])* $(#[cfg(feature = $feature)])? pub const $system: System = System(&SystemDescriptor {
-                name: $name,
-                factory: &|_, deployment| $make(deployment).into(),
-                expectations_from: [$(Some($parent),)? None][0],
-                program: None,
-            });)*
-        }
-
-        const BUILT_IN: &[System] = &[$($(#[cfg(feature = $feature)])? System::$system),*];
-    };
-}
-
-systems! {
-    /// The key-value store replicated with openraft.
-    RAFT = "raft" if "openraft", |deployment| RaftCluster::new(deployment, RaftVariant::default());
-    /// Like `raft`, but every node serves reads from its local state, which may be stale.
-    RAFT_LOCAL_READS = "raft-local-reads" if "openraft",
-        |deployment| RaftCluster::new(deployment, RaftVariant { read_mode: ReadMode::Local, ..RaftVariant::default() });
-    /// Two primaries. Each takes over the other's keys when they lose contact.
-    DUAL_PRIMARY = "dual-primary", DualPrimaryCluster::new;
-    /// Like `raft`, but nodes keep their state in memory that survives restarts. Comparing the two systems shows the
-    /// cost of disk I/O.
-    RAFT_MEMORY = "raft-memory" if "openraft",
-        |deployment| RaftCluster::new(deployment, RaftVariant { medium: StorageMedium::Memory, ..RaftVariant::default() }), as "raft";
-    /// Primary-backup with asynchronous replication. The next node takes over if the primary stops responding.
-    PRIMARY_BACKUP_ASYNC = "primary-backup-async",
-        |deployment| PrimaryBackupCluster::new(deployment, ReplicationPolicy::Asynchronous);
-    /// Primary-backup with synchronous replication to every backup, and no failover.
-    PRIMARY_BACKUP_SYNC = "primary-backup-sync",
-        |deployment| PrimaryBackupCluster::new(deployment, ReplicationPolicy::Synchronous);
-    /// A leader that holds a lease granted by a majority. Safe only if all clocks run at the same rate.
-    LEASE = "lease", |deployment| PrimaryBackupCluster::new(deployment, ReplicationPolicy::Lease);
-    /// Leaderless replication, in which any node reads and writes overlapping quorums.
-    QUORUM = "quorum", QuorumCluster::new;
-}
-
-/// The systems registered by other crates.
 struct Registry {
     systems: Vec<System>,
     program_resolvers: Vec<ProgramResolver>,
@@ -130,7 +100,7 @@ impl System {
     pub fn register(systems: impl IntoIterator<Item = System>) {
         let mut registry = REGISTRY.write().expect("the registry lock should not be poisoned");
         for system in systems {
-            if !BUILT_IN.iter().chain(&registry.systems).any(|known| *known == system) {
+            if !registry.systems.contains(&system) {
                 registry.systems.push(system);
             }
         }
@@ -144,14 +114,9 @@ impl System {
         REGISTRY.write().expect("the registry lock should not be poisoned").program_resolvers.push(resolver);
     }
 
-    /// Returns the systems that this crate defines.
-    pub fn built_in() -> &'static [System] {
-        BUILT_IN
-    }
-
-    /// Returns all registered systems, starting with the built-in ones.
+    /// Returns all registered systems, in the order of their registration.
     pub fn all() -> Vec<System> {
-        with_registry(|registry| BUILT_IN.iter().chain(&registry.systems).copied().collect())
+        with_registry(|registry| registry.systems.clone())
     }
 
     /// Returns the names of all registered systems.
@@ -174,6 +139,16 @@ impl System {
     /// Returns the name used on the command line and in files.
     pub fn name(self) -> &'static str {
         self.0.name
+    }
+
+    /// Returns a one-line description.
+    pub fn title(self) -> &'static str {
+        self.0.title
+    }
+
+    /// Returns the group in which the system is listed.
+    pub fn kind(self) -> SystemKind {
+        self.0.kind
     }
 
     /// Returns the name of the system whose scenario expectations this system inherits. Defaults to this system's own

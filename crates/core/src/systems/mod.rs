@@ -1,28 +1,14 @@
-//! The built-in systems under test. Each is written as a real application would be, using only the [`Host`] API.
+//! The interface of a system under test, [`Cluster`], and the parts that systems share. A system is written as a real
+//! application would be, using only the [`Host`] API.
 //!
-//! * `raft` (feature `openraft`): the key-value store replicated with openraft.
-//! * [`dual_primary`]: timeout-based failover without consensus.
-//! * [`primary_backup`]: asynchronous, synchronous and lease-based primary-backup replication.
-//! * [`quorum`]: leaderless replication with overlapping quorums.
 //! * [`client_protocol`]: the protocol between clients and nodes.
 //! * [`wire_codec`]: the wire format of messages.
-//! * [`storage`]: disk storage shared by several systems.
+//! * [`row_database`], [`typed_rows`]: a journaled row store on a node's disk.
 
-#[doc(hidden)]
 pub mod client_protocol;
-#[doc(hidden)]
-pub mod dual_primary;
-#[doc(hidden)]
-pub mod primary_backup;
 mod properties;
-#[doc(hidden)]
-pub mod quorum;
-#[cfg(feature = "openraft")]
-#[doc(hidden)]
-pub mod raft;
-#[doc(hidden)]
-pub mod storage;
-#[doc(hidden)]
+pub mod row_database;
+pub mod typed_rows;
 pub mod wire_codec;
 
 use crate::executor::process_table::NodePanic;

@@ -1,11 +1,11 @@
 //! The engine-independent behaviour of a log-replicating node, expressed as hooks that an injected bug can override.
 
-use schism::host::Host;
-use schism::kv::Command;
-use schism::systems::storage::disk_layout;
-use schism::systems::storage::row_database::{Database, DatabaseOpenError};
-use schism::systems::storage::state_types::{AppliedState, DurableLog, EngineTypes, StoredSnapshot};
-use schism::systems::storage::write_queue::FlushFailurePolicy;
+use schism_core::host::Host;
+use schism_core::kv::Command;
+use schism_core::systems::row_database::{Database, DatabaseOpenError};
+use schism_kv::storage::disk_layout;
+use schism_kv::storage::state_types::{AppliedState, DurableLog, EngineTypes, StoredSnapshot};
+use schism_kv::storage::write_queue::FlushFailurePolicy;
 
 /// The check that a node performs before serving a read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -3,7 +3,7 @@
 //!
 //! The sources below refer to openraft 0.10.2. `docs/results/engines.md` lists the differences that remain.
 
-use schism::systems::Deployment;
+use schism_core::systems::Deployment;
 use std::time::Duration;
 
 /// Returns the leader lease: the time after a leader's last message during which a follower refuses to vote. Its
@@ -12,12 +12,13 @@ pub(super) fn leader_lease(deployment: &Deployment) -> Duration {
     deployment.election_timeout.1
 }
 
-#[cfg(all(test, feature = "engines", feature = "openraft"))]
+#[cfg(all(test, feature = "engines"))]
 mod tests {
     use crate::systems::{OMNIPAXOS, RAFT_RS};
-    use schism::run::{CompletedRun, RunOptions, System, Verdict, run};
-    use schism::scenario::{Scenario, load};
-    use schism::trace::{EventKind, HostId, MessageKind, Role};
+    use schism_core::run::{CompletedRun, RunOptions, System, Verdict, run};
+    use schism_core::scenario::{Scenario, load};
+    use schism_core::trace::{EventKind, HostId, MessageKind, Role};
+    use schism_kv::RAFT;
 
     /// A cluster that is idle until its leader crashes at 4 s. A follower's timeout is 1800 to 2400 ms.
     const SCENARIO: &str = r#"
@@ -52,7 +53,7 @@ mod tests {
             };
             (0..8).map(detection_ms).sum::<u64>() / 8
         };
-        let expected_ms = mean_ms(System::RAFT);
+        let expected_ms = mean_ms(RAFT);
         for system in [RAFT_RS, OMNIPAXOS] {
             let actual_ms = mean_ms(system);
             assert!(actual_ms.abs_diff(expected_ms) <= expected_ms / 8, "{system}: {actual_ms}, not {expected_ms}");
@@ -61,7 +62,7 @@ mod tests {
 
     #[test]
     fn raft_engines_send_heartbeats_at_the_same_rate() {
-        for system in [System::RAFT, RAFT_RS] {
+        for system in [RAFT, RAFT_RS] {
             let events = run_crash(system, 0).trace.events;
             let idle = events.iter().filter(|event| (1_000_000_000..4_000_000_000).contains(&event.t_ns));
             let heartbeats = idle.filter(|event| match event.kind {
@@ -79,7 +80,7 @@ mod tests {
     fn engines_replace_a_leader_that_reaches_only_one_follower() {
         let mut scenario = load("partial-partition").unwrap().prefer_fast();
         scenario.workload.operations = 200;
-        for system in [System::RAFT, RAFT_RS, OMNIPAXOS] {
+        for system in [RAFT, RAFT_RS, OMNIPAXOS] {
             let outcome = run(&scenario, system, 0, &RunOptions::default()).unwrap().outcome;
             assert_eq!(outcome.verdict, Verdict::Pass, "{system}: {:?} {:?}", outcome.violations, outcome.inconclusive);
             assert!(outcome.outages[0].during_ms > 1200, "{system} should have had to fail over");

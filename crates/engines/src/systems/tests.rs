@@ -1,11 +1,12 @@
 //! End-to-end tests of the store on each consensus library.
 
 use crate::systems;
-use schism::check::CheckName;
-use schism::run::System;
-use schism::run::{CompletedRun, RunOptions, Verdict, run};
-use schism::scenario::{CoveragePoint, Scenario, load};
-use schism::trace::{EventKind, HostId, MessageKind, Role};
+use schism_core::check::CheckName;
+use schism_core::run::System;
+use schism_core::run::{CompletedRun, RunOptions, Verdict, run};
+use schism_core::scenario::{CoveragePoint, Scenario, load};
+use schism_core::trace::{EventKind, HostId, MessageKind, Role};
+use schism_kv::RAFT;
 use std::collections::BTreeMap;
 
 const ENGINES: [System; 2] = [systems::RAFT_RS, systems::OMNIPAXOS];
@@ -57,7 +58,7 @@ fn raft_rs_records_every_event_needed_by_raft_checks() {
 /// The schedule of this seed includes a membership change.
 #[test]
 fn openraft_records_every_event_needed_by_raft_checks() {
-    let run = run_scenario("every-fault", System::RAFT, 2);
+    let run = run_scenario("every-fault", RAFT, 2);
     assert_raft_checks_apply(&run);
     assert!(has_event(&run, |kind| matches!(kind, EventKind::Purge { .. })));
     assert!(has_event(&run, |kind| matches!(kind, EventKind::SnapshotInstalled { .. })));
@@ -78,7 +79,7 @@ fn raft_log_checks_are_inapplicable_to_omnipaxos() {
 fn reads_without_read_index_are_detected() {
     let checks = |system, seed| run_scenario("clock-drift", system, seed).outcome.failed_checks();
     systems::register_systems();
-    let buggy = "raft-rs-read-without-read-index".parse().unwrap();
+    let buggy = "bug:raft-rs-read-without-read-index".parse().unwrap();
     let seed = (0..20).find(|seed| !checks(buggy, *seed).is_empty());
     let seed = seed.expect("a leader with a slow clock should serve a stale read within twenty seeds");
     assert_eq!(checks(systems::RAFT_RS, seed), Vec::<String>::new());
@@ -104,7 +105,7 @@ fn raft_paper_passes_under_faults_and_votes_once_per_term() {
 #[test]
 fn message_fields_are_recorded_on_request_and_leave_the_digest_unchanged() {
     let scenario = load("raft-basics").unwrap();
-    for system in [System::RAFT, systems::RAFT_RS, systems::RAFT_PAPER] {
+    for system in [RAFT, systems::RAFT_RS, systems::RAFT_PAPER] {
         let [plain, described] = [false, true]
             .map(|is_on| run(&scenario, system, 0, &RunOptions::default().with_message_descriptions(is_on)).unwrap());
         assert!(plain.trace.message_fields.is_empty());
@@ -140,7 +141,7 @@ fn election_timeout_starts_an_election_or_is_reported_as_ineffective() {
         );
         run(&Scenario::parse("timeout", &text).unwrap(), system, 0, &RunOptions::default()).unwrap()
     };
-    for system in [System::RAFT, systems::RAFT_RS, systems::RAFT_PAPER] {
+    for system in [RAFT, systems::RAFT_RS, systems::RAFT_PAPER] {
         let run = run_with(system, r#"target = "n2""#);
         assert_eq!(run.outcome.verdict, Verdict::Pass, "{system}: {:?}", run.outcome.inconclusive);
         let mut at_n2 = run.trace.events.iter().filter(|event| event.host == HostId(2));

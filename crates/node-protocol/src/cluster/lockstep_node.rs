@@ -9,7 +9,7 @@ use super::{ClusterState, EnvironmentError, NodeError};
 use schism::executor::host_task::RESTART_DELAY;
 use schism::host::{Host, lock};
 use schism::network::sim_network::MessageMeta;
-use schism::systems::storage::row_database::{Database, DatabaseOpenError, RowChange};
+use schism::systems::row_database::{Database, DatabaseOpenError, RowChange};
 use schism::trace::{EventKind, KeyScope, Role};
 use std::collections::BTreeMap;
 use std::convert::Infallible;

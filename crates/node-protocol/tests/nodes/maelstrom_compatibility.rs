@@ -74,14 +74,3 @@ node.run()"#
         assert!(failed_checks(&run_with(service)).contains(&CheckName::Linearizability), "{service}");
     }
 }
-
-#[test]
-fn unsupported_workload_is_a_usage_error_that_mentions_maelstrom() {
-    for workload in ["kafka", "txn-rw-register"] {
-        let system = format!("nodes/{workload}:true");
-        let mut command = std::process::Command::new(schism_commands::launcher::complete_executable());
-        let output = command.args(["run", "chaos", "--system", &system]).output().unwrap();
-        let error = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.code() == Some(64) && error.contains("Maelstrom"), "{system}: {error}");
-    }
-}

@@ -1,14 +1,13 @@
 //! Tests of unmodified Maelstrom programs, which run as simulated processes.
 
 use super::maelstrom_compatibility::diagnostics;
-use super::{PARTITION, THREE_NODES, failed_checks, parse_scenario};
+use super::{THREE_NODES, failed_checks, parse_scenario};
 use schism::check::CheckName;
 use schism::run::{CompletedRun, RunOptions, Verdict, run};
 use schism::trace::{EventKind, HostId};
 use schism_node_protocol::{NodeProtocol, NodeService, program_system};
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
-use std::process::Command;
 use tempfile::TempDir;
 
 /// A directory with the executable `node` and the scenario `brief.toml`.
@@ -21,18 +20,6 @@ impl Project {
         fs::write(dir.path().join("node"), format!("#!/usr/bin/env {interpreter}\n{code}")).unwrap();
         fs::set_permissions(dir.path().join("node"), Permissions::from_mode(0o755)).unwrap();
         Project(dir)
-    }
-
-    /// Runs `schism` in the directory, asserts its exit code, and returns its output as one line.
-    fn schism(&self, args: &[&str], exit_code: i32) -> String {
-        let output = Command::new(schism_commands::launcher::complete_executable())
-            .current_dir(&self.0)
-            .args(args)
-            .output()
-            .unwrap();
-        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-        assert_eq!(output.status.code(), Some(exit_code), "{args:?}: {text}");
-        text.split_whitespace().collect::<Vec<_>>().join(" ")
     }
 
     fn run(&self, service: NodeService) -> CompletedRun {
@@ -49,51 +36,7 @@ fn with_fault(fault: &str) -> String {
 }
 
 /// A broadcast node in Python. A thread gossips the messages that its neighbours may not have.
-const GOSSIP: &str = r#"
-import json, random, sys, threading, time
-
-lock, messages, unsent = threading.Lock(), set(), {}
-
-def send(dest, **body):
-    print(json.dumps({"src": name, "dest": dest, "body": body}), flush=True)
-
-def gossip():
-    while True:
-        time.sleep(random.uniform(0.1, 0.3))
-        with lock:
-            for peer, values in unsent.items():
-                send(peer, type="gossip", values=list(values))
-                if "--send-once" in sys.argv:
-                    values.clear()
-
-threading.Thread(target=gossip, daemon=True).start()
-for line in sys.stdin:
-    request = json.loads(line)
-    body, name, reply = request["body"], request["dest"], {}
-    with lock:
-        if body["type"] == "topology":
-            unsent = {peer: set() for peer in body["topology"][name]}
-        elif body["type"] == "read":
-            reply["messages"] = list(messages)
-        new = ({body["message"]} if "message" in body else set(body.get("values", []))) - messages
-        for values in [messages, *unsent.values()]:
-            values |= new
-        if "msg_id" in body:
-            send(request["src"], type=body["type"] + "_ok", in_reply_to=body["msg_id"], **reply)
-"#;
-
-#[test]
-fn correct_program_passes_and_broken_one_shrinks_and_replays() {
-    let project = Project::new("python3", GOSSIP, &format!("{THREE_NODES}{PARTITION}"));
-    let correct = "maelstrom/broadcast:python3 node";
-    project.schism(&["sweep", "brief.toml", "--system", correct, "--seeds", "2", "--expect", "pass"], 0);
-    let broken = "maelstrom/broadcast:./node --send-once";
-    project.schism(&["shrink", "brief.toml", "--system", broken, "--out", "shrunk.toml"], 0);
-    let shrunk = parse_scenario(&fs::read_to_string(project.0.path().join("shrunk.toml")).unwrap());
-    assert!(shrunk.explicit.unwrap().script.len() < 10);
-    let replayed = project.schism(&["replay", "shrunk.toml"], 1);
-    assert!(replayed.contains("identical: all events"), "{replayed}");
-}
+const GOSSIP: &str = include_str!("gossip.py");
 
 #[test]
 fn pause_stops_every_thread() {
@@ -248,20 +191,5 @@ fn exit_and_invalid_output_are_panics() {
         let run = run_after_setup(NodeService::Echo, &code, THREE_NODES);
         assert!(failed_checks(&run).contains(&CheckName::Panic), "{code}: {}", diagnostics(&run));
         assert!(diagnostics(&run).contains(expected), "{code}: {}", diagnostics(&run));
-    }
-}
-
-#[test]
-fn program_that_cannot_run_gets_no_verdict() {
-    let project = Project::new("python3", "import sys\nfor line in sys.stdin:\n    print(line)", THREE_NODES);
-    for (command, exit_code, expected) in [
-        ("./missing", 64, "no such executable file"),
-        ("python3 missing.py", 64, "exited with status 2 at `init`; stderr:"),
-        ("./node", 64, "flushes standard output"),
-        ("sh -c 'kill -STOP $$'", 70, "does not support signals that stop a process"),
-    ] {
-        let output =
-            project.schism(&["run", "brief.toml", "--system", &format!("maelstrom/echo:{command}")], exit_code);
-        assert!(output.contains(expected), "{command}: {output}");
     }
 }

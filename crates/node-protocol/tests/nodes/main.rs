@@ -4,8 +4,6 @@
 mod maelstrom_compatibility;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod maelstrom_programs;
-#[cfg(target_os = "linux")]
-mod process_lifecycle;
 mod raft_reports;
 mod test_attribute;
 mod untested_requests;
@@ -14,6 +12,7 @@ use schism::check::{Certificate, CheckName};
 use schism::run::System;
 use schism::run::{CompletedRun, RunError, RunOptions, UnmetRequirement, Verdict, run};
 use schism::scenario::Scenario;
+use schism_kv::RAFT;
 use schism_node_protocol::{NodeService, program_with_service};
 use std::path::Path;
 use std::process::Command;
@@ -23,70 +22,11 @@ use tempfile::TempDir;
 const ONE_SECOND: &str = include_str!("one-second.toml");
 
 /// Three nodes in two data centres for a few seconds. Faults can be appended.
-const THREE_NODES: &str = r#"
-version = 1
-name = "brief"
-title = "Three nodes for a few seconds"
+const THREE_NODES: &str = include_str!("three-nodes.toml");
 
-[[sites]]
-name = "east"
-nodes = 2
-clients = 2
+const PARTITION: &str = include_str!("partition.toml");
 
-[[sites]]
-name = "west"
-nodes = 1
-clients = 1
-
-[timing]
-tick_ms = 5
-duration_ms = 4000
-heartbeat_ms = 100
-election_min_ms = 300
-election_max_ms = 600
-attempt_timeout_ms = 300
-operation_timeout_ms = 900
-
-[latency]
-local_ms = 5
-wan_ms = 10
-
-[workload]
-operations = 120
-start_ms = 1000
-keys = 2
-"#;
-
-const PARTITION: &str = r#"
-[[faults]]
-at_ms = 2000
-for_ms = 1500
-fault = "partition"
-groups = [["east"], ["west"]]
-"#;
-
-const ONE_NODE: &str = r#"
-version = 1
-name = "one-node"
-title = "One node, which goes down"
-
-[[sites]]
-name = "here"
-nodes = 1
-clients = 3
-
-[timing]
-duration_ms = 3000
-heartbeat_ms = 40
-election_min_ms = 100
-election_max_ms = 200
-
-[workload]
-operations = 90
-start_ms = 300
-keys = 6
-delete = 0
-"#;
+const ONE_NODE: &str = include_str!("one-node.toml");
 
 fn parse_scenario(text: &str) -> Scenario {
     Scenario::parse("a test", text).unwrap_or_else(|error| panic!("{}", error.to_plain_text()))
@@ -134,30 +74,6 @@ fn python_raft_passes_where_dual_primary_fails() {
     let failed = failed_checks(&dual_primary);
     assert!(failed.contains(&CheckName::SplitBrain) && failed.contains(&CheckName::LostWrite), "{failed:?}");
     assert!(dual_primary.reasons.is_empty(), "{:?}", dual_primary.reasons);
-}
-
-/// Only key-value histories can be exported. For other services, the reads and writes in the history are just
-/// placeholders for the real requests.
-#[test]
-fn only_key_value_histories_can_be_exported() {
-    let dir = tempfile::tempdir().expect("cannot create the directory");
-    std::fs::write(dir.path().join("brief.toml"), THREE_NODES).expect("cannot write the file");
-    let schism = |args: &[&str]| {
-        let mut command = Command::new(schism_commands::launcher::complete_executable());
-        let output = command.args(args).current_dir(dir.path()).output().expect("cannot start the command");
-        (output.status.code(), String::from_utf8_lossy(&output.stderr).split_whitespace().collect::<Vec<_>>().join(" "))
-    };
-    let export = |service: &str, file: &str, format: &str| {
-        let system = format!("{service}:python3 '{}'", example_path(file));
-        schism(&["export", "brief.toml", "--system", &system, "--seed", "1", "--to", format, "--out", "history"])
-    };
-    assert_eq!(export("nodes", COURSE_RAFT, "jepsen").0, Some(0));
-    assert_eq!(schism(&["check", "history"]).0, Some(0));
-    for format in ["jepsen", "json", "porcupine"] {
-        let (code, stderr) = export("nodes/txn-list-append", "python/transactions.py", format);
-        assert!(code == Some(64) && stderr.contains("is not a key-value store"), "{format}: {stderr}");
-    }
-    assert_eq!(export("nodes/echo", "python/echo.py", "perfetto").0, Some(0));
 }
 
 #[test]
@@ -446,6 +362,6 @@ fn parsing_a_system_name_rejects_external_programs() {
     let name = "nodes:python3 raft.py";
     assert!(name.parse::<System>().is_err());
     assert_eq!(System::from_trusted_name(name).map(System::name), Ok(name));
-    assert_eq!(System::from_trusted_name("raft"), Ok(System::RAFT));
+    assert_eq!(System::from_trusted_name("raft"), Ok(RAFT));
     assert!(System::from_trusted_name("nodes/lists:x").unwrap_err().to_string().contains("expected one of lin-kv"));
 }

@@ -14,6 +14,7 @@ use schism::sweep::{SeedResult, SweepConfig, sweep};
 use schism_commands::report::{Report, TextBuilder};
 use schism_commands::{CliError, CommandStatus, JobsArg, MAX_SECONDS, Terminal, unknown_name_message};
 use schism_engines::systems::injected_bugs::{Bug, BugInfo};
+use schism_kv::RAFT;
 use schism_viewer::command_name;
 use serde::{Serialize, Serializer};
 use serde_json::json;
@@ -114,7 +115,7 @@ impl BugsArgs {
         let mut results = ControlResults::default();
         let bar = terminal.progress_bar(self.clean, "raft without a bug");
         let scenario = scenario.clone();
-        let job = move |seed| run(&scenario, System::RAFT, seed, &RunOptions::default()).map(|run| run.outcome.verdict);
+        let job = move |seed| run(&scenario, RAFT, seed, &RunOptions::default()).map(|run| run.outcome.verdict);
         if self.clean > 0 {
             sweep(SeedRange::with_count(self.clean), pool, job, |_, result| {
                 bar.inc(1);

@@ -333,6 +333,7 @@ impl TableCell {
 mod tests {
     use super::*;
     use schism::run::{RunOptions, run};
+    use schism_kv::RAFT;
 
     fn metrics_of(fields: &str) -> (Scenario, RunMetrics) {
         let text = format!(
@@ -346,13 +347,13 @@ mod tests {
             {fields}"#
         );
         let scenario = Scenario::parse("table", &text).unwrap();
-        let metrics = RunMetrics::from_run(&run(&scenario, System::RAFT, 0, &RunOptions::default()).unwrap());
+        let metrics = RunMetrics::from_run(&run(&scenario, RAFT, 0, &RunOptions::default()).unwrap());
         (scenario, metrics)
     }
 
     fn cell_of(fields: &str) -> TableCell {
         let (scenario, metrics) = metrics_of(fields);
-        let mut cell = TableCell::new(System::RAFT, &scenario, "table");
+        let mut cell = TableCell::new(RAFT, &scenario, "table");
         cell.add(metrics);
         cell
     }
@@ -384,7 +385,7 @@ mod tests {
     #[test]
     fn each_anomaly_is_counted_separately() {
         let (scenario, safe) = metrics_of("");
-        let mut cell = TableCell::new(System::RAFT, &scenario, "table");
+        let mut cell = TableCell::new(RAFT, &scenario, "table");
         for anomaly in [None, Some(Anomaly::StaleRead), Some(Anomaly::SplitBrain), Some(Anomaly::StaleRead)] {
             cell.add(RunMetrics { anomaly, ..safe });
         }

@@ -102,7 +102,6 @@ fn long_history(unknown: u64) -> Vec<Invocation<Option<u64>, Vec<String>>> {
 }
 
 #[test]
-#[ignore = "slow without optimization; .ci/run runs it"]
 fn large_states_stay_within_memory_budget() {
     let mut history = long_history(33);
     // Too small to cache all states, so evicted states are recomputed.

@@ -67,38 +67,3 @@ fn leaders_at(input: &CheckInput<'_>, at_ns: u64) -> HostSet {
     let current = tenures.iter().filter(|tenure| (tenure.from_ns..=tenure.until_ns).contains(&at_ns));
     current.map(|tenure| tenure.node).collect()
 }
-
-#[cfg(test)]
-mod tests {
-    use crate::run::{RunOptions, System, Verdict, run};
-    use crate::scenario::Scenario;
-
-    fn verdict_and_reasons(required: &str, at_ms: u64, system: System) -> (Verdict, String) {
-        let text = format!(
-            r#"version = 1
-            name = "crash"
-            title = "n1 crashes"
-            sim = "fast"
-            sites = [{{ name = "a", nodes = 1, clients = 2 }}, {{ name = "b", nodes = 2 }}]
-            timing = {{ duration_ms = 5000 }}
-            workload = {{ operations = 100, start_ms = 500, cas = 0 }}
-            required_leader = "{required}"
-            faults = [{{ fault = "crash", target = "n1", at_ms = {at_ms}, for_ms = 1000 }}]"#
-        );
-        let scenario = Scenario::parse("crash", &text).unwrap();
-        let outcome = run(&scenario, system, 0, &RunOptions::default()).unwrap().outcome;
-        (outcome.verdict, outcome.inconclusive.join("; "))
-    }
-
-    #[test]
-    fn run_is_inconclusive_unless_the_required_node_leads() {
-        for (required, system) in [("n1", System::RAFT), ("a", System::RAFT), ("b", System::QUORUM)] {
-            assert_eq!(verdict_and_reasons(required, 2000, system), (Verdict::Pass, String::new()), "{required}");
-        }
-        for (required, at_ms, expected) in [("b", 2000, "to be b, but n1 was"), ("n1", 1, "to be n1, but no node was")]
-        {
-            let (verdict, reasons) = verdict_and_reasons(required, at_ms, System::RAFT);
-            assert!(verdict == Verdict::Inconclusive && reasons.contains(expected), "{reasons}");
-        }
-    }
-}

@@ -1,12 +1,12 @@
 //! The nodes of a cluster that runs one engine. Starts their processes and exposes their state.
 
 use super::node_event_loop::{self, EngineNode};
-use schism::host::{Host, lock};
-use schism::kv::{Key, Value};
-use schism::systems::storage::node_supervisor;
-use schism::systems::storage::state_types::{AppliedState, EngineTypes};
-use schism::systems::{Deployment, ProcessFuture};
-use schism::trace::HostId;
+use schism_core::host::{Host, lock};
+use schism_core::kv::{Key, Value};
+use schism_core::systems::{Deployment, ProcessFuture};
+use schism_core::trace::HostId;
+use schism_kv::storage::node_supervisor;
+use schism_kv::storage::state_types::{AppliedState, EngineTypes};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::error::Error;

@@ -2,9 +2,9 @@
 //! on its own. Only the `fast` simulator supports datagrams.
 
 use super::peer_mailbox::OutgoingMessage;
-use schism::host::Host;
-use schism::host::datagram_socket::DatagramSocket;
-use schism::trace::{MessageId, MessageKind};
+use schism_core::host::Host;
+use schism_core::host::datagram_socket::DatagramSocket;
+use schism_core::trace::{MessageId, MessageKind};
 use std::cell::Cell;
 use std::rc::Rc;
 

@@ -2,13 +2,13 @@
 
 use super::peer_mailbox::{Mailbox, NetworkInput, ResponseBatch};
 use super::pending_requests::{PendingRequest, ResponseSender};
-use schism::host::Host;
-use schism::network::rpc_transport::RpcRequest;
-use schism::systems::ReconfigureResult;
-use schism::systems::client_protocol::ClientRequest;
-use schism::systems::storage::node_supervisor;
-use schism::systems::wire_codec::{decode, encode};
-use schism::trace::{HostSet, MessageKind};
+use schism_core::host::Host;
+use schism_core::network::rpc_transport::RpcRequest;
+use schism_core::systems::ReconfigureResult;
+use schism_core::systems::client_protocol::ClientRequest;
+use schism_core::systems::wire_codec::{decode, encode};
+use schism_core::trace::{HostSet, MessageKind};
+use schism_kv::storage::node_supervisor;
 use std::cell::{Cell, RefCell};
 use std::io;
 use std::rc::Rc;

@@ -1,10 +1,11 @@
 //! Client requests that are waiting for a command to be applied or a read to be confirmed.
 
-use schism::host::Host;
-use schism::kv::{ApplyResult, Command, RequestId, Response};
-use schism::systems::client_protocol::ClientReply;
-use schism::systems::wire_codec::encode;
-use schism::trace::HostId;
+use schism_core::host::Host;
+use schism_core::kv::{Command, RequestId, Response};
+use schism_core::systems::client_protocol::ClientReply;
+use schism_core::systems::wire_codec::encode;
+use schism_core::trace::HostId;
+use schism_kv::kv::ApplyResult;
 use std::collections::BTreeMap;
 use tokio::sync::oneshot;
 

@@ -2,13 +2,13 @@
 
 use crate::systems::bug_injection_hooks::{NodeHooks, ReadMode};
 use crate::systems::injected_bugs::Bug;
-use schism::host::Host;
-use schism::host::block_device::MemoryDevice;
-use schism::kv::KvStore;
-use schism::systems::storage::disk_layout;
-use schism::systems::storage::row_database::{self, Database, DatabaseOpenError};
-use schism::systems::storage::state_types::{AppliedState, DurableLog, EngineTypes};
-use schism::systems::storage::write_queue::FlushFailurePolicy;
+use schism_core::host::Host;
+use schism_core::host::block_device::MemoryDevice;
+use schism_core::systems::row_database::{self, Database, DatabaseOpenError};
+use schism_kv::kv::KvStore;
+use schism_kv::storage::disk_layout;
+use schism_kv::storage::state_types::{AppliedState, DurableLog, EngineTypes};
+use schism_kv::storage::write_queue::FlushFailurePolicy;
 use std::collections::BTreeMap;
 
 /// Opens the database on the host's disk, falling back to an empty in-memory database ([`Bug::BlankStart`]). This

@@ -1,28 +1,28 @@
 //! Injected bugs, modelled on real ones, for evaluating the checkers.
 //!
-//! Each bug is a small, plausible change in the layer where such bugs usually occur. It defines a [`System`] named
-//! after the bug, which can be run, swept, replayed and shrunk like any other. All bugs are tested with the same
+//! Each bug is a small, plausible change in the layer where such bugs usually occur. It defines a [`System`] called
+//! `bug:NAME`, which can be run, swept, replayed and shrunk like any other. All bugs are tested with the same
 //! nemesis and checks, with no bug-specific hints.
 //!
-//! * `raft` (feature `openraft`): bugs in the store on openraft.
+//! * `raft`: bugs in the store on openraft.
 //! * `primary_backup`: bugs in the primary-backup systems.
 //! * `engine_independent`: bugs that apply to any engine.
 
 pub(crate) mod engine_independent;
 pub(crate) mod primary_backup;
-#[cfg(feature = "openraft")]
 pub(crate) mod raft;
 
-use schism::run::System;
-use schism::systems::primary_backup::ReplicationPolicy;
+use crate::systems::primary_backup::ReplicationPolicy;
+use crate::systems::{LEASE, PRIMARY_BACKUP_SYNC};
+use schism_core::run::System;
+use schism_kv::RAFT;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::LazyLock;
 
-/// The systems with an injected bug that are available in this build, by name.
-static SYSTEMS: LazyLock<BTreeMap<&'static str, System>> = LazyLock::new(|| {
-    Bug::ALL.iter().filter_map(|bug| bug.build_system()).map(|system| (system.name(), system)).collect()
-});
+/// The systems with an injected bug, by the name of the bug.
+static SYSTEMS: LazyLock<BTreeMap<&'static str, System>> =
+    LazyLock::new(|| Bug::ALL.iter().map(|bug| (bug.name(), bug.build_system())).collect());
 
 /// Returns every system with an injected bug, sorted by name.
 pub fn systems_with_bugs() -> impl Iterator<Item = System> {
@@ -73,17 +73,11 @@ pub enum BaseSystem {
 
 impl BaseSystem {
     /// Returns the system without any injected bug.
-    ///
-    /// # Panics
-    /// Panics for [`Self::Raft`] if the `openraft` feature is disabled.
     pub fn system(self) -> System {
         match self {
-            #[cfg(feature = "openraft")]
-            BaseSystem::Raft => System::RAFT,
-            #[cfg(not(feature = "openraft"))]
-            BaseSystem::Raft => panic!("the `openraft` feature is disabled"),
-            BaseSystem::PrimaryBackupSync => System::PRIMARY_BACKUP_SYNC,
-            BaseSystem::Lease => System::LEASE,
+            BaseSystem::Raft => RAFT,
+            BaseSystem::PrimaryBackupSync => PRIMARY_BACKUP_SYNC,
+            BaseSystem::Lease => LEASE,
         }
     }
 }
@@ -91,7 +85,7 @@ impl BaseSystem {
 /// The description of an injected bug.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BugInfo {
-    /// The name used on the command line.
+    /// The name of the bug. Its system is called `bug:NAME`.
     pub name: &'static str,
     /// The layer that contains the bug.
     pub layer: BugLayer,
@@ -400,30 +394,20 @@ impl Bug {
     ];
 
     /// Returns the system that has this bug.
-    ///
-    /// # Panics
-    /// Panics if the base system is not enabled in this build.
     pub fn system(self) -> System {
         SYSTEMS[self.name()]
     }
 
-    /// Creates the system that has this bug, or returns `None` if its base system is not enabled.
-    fn build_system(self) -> Option<System> {
-        let with_policy = |policy| {
-            super::system_with_bug(self.name(), self.info().base.system().name(), move |_, deployment| {
-                primary_backup::buggy_cluster(deployment, policy, self).into()
-            })
-        };
-        match self.info().base {
-            BaseSystem::PrimaryBackupSync => Some(with_policy(ReplicationPolicy::Synchronous)),
-            BaseSystem::Lease => Some(with_policy(ReplicationPolicy::Lease)),
-            #[cfg(feature = "openraft")]
-            BaseSystem::Raft => Some(super::system_with_bug(self.name(), "raft", move |_, deployment| {
-                raft::BuggyRaftCluster::new(deployment, self).into()
-            })),
-            #[cfg(not(feature = "openraft"))]
-            BaseSystem::Raft => None,
-        }
+    /// Creates the system that has this bug.
+    fn build_system(self) -> System {
+        let BugInfo { name, description, base, .. } = self.info();
+        super::system_with_bug(name, description, base.system().name(), move |_, deployment| match base {
+            BaseSystem::Raft => raft::BuggyRaftCluster::new(deployment, self).into(),
+            BaseSystem::PrimaryBackupSync => {
+                primary_backup::buggy_cluster(deployment, ReplicationPolicy::Synchronous, self).into()
+            }
+            BaseSystem::Lease => primary_backup::buggy_cluster(deployment, ReplicationPolicy::Lease, self).into(),
+        })
     }
 
     /// Returns the bugs on which the nemesis and checks were tuned, ordered by system and layer.

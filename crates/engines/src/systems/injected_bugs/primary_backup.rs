@@ -1,14 +1,14 @@
 //! The [injected bugs](crate::systems::injected_bugs) of the primary-backup systems.
 
 use crate::systems::injected_bugs::Bug;
-use schism::host::Host;
-use schism::kv::Value;
-use schism::systems::Deployment;
-use schism::systems::primary_backup::primary_state::PrimaryState;
-use schism::systems::primary_backup::replica::{Epoch, Replica, Update};
-use schism::systems::primary_backup::safety_rules::{CorrectRules, PrimaryBackupRules};
-use schism::systems::primary_backup::{PrimaryBackupCluster, ReplicationPolicy};
-use schism::systems::storage::typed_rows::RowChange;
+use crate::systems::primary_backup::primary_state::PrimaryState;
+use crate::systems::primary_backup::replica::{Epoch, Replica, Update};
+use crate::systems::primary_backup::safety_rules::{CorrectRules, PrimaryBackupRules};
+use crate::systems::primary_backup::{PrimaryBackupCluster, ReplicationPolicy};
+use schism_core::host::Host;
+use schism_core::kv::Value;
+use schism_core::systems::Deployment;
+use schism_core::systems::typed_rows::RowChange;
 
 /// Creates a primary-backup cluster in which every node has `bug`.
 pub(crate) fn buggy_cluster(deployment: &Deployment, policy: ReplicationPolicy, bug: Bug) -> PrimaryBackupCluster {

@@ -19,13 +19,13 @@ mod storage;
 use crate::systems::effective_timeouts;
 use crate::systems::engines::cluster_nodes::ClusterNodes;
 use driver::OmniPaxosDriver;
-use schism::host::Host;
-use schism::kv::{Key, Value};
-use schism::systems::{
+use schism_core::host::Host;
+use schism_core::kv::{Key, Value};
+use schism_core::systems::{
     Cluster, Deployment, ExecutorRequirement, Observability, ProcessFuture, PromisedAvailability, PromisedConsistency,
     SystemCapabilities, SystemProperties,
 };
-use schism::trace::HostId;
+use schism_core::trace::HostId;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;

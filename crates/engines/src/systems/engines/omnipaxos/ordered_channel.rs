@@ -12,8 +12,8 @@
 
 use super::storage::Proposal;
 use omnipaxos::messages::Message;
-use schism::systems::wire_codec::{decode, encode};
-use schism::trace::HostId;
+use schism_core::systems::wire_codec::{decode, encode};
+use schism_core::trace::HostId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -2,11 +2,11 @@
 
 use omnipaxos::ballot_leader_election::Ballot;
 use omnipaxos::storage::{Entry, NoSnapshot, StopSign, Storage, StorageOp, StorageResult};
-use schism::host::lock;
-use schism::kv::Command;
-use schism::systems::storage::state_types::{self, EngineTypes, LogPayload};
-use schism::systems::storage::write_queue::WriteQueue;
-use schism::trace::{HostId, LogPosition};
+use schism_core::host::lock;
+use schism_core::kv::Command;
+use schism_core::trace::{HostId, LogPosition};
+use schism_kv::storage::state_types::{self, EngineTypes, LogPayload};
+use schism_kv::storage::write_queue::WriteQueue;
 use serde::{Deserialize, Serialize};
 use std::cell::Cell;
 use std::rc::Rc;

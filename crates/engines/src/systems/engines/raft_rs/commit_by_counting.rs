@@ -6,7 +6,7 @@
 
 use super::replica::{Completion, Replica};
 use super::storage::Effects;
-use schism::host::lock;
+use schism_core::host::lock;
 
 /// Commits the entries that are on a majority but that raft-rs has not committed, and returns their results.
 pub(super) fn commit(replica: &mut Replica) -> Vec<Completion> {

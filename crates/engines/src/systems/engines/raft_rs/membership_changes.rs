@@ -6,9 +6,9 @@ use super::replica::Replica;
 use super::trace_recorder::host_id;
 use crate::systems::engines::pending_requests::ResponseSender;
 use raft::eraftpb::{ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2};
-use schism::systems::ReconfigureResult;
-use schism::systems::wire_codec::encode;
-use schism::trace::HostSet;
+use schism_core::systems::ReconfigureResult;
+use schism_core::systems::wire_codec::encode;
+use schism_core::trace::HostSet;
 
 /// A membership change in progress.
 struct PendingChange {

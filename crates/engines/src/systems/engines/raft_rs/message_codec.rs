@@ -3,8 +3,8 @@
 use super::trace_recorder::host_id;
 use protobuf::Message as _;
 use raft::eraftpb::{Entry, Message, MessageType};
-use schism::systems::wire_codec::{decode, encode};
-use schism::trace::{HostId, MessageKind};
+use schism_core::systems::wire_codec::{decode, encode};
+use schism_core::trace::{HostId, MessageKind};
 use std::collections::BTreeMap;
 
 /// The leader of each known term.

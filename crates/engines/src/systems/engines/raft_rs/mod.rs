@@ -34,15 +34,15 @@ use crate::systems::engines::datagram_link::DatagramLink;
 use crate::systems::injected_bugs::Bug;
 use behaviour_overrides::RaftRsHooks;
 use driver::RaftRsDriver;
-use schism::host::Host;
-use schism::kv::{Key, Value};
-use schism::systems::client_protocol;
-use schism::systems::storage::state_types::{LOGS_KEPT_AFTER_SNAPSHOT, LOGS_PER_SNAPSHOT};
-use schism::systems::{
+use schism_core::host::Host;
+use schism_core::kv::{Key, Value};
+use schism_core::systems::client_protocol;
+use schism_core::systems::{
     Cluster, Deployment, ExecutorRequirement, Observability, ProcessFuture, PromisedAvailability, PromisedConsistency,
     ReconfigureFuture, ReconfigureRequest, SystemCapabilities, SystemProperties,
 };
-use schism::trace::HostId;
+use schism_core::trace::HostId;
+use schism_kv::storage::state_types::{LOGS_KEPT_AFTER_SNAPSHOT, LOGS_PER_SNAPSHOT};
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;

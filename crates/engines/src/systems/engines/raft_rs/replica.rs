@@ -13,11 +13,12 @@ use crate::systems::engines::peer_mailbox::{Mailbox, OutgoingMessage, ResponseBa
 use protobuf::Message as _;
 use raft::eraftpb::{ConfChangeV2, Entry, EntryType, Message, Snapshot};
 use raft::{RawNode, ReadState, SnapshotStatus, StateRole};
-use schism::host::{Host, lock};
-use schism::kv::{ApplyResult, Command, Value};
-use schism::systems::storage::write_queue::WriteQueue;
-use schism::systems::wire_codec::{decode, encode};
-use schism::trace::{HostId, LogPosition, MessageKind};
+use schism_core::host::{Host, lock};
+use schism_core::kv::{Command, Value};
+use schism_core::systems::wire_codec::{decode, encode};
+use schism_core::trace::{HostId, LogPosition, MessageKind};
+use schism_kv::kv::ApplyResult;
+use schism_kv::storage::write_queue::WriteQueue;
 use std::io;
 use std::rc::Rc;
 use std::time::Duration;

@@ -2,11 +2,11 @@
 
 use raft::eraftpb::{ConfState, Entry, EntryType, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, Storage, StorageError};
-use schism::host::lock;
-use schism::kv::Command;
-use schism::systems::storage::state_types::{self, EngineTypes, LogPayload};
-use schism::systems::wire_codec::decode;
-use schism::trace::{HostId, LogPosition};
+use schism_core::host::lock;
+use schism_core::kv::Command;
+use schism_core::systems::wire_codec::decode;
+use schism_core::trace::{HostId, LogPosition};
+use schism_kv::storage::state_types::{self, EngineTypes, LogPayload};
 use serde::{Deserialize, Serialize};
 use std::sync::{Arc, Mutex};
 

@@ -2,11 +2,11 @@
 
 use super::storage::{Members, RaftRsStorage, StoredEntry};
 use raft::{Raft, StateRole};
-use schism::host::Host;
-use schism::kv::ApplyResult;
-use schism::rng;
-use schism::trace::postcard_encoding::hash;
-use schism::trace::{EventKind, HostId, HostSet, KeyScope, LogPosition, Role};
+use schism_core::host::Host;
+use schism_core::rng;
+use schism_core::trace::postcard_encoding::hash;
+use schism_core::trace::{EventKind, HostId, HostSet, KeyScope, LogPosition, Role};
+use schism_kv::kv::ApplyResult;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -11,15 +11,15 @@ use openraft::raft::{
     VoteRequest, VoteResponse,
 };
 use openraft::{EmptyNode, OptionalSend, RaftNetworkFactory, RaftNetworkV2};
-use schism::host::{Host, lock};
-use schism::network::rpc_transport::RpcRequest;
-use schism::systems::raft::append_pipeline::{AppendResults, pipeline};
-use schism::systems::raft::messages::VoteCall;
-use schism::systems::raft::rpc_network::{HostNetworkFactory, PeerClient};
-use schism::systems::raft::state_types::RaftPersistentState;
-use schism::systems::raft::type_config::{LogId, NodeId, RpcResult, Snapshot, TypeConfig, Vote};
-use schism::systems::wire_codec::{decode, encode};
-use schism::trace::MessageKind;
+use schism_core::host::{Host, lock};
+use schism_core::network::rpc_transport::RpcRequest;
+use schism_core::systems::wire_codec::{decode, encode};
+use schism_core::trace::MessageKind;
+use schism_kv::raft::append_pipeline::{AppendResults, pipeline};
+use schism_kv::raft::messages::VoteCall;
+use schism_kv::raft::rpc_network::{HostNetworkFactory, PeerClient};
+use schism_kv::raft::state_types::RaftPersistentState;
+use schism_kv::raft::type_config::{LogId, NodeId, RpcResult, Snapshot, TypeConfig, Vote};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::oneshot;

@@ -5,15 +5,16 @@ use crate::systems::injected_bugs::raft::stale_caches::ValueCache;
 use futures_util::Stream;
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, Membership, OptionalSend, RaftSnapshotBuilder};
-use schism::host::{Host, lock};
-use schism::kv::{ApplyResult, Command, Key, KvStore, Op, Response, Value};
-use schism::systems::raft::node::RaftClusterConfig;
-use schism::systems::raft::state_machine::KvStateMachine;
-use schism::systems::raft::state_types::{
+use schism_core::host::{Host, lock};
+use schism_core::kv::{Command, Key, Op, Response, Value};
+use schism_kv::kv::{ApplyResult, KvStore};
+use schism_kv::raft::node::RaftClusterConfig;
+use schism_kv::raft::state_machine::KvStateMachine;
+use schism_kv::raft::state_types::{
     RaftAppliedState, RaftApplyEffects, RaftPersistentState, RaftStateChange, StoredSnapshot,
 };
-use schism::systems::raft::type_config::{Entry, LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig, Vote};
-use schism::systems::storage::write_queue::WriteQueue;
+use schism_kv::raft::type_config::{Entry, LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig, Vote};
+use schism_kv::storage::write_queue::WriteQueue;
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex};

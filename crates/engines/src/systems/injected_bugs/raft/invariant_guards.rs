@@ -3,14 +3,14 @@
 
 use openraft::raft::AppendEntriesRequest;
 use openraft::{OptionalSend, RaftLogReader};
-use schism::host::lock;
-use schism::network::rpc_transport::RpcRequest;
-use schism::systems::raft::log_store::LogStore;
-use schism::systems::raft::messages::SnapshotRequest;
-use schism::systems::raft::state_types::RaftPersistentState;
-use schism::systems::raft::type_config::{Entry, LogId, NodeId, Raft, StateMachine, TypeConfig, Vote};
-use schism::systems::wire_codec::decode;
-use schism::trace::MessageKind;
+use schism_core::host::lock;
+use schism_core::network::rpc_transport::RpcRequest;
+use schism_core::systems::wire_codec::decode;
+use schism_core::trace::MessageKind;
+use schism_kv::raft::log_store::LogStore;
+use schism_kv::raft::messages::SnapshotRequest;
+use schism_kv::raft::state_types::RaftPersistentState;
+use schism_kv::raft::type_config::{Entry, LogId, NodeId, Raft, StateMachine, TypeConfig, Vote};
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::io;

@@ -1,0 +1,93 @@
+//! A wrapper that plants a defect in the built-in Raft store.
+
+use crate::{Defect, GARBAGE, PERIOD};
+use schism::host::Host;
+use schism::host::block_device::BlockDevice;
+use schism::kv::{Command, Key, Op, RequestId, Response, Value};
+use schism::run::{RunTarget, System, create_target};
+use schism::scenario::Scenario;
+use schism::systems::client_protocol::ClientReply;
+use schism::systems::{AttemptFuture, Cluster, OperationAttempt, ProcessFuture, SystemProperties};
+use schism::trace::HostId;
+use schism_kv::RAFT;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+#[allow(clippy::arc_with_non_send_sync, reason = "`RunTarget` requires an `Arc`")]
+pub(crate) fn create(scenario: &Scenario, seed: u64, defect: Defect) -> RunTarget {
+    let RunTarget { name, cluster: raft, checker } = create_target(scenario, RAFT, seed);
+    let canary = Canary { raft, defect, started: RefCell::default(), first_puts: RefCell::default() };
+    RunTarget { name, cluster: Arc::new(canary), checker }
+}
+
+struct Canary {
+    raft: Arc<dyn Cluster>,
+    defect: Defect,
+    started: RefCell<BTreeSet<HostId>>,
+    /// The value of the first acknowledged put of each key.
+    first_puts: RefCell<BTreeMap<Key, Value>>,
+}
+
+impl Cluster for Canary {
+    fn properties(&self) -> SystemProperties {
+        self.raft.properties()
+    }
+
+    fn node_process(&self, host: Host) -> ProcessFuture {
+        let is_restart = !self.started.borrow_mut().insert(host.id());
+        let (defect, raft) = (self.defect, self.raft.clone());
+        Box::pin(async move {
+            match (defect, host.id(), is_restart) {
+                (Defect::DeadNode, HostId(3), true) => return std::future::pending().await,
+                (Defect::EmptyDisk, _, true) => host.disk().set_len(0).unwrap(),
+                (Defect::Crash, HostId(2), false) => {
+                    let _ = tokio::time::timeout(Duration::from_millis(400), raft.node_process(host)).await;
+                    panic!("the planted crash");
+                }
+                _ => {}
+            }
+            raft.node_process(host).await;
+        })
+    }
+
+    fn node_state(&self, node: HostId) -> Option<BTreeMap<Key, Value>> {
+        let mut state = self.raft.node_state(node)?;
+        if self.defect == Defect::Divergence && node == HostId(3) {
+            state.extend(self.first_puts.borrow().clone());
+        }
+        Some(state)
+    }
+
+    fn attempt<'a>(&'a self, mut attempt: OperationAttempt<'a>) -> AttemptFuture<'a> {
+        Box::pin(async move {
+            let (op, key) = (attempt.command.op, attempt.command.op.key());
+            let first_put = self.first_puts.borrow().get(&key).copied();
+            let defect = if u64::from(attempt.operation).is_multiple_of(PERIOD) { self.defect } else { Defect::None };
+            match (defect, op, first_put) {
+                (Defect::LostWrite, Op::Put { .. }, _) => attempt.command.op = Op::Get { key },
+                (Defect::AppliedTwice, Op::Get { .. }, Some(value)) => {
+                    // A new session evades the deduplication of requests.
+                    let request_id = RequestId { session: GARBAGE + u64::from(attempt.operation), sequence: 1 };
+                    let command = Command { request_id, op: Op::Put { key, value } };
+                    self.raft.attempt(OperationAttempt { command, ..attempt }).await;
+                }
+                _ => {}
+            }
+            let mut reply = self.raft.attempt(attempt).await.reply;
+            if let ClientReply::Ok { outcome, .. } = &mut reply {
+                match (defect, op) {
+                    (Defect::StaleRead, Op::Get { .. }) => *outcome = Response::Value(first_put),
+                    (Defect::Garbage, Op::Get { .. }) => *outcome = Response::Value(Some(GARBAGE)),
+                    (Defect::LostWrite, Op::Put { .. }) => *outcome = Response::Done,
+                    (_, Op::Put { value, .. }) if first_put.is_none() => {
+                        self.first_puts.borrow_mut().insert(key, value);
+                    }
+                    _ => {}
+                }
+            }
+            reply.into()
+        })
+    }
+}

@@ -1,0 +1,344 @@
+//! Tests of `schism check` and `schism export` with external history formats.
+
+use super::test_dir::{TestDir, missing_fields};
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use std::io::Write;
+use std::process::Stdio;
+
+const VALID: &str = r#"{"id":0,"client":1,"key":7,"op":"put","val":17,"start":0,"end":5,"status":"ok"}
+{"id":1,"client":2,"key":7,"op":"put","val":21,"start":6,"end":9,"status":"ok"}
+{"id":2,"client":3,"key":7,"op":"get","out":21,"start":10,"end":20,"status":"ok"}
+"#;
+
+const STALE_READ_EXPLANATION: &str =
+    "client 3 read 17 at 10 ns, but 21 had replaced it at 9 ns, and both writes were acknowledged.";
+
+/// Collapses all whitespace, including line breaks, to single spaces.
+fn collapse_whitespace(text: &str) -> String {
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+fn stale_read_history() -> String {
+    VALID.replace("\"out\":21", "\"out\":17")
+}
+
+#[test]
+fn verdict_is_reported_by_exit_code_and_json() {
+    let dir = TestDir::new();
+    dir.write("valid.jsonl", VALID);
+    dir.write("stale.jsonl", &stale_read_history());
+    for (file, code, verdict) in [("valid.jsonl", 0, "linearizable"), ("stale.jsonl", 1, "violation")] {
+        let output = dir.run(&format!("check {file} --verify --format json"));
+        assert_eq!(output.code, code, "{}{}", output.out, output.err);
+        let line = output.last();
+        assert_eq!((line["kind"].as_str(), line["verdict"].as_str()), (Some("check"), Some(verdict)));
+        assert_eq!((line["file"].as_str(), line["operations"].as_u64()), (Some(file), Some(3)));
+        assert!(line["read_s"].is_f64() && line["check_s"].is_f64() && line["verified"] == true, "{line}");
+    }
+    let both = dir.run("check valid.jsonl stale.jsonl --format json");
+    assert_eq!((both.code, both.last()["violations"].as_u64()), (1, Some(1)));
+}
+
+#[test]
+fn violation_is_explained_in_text_and_svg() {
+    let dir = TestDir::new();
+    dir.write("stale.jsonl", &stale_read_history());
+    let output = dir.run("check stale.jsonl --ascii --svg stale.svg");
+    assert!(collapse_whitespace(&output.out).contains(STALE_READ_EXPLANATION), "{}", output.out);
+    assert!(output.out.contains("|--") && output.out.contains("get k7 -> 17"), "{}", output.out);
+    assert!(output.out.is_ascii(), "{}", output.out);
+    assert!(dir.read("stale.svg").contains("</svg>"));
+    assert!(output.out.lines().all(|line| line.len() <= 80), "{}", output.out);
+}
+
+#[test]
+fn format_that_needs_a_run_is_refused_for_a_history() {
+    let output = TestDir::new().run("export history.jsonl --to shiviz");
+    assert!(output.code == 64 && output.err.contains("requires a simulated run"), "{}", output.err);
+}
+
+#[test]
+fn exhausted_budget_is_inconclusive() {
+    let dir = TestDir::new();
+    dir.write("twice.jsonl", &VALID.replace("\"val\":21", "\"val\":17").replace("\"out\":21", "\"out\":17"));
+    assert_eq!(dir.run("check twice.jsonl").code, 0);
+    let output = dir.run("check twice.jsonl --check-steps 1 --format json");
+    assert_eq!((output.code, output.last()["verdict"].as_str()), (2, Some("unknown")));
+}
+
+#[test]
+fn invalid_history_is_rejected_with_file_line_and_reason() {
+    let dir = TestDir::new();
+    dir.write("bad.jsonl", &VALID.replace("\"end\":9", "\"end\":3"));
+    let output = dir.run("check bad.jsonl");
+    assert_eq!(output.code, 65);
+    let stderr = output.err.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(stderr.contains("bad.jsonl, line 2: `end` 3 is before `start` 6"), "{stderr}");
+    assert_eq!(dir.run("check missing.jsonl").code, 65);
+    // The other files are still checked.
+    dir.write("stale.jsonl", &stale_read_history());
+    for files in ["bad.jsonl stale.jsonl", "stale.jsonl bad.jsonl"] {
+        let output = dir.run(&format!("check {files} --format json"));
+        assert!(output.code == 65 && output.err.contains("bad.jsonl, line 2"), "{}{}", output.out, output.err);
+        assert_eq!((output.last()["violations"].as_u64(), output.last()["refused"].as_u64()), (Some(1), Some(1)));
+    }
+    assert_eq!(dir.run("check").code, 64);
+}
+
+#[test]
+fn gzip_and_standard_input_are_read() {
+    let dir = TestDir::new();
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
+    encoder.write_all(stale_read_history().as_bytes()).unwrap();
+    std::fs::write(dir.path("stale.jsonl.gz"), encoder.finish().unwrap()).unwrap();
+    assert_eq!(dir.run("check stale.jsonl.gz").code, 1);
+    let mut child =
+        dir.command("check -").stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+    child.stdin.take().unwrap().write_all(stale_read_history().as_bytes()).unwrap();
+    assert_eq!(child.wait().unwrap().code(), Some(1));
+}
+
+#[test]
+fn exported_history_has_same_verdict_in_every_format() {
+    let dir = TestDir::new();
+    for (system, code) in [("raft", 0), ("dual-primary", 1)] {
+        for format in ["jepsen", "json", "porcupine"] {
+            let out = format!("{system}.{format}");
+            let output = dir.run(&format!("export brief.toml --system {system} --to {format} --out {out}"));
+            assert_eq!(output.code, 0, "{}", output.err);
+            assert_eq!(dir.run(&format!("check {out}")).code, code, "{out}");
+        }
+    }
+    let output = dir.run("export dual-primary.jepsen --to porcupine");
+    assert!(serde_json::from_str::<Vec<serde_json::Value>>(&output.out).unwrap().len() > 100);
+}
+
+#[test]
+fn unsupported_export_suggests_alternative() {
+    let dir = TestDir::new();
+    let event = |kind: &str| format!("{{:type :{kind}, :process 0, :f :txn, :value [[:append :x 1]]}}\n");
+    dir.write("lists.edn", &(event("invoke") + &event("ok")));
+    let output = dir.run("export lists.edn --to json");
+    let expected = ":f :txn is an operation of transactions, not of a register; use schism check with --model list-append; \
+                only register histories can be converted";
+    assert!(output.code == 65 && collapse_whitespace(&output.err).contains(expected), "{}", output.err);
+}
+
+#[test]
+fn numbers_and_strings_are_distinct_in_every_format() {
+    let dir = TestDir::new();
+    dir.write("text.jsonl", &stale_read_history().replace("\"out\":17", "\"out\":\"21\""));
+    let output = dir.run("check text.jsonl");
+    assert_eq!(output.code, 1);
+    assert!(output.out.contains("client 3 read \"21\""), "{}", output.out);
+    assert!(collapse_whitespace(&output.out).contains("but no client ever wrote \"21\" to k7"), "{}", output.out);
+    let edn = |seen: &str| {
+        format!(
+            "{{:type :invoke, :f :write, :value 5, :process 0}} {{:type :ok, :f :write, :value 5, :process 0}} \
+             {{:type :invoke, :f :read, :value nil, :process 0}} {{:type :ok, :f :read, :value {seen}, :process 0}}"
+        )
+    };
+    for (seen, code) in [("5", 0), ("5N", 0), ("\"5\"", 1), ("5.0", 1), (":5", 1)] {
+        dir.write("one.edn", &edn(seen));
+        assert_eq!(dir.run("check one.edn").code, code, "{seen}");
+    }
+}
+
+#[test]
+fn initial_option_sets_initial_values() {
+    let dir = TestDir::new();
+    let line = |key: &str, out: &str, start: u32| {
+        format!("{{\"key\":{key},\"op\":\"get\",\"out\":{out},\"start\":{start},\"end\":{start},\"status\":\"ok\"}}\n")
+    };
+    dir.write("zero.jsonl", &(line("1", "0", 0) + &line("2", "0", 5)));
+    assert_eq!(dir.run("check zero.jsonl").code, 1);
+    let output = dir.run("check zero.jsonl --initial 0 --verify --format json");
+    assert_eq!((output.code, output.last()["operations"].as_u64()), (0, Some(2)), "{}", output.out);
+    assert_eq!(dir.run("check zero.jsonl --initial 1=0 --initial 2=0").code, 0);
+    // A value given for one key takes precedence over one for all keys.
+    assert_eq!(dir.run("check zero.jsonl --initial 3 --initial 1=0 --initial 2=0").code, 0);
+    assert_eq!(dir.run("check zero.jsonl --initial 0 --initial 2=7 --verify").code, 1);
+    let put = "{\"key\":1,\"op\":\"put\",\"val\":5,\"start\":0,\"end\":1,\"status\":\"ok\"}\n";
+    dir.write("replaced.jsonl", &(put.to_owned() + &line("1", "0", 3)));
+    let output = dir.run("check replaced.jsonl --initial 0 --verify");
+    assert_eq!(output.code, 1);
+    assert!(output.out.contains("initially") && output.out.contains("k1 holds 0"), "{}", output.out);
+    assert!(
+        output.out.contains("5 had replaced 0") && output.out.contains("every verdict was verified"),
+        "{}",
+        output.out
+    );
+    // Strings must be quoted, because their type would otherwise be ambiguous.
+    assert_eq!(dir.run("check zero.jsonl --initial zero").code, 64);
+    assert!(dir.run("check zero.jsonl --initial zero").err.contains("double quotes"));
+    let output = dir.run("check zero.jsonl --initial 9=0");
+    assert_eq!(output.code, 65);
+    assert!(output.err.contains("no operation accesses the key 9"), "{}", output.err);
+}
+
+/// A history that would pass vacuously is inconclusive in every format.
+#[test]
+fn history_without_acknowledged_read_is_inconclusive() {
+    let dir = TestDir::new();
+    let nemesis = "{:type :info, :f :start, :value nil, :process :nemesis}\n";
+    let line = VALID.lines().next().unwrap();
+    let swapped = "0\t:invoke\t:cas\t[nil 1]\n0\t:ok\t:cas\t[nil 1]\n";
+    dir.write("swapped.txt", swapped);
+    assert_eq!(dir.run("check swapped.txt").code, 0, "a cas observes the register");
+    for (name, text, reason) in [
+        ("empty.edn", "[]".to_owned(), "no client operations"),
+        ("nemesis.edn", nemesis.repeat(2), "no client operations"),
+        ("info.edn", format!("{nemesis}{{:type :invoke, :f :read, :process 0}}"), "no operation succeeded"),
+        ("info.txt", "0\t:invoke\t:write\t1\n0\t:info\t:write\t1\t:timeout\n".to_owned(), "no operation succeeded"),
+        ("info.json", r#"[{"type":"invoke","f":"write","value":1,"process":0}]"#.to_owned(), "no operation succeeded"),
+        ("writes.jsonl", line.to_owned(), "no read was acknowledged"),
+        ("unread.txt", format!("{swapped}0\t:invoke\t:read\tnil\n0\t:fail\t:read\tnil\n"), "no read was acknowledged"),
+        ("failed.jsonl", line.replace("\"ok\"", "\"fail\""), "no operation succeeded"),
+    ] {
+        dir.write(name, &text);
+        let output = dir.run(&format!("check {name} --verify --order"));
+        assert!(
+            output.code == 2 && collapse_whitespace(&output.out).contains(reason),
+            "{name}: {} {}{}",
+            output.code,
+            output.out,
+            output.err
+        );
+        assert!(
+            !output.out.contains("was verified") && !output.out.contains(": linearizable"),
+            "{name}: {}",
+            output.out
+        );
+        assert_eq!(dir.run(&format!("check {name} --format json")).last()["verdict"], "unknown", "{name}");
+    }
+}
+
+#[test]
+fn ambiguous_history_requires_model_option() {
+    let dir = TestDir::new();
+    dir.write("reads.edn", "{:type :invoke, :f :read, :process 0} {:type :ok, :f :read, :process 0, :value 5}");
+    let output = dir.run("check reads.edn");
+    assert!(output.code == 65 && collapse_whitespace(&output.err).contains("--model"), "{}", output.err);
+    assert_eq!(dir.run("check reads.edn --model register").code, 1);
+    assert_eq!(dir.run("export reads.edn --to json").code, 0);
+}
+
+#[test]
+fn initial_value_that_explains_history_is_suggested() {
+    let dir = TestDir::new();
+    let event = |kind: &str, f: &str, value: &str| format!("{{:type :{kind}, :f :{f}, :value {value}, :process 0}}\n");
+    let cas = event("invoke", "cas", "[0 1]") + &event("ok", "cas", "[0 1]");
+    let read = |seen: &str| event("invoke", "read", "nil") + &event("ok", "read", seen);
+    dir.write("zero.edn", &(read("0") + &cas));
+    let output = dir.run("check zero.edn");
+    assert!(
+        output.code == 1 && collapse_whitespace(&output.out).contains("with --initial 0, which sets the initial value"),
+        "{}",
+        output.out
+    );
+    assert_eq!(dir.run("check zero.edn --initial 0").code, 0);
+    // No initial value explains this history.
+    dir.write("two.edn", &(read("0") + &read("7") + &cas));
+    let output = dir.run("check two.edn");
+    assert!(output.code == 1 && !output.out.contains("with --initial"), "{}", output.out);
+}
+
+#[test]
+fn linearization_is_shown_in_text_and_svg() {
+    let dir = TestDir::new();
+    let event = |process: &str, kind: &str, f: &str, value: &str| {
+        format!("{{:process {process}, :type :{kind}, :f :{f}, :value {value}}}\n")
+    };
+    let text = event("1", "invoke", "read", "nil")
+        + &event("2", "invoke", "write", "5")
+        + &event(":nemesis", "info", "cut", ":majority")
+        + &event("1", "ok", "read", "5")
+        + &event("2", "ok", "write", "5");
+    dir.write("both.edn", &text);
+    let output = dir.run("check both.edn --order --svg both.svg --ascii");
+    let (write, read) = (output.out.find("put k0=5"), output.out.find("get k0 -> 5"));
+    assert!(output.code == 0 && write.is_some() && write < read, "{}", output.out);
+    assert!(output.out.contains("nemesis   cut :majority"), "{}", output.out);
+    let svg = dir.read("both.svg");
+    assert!(svg.matches("<circle").count() == 2 && svg.contains("nemesis: cut :majority"), "{svg}");
+    assert_eq!(dir.run("check both.edn --order --format json").last()["order"], serde_json::json!([1, 0]));
+    // Without `--order` no linearization is printed, and the SVG prefers a violation.
+    assert!(!dir.run("check both.edn").out.contains("put k0=5"));
+    dir.write("stale.jsonl", &stale_read_history());
+    assert_eq!(dir.run("check both.edn stale.jsonl both.edn --svg all.svg").code, 1);
+    assert!(dir.read("all.svg").contains("client 3 read 17"));
+}
+
+/// The history has sixty concurrent writes of two values. The search treats equal writes as interchangeable, but the
+/// verifier does not, so only the verifier exhausts its budget.
+#[test]
+fn verification_out_of_budget_keeps_verdict() {
+    let dir = TestDir::new();
+    let line = |client: u32, rest: &str, start: u32, end: u32| {
+        format!("{{\"client\":{client},\"key\":0,{rest},\"start\":{start},\"end\":{end},\"status\":\"ok\"}}\n")
+    };
+    let mut text = line(0, r#""op":"put","val":3"#, 0, 1);
+    text += &line(1, r#""op":"cas","old":9,"val":9,"ok":false"#, 2, 3);
+    (2..62).for_each(|writer| text += &line(writer, &format!(r#""op":"put","val":{}"#, writer % 2), 10, 100));
+    text += &line(62, r#""op":"get","out":3"#, 200, 210);
+    dir.write("wide.jsonl", &text);
+    let output = dir.run("check wide.jsonl --verify --format json");
+    let line = output.last();
+    assert_eq!((output.code, line["verification"].as_str()), (1, Some("budget")), "{line}");
+    assert!(line["verified"].is_null(), "{line}");
+    let output = dir.run("check wide.jsonl --verify");
+    assert_eq!(output.code, 1);
+    assert!(
+        collapse_whitespace(&output.out).contains("not verified (this does not contradict the verdict)"),
+        "{}",
+        output.out
+    );
+    assert!(output.out.lines().all(|line| line.chars().count() <= 80), "{}", output.out);
+    // A long witness is abridged, and `--all` shows it in full.
+    assert!(
+        output.out.contains("client 62") && output.out.contains("use --all to show the omitted operations"),
+        "{}",
+        output.out
+    );
+    let all = dir.run("check wide.jsonl --all --svg all.svg").out;
+    assert!(!all.contains("more operation") && all.matches("put k0=").count() >= 60, "{all}");
+    assert!(dir.read("all.svg").matches("put k0=").count() >= 60);
+}
+
+/// The script that checks published histories must be able to fail.
+#[test]
+fn published_histories_script_detects_wrong_verdict() {
+    let dir = TestDir::new();
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/histories/check-published");
+    let run_script = |dir: &std::path::Path| {
+        let output = std::process::Command::new(script).arg(dir).arg(env!("CARGO_BIN_EXE_schism")).output().unwrap();
+        (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())
+    };
+    let dir = dir.path("published");
+    for side in ["good", "bad"] {
+        std::fs::create_dir_all(dir.join("data/cas-register").join(side)).unwrap();
+    }
+    assert_eq!(run_script(&dir).0, Some(2));
+    let stale = "{:process 0, :type :invoke, :f :write, :value 1} {:process 0, :type :ok, :f :write, :value 1} \
+                 {:process 1, :type :invoke, :f :read, :value nil} {:process 1, :type :ok, :f :read, :value nil}";
+    std::fs::write(dir.join("data/cas-register/bad/stale.edn"), stale).unwrap();
+    assert_eq!(run_script(&dir), (Some(0), "1 checked, 0 wrong, 0 correct but not verified\n".to_owned()));
+    std::fs::write(dir.join("data/cas-register/good/stale.edn"), stale).unwrap();
+    let (code, stdout) = run_script(&dir);
+    assert_eq!(code, Some(1));
+    assert!(stdout.contains("good/stale.edn: exit code 1 instead of 0"), "{stdout}");
+}
+
+#[test]
+fn json_lines_have_documented_fields_and_summary_is_last() {
+    let dir = TestDir::new();
+    dir.write("one.jsonl", VALID);
+    for (files, kinds) in [("one.jsonl", &["check"][..]), ("one.jsonl one.jsonl", &["check", "check", "checks"])] {
+        let lines = dir.run(&format!("check {files} --format json")).lines();
+        assert_eq!(Vec::from_iter(lines.iter().map(|line| line["kind"].as_str().unwrap())), kinds);
+        for line in &lines {
+            assert_eq!((&line["schema"], missing_fields(line)), (&1.into(), Vec::new()), "{line}");
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! Tests that malicious input is rejected quickly, with bounded memory and a clear error.
+
+use super::test_dir::{BRIEF, CommandOutput, SMALL, TestDir};
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use std::io::Write;
+
+/// One stale read, on a key whose name clears the screen.
+const STALE: &str = r#"{"client":0,"key":"\u001b[2J","op":"put","val":1,"start":0,"end":1,"status":"ok"}
+{"client":0,"key":"\u001b[2J","op":"put","val":2,"start":2,"end":3,"status":"ok"}
+{"client":1,"key":"\u001b[2J","op":"get","out":1,"start":4,"end":5,"status":"ok"}
+"#;
+
+/// Runs the command with a memory limit of 1 GiB and a timeout of one minute.
+fn run_bounded(dir: &TestDir, args: &str) -> CommandOutput {
+    let schism = env!("CARGO_BIN_EXE_schism");
+    let script = format!("ulimit -v 1048576; exec timeout 60 {schism} {args}");
+    let mut command = std::process::Command::new("sh");
+    CommandOutput::from(command.args(["-c", &script]).current_dir(dir.path("")).env_remove("CI").output().unwrap())
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn endless_input_and_decompression_bombs_are_rejected() {
+    let dir = TestDir::new();
+    let gzip = |name: &str, chunk: &[u8], times: usize| {
+        let mut encoder = GzEncoder::new(std::fs::File::create(dir.path(name)).unwrap(), Compression::fast());
+        (0..times).for_each(|_| encoder.write_all(chunk).unwrap());
+        encoder.finish().unwrap();
+    };
+    gzip("zeros.gz", &[0; 1 << 20], 600);
+    gzip("spaces.gz", &[b' '; 1 << 20], 600);
+    gzip("lines.gz", STALE.as_bytes(), 10_000);
+    dir.write("keys.toml", &BRIEF.replace("keys = 2", "keys = 4294967295"));
+    assert_eq!(dir.run("sweep small.toml --seeds 1 --out log.jsonl").code, 0);
+    let header = dir.read("log.jsonl").lines().next().unwrap().to_owned();
+    dir.write("long.jsonl", &(header + "\n" + &" ".repeat(20 << 20)));
+    for (args, expected) in [
+        ("check /dev/zero", "unrecognized format"),
+        ("check zeros.gz", "unrecognized format"),
+        ("check --input-format json zeros.gz", "larger than 128 MiB; raise --input-limit"),
+        ("check --input-limit 1 lines.gz", "larger than 1 MiB; raise --input-limit"),
+        ("run /dev/zero", "size limit for scenarios (16 MiB)"),
+        ("run keys.toml", "allowed: 1 to 100000"),
+        ("sweep merge /dev/zero", "not a sweep log"),
+        ("sweep merge long.jsonl", "line 2 exceeds the maximum length of 16 MiB"),
+        ("check --jobs 1 spaces.gz", "the first 4 MiB are blank"),
+    ] {
+        let output = run_bounded(&dir, args);
+        assert_eq!(output.code, 65, "{args}: {}", output.err);
+        // Undo the line wrapping and frame of the error.
+        let err: String =
+            output.err.split_whitespace().filter(|word| *word != "\u{2502}").collect::<Vec<_>>().join(" ");
+        assert!(err.contains(expected), "{args}: {err}");
+    }
+}
+
+/// The trace file next to a recording may also be malicious.
+#[cfg(target_os = "linux")]
+#[test]
+fn endless_or_oversized_trace_is_rejected() {
+    let dir = TestDir::new();
+    assert_eq!(dir.run("run small.toml --system dual-primary --out kept.toml").code, 1);
+    let replay = |reason: &str| {
+        let output = run_bounded(&dir, "replay kept.toml");
+        assert_eq!(output.code, 65, "{}{}", output.out, output.err);
+        assert!(output.err.contains("kept.trace") && output.err.replace("\n ", "").contains(reason), "{}", output.err);
+    };
+    let trace = |plain: &[u8], times: usize| {
+        let mut bytes = b"schism-trace 3\n".to_vec();
+        let mut encoder = flate2::write::ZlibEncoder::new(&mut bytes, Compression::fast());
+        encoder.write_all(plain).unwrap();
+        (0..times).for_each(|_| encoder.write_all(&[0; 1 << 20]).unwrap());
+        encoder.finish().unwrap();
+        std::fs::write(dir.path("kept.trace"), bytes).unwrap();
+    };
+    let endless = [0xff, 0xff, 0xff, 0xff, 0xf];
+    // After the build ID "b" comes an endless list of unnamed hosts or, in the second case, of empty events.
+    trace(&[&[1, b'b'], &endless[..]].concat(), 2000);
+    replay("too large");
+    trace(&[&[1, b'b', 0, 0], &endless[..]].concat(), 2000);
+    replay("too large");
+    std::fs::remove_file(dir.path("kept.trace")).unwrap();
+    std::os::unix::fs::symlink("/dev/zero", dir.path("kept.trace")).unwrap();
+    replay("not a regular file");
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn twenty_thousand_appends_fit_in_bounded_memory() {
+    let dir = TestDir::new();
+    let append = |index: u64| {
+        let (start, end) = (2 * index, 2 * index + 1);
+        format!(
+            "{{\"client\":0,\"key\":1,\"op\":\"append\",\"val\":\"piece {index},\",\"start\":{start},\"end\":{end},\"status\":\"ok\"}}\n"
+        )
+    };
+    let mut text: String = (0..20_000).map(append).collect();
+    text +=
+        "{\"client\":1,\"key\":1,\"op\":\"get\",\"out\":\"nothing\",\"start\":50000,\"end\":50001,\"status\":\"ok\"}\n";
+    dir.write("appends.jsonl", &text);
+    let output = run_bounded(&dir, "check appends.jsonl --jobs 1");
+    assert_eq!(output.code, 1, "{}{}", output.out, output.err);
+    // Only prefixes of observed values take memory.
+    let everything: String = (0..20_000).map(|index| format!("piece {index},")).collect();
+    dir.write("appends.jsonl", &text.replace("nothing", &everything));
+    assert_eq!(run_bounded(&dir, "check appends.jsonl --jobs 1").code, 0);
+    let output = run_bounded(&dir, "check appends.jsonl --jobs 1 --check-memory 1");
+    assert_eq!(output.code, 2, "{}{}", output.out, output.err);
+}
+
+#[test]
+fn control_characters_in_keys_are_escaped() {
+    let dir = TestDir::new();
+    dir.write("stale.jsonl", STALE);
+    let output = dir.run("check stale.jsonl --svg stale.svg");
+    assert_eq!(output.code, 1, "{}", output.err);
+    let svg = dir.read("stale.svg");
+    for text in [&output.out, &output.err, &svg] {
+        assert!(!text.contains('\u{1b}'), "{text:?}");
+    }
+    assert!(output.out.contains("[2J"), "{}", output.out);
+}
+
+#[test]
+fn control_characters_in_titles_are_escaped() {
+    let dir = TestDir::new();
+    let titled =
+        |line: &str| if line.starts_with("title = ") { r#"title = "a\u001b[2Jb\u202Ec""# } else { line }.to_owned();
+    dir.write("titled.toml", &SMALL.lines().map(|line| titled(line) + "\n").collect::<String>());
+    let output = dir.run("compare titled.toml --html page.html");
+    assert_eq!(output.code, 0, "{}", output.err);
+    for text in [&output.out, &output.err, &dir.read("page.html")] {
+        assert!(!text.contains(['\u{1b}', '\u{202e}']));
+    }
+    assert!(dir.read("page.html").contains(r"a\u001b[2Jb\u202ec"));
+}

@@ -1,0 +1,89 @@
+//! Tests of the commands on external programs as nodes. They need Python.
+
+#[cfg(target_os = "linux")]
+mod process_lifecycle;
+
+use super::test_dir::{CommandOutput, TestDir};
+
+const THREE_NODES: &str = include_str!("../../../node-protocol/tests/nodes/three-nodes.toml");
+const PARTITION: &str = include_str!("../../../node-protocol/tests/nodes/partition.toml");
+
+fn example_path(file: &str) -> String {
+    format!("{}/../../examples/nodes/{file}", env!("CARGO_MANIFEST_DIR"))
+}
+
+/// Runs a command for `system`, asserts its exit code, and returns its output as one line.
+fn run_with_system(dir: &TestDir, arguments: &str, system: &str, exit_code: i32) -> String {
+    let CommandOutput { code, out, err } = dir.command(arguments).args(["--system", system]).output().unwrap().into();
+    assert_eq!(code, exit_code, "{arguments} --system {system}: {out}{err}");
+    Vec::from_iter(out.split_whitespace().chain(err.split_whitespace())).join(" ")
+}
+
+/// Only key-value histories can be exported. For other services, the reads and writes in the history are just
+/// placeholders for the real requests.
+#[test]
+fn only_key_value_histories_can_be_exported() {
+    let dir = TestDir::new();
+    dir.write("nodes.toml", THREE_NODES);
+    let export = |service: &str, file: &str, format: &str, exit_code| {
+        let system = format!("{service}:python3 '{}'", example_path(file));
+        run_with_system(&dir, &format!("export nodes.toml --seed 1 --to {format} --out history"), &system, exit_code)
+    };
+    export("nodes", "../course/solutions/snapshots.py", "jepsen", 0);
+    assert_eq!(dir.run("check history").code, 0);
+    for format in ["jepsen", "json", "porcupine"] {
+        let error = export("nodes/echo", "python/echo.py", format, 64);
+        assert!(error.contains("is not a key-value store"), "{format}: {error}");
+    }
+    export("nodes/echo", "python/echo.py", "perfetto", 0);
+}
+
+#[test]
+fn unsupported_workload_is_a_usage_error_that_mentions_maelstrom() {
+    for workload in ["kafka", "txn-list-append", "txn-rw-register"] {
+        let error = run_with_system(&TestDir::new(), "run chaos", &format!("nodes/{workload}:true"), 64);
+        assert!(error.contains("Maelstrom"), "{workload}: {error}");
+    }
+}
+
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod maelstrom {
+    use super::*;
+    use schism::scenario::Scenario;
+    use std::os::unix::fs::PermissionsExt;
+
+    /// Returns a directory with the Python executable `node` and the scenario `nodes.toml`.
+    fn project(code: &str, scenario: &str) -> TestDir {
+        let dir = TestDir::new();
+        dir.write("nodes.toml", scenario);
+        dir.write("node", &format!("#!/usr/bin/env python3\n{code}"));
+        std::fs::set_permissions(dir.path("node"), PermissionsExt::from_mode(0o755)).unwrap();
+        dir
+    }
+
+    #[test]
+    fn correct_program_passes_and_broken_one_shrinks_and_replays() {
+        let gossip = include_str!("../../../node-protocol/tests/nodes/gossip.py");
+        let dir = project(gossip, &format!("{THREE_NODES}{PARTITION}"));
+        run_with_system(&dir, "sweep nodes.toml --seeds 2 --expect pass", "maelstrom/broadcast:python3 node", 0);
+        run_with_system(&dir, "shrink nodes.toml --out shrunk.toml", "maelstrom/broadcast:./node --send-once", 0);
+        let shrunk = Scenario::parse("shrunk.toml", &dir.read("shrunk.toml")).unwrap();
+        assert!(shrunk.explicit.unwrap().script.len() < 10);
+        let replayed = dir.run("replay shrunk.toml");
+        assert!(replayed.code == 1 && replayed.out.contains("identical: all events"), "{}", replayed.out);
+    }
+
+    #[test]
+    fn program_that_cannot_run_gets_no_verdict() {
+        let dir = project("import sys\nfor line in sys.stdin:\n    print(line)", THREE_NODES);
+        for (command, exit_code, expected) in [
+            ("./missing", 64, "no such executable file"),
+            ("python3 missing.py", 64, "exited with status 2 at `init`; stderr:"),
+            ("./node", 64, "flushes standard output"),
+            ("sh -c 'kill -STOP $$'", 70, "does not support signals that stop a process"),
+        ] {
+            let output = run_with_system(&dir, "run nodes.toml", &format!("maelstrom/echo:{command}"), exit_code);
+            assert!(output.contains(expected), "{command}: {output}");
+        }
+    }
+}

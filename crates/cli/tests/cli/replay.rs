@@ -1,0 +1,206 @@
+//! Tests that a recording replays and that the command reports what has changed.
+
+use super::test_dir::{BRIEF, CommandOutput, TestDir};
+#[cfg(unix)]
+use std::process::Command;
+
+const RECORDED: &str = "kept.toml";
+
+/// Returns a directory with a recorded violation and its trace.
+fn dir_with_recording() -> TestDir {
+    let dir = TestDir::new();
+    let output = dir.run("run brief.toml --system dual-primary --seed 3");
+    assert_eq!(output.code, 1, "{}{}", output.out, output.err);
+    let file = dir.recorded("target/schism/brief-dual-primary-3");
+    assert!(output.out.contains(&format!("schism replay {file}")), "{}", output.out);
+    std::fs::rename(dir.path(&file), dir.path(RECORDED)).unwrap();
+    std::fs::rename(dir.path(&file.replace(".toml", ".trace")), dir.path("kept.trace")).unwrap();
+    dir
+}
+
+fn replay(dir: &TestDir) -> (CommandOutput, String) {
+    let output = dir.run(&format!("replay {RECORDED} --format json"));
+    let result = output.last()["result"].as_str().unwrap().to_string();
+    (output, result)
+}
+
+#[test]
+fn unchanged_recording_is_identical() {
+    let (output, result) = replay(&dir_with_recording());
+    assert_eq!((output.code, result.as_str()), (1, "identical"), "{}", output.out);
+}
+
+#[test]
+fn running_a_recording_replays_it() {
+    let dir = dir_with_recording();
+    let replayed = dir.run(&format!("replay {RECORDED} --timeline"));
+    assert!(replayed.code == 1 && replayed.out.contains("\ntime  "), "{}", replayed.out);
+    // `SCHISM_SEED` does not override a recording's seed.
+    let run = dir.command(&format!("run {RECORDED} --timeline")).env("SCHISM_SEED", "5").output().unwrap();
+    assert_eq!(CommandOutput::from(run).out, replayed.out);
+    let shown = dir.run(&format!("replay {RECORDED} --html page.html --check-determinism"));
+    assert!(shown.code == 1 && shown.out.contains("same digest in a fresh process"), "{}", shown.out);
+    assert!(dir.read("page.html").contains("schism replay kept.toml"));
+    assert!(!dir.path("target/schism").read_dir().unwrap().any(|_| true), "a recording should not be recorded again");
+    // With another system or seed, the output states what was recorded.
+    let other = dir.run(&format!("run {RECORDED} --system raft --seed 4"));
+    assert_eq!(other.code, 0, "{}", other.err);
+    let expected =
+        "now passes (recorded: linearizability, lost_write, split_brain with dual-primary, seed 3, on turmoil)";
+    assert!(other.out.ends_with(&format!("{expected}\n")), "{}", other.out);
+    let compared = dir.run(&format!("compare {RECORDED} --format json"));
+    assert_eq!(compared.last()["seed"], 3, "every command should use the recorded seed");
+}
+
+#[test]
+fn different_runs_with_same_name_and_seed_get_different_files() {
+    let dir = TestDir::new();
+    dir.write("other.toml", &BRIEF.replace("operations = 240", "operations = 200"));
+    for scenario in ["brief.toml", "other.toml", "brief.toml"] {
+        assert_eq!(dir.run(&format!("run {scenario} --system dual-primary")).code, 1);
+    }
+    let sweep = dir.run("sweep other.toml --system dual-primary --seeds 1");
+    let output = dir.run("replay target/schism --format json");
+    assert_eq!((output.code, output.last()["identical"].as_u64()), (0, Some(2)), "{}{}", sweep.out, output.out);
+}
+
+#[test]
+fn replaying_a_pass_exits_with_zero() {
+    let dir = TestDir::new();
+    assert_eq!(dir.run("run brief.toml --seed 3 --out pass.toml").code, 0);
+    let output = dir.run("replay pass.toml");
+    assert_eq!(output.code, 0, "{}{}", output.out, output.err);
+    assert!(output.out.contains("identical"), "{}", output.out);
+}
+
+/// Edits the recording so that the partition lasts `ms` milliseconds.
+fn set_partition_duration(dir: &TestDir, ms: u64) {
+    let text = dir.read(RECORDED);
+    // Edit only the explicit schedule, which precedes the script.
+    let offset = text.find("schedule = [").unwrap();
+    let (before, explicit) = text.split_at(offset);
+    let changed = explicit.replacen("3000, for_ms = 3000", &format!("3000, for_ms = {ms}"), 1);
+    let changed = changed.replacen("for_ms = 3000", &format!("for_ms = {ms}"), 1);
+    assert_ne!(changed, explicit, "{}", explicit.lines().take(4).collect::<String>());
+    dir.write(RECORDED, &format!("{before}{changed}"));
+}
+
+#[test]
+fn diverged_replay_names_first_differing_event() {
+    let dir = dir_with_recording();
+    set_partition_duration(&dir, 2990);
+    let (output, result) = replay(&dir);
+    assert_eq!((output.code, result.as_str()), (1, "diverged"), "{}", output.out);
+    let event = output.last()["first_diverging_event"].as_str().unwrap().to_string();
+    assert!(
+        event.starts_with("event ") && event.contains(" differs: expected `") && event.contains("`, found `"),
+        "{event}"
+    );
+    let output = dir.run(&format!("replay {RECORDED}"));
+    let text = output.out.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(text.contains(&event.split_whitespace().collect::<Vec<_>>().join(" ")), "{}", output.out);
+    std::fs::remove_file(dir.path("kept.trace")).unwrap();
+    let (output, result) = replay(&dir);
+    assert_eq!((output.code, result.as_str()), (1, "diverged"));
+    assert!(output.last()["first_diverging_event"].is_null());
+}
+
+#[test]
+fn mismatched_trace_shows_both_events_and_corrupt_trace_is_rejected() {
+    let dir = dir_with_recording();
+    // Pair the recording with another seed's trace and a digest that matches no run.
+    assert_eq!(dir.run("run brief.toml --system dual-primary --seed 4").code, 1);
+    let other = dir.recorded("target/schism/brief-dual-primary-4").replace(".toml", ".trace");
+    std::fs::copy(dir.path(&other), dir.path("kept.trace")).unwrap();
+    let text = dir.read(RECORDED);
+    let digest = text.split("digest = \"").nth(1).unwrap().split('"').next().unwrap();
+    dir.write(RECORDED, &text.replace(digest, &"0".repeat(32)));
+    let event = replay(&dir).0.last()["first_diverging_event"].as_str().unwrap().to_string();
+    let (recorded_event, replayed_event) =
+        event.split_once("`, found `").unwrap_or_else(|| panic!("expected both events in {event}"));
+    let recorded_event = recorded_event.split_once(" differs: expected `").unwrap().1;
+    assert!(
+        recorded_event.contains(" s ")
+            && replayed_event.contains(" s ")
+            && recorded_event != replayed_event.trim_end_matches('`'),
+        "{event}"
+    );
+
+    std::fs::write(dir.path("kept.trace"), b"schism-trace 3\nnothing").unwrap();
+    let output = dir.run(&format!("replay {RECORDED}"));
+    assert_eq!(output.code, 65);
+    assert!(output.err.contains("kept.trace") && output.err.contains("remove"), "{}", output.err);
+}
+
+#[test]
+fn vanished_violation_passes_unless_same_build_recorded_it() {
+    let dir = dir_with_recording();
+    set_partition_duration(&dir, 100);
+    let (output, result) = replay(&dir);
+    assert_eq!((output.code, result.as_str()), (70, "passes"), "the same build gives another verdict: {}", output.out);
+    std::fs::remove_file(dir.path("kept.trace")).unwrap();
+    let (output, result) = replay(&dir);
+    assert_eq!((output.code, result.as_str()), (0, "passes"), "{}", output.out);
+}
+
+#[test]
+fn different_failed_checks_are_a_different_violation() {
+    let dir = dir_with_recording();
+    let text = dir.read(RECORDED);
+    let (before, explicit) = text.split_at(text.find("[explicit]").unwrap());
+    let other = explicit.replacen("\"split_brain\"", "\"election_safety\"", 1);
+    assert_ne!(other, explicit);
+    let other = format!("{before}{other}");
+    let digest = text.split("digest = \"").nth(1).unwrap().split('"').next().unwrap();
+    dir.write(RECORDED, &other.replace(digest, &"0".repeat(32)));
+    std::fs::remove_file(dir.path("kept.trace")).unwrap();
+    let (output, result) = replay(&dir);
+    assert_eq!((output.code, result.as_str()), (1, "different_violation"), "{}", output.out);
+}
+
+#[test]
+fn unknown_version_is_rejected() {
+    let dir = dir_with_recording();
+    dir.write(RECORDED, &dir.read(RECORDED).replacen("version = 1", "version = 2", 1));
+    let output = dir.run(&format!("replay {RECORDED}"));
+    assert_eq!(output.code, 65);
+    assert!(output.err.contains("version"), "{}", output.err);
+}
+
+/// The documented `git bisect` command finds the commit that broke a run, and skips commits that do not build or cannot
+/// check the run.
+#[cfg(unix)]
+#[test]
+fn git_bisect_works_with_replay_exit_codes() {
+    let dir = dir_with_recording();
+    let run = |program: &str, arguments: &[&str]| {
+        let output = Command::new(program).current_dir(dir.path(".")).args(arguments).output().unwrap();
+        let text = String::from_utf8_lossy(&output.stdout).into_owned();
+        assert!(output.status.success(), "{program} {arguments:?}: {text}{}", String::from_utf8_lossy(&output.stderr));
+        text
+    };
+    run("git", &["init", "--quiet"]);
+    run("git", &["config", "user.name", "a"]);
+    run("git", &["config", "user.email", "a@example.org"]);
+    let schism = env!("CARGO_BIN_EXE_schism");
+    let bodies =
+        ["--system raft", "--system raft", "--check-steps x", "--system dual-primary", "--system dual-primary"];
+    for (number, arguments) in bodies.iter().enumerate() {
+        dir.write("schism", &format!("#!/bin/sh\n# {number}\nexec '{schism}' \"$@\" {arguments}\n"));
+        run("chmod", &["+x", "schism"]);
+        run("git", &["add", "schism"]);
+        run("git", &["commit", "--quiet", "-m", &format!("commit {number}")]);
+    }
+    let doc = include_str!("../../../../docs/reference/command-line.md");
+    let line = doc.lines().find(|line| line.contains("git bisect run")).unwrap().trim();
+    let line =
+        line.replace("cargo build --locked --package schism-cli", "true").replace("target/debug/schism", "./schism");
+    run("git", &["bisect", "start", "HEAD", "HEAD~4"]);
+    let bisect_output = run("sh", &["-c", &format!("{line} || true")]);
+    // The skipped commit lies between the last good and the first bad one.
+    assert!(
+        bisect_output.contains("commit 3") || bisect_output.contains("only 'skip'ped commits left"),
+        "{bisect_output}"
+    );
+    assert!(!bisect_output.contains("commit 1 is the first bad"), "{bisect_output}");
+}

@@ -1,0 +1,145 @@
+//! End-to-end tests of the subcommands that this crate adds.
+
+use crate::test_dir::{SMALL, TestDir, missing_fields};
+use crate::transcript::assert_transcript;
+
+/// A nemesis for a four-second scenario.
+const FAULTS: &str = r#"
+[nemesis]
+faults = 2
+start_ms = 600
+until_ms = 3800
+min_ms = 200
+max_ms = 1500
+kinds = ["crash", "isolate", "partition"]
+"#;
+
+#[test]
+fn json_output_has_documented_fields_and_ends_with_summary() {
+    let dir = TestDir::new();
+    let kinds = |arguments: &str| {
+        let output = dir.run(arguments);
+        let lines = output.lines();
+        lines.iter().for_each(|line| assert_eq!(missing_fields(line), Vec::<String>::new(), "{arguments}: {line}"));
+        lines.iter().map(|line| line["kind"].as_str().unwrap().to_string()).collect::<Vec<_>>()
+    };
+    assert_eq!(kinds("bugs cas-outside-log --measure --starts 1 --budget 4 --clean 2 --format json"), ["bug", "bugs"]);
+    assert!(kinds("bugs --format json").iter().all(|kind| kind == "bug_info"));
+    dir.write("fuzzed.toml", &(SMALL.to_owned() + FAULTS));
+    let fuzzed = kinds("fuzz fuzzed.toml --system dual-primary --runs 16 --report-interval 0s --jobs 1 --format json");
+    assert_eq!(fuzzed[fuzzed.len() - 2..], ["progress", "fuzz"]);
+    assert!(fuzzed.contains(&"fuzz_failure".to_owned()));
+    assert_eq!(kinds("fuzz --system raft --runs 4 --format json"), ["profile", "fuzz"]);
+}
+
+#[test]
+fn shards_divide_a_search_whatever_the_number_of_jobs() {
+    let dir = TestDir::new();
+    let failures = |options: &str| {
+        let output = dir.run(&format!("fuzz --system bug:vote-not-synced --format json {options}"));
+        let failures = output.lines().into_iter().filter(|line| line["kind"] == "fuzz_failure");
+        Vec::from_iter(failures.map(|line| (line["seed"].as_u64().unwrap(), line["sentence"].to_string())))
+    };
+    let mut sharded = [failures("--runs 4 --shard 1/2 --jobs 1"), failures("--runs 4 --shard 2/2 --jobs 1")].concat();
+    sharded.sort();
+    assert!(sharded.len() > 2, "{sharded:?}");
+    assert_eq!(sharded, failures("--runs 8 --jobs 2"));
+}
+
+const TABLE: &str = r#"
+title = "Two systems under a partition"
+text = "How each system behaves."
+seeds = 2
+metrics = ["anomalies", "availability", "lost_writes"]
+systems = [{ name = "dual-primary", note = "Both sides accept writes." }, { name = "raft" }]
+scenarios = [{ name = "small.toml" }, { name = "small.toml", plain_writes = true }]
+"#;
+
+#[test]
+fn table_reports_each_system_and_fails_on_unexpected_anomaly() {
+    let dir = TestDir::new();
+    dir.write("table.toml", TABLE);
+    let output = dir.run("table table.toml --markdown table.md --format json");
+    assert_eq!(output.code, 0, "{}", output.err);
+    let lines = output.lines();
+    let safe = |system: &str| {
+        let mut cells = lines.iter().filter(|line| line["system"] == system);
+        cells.all(|line| line["anomalies"].as_object().unwrap().is_empty() && line["seeds"] == 2)
+    };
+    assert!(lines.len() == 4 && safe("raft") && !safe("dual-primary"), "{}", output.out);
+    snapbox::assert_data_eq!(dir.read("table.md"), snapbox::file!["transcripts/table.md"]);
+    dir.write(
+        "strict.toml",
+        &(SMALL.to_owned() + "[expect.dual-primary]\nsafety = \"holds\"\nbecause = \"It should.\"\n"),
+    );
+    dir.write("worse.toml", &TABLE.replace("small.toml", "strict.toml"));
+    assert_transcript(&dir, "table");
+}
+
+#[test]
+fn invalid_table_and_fuzz_inputs_are_reported() {
+    let dir = TestDir::new();
+    dir.write("system.toml", &TABLE.replace("\"raft\"", "\"raff\""));
+    dir.write("metric.toml", &TABLE.replace("lost_writes", "lost_write"));
+    dir.write("scenario.toml", &TABLE.replace("small.toml", "smal.toml"));
+    dir.write("field.toml", &TABLE.replace("seeds = 2", "seeds = 2\nseed = 3"));
+    dir.write("recorded.toml", include_str!("../../../../sims/regressions/two-sites-cut-dual-primary-1.toml"));
+    assert_transcript(&dir, "table-errors");
+}
+
+#[test]
+fn bugs_are_shown_outside_a_checkout() {
+    assert_transcript(&TestDir::installed(), "table-installed");
+}
+
+#[test]
+fn lists_and_help_fit_in_80_columns() {
+    let dir = TestDir::new();
+    for command in ["fuzz --help", "table --help", "bugs --help", "bugs --ascii"] {
+        let output = dir.run(command);
+        assert_eq!(output.code, 0, "{command}: {}", output.err);
+        assert!(output.out.lines().all(|line| line.chars().count() <= 80), "{command}: {}", output.out);
+    }
+}
+
+#[test]
+fn additional_engines_are_deterministic() {
+    let dir = TestDir::new();
+    for system in ["raft-rs", "omnipaxos"] {
+        let output =
+            dir.run(&format!("run brief.toml --system {system} --check-determinism --no-record --format json"));
+        assert_eq!(output.code, 0, "{system}: {}{}", output.out, output.err);
+        let lines = output.lines();
+        let same = lines.iter().filter(|line| line["kind"] == "determinism" && line["identical"] == true);
+        assert!(same.count() >= 4, "{system}: {}", output.out);
+    }
+}
+
+#[test]
+fn scenario_expectations_name_known_systems() {
+    schism_engines::systems::register_systems();
+    for (name, text) in schism::scenario::built_in_sources() {
+        schism::scenario::Scenario::parse_for_systems(name, text, Some(&schism::run::System::names())).unwrap();
+    }
+}
+
+#[test]
+fn outputs_do_not_overwrite_inputs_and_maximal_integers_are_rejected() {
+    let dir = TestDir::new();
+    let table = "title = 'T'\ntext = ''\nseeds = 9223372036854775807\nmetrics = ['anomalies']\n\
+                 systems = [{ name = 'raft' }]\nscenarios = [{ name = 'small.toml' }]\n";
+    dir.write("table.toml", table);
+    dir.assert_overwrite_is_refused("table table.toml --markdown table.toml");
+    dir.assert_overwrite_is_refused("table table.toml --markdown small.toml");
+    dir.write("fuzzed.toml", &(SMALL.to_owned() + FAULTS));
+    for (arguments, code) in [
+        ("table table.toml", 65),
+        ("table table.toml --seeds MAX", 64),
+        ("fuzz --seed-timeout MAX", 64),
+        ("fuzz fuzzed.toml --system dual-primary --until-failure --seed MAX --runs MAX", 1),
+        ("bugs --seed-timeout MAX", 64),
+    ] {
+        let output = dir.run(&arguments.replace("MAX", &u64::MAX.to_string()));
+        assert_eq!(output.code, code, "{arguments}: {}", output.err);
+    }
+}

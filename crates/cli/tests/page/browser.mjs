@@ -1,0 +1,126 @@
+// Helpers that launch Debian's Chromium without background networking, and that start the playground's two servers.
+import { spawn } from "node:child_process";
+import fs from "node:fs";
+import http from "node:http";
+import { createRequire } from "node:module";
+import path from "node:path";
+import { after, before, test } from "node:test";
+import { chromium } from "playwright-core";
+
+const root = path.resolve(import.meta.dirname, "../../../..");
+/** The directory of the playground's static site. */
+export const staticSiteDir = path.join(root, "target/playground");
+/** The path of the `schism` executable. */
+export const schismBinary = path.resolve(root, process.env.CARGO_TARGET_DIR ?? "target", "debug/schism");
+
+const CONTENT_TYPES = { ".html": "text/html", ".css": "text/css", ".js": "text/javascript", ".json": "application/json" };
+
+const SITE_PATH = "/course/schism/";
+
+/** Serves the static site like a course page: in a subdirectory, and without content types for `.wasm` and `.mjs`. */
+async function serveFiles() {
+  const files = http.createServer((request, response) => {
+    const file = path.join(staticSiteDir, path.normalize(request.url).slice(SITE_PATH.length) || "index.html");
+    if (!request.url.startsWith(SITE_PATH) || !fs.existsSync(file)) return response.writeHead(404).end();
+    response.writeHead(200, { "content-type": CONTENT_TYPES[path.extname(file)] ?? "application/octet-stream" });
+    return fs.createReadStream(file).pipe(response);
+  });
+  await new Promise((listening) => files.listen(0, "127.0.0.1", listening));
+  return { address: `http://127.0.0.1:${files.address().port}${SITE_PATH}`, stop: () => files.close() };
+}
+
+/** Starts `cargo run -- playground`. With `--class`, `phones` is the URL for players. */
+export async function servePlayground(...options) {
+  const server = spawn(schismBinary, ["playground", "--port", "0", "--format", "json", ...options], { stdio: ["ignore", "pipe", "inherit"] });
+  const { address, phones } = await new Promise((resolve) => server.stdout.once("data", (line) => resolve(JSON.parse(line))));
+  return { address: `${address}/`, phones, stop: () => server.kill() };
+}
+
+/** Starts a browser and both playground servers for the duration of a test file. */
+export function setUpPlayground() {
+  const servers = {};
+  const addressOf = (engine) => servers[engine].address;
+  const fixture = {
+    addressOf,
+    visit: (engine, { hash = "", ...options } = {}) => visit(fixture.browser, addressOf(engine) + hash, options),
+  };
+  before(async () => {
+    fixture.browser = await launchBrowser();
+    servers.wasm = await serveFiles();
+    servers.native = await servePlayground();
+  });
+  after(async () => {
+    await fixture.browser?.close();
+    for (const server of Object.values(servers)) server.stop();
+  });
+  return fixture;
+}
+
+/**
+* Registers a playground test for one engine, or for both if ENGINES is `all`. One engine is usually enough, because
+* the page sends the same requests to both and the build checks that their responses match.
+*/
+export function testWithEngine(engine, name, body) {
+  for (const each of process.env.ENGINES === "all" ? ["wasm", "native"] : [engine]) test(`${each}: ${name}`, (t) => body(each, t));
+}
+
+/** Launches headless Chromium. */
+export function launchBrowser() {
+  return chromium.launch({
+    executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium",
+    args: [
+      "--headless", "--no-sandbox", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
+      "--disable-component-update", "--disable-sync", "--font-render-hinting=none",
+    ],
+  });
+}
+
+/** Opens a URL in a new context and waits until the page is ready. Also returns its errors and network requests. */
+export async function visit(browser, address, options = {}) {
+  const context = await browser.newContext({ viewport: { width: 1600, height: 1000 }, colorScheme: "light", ...options });
+  const page = await context.newPage();
+  const [errors, requests] = [[], []];
+  page.on("console", (message) => message.type() === "error" && errors.push(message.text()));
+  page.on("pageerror", (error) => errors.push(String(error)));
+  page.on("request", (request) => requests.push(request.url()));
+  await page.goto(address);
+  await page.waitForSelector("html[data-ready=true]");
+  return { page, context, errors, requests };
+}
+
+const axe = fs.readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
+
+/**
+* Returns the WCAG A and AA violations in a page, together with the offending elements. If `context` is given, axe
+* checks only that part of the page.
+*/
+export async function accessibilityViolations(page, context) {
+  await page.evaluate(axe);
+  // Collecting the passing checks too would take much longer.
+  const options = { runOnly: ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa"], resultTypes: ["violations"] };
+  const found = await page.evaluate(([context, options]) => globalThis.axe.run(context ?? document, options), [context, options]);
+  return found.violations.map(({ id, nodes }) => [id, ...nodes.map(({ html, failureSummary }) => `${html} ${failureSummary}`)]);
+}
+
+/**
+* Polls `predicate` in the page until it is true, even if the page navigates. Playwright's `waitForFunction` cannot
+* be used, because it evaluates a string and the content security policy forbids that.
+*/
+export async function waitUntil(page, predicate, argument, timeout = 30_000) {
+  const deadline = performance.now() + timeout;
+  const ignoreNavigation = (error) => {
+    if (!/Execution context was destroyed/.test(error.message)) throw error;
+  };
+  while (!(await page.evaluate(predicate, argument).catch(ignoreNavigation))) {
+    if (performance.now() > deadline) throw new Error(`timed out after ${timeout} ms waiting for ${predicate}`);
+    await new Promise((resolve) => setTimeout(resolve, 20));
+  }
+}
+
+/** Opens a page from disk like `visit`, and waits until it is drawn. Also returns the elapsed `duration` in ms. */
+export async function openFile(browser, file, { hash = "", ...options } = {}) {
+  const startTime = performance.now();
+  const visited = await visit(browser, `file://${file}${hash}`, options);
+  await visited.page.evaluate(() => new Promise((resolve) => requestAnimationFrame(() => requestAnimationFrame(resolve))));
+  return { ...visited, duration: performance.now() - startTime };
+}

@@ -1,0 +1,282 @@
+// Browser tests of the playground, with the WebAssembly engine on a static site and with the native server.
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import fs from "node:fs";
+import http from "node:http";
+import os from "node:os";
+import path from "node:path";
+import { after, test } from "node:test";
+import { formatShortSeconds } from "../../../classroom/src/playground/page/run_config.mjs";
+import { accessibilityViolations, schismBinary, setUpPlayground, staticSiteDir, testWithEngine, waitUntil } from "./browser.mjs";
+
+const root = path.resolve(import.meta.dirname, "../../../..");
+const scratch = fs.mkdtempSync(path.join(os.tmpdir(), "schism-lab-"));
+
+const fixture = setUpPlayground();
+after(() => fs.rmSync(scratch, { recursive: true }));
+
+const open = (engine, options) => fixture.visit(engine, { hash: "#split-brain", ...options });
+
+/** Waits until no run is in progress. */
+const waitUntilIdle = (page) => waitUntil(page, () => !("busy" in document.documentElement.dataset), null, 120_000);
+
+async function run(page) {
+  // Wait for the initial run to finish.
+  await waitUntilIdle(page);
+  const runs = await page.locator("#runs button").count();
+  await page.click("#run");
+  await waitUntil(page, (count) => document.querySelectorAll("#runs button").length > count, runs, 120_000);
+  await page.frameLocator("#page").locator("html[data-ready=true]").waitFor({ timeout: 60_000 });
+}
+
+const digests = (page) => page.locator("#verdicts li").evaluateAll((items) => Object.fromEntries(items.map(({ dataset }) => [dataset.system, dataset.digest])));
+
+testWithEngine("wasm", "a run configured by clicking and then saved replays on the command line", async (engine) => {
+  const { page, context, errors, requests } = await open(engine);
+  await page.fill("#at-s", "8.5");
+  await page.fill("#for-s", "3");
+  await page.getByRole("button", { name: "the node n2", exact: true }).click();
+  await page.getByRole("button", { name: /^the link n4 to n5/ }).click();
+  assert.equal(await page.locator("#faults li").count(), 3);
+  // The engine supplies the description of the new fault.
+  await page.getByText("crash of n2, from 8.500 s to 11.500 s").waitFor();
+  await page.getByText("At 8.5 s: 7 links and 1 node affected.").waitFor();
+  await run(page);
+  const [download] = await Promise.all([page.waitForEvent("download"), page.click("#save")]);
+  const file = path.join(scratch, `${engine}.toml`);
+  await download.saveAs(file);
+  const command = await page.locator("#command").textContent();
+  const args = command.split(" ").slice(1).map((word) => (word === download.suggestedFilename() ? file : word));
+  const { stdout } = spawnSync(schismBinary, [...args, "--format", "json"], { encoding: "utf8", maxBuffer: 1 << 28 });
+  const outcomes = stdout.trim().split("\n").map((line) => JSON.parse(line)).filter(({ kind }) => kind === "outcome");
+  const expected = Object.fromEntries(outcomes.map(({ system, digest }) => [system, digest]));
+  assert.deepEqual(Object.keys(expected), ["raft", "dual-primary"]);
+  assert.deepEqual(await digests(page), expected);
+  for (const { system, verdict } of outcomes) {
+    assert.equal(await page.locator(`#verdicts li[data-system="${system}"]`).getAttribute("class"), verdict);
+  }
+  assert.deepEqual(errors, []);
+  const isLocal = (url) => url.startsWith(fixture.addressOf(engine)) || url.startsWith("blob:") || url.startsWith("data:");
+  assert.deepEqual(requests.filter((url) => !isLocal(url)), []);
+  await context.close();
+});
+
+testWithEngine("native", "a fork is identical to the original run up to the fork point", async (engine) => {
+  const { page, context } = await open(engine);
+  await run(page);
+  await page.fill("#fork-at", "9");
+  await page.click("#fork");
+  assert.match(await page.locator("#forking").textContent(), /This run is forked at 9 s/);
+  assert.ok(await page.locator("#faults li button", { hasText: "Remove" }).isDisabled(), "the partition starts before the fork");
+  await page.fill("#at-s", "5");
+  await page.getByRole("button", { name: "the node n1", exact: true }).click();
+  assert.match(await page.locator("#refused").textContent(), /cannot add a fault before the fork/);
+  await page.fill("#at-s", "9");
+  await page.getByRole("button", { name: "the node n1", exact: true }).click();
+  await run(page);
+  const partings = await page.locator("#partings").textContent();
+  for (const system of ["raft", "dual-primary"]) {
+    assert.match(partings, new RegExp(`${system}: both runs have the same \\d+ events until 9 s`));
+  }
+  // All three runs remain available: the initial run, the manual rerun and the fork.
+  assert.equal(await page.locator("#runs button").count(), 3);
+  const fork = await digests(page);
+  await page.locator("#runs button").first().click();
+  assert.notDeepEqual(await digests(page), fork);
+  await context.close();
+});
+
+testWithEngine("native", "an edited run shows its own fork time, title and verdict", async (engine) => {
+  const { page, context, errors } = await open(engine);
+  assert.match(await page.locator("#title").textContent(), /12-second partition/);
+  await run(page);
+  for (const item of await page.locator("#verdicts li").allTextContents()) assert.match(item, /(passed|operation)\. [\d,]+ operations? acknowledged/);
+  // Seek to the tour's third stop and fork at that time.
+  const frame = page.frames().find((item) => item !== page.mainFrame());
+  await frame.locator("#stops button").nth(2).click();
+  const t = await frame.evaluate(() => schism.view.t);
+  assert.ok(t > 6000);
+  await page.click("#instant");
+  assert.equal(await page.locator("#fork-at").inputValue(), (t / 1000).toFixed(3));
+  await page.click("#fork");
+  assert.match(await page.locator("#forking").textContent(), new RegExp(`This run is forked at ${formatShortSeconds(Number((t / 1000).toFixed(3)) * 1000).replace(".", "\\.")}`));
+  await page.getByRole("button", { name: "the node n2", exact: true }).click();
+  await page.getByText(/^split-brain with other faults\. 2[\d.]+ simulated/).waitFor();
+  assert.equal(await page.locator("#description").isVisible(), false);
+  // A crashed node cannot be crashed again.
+  const count = await page.locator("#faults li").count();
+  await page.getByRole("button", { name: /^the node n2/ }).click();
+  assert.match(await page.locator("#refused").textContent(), /n2 is already stopped from .* \(crash\)/);
+  assert.equal(await page.locator("#faults li").count(), count);
+  await run(page);
+  const shown = page.frames().find((item) => item !== page.mainFrame());
+  const text = await shown.locator("body").innerText();
+  assert.match(text, /violation/);
+  assert.doesNotMatch(text, /as expected|12-second partition|was expected to be safe/);
+  assert.deepEqual(errors, []);
+  await context.close();
+});
+
+testWithEngine("native", "markup in a title is escaped, and inline scripts are blocked", async (engine) => {
+  const { page, context, errors } = await open(engine);
+  const name = "<img src=x onerror='parent.harmed = harmed = 1'><script>parent.harmed = 1</script>";
+  const file = path.join(scratch, `hostile-${engine}.toml`);
+  const text = fs.readFileSync(path.join(root, "sims/split-brain.toml"), "utf8");
+  fs.writeFileSync(file, text.replace(/^title = .*$/m, `title = ${JSON.stringify(name)}`));
+  await page.setInputFiles("#open", file);
+  await waitUntil(page, (title) => document.querySelector("#title").textContent.startsWith(title), name);
+  await run(page);
+  const frame = page.frames().find((item) => item !== page.mainFrame());
+  assert.equal(await frame.locator("h1").textContent(), name);
+  assert.deepEqual(errors, []);
+  // Simulate a missing escape, in the playground and in the embedded viewer.
+  for (const where of [page.mainFrame(), frame]) {
+    await where.evaluate((markup) => {
+      document.body.insertAdjacentHTML("beforeend", markup);
+      document.body.append(Object.assign(document.createElement("script"), { textContent: "parent.harmed = harmed = 1" }));
+    }, name);
+  }
+  await new Promise((resolve) => setTimeout(resolve, 100));
+  for (const where of [page.mainFrame(), frame]) assert.equal(await where.evaluate(() => globalThis.harmed), undefined);
+  assert.ok(errors.filter((error) => /Content Security Policy/.test(error)).length >= 4, errors.join("\n"));
+  await context.close();
+});
+
+test("an invalid configuration shows an error before and after Run is pressed", async () => {
+  const { page, context } = await open("wasm");
+  await page.locator("#nodes-0").fill("12");
+  await page.locator("#nodes-0").blur();
+  await page.locator("#refused").getByText(/15 nodes exceed the playground's limit of 9/).waitFor();
+  await page.fill("#seed", "seven");
+  await page.locator("#seed").blur();
+  await page.click("#run");
+  await page.locator("#refused:not([hidden])").waitFor();
+  await page.fill("#seed", "7");
+  await page.locator("#seed").blur();
+  const broken = path.join(scratch, "broken.toml");
+  fs.writeFileSync(broken, "version = 1\nnam = \"x\"\n");
+  await page.setInputFiles("#open", broken);
+  await page.locator("#refused").getByText(/unknown field `nam`/).waitFor();
+  await context.close();
+});
+
+test("a saved scenario can be reopened", async () => {
+  const { page, context } = await open("native");
+  await page.getByRole("button", { name: "the node n3", exact: true }).click();
+  await page.getByText(/crash of n3/).waitFor();
+  await run(page);
+  const first = await digests(page);
+  const [download] = await Promise.all([page.waitForEvent("download"), page.click("#save")]);
+  const file = path.join(scratch, "again.toml");
+  await download.saveAs(file);
+  await page.click("#clear");
+  await page.setInputFiles("#open", file);
+  await page.getByText(/crash of n3/).waitFor();
+  await run(page);
+  assert.deepEqual(await digests(page), first);
+  await context.close();
+});
+
+test("a run can be stopped and another started", async () => {
+  const { page, context } = await open("wasm", { hash: "#chaos" });
+  assert.equal(await page.locator("#scenario").inputValue(), "chaos");
+  await page.click("#run");
+  await page.click("#stop");
+  await page.locator("#refused").getByText("Stopped.").waitFor();
+  await page.selectOption("#scenario", "concurrent-cas");
+  await run(page);
+  await context.close();
+});
+
+test("every link and node can be reached and activated by keyboard", async () => {
+  const { page, context } = await open("wasm");
+  await page.locator("#for-s").focus();
+  const reached = new Set();
+  for (let press = 0; press < 40; press += 1) {
+    await page.keyboard.press("Tab");
+    reached.add(await page.evaluate(() => document.activeElement.getAttribute("aria-label") ?? document.activeElement.id));
+  }
+  for (const label of ["the link west – east", "the node n1", "the node n5"]) assert.ok(reached.has(label), label);
+  assert.equal([...reached].filter((label) => label.startsWith("the link n")).length, 10);
+  await page.getByRole("button", { name: "the node n5", exact: true }).focus();
+  await page.keyboard.press("Enter");
+  await page.getByText(/crash of n5/).waitFor();
+  const focused = await page.evaluate(() => document.activeElement.getAttribute("aria-label"));
+  assert.match(focused, /^the node n5/, "redrawing the diagram preserves the focus");
+  await context.close();
+});
+
+test("the playground meets WCAG AA in both themes and at both widths", async () => {
+  for (const width of [1600, 420]) {
+    const { page, context } = await open("native", { viewport: { width, height: 900 } });
+    await run(page);
+    for (const colorScheme of ["light", "dark"]) {
+      await page.emulateMedia({ colorScheme });
+      assert.deepEqual(await accessibilityViolations(page, { exclude: [["#page"]] }), [], `${colorScheme}, ${width}`);
+      const overflows = await page.evaluate(() => document.documentElement.scrollWidth > document.documentElement.clientWidth);
+      assert.ok(!overflows, `no horizontal overflow at ${width}`);
+    }
+    await context.close();
+  }
+});
+
+test("the compressed engine is smaller than 3.5 MiB", () => {
+  const { status, stdout } = spawnSync("gzip", ["-9c", path.join(staticSiteDir, "schism-engine.wasm")], { maxBuffer: 1 << 26 });
+  assert.equal(status, 0, "the engine exists");
+  // 3.5 MiB takes about four seconds to download at 8 Mbit/s. The engine includes every lesson and its protocol stacks,
+  // but the first screen does not wait for it.
+  assert.ok(stdout.length < 3.5 * 2 ** 20, `${stdout.length} bytes`);
+});
+
+test("the static site includes the licences", () => {
+  for (const name of ["LICENSE-APACHE", "LICENSE-MIT"]) {
+    assert.equal(fs.readFileSync(path.join(staticSiteDir, name), "utf8"), fs.readFileSync(path.join(root, name), "utf8"));
+    assert.ok(fs.existsSync(path.join(staticSiteDir, "wasi", name)), `the WASI shim's ${name}`);
+  }
+});
+
+test("the two engines agree, and the page says so", async () => {
+  const report = JSON.parse(fs.readFileSync(path.join(staticSiteDir, "parity.json"), "utf8"));
+  assert.ok(report.tested >= 32);
+  assert.deepEqual(report.different, []);
+  const { page, context } = await open("wasm");
+  await run(page);
+  const text = await page.locator("#parity").textContent();
+  assert.match(text, /have the same digests/);
+  await context.close();
+});
+
+test("the server accepts only valid local requests and sheds excess load", async () => {
+  const post = (headers, body) => new Promise((resolve) => {
+    const { port } = new URL(fixture.addressOf("native"));
+    const request = http.request({ port, host: "127.0.0.1", path: "/ask", method: "POST", headers }, (response) => {
+      let text = "";
+      response.on("data", (part) => (text += part));
+      response.on("end", () => resolve({ status: response.statusCode, ...JSON.parse(text) }));
+    });
+    request.end(body);
+  });
+  const json = { "content-type": "application/json" };
+  assert.equal((await post({ ...json, host: "attacker.example" }, "{}")).status, 403);
+  assert.equal((await post({}, '{"request":"catalogue"}')).status, 415);
+  assert.equal((await post(json, '{"request":"catalogue"}')).kind, "catalogue");
+  assert.match((await post(json, "no JSON")).message, /invalid request/);
+  // With more concurrent requests than the limit, some are rejected and the server keeps running.
+  const body = JSON.stringify({ request: "run", config: { scenario: "split-brain", seed: 1 }, systems: ["raft"] });
+  const responses = await Promise.all(Array.from({ length: 60 }, () => post(json, body)));
+  const statuses = responses.map(({ status }) => status);
+  assert.ok(statuses.includes(200) && statuses.includes(503), String(statuses));
+  assert.match(responses.find(({ status }) => status === 503).message, /try again/);
+  assert.equal((await post(json, body)).kind, "ran");
+});
+
+test("Play follows the skip link in tab order", async () => {
+  const { page, context } = await open("native");
+  const reached = [];
+  for (let press = 0; press < 2; press += 1) {
+    await page.keyboard.press("Tab");
+    reached.push(await page.evaluate(() => document.activeElement.textContent));
+  }
+  assert.deepEqual(reached, ["Skip to the configuration", "Play"]);
+  await context.close();
+});

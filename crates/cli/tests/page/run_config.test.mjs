@@ -1,0 +1,125 @@
+// Tests of the playground's run configuration and its edits. They need no browser.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import {
+  activeFaultsAt, buildRunRequest, createConfig, faultsOf, faultTemplates, forkConfig, formatShortSeconds,
+  sitesWithNodeNames, stoppingKinds, toEngineConfig, withFault, withoutFault, withSite,
+} from "../../../classroom/src/playground/page/run_config.mjs";
+import { layoutNetwork } from "../../../classroom/src/playground/page/network_diagram.mjs";
+import { raftActions } from "../../../classroom/src/playground/page/raft_actions.mjs";
+import { readJsonLines } from "./pages.mjs";
+
+const kinds = readJsonLines("faults").filter(({ kind }) => kind === "fault_kind");
+const stoppingKindNames = stoppingKinds(kinds);
+const click = (on) => (label, ...targets) => faultTemplates(kinds, on).find((template) => template.label === label).fault(...targets);
+const [onLink, onNode] = [click("link"), click("node")];
+const add = (config, fault) => withFault(config, fault, stoppingKindNames);
+
+const east = ["n1", "n2", "n3"];
+const partition = {
+  at_ms: 6000, for_ms: 12000, fault: "partition", groups: [["east"], ["west"]], description: "a partition",
+  links: east.flatMap((node) => [[node, "n4"], [node, "n5"]]), nodes: [],
+};
+const plan = {
+  scenario: "split-brain",
+  systems: ["raft"],
+  sites: [{ name: "east", nodes: 3, clients: 3 }, { name: "west", nodes: 2, clients: 3 }],
+  faults: [partition],
+};
+const defaultConfig = () => createConfig(plan, "7");
+
+test("an unedited configuration requests the scenario by name", () => {
+  assert.deepEqual(buildRunRequest(defaultConfig()), { request: "run", config: { seed: "7", scenario: "split-brain" }, systems: ["raft"] });
+});
+
+test("a fault template targets the clicked item, and stopping faults come first", () => {
+  assert.deepEqual(onLink("partition link", "n1", "west"), { fault: "partition", groups: [["n1"], ["west"]] });
+  assert.deepEqual(onNode("crash node", "n3"), { fault: "crash", target: "n3" });
+  assert.deepEqual(onNode("isolate from all hosts", "n3"), { fault: "isolate", target: "n3", from_clients: true });
+  assert.equal(faultTemplates(kinds, "link")[0].label, "partition link");
+  assert.equal(faultTemplates(kinds, "node")[0].label, "crash node");
+  assert.deepEqual([...stoppingKindNames].sort(), ["corrupt_file", "crash", "pause", "power_loss", "stop", "wipe"]);
+  assert.equal(kinds.flatMap((kind) => kind.clicks).length, faultTemplates(kinds, "link").length + faultTemplates(kinds, "node").length);
+});
+
+test("faults are sorted by start time and sent without derived fields", () => {
+  const crash = { at_ms: 1000, for_ms: 500, ...onNode("crash node", "n1") };
+  const changed = add(defaultConfig(), crash);
+  assert.deepEqual(toEngineConfig(changed).faults, [crash, { at_ms: 6000, for_ms: 12000, fault: "partition", groups: [["east"], ["west"]] }]);
+  assert.deepEqual(faultsOf(withoutFault(changed, 1)), [crash]);
+  assert.equal(defaultConfig().faults, null, "an edit does not mutate its input");
+});
+
+test("overlapping faults with the same effect are rejected", () => {
+  const stop = (kind, at_ms, for_ms) => (config) => add(config, { at_ms, for_ms, ...onNode(kind, "n2") });
+  const crashed = stop("crash node", 5000, 3000)(defaultConfig());
+  for (const [kind, at, length] of [["crash node", 5000, 3000], ["cut power", 7999, 1], ["pause node", 4000, 1001], ["crash node", 1000, undefined]]) {
+    assert.throws(() => stop(kind, at, length)(crashed), /n2 is already stopped from 5 s to 8 s \(crash\)/, `${kind} at ${at}`);
+  }
+  assert.equal(faultsOf(stop("crash node", 8000, 10)(crashed)).length, 3);
+  assert.equal(faultsOf(stop("fill disk", 5000, 10)(crashed)).length, 3);
+  assert.equal(faultsOf(add(crashed, { at_ms: 5000, for_ms: 10, ...onNode("crash node", "n3") })).length, 3);
+  assert.throws(() => add(defaultConfig(), { at_ms: 7000, for_ms: 10, ...onLink("partition link", "east", "west") }), /the same fault is already active from 6 s to 18 s/);
+});
+
+test("a node can be made to time out more than once", () => {
+  const [run, state] = [{ nodes: [1, 2], name: (node) => `n${node}` }, { node: 2, up: true, roles: new Map() }];
+  const timeOut = (config, until) => raftActions(config, run, { until }, { state }, kinds).find(({ label }) => label === "Time out n2").edit(config);
+  const config = [2000, 3000, 1000].reduce(timeOut, defaultConfig());
+  assert.deepEqual(faultsOf(config).filter(({ fault }) => fault === "election_timeout").map(({ at_ms }) => at_ms), [1001, 2001, 3001]);
+});
+
+test("faults before the fork point cannot be changed", () => {
+  const fork = forkConfig(defaultConfig(), 9000);
+  assert.throws(() => add(fork, { at_ms: 8999, ...onNode("crash node", "n1") }), /cannot add a fault before the fork/);
+  assert.throws(() => withoutFault(fork, 0), /cannot remove a fault/);
+  const later = add(fork, { at_ms: 9000, for_ms: 10, ...onLink("partition link", "n1", "n2") });
+  assert.deepEqual(buildRunRequest(later).fork_of, { seed: "7", scenario: "split-brain" });
+  assert.equal(buildRunRequest(later).config.faults.length, 2);
+});
+
+test("nodes are numbered consecutively across sites", () => {
+  const names = (config) => sitesWithNodeNames(config).map((site) => site.names);
+  assert.deepEqual(names(defaultConfig()), [["n1", "n2", "n3"], ["n4", "n5"]]);
+  assert.deepEqual(names(withSite(defaultConfig(), 0, { nodes: 1 })), [["n1"], ["n2", "n3"]]);
+});
+
+test("the faulty links and nodes at a time match the active faults", () => {
+  const links = (config, at) => [...activeFaultsAt(config, at).links.keys()].sort();
+  assert.deepEqual(links(defaultConfig(), 5999), []);
+  assert.deepEqual(links(defaultConfig(), 6000), ["n1 n4", "n1 n5", "n2 n4", "n2 n5", "n3 n4", "n3 n5"]);
+  assert.deepEqual(links(defaultConfig(), 18000), []);
+  const isolated = add(createConfig({ ...plan, faults: [] }, "7"), { at_ms: 0, fault: "isolate", target: "n5", links: [["n5", "n1"]] });
+  assert.deepEqual(links(isolated, 99999), ["n1 n5"]);
+  assert.equal("links" in toEngineConfig(isolated).faults[0], false, "derived fields are not sent back to the engine");
+  const crashed = add(defaultConfig(), { at_ms: 0, for_ms: 5, ...onNode("crash node", "n2"), nodes: ["n2"] });
+  assert.deepEqual([...activeFaultsAt(crashed, 4).nodes.keys()], ["n2"]);
+});
+
+test("milliseconds are formatted as seconds", () => {
+  assert.deepEqual([formatShortSeconds(0), formatShortSeconds(6000), formatShortSeconds(6050), formatShortSeconds(10)], ["0 s", "6 s", "6.05 s", "0.01 s"]);
+});
+
+test("no node lies on a link between two others, for any cluster shape", () => {
+  const shapes = [[1, 1, 1, 1, 1], [3, 2], [2, 3], [2, 2, 1], [1, 1, 1], [5], [4, 3], [2, 1], [3, 3], [3, 2, 2]];
+  for (const [shape, firstName] of shapes.flatMap((shape) => [[shape, "east"], [shape, "west"]])) {
+    const sites = shape.map((nodes, index) => ({ name: index ? `s${index}` : firstName, nodes, clients: 1 }));
+    const config = createConfig({ scenario: "x", systems: [], sites, faults: [] }, "1");
+    const positions = [...layoutNetwork(sitesWithNodeNames(config)).positions.values()];
+    const distance = (a, b) => Math.hypot(a.x - b.x, a.y - b.y);
+    for (const [first, a] of positions.entries()) {
+      for (const [second, b] of positions.entries()) {
+        if (second <= first) continue;
+        assert.ok(distance(a, b) > 40, `${shape}: two nodes overlap`);
+        for (const [third, c] of positions.entries()) {
+          if (third === first || third === second) continue;
+          // Distance of the third node from the line through the other two.
+          const off = Math.abs((b.x - a.x) * (a.y - c.y) - (a.x - c.x) * (b.y - a.y)) / distance(a, b);
+          const along = ((c.x - a.x) * (b.x - a.x) + (c.y - a.y) * (b.y - a.y)) / distance(a, b) ** 2;
+          const isBetween = along > 0 && along < 1;
+          assert.ok(!isBetween || off > 9, `${shape}: n${third + 1} lies on the link n${first + 1} to n${second + 1}`);
+        }
+      }
+    }
+  }
+});

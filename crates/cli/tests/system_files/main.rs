@@ -1,0 +1,29 @@
+//! The commands on system files, with Python servers as simulated processes. These tests need Python and user namespaces.
+#![cfg(all(target_os = "linux", target_arch = "x86_64"))]
+
+mod adapter;
+mod debugging;
+mod fake_store;
+mod http;
+mod verdicts;
+mod wall_clock;
+
+use std::process::Command;
+use tempfile::TempDir;
+
+/// Runs a command, and asserts its exit code and that it prints `expected`. Returns its output on one line.
+#[track_caller]
+fn assert_prints(dir: &TempDir, arguments: &str, code: i32, expected: &str) -> String {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_schism"));
+    command.current_dir(dir.path()).args(arguments.split_whitespace());
+    let output = command.env_remove("SCHISM_SEED").env_remove("SCHISM_LOG").output().unwrap();
+    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    let line = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(output.status.code() == Some(code) && line.contains(expected), "{arguments}: {}\n{text}", output.status);
+    line
+}
+
+fn edit(dir: &TempDir, file: &str, from: &str, to: &str) {
+    let path = dir.path().join(file);
+    std::fs::write(&path, std::fs::read_to_string(&path).unwrap().replace(from, to)).unwrap();
+}

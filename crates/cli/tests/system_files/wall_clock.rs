@@ -1,0 +1,243 @@
+//! Short runs on real processes. Tests that need privileges run with `--include-ignored`.
+
+#![cfg(target_os = "linux")]
+
+mod adapter_protocol;
+
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::process::{Child, Command, Output, Stdio};
+use std::time::Duration;
+use tempfile::TempDir;
+
+/// Two data centres that are partitioned for two seconds.
+const PARTITION: &str = r#"
+version = 1
+name = "cut"
+title = "A two-second partition"
+
+[[sites]]
+name = "east"
+nodes = 2
+clients = 2
+
+[[sites]]
+name = "west"
+nodes = 1
+clients = 2
+
+[timing]
+duration_ms = 4500
+heartbeat_ms = 50
+election_min_ms = 200
+election_max_ms = 400
+attempt_timeout_ms = 300
+operation_timeout_ms = 900
+
+[workload]
+operations = 200
+start_ms = 1000
+keys = 2
+
+[[faults]]
+at_ms = 2000
+for_ms = 2000
+fault = "partition"
+groups = [["east"], ["west"]]
+"#;
+
+/// Creates a temporary directory with the scenario above in `partition.toml`, and the Python example in `system.toml`.
+fn scenario_dir() -> TempDir {
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::write(dir.path().join("partition.toml"), PARTITION).unwrap();
+    for name in ["server.py", "system.toml"] {
+        let example = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/python-kv/");
+        std::fs::copy(format!("{example}{name}"), dir.path().join(name)).unwrap();
+    }
+    dir
+}
+
+/// Returns a `schism` command that runs in `dir`.
+fn command(dir: &TempDir, arguments: &str) -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_schism"));
+    command.current_dir(dir.path()).args(arguments.split_whitespace());
+    command.env_remove("SCHISM_SEED").env_remove("SCHISM_LOG");
+    command
+}
+
+/// Returns standard error on one line, without the frame around error messages.
+fn stderr_text(output: &Output) -> String {
+    String::from_utf8_lossy(&output.stderr).replace('\u{2502}', " ").split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+#[ignore = "needs python3, user namespaces and /dev/net/tun"]
+fn partition_exposes_local_reads() {
+    let dir = scenario_dir();
+    let run = |bug: &str| {
+        let arguments =
+            format!("real partition.toml --system system.toml --set bug={bug} --html page.html --format json");
+        let output = command(&dir, &arguments).output().unwrap();
+        let outcome: Value =
+            serde_json::from_slice(&output.stdout).unwrap_or_else(|error| panic!("{error}: {}", stderr_text(&output)));
+        assert!(outcome["counters"]["messages_dropped"].as_u64().unwrap() > 0, "the partition dropped no packets");
+        assert!(stderr_text(&output).contains("routed: "));
+        (output.status.code(), outcome["linearizable"].as_bool())
+    };
+    assert_eq!(run("none"), (Some(0), Some(true)));
+    assert_eq!(run("local-reads"), (Some(1), Some(false)));
+    assert!(std::fs::read_to_string(dir.path().join("page.html")).unwrap().contains("bug=local-reads"));
+}
+
+#[test]
+fn outage_table_requires_a_scenario_with_faults() {
+    let dir = scenario_dir();
+    let without_faults = PARTITION.split_once("[[faults]]").unwrap().0;
+    std::fs::write(dir.path().join("calm.toml"), without_faults).unwrap();
+    let output = command(&dir, "real compare calm.toml --systems etcd --seeds 1").output().unwrap();
+    assert!(
+        output.status.code() == Some(64) && stderr_text(&output).contains("use a scenario with [[faults]]"),
+        "{}",
+        stderr_text(&output)
+    );
+}
+
+#[test]
+#[ignore = "needs user namespaces and /dev/net/tun"]
+fn outage_table_reports_each_fault() {
+    let dir = scenario_dir();
+    let output =
+        command(&dir, "real compare partition.toml --systems system.toml --seeds 1 --format json").output().unwrap();
+    let row: Value =
+        serde_json::from_slice(&output.stdout).unwrap_or_else(|error| panic!("{error}: {}", stderr_text(&output)));
+    assert_eq!((&row["kind"], &row["runs"], &row["system"]), (&"outages".into(), &1.into(), &"system".into()));
+    assert!(row["during_ms"][0].as_u64().unwrap() < 2000, "the majority should accept writes: {row}");
+}
+
+#[test]
+#[ignore = "needs user namespaces, /dev/net/tun and /dev/fuse"]
+fn power_loss_discards_unsynced_data() {
+    let dir = scenario_dir();
+    let (before, _) = PARTITION.split_once("[[faults]]").unwrap();
+    let fault = "[[faults]]\nat_ms = 2500\nfor_ms = 500\nfault = \"power_loss\"\ntarget = ";
+    let all = format!("{before}{fault}\"east.nodes\"\n{fault}\"west.nodes\"\n");
+    std::fs::write(dir.path().join("power.toml"), all).unwrap();
+    let run = |bug: &str| {
+        let arguments = format!("real power.toml --system system.toml --set bug={bug} --seed 1 --format json");
+        let output = command(&dir, &arguments).output().unwrap();
+        let lines: Vec<Value> = String::from_utf8_lossy(&output.stdout)
+            .lines()
+            .filter_map(|line| serde_json::from_str(line).ok())
+            .collect();
+        assert_eq!(lines.len(), 2, "{}", stderr_text(&output));
+        assert_eq!((&lines[1]["crash_model"], &lines[1]["power_losses"]), (&"ext4".into(), &3.into()), "{}", lines[1]);
+        let lost = lines[0]["lost_acked_writes"].as_u64().unwrap();
+        (lines[0]["verdict"].as_str().unwrap().to_owned(), lost > 0)
+    };
+    assert_eq!(run("none"), ("pass".to_owned(), false));
+    assert_eq!(run("no-sync"), ("violation".to_owned(), true));
+}
+
+/// Maps each process ID to its parent ID and its start time. The start time distinguishes a process from a later one
+/// with the same ID.
+fn processes() -> BTreeMap<u32, (u32, String)> {
+    let mut all = BTreeMap::new();
+    for entry in std::fs::read_dir("/proc").unwrap().filter_map(Result::ok) {
+        let Some(id) = entry.file_name().to_str().and_then(|name| name.parse::<u32>().ok()) else { continue };
+        let Ok(text) = std::fs::read_to_string(entry.path().join("stat")) else { continue };
+        let fields: Vec<&str> = text.rsplit(')').next().unwrap().split_whitespace().collect();
+        // Skip zombies.
+        if fields[0] != "Z" {
+            all.insert(id, (fields[1].parse().unwrap(), fields[19].to_owned()));
+        }
+    }
+    all
+}
+
+/// Returns the ID and start time of a process and of all its descendants.
+fn process_tree(root: u32) -> Vec<(u32, String)> {
+    let all = processes();
+    let mut found = vec![root];
+    let mut index = 0;
+    while index < found.len() {
+        let current = found[index];
+        found.extend(all.iter().filter(|(_, (parent, _))| *parent == current).map(|(id, _)| *id));
+        index += 1;
+    }
+    found.iter().filter_map(|id| Some((*id, all.get(id)?.1.clone()))).collect()
+}
+
+/// Waits until all nodes of a run have started and returns its processes.
+fn wait_for_nodes(child: &Child) -> Vec<(u32, String)> {
+    for _ in 0..600 {
+        let tree = process_tree(child.id());
+        // The command, `unshare`, the supervisor and three nodes.
+        if tree.len() >= 6 {
+            return tree;
+        }
+        std::thread::sleep(Duration::from_millis(50));
+    }
+    panic!("the run did not start: {:?}", process_tree(child.id()));
+}
+
+#[test]
+#[ignore = "needs user namespaces and /dev/net/tun"]
+fn killing_any_process_ends_all_others() {
+    let dir = scenario_dir();
+    for victim in 0..6 {
+        let mut command = command(&dir, "real partition.toml --system system.toml");
+        let mut child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+        let tree = wait_for_nodes(&child);
+        let id = tree[victim].0.to_string();
+        assert!(Command::new("kill").args(["-9", &id]).status().unwrap().success());
+        let has_survivors = || {
+            let now = processes();
+            tree.iter().any(|(id, since)| now.get(id).is_some_and(|(_, started)| started == since))
+        };
+        let ended = (0..400).any(|_| {
+            // Reap the command so that it does not count as a survivor.
+            let _ = child.try_wait();
+            std::thread::sleep(Duration::from_millis(50));
+            !has_survivors()
+        });
+        assert!(ended, "processes survived after killing process {victim} of {tree:?}");
+    }
+}
+
+/// Asserts that a run of `system` fails with this exit code and message. `text` is the content of `mine.toml`.
+fn assert_refused(system: &str, text: &str, code: i32, message: &str) {
+    let dir = scenario_dir();
+    std::fs::write(dir.path().join("mine.toml"), text).unwrap();
+    let output = command(&dir, &format!("real partition.toml --system {system}")).output().unwrap();
+    assert!(output.status.code() == Some(code) && stderr_text(&output).contains(message), "{}", stderr_text(&output));
+}
+
+#[test]
+fn invalid_system_is_rejected_before_the_run() {
+    assert_refused("etdc", "", 65, "did you mean `etcd`?");
+    assert_refused("raft", "", 64, "`raft` runs only in the simulator");
+    let typo = "version = 1\nname = \"mine\"\ntitel = \"\"\n";
+    assert_refused("mine.toml", typo, 65, "mine.toml:3:1: unknown field `titel`");
+}
+
+#[test]
+fn html_does_not_overwrite_the_scenario() {
+    for arguments in ["real partition.toml --system etcd", "real compare partition.toml --systems etcd"] {
+        let dir = scenario_dir();
+        let output = command(&dir, &format!("{arguments} --html partition.toml")).output().unwrap();
+        assert!(output.status.code() == Some(64) && stderr_text(&output).contains("would overwrite"), "{output:?}");
+    }
+}
+
+#[test]
+#[ignore = "needs user namespaces and /dev/net/tun"]
+fn missing_program_is_reported_with_install_instructions() {
+    let system = "version = 1\nname = \"mine\"\ntitle = \"\"\ninstall = \"make it\"\n\
+                   protocol = { kind = \"redis\", port = 1 }\n[[process]]\ncommand = [\"no-such-program\"]\n";
+    assert_refused(
+        "mine.toml",
+        system,
+        70,
+        "program `no-such-program` not found or not executable; to install it: make it",
+    );
+}

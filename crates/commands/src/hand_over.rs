@@ -1,0 +1,98 @@
+//! The command line of a small executable, which contains only this crate's subcommands and a few systems.
+//!
+//! For anything else, it builds the complete `schism` executable and hands the command line over to it. This must happen
+//! before the command has printed or written anything.
+
+mod cargo_build;
+
+use super::exit_status::CliError;
+use super::{Cli, OutputFormat, run_command_line};
+use clap::{Command, CommandFactory, Subcommand, ValueEnum};
+use schism_core::run::System;
+use schism_core::scenario::stores::SYSTEM_FILES;
+use schism_core::scenario::{BUG_PREFIX, is_injected_bug, is_program, is_system_file};
+use std::path::Path;
+use std::process::{self, ExitCode};
+use std::sync::OnceLock;
+
+/// The name and description of each subcommand that the complete executable adds.
+pub const OTHER_SUBCOMMANDS: [(&str, &str); 7] = [
+    ("check", "Check histories from any system for linearizability, and explain violations"),
+    ("export", "Convert a history to a format that other checkers read"),
+    ("table", "Compare systems across the scenarios listed in a table file"),
+    ("lesson", "Run a lesson or a case study"),
+    ("playground", "Serve the interactive playground on localhost"),
+    ("course", "Show the course on writing distributed nodes, or grade submissions"),
+    ("real", "Run a scenario against real processes, such as third-party stores, in real time"),
+];
+
+/// The names of the systems that only the complete executable has. It is unset in that executable.
+static OTHER_SYSTEMS: OnceLock<Vec<&str>> = OnceLock::new();
+
+#[derive(Subcommand)]
+pub(crate) enum NoExtension {}
+
+impl super::CliExtension for NoExtension {
+    fn run(self, _: &mut super::Terminal) -> Result<super::CommandStatus, CliError> {
+        match self {}
+    }
+}
+
+/// Runs the command line. It is handed over if it needs one of [`OTHER_SUBCOMMANDS`], one of `other_systems`, an injected
+/// bug, a system file or a program.
+pub fn main(other_systems: &[&'static str]) -> ExitCode {
+    let mut words = std::env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned());
+    let is_global_option = |word: &str| word.starts_with('-') || OutputFormat::from_str(word, false).is_ok();
+    let subcommand = words.find(|word| word != "help" && !is_global_option(word));
+    if OTHER_SUBCOMMANDS.iter().any(|(name, _)| subcommand.as_deref() == Some(name)) {
+        hand_over();
+    }
+    let system_files = SYSTEM_FILES.iter().map(|(name, _)| name);
+    OTHER_SYSTEMS.get_or_init(|| other_systems.iter().chain(system_files).chain([&BUG_PREFIX]).copied().collect());
+    let listed = OTHER_SUBCOMMANDS.map(|(name, about)| Command::new(name).about(about));
+    run_command_line::<NoExtension>(Cli::<NoExtension>::command().subcommands(listed))
+}
+
+/// Returns the names of the systems of the complete executable. In the small one, [`BUG_PREFIX`] stands for the injected bugs.
+pub(crate) fn system_names() -> Vec<&'static str> {
+    [System::names(), OTHER_SYSTEMS.get().cloned().unwrap_or_default()].concat()
+}
+
+/// Hands the command line over if this is the small executable and one of `systems` names a system that it lacks. Only
+/// the small executable evaluates the iterator.
+pub(crate) fn require_systems(systems: impl IntoIterator<Item: AsRef<str>>) {
+    let Some(others) = OTHER_SYSTEMS.get() else { return };
+    let is_other =
+        |name: &str| others.contains(&name) || is_injected_bug(name) || is_program(name) || is_system_file(name);
+    if systems.into_iter().any(|name| is_other(name.as_ref())) {
+        hand_over();
+    }
+}
+
+/// Hands the command line over if this is the small executable.
+pub(crate) fn require_complete_executable() {
+    if OTHER_SYSTEMS.get().is_some() {
+        hand_over();
+    }
+}
+
+/// Continues in the complete executable, with the same arguments and standard streams.
+fn hand_over() -> ! {
+    let Err(error) = cargo_build::build_complete_executable().and_then(|path| exec(&path));
+    let status = error.status();
+    error.print();
+    process::exit(status as i32)
+}
+
+fn exec(path: &Path) -> Result<std::convert::Infallible, CliError> {
+    let mut command = process::Command::new(path);
+    command.args(std::env::args_os().skip(1));
+    #[cfg(unix)]
+    let error = std::os::unix::process::CommandExt::exec(&mut command);
+    #[cfg(not(unix))]
+    let error = match command.status() {
+        Ok(status) => process::exit(status.code().unwrap_or(super::CommandStatus::Harness as i32)),
+        Err(error) => error,
+    };
+    Err(CliError::Harness(format!("cannot start {}: {error}", path.display())))
+}

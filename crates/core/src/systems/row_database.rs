@@ -1,0 +1,490 @@
+//! A row store on a block device, backed by a journal (write-ahead log).
+//!
+//! The device starts with two headers, each in its own sector, followed by records. The header with the higher
+//! generation number is the current one, and identifies the format and the start of the journal. Each record holds an
+//! atomic batch of row changes. A record's checksum also covers the generation, so data from an older journal is never
+//! mistaken for part of the current one. When the journal is much larger than the live data, it is compacted.
+//! Compaction writes the live rows elsewhere on the device, and then updates the other header to point to them.
+//!
+//! The journal ends at the first incomplete record. After a power loss, this is at the end of the synced data or a few
+//! complete records later. If a synced record is incomplete, the device has lost data and the node must not start. To
+//! detect this, each record and header stores the offset up to which the journal was durable at the time of writing.
+//! Data was lost if a stored offset lies beyond the incomplete record. Corruption of the very last record is
+//! indistinguishable from a torn write.
+
+use crate::host::block_device::BlockDevice;
+use crate::host::lock;
+use crate::rng;
+use crate::trace::postcard_encoding;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Mutex;
+
+/// The size of a header slot, in bytes. A disk writes one sector atomically.
+const SECTOR_SIZE: u64 = 512;
+/// The offset of the first journal.
+const JOURNAL_START: u64 = 2 * SECTOR_SIZE;
+/// The size of a record's length and checksum prefix, in bytes.
+const FRAME_HEADER_SIZE: usize = 12;
+/// The number of read attempts after which data is considered corrupt. A faulty disk may return wrong data transiently.
+const MAX_READ_ATTEMPTS: usize = 6;
+/// The number of bytes by which the device grows at a time.
+const GROWTH_STEP: u64 = 64 << 10;
+/// The number of obsolete bytes that is always tolerated without compaction.
+const COMPACTION_SLACK: u64 = 32 << 10;
+
+/// An error from opening a database.
+#[derive(Debug, thiserror::Error)]
+pub enum DatabaseOpenError {
+    /// The device holds data in another format.
+    #[error(
+        "expected the storage of a schism node, found {found}; use an empty disk or one that this node has written"
+    )]
+    WrongFormat {
+        /// A description of the data that was found.
+        found: String,
+    },
+    /// Part of the database is corrupt.
+    #[error("{part} is corrupt; to restore the node from a peer, wipe its disk and add it to the cluster again")]
+    Corrupt {
+        /// A description of the corrupt part.
+        part: String,
+    },
+    /// The device cannot be read or written.
+    #[error("cannot access the disk: {0}")]
+    Device(#[from] io::Error),
+}
+
+/// A change to the rows of a database.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RowChange {
+    /// Sets the value of a row.
+    Set {
+        /// The encoded row key.
+        #[serde(with = "serde_bytes")]
+        row: Vec<u8>,
+        /// The encoded value.
+        #[serde(with = "serde_bytes")]
+        value: Vec<u8>,
+    },
+    /// Removes an inclusive range of rows.
+    Remove {
+        /// The first encoded key of the range.
+        #[serde(with = "serde_bytes")]
+        first: Vec<u8>,
+        /// The last encoded key of the range.
+        #[serde(with = "serde_bytes")]
+        last: Vec<u8>,
+    },
+    /// Removes all rows.
+    Clear,
+}
+
+/// A map from encoded row keys to encoded values.
+pub type RowMap = BTreeMap<Vec<u8>, Vec<u8>>;
+
+/// The format, generation and location of a journal.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+struct JournalHeader {
+    format: String,
+    generation: u64,
+    start: u64,
+    /// The offset up to which the journal was durable when the header was written.
+    synced: u64,
+}
+
+#[derive(Serialize, Deserialize)]
+struct JournalRecord {
+    /// The offset up to which the journal was durable when the record was written.
+    synced: u64,
+    changes: Vec<RowChange>,
+}
+
+/// The rules that guarantee that synced data is recovered. The defaults are correct; other values inject bugs.
+#[derive(Debug, Clone, Copy)]
+pub struct JournalRules {
+    /// Whether a new record overwrites a torn one. This is required because recovery never reads past a torn record.
+    pub overwrites_torn_record: bool,
+    /// Whether compaction syncs the new journal's rows before it writes the header that points to them.
+    pub syncs_rows_before_header: bool,
+}
+
+impl Default for JournalRules {
+    fn default() -> JournalRules {
+        JournalRules { overwrites_torn_record: true, syncs_rows_before_header: true }
+    }
+}
+
+/// One process's handle to a journaled row store on a block device.
+pub struct Database {
+    state: Mutex<Journal>,
+}
+
+struct Journal {
+    device: Box<dyn BlockDevice>,
+    /// The length of the device, in bytes.
+    length: u64,
+    header: JournalHeader,
+    /// The offset of the next record.
+    end: u64,
+    /// The offset up to which the journal is durable.
+    synced: u64,
+    /// The journal length above which it is compacted.
+    max_length: u64,
+    /// Whether a compaction failed while writing its header. Either journal may then be current, so no offset is safe
+    /// for the next record.
+    is_poisoned: bool,
+    rows: RowMap,
+    rules: JournalRules,
+}
+
+impl Database {
+    /// Opens the database on `device`, or creates one if the device is blank. `format` identifies the row format.
+    ///
+    /// # Errors
+    /// Returns an error if the device holds another format, is corrupt or cannot be accessed. Data in another format is
+    /// never overwritten.
+    pub fn open(device: impl BlockDevice, format: &str) -> Result<Database, DatabaseOpenError> {
+        Database::open_with_rules(device, format, JournalRules::default())
+    }
+
+    /// Opens a database like [`Database::open`], with the given rules.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`Database::open`].
+    pub fn open_with_rules(
+        device: impl BlockDevice,
+        format: &str,
+        rules: JournalRules,
+    ) -> Result<Database, DatabaseOpenError> {
+        let headers = [0, SECTOR_SIZE].map(|offset| read_header(&device, offset));
+        let newest = headers.iter().flatten().flatten().max_by_key(|header| header.generation).cloned();
+        let Some(header) = newest else { return Database::create(Box::new(device), format, rules) };
+        // If one header is corrupt, the other may be outdated.
+        headers.into_iter().try_for_each(|header| header.map(drop))?;
+        if header.format != format {
+            return Err(DatabaseOpenError::WrongFormat { found: format!("`{}`", header.format) });
+        }
+        let mut state = Journal::new(Box::new(device), header, rules)?;
+        state.recover()?;
+        Ok(Database { state: Mutex::new(state) })
+    }
+
+    /// Creates a database on a device that has no header.
+    fn create(device: Box<dyn BlockDevice>, format: &str, rules: JournalRules) -> Result<Database, DatabaseOpenError> {
+        for attempt in 1..=MAX_READ_ATTEMPTS {
+            let bytes = read_to_end(&*device, 0)?;
+            let Some(at) = bytes.iter().position(|byte| *byte != 0) else { break };
+            if attempt == MAX_READ_ATTEMPTS {
+                let start = String::from_utf8_lossy(&bytes[at..bytes.len().min(at + 20)]).into_owned();
+                return Err(DatabaseOpenError::WrongFormat { found: format!("data that starts with {start:?}") });
+            }
+        }
+        device.set_len(JOURNAL_START)?;
+        let header =
+            JournalHeader { format: format.to_owned(), generation: 1, start: JOURNAL_START, synced: JOURNAL_START };
+        write_header(&*device, &header)?;
+        Ok(Database { state: Mutex::new(Journal::new(device, header, rules)?) })
+    }
+
+    /// Calls `read` with the current rows and returns its result.
+    pub fn read<R>(&self, read: impl FnOnce(&RowMap) -> R) -> R {
+        read(&lock(&self.state).rows)
+    }
+
+    /// Applies `changes` atomically. They are durable after [`Database::sync`].
+    ///
+    /// # Errors
+    /// Returns an error if the disk fails or is full. In that case no change is applied.
+    pub fn write(&self, changes: Vec<RowChange>) -> io::Result<()> {
+        lock(&self.state).write(changes)
+    }
+
+    /// Returns `true` if this process can still access the device.
+    pub fn is_usable(&self) -> bool {
+        lock(&self.state).device.len().is_ok()
+    }
+
+    /// Makes all previous writes durable.
+    ///
+    /// # Errors
+    /// Returns an error if the disk fails. In that case any previous write may or may not be durable.
+    pub fn sync(&self) -> io::Result<()> {
+        lock(&self.state).sync()
+    }
+}
+
+impl Journal {
+    fn new(device: Box<dyn BlockDevice>, header: JournalHeader, rules: JournalRules) -> io::Result<Journal> {
+        let (length, start) = (device.len()?, header.start);
+        let max_length = 5 * (header.synced - start) + COMPACTION_SLACK;
+        Ok(Journal {
+            device,
+            length,
+            header,
+            end: start,
+            synced: start,
+            max_length,
+            is_poisoned: false,
+            rows: RowMap::new(),
+            rules,
+        })
+    }
+
+    /// Replays the journal to its end.
+    fn recover(&mut self) -> Result<(), DatabaseOpenError> {
+        let generation = self.header.generation;
+        let mut rest = read_to_end(&*self.device, self.end)?;
+        let (mut at, mut reads) = (0, 1);
+        loop {
+            if let Some((JournalRecord { changes, .. }, length)) = decode_frame(generation, &rest[at..]) {
+                apply_changes(&mut self.rows, changes);
+                at += length;
+                reads = 1;
+            } else if reads == MAX_READ_ATTEMPTS || is_blank(&rest[at..]) {
+                break;
+            } else {
+                rest = read_to_end(&*self.device, self.end)?;
+                reads += 1;
+            }
+        }
+        let tail = &rest[at..];
+        self.end += at as u64;
+        self.synced = self.end;
+        // Check a candidate record's sync offset before its checksum. The checksum can be expensive, because its cost
+        // depends on the record's unverified length field.
+        let claims_later_sync = |at: &usize| {
+            let synced =
+                tail.get(at + FRAME_HEADER_SIZE..).and_then(|content| postcard::take_from_bytes::<u64>(content).ok());
+            synced.is_some_and(|(synced, _)| synced > self.end && synced <= self.end + *at as u64)
+        };
+        let filled = tail.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
+        let has_lost_synced_data = || {
+            (1..filled)
+                .filter(claims_later_sync)
+                .any(|at| decode_frame::<JournalRecord>(generation, &tail[at..]).is_some())
+        };
+        if self.end < self.header.synced || has_lost_synced_data() {
+            return Err(DatabaseOpenError::Corrupt { part: format!("the record at byte {}", self.end) });
+        }
+        if !self.rules.overwrites_torn_record {
+            self.end += filled as u64;
+        } else if filled > 0 {
+            // Erase the torn write so that its remains are not found after future records.
+            self.device.write(self.end, &vec![0; filled])?;
+        }
+        // A crashed process may have left unsynced records. Sync them, because this process's responses will depend on
+        // them.
+        Ok(self.device.sync_data()?)
+    }
+
+    fn write(&mut self, changes: Vec<RowChange>) -> io::Result<()> {
+        let mut record = JournalRecord { synced: self.synced, changes };
+        let mut bytes = encode_frame(self.header.generation, &record)?;
+        match self.write_at(self.end, &bytes) {
+            Err(error) if error.kind() == io::ErrorKind::StorageFull => {
+                self.compact()?;
+                record.synced = self.synced;
+                bytes = encode_frame(self.header.generation, &record)?;
+                self.write_at(self.end, &bytes)?;
+            }
+            result => result?,
+        }
+        self.end += bytes.len() as u64;
+        apply_changes(&mut self.rows, record.changes);
+        Ok(())
+    }
+
+    fn write_at(&mut self, at: u64, bytes: &[u8]) -> io::Result<()> {
+        if self.is_poisoned {
+            return Err(io::Error::other("cannot write: the disk failed during an earlier journal compaction"));
+        }
+        let end = at + bytes.len() as u64;
+        if end > self.length {
+            let length = end.next_multiple_of(GROWTH_STEP);
+            self.device.set_len(length)?;
+            self.length = length;
+        }
+        self.device.write(at, bytes)
+    }
+
+    fn sync(&mut self) -> io::Result<()> {
+        if self.end - self.header.start > self.max_length {
+            match self.compact() {
+                Err(error) if error.kind() == io::ErrorKind::StorageFull => {}
+                result => return result,
+            }
+        }
+        self.device.sync_data()?;
+        self.synced = self.end;
+        Ok(())
+    }
+
+    /// Compacts the journal by writing the live rows to a new one.
+    fn compact(&mut self) -> io::Result<()> {
+        let generation = self.header.generation + 1;
+        let set = |(row, value): (&Vec<u8>, &Vec<u8>)| RowChange::Set { row: row.clone(), value: value.clone() };
+        let bytes =
+            encode_frame(generation, &JournalRecord { synced: 0, changes: self.rows.iter().map(set).collect() })?;
+        let length = bytes.len() as u64;
+        let fits_before = self.header.start - JOURNAL_START >= length;
+        let start = if fits_before { JOURNAL_START } else { self.end };
+        self.write_at(start, &bytes)?;
+        if self.rules.syncs_rows_before_header {
+            self.device.sync_data()?;
+        }
+        let header = JournalHeader { format: self.header.format.clone(), generation, start, synced: start + length };
+        self.is_poisoned = true;
+        write_header(&*self.device, &header)?;
+        self.is_poisoned = false;
+        (self.end, self.synced, self.max_length) = (header.synced, header.synced, 5 * length + COMPACTION_SLACK);
+        self.header = header;
+        Ok(())
+    }
+}
+
+fn apply_changes(rows: &mut RowMap, changes: Vec<RowChange>) {
+    for change in changes {
+        match change {
+            RowChange::Set { row, value } => drop(rows.insert(row, value)),
+            RowChange::Remove { first, last } => rows.extract_if(first..=last, |_, _| true).for_each(drop),
+            RowChange::Clear => rows.clear(),
+        }
+    }
+}
+
+fn write_header(device: &dyn BlockDevice, header: &JournalHeader) -> io::Result<()> {
+    let mut bytes = encode_frame(0, header)?;
+    bytes.resize(SECTOR_SIZE as usize, 0);
+    device.write(header.generation % 2 * SECTOR_SIZE, &bytes)?;
+    device.sync_data()
+}
+
+/// Reads the header at `offset`, or returns `None` if the sector is blank. Sector writes are atomic, so any other
+/// content is corruption.
+fn read_header(device: &dyn BlockDevice, offset: u64) -> Result<Option<JournalHeader>, DatabaseOpenError> {
+    if device.len()? < offset + SECTOR_SIZE {
+        return Ok(None);
+    }
+    let mut bytes = vec![0; SECTOR_SIZE as usize];
+    for _ in 0..MAX_READ_ATTEMPTS {
+        device.read(offset, &mut bytes)?;
+        if is_blank(&bytes) {
+            return Ok(None);
+        }
+        if let Some((header, _)) = decode_frame(0, &bytes) {
+            return Ok(Some(header));
+        }
+    }
+    Err(DatabaseOpenError::Corrupt { part: format!("the header at byte {offset}") })
+}
+
+/// Reads the device from offset `from` to its end.
+fn read_to_end(device: &dyn BlockDevice, from: u64) -> io::Result<Vec<u8>> {
+    let mut bytes = vec![0; usize::try_from(device.len()?.saturating_sub(from)).map_err(io::Error::other)?];
+    device.read(from, &mut bytes)?;
+    Ok(bytes)
+}
+
+fn is_blank(bytes: &[u8]) -> bool {
+    bytes.iter().all(|byte| *byte == 0)
+}
+
+/// Encodes `content` as a frame: length, checksum and payload.
+fn encode_frame(generation: u64, content: &impl Serialize) -> io::Result<Vec<u8>> {
+    // Most frames fit in a sector.
+    let mut bytes = Vec::with_capacity(SECTOR_SIZE as usize);
+    bytes.resize(FRAME_HEADER_SIZE, 0);
+    bytes = postcard_encoding::append(content, bytes);
+    let length = u32::try_from(bytes.len() - FRAME_HEADER_SIZE).map_err(io::Error::other)?;
+    let checksum = rng::hash_bytes(generation, &bytes[FRAME_HEADER_SIZE..]);
+    bytes[..4].copy_from_slice(&length.to_le_bytes());
+    bytes[4..FRAME_HEADER_SIZE].copy_from_slice(&checksum.to_le_bytes());
+    Ok(bytes)
+}
+
+/// Decodes the frame at the start of `bytes`. Returns its content and total length, or `None` if it is incomplete.
+fn decode_frame<T: DeserializeOwned>(generation: u64, bytes: &[u8]) -> Option<(T, usize)> {
+    let (length, rest) = bytes.split_first_chunk::<4>()?;
+    let (checksum, rest) = rest.split_first_chunk::<8>()?;
+    let length = u32::from_le_bytes(*length) as usize;
+    let content = rest.get(..length)?;
+    let is_intact = length > 0 && rng::hash_bytes(generation, content) == u64::from_le_bytes(*checksum);
+    Some((is_intact.then(|| postcard::from_bytes(content).ok())??, FRAME_HEADER_SIZE + length))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::host::block_device::MemoryDevice;
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicBool, Ordering};
+
+    /// A device that cannot grow beyond `max_length` and fails header writes while `is_faulty` is set.
+    #[derive(Debug, Clone)]
+    struct LimitedDevice {
+        device: Arc<MemoryDevice>,
+        max_length: u64,
+        is_faulty: Arc<AtomicBool>,
+    }
+
+    impl LimitedDevice {
+        fn new(max_length: u64) -> LimitedDevice {
+            LimitedDevice { device: Arc::new(MemoryDevice::default()), max_length, is_faulty: Arc::default() }
+        }
+    }
+
+    impl BlockDevice for LimitedDevice {
+        fn len(&self) -> io::Result<u64> {
+            self.device.len()
+        }
+
+        fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+            self.device.read(offset, out)
+        }
+
+        fn set_len(&self, length: u64) -> io::Result<()> {
+            if length > self.max_length { Err(io::ErrorKind::StorageFull.into()) } else { self.device.set_len(length) }
+        }
+
+        fn sync_data(&self) -> io::Result<()> {
+            self.device.sync_data()
+        }
+
+        fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
+            if offset < JOURNAL_START && self.is_faulty.load(Ordering::Relaxed) {
+                return Err(io::Error::other("bad sector"));
+            }
+            self.device.write(offset, bytes)
+        }
+    }
+
+    #[test]
+    fn full_disk_accepts_writes_while_compaction_frees_space() {
+        let database = Database::open(LimitedDevice::new(2 * GROWTH_STEP), "test 1").unwrap();
+        for number in 0..20_000u32 {
+            database.write(vec![RowChange::Set { row: vec![1], value: number.to_le_bytes().to_vec() }]).unwrap();
+            database.sync().unwrap();
+        }
+        let large = |byte| vec![RowChange::Set { row: vec![byte], value: vec![byte; GROWTH_STEP as usize] }];
+        assert_eq!((2..6).map(|byte| database.write(large(byte))).filter(Result::is_ok).count(), 1);
+        assert_eq!(database.read(|rows| rows[&vec![1]].clone()), 19_999u32.to_le_bytes());
+    }
+
+    /// After a failed compaction, the new header may or may not have reached the device, so no further write is safe.
+    /// Depending on which journal is current, a write could be lost or could overwrite live data.
+    #[test]
+    fn writes_fail_after_failed_compaction() {
+        let device = LimitedDevice::new(u64::MAX);
+        let database = Database::open(device.clone(), "test 1").unwrap();
+        let number = |number: u32| vec![RowChange::Set { row: vec![1], value: number.to_le_bytes().to_vec() }];
+        device.is_faulty.store(true, Ordering::Relaxed);
+        let last = (0..20_000).find(|at| database.write(number(*at)).and_then(|()| database.sync()).is_err()).unwrap();
+        device.is_faulty.store(false, Ordering::Relaxed);
+        assert!(database.write(number(last + 1)).is_err());
+        let recovered = Database::open(device, "test 1").unwrap().read(|rows| rows[&vec![1]].clone());
+        assert_eq!(recovered, last.to_le_bytes());
+    }
+}

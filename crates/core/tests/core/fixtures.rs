@@ -1,0 +1,25 @@
+//! Runs shared by several tests. Each is computed only once.
+
+use schism_core::run::{CompletedRun, RunOptions, System, SystemComparison, compare};
+use schism_core::scenario::{Scenario, load};
+use schism_kv::{DUAL_PRIMARY, RAFT};
+use std::sync::LazyLock;
+
+/// The comparison of `raft` and `dual-primary` in [`scenario`] with seed 7.
+pub(crate) static SPLIT_BRAIN: LazyLock<SystemComparison> =
+    LazyLock::new(|| compare(&scenario(), &[RAFT, DUAL_PRIMARY], 7, &RunOptions::default()).unwrap());
+
+/// Returns the `split-brain` scenario, whose two sites are partitioned from 6 s to 18 s.
+pub(crate) fn scenario() -> Scenario {
+    load("split-brain").unwrap().prefer_fast()
+}
+
+/// Returns a passing run of `raft`.
+pub(crate) fn passing_run() -> CompletedRun {
+    SPLIT_BRAIN.runs[0].clone()
+}
+
+/// Returns a run of `dual-primary` with a split-brain.
+pub(crate) fn failing_run() -> CompletedRun {
+    SPLIT_BRAIN.runs[1].clone()
+}

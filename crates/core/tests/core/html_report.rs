@@ -1,0 +1,87 @@
+//! Tests of the HTML report and its summary.
+
+use crate::fixtures::{self, SPLIT_BRAIN};
+use schism_core::report::html::render_html_report;
+use schism_core::run::compare::compare_runs;
+use schism_core::run::{CompletedRun, RunOutcome};
+use schism_core::scenario::{ExpectedSafety, Scenario};
+use schism_viewer::html_page::csp_hash_source;
+
+fn render_sample(title: &str) -> String {
+    let mut comparison = SPLIT_BRAIN.clone();
+    comparison.runs.iter_mut().for_each(|run| run.scenario.title = title.into());
+    render_html_report(&comparison.runs, Some(&comparison), "schism compare split-brain --seed 7")
+}
+
+#[test]
+fn report_is_self_contained() {
+    let page = render_sample("A cut");
+    assert!(!page.contains("{{"), "a placeholder was not replaced");
+    for external in ["http://", "https://", "src=", "@import", "url("] {
+        let without_namespace = page.replace("http://www.w3.org/2000/svg", "");
+        assert!(!without_namespace.contains(external), "{external}");
+    }
+    assert!(!page.lines().any(|line| line.starts_with("import ") || line.starts_with("export ")));
+}
+
+/// The content security policy blocks style attributes and inline event handlers, so the report must not use them.
+#[test]
+fn csp_allows_only_the_embedded_script_and_style() {
+    let page = render_sample("A cut");
+    let between = |from: &str, to: &str| page.split_once(from).unwrap().1.split_once(to).unwrap().0;
+    assert!(page.contains(&format!("script-src {};", csp_hash_source(between("<script>", "</script>")))));
+    assert!(page.contains(&format!("style-src {};", csp_hash_source(between("<style>", "</style>")))));
+    assert!(!between("Content-Security-Policy", ">").contains("unsafe"));
+    let markup = schism_viewer::html_page::HTML_TEMPLATE.to_owned() + between("<div class=\"top\">", "</main>");
+    let is_handler = |rest: &str| rest.trim_start_matches(|c: char| c.is_ascii_lowercase()).starts_with('=');
+    assert!(!markup.contains(" style=") && !markup.split(" on").skip(1).any(is_handler), "inline style or handler");
+}
+
+#[test]
+fn scenario_text_is_escaped() {
+    let page = render_sample("</script><b>&\"{{data}}");
+    assert!(page.contains("&lt;/script&gt;&lt;b&gt;&amp;&quot;{{data}}"));
+    assert!(!page.contains("</script><b>"));
+}
+
+#[test]
+fn card_shows_verdict_witness_and_digest() {
+    let run = fixtures::failing_run();
+    let RunOutcome { conflicting_acks, lost_acked_writes, .. } = run.outcome;
+    let text = render_html_report(std::slice::from_ref(&run), None, "schism run split-brain --seed 7");
+    for part in [
+        "data-verdict=\"violation\"",
+        "violation, as expected",
+        "<b>Witness (split brain).</b> n1 (term 0) acknowledged client ",
+        &format!("Conflicting acknowledgements: {conflicting_acks}. Acknowledged writes lost: {lost_acked_writes}."),
+        "schism run split-brain --seed 7",
+        &run.outcome.digest.to_string(),
+    ] {
+        assert!(text.contains(part), "{part} in {text}");
+    }
+}
+
+/// A scenario without expectations, such as an edited one, has no unexpected verdicts.
+#[test]
+fn no_verdict_is_unexpected_without_an_expectation() {
+    let mut scenario = fixtures::scenario();
+    let render = |scenario: &Scenario| {
+        let runs = vec![CompletedRun { scenario: scenario.clone(), ..fixtures::failing_run() }];
+        render_html_report(&runs, Some(&compare_runs(scenario, runs.clone())), "schism compare split-brain --seed 7")
+    };
+    scenario.expect.get_mut("dual-primary").unwrap().safety = ExpectedSafety::Holds;
+    let text = render(&scenario);
+    assert!(text.contains("violation, not as expected</span>"), "{text}");
+    assert!(text.contains("Not as expected: dual-primary was expected to be safe"), "{text}");
+    scenario.expect.clear();
+    let text = render(&scenario);
+    assert!(text.contains("violation</span>") && !text.contains("as expected"), "{text}");
+}
+
+#[test]
+fn availability_states_what_each_figure_counts() {
+    let text = render_html_report(&[fixtures::passing_run()], None, "").replace('\n', " ");
+    let start = "Availability during the partition (6 s to 18 s): west (2 of 5 nodes), 0 % (0 of 293); east (3 of 5";
+    let end = " of 1200). Availability counts requests served within 2 s and before the period ends.";
+    assert!(text.contains(start) && text.contains(end), "{text}");
+}

@@ -1,0 +1,226 @@
+//! Tests of the effect of each link fault on frames, stream segments and datagrams.
+
+use schism_core::executor::host_task::ProcessFuture;
+use schism_core::fault::definition::FaultFamily;
+use schism_core::fault::schedule::FaultKind;
+use schism_core::host::Host;
+use schism_core::network::rpc_transport::RpcRequest;
+use schism_core::run::{RunOptions, System, Verdict, build_plan};
+use schism_core::scenario::Scenario;
+use schism_core::sim::{SimulatorKind, simulate};
+use schism_core::trace::{HostId, MessageKind};
+use schism_kv::RAFT;
+use std::collections::{BTreeMap, BTreeSet};
+use std::pin::Pin;
+use std::rc::Rc;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+const FRAME: usize = 0;
+const SEGMENT: usize = 1;
+const DATAGRAM: usize = 2;
+
+/// The period during which the fault is active.
+const WINDOW_MS: std::ops::Range<u64> = 1000..2000;
+const LATENCY_MS: u64 = 10;
+/// The interval between messages of each kind.
+const SEND_INTERVAL_MS: u64 = 50;
+const UNTIL_MS: u64 = 4000;
+
+/// The arrival times of each message in milliseconds, by kind and number.
+type Arrivals = Arc<Mutex<BTreeMap<(usize, u8), Vec<u64>>>>;
+
+/// `n2` sends to `n1`. The other nodes exist for faults that need more hosts.
+async fn process(host: Host, arrivals: Arrivals, simulator: SimulatorKind) {
+    match host.id() {
+        HostId(1) => receive(host, arrivals).await,
+        HostId(2) => send(host, simulator).await,
+        _ => {}
+    }
+    std::future::pending().await
+}
+
+async fn receive(host: Host, arrivals: Arrivals) {
+    let record = move |host: &Host, kind, number| {
+        arrivals.lock().unwrap().entry((kind, number)).or_default().push(host.now_ns() / 1_000_000);
+    };
+    let (server, record_arrival) = (host.clone(), record.clone());
+    host.spawn(async move {
+        let owner = server.clone();
+        let handler = Rc::new(move |incoming: RpcRequest| {
+            if incoming.kind == MessageKind::Other {
+                record_arrival(&owner, FRAME, incoming.payload[0]);
+            }
+            Box::pin(async { Some(Vec::new()) }) as Pin<Box<dyn Future<Output = Option<Vec<u8>>>>>
+        });
+        server.serve(handler).await.unwrap();
+    });
+    let (reader, record_arrival) = (host.clone(), record.clone());
+    host.spawn(async move {
+        let mut stream = reader.listen(80).unwrap().accept().await;
+        while let Ok(number) = stream.read_u8().await {
+            record_arrival(&reader, SEGMENT, number);
+        }
+    });
+    let socket = host.bind_datagram_socket(Some(53)).unwrap();
+    loop {
+        let number = socket.receive().await.bytes[0];
+        record(&host, DATAGRAM, number);
+    }
+}
+
+/// Sends the numbered messages. Under turmoil, only frames are sent.
+async fn send(host: Host, simulator: SimulatorKind) {
+    host.sleep(Duration::from_millis(100)).await;
+    let mut stream = host.connect("n1", 80).await.unwrap();
+    let socket = host.bind_datagram_socket(None).unwrap();
+    for number in 0..(UNTIL_MS / SEND_INTERVAL_MS) as u8 {
+        let at_ns = u64::from(number) * SEND_INTERVAL_MS * 1_000_000;
+        let wait_ns = at_ns.saturating_sub(host.now_ns());
+        host.sleep(Duration::from_nanos(wait_ns)).await;
+        let transport = host.transport();
+        host.spawn(async move {
+            let timeout = Duration::from_millis(2 * LATENCY_MS + 80);
+            let _ = transport.call(HostId(1), MessageKind::Other, vec![number], timeout, None).await;
+        });
+        if simulator == SimulatorKind::Fast {
+            stream.write_all(&[number]).await.unwrap();
+            socket.send(&[number], (HostId(1), 53));
+        }
+    }
+    // Closing the stream is not part of the test.
+    std::mem::forget(stream);
+}
+
+/// Returns, for each kind of message, the outcomes of the messages that were sent while the fault was active.
+fn delivery_outcomes(fault: &str, simulator: SimulatorKind) -> Vec<String> {
+    let text = format!(
+        r#"
+version = 1
+name = "links"
+title = "Messages from n2 to n1"
+sites = [{{ name = "a", nodes = 1 }}, {{ name = "b", nodes = 1 }}, {{ name = "c", nodes = 3, clients = 1 }}]
+latency = {{ local_ms = 5, wan_ms = {LATENCY_MS} }}
+timing = {{ tick_ms = 1, duration_ms = {UNTIL_MS} }}
+workload = {{ operations = 1, start_ms = 100 }}
+faults = [{{ at_ms = {}, for_ms = {}, {fault} }}]
+"#,
+        WINDOW_MS.start,
+        WINDOW_MS.end - WINDOW_MS.start,
+    );
+    let arrivals = Arrivals::default();
+    let scenario = Scenario::parse("links", &text).unwrap_or_else(|error| panic!("{fault}: {error:?}"));
+    let shared = arrivals.clone();
+    let workload = move |host: Host| -> ProcessFuture { Box::pin(process(host, shared.clone(), simulator)) };
+    simulate(&build_plan(&scenario.with_simulator(simulator), 3).spec, &Rc::new(workload)).unwrap();
+    let arrivals = arrivals.lock().unwrap().clone();
+    let kinds = if simulator == SimulatorKind::Fast { &[FRAME, SEGMENT, DATAGRAM][..] } else { &[FRAME] };
+    let outcomes_for = |&kind: &usize| {
+        let mut outcomes = BTreeSet::new();
+        for number in 0..(UNTIL_MS / SEND_INTERVAL_MS) as u8 {
+            let sent_ms = u64::from(number) * SEND_INTERVAL_MS;
+            let times = arrivals.get(&(kind, number)).map_or(&[][..], Vec::as_slice);
+            let outcome = match times {
+                [] => "dropped",
+                [_, _, ..] => "duplicated",
+                [at_ms] if (LATENCY_MS..=LATENCY_MS + 2).contains(&(at_ms - sent_ms)) => "in time",
+                [at_ms] if *at_ms < WINDOW_MS.end => "late",
+                _ => "after the fault",
+            };
+            if WINDOW_MS.contains(&sent_ms) {
+                outcomes.insert(outcome);
+            } else if (500..WINDOW_MS.start - LATENCY_MS).contains(&sent_ms) {
+                assert_eq!(outcome, "in time", "{fault}: number {number} of kind {kind} before the fault: {times:?}");
+            } else if sent_ms > WINDOW_MS.end + 1500 {
+                assert_eq!(
+                    outcome, "in time",
+                    "{fault}: number {number} of kind {kind} long after the fault: {times:?}"
+                );
+            }
+        }
+        outcomes.into_iter().collect::<Vec<_>>().join(", ")
+    };
+    kinds.iter().map(outcomes_for).collect()
+}
+
+/// The expected outcomes for frames, segments and datagrams under each fault.
+const EXPECTED_OUTCOMES: [(&str, [&str; 3]); 13] = [
+    (r#"fault = "partition", groups = [["n1"], ["n2"]]"#, ["dropped", "after the fault", "dropped"]),
+    (r#"fault = "one_way", from = ["n2"], to = ["n1"]"#, ["dropped", "after the fault", "dropped"]),
+    (r#"fault = "majorities_ring", order = ["n1", "n3", "n2", "n4", "n5"]"#, ["dropped", "after the fault", "dropped"]),
+    (
+        r#"fault = "bridge", left = ["n1", "n4"], middle = "n3", right = ["n2", "n5"]"#,
+        ["dropped", "after the fault", "dropped"],
+    ),
+    (r#"fault = "isolate", target = "n1""#, ["dropped", "after the fault", "dropped"]),
+    (
+        r#"fault = "flapping", groups = [["n1"], ["n2"]], down_ms = 100, up_ms = 400"#,
+        // A connection that lost a frame is closed, and reconnecting takes time.
+        ["dropped, in time, late", "in time, late", "dropped, in time"],
+    ),
+    (r#"fault = "latency", a = ["n1"], b = ["n2"], extra_ms = 20"#, ["late"; 3]),
+    (r#"fault = "hold", a = ["n1"], b = ["n2"]"#, ["after the fault"; 3]),
+    (r#"fault = "messages", loss_ppm = 1000000"#, ["dropped", "after the fault, late", "dropped"]),
+    (r#"fault = "messages", reorder_ppm = 1000000, reorder_ms = 900"#, ["after the fault, late"; 3]),
+    (r#"fault = "messages", duplicate_ppm = 1000000, reorder_ms = 5"#, ["duplicated", "in time", "duplicated"]),
+    (r#"fault = "messages", jitter_ms = 900"#, ["after the fault, late"; 3]),
+    // A fault on other links has no effect.
+    (r#"fault = "partition", groups = [["n1", "n2"], ["n3", "n4", "n5"]]"#, ["in time"; 3]),
+];
+
+#[test]
+fn each_link_fault_has_expected_effect_on_each_message_kind() {
+    let mut mismatches = Vec::new();
+    for (fault, expected) in EXPECTED_OUTCOMES {
+        for simulator in [SimulatorKind::Turmoil, SimulatorKind::Fast] {
+            let outcomes = delivery_outcomes(fault, simulator);
+            if outcomes != expected[..outcomes.len()] {
+                mismatches.push(format!("{fault} on {simulator}: expected {expected:?}, found {outcomes:?}"));
+            }
+        }
+    }
+    assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
+    let covered =
+        |name: &str| EXPECTED_OUTCOMES.iter().any(|(fault, _)| fault.contains(&format!("fault = \"{name}\"")));
+    for descriptor in FaultKind::DESCRIPTORS {
+        let is_link_fault =
+            matches!(descriptor.family, FaultFamily::Partition | FaultFamily::Delay | FaultFamily::Messages);
+        assert_eq!(
+            covered(descriptor.name),
+            is_link_fault,
+            "{} should have a row if and only if it is a link fault",
+            descriptor.name
+        );
+    }
+}
+
+#[test]
+fn datagram_under_turmoil_is_an_error() {
+    let sender = |host: Host| -> ProcessFuture {
+        Box::pin(async move {
+            if host.id() == HostId(1) {
+                host.bind_datagram_socket(None).unwrap().send(&[1], (HostId(2), 53));
+            }
+        })
+    };
+    let scenario = schism_core::scenario::load("seat-14c").unwrap();
+    let (output, ()) = simulate(&build_plan(&scenario, 3).spec, &Rc::new(sender)).unwrap();
+    assert!(output.panics[0].message.contains("turmoil carries only"), "{:?}", output.panics);
+}
+
+#[test]
+fn clients_reach_the_majority_although_a_follower_names_the_old_leader() {
+    let text = r#"
+        version = 1
+        name = "stale-hints"
+        title = "A follower keeps naming a leader that has no majority"
+        sites = [{ name = "a", nodes = 5, clients = 5 }]
+        timing = { duration_ms = 6000 }
+        workload = { operations = 50 }
+        faults = [{ fault = "partition", groups = [["n1", "n2"], ["n3", "n4", "n5"]], at_ms = 3000 }]
+    "#;
+    let scenario = Scenario::parse("the test", text).unwrap();
+    let outcome = schism_core::run::run(&scenario, RAFT, 0, &RunOptions::default()).unwrap().outcome;
+    assert_eq!(outcome.verdict, Verdict::Pass, "{:?} {:?}", outcome.violations, outcome.inconclusive);
+}

@@ -1,0 +1,21 @@
+//! The tests of runs, verdicts and reports. Most run the stores of `schism-kv`.
+
+mod comparison;
+mod connected_majority;
+mod database_crash_recovery;
+mod event_format;
+mod fault_effects;
+mod fixtures;
+mod html_report;
+mod ineffective_faults;
+mod link_faults;
+mod livelock;
+mod maximal_integers;
+mod node_panics;
+mod recordings;
+mod required_leader;
+mod scenario_errors;
+mod scenario_files;
+mod ticket_sale;
+mod triggered_faults;
+mod viewer_data;

@@ -1,0 +1,63 @@
+//! Tests the verdict on a node that panics.
+
+use crate::fixtures;
+use schism_core::check::Certificate;
+use schism_core::host::Host;
+use schism_core::kv::{Key, Value};
+use schism_core::run::{RunOptions, RunTarget, Verdict};
+use schism_core::run::{build_deployment, build_plan, run_target};
+use schism_core::scenario::Scenario;
+use schism_core::systems::{Cluster, ProcessFuture, SystemProperties};
+use schism_core::trace::HostId;
+use schism_kv::RAFT;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// A Raft cluster in which one follower can have an unrelated background task that panics.
+struct PanickingCluster {
+    cluster: Arc<dyn Cluster>,
+    panics: bool,
+}
+
+impl Cluster for PanickingCluster {
+    fn properties(&self) -> SystemProperties {
+        self.cluster.properties()
+    }
+
+    fn node_process(&self, host: Host) -> ProcessFuture {
+        if self.panics && host.id() == HostId(5) && host.local_ns() < 1_000_000_000 {
+            let task_host = host.clone();
+            host.spawn(async move {
+                task_host.sleep(Duration::from_secs(1)).await;
+                panic!("injected panic");
+            });
+        }
+        self.cluster.node_process(host)
+    }
+
+    fn node_state(&self, node: HostId) -> Option<BTreeMap<Key, Value>> {
+        self.cluster.node_state(node)
+    }
+}
+
+/// The node restarts before its absence has any effect, so no other check fails.
+#[test]
+fn panic_is_a_violation_even_if_all_other_checks_pass() {
+    let scenario = Scenario { faults: Vec::new(), ..fixtures::scenario() };
+    let outcome_with = |panics| {
+        let deployment = build_deployment(&scenario, &build_plan(&scenario, 7));
+        let cluster = RAFT.instantiate(&scenario, &deployment).cluster;
+        let cluster = (Box::new(PanickingCluster { cluster, panics }) as Box<dyn Cluster>).into();
+        let target = RunTarget { name: "raft".to_owned(), cluster, checker: None };
+        run_target(&scenario, &target, 7, &RunOptions::default()).expect("the run should complete").outcome
+    };
+    let healthy = outcome_with(false);
+    assert_eq!((healthy.verdict, healthy.failed_checks()), (Verdict::Pass, vec![]), "{:?}", healthy.inconclusive);
+    let panicked = outcome_with(true);
+    assert_eq!((panicked.verdict, panicked.failed_checks()), (Verdict::Violation, vec!["panic".to_owned()]));
+    let Certificate { explanation, nodes, .. } = &panicked.violations[0].certificate;
+    assert!(explanation.starts_with("n5 panicked at 1.0") && explanation.ends_with("injected panic"), "{explanation}");
+    assert_eq!(nodes, &[HostId(5)]);
+    assert_ne!(healthy.digest, panicked.digest);
+}

@@ -1,0 +1,460 @@
+//! Tests that the built-in scenarios are valid and that every scenario round-trips through TOML.
+
+use proptest::prelude::*;
+use schism_core::fault::active_faults::{ActiveFaults, FaultTimeline, SiteSpec, Topology};
+use schism_core::fault::field_descriptor::FieldType;
+use schism_core::fault::field_validation::TargetValidator;
+use schism_core::fault::kinds::{Messages, OneWay, Partition};
+use schism_core::fault::message_chaos::{MessageFault, MessageFaultKind, MessageKey};
+use schism_core::fault::nemesis_ranges::NemesisRanges;
+use schism_core::fault::sampler::FaultParameterSampler;
+use schism_core::fault::schedule::{Fault, FaultKind, MessageChaos, Target};
+use schism_core::fault::trigger::TriggerEvent;
+use schism_core::history::list_append::ConsistencyLevel;
+use schism_core::kv::{Key, Op};
+use schism_core::scenario::{
+    AvailabilityBound, CoveragePoint, DisplayNames, ExpectedSafety, ExplicitRun, LatencyConfig, Nemesis, NodeProgram,
+    RecordedVerdict, Scenario, ScriptedOp, SiteConfig, SitePairLatency, SwarmConfig, SweepTolerance, SystemExpectation,
+    TimingConfig, WorkloadConfig, built_in_scenarios, built_in_sources, load, materialize,
+};
+use schism_core::sim::SimulatorKind;
+use schism_core::trace::digest::Digest;
+use schism_core::trace::{HostId, MessageKind};
+use std::collections::BTreeSet;
+
+/// The scenarios that have no expectation for `dual-primary`. They either compare other replication designs or test
+/// features that `dual-primary` lacks (data on disk, cheaper leader reads).
+const WITHOUT_DUAL_PRIMARY: [&str; 10] = [
+    "stale-reads",
+    "power-loss",
+    "failover",
+    "clock-drift",
+    "clock-set-back",
+    "concurrent-cas",
+    "partial-partition",
+    "every-fault",
+    "swarm",
+    "raft-basics",
+];
+
+fn builtin_scenarios() -> impl Iterator<Item = (&'static str, Scenario)> {
+    built_in_sources().iter().map(|(name, text)| {
+        let file = format!("sims/{name}.toml");
+        (*name, Scenario::parse(&file, text).unwrap())
+    })
+}
+
+#[test]
+fn builtin_scenarios_have_descriptions_and_expectations() {
+    assert_eq!(builtin_scenarios().map(|(_, scenario)| scenario).collect::<Vec<_>>(), built_in_scenarios());
+    assert_eq!(builtin_scenarios().count(), 27);
+    for (name, scenario) in builtin_scenarios() {
+        assert_eq!(scenario.name, name);
+        assert!(scenario.description.lines().count() >= 8, "{name} needs a description");
+        assert!(scenario.description.contains("Watch for"), "{name} should say what to watch for");
+        assert!(
+            scenario.expect.contains_key("dual-primary") || WITHOUT_DUAL_PRIMARY.contains(&name),
+            "{name} should have an expectation for dual-primary"
+        );
+        assert!(scenario.expect.len() >= 2, "{name} should compare at least two systems");
+        for (system, expectation) in &scenario.expect {
+            assert!(expectation.because.ends_with('.'), "{name} should explain the behaviour of {system}");
+        }
+        assert_eq!(scenario.expect["raft"].safety, ExpectedSafety::Holds);
+        // `registers` shows what is possible without consensus, so it has no compare-and-swap.
+        assert!((scenario.workload.cas > 0) != (name == "registers"), "only `registers` should lack cas: {name}");
+        assert!(scenario.workload.get > 0, "{name} should have reads");
+        assert_eq!(load(name).unwrap(), scenario);
+    }
+}
+
+/// Users copy and edit built-in scenarios. This must work even if a scenario has expectations for systems that are not
+/// part of this binary.
+#[test]
+fn builtin_scenarios_load_by_path() {
+    for (name, _) in built_in_sources() {
+        let path = format!("{}/../../sims/{name}.toml", env!("CARGO_MANIFEST_DIR"));
+        let copied = schism_core::scenario::load_for_systems(&path, Some(&schism_core::run::System::names()));
+        assert!(copied.is_ok(), "{name}: {}", copied.unwrap_err().to_plain_text());
+    }
+}
+
+#[test]
+fn sims_directory_matches_builtin_scenarios() {
+    let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/../../sims");
+    let files = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
+    let files: BTreeSet<String> = files
+        .filter(|path| path.extension().is_some_and(|extension| extension == "toml"))
+        .map(|path| path.file_stem().unwrap().to_str().unwrap().to_string())
+        .collect();
+    assert_eq!(files, built_in_sources().iter().map(|(name, _)| name.to_string()).collect());
+}
+
+#[test]
+fn builtin_scenarios_round_trip() {
+    for (name, scenario) in builtin_scenarios() {
+        let text = scenario.to_toml();
+        let parsed = Scenario::parse(name, &text).unwrap();
+        assert_eq!(parsed, scenario);
+        assert_eq!(parsed.to_toml(), text, "the canonical text should be a fixed point");
+    }
+}
+
+#[test]
+fn materialization_is_deterministic_and_fits_topology() {
+    for (name, scenario) in builtin_scenarios() {
+        let topology = scenario.topology();
+        for seed in [0, 1, 42, u64::MAX] {
+            let run = materialize(&scenario, seed);
+            assert_eq!(run, materialize(&scenario, seed));
+            assert!(run.message_faults.is_none());
+            // Each seat is requested by one client at each of two sites.
+            let sale = scenario.workload.sale.then_some(2 * scenario.workload.keys);
+            assert_eq!(run.script.len(), sale.unwrap_or(scenario.workload.operations) as usize);
+            assert!(run.schedule.faults.windows(2).all(|pair| pair[0].at_ms <= pair[1].at_ms));
+            assert!(run.schedule.all_faults_end(), "every fault in {name} should end");
+            let duration_ms = scenario.timing.duration_ms;
+            let mut active = ActiveFaults::new(&topology, &run.schedule, scenario.messages, duration_ms).unwrap();
+            let idle = active.clone();
+            for edge in &FaultTimeline::from_schedule(&run.schedule, duration_ms).transitions {
+                active.apply(edge, Some(HostId(1)));
+            }
+            assert_eq!(active, idle, "{name} should be healthy after its last fault");
+        }
+        assert_ne!(materialize(&scenario, 1).script, materialize(&scenario, 2).script);
+    }
+}
+
+#[test]
+fn partitions_in_main_scenarios_outlast_takeover() {
+    for name in ["split-brain", "split-brain-witness", "five-data-centres"] {
+        let scenario = load(name).unwrap();
+        let longest =
+            scenario.faults.iter().filter(|fault| fault.kind.is_partition()).filter_map(|fault| fault.for_ms).max();
+        assert!(longest.unwrap() > 3 * scenario.takeover_timeout_ms(), "{name}");
+    }
+}
+
+#[test]
+fn chaos_scenario_has_documented_size() {
+    let chaos = load("chaos").unwrap();
+    assert_eq!(chaos.sites.iter().map(|site| site.nodes).sum::<u16>(), 5);
+    assert!(chaos.timing.duration_ms >= 60_000 && chaos.workload.operations >= 5_000);
+    for seed in 0..50 {
+        let faults = materialize(&chaos, seed).schedule.faults;
+        let process_or_link = faults.iter().filter(|fault| !matches!(fault.kind, FaultKind::Messages { .. }));
+        assert!(process_or_link.count() >= 8);
+    }
+}
+
+#[test]
+fn large_recording_is_readable_and_round_trips() {
+    let mut chaos = load("chaos").unwrap();
+    let run = materialize(&chaos, 7);
+    let operations = run.script.len();
+    chaos.explicit = Some(ExplicitRun {
+        seed: u64::MAX,
+        system: "raft".into(),
+        schedule: run.schedule.faults.clone(),
+        script: run.script.clone(),
+        message_faults: None,
+        verdict: RecordedVerdict { verdict: "pass".into(), checks: Vec::new(), digest: Digest(1) },
+        leaders: Vec::new(),
+        programs: Default::default(),
+    });
+    let text = chaos.to_toml();
+    assert!(text.lines().all(|line| line.len() <= 400), "no line should exceed 400 bytes");
+    let rows = text.lines().filter(|line| line.starts_with("  [") && line.len() < 60).count();
+    assert!(rows >= operations, "expected one short line per operation");
+    assert_eq!(Scenario::parse("chaos-explicit", &text).unwrap(), chaos);
+    // An explicit scenario no longer depends on the seed or the generators.
+    assert_eq!(materialize(&chaos, 99), run);
+}
+
+#[test]
+fn latency_lookup_is_by_site_and_symmetric() {
+    let scenario = load("five-data-centres").unwrap();
+    let topology = scenario.topology();
+    let latency_ns = |a: &str, b: &str| {
+        scenario.one_way_latency_ns(&topology, topology.host_by_name(a).unwrap(), topology.host_by_name(b).unwrap())
+    };
+    assert_eq!(latency_ns("n1", "n5"), 115_000_000);
+    assert_eq!(latency_ns("n5", "n1"), 115_000_000);
+    assert_eq!(latency_ns("n5", "frankfurt.clients"), 115_000_000);
+    assert_eq!(latency_ns("n1", "frankfurt.clients"), 5_000_000);
+    assert_eq!(load("chaos").unwrap().latency.one_way_ms("west", "east"), 10);
+}
+
+fn any_chaos() -> impl Strategy<Value = MessageChaos> {
+    (0u32..=1_000_000, 0u32..=1_000_000, 1u64..500, 0u32..=1_000_000, 1u64..50).prop_map(
+        |(loss_ppm, reorder_ppm, reorder_ms, duplicate_ppm, jitter_ms)| MessageChaos {
+            loss_ppm,
+            reorder_ppm,
+            reorder_ms,
+            duplicate_ppm,
+            jitter_ms,
+        },
+    )
+}
+
+fn targets(names: &[&str]) -> Vec<Target> {
+    names.iter().map(|name| Target(name.to_string())).collect()
+}
+
+/// Returns the topology of [`any_scenario`].
+fn test_topology() -> Topology {
+    let site = |name: &str, nodes, has_clients| SiteSpec { name: name.into(), nodes, has_clients, is_witness: false };
+    Topology::from_sites([site("a", 3, true), site("b", 3, true), site("c", 1, false)])
+}
+
+/// Generates a fault of any kind as the nemesis does, but with numeric fields from their entire allowed range.
+fn any_generated_fault() -> impl Strategy<Value = FaultKind> {
+    let numbers = prop::collection::vec((any::<bool>(), 0.0..=1.0f64), 8);
+    (prop::sample::select(FaultKind::NAMES), any::<u64>(), numbers).prop_map(|(name, seed, numbers)| {
+        let sites = test_topology();
+        let mut kind =
+            FaultKind::sample(name, &mut FaultParameterSampler::new(&sites, &NemesisRanges::default(), seed));
+        for (field, (is_changed, fraction)) in kind.descriptor().fields.iter().zip(numbers) {
+            let FieldType::Number { min, max } = field.field_type else { continue };
+            // Interpolate by a fraction so that wide ranges do not overflow.
+            let value = min.saturating_add(((max as f64 - min as f64) * fraction) as i64).clamp(min, max);
+            let mut object = serde_json::to_value(&kind).unwrap();
+            object[field.name] = value.into();
+            let changed: FaultKind = serde_json::from_value(object).unwrap();
+            let check = TargetValidator { topology: &sites, kinds_with_roles: &[] };
+            if is_changed && changed.validate(&check).is_ok() {
+                kind = changed;
+            }
+        }
+        kind
+    })
+}
+
+/// Generates faults for a 20 s run with sites `a` and `b` (three nodes and clients each) and `c` (one node).
+fn any_fault() -> impl Strategy<Value = Fault> {
+    let pair = || (Just(targets(&["a"])), Just(targets(&["b", "n2"])));
+    let groups = || Just(vec![targets(&["n1", "b.clients"]), targets(&["n2", "n6"]), targets(&["a.clients"])]);
+    let kinds = prop::sample::subsequence(MessageKind::ALL.to_vec(), 0..5);
+    let kind = prop_oneof![
+        6 => any_generated_fault(),
+        1 => groups().prop_map(|groups| Partition { groups }.into()),
+        1 => pair().prop_map(|(from, to)| OneWay { from, to }.into()),
+        1 => (pair(), any::<bool>(), kinds, any_chaos()).prop_map(|((from, to), all, kinds, chaos)| {
+            Messages { from: if all { Vec::new() } else { from }, to, kinds, chaos }.into()
+        }),
+    ];
+    (0u64..10_000, prop::option::of(1u64..10_000), kind).prop_map(|(at_ms, for_ms, kind)| Fault {
+        at_ms,
+        for_ms,
+        kind,
+        when: None,
+    })
+}
+
+fn any_script() -> impl Strategy<Value = Vec<ScriptedOp>> {
+    let op = (0u32..9, 0u8..4, prop::option::of(any::<u64>()), any::<bool>(), 0u32..4, 0u64..1000);
+    prop::collection::vec(op, 0..30).prop_map(|ops| {
+        let mut at_us = 0;
+        let ops = ops.into_iter().enumerate().map(|(index, (key, verb, expected, fixed, client, gap))| {
+            at_us += gap;
+            let (key, value) = (Key(key), index as u64 + 1);
+            let op = match verb {
+                0 => Op::Get { key },
+                1 => Op::Put { key, value },
+                2 => Op::Delete { key },
+                _ => Op::Cas { key, expected, new: value },
+            };
+            let fixed_expectation = fixed && verb == 3;
+            ScriptedOp { id: index as u32 * 2, client, at_us, op, fixed_expectation, node: None }
+        });
+        ops.collect()
+    })
+}
+
+fn any_message_fault() -> impl Strategy<Value = MessageFault> {
+    let kind = prop::sample::select(MessageKind::ALL.to_vec());
+    let n = prop_oneof![0u64..100_000, (any::<u32>(), 0u64..9).prop_map(|(op, attempt)| u64::from(op) << 32 | attempt)];
+    let action =
+        prop::sample::select(vec![MessageFaultKind::Lose, MessageFaultKind::Delay, MessageFaultKind::Duplicate]);
+    (1u16..=8, 1u16..=8, kind, n, action, 1u64..1_000_000).prop_map(|(from, to, kind, n, action, us)| MessageFault {
+        key: MessageKey { from: HostId(from), to: HostId(to), kind, n },
+        action,
+        us: if action == MessageFaultKind::Lose { 0 } else { us },
+    })
+}
+
+prop_compose! {
+    fn any_explicit()(
+        seed in any::<u64>(),
+        schedule in prop::collection::vec(any_fault(), 0..5),
+        script in any_script(),
+        message_faults in prop::option::of(prop::collection::vec(any_message_fault(), 0..20)),
+        digest in any::<u128>(),
+        checks in prop::collection::vec("[a-z_]{1,12}", 0..3),
+    ) -> ExplicitRun {
+        let verdict = RecordedVerdict { verdict: "violation".into(), checks, digest: Digest(digest) };
+        let programs = (0..seed % 3).map(|index| (format!("/opt/my \"store\"/{index}.py"), Digest(digest))).collect();
+        let leaders = (0..seed % 40).map(|index| ["", "n2"][index as usize % 2].to_owned()).collect();
+        ExplicitRun { seed, system: "dual-primary".into(), schedule, script, message_faults, verdict, leaders, programs }
+    }
+}
+
+prop_compose! {
+    fn any_workload()(
+        (get, put, delete, cas) in (0u32..9, 0u32..9, 0u32..9, 1u32..9),
+        reads_at_leaders in any::<bool>(),
+    ) -> WorkloadConfig {
+        WorkloadConfig { operations: 77, keys: 3, get, put, delete, cas, reads_at_leaders, ..WorkloadConfig::default() }
+    }
+}
+
+fn any_nemesis() -> impl Strategy<Value = Nemesis> {
+    (1u32..20, prop::sample::subsequence(FaultKind::NAMES[..13].to_vec(), 0..5)).prop_map(|(faults, kinds)| Nemesis {
+        excluded_kinds: Vec::new(),
+        faults,
+        start_ms: 999,
+        until_ms: 19_999,
+        min_ms: 1,
+        max_ms: 19_000,
+        // Cover both the default value, which is omitted from the file, and another.
+        ranges: NemesisRanges { drift_ppm: 600_000 - u64::from(faults % 2), ..NemesisRanges::default() },
+        triggered_percent: 30,
+        correlated_percent: u64::from(faults % 3),
+        torn_percent: u64::from(faults % 5),
+        failover_ms: u64::from(faults % 2),
+        patterns: Vec::new(),
+        kinds: kinds.into_iter().map(str::to_string).collect(),
+    })
+}
+
+prop_compose! {
+    fn any_scenario()(
+        name in "[a-z][a-z0-9-]{0,20}",
+        title in "[a-zA-Z\"'\\\\é#][^\\n\\r]{0,30}",
+        description in "(?s).{0,120}",
+        clients in 1u16..4,
+        witness in any::<bool>(),
+        latency in (5u64..20, 5u64..200, prop::option::of(5u64..100)),
+        timing in (1u64..=5, 1u64..300, 301u64..600, 601u64..2000, prop::option::of(1u64..9000)),
+        workload in any_workload(),
+        messages in any_chaos(),
+        faults in prop::collection::vec(any_fault(), 0..6),
+        nemesis in prop::option::of(any_nemesis()),
+        shares in (0.0..0.5f64, 0.5..=1.0f64),
+        safety in prop::sample::select(vec![ExpectedSafety::Holds, ExpectedSafety::SplitBrain, ExpectedSafety::Violated, ExpectedSafety::MayBreak]),
+        live in prop::option::of(any::<bool>()),
+        explicit in prop::option::of(any_explicit()),
+    ) -> Scenario {
+        let site = |name: &str, nodes, clients, witness| SiteConfig { name: name.into(), nodes, clients, witness, standby: clients == 4 };
+        let (local_ms, wan_ms, between) = latency;
+        let between = between.map(|ms| SitePairLatency { a: "b".into(), b: "a".into(), ms }).into_iter().collect();
+        let (tick_ms, heartbeat_ms, election_min_ms, election_max_ms, takeover_after_ms) = timing;
+        let consistency = if witness { ConsistencyLevel::Serializable } else { ConsistencyLevel::default() };
+        let bound = |site: &str, at_least, at_most| AvailabilityBound { site: site.into(), at_least, at_most };
+        let availability = vec![bound("a", Some(shares.0), Some(shares.1)), bound("b", None, Some(1.0))];
+        let strands_majority = live == Some(true);
+        let tolerate = live.map(|_| SweepTolerance { unavailable_percent: 5, inconclusive_percent: 0, because: "Known.".into() });
+        let expectation = SystemExpectation { safety, live, strands_majority, because: "So.".into(), availability, tolerate };
+        Scenario {
+            program: Some(NodeProgram { nodes: "python3 'my raft.py'".into(), service: "echo".into() }),
+            coverage: vec![CoveragePoint::SnapshotInstalled],
+            required_leader: witness.then(|| "a".into()),
+            swarm: None,
+            sim: live.map(|live| if live { SimulatorKind::Turmoil } else { SimulatorKind::Fast }),
+            snapshot_entries: None,
+            retained_entries: None,
+            disk_bytes: None,
+            crash_model: None,
+requires_raft_state: false,
+            version: 1,
+            name,
+            title,
+            description,
+            sites: vec![site("a", 3, clients, false), site("b", 3, 4, false), site("c", 1, 0, witness)],
+            latency: LatencyConfig { local_ms, wan_ms, between },
+            timing: TimingConfig {
+                failover_ms: None,
+                tick_ms,
+                duration_ms: 20_000,
+                heartbeat_ms,
+                election_min_ms,
+                election_max_ms,
+                takeover_after_ms,
+                ..TimingConfig::default()
+            },
+            workload: WorkloadConfig { start_ms: 0, consistency, ..workload },
+            names: DisplayNames { clients: vec!["Ana".into()], keys: vec!["14C".into()] },
+            messages,
+            faults,
+            nemesis,
+            expect: [("raft".to_string(), expectation)].into(),
+            explicit,
+        }
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
+
+    #[test]
+    fn any_scenario_round_trips(scenario in any_scenario()) {
+        let text = scenario.to_toml();
+        let parsed = Scenario::parse("generated", &text);
+        prop_assert!(parsed.is_ok(), "{:?}\n{text}", parsed);
+        prop_assert_eq!(parsed.unwrap(), scenario);
+    }
+}
+
+/// The tables in `docs/` must list exactly the names that the code defines.
+#[test]
+fn docs_list_every_fault_trigger_event_and_coverage_point() {
+    let document =
+        std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/faults.md")).unwrap();
+    let row = |line: &str| Some(line.strip_prefix("| `")?.split_once('`')?.0.to_owned());
+    let rows: Vec<String> = document.lines().filter_map(row).collect();
+    let points = CoveragePoint::ALL.iter().map(|point| point.name());
+    let events = TriggerEvent::ALL.iter().map(|event| event.name());
+    let names: Vec<&str> = FaultKind::NAMES.iter().copied().chain(events).chain(points).collect();
+    assert_eq!(rows, names);
+}
+
+/// Returns the field names of a scenario table, taken from its unknown-field error.
+fn fields<T: serde::de::DeserializeOwned>() -> BTreeSet<String> {
+    let error = toml::from_str::<T>("no_such_field = 1").err().expect("unknown fields should be rejected").to_string();
+    let (_, expected) = error.split_once("expected ").unwrap_or_else(|| panic!("{error}"));
+    expected.split('`').skip(1).step_by(2).map(str::to_owned).collect()
+}
+
+#[test]
+fn fault_reference_documents_every_field() {
+    let page = std::fs::read_to_string("../docs/reference/faults.md").unwrap();
+    let (_, rest) = page.split_once("## Scenario file format").unwrap();
+    let (_, file) = rest.split_once("```toml\n").unwrap();
+    let (file, _) = file.split_once("```").unwrap();
+    let shown = Scenario::parse("docs/reference/faults.md", file).unwrap();
+    let defaults =
+        Scenario::parse("docs/reference/faults.md", &file.lines().take(9).collect::<Vec<_>>().join("\n")).unwrap();
+    let TimingConfig { takeover_after_ms, failover_ms, late_refusal_ms, .. } = shown.timing;
+    assert_eq!(
+        shown.timing,
+        TimingConfig { takeover_after_ms, failover_ms, late_refusal_ms, ..defaults.timing },
+        "the documented values should be the defaults"
+    );
+    assert_eq!((shown.workload, shown.messages), (defaults.workload, defaults.messages));
+    let tables = [
+        fields::<Scenario>(),
+        fields::<SiteConfig>(),
+        fields::<SitePairLatency>(),
+        fields::<TimingConfig>(),
+        fields::<WorkloadConfig>(),
+    ];
+    let tables = tables.into_iter().chain([
+        fields::<SystemExpectation>(),
+        fields::<AvailabilityBound>(),
+        fields::<SwarmConfig>(),
+    ]);
+    let identifiers: BTreeSet<&str> = page.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').collect();
+    for field in tables.flatten() {
+        assert!(identifiers.contains(field.as_str()), "docs/reference/faults.md does not mention `{field}`");
+    }
+}

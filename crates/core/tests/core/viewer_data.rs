@@ -1,0 +1,106 @@
+//! Tests that the data of an HTML report contains the whole run.
+
+use crate::fixtures::{self, SPLIT_BRAIN};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use flate2::read::ZlibDecoder;
+use schism_core::history::Operation;
+use schism_core::kv::Response;
+use schism_core::report::html::viewer_data::{encode_runs, runs_to_json};
+use schism_core::trace::EventKind;
+use schism_viewer::columnar_encoding::split_variant;
+use schism_viewer::event_templates::event_template;
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::io::Read;
+
+fn decode(text: &str) -> Value {
+    let mut uncompressed = String::new();
+    ZlibDecoder::new(&STANDARD.decode(text).unwrap()[..]).read_to_string(&mut uncompressed).unwrap();
+    serde_json::from_str(&uncompressed).unwrap()
+}
+
+fn delta_decode(column: &Value) -> Vec<Option<i64>> {
+    let mut last = 0;
+    let mut add = |delta: i64| {
+        last += delta;
+        last
+    };
+    column.as_array().unwrap().iter().map(|delta| delta.as_i64().map(&mut add)).collect()
+}
+
+#[test]
+fn all_trace_events_are_embedded() {
+    let runs = &SPLIT_BRAIN.runs;
+    let data = decode(&encode_runs(runs, Some(&SPLIT_BRAIN)));
+    for (run, system) in runs.iter().zip(data["systems"].as_array().unwrap()) {
+        let embedded = &system["events"];
+        let unit = embedded["unit_ns"].as_i64().unwrap();
+        let times: Vec<_> = delta_decode(&embedded["t"]).into_iter().map(|t| (t.unwrap() * unit) as u64).collect();
+        assert_eq!(times, run.trace.events.iter().map(|event| event.t_ns).collect::<Vec<_>>());
+        let mut next: BTreeMap<&str, usize> = BTreeMap::new();
+        for (index, event) in run.trace.events.iter().enumerate() {
+            assert_eq!(embedded["host"][index], event.host.0);
+            let kind = &embedded["kinds"][embedded["kind"][index].as_u64().unwrap() as usize];
+            assert_eq!(kind["template"], event_template(&event.kind));
+            let kind = kind["name"].as_str().unwrap();
+            *next.entry(kind).or_default() += 1;
+            assert_eq!(kind, split_variant(&event.kind).0);
+        }
+        for (kind, rows) in next {
+            assert_eq!(embedded["tables"][kind]["rows"], rows, "{kind}");
+        }
+        let keys = delta_decode(&embedded["tables"]["acknowledge"]["columns"]["key"]["numbers"]);
+        let recorded = run.trace.events.iter().filter_map(|event| match event.kind {
+            EventKind::Acknowledge { key, .. } => Some(Some(i64::from(key.0))),
+            _ => None,
+        });
+        assert_eq!(keys, recorded.collect::<Vec<_>>());
+    }
+}
+
+#[test]
+fn unfinished_operation_has_no_end_time() {
+    let mut runs = [fixtures::passing_run()];
+    runs[0].history.operations[1].end_ns = u64::MAX;
+    let ends = delta_decode(&runs_to_json(&runs, None)["systems"][0]["operations"]["columns"]["end_ns"]["numbers"]);
+    assert_eq!((ends[0], ends[1]), (Some(runs[0].history.operations[0].end_ns as i64), None));
+}
+
+#[test]
+fn all_history_operations_are_embedded() {
+    let runs = &SPLIT_BRAIN.runs;
+    let data = decode(&encode_runs(runs, Some(&SPLIT_BRAIN)));
+    for (run, system) in runs.iter().zip(data["systems"].as_array().unwrap()) {
+        let columns = &system["operations"]["columns"];
+        let history = &run.history.operations;
+        let recorded = |field: fn(&Operation) -> Option<i64>| history.iter().map(field).collect::<Vec<_>>();
+        let embedded = |name: &str| delta_decode(&columns[name]["numbers"]);
+        assert_eq!(embedded("id"), recorded(|operation| Some(i64::from(operation.id))));
+        assert_eq!(embedded("end_ns"), recorded(|operation| Some(operation.end_ns as i64)));
+        let found = recorded(|operation| match operation.outcome()? {
+            Response::Value(found) | Response::Mismatch { found } => found.map(|found| found as i64),
+            _ => None,
+        });
+        assert_eq!(embedded("found"), found);
+        assert_eq!(embedded("by"), recorded(|operation| operation.acknowledger().map(|by| i64::from(by.node.0))));
+        assert_eq!(system["outcome"], serde_json::to_value(&run.outcome).unwrap());
+    }
+    // The spans of each operation add up to its latency.
+    for (run, system) in runs.iter().zip(data["systems"].as_array().unwrap()) {
+        let rows = system["spans"]["rows"].as_array().unwrap();
+        assert_eq!(rows.len(), run.history.operations.len());
+        for (row, operation) in rows.iter().zip(&run.history.operations) {
+            let row: Vec<u64> = row.as_array().unwrap().iter().map(|field| field.as_i64().unwrap() as u64).collect();
+            assert_eq!((row[0], row[1]), (operation.planned_ns / 1000, operation.end_ns / 1000));
+            assert_eq!(row[3..].chunks(2).map(|span| span[1]).sum::<u64>(), row[1] - row[0], "{operation:?}");
+        }
+    }
+    assert_eq!(
+        data["comparison"]["safety"]["operation"],
+        SPLIT_BRAIN.first_safety_difference.as_ref().unwrap().operation
+    );
+    assert_eq!(data["faults"][0]["is_partition"], true);
+    // 3 hosts in west times 4 in east, in both directions.
+    assert_eq!(data["faults"][0]["links"].as_array().unwrap().len(), 24);
+}

@@ -1,0 +1,67 @@
+//! The states of a cluster's nodes. A node's state is loaded from disk when its process starts and is then kept in
+//! memory. It can be inspected from outside the node at any time.
+
+use schism_core::host::Host;
+use schism_core::kv::{Key, Value};
+use schism_core::systems::ProcessFuture;
+use schism_core::systems::row_database::{Database, DatabaseOpenError};
+use schism_core::systems::typed_rows::{self, EncodedValue};
+use schism_core::trace::HostId;
+use schism_kv::storage::node_supervisor::{SupervisedNode, supervise};
+use serde::de::DeserializeOwned;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+/// Node state that is persisted as database rows.
+pub(crate) trait RowBackedState: Default + 'static {
+    /// The type of a row key.
+    type Row: DeserializeOwned;
+
+    /// Rebuilds the state from its rows.
+    ///
+    /// # Errors
+    /// Returns an error if a row is corrupt.
+    fn load(rows: &[(Self::Row, EncodedValue)]) -> Result<Self, DatabaseOpenError>;
+
+    /// Returns the state as a key-value map.
+    fn values(&self) -> BTreeMap<Key, Value>;
+}
+
+/// A process's state, shared with outside observers.
+pub(crate) type SharedNodeState<S> = Rc<RefCell<S>>;
+
+/// The state of each node's latest process.
+pub(crate) struct NodeStates<S> {
+    latest: BTreeMap<HostId, Rc<RefCell<SharedNodeState<S>>>>,
+}
+
+impl<S: RowBackedState> NodeStates<S> {
+    /// Creates an empty state for each of `nodes`.
+    pub(crate) fn new(nodes: &[HostId]) -> NodeStates<S> {
+        NodeStates { latest: nodes.iter().map(|node| (*node, Rc::default())).collect() }
+    }
+
+    /// Returns a process that opens a database in the given format and loads the node's state from it. The process
+    /// passes the database and the state to `node`, and runs the resulting node.
+    pub(crate) fn process<N: SupervisedNode>(
+        &self,
+        host: Host,
+        format: &'static str,
+        node: impl Fn(&Host, Database, SharedNodeState<S>) -> Rc<N> + 'static,
+    ) -> ProcessFuture {
+        let latest = self.latest[&host.id()].clone();
+        Box::pin(supervise(host, async move |host: &Host| -> Result<Rc<N>, DatabaseOpenError> {
+            let database = Database::open(host.disk(), format)?;
+            let state = Rc::new(RefCell::new(S::load(&typed_rows::load_rows(&database)?)?));
+            *latest.borrow_mut() = state.clone();
+            Ok(node(host, database, state))
+        }))
+    }
+
+    /// Returns a node's current key-value map, whether or not its process is running.
+    pub(crate) fn values(&self, node: HostId) -> BTreeMap<Key, Value> {
+        let state = self.latest[&node].borrow().clone();
+        state.borrow().values()
+    }
+}

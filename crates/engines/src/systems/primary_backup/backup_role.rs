@@ -1,0 +1,220 @@
+//! The backup role: handles messages from a primary, or from a node that is trying to become one.
+
+use super::ReplicationPolicy;
+use super::messages::{PeerRequest, PeerResponse};
+use super::node::PrimaryBackupNode;
+use super::replica::{Epoch, Replica, Update, UpdatePosition};
+use schism_core::trace::{EventKind, HostId, LogPosition, RECORDS_PER_LEASE};
+use std::rc::Rc;
+
+/// The number of updates between two recorded state digests.
+const STATE_DIGEST_INTERVAL: u64 = 16;
+
+impl PrimaryBackupNode {
+    /// Handles a peer's message and responds once its effects are durable.
+    pub(crate) async fn handle_message(self: &Rc<Self>, from: HostId, message: PeerRequest) -> Option<PeerResponse> {
+        let response = match message {
+            PeerRequest::Append { epoch, start, previous, updates } => {
+                if !self.accept_primary(from, epoch) {
+                    return Some(PeerResponse::Refused(self.promised()));
+                }
+                self.append(epoch, start, previous, &updates);
+                PeerResponse::Accepted(self.replica.borrow().progress)
+            }
+            PeerRequest::Install { epoch, state } => {
+                if !self.accept_primary(from, epoch) {
+                    return Some(PeerResponse::Refused(self.promised()));
+                }
+                self.install(epoch, state);
+                PeerResponse::Accepted(self.replica.borrow().progress)
+            }
+            PeerRequest::Acquire { epoch } => {
+                if !self.can_grant(epoch) {
+                    return Some(PeerResponse::Refused(self.promised()));
+                }
+                self.promise(epoch);
+                self.record_lease(epoch, true);
+                PeerResponse::Granted(self.replica.borrow().clone())
+            }
+            PeerRequest::Release { epoch } => {
+                self.release(epoch);
+                return Some(PeerResponse::Accepted(self.replica.borrow().progress));
+            }
+        };
+        self.flushed().await?;
+        Some(response)
+    }
+
+    /// Returns the highest epoch that this node has accepted.
+    pub(crate) fn promised(&self) -> Epoch {
+        self.replica.borrow().progress.promised
+    }
+
+    /// Accepts the primary of `epoch`. Returns `false` if the epoch is stale or was started by this node.
+    fn accept_primary(self: &Rc<Self>, from: HostId, epoch: Epoch) -> bool {
+        if epoch < self.promised() || epoch.node == self.id() {
+            return false;
+        }
+        self.promise(epoch);
+        self.record_lease(epoch, false);
+        let mut volatile = self.volatile.borrow_mut();
+        volatile.last_heard_ns = self.host.local_ns();
+        volatile.primary = Some(from);
+        true
+    }
+
+    /// Returns `true` if this node may grant a lease for `epoch`. It may not while another node could still hold a
+    /// lease that this node granted.
+    pub(crate) fn can_grant(&self, epoch: Epoch) -> bool {
+        let now_ns = self.host.local_ns();
+        let promised = self.promised();
+        let is_exempt = epoch.node == self.id() && !self.config.rules.needs_own_grant();
+        let is_free = is_exempt || epoch.node == promised.node || now_ns >= self.next_grant_ns();
+        self.config.policy == ReplicationPolicy::Lease && epoch > promised && is_free
+    }
+
+    /// Returns the time on this node's clock at which the lease that it granted expires. On a primary, returns the
+    /// expiry time of the primary's own lease.
+    pub(crate) fn next_grant_ns(&self) -> u64 {
+        let volatile = self.volatile.borrow();
+        let expiry_ns = match &volatile.primary_state {
+            Some(primary_state) => primary_state.leased_until_ns(),
+            None => volatile.granted_until_ns,
+        };
+        let lease_ns = self.config.takeover_timeout.as_nanos() as u64;
+        self.config.rules.next_grant_ns(expiry_ns, lease_ns)
+    }
+
+    /// Accepts an epoch and grants its primary a lease starting now. The promise is not yet durable.
+    pub(crate) fn promise(self: &Rc<Self>, epoch: Epoch) {
+        let until_ns = self.host.local_ns() + self.config.takeover_timeout.as_nanos() as u64;
+        self.volatile.borrow_mut().granted_until_ns = until_ns;
+        if self.promised() < epoch {
+            let row = {
+                let mut replica = self.replica.borrow_mut();
+                replica.progress.promised = epoch;
+                replica.progress_change()
+            };
+            self.queue.push(row);
+            self.step_down();
+        }
+    }
+
+    /// Cancels the lease granted for `epoch`, whose node no longer needs it.
+    fn release(&self, epoch: Epoch) {
+        if self.config.rules.should_release(self.promised(), epoch) {
+            self.volatile.borrow_mut().granted_until_ns = 0;
+            self.record_lease(epoch, false);
+        }
+    }
+
+    /// Steps down because another node knows a newer epoch.
+    ///
+    /// Without leases, this node also promises the newer epoch. With leases, it must not, because a promise also grants
+    /// a lease. The node that owns the newer epoch has not requested a lease, and this node may already have granted
+    /// one to another node.
+    ///
+    /// Instead, this node releases its own lease so that either node can become primary immediately. Otherwise, no node
+    /// could serve until the lease expired, and by then the other nodes would be another epoch ahead.
+    pub(crate) fn yield_to_epoch(self: &Rc<Self>, newer: Epoch) {
+        if self.config.policy != ReplicationPolicy::Lease {
+            return self.promise(newer);
+        }
+        let own_epoch = self.volatile.borrow().primary_state.as_ref().map(|state| state.epoch);
+        self.volatile.borrow_mut().observe_epoch(newer);
+        self.step_down();
+        if let Some(epoch) = own_epoch {
+            self.release(epoch);
+            self.broadcast_release(epoch);
+        }
+    }
+
+    /// Records a lease that this node has granted, extended or cancelled.
+    fn record_lease(&self, epoch: Epoch, requested: bool) {
+        let until_ns = self.volatile.borrow().granted_until_ns;
+        self.record_lease_until(epoch, requested, until_ns);
+    }
+
+    /// Records a lease grant that expires at `until_ns` on this node's clock.
+    pub(crate) fn record_lease_until(&self, Epoch { round: term, node: to }: Epoch, requested: bool, until_ns: u64) {
+        if self.config.policy != ReplicationPolicy::Lease {
+            return;
+        }
+        let mut volatile = self.volatile.borrow_mut();
+        let (last, recorded_ns) = volatile.recorded_lease;
+        let step_ns = self.lease_step_ns();
+        let is_known = last == to && (recorded_ns..recorded_ns + step_ns).contains(&until_ns);
+        if requested || !is_known {
+            volatile.recorded_lease = (to, until_ns);
+            self.host.record(EventKind::Lease { to, term, requested, local_ns: self.host.local_ns(), until_ns });
+        }
+    }
+
+    /// Returns the minimum lease extension that is recorded in the trace, in nanoseconds.
+    fn lease_step_ns(&self) -> u64 {
+        self.config.takeover_timeout.as_nanos() as u64 / RECORDS_PER_LEASE
+    }
+
+    /// Records the lease grants that this node relies on as primary.
+    pub(crate) fn record_held_leases(&self) {
+        let local_ns = self.host.local_ns();
+        let clock_lag_ns = local_ns.saturating_sub(self.config.rules.now_ns(&self.host));
+        let extended = match &mut self.volatile.borrow_mut().primary_state {
+            Some(primary_state) if self.config.policy == ReplicationPolicy::Lease => {
+                primary_state.take_extended_grants(self.lease_step_ns(), clock_lag_ns)
+            }
+            _ => return,
+        };
+        extended.into_iter().for_each(|(by, until_ns)| self.host.record(EventKind::Leased { by, local_ns, until_ns }));
+    }
+
+    /// Records a state digest at fixed log indexes, so that nodes can be compared.
+    pub(crate) fn record_state(&self, replica: &Replica) {
+        let UpdatePosition { epoch: Epoch { round: term, node: leader }, index } = replica.progress.position;
+        if index.is_multiple_of(STATE_DIGEST_INTERVAL) {
+            self.host.record(EventKind::State { at: LogPosition { term, leader, index }, state: replica.digest() });
+        }
+    }
+
+    fn append(&self, epoch: Epoch, start: u64, previous: UpdatePosition, updates: &[Update]) {
+        let mut replica = self.replica.borrow_mut();
+        let current = replica.progress.position;
+        let known_count = updates.iter().position(|update| update.position == current).map(|index| index + 1);
+        let skip = if previous == current { Some(0) } else { known_count };
+        let late = updates.iter().filter(|update| update.position.index <= current.index);
+        let rows = late.filter_map(|update| self.config.rules.apply_late(&mut replica, update));
+        rows.for_each(|row| self.queue.push(row));
+        // If this node's position matches neither `previous` nor one of the updates, the updates are stale or there is
+        // a gap. Ignore them. The response tells the primary this node's position.
+        let Some(skip) = skip else { return };
+        for update in &updates[skip..] {
+            let rows = self.config.rules.apply(&mut replica, update);
+            rows.into_iter().for_each(|row| self.queue.push(row));
+            self.host.record_apply(update.request_id, update.key);
+            self.record_state(&replica);
+        }
+        if replica.progress.synced_epoch < epoch && replica.progress.position.index >= start {
+            replica.progress.synced_epoch = epoch;
+            self.queue.push(replica.progress_change());
+        }
+    }
+
+    /// Replaces this node's state with the primary's, unless the message is stale.
+    fn install(&self, epoch: Epoch, state: Replica) {
+        let mut replica = self.replica.borrow_mut();
+        let progress = replica.progress;
+        if progress.synced_epoch == epoch && state.progress.position.index <= progress.position.index {
+            return;
+        }
+        self.replace_state(&mut replica, state, epoch);
+    }
+
+    /// Replaces the replica with `state`, as part of the history of `epoch`.
+    pub(crate) fn replace_state(&self, replica: &mut Replica, state: Replica, epoch: Epoch) {
+        let promised = replica.progress.promised;
+        *replica = state;
+        (replica.progress.promised, replica.progress.synced_epoch) = (promised, epoch);
+        replica.snapshot_changes().into_iter().for_each(|row| self.queue.push(row));
+        replica.commands().for_each(|(request_id, key)| self.host.record_apply(request_id, key));
+    }
+}

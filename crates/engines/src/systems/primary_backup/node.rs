@@ -1,0 +1,180 @@
+//! A primary-backup node: its state, message dispatch and handling of disk failures.
+
+use super::messages::PeerRequest;
+use super::primary_state::PrimaryState;
+use super::replica::{Epoch, Replica};
+use super::{ClusterConfig, ReplicationPolicy};
+use crate::systems::node_states::SharedNodeState;
+use schism_core::host::Host;
+use schism_core::network::rpc_transport::RpcRequest;
+use schism_core::systems::row_database::Database;
+use schism_core::systems::typed_rows::RowChange;
+use schism_core::systems::wire_codec::{decode, encode};
+use schism_core::trace::{EventKind, HostId, KeyScope, MessageKind, Role};
+use schism_kv::storage::node_supervisor;
+use schism_kv::storage::write_queue::WriteQueue;
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use tokio::sync::Notify;
+
+/// The state of a node that is lost in a crash. Times are on the node's own clock.
+pub(super) struct VolatileState {
+    /// The time of the last message from a primary.
+    pub last_heard_ns: u64,
+    /// The primary that sent that message.
+    pub primary: Option<HostId>,
+    /// The expiry time of the last lease that this node granted.
+    pub granted_until_ns: u64,
+    /// The holder and expiry time of the last recorded lease.
+    pub recorded_lease: (HostId, u64),
+    /// The primary's state, if this node is primary.
+    pub primary_state: Option<PrimaryState>,
+    /// The highest round that this process has seen.
+    pub highest_round: u64,
+    /// Whether the last recorded role is primary.
+    pub is_serving: bool,
+}
+
+impl VolatileState {
+    /// Notes an epoch seen elsewhere, so that this node's next epoch is higher.
+    pub(crate) fn observe_epoch(&mut self, epoch: Epoch) {
+        self.highest_round = self.highest_round.max(epoch.round);
+    }
+}
+
+/// One process of a primary-backup node.
+pub(super) struct PrimaryBackupNode {
+    pub host: Host,
+    pub config: Rc<ClusterConfig>,
+    pub queue: WriteQueue<RowChange>,
+    pub replica: SharedNodeState<Replica>,
+    pub volatile: RefCell<VolatileState>,
+    /// Notified on every state change that a task may be waiting for.
+    pub changed: Notify,
+    /// Notified when there are new updates to replicate.
+    pub update_added: Notify,
+    has_failed: Cell<bool>,
+}
+
+impl PrimaryBackupNode {
+    /// Creates a node from the state recovered from its disk.
+    pub(crate) fn new(
+        host: &Host,
+        config: Rc<ClusterConfig>,
+        database: Database,
+        replica: SharedNodeState<Replica>,
+    ) -> Rc<PrimaryBackupNode> {
+        let now_ns = host.local_ns();
+        let is_blank = *replica.borrow() == Replica::default();
+        // A restarted node does not know which lease it granted before.
+        let lease_ns = config.takeover_timeout.as_nanos() as u64;
+        let granted_until_ns = if is_blank { 0 } else { config.rules.first_grant_after_restart_ns(now_ns, lease_ns) };
+        if !is_blank && config.policy == ReplicationPolicy::Lease {
+            let to = HostId::WORLD;
+            host.record(EventKind::Lease {
+                to,
+                term: 0,
+                requested: false,
+                local_ns: now_ns,
+                until_ns: granted_until_ns,
+            });
+        }
+        let volatile = VolatileState {
+            last_heard_ns: now_ns,
+            primary: None,
+            granted_until_ns,
+            recorded_lease: (HostId::WORLD, 0),
+            primary_state: None,
+            highest_round: 0,
+            is_serving: false,
+        };
+        Rc::new(PrimaryBackupNode {
+            queue: WriteQueue::new(host.clone(), database, Database::write),
+            host: host.clone(),
+            config,
+            replica,
+            volatile: RefCell::new(volatile),
+            changed: Notify::new(),
+            update_added: Notify::new(),
+            has_failed: Cell::new(false),
+        })
+    }
+
+    /// Returns the ID of this node.
+    pub(crate) fn id(&self) -> HostId {
+        self.host.id()
+    }
+
+    /// Returns the other nodes.
+    pub(crate) fn peers(&self) -> impl Iterator<Item = HostId> + '_ {
+        self.config.nodes.iter().copied().filter(|node| *node != self.id())
+    }
+
+    /// Waits until all changes so far are durable. Returns `None` if the disk has failed, in which case the process
+    /// exits.
+    pub(crate) async fn flushed(&self) -> Option<()> {
+        let flushed = self.queue.flushed().await;
+        if flushed.is_err() {
+            self.has_failed.set(true);
+            self.changed.notify_waiters();
+        }
+        flushed.ok()
+    }
+
+    /// Returns `true` if the disk has failed.
+    pub(crate) fn has_failed(&self) -> bool {
+        self.has_failed.get()
+    }
+
+    /// Returns the current round if this node may act as primary.
+    pub(crate) fn serving_round(&self) -> Option<u64> {
+        let volatile = self.volatile.borrow();
+        let primary_state = volatile.primary_state.as_ref()?;
+        let is_leased = self.config.policy != ReplicationPolicy::Lease
+            || self.config.rules.now_ns(&self.host) < primary_state.leased_until_ns();
+        (is_leased && !self.has_failed()).then_some(primary_state.epoch.round)
+    }
+
+    /// Records the node's role if it has changed.
+    pub(crate) fn record_role(&self) {
+        let round = self.serving_round();
+        if std::mem::replace(&mut self.volatile.borrow_mut().is_serving, round.is_some()) != round.is_some() {
+            let role = if round.is_some() { Role::Leader } else { Role::Follower };
+            let term = round.unwrap_or_else(|| self.promised().round);
+            self.host.record_role(role, KeyScope::All, term);
+            self.changed.notify_waiters();
+        }
+    }
+
+    /// Gives up the primary role.
+    pub(crate) fn step_down(&self) {
+        self.volatile.borrow_mut().primary_state = None;
+        self.record_role();
+        self.changed.notify_waiters();
+        self.update_added.notify_waiters();
+    }
+}
+
+impl node_supervisor::SupervisedNode for PrimaryBackupNode {
+    fn spawn_tasks(self: &Rc<Self>) {
+        self.host.spawn(self.clone().failover_loop());
+    }
+
+    async fn handle(self: Rc<Self>, incoming: RpcRequest) -> Option<Vec<u8>> {
+        if incoming.kind == MessageKind::Request {
+            return Some(encode(&self.serve(decode(&incoming.payload)?).await));
+        }
+        let message: PeerRequest = decode(&incoming.payload)?;
+        Some(encode(&self.handle_message(incoming.from, message).await?))
+    }
+
+    async fn wait_for_storage_failure(&self) {
+        loop {
+            let changed = self.changed.notified();
+            if self.has_failed() {
+                return self.step_down();
+            }
+            changed.await;
+        }
+    }
+}

@@ -1,0 +1,183 @@
+//! The primary's state: its recent updates, the progress of each backup and its lease.
+
+use super::replica::{Epoch, ReplicaProgress, Update, UpdatePosition};
+use schism_core::kv::{Key, Value};
+use schism_core::trace::HostId;
+use std::collections::{BTreeMap, VecDeque};
+
+/// The number of updates kept for lagging backups. A backup that lags further receives the full state.
+const MAX_LOG_LEN: usize = 2000;
+/// The maximum number of updates per message.
+const MAX_BATCH: usize = 256;
+
+/// The primary's view of one backup.
+#[derive(Debug, Clone, Copy, Default)]
+struct BackupProgress {
+    /// The position in the backup's last response.
+    position: Option<UpdatePosition>,
+    /// The number of this history's updates that the backup holds durably.
+    acked: u64,
+    /// The expiry time of the backup's lease grant, on the primary's clock.
+    granted_until_ns: u64,
+    /// The expiry time that was last recorded in the trace.
+    recorded_until_ns: u64,
+}
+
+/// The state that a node keeps while it is primary.
+pub struct PrimaryState {
+    /// The epoch in which the node is primary.
+    pub epoch: Epoch,
+    /// The number of updates at the start of the epoch.
+    pub start: u64,
+    /// The number of updates that are durable on this node.
+    pub durable: u64,
+    /// The position before the first update in `log`.
+    base: UpdatePosition,
+    log: VecDeque<Update>,
+    /// The index, key and previous value of each update that may be unconfirmed.
+    unconfirmed: VecDeque<(u64, Key, Option<Value>)>,
+    backups: BTreeMap<HostId, BackupProgress>,
+    /// See [`PrimaryBackupRules::compares_epochs`](super::safety_rules::PrimaryBackupRules::compares_epochs).
+    compares_epochs: bool,
+}
+
+/// The data that a backup needs next.
+pub enum CatchUpPlan {
+    /// The updates, possibly none, that follow a position.
+    Updates(UpdatePosition, Vec<Update>),
+    /// The full state.
+    FullState,
+}
+
+impl PrimaryState {
+    /// Creates the state of a primary that starts at `progress`.
+    pub fn new(
+        progress: &ReplicaProgress,
+        backups: impl Iterator<Item = HostId>,
+        compares_epochs: bool,
+    ) -> PrimaryState {
+        let base = progress.position;
+        PrimaryState {
+            epoch: progress.synced_epoch,
+            start: base.index,
+            durable: base.index,
+            base,
+            log: VecDeque::new(),
+            unconfirmed: VecDeque::new(),
+            backups: backups.map(|backup| (backup, BackupProgress::default())).collect(),
+            compares_epochs,
+        }
+    }
+
+    /// Appends an update with its key's previous value. `confirmed` is the number of confirmed updates.
+    pub fn append_update(&mut self, update: Update, before: Option<Value>, confirmed: u64) {
+        let settled = self.unconfirmed.partition_point(|(index, ..)| *index <= confirmed);
+        self.unconfirmed.drain(..settled);
+        self.unconfirmed.push_back((update.position.index, update.key, before));
+        self.log.push_back(update);
+        if self.log.len() > MAX_LOG_LEN {
+            self.base = self.log.pop_front().map_or(self.base, |oldest| oldest.position);
+        }
+    }
+
+    /// Returns the value that `key` had before its first unconfirmed update, or `None` if the key has no unconfirmed
+    /// update.
+    pub fn value_before_unconfirmed(&self, key: Key, confirmed: u64) -> Option<Option<Value>> {
+        let mut unconfirmed = self.unconfirmed.iter();
+        unconfirmed.find(|(index, other, _)| *index > confirmed && *other == key).map(|(_, _, before)| *before)
+    }
+
+    /// Returns `true` if the retained history contains `position`.
+    fn contains(&self, position: UpdatePosition) -> bool {
+        let offset = position.index.checked_sub(self.base.index + 1);
+        let matches_position =
+            |own: UpdatePosition| own == position || (!self.compares_epochs && own.index == position.index);
+        matches_position(self.base)
+            || offset.is_some_and(|offset| self.log.get(offset as usize).is_some_and(|u| matches_position(u.position)))
+    }
+
+    fn end(&self) -> UpdatePosition {
+        self.log.back().map_or(self.base, |update| update.position)
+    }
+
+    /// Returns the data to send to a backup.
+    pub fn catch_up_plan(&self, backup: HostId) -> CatchUpPlan {
+        match self.backups.get(&backup).and_then(|backup| backup.position) {
+            // Probe the backup's position with an empty message.
+            None => CatchUpPlan::Updates(self.end(), Vec::new()),
+            Some(position) if self.contains(position) => {
+                let skip = (position.index - self.base.index) as usize;
+                CatchUpPlan::Updates(position, self.log.iter().skip(skip).take(MAX_BATCH).copied().collect())
+            }
+            Some(_) => CatchUpPlan::FullState,
+        }
+    }
+
+    /// Records that a backup has granted the lease until `until_ns` on this node's clock.
+    pub fn record_grant(&mut self, backup: HostId, until_ns: u64) {
+        if let Some(progress) = self.backups.get_mut(&backup) {
+            progress.granted_until_ns = progress.granted_until_ns.max(until_ns);
+        }
+    }
+
+    /// Returns the grantor and expiry time of each grant that has been extended by at least `step_ns` since this method
+    /// last returned it.
+    ///
+    /// `clock_lag_ns` is added to each expiry time. It is the amount by which the clock used for lease checks lags
+    /// behind the host's clock.
+    pub(crate) fn take_extended_grants(&mut self, step_ns: u64, clock_lag_ns: u64) -> Vec<(HostId, u64)> {
+        let if_extended = |(backup, progress): (&HostId, &mut BackupProgress)| {
+            let until_ns = progress.granted_until_ns + clock_lag_ns;
+            let is_extended = progress.granted_until_ns > 0 && until_ns >= progress.recorded_until_ns + step_ns;
+            is_extended.then(|| {
+                progress.recorded_until_ns = until_ns;
+                (*backup, until_ns)
+            })
+        };
+        self.backups.iter_mut().filter_map(if_extended).collect()
+    }
+
+    /// Records the progress that a backup reported when accepting a message.
+    pub fn record_progress(&mut self, backup: HostId, progress: &ReplicaProgress) {
+        let is_in_history = self.contains(progress.position);
+        let Some(known) = self.backups.get_mut(&backup) else { return };
+        if is_in_history {
+            known.acked = known.acked.max(progress.position.index);
+        }
+        known.position = Some(progress.position);
+    }
+
+    /// Returns the number of updates that all nodes hold durably.
+    pub(crate) fn held_by_all(&self) -> u64 {
+        self.backups.values().map(|backup| backup.acked).chain([self.durable]).min().unwrap_or(0)
+    }
+
+    /// Returns the number of updates that a majority holds durably.
+    pub(crate) fn held_by_majority(&self) -> u64 {
+        self.updates_held_by(self.majority())
+    }
+
+    /// Returns the size of a majority.
+    pub fn majority(&self) -> usize {
+        self.backups.len().div_ceil(2) + 1
+    }
+
+    /// Returns the number of updates that at least `nodes` nodes hold durably.
+    ///
+    /// # Panics
+    /// Panics if `nodes` is zero or exceeds the size of the cluster.
+    pub fn updates_held_by(&self, nodes: usize) -> u64 {
+        let mut held: Vec<u64> = self.backups.values().map(|backup| backup.acked).chain([self.durable]).collect();
+        held.sort_unstable();
+        held[held.len() - nodes]
+    }
+
+    /// Returns the time on this node's clock at which the majority's lease expires. The primary's own grant never
+    /// expires.
+    pub(crate) fn leased_until_ns(&self) -> u64 {
+        let grants = self.backups.values().map(|backup| backup.granted_until_ns).chain([u64::MAX]);
+        let mut grants: Vec<u64> = grants.collect();
+        grants.sort_unstable();
+        grants[(grants.len() - 1) / 2]
+    }
+}

@@ -1,0 +1,77 @@
+//! Replicates updates to a backup and renews its lease grant.
+
+use super::messages::{PeerRequest, PeerResponse};
+use super::node::PrimaryBackupNode;
+use super::primary_state::CatchUpPlan;
+use super::replica::Epoch;
+use schism_core::systems::wire_codec::{decode, encode};
+use schism_core::trace::HostId;
+use std::rc::Rc;
+use std::time::Duration;
+
+impl PrimaryBackupNode {
+    /// Sends missing updates and periodic heartbeats to a backup for as long as this node is primary in `epoch`.
+    pub(crate) async fn replicate_to(self: Rc<Self>, peer: HostId, epoch: Epoch) {
+        let mut due_ns = 0;
+        while !self.has_failed() {
+            let update_added = self.update_added.notified();
+            let Some(message) = self.message_for(peer, epoch) else { return };
+            let now_ns = self.host.local_ns();
+            let is_idle = matches!(&message, PeerRequest::Append { updates, .. } if updates.is_empty());
+            if is_idle && now_ns < due_ns {
+                tokio::select! {
+                    biased;
+                    () = update_added => {}
+                    () = self.host.sleep(Duration::from_nanos(due_ns - now_ns)) => {}
+                }
+                continue;
+            }
+            due_ns = now_ns + self.config.heartbeat.as_nanos() as u64;
+            if self.send_to_backup(peer, epoch, &message).await.is_none() {
+                self.host.sleep(self.config.heartbeat / 4).await;
+            }
+        }
+    }
+
+    fn message_for(&self, peer: HostId, epoch: Epoch) -> Option<PeerRequest> {
+        let volatile = self.volatile.borrow();
+        let primary_state = volatile.primary_state.as_ref().filter(|primary_state| primary_state.epoch == epoch)?;
+        Some(match primary_state.catch_up_plan(peer) {
+            CatchUpPlan::Updates(previous, updates) => {
+                PeerRequest::Append { epoch, start: primary_state.start, previous, updates }
+            }
+            CatchUpPlan::FullState => PeerRequest::Install { epoch, state: self.replica.borrow().clone() },
+        })
+    }
+
+    /// Sends one message. Returns `None` unless the backup accepted it.
+    async fn send_to_backup(self: &Rc<Self>, peer: HostId, epoch: Epoch, message: &PeerRequest) -> Option<()> {
+        let sent_ns = self.host.local_ns();
+        let timeout = self.config.takeover_timeout / 4;
+        let transport = self.host.transport();
+        let response = transport.call(peer, message.kind(), encode(message), timeout, None).await.ok()?;
+        match decode(&response)? {
+            PeerResponse::Accepted(progress) => {
+                let from_ns = self.config.rules.leased_from_ns(sent_ns, self.host.local_ns());
+                {
+                    let mut volatile = self.volatile.borrow_mut();
+                    let primary_state =
+                        volatile.primary_state.as_mut().filter(|primary_state| primary_state.epoch == epoch)?;
+                    primary_state.record_grant(peer, from_ns + self.config.takeover_timeout.as_nanos() as u64);
+                    primary_state.record_progress(peer, &progress);
+                }
+                self.record_held_leases();
+                self.record_role();
+                self.changed.notify_waiters();
+                Some(())
+            }
+            PeerResponse::Refused(promised) => {
+                if promised > epoch && promised > self.promised() {
+                    self.yield_to_epoch(promised);
+                }
+                None
+            }
+            PeerResponse::Granted(_) => None,
+        }
+    }
+}

@@ -1,0 +1,188 @@
+//! Failover: the procedure by which a node becomes primary under each policy.
+
+use super::ReplicationPolicy;
+use super::messages::{PeerRequest, PeerResponse};
+use super::node::PrimaryBackupNode;
+use super::primary_state::PrimaryState;
+use super::replica::{Epoch, Replica};
+use schism_core::rng;
+use schism_core::systems::wire_codec::{decode, encode};
+use schism_core::trace::HostId;
+use std::rc::Rc;
+use std::time::Duration;
+use tokio::sync::mpsc;
+
+impl PrimaryBackupNode {
+    /// Periodically checks whether this node should become primary.
+    pub(crate) async fn failover_loop(self: Rc<Self>) {
+        let mut last_ns = self.host.local_ns();
+        while !self.has_failed() {
+            let now_ns = self.host.local_ns();
+            if now_ns - last_ns > 2 * self.config.heartbeat.as_nanos() as u64 {
+                // This node was paused, so the lack of messages does not mean that the primary has failed.
+                self.volatile.borrow_mut().last_heard_ns = now_ns;
+            }
+            last_ns = now_ns;
+            // The lease may have expired.
+            self.record_role();
+            if self.should_take_over() {
+                match self.config.policy {
+                    ReplicationPolicy::Synchronous | ReplicationPolicy::Asynchronous => self.take_over().await,
+                    ReplicationPolicy::Lease => self.acquire_lease().await,
+                }
+                last_ns = self.host.local_ns();
+            }
+            self.host.sleep(self.next_check_delay()).await;
+        }
+    }
+
+    fn next_check_delay(&self) -> Duration {
+        let interval = self.config.heartbeat / 2;
+        match &self.volatile.borrow().primary_state {
+            Some(primary_state) if self.config.policy == ReplicationPolicy::Lease => {
+                let remaining_ns = primary_state.leased_until_ns().saturating_sub(self.host.local_ns());
+                if remaining_ns == 0 { interval } else { interval.min(Duration::from_nanos(remaining_ns)) }
+            }
+            _ => interval,
+        }
+    }
+
+    /// Returns `true` if local information indicates that this node should become primary now.
+    fn should_take_over(&self) -> bool {
+        if self.volatile.borrow().primary_state.is_some() {
+            return false;
+        }
+        let is_first = self.config.nodes.first() == Some(&self.id());
+        let promised = self.promised();
+        let heard_ns = self.volatile.borrow().last_heard_ns;
+        let silent_from_ns = match self.config.policy {
+            ReplicationPolicy::Synchronous => return is_first,
+            _ if promised == Epoch::NONE && is_first => return true,
+            ReplicationPolicy::Asynchronous => heard_ns + self.config.takeover_timeout.as_nanos() as u64,
+            ReplicationPolicy::Lease => self.next_grant_ns().max(heard_ns),
+        };
+        // Nodes attempt to take over in a fixed order. The last primary goes first, because it may only have restarted.
+        let index_of = |node| self.config.nodes.iter().position(|other| *other == node).unwrap_or(0);
+        let nodes = self.config.nodes.len();
+        let rank = (index_of(self.id()) + nodes - index_of(promised.node)) % nodes;
+        let wait_ns = rank as u64 * 3 * self.config.heartbeat.as_nanos() as u64;
+        self.host.local_ns() >= silent_from_ns + wait_ns
+    }
+
+    /// Returns a new epoch for this node.
+    fn next_epoch(&self) -> Epoch {
+        let round = self.promised().round.max(self.volatile.borrow().highest_round) + 1;
+        Epoch { round, node: self.id() }
+    }
+
+    /// Becomes primary with the local state.
+    async fn take_over(self: &Rc<Self>) {
+        let epoch = self.next_epoch();
+        self.promise(epoch);
+        self.become_primary(epoch, None, &[]).await;
+    }
+
+    /// Becomes primary with `state`, or with the local state if `state` is `None`. Waits until the state is durable,
+    /// and gives up if a newer epoch has appeared in the meantime.
+    async fn become_primary(self: &Rc<Self>, epoch: Epoch, state: Option<Replica>, grants: &[(HostId, u64)]) {
+        {
+            let mut replica = self.replica.borrow_mut();
+            match state {
+                Some(state) => self.replace_state(&mut replica, state, epoch),
+                None => {
+                    replica.progress.synced_epoch = epoch;
+                    self.queue.push(replica.progress_change());
+                }
+            }
+        }
+        if self.flushed().await.is_none() || self.promised() != epoch {
+            return;
+        }
+        let progress = self.replica.borrow().progress;
+        let mut primary_state = PrimaryState::new(&progress, self.peers(), self.config.rules.compares_epochs());
+        grants.iter().for_each(|(peer, until_ns)| primary_state.record_grant(*peer, *until_ns));
+        let leased_until_ns = primary_state.leased_until_ns();
+        {
+            let mut volatile = self.volatile.borrow_mut();
+            volatile.primary = Some(self.id());
+            volatile.primary_state = Some(primary_state);
+        }
+        // Record this node's own grant like any other.
+        self.record_lease_until(epoch, true, leased_until_ns);
+        self.record_held_leases();
+        self.record_role();
+        for peer in self.peers() {
+            self.host.spawn(self.clone().replicate_to(peer, epoch));
+        }
+    }
+
+    /// Requests a lease from every node. If a majority grants it, takes over with the newest state that any grantor
+    /// has.
+    async fn acquire_lease(self: &Rc<Self>) {
+        let epoch = self.next_epoch();
+        let (response_tx, mut response_rx) = mpsc::unbounded_channel();
+        for peer in self.peers() {
+            let (node, response_tx) = (self.clone(), response_tx.clone());
+            self.host.spawn(async move {
+                // The lease is measured from before the request is sent.
+                let sent_ns = node.host.local_ns();
+                let response = node.call_peer(peer, &PeerRequest::Acquire { epoch }).await;
+                drop(response_tx.send((peer, sent_ns, response)));
+            });
+        }
+        drop(response_tx);
+        let majority = self.config.nodes.len() / 2 + 1;
+        let lease_ns = self.config.takeover_timeout.as_nanos() as u64;
+        let mut grants = Vec::new();
+        let recency = |state: &Replica| (state.progress.synced_epoch, state.progress.position.index);
+        let mut newest: Option<Replica> = None;
+        while let Some((peer, sent_ns, response)) = response_rx.recv().await {
+            match response {
+                Some(PeerResponse::Granted(state)) => {
+                    if newest.as_ref().is_none_or(|newest| recency(&state) > recency(newest)) {
+                        newest = Some(state);
+                    }
+                    grants.push((peer, sent_ns + lease_ns));
+                }
+                Some(PeerResponse::Refused(promised)) => self.volatile.borrow_mut().observe_epoch(promised),
+                _ => {}
+            }
+            if grants.len() + 1 >= majority {
+                // This node may have granted a lease to another node in the meantime.
+                if !self.can_grant(epoch) {
+                    break;
+                }
+                self.promise(epoch);
+                let newest = newest.filter(|newest| recency(newest) > recency(&self.replica.borrow()));
+                return self.become_primary(epoch, newest, &grants).await;
+            }
+        }
+        self.abandon_acquire(epoch).await;
+    }
+
+    /// Abandons an attempt to acquire the lease: releases the grants and backs off for a random time.
+    async fn abandon_acquire(self: &Rc<Self>, epoch: Epoch) {
+        // Use a new epoch next time, so that a delayed release from this attempt cannot cancel the next lease.
+        self.volatile.borrow_mut().observe_epoch(epoch);
+        self.broadcast_release(epoch);
+        let random = self.host.with_rng(rand::Rng::next_u64);
+        self.host
+            .sleep(Duration::from_nanos(rng::scale_below(random, self.config.takeover_timeout.as_nanos() as u64)))
+            .await;
+    }
+
+    /// Asks every peer to cancel its lease grant for `epoch`.
+    pub(crate) fn broadcast_release(self: &Rc<Self>, epoch: Epoch) {
+        for peer in self.peers() {
+            let node = self.clone();
+            self.host.spawn(async move { node.call_peer(peer, &PeerRequest::Release { epoch }).await });
+        }
+    }
+
+    /// Sends one message and waits for the response.
+    async fn call_peer(&self, peer: HostId, message: &PeerRequest) -> Option<PeerResponse> {
+        let timeout = self.config.takeover_timeout / 4;
+        let response = self.host.transport().call(peer, message.kind(), encode(message), timeout, None).await;
+        decode(&response.ok()?)
+    }
+}

@@ -1,0 +1,206 @@
+//! Tests that injected bugs are detected within a few seeds and that the correct systems pass the same seeds.
+
+use schism_core::check::CheckName;
+use schism_core::fault::kinds::{Crash, DiskErrors};
+use schism_core::fault::schedule::{Fault, Target};
+use schism_core::fault::trigger::{Trigger, TriggerEvent};
+use schism_core::run::System;
+use schism_core::run::{RunOptions, Verdict, run};
+use schism_core::scenario::load;
+use schism_engines::systems::injected_bugs::Bug;
+use schism_kv::RAFT;
+
+/// The scenario used by `bugs --measure`.
+const SCENARIO: &str = "every-fault";
+
+#[test]
+fn obvious_bugs_are_detected_and_correct_system_passes() {
+    let scenario = load(SCENARIO).unwrap().prefer_fast();
+    let run_seed = |system, seed| run(&scenario, system, seed, &RunOptions::default()).unwrap().outcome;
+    for (bug, check) in [
+        (Bug::VoteNotSynced, CheckName::Monotonic),
+        (Bug::RaftAmnesia, CheckName::StorageContract),
+        (Bug::BlankStart, CheckName::ElectionSafety),
+        (Bug::AcknowledgedBeforeSync, CheckName::LogDurability),
+        (Bug::SnapshotWithoutSessions, CheckName::ExactlyOnce),
+        (Bug::ReplyToWrongRequest, CheckName::CommitQuorum),
+        (Bug::VoteIgnoresLog, CheckName::LeaderCompleteness),
+        (Bug::SessionsExpireByClock, CheckName::ExactlyOnce),
+        (Bug::ReadWithoutReadIndex, CheckName::ReadIndex),
+        (Bug::AcknowledgedBeforeCommit, CheckName::Linearizability),
+        (Bug::EarlyTakeover, CheckName::LeaseExclusivity),
+    ] {
+        let detects = |seed| run_seed(bug.system(), seed).violates(check);
+        assert!((0..6).any(detects), "{check:?} did not detect {bug} in 6 seeds");
+    }
+    for seed in 0..6 {
+        let outcome = run_seed(RAFT, seed);
+        assert_eq!(outcome.verdict, Verdict::Pass, "seed {seed}: {:?} {:?}", outcome.violations, outcome.inconclusive);
+    }
+}
+
+/// A node with an injected bug stops itself before the engine receives input that would make it panic. Once a bug has
+/// destroyed committed entries, one of openraft's debug assertions can still be the first to notice.
+#[test]
+fn injected_bugs_do_not_panic_the_engine() {
+    schism_engines::systems::register_systems();
+    let scenario = load(SCENARIO).unwrap().prefer_fast();
+    for (system, seed) in [
+        ("purge-past-snapshot", 0),
+        ("reply-to-wrong-request", 0),
+        ("truncated-frame-accepted", 0),
+        ("vote-ignores-log", 1),
+        ("commit-past-match", 0),
+        ("log-cache-kept", 28),
+        ("raft-rs-amnesia", 0),
+        ("raft-rs-blank-start", 14),
+    ] {
+        let outcome =
+            run(&scenario, format!("bug:{system}").parse().unwrap(), seed, &RunOptions::default()).unwrap().outcome;
+        for panic in outcome.violations.iter().filter(|violation| violation.check == CheckName::Panic) {
+            let message = &panic.certificate.explanation;
+            let mut locations = message.split(" s: ").skip(1).chain(message.split("also at ").skip(1));
+            assert!(
+                locations.all(|location| ["src/", "crates/"].iter().any(|own| location.starts_with(own))),
+                "{system}, seed {seed}: {message}"
+            );
+        }
+    }
+}
+
+/// Durability probes reveal what a power loss would discard without injecting one.
+#[test]
+fn durability_bugs_are_detected_without_faults() {
+    let mut scenario = load(SCENARIO).unwrap().prefer_fast();
+    scenario.nemesis = None;
+    (scenario.timing.duration_ms, scenario.workload.operations) = (5000, 600);
+    let checks = |bug: Option<Bug>| {
+        let system = bug.map_or(RAFT, |bug| bug.system());
+        run(&scenario, system, 0, &RunOptions::default()).unwrap().outcome.failed_checks()
+    };
+    assert_eq!(checks(None), [""; 0]);
+    assert_eq!(checks(Some(Bug::VoteRewrittenInPlace)), ["monotonic"]);
+    assert_eq!(checks(Some(Bug::AcknowledgedBeforeSync)), ["log_durability"]);
+}
+
+/// Asserts that `bug` violates linearizability or liveness in this run, and that the base system passes.
+fn assert_client_visible(bug: Bug, scenario: &str, seed: u64) {
+    let scenario = load(scenario).unwrap().prefer_fast();
+    let outcome = |system| run(&scenario, system, seed, &RunOptions::default()).unwrap().outcome;
+    let buggy = outcome(bug.system());
+    assert_eq!(buggy.verdict, Verdict::Violation, "{bug} under {}", scenario.name);
+    let failed = buggy.failed_checks();
+    assert!(["linearizability", "liveness"].iter().any(|check| failed.iter().any(|name| name == check)), "{failed:?}");
+    let correct = outcome(bug.info().base.system());
+    assert_eq!(correct.failed_checks(), [""; 0], "{} without {bug}", scenario.name);
+}
+
+/// Uses hand-written fault schedules to check that some bugs affect clients. Random seeds initially failed to expose
+/// these bugs.
+#[test]
+fn rarely_triggered_bugs_are_client_visible() {
+    for (bug, seed) in [
+        (Bug::AppendedMembersForgotten, 0),
+        (Bug::ValueCacheKept, 0),
+        (Bug::ReleasedByAnyone, 0),
+        (Bug::OldMembersDropped, 1),
+        (Bug::OwnGrantGivenAway, 0),
+        (Bug::RefusedAfterAppend, 1),
+    ] {
+        assert_client_visible(bug, &format!("{}/tests/recordings/{bug}.toml", env!("CARGO_MANIFEST_DIR")), seed);
+    }
+    assert_client_visible(Bug::GrantForgotten, "rolling-restart", 0);
+}
+
+/// Bugs that `every-fault` does not trigger are detected by the scenario named in their description.
+#[test]
+fn clock_bugs_are_detected_by_their_documented_scenario() {
+    for (name, bug, seed) in [
+        ("clock-drift", Bug::LeaseRead, 0),
+        ("clock-drift", Bug::LeaseFromAnswer, 0),
+        ("clock-set-back", Bug::LeaseByWallClock, 0),
+    ] {
+        assert_client_visible(bug, name, seed);
+        let reason = bug.info().rarity_reason.expect("the bug should have a rarity reason");
+        assert!(reason.contains(&format!("sweep {name} --system {bug}")), "{reason}");
+    }
+}
+
+/// The `power-loss` scenario exposes bugs in torn writes, write ordering and snapshot replacement.
+#[test]
+fn power_loss_scenario_detects_storage_bugs() {
+    let scenario = load("power-loss").unwrap().prefer_fast();
+    for (bug, seed, check) in [
+        (Bug::WrittenBehindTorn, 0, CheckName::Monotonic),
+        (Bug::HeaderBeforeRows, 3, CheckName::Liveness),
+        (Bug::OlderSnapshotKept, 7, CheckName::LogDurability),
+    ] {
+        let outcome = |system| run(&scenario, system, seed, &RunOptions::default()).unwrap().outcome;
+        assert!(outcome(bug.system()).violates(check), "{bug}");
+        assert_eq!(outcome(RAFT).failed_checks(), [""; 0], "{bug}");
+        let reason = bug.info().rarity_reason.expect("the bug should have a rarity reason");
+        assert!(reason.contains(&format!("sweep power-loss --system {bug}")), "{reason}");
+    }
+}
+
+/// These runs have no client-visible anomaly. Only the recorded leases and states reveal the bug.
+#[test]
+fn lease_and_state_checks_detect_bugs_invisible_to_clients() {
+    let scenario = load("every-fault").unwrap().prefer_fast();
+    for (bug, seed, check) in [
+        (Bug::GrantForgotten, 1, "lease_exclusivity"),
+        (Bug::RenewedFromAnswer, 0, "lease_exclusivity"),
+        (Bug::OwnGrantGivenAway, 9, "lease_exclusivity"),
+        (Bug::ReleasedByAnyone, 3, "lease_exclusivity"),
+        (Bug::LateDuplicateApplied, 0, "snapshot_agreement"),
+        (Bug::SnapshotBehindItsLabel, 3, "snapshot_agreement"),
+    ] {
+        let outcome = run(&scenario, bug.system(), seed, &RunOptions::default()).unwrap().outcome;
+        assert_eq!(outcome.failed_checks(), [check], "{bug}");
+    }
+}
+
+/// Each row of the generated report matches the bug's description, apart from the measurements.
+#[test]
+fn generated_report_matches_bug_descriptions() {
+    let page =
+        std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/results/injected-bugs.md")).unwrap();
+    let rows: Vec<&str> = page.lines().filter(|line| line.starts_with("| `") && line.contains("](https://")).collect();
+    assert_eq!(rows.len(), Bug::tuning_set().count());
+    for (row, bug) in rows.iter().zip(Bug::tuning_set()) {
+        let info = bug.info();
+        let (layer, (title, url)) = (info.layer.name(), info.reference);
+        assert!(
+            row.starts_with(&format!("| `{bug}` | {} | {layer} | {} | ", info.base.system(), info.description)),
+            "{row}"
+        );
+        assert!(row.ends_with(&format!(" | [{title}]({url}) |")), "{row}");
+    }
+}
+
+/// A single disk error can be timed to hit the installation of a snapshot.
+///
+/// A small snapshot is installed in the same simulation step in which it arrives, so the fault must be triggered
+/// earlier, when the snapshot is sent. Snapshots sent while the receiver is down do not trigger the fault.
+#[test]
+fn single_disk_error_hits_snapshot_installation() {
+    let mut scenario = load("every-fault").unwrap().prefer_fast();
+    scenario.nemesis = None;
+    scenario.timing.duration_ms = 12_000;
+    let crash = Crash { target: Target("n3".into()) }.into();
+    let disk_errors = DiskErrors { target: Target("@there".into()), at_operation: Some(1) };
+    scenario.faults = vec![
+        Fault { at_ms: 3000, for_ms: Some(4000), kind: crash, when: None },
+        Fault {
+            at_ms: 3500,
+            for_ms: Some(600),
+            kind: disk_errors.into(),
+            when: Some(Trigger { event: TriggerEvent::SnapshotSent, delay_ms: 0 }),
+        },
+    ];
+    let verdicts = [RAFT, Bug::FailedInstallTaken.system()].map(|system| {
+        let outcome = run(&scenario, system, 2, &RunOptions::default()).unwrap().outcome;
+        outcome.violations.iter().any(|violation| violation.check == CheckName::LogDurability)
+    });
+    assert_eq!(verdicts, [false, true]);
+}

@@ -1,0 +1,197 @@
+//! Tests of the guarantees of each replication policy.
+
+use schism_core::check::CheckName;
+use schism_core::fault::kinds::{DiskErrors, Isolate, PowerLoss};
+use schism_core::fault::nemesis::Nemesis;
+use schism_core::fault::schedule::{Fault, FaultKind, MessageChaos, Target};
+use schism_core::rng::seed_range::SeedRange;
+use schism_core::run::{CompletedRun, RunOptions, RunTarget, Verdict, build_deployment, build_plan, run_target};
+use schism_core::scenario::{Scenario, load};
+use schism_core::systems::Cluster;
+use schism_core::trace::{EventKind, Role};
+use schism_engines::systems::primary_backup::{PrimaryBackupCluster, ReplicationPolicy};
+
+/// Returns an eight-second scenario with two sites and no faults.
+fn fault_free_scenario() -> Scenario {
+    let mut scenario = load("failover").unwrap();
+    scenario.faults.clear();
+    scenario.expect.clear();
+    scenario.timing.tick_ms = 4;
+    scenario.timing.duration_ms = 8000;
+    scenario.latency.local_ms = 4;
+    scenario.latency.wan_ms = 12;
+    scenario.workload.operations = 500;
+    scenario.workload.start_ms = 500;
+    scenario
+}
+
+/// Returns a twenty-second version of the named scenario whose nemesis omits the fault kinds in `without`.
+fn nemesis_scenario(name: &str, without: &[&str]) -> Scenario {
+    let mut scenario = load(name).unwrap();
+    scenario.expect.clear();
+    scenario.timing.duration_ms = 20_000;
+    scenario.workload.operations = 1600;
+    scenario.faults.retain(|fault| fault.end_ms().is_some_and(|end| end <= 20_000));
+    let kinds = scenario.nemesis.take().unwrap().kinds;
+    let kinds = kinds.into_iter().filter(|kind| !without.contains(&kind.as_str())).collect();
+    let (start_ms, until_ms, min_ms, max_ms) = (3000, 17_000, 500, 4000);
+    scenario.nemesis = Some(Nemesis { start_ms, until_ms, min_ms, max_ms, kinds, ..Nemesis::default() });
+    scenario
+}
+
+fn fault(at_ms: u64, for_ms: u64, kind: FaultKind) -> Fault {
+    Fault { at_ms, for_ms: Some(for_ms), kind, when: None }
+}
+
+fn n1() -> Target {
+    Target("n1".to_owned())
+}
+
+fn run(scenario: &Scenario, policy: ReplicationPolicy, seed: u64) -> CompletedRun {
+    let deployment = build_deployment(scenario, &build_plan(scenario, seed));
+    let cluster: Box<dyn Cluster> = Box::new(PrimaryBackupCluster::new(&deployment, policy));
+    let target = RunTarget { name: format!("{policy:?}"), cluster: cluster.into(), checker: None };
+    run_target(scenario, &target, seed, &RunOptions::default()).unwrap()
+}
+
+fn is_safe(run: &CompletedRun) -> bool {
+    !run.outcome.violations.iter().any(|violation| violation.check.is_safety())
+}
+
+/// Asserts that no check failed and that the nodes converged.
+fn assert_clean(run: &CompletedRun) {
+    let (seed, system) = (run.outcome.seed, &run.outcome.system);
+    assert_ne!(run.outcome.verdict, Verdict::Violation, "{system}, seed {seed}: {:?}", run.outcome.violations);
+    assert_eq!(run.outcome.converged, Some(true), "{system}, seed {seed}");
+}
+
+const POLICIES: [ReplicationPolicy; 3] =
+    [ReplicationPolicy::Asynchronous, ReplicationPolicy::Synchronous, ReplicationPolicy::Lease];
+
+#[test]
+fn healthy_cluster_is_linearizable_without_failover() {
+    let (quiet, mut lossy) = (fault_free_scenario(), fault_free_scenario());
+    lossy.messages =
+        MessageChaos { loss_ppm: 10_000, reorder_ppm: 30_000, reorder_ms: 60, duplicate_ppm: 20_000, jitter_ms: 2 };
+    for policy in POLICIES {
+        for seed in SeedRange::from_env(6).unwrap().iter() {
+            let run = run(if seed % 2 == 0 { &quiet } else { &lossy }, policy, seed);
+            assert_clean(&run);
+            assert_eq!(run.outcome.leader_changes, 0, "{policy:?}, seed {seed}");
+            // A synchronous primary is delayed by every lost message.
+            let min_acked = if policy == ReplicationPolicy::Synchronous { 250 } else { 485 };
+            assert!(run.outcome.acked >= min_acked, "{policy:?}, seed {seed}: {} of 500", run.outcome.acked);
+        }
+    }
+}
+
+#[test]
+fn seed_determines_the_run() {
+    for policy in POLICIES {
+        let digest = || run(&nemesis_scenario("chaos", &[]), policy, 3).outcome.digest;
+        assert_eq!(digest(), digest(), "{policy:?}");
+    }
+}
+
+#[test]
+fn lease_and_sync_are_safe_under_message_link_and_process_faults() {
+    let chaos = nemesis_scenario("chaos", &[]);
+    for seed in SeedRange::from_env(5).unwrap().iter() {
+        assert_clean(&run(&chaos, ReplicationPolicy::Lease, seed));
+        assert_clean(&run(&chaos, ReplicationPolicy::Synchronous, seed));
+    }
+}
+
+#[test]
+fn lease_and_sync_are_safe_under_power_loss_and_disk_faults() {
+    let chaos = nemesis_scenario("power-loss", &["clock", "isolate", "one_way", "pause"]);
+    let mut power_losses = 0;
+    for seed in 0..20 {
+        let lease = run(&chaos, ReplicationPolicy::Lease, seed);
+        power_losses += lease.outcome.counters.power_losses;
+        assert_clean(&lease);
+        assert_clean(&run(&chaos, ReplicationPolicy::Synchronous, seed));
+    }
+    assert!(power_losses >= 10, "{power_losses}");
+}
+
+#[test]
+fn cluster_wide_power_loss_loses_no_acknowledged_write() {
+    let mut blackout = fault_free_scenario();
+    let target = || Target("east.nodes".to_owned());
+    blackout.faults = vec![
+        fault(4000, 700, PowerLoss { target: target(), torn: true, at_operation: None, from_seek: false }.into()),
+        fault(
+            4000,
+            900,
+            PowerLoss { target: Target("west.nodes".into()), torn: true, at_operation: None, from_seek: false }.into(),
+        ),
+    ];
+    for seed in 0..5 {
+        for policy in POLICIES {
+            assert_clean(&run(&blackout, policy, seed));
+        }
+    }
+}
+
+#[test]
+fn node_restarts_after_a_disk_failure() {
+    let mut broken = fault_free_scenario();
+    broken.faults = vec![fault(3000, 1500, DiskErrors { target: n1(), at_operation: None }.into())];
+    for policy in POLICIES {
+        let run = run(&broken, policy, 1);
+        assert_clean(&run);
+        let starts =
+            run.trace.events.iter().filter(|event| event.host.0 == 1 && event.kind == EventKind::Start).count();
+        assert!(starts >= 2, "{policy:?}: {starts}");
+    }
+}
+
+#[test]
+fn asynchronous_replication_loses_unreplicated_writes() {
+    let failover = load("failover").unwrap();
+    for seed in 0..3 {
+        let lossy = run(&failover, ReplicationPolicy::Asynchronous, seed);
+        assert!(lossy.outcome.violates(CheckName::LostWrite), "seed {seed}");
+        assert_clean(&run(&failover, ReplicationPolicy::Synchronous, seed));
+        assert_clean(&run(&failover, ReplicationPolicy::Lease, seed));
+    }
+}
+
+#[test]
+fn partition_causes_split_brain_unless_a_lease_is_required() {
+    let partition = load("split-brain").unwrap();
+    for seed in 0..3 {
+        let forked = run(&partition, ReplicationPolicy::Asynchronous, seed);
+        assert!(forked.outcome.violates(CheckName::SplitBrain), "seed {seed}");
+        assert_clean(&run(&partition, ReplicationPolicy::Lease, seed));
+    }
+}
+
+#[test]
+fn lease_is_unsafe_under_clock_drift() {
+    let drift = load("clock-drift").unwrap();
+    for seed in 0..3 {
+        assert!(!is_safe(&run(&drift, ReplicationPolicy::Lease, seed)), "seed {seed}");
+        assert_clean(&run(&drift, ReplicationPolicy::Synchronous, seed));
+        let mut without_drift = drift.clone();
+        without_drift.faults.remove(0);
+        assert_clean(&run(&without_drift, ReplicationPolicy::Lease, seed));
+    }
+}
+
+#[test]
+fn unrenewed_lease_expires_before_the_next_starts() {
+    let mut isolation = fault_free_scenario();
+    isolation.faults = vec![fault(2500, 4000, Isolate { target: n1(), from_clients: false }.into())];
+    let run = run(&isolation, ReplicationPolicy::Lease, 4);
+    assert_clean(&run);
+    assert!(run.outcome.leader_changes >= 1);
+    assert_eq!(run.outcome.leader_overlap_s, 0.0);
+    let lapses = run
+        .trace
+        .events
+        .iter()
+        .filter(|event| event.host.0 == 1 && matches!(event.kind, EventKind::Role { role: Role::Follower, .. }));
+    assert!(lapses.count() >= 1, "n1 steps down on its own when its lease expires");
+}

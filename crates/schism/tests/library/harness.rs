@@ -1,0 +1,359 @@
+//! Tests of `#[schism::test]` on small services: correct services pass, and injected bugs are found and reported.
+//!
+//! The tests that must fail are marked `#[ignore]` and are run from here as subprocesses.
+
+mod builtin_model;
+mod eventual_consistency;
+mod instrumentation;
+mod replicated_store;
+mod scripted_api;
+mod third_party_services;
+mod unsupported_code;
+
+use schism::harness::{CallRequest, CallResult, KeyValue, Service};
+use schism::host::Host;
+use schism::host::stream::Stream;
+use schism::kv::{Command, Op, Response};
+use schism::trace::EventKind;
+use schism_kv::kv::KvStore;
+use serde::{Serialize, de::DeserializeOwned};
+use std::process::{Command as Process, Output};
+use std::sync::{Arc, Mutex};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+/// A bug injected into the server.
+#[derive(Clone, Copy, PartialEq)]
+enum InjectedBug {
+    None,
+    /// Loses its data when the process crashes.
+    LosesData,
+    /// Panics on one particular value.
+    Panics,
+    /// Exits the OS process that hosts the simulation.
+    Exits,
+    /// Writes its process ID to the trace. Hash map iteration order cannot be used as the source of nondeterminism
+    /// here, because `interpose` makes it deterministic.
+    LeaksPid,
+    /// Spawns tasks directly on the tokio runtime, in an OS process shared with other runs.
+    SpawnsOnRuntime,
+}
+
+/// A service with a single server on n1. n2 only redirects clients.
+struct SingleServer {
+    bug: InjectedBug,
+    disk: Arc<Mutex<KvStore>>,
+}
+
+fn single_server(bug: InjectedBug) -> SingleServer {
+    SingleServer { bug, disk: Arc::default() }
+}
+
+async fn read_frame(stream: &mut Stream) -> Option<Vec<u8>> {
+    let length = stream.read_u32().await.ok()?;
+    let mut bytes = vec![0; length as usize];
+    stream.read_exact(&mut bytes).await.ok()?;
+    Some(bytes)
+}
+
+async fn write_frame(stream: &mut Stream, bytes: &[u8]) -> Option<()> {
+    stream.write_u32(bytes.len() as u32).await.ok()?;
+    stream.write_all(bytes).await.ok()
+}
+
+/// Sends a request to port 7 of `node` on a new connection, and waits for the response.
+async fn send_request<R: DeserializeOwned>(client: &Host, node: &str, request: &impl Serialize) -> CallResult<R> {
+    let mut stream = match client.connect(node, 7).await {
+        Ok(stream) => stream,
+        Err(error) => return error.into(),
+    };
+    write_frame(&mut stream, &postcard::to_stdvec(request).unwrap()).await;
+    let Some(response) = read_frame(&mut stream).await else { return CallResult::Unknown };
+    CallResult::Ok(postcard::from_bytes(&response).unwrap())
+}
+
+impl Service for SingleServer {
+    type Model = KeyValue;
+
+    fn model(&self) -> KeyValue {
+        KeyValue
+    }
+
+    async fn run_node(self: Arc<Self>, host: Host) {
+        let store = match self.bug {
+            InjectedBug::LosesData => Arc::default(),
+            _ => self.disk.clone(),
+        };
+        if self.bug == InjectedBug::SpawnsOnRuntime {
+            for writes in 0..40 {
+                let guard = DropRecorder(host.clone(), writes);
+                tokio::spawn(async move {
+                    std::future::pending::<()>().await;
+                    drop(guard);
+                });
+            }
+        }
+        if self.bug == InjectedBug::Exits {
+            eprintln!("no configuration");
+            std::process::exit(3);
+        }
+        if self.bug == InjectedBug::LeaksPid {
+            host.record(EventKind::Sync { writes: std::process::id() });
+        }
+        let listener = host.listen(7).unwrap();
+        loop {
+            let mut stream = listener.accept().await;
+            let (this, host, store) = (self.clone(), host.clone(), store.clone());
+            host.clone().spawn(async move {
+                while let Some(request) = read_frame(&mut stream).await {
+                    let command: Command = postcard::from_bytes(&request).unwrap();
+                    assert!(
+                        this.bug != InjectedBug::Panics || command.op.written_value() != Some(60),
+                        "sixty is too much"
+                    );
+                    let response = if host.name() == "n1" { Some(store.lock().unwrap().apply(&command)) } else { None };
+                    write_frame(&mut stream, &postcard::to_stdvec(&response).unwrap()).await;
+                }
+            });
+        }
+    }
+
+    async fn call(&self, client: &Host, call: CallRequest<'_, Op>) -> CallResult<Response> {
+        let mut stream = match client.connect(call.node, 7).await {
+            Ok(stream) => stream,
+            Err(error) => return error.into(),
+        };
+        let command = postcard::to_stdvec(&Command { request_id: call.request_id, op: *call.op }).unwrap();
+        write_frame(&mut stream, &command).await;
+        let Some(response) = read_frame(&mut stream).await else { return CallResult::Unknown };
+        match postcard::from_bytes::<Option<schism_kv::kv::ApplyResult>>(&response).unwrap() {
+            None => CallResult::Refused { leader_hint: Some("n1".into()) },
+            Some(schism_kv::kv::ApplyResult::Fresh(outcome) | schism_kv::kv::ApplyResult::Repeated(outcome)) => {
+                CallResult::Ok(outcome)
+            }
+            Some(schism_kv::kv::ApplyResult::Stale) => CallResult::Unknown,
+        }
+    }
+
+    /// The store deduplicates commands by request ID.
+    fn is_idempotent(&self, _op: &Op) -> bool {
+        true
+    }
+}
+
+/// A guard that records an event when dropped, which exposes the order in which a crash drops tasks.
+pub(crate) struct DropRecorder(pub Host, pub u32);
+
+impl Drop for DropRecorder {
+    fn drop(&mut self) {
+        self.0.record(EventKind::Sync { writes: self.1 });
+    }
+}
+
+#[schism::test(scenario = "tests/library/harness/crash-and-partition.toml", seeds = 4)]
+fn durable_server_passes() -> SingleServer {
+    single_server(InjectedBug::None)
+}
+
+#[schism::test(scenario = "tests/library/harness/crash-and-partition.toml", seeds = 4, isolation = "thread")]
+fn durable_server_passes_with_thread_isolation() -> SingleServer {
+    single_server(InjectedBug::None)
+}
+
+#[schism::test(scenario = "tests/library/harness/crash-and-partition.toml", seeds = 2)]
+fn runtime_tasks_replay_with_process_isolation() -> SingleServer {
+    single_server(InjectedBug::SpawnsOnRuntime)
+}
+
+#[schism::test(scenario = "tests/library/harness/crash-and-partition.toml", seeds = 4)]
+#[ignore = "expected to fail; run as a subprocess by other tests"]
+fn loses_data() -> SingleServer {
+    single_server(InjectedBug::LosesData)
+}
+
+#[schism::test(scenario = "tests/library/harness/crash-and-partition.toml", seeds = 4)]
+#[ignore = "expected to fail; run as a subprocess by other tests"]
+fn panicking() -> SingleServer {
+    single_server(InjectedBug::Panics)
+}
+
+#[schism::test(scenario = "tests/library/harness/crash-and-partition.toml", seeds = 4, isolation = "thread")]
+#[ignore = "expected to fail; run as a subprocess by other tests"]
+fn panicking_on_a_thread() -> SingleServer {
+    single_server(InjectedBug::Panics)
+}
+
+#[schism::test(scenario = "tests/library/harness/crash-and-partition.toml", seeds = 4)]
+#[ignore = "expected to fail; run as a subprocess by other tests"]
+fn exiting() -> SingleServer {
+    single_server(InjectedBug::Exits)
+}
+
+#[schism::test(scenario = "tests/library/harness/crash-and-partition.toml", seeds = 4)]
+#[ignore = "expected to fail; run as a subprocess by other tests"]
+fn leaking_its_pid() -> SingleServer {
+    single_server(InjectedBug::LeaksPid)
+}
+
+#[schism::test(scenario = "tests/library/harness/crash-and-partition.toml", seeds = 4, isolation = "thread")]
+#[ignore = "expected to fail; run as a subprocess by other tests"]
+fn spawning_on_a_thread() -> SingleServer {
+    single_server(InjectedBug::SpawnsOnRuntime)
+}
+
+#[schism::test(scenario = "tests/library/harness/between-nodes.toml", seeds = 4)]
+#[ignore = "expected to fail; run as a subprocess by other tests"]
+fn ineffective() -> SingleServer {
+    single_server(InjectedBug::None)
+}
+
+#[schism::test(scenario = "tests/library/harness/no-such-file.toml", seeds = 4)]
+#[ignore = "expected to fail; run as a subprocess by other tests"]
+fn without_a_scenario() -> SingleServer {
+    single_server(InjectedBug::None)
+}
+
+#[schism::test(scenario = "tests/library/harness/typo.toml", seeds = 4)]
+#[ignore = "expected to fail; run as a subprocess by other tests"]
+fn with_a_typo() -> SingleServer {
+    single_server(InjectedBug::None)
+}
+
+#[schism::test(scenario = "tests/library/harness/leader.toml", seeds = 1)]
+#[ignore = "expected to fail; run as a subprocess by other tests"]
+fn without_leader_reports() -> SingleServer {
+    single_server(InjectedBug::LosesData)
+}
+
+#[schism::test(scenario = "tests/library/harness/duplicated.toml", seeds = 1)]
+#[ignore = "expected to fail; run as a subprocess by other tests"]
+fn duplicated() -> SingleServer {
+    single_server(InjectedBug::None)
+}
+
+/// Runs one of the ignored tests as `cargo test` would.
+fn run(name: &str, variables: &[(&str, &str)]) -> Output {
+    let mut process = Process::new(std::env::current_exe().unwrap());
+    process.args(["--include-ignored", "--exact", &format!("harness::{name}")]);
+    for variable in ["SEED", "SEEDS", "REPLAY", "SAVE", "HTML", "SHRINK", "JOBS"] {
+        process.env_remove(format!("SCHISM_{variable}"));
+    }
+    process.env_remove("NEXTEST").env_remove("RUST_LOG");
+    process.envs(variables.iter().copied()).output().unwrap()
+}
+
+/// Runs a test that must fail and returns the output lines that libtest captured.
+fn failure_output(name: &str, variables: &[(&str, &str)]) -> Vec<String> {
+    let output = run(name, variables);
+    let text = String::from_utf8(output.stdout).unwrap();
+    assert!(!output.status.success(), "{name} should fail: {text}");
+    let (_, rest) = text.split_once("stdout ----\n").unwrap_or_else(|| panic!("{name} printed nothing: {text}"));
+    let lines: Vec<String> = rest.lines().take_while(|line| !line.is_empty()).map(str::to_owned).collect();
+    assert!(lines.len() <= 22, "{} lines: {lines:#?}", lines.len());
+    lines
+}
+
+/// Finds the line that starts with `label`, and returns the name and value of the environment variable that its command
+/// sets.
+fn env_assignment(lines: &[String], label: &str) -> (String, String) {
+    let line = lines.iter().find_map(|line| line.strip_prefix(label)).unwrap_or_else(|| panic!("{lines:#?}"));
+    // The package's dev-dependency on itself enables these features. Testing the whole workspace may enable more.
+    let (_, flags) = line.split_once("cargo test -p schism --test extended --features ").expect(line);
+    assert!(flags.contains("openraft,") && flags.contains(" -- --include-ignored --exact harness::"), "{line}");
+    let (name, value) = line.trim().split(' ').next().unwrap().split_once('=').unwrap();
+    (name.to_owned(), value.to_owned())
+}
+
+#[test]
+fn bug_is_found_shrunk_and_replayed() {
+    let first_report = failure_output("loses_data", &[]);
+    assert!(first_report[0].starts_with("harness::loses_data failed with seed 0 (1 of 4): linearizability"));
+    assert!(first_report.iter().any(|line| line.starts_with("minimized to 1 of 3 faults")), "{first_report:#?}");
+    assert!(first_report.iter().any(|line| line.contains("n1") && line.contains("without it")), "{first_report:#?}");
+    for label in ["reproduce:", "minimized:"] {
+        let (name, value) = env_assignment(&first_report, label);
+        let replayed = failure_output("loses_data", &[(&name, &value), ("SCHISM_SHRINK", "0")]);
+        assert!(replayed[0].contains("linearizability"), "{replayed:#?}");
+        // The same run passes on a server without the bug.
+        let fixed = run("durable_server_passes", &[(&name, &value)]);
+        assert!(fixed.status.success(), "{fixed:?}");
+    }
+}
+
+#[test]
+fn failing_run_writes_html_report_on_request() {
+    let lines = failure_output("loses_data", &[("SCHISM_HTML", "1"), ("SCHISM_SHRINK", "0")]);
+    let path = lines.iter().find_map(|line| line.strip_prefix("report:    ")).unwrap_or_else(|| panic!("{lines:#?}"));
+    let html = std::fs::read_to_string(path).unwrap();
+    assert!(html.contains("data-verdict=\"violation\"") && html.contains("SCHISM_SEED=0 cargo test"));
+    std::fs::remove_file(path).unwrap();
+}
+
+#[test]
+fn panic_is_reported_and_shrunk() {
+    for name in ["panicking", "panicking_on_a_thread"] {
+        let lines = failure_output(name, &[]);
+        assert!(lines[0].contains("panic"), "{lines:#?}");
+        assert!(
+            lines.iter().any(|line| line.starts_with("minimized to 0 of 3 faults, 1 of 100 operations")),
+            "{lines:#?}"
+        );
+        assert!(lines.iter().any(|line| line.contains("sixty is too much")), "{lines:#?}");
+    }
+}
+
+#[test]
+fn process_exit_is_reported_with_status_and_stderr_tail() {
+    let lines = failure_output("exiting", &[("SCHISM_SHRINK", "0")]);
+    assert!(lines[0].ends_with("panic") && lines[1].contains("called `std::process::exit` (exit "), "{lines:#?}");
+    assert!(
+        lines[1].contains(": 3)") && lines[2].ends_with("`host.exit`; its last output: no configuration"),
+        "{lines:#?}"
+    );
+}
+
+#[test]
+fn nondeterministic_run_is_reported() {
+    for name in ["leaking_its_pid", "spawning_on_a_thread"] {
+        let lines = failure_output(name, &[]);
+        assert!(lines[0].contains("is not deterministic"), "{lines:#?}");
+        // The report shows both versions of the first differing event.
+        let all = lines.join(" ");
+        assert!(all.contains("s n1 syncs") && all.contains("`, found `"), "{all}");
+    }
+}
+
+#[test]
+fn fault_without_effect_is_inconclusive() {
+    let lines = failure_output("ineffective", &[]);
+    assert!(lines[0].contains("inconclusive: no failures, but 4 of 4 seeds were inconclusive"), "{lines:#?}");
+    assert!(lines[1].contains("nothing was sent between nodes"), "{lines:#?}");
+}
+
+#[test]
+fn duplication_alone_has_no_effect_on_streams() {
+    let lines = failure_output("duplicated", &[]).join(" ");
+    assert!(lines.contains("duplication has no effect on byte streams"), "{lines}");
+}
+
+#[test]
+fn leader_fault_targets_writing_node_if_no_leader_is_reported() {
+    let lines = failure_output("without_leader_reports", &[("SCHISM_SHRINK", "0")]);
+    assert!(lines[0].contains("linearizability"), "{lines:#?}");
+}
+
+#[test]
+fn configuration_errors_suggest_a_fix() {
+    let no_scenario = failure_output("without_a_scenario", &[]);
+    assert!(no_scenario.join(" ").contains("no-such-file.toml"), "{no_scenario:#?}");
+    let typo = failure_output("with_a_typo", &[]);
+    assert!(typo[1].contains("typo.toml:6:12: unknown field `duraton_ms`"), "{typo:#?}");
+    assert!(typo[2].starts_with("6 | timing") && typo[3].ends_with("           ^^^^^^^^^^"), "{typo:#?}");
+    assert!(typo[4].starts_with("help: did you mean `duration_ms`?"), "{typo:#?}");
+    let budget = failure_output("loses_data", &[("SCHISM_SHRINK", "lots")]);
+    assert!(
+        budget.join(" ").contains("invalid SCHISM_SHRINK value `lots`: expected a budget in simulated seconds"),
+        "{budget:#?}"
+    );
+    let no_number = failure_output("loses_data", &[("SCHISM_SEEDS", "many")]);
+    assert!(no_number.join(" ").contains("`many` is not a range of seeds"), "{no_number:#?}");
+}

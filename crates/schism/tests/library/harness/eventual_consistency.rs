@@ -1,0 +1,215 @@
+//! Tests of the convergence check, on a store whose nodes accept updates locally and exchange them by gossip.
+
+use schism::harness::{ConvergentModel, run_target_for_service};
+use schism::net::UdpSocket;
+use schism::prelude::*;
+use schism::run::{RunOptions, RunOutcome, Verdict, run_target};
+use schism::scenario::Scenario;
+use serde::{Serialize, de::DeserializeOwned};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+const GOSSIP_INTERVAL: Duration = Duration::from_millis(100);
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Bug {
+    None,
+    /// Claims to be linearizable.
+    ClaimsTooMuch,
+    /// Loses the updates that it has not yet sent to another node when it crashes.
+    Volatile,
+    /// Sends each update once, so a partition loses it.
+    SendsOnce,
+    /// Converges, but to the oldest write.
+    FirstWriterWins,
+    /// n2 applies the updates twice.
+    AppliesTwice,
+    /// n2 refuses all requests.
+    Refuses,
+}
+
+/// The updates that a node knows, ordered by Lamport time and node.
+type Updates<M> = BTreeMap<(u64, u16), <M as Model>::Op>;
+
+struct Gossip<M: WorkloadModel> {
+    model: M,
+    bug: Bug,
+    /// Returns the response to a request in a state.
+    respond: fn(&M::State, &M::Op) -> M::Ret,
+    /// Returns the update that a request causes in a state.
+    to_update: fn(&M::State, M::Op) -> Option<M::Op>,
+    disks: Mutex<BTreeMap<String, Updates<M>>>,
+}
+
+impl<M: WorkloadModel> Gossip<M> {
+    fn with_updates<T>(&self, host: &Host, f: impl FnOnce(&mut Updates<M>) -> T) -> T {
+        f(self.disks.lock().unwrap().entry(host.name().to_owned()).or_default())
+    }
+
+    fn handle(&self, host: &Host, op: M::Op, updates: &mut Updates<M>) -> M::Ret {
+        let mut known: Vec<&M::Op> =
+            updates.values().filter(|known| self.model.key(known) == self.model.key(&op)).collect();
+        match self.bug {
+            Bug::FirstWriterWins => known.reverse(),
+            Bug::AppliesTwice if host.name() == "n2" => known.extend(known.clone()),
+            _ => {}
+        }
+        let state = known.iter().fold(self.model.initial(), |state, op| self.model.step(&state, op, None).unwrap());
+        let response = (self.respond)(&state, &op);
+        if let Some(op) = (self.to_update)(&state, op).filter(|op| !self.model.is_read(op)) {
+            updates.insert((updates.last_key_value().map_or(0, |((time, _), _)| time + 1), host.id().0), op);
+        }
+        response
+    }
+}
+
+impl<M> Service for Gossip<M>
+where
+    M: WorkloadModel<Op: Serialize + DeserializeOwned, Ret: Serialize + DeserializeOwned> + ConvergentModel + Copy,
+{
+    type Model = M;
+
+    fn model(&self) -> M {
+        self.model
+    }
+
+    fn consistency(&self) -> Consistency<M> {
+        match self.bug {
+            Bug::ClaimsTooMuch => Consistency::linearizable(),
+            _ => Consistency::eventual(2 * GOSSIP_INTERVAL),
+        }
+    }
+
+    async fn run_node(self: Arc<Self>, host: Host) {
+        if self.bug == Bug::Volatile {
+            self.with_updates(&host, BTreeMap::clear);
+        }
+        let (peers, clients) =
+            (UdpSocket::bind("0.0.0.0:1").await.unwrap(), UdpSocket::bind("0.0.0.0:2").await.unwrap());
+        let (mut gossip, mut request) = (vec![0; 65_536], [0; 64]);
+        let (mut timer, mut sent) = (tokio::time::interval(GOSSIP_INTERVAL), Updates::<M>::new());
+        loop {
+            tokio::select! {
+                _ = timer.tick() => {
+                    let mut updates = self.with_updates(&host, |updates| updates.clone());
+                    if self.bug == Bug::SendsOnce {
+                        updates.retain(|id, op| sent.insert(*id, op.clone()).is_none());
+                    }
+                    for node in host.nodes().into_iter().filter(|node| node != host.name()) {
+                        peers.send_to(&postcard::to_stdvec(&updates).unwrap(), (node, 1)).await.unwrap();
+                    }
+                }
+                _ = peers.recv(&mut gossip) => {
+                    self.with_updates(&host, |updates| updates.append(&mut postcard::from_bytes(&gossip).unwrap()));
+                }
+                Ok((_, client)) = clients.recv_from(&mut request) => {
+                    let op = postcard::from_bytes(&request).unwrap();
+                    let response = self.with_updates(&host, |updates| self.handle(&host, op, updates));
+                    clients.send_to(&postcard::to_stdvec(&response).unwrap(), client).await.unwrap();
+                }
+            }
+        }
+    }
+
+    async fn call(&self, _: &Host, call: CallRequest<'_, M::Op>) -> CallResult<M::Ret> {
+        if self.bug == Bug::Refuses && call.node == "n2" {
+            return CallResult::refused();
+        }
+        let (socket, mut response) = (UdpSocket::bind("0.0.0.0:0").await.unwrap(), vec![0; 4096]);
+        socket.send_to(&postcard::to_stdvec(call.op).unwrap(), (call.node, 2)).await.unwrap();
+        socket.recv(&mut response).await.unwrap();
+        CallResult::Ok(postcard::from_bytes(&response).unwrap())
+    }
+}
+
+fn set(bug: Bug) -> Gossip<Set> {
+    let respond = |set: &BTreeSet<u64>, op: &SetOp| match op {
+        SetOp::Add(_) => SetResponse::Added,
+        SetOp::Read => SetResponse::Elements(set.iter().copied().collect()),
+    };
+    Gossip { model: Set, bug, respond, to_update: |_, op| Some(op), disks: Mutex::default() }
+}
+
+fn counter(bug: Bug) -> Gossip<Counter> {
+    let respond = |total: &u64, op: &CounterOp| (*op == CounterOp::Read).then_some(*total);
+    Gossip { model: Counter, bug, respond, to_update: |_, op| Some(op), disks: Mutex::default() }
+}
+
+fn key_value(bug: Bug) -> Gossip<KeyValue> {
+    let respond = |value: &Option<u64>, op: &Op| match op {
+        Op::Get { .. } => Response::Value(*value),
+        Op::Put { .. } | Op::Delete { .. } => Response::Done,
+        Op::Cas { expected, .. } if expected == value => Response::Swapped,
+        Op::Cas { .. } => Response::Mismatch { found: *value },
+    };
+    let to_update = |value: &Option<u64>, op| match op {
+        Op::Cas { key, expected, new } => (expected == *value).then_some(Op::Put { key, value: new }),
+        op => Some(op),
+    };
+    Gossip { model: KeyValue, bug, respond, to_update, disks: Mutex::default() }
+}
+
+fn scenario() -> Scenario {
+    schism::scenario::load("tests/library/harness/gossip.toml").unwrap()
+}
+
+fn outcome(scenario: &Scenario, service: impl Service) -> RunOutcome {
+    run_target(scenario, &run_target_for_service("gossip", service, scenario), 0, &RunOptions::default())
+        .unwrap()
+        .outcome
+}
+
+#[track_caller]
+fn assert_fails(service: impl Service, check: &str, text: &str) {
+    let outcome = outcome(&scenario(), service);
+    let first = outcome.violations.first().expect("the run should fail");
+    assert!(first.check.name() == check && first.certificate.explanation.contains(text), "{first:?}");
+}
+
+#[schism::test(scenario = "tests/library/harness/gossip.toml", seeds = 3)]
+fn grow_only_set_passes() -> Gossip<Set> {
+    set(Bug::None)
+}
+
+#[schism::test(scenario = "tests/library/harness/gossip.toml", seeds = 3)]
+fn grow_only_counter_passes() -> Gossip<Counter> {
+    counter(Bug::None)
+}
+
+#[schism::test(scenario = "tests/library/harness/gossip.toml", seeds = 3)]
+fn last_writer_wins_store_passes() -> Gossip<KeyValue> {
+    key_value(Bug::None)
+}
+
+#[test]
+fn gossip_is_not_linearizable() {
+    assert_fails(set(Bug::ClaimsTooMuch), "linearizability", "");
+}
+
+#[test]
+fn lost_update_fails_although_the_replicas_agree() {
+    assert_fails(set(Bug::Volatile), "convergence", "lacks an update: the acknowledged add of");
+    assert_fails(counter(Bug::Volatile), "convergence", "lacks an update: the acknowledged adds sum to");
+    assert_fails(key_value(Bug::FirstWriterWins), "convergence", "later acknowledged");
+}
+
+#[test]
+fn replicas_that_never_converge_fail() {
+    assert_fails(key_value(Bug::SendsOnce), "convergence", "the replicas did not converge");
+    assert_fails(set(Bug::Refuses), "convergence", "n2 did not respond to its final read");
+}
+
+#[test]
+fn read_of_an_update_that_was_never_made_fails() {
+    assert_fails(counter(Bug::AppliesTwice), "service", "n2 gave an impossible response");
+}
+
+#[test]
+fn permanent_fault_is_inconclusive() {
+    let mut scenario = scenario();
+    scenario.faults[0].for_ms = None;
+    let outcome = outcome(&scenario, set(Bug::None));
+    assert_eq!(outcome.verdict, Verdict::Inconclusive, "{:?}", outcome.violations);
+    assert!(outcome.inconclusive.concat().contains("convergence was not checked"), "{:?}", outcome.inconclusive);
+}

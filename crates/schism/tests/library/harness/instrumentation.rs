@@ -1,0 +1,210 @@
+//! Tests of `sometimes!`, `buggify!`, invariants and the check of the final state.
+
+use super::{env_assignment, failure_output, run};
+use schism::harness::run_target_for_service;
+use schism::prelude::*;
+use schism::run::{RunOptions, RunOutcome, Verdict, run_target};
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+const MS: Duration = Duration::from_millis(1);
+/// The duration of the workload in the scenario.
+const DURATION_MS: u64 = 1000;
+
+#[derive(Clone, Copy, Default, PartialEq)]
+enum Bug {
+    #[default]
+    None,
+    /// Does not deduplicate the retry behind the fault point.
+    AppliesTwice,
+    /// n2 takes the token before n1 has given it up.
+    SharesToken,
+    /// n2 never gives up the token.
+    KeepsToken,
+}
+
+/// A counter that clients access directly. Meanwhile, n1 and n2 each hold a token once. n2 gives it up only after the
+/// clients have finished.
+#[derive(Default)]
+struct Instrumented {
+    bug: Bug,
+    total: AtomicU64,
+    applied: Mutex<BTreeSet<RequestId>>,
+    holders: Mutex<BTreeSet<String>>,
+    /// The times at which n1's fault point fired, in milliseconds.
+    fired_ms: Arc<Mutex<Vec<u64>>>,
+    has_no_fault_point: bool,
+}
+
+impl Instrumented {
+    fn add(&self, request_id: RequestId, amount: u64) {
+        if self.applied.lock().unwrap().insert(request_id) || self.bug == Bug::AppliesTwice {
+            self.total.fetch_add(amount, Relaxed);
+        }
+    }
+}
+
+impl Service for Instrumented {
+    type Model = Counter;
+
+    fn model(&self) -> Counter {
+        Counter
+    }
+
+    async fn run_node(self: Arc<Self>, host: Host) {
+        let held_ms = match (host.name(), self.bug) {
+            ("n1", _) => 0..100,
+            (_, Bug::SharesToken) => 98..200,
+            (_, Bug::KeepsToken) => 100..u64::MAX,
+            _ => 100..DURATION_MS + 500,
+        };
+        loop {
+            let now_ms = host.now_ns() / 1_000_000;
+            match held_ms.contains(&now_ms) {
+                true => self.holders.lock().unwrap().insert(host.name().to_owned()),
+                false => self.holders.lock().unwrap().remove(host.name()),
+            };
+            if host.name() == "n1" && !self.has_no_fault_point && buggify!("tick", 0.1) {
+                self.fired_ms.lock().unwrap().push(now_ms);
+            }
+            // The trace shows whether the fault point has changed the host's random numbers.
+            host.record(schism::trace::EventKind::Sync { writes: host.random() as u32 });
+            host.sleep(2 * MS).await;
+        }
+    }
+
+    async fn call(&self, client: &Host, call: CallRequest<'_, CounterOp>) -> CallResult<Option<u64>> {
+        client.sleep(MS).await;
+        let CounterOp::Add(amount) = *call.op else { return CallResult::Ok(Some(self.total.load(Relaxed))) };
+        sometimes!(amount == 1, "an increment");
+        sometimes!(amount == 0, "an empty add");
+        if amount > 1 {
+            sometimes!(true, "a large add");
+        }
+        self.add(call.request_id, amount);
+        if buggify!("retry") {
+            self.add(call.request_id, amount);
+        }
+        CallResult::Ok(None)
+    }
+
+    fn check_invariants(&self) {
+        assert!(self.holders.lock().unwrap().len() <= 1, "two nodes hold the token");
+    }
+
+    fn check_final_state(&self) {
+        assert!(self.holders.lock().unwrap().is_empty(), "the token is still held");
+    }
+}
+
+fn outcome(service: Instrumented, seed: u64) -> RunOutcome {
+    let scenario = schism::scenario::load("tests/library/harness/no-faults.toml").unwrap();
+    run_target(&scenario, &run_target_for_service("test", service, &scenario), seed, &RunOptions::default())
+        .unwrap()
+        .outcome
+}
+
+#[test]
+fn fault_point_fires_in_some_runs_and_never_during_recovery() {
+    let fired_ms = |seed| {
+        let service = Instrumented::default();
+        let fired_ms = service.fired_ms.clone();
+        assert_eq!(outcome(service, seed).verdict, Verdict::Pass);
+        fired_ms.lock().unwrap().clone()
+    };
+    let runs: Vec<Vec<u64>> = (0..8).map(fired_ms).collect();
+    let enabled: Vec<usize> = (0..8).filter(|seed| !runs[*seed].is_empty()).collect();
+    assert!((2..=6).contains(&enabled.len()), "{enabled:?}");
+    // Each run reaches the fault point 500 times before the recovery period.
+    assert!(enabled.iter().all(|seed| (25..=75).contains(&runs[*seed].len())), "{runs:?}");
+    assert!(runs.iter().flatten().all(|at_ms| *at_ms < DURATION_MS), "{runs:?}");
+    let seed = enabled[0] as u64;
+    assert!(fired_ms(seed) == runs[enabled[0]] && runs[enabled[0]] != runs[enabled[1]]);
+    let digest = |has_no_fault_point| outcome(Instrumented { has_no_fault_point, ..Default::default() }, seed).digest;
+    assert_eq!(digest(false), digest(true), "a fault point should not affect other random numbers");
+    assert!(!buggify!("tick", 1.0), "a fault point should not fire outside a simulation");
+}
+
+#[test]
+fn failed_invariant_and_final_state_are_violations() {
+    for (bug, start, end) in [
+        (Bug::SharesToken, "0.099 s: `check_invariants` panicked at tests", "two nodes hold the token"),
+        (Bug::KeepsToken, "2.000 s: `check_final_state` panicked at tests", "the token is still held"),
+    ] {
+        let outcome = outcome(Instrumented { bug, ..Default::default() }, 0);
+        assert_eq!(outcome.failed_checks(), ["assertion"]);
+        let explanation = &outcome.violations[0].certificate.explanation;
+        assert!(explanation.starts_with(start) && explanation.ends_with(end), "{explanation}");
+    }
+}
+
+#[schism::test(scenario = "tests/library/harness/no-faults.toml", seeds = 4)]
+#[ignore = "run as a subprocess by another test"]
+fn correct() -> Instrumented {
+    Instrumented::default()
+}
+
+#[test]
+fn summary_lists_sites_that_were_true_never_true_and_never_reached() {
+    let output = run("instrumentation::correct", &[]);
+    let summary = String::from_utf8(output.stderr).unwrap();
+    assert!(output.status.success(), "{summary}");
+    for line in [
+        "  sometimes! true: an increment (",
+        "  sometimes! never true: an empty add\n",
+        "  sometimes! never reached: a large add\n",
+        "  buggify! fired: retry (",
+    ] {
+        assert!(summary.contains(line), "{summary}");
+    }
+}
+
+#[schism::test(scenario = "tests/library/harness/no-faults.toml", seeds = 8)]
+#[ignore = "expected to fail; run as a subprocess by another test"]
+fn retries_twice() -> Instrumented {
+    Instrumented { bug: Bug::AppliesTwice, has_no_fault_point: true, ..Default::default() }
+}
+
+#[test]
+fn bug_behind_a_fault_point_is_shrunk_and_replayed() {
+    let report = failure_output("instrumentation::retries_twice", &[("SCHISM_SHRINK", "60")]);
+    assert!(report[0].ends_with("linearizability") && report[1].starts_with("minimized to"), "{report:#?}");
+    let (name, value) = env_assignment(&report, "minimized:");
+    let replayed = failure_output("instrumentation::retries_twice", &[(&name, &value)]);
+    for lines in [report, replayed] {
+        assert!(lines.contains(&"  buggify! fired: retry (1)".to_owned()), "{lines:#?}");
+    }
+}
+
+#[schism::test(nodes = 2, seeds = 1)]
+async fn script_controls_fault_points(cluster: Cluster<Instrumented>) {
+    for may_fire in [false, true, false] {
+        // A run enables each of these with a probability of one half.
+        let fired = [buggify!("a", 1.0), buggify!("b", 1.0), buggify!("c", 1.0), buggify!("d", 1.0)];
+        assert_eq!(fired.contains(&true), may_fire);
+        cluster.set_fault_points(!may_fire);
+    }
+    cluster.sleep(2000 * MS).await;
+}
+
+#[schism::test(nodes = 2, seeds = 1, service = Instrumented { bug: Bug::SharesToken, ..Default::default() })]
+#[ignore = "expected to fail; run as a subprocess by another test"]
+async fn scripted_invariant(cluster: Cluster<Instrumented>) {
+    cluster.sleep(300 * MS).await;
+}
+
+#[schism::test(nodes = 2, seeds = 1)]
+#[ignore = "expected to fail; run as a subprocess by another test"]
+async fn scripted_final_state(cluster: Cluster<Instrumented>) {
+    cluster.sleep(300 * MS).await;
+}
+
+#[test]
+fn scripted_test_checks_invariants_and_final_state() {
+    for (name, method) in [("scripted_invariant", "check_invariants"), ("scripted_final_state", "check_final_state")] {
+        let lines = failure_output(&format!("instrumentation::{name}"), &[]);
+        assert!(lines[0].ends_with("assertion") && lines[1].contains(method), "{lines:#?}");
+    }
+}

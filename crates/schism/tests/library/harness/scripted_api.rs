@@ -1,0 +1,320 @@
+//! Scripted tests, whose code sends requests and injects partitions and crashes.
+
+use super::{InjectedBug, SingleServer, failure_output, read_frame, send_request, single_server, write_frame};
+use schism::fault::kinds::{Clock, Flapping, Wipe};
+use schism::host::block_device::BlockDevice;
+use schism::prelude::*;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::error::Error;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+const MS: Duration = Duration::from_millis(1);
+
+/// A replicated log led by n1. An entry is acknowledged once a second node has it.
+#[derive(Default)]
+struct Log {
+    entries: Mutex<BTreeMap<String, Vec<u32>>>,
+    /// Whether the leader acknowledges entries without replicating them.
+    skips_replication: bool,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+enum LogRequest {
+    Append(u32),
+    Read,
+}
+
+struct LogModel;
+
+impl Model for LogModel {
+    type State = Vec<u32>;
+    type Op = LogRequest;
+    type Ret = Vec<u32>;
+
+    fn initial(&self) -> Vec<u32> {
+        Vec::new()
+    }
+
+    fn step(&self, log: &Vec<u32>, request: &LogRequest, response: Option<&Vec<u32>>) -> Option<Vec<u32>> {
+        let mut after = log.clone();
+        if let LogRequest::Append(entry) = request {
+            after.push(*entry);
+        }
+        response.is_none_or(|response| *response == after).then_some(after)
+    }
+}
+
+impl WorkloadModel for LogModel {
+    fn map_operation(&self, op: &Op) -> LogRequest {
+        op.written_value().map_or(LogRequest::Read, |value| LogRequest::Append(value as u32))
+    }
+}
+
+impl Log {
+    /// Sends the log to a follower. Returns `true` if one acknowledged it.
+    async fn replicate(&self, host: &Host, log: &[u32]) -> bool {
+        for peer in ["n2", "n3"] {
+            let replication = async {
+                let mut stream = host.connect(peer, 8).await.ok()?;
+                write_frame(&mut stream, &postcard::to_stdvec(log).unwrap()).await?;
+                read_frame(&mut stream).await
+            };
+            if let Ok(Some(_)) = tokio::time::timeout(100 * MS, replication).await {
+                return true;
+            }
+        }
+        false
+    }
+}
+
+impl Service for Log {
+    type Model = LogModel;
+
+    fn model(&self) -> LogModel {
+        LogModel
+    }
+
+    async fn run_node(self: Arc<Self>, host: Host) {
+        let name = host.name().to_owned();
+        let is_leader = name == "n1";
+        if is_leader {
+            host.record_role(Role::Leader, KeyScope::All, 1);
+        }
+        let listener = host.listen(if is_leader { 7 } else { 8 }).unwrap();
+        loop {
+            let mut stream = listener.accept().await;
+            let (this, host, name) = (self.clone(), host.clone(), name.clone());
+            host.clone().spawn(async move {
+                while let Some(request) = read_frame(&mut stream).await {
+                    let log = match is_leader {
+                        true => {
+                            let op: LogRequest = postcard::from_bytes(&request).unwrap();
+                            let mut entries = this.entries.lock().unwrap();
+                            let log = entries.entry(name.clone()).or_default();
+                            log.extend(if let LogRequest::Append(entry) = op { Some(entry) } else { None });
+                            log.clone()
+                        }
+                        false => postcard::from_bytes(&request).unwrap(),
+                    };
+                    if is_leader && !this.skips_replication && !this.replicate(&host, &log).await {
+                        return;
+                    }
+                    write_frame(&mut stream, &postcard::to_stdvec(&log).unwrap()).await;
+                    this.entries.lock().unwrap().insert(name.clone(), log);
+                }
+            });
+        }
+    }
+
+    async fn call(&self, client: &Host, call: CallRequest<'_, LogRequest>) -> CallResult<Vec<u32>> {
+        send_request(client, call.node, call.op).await
+    }
+}
+
+async fn assert_isolated_leader_does_not_acknowledge(cluster: Cluster<Log>) -> Result<(), Box<dyn Error>> {
+    assert_eq!(cluster.leader().as_deref(), Some("n1"));
+    assert_eq!(cluster.call("n1", LogRequest::Append(1)).await?, [1]);
+    cluster.partition("n1", ["n2", "n3"]);
+    assert_eq!(cluster.call("n1", LogRequest::Append(2)).await, Err(ClientError::Unknown));
+    cluster.repair();
+    assert_eq!(cluster.call_any(LogRequest::Append(3)).await?.last(), Some(&3));
+    assert!(matches!(cluster.call("n2", LogRequest::Read).await, Err(ClientError::Refused { .. })));
+    Ok(())
+}
+
+#[schism::test(nodes = 3)]
+async fn isolated_leader_acknowledges_nothing(cluster: Cluster<Log>) -> Result<(), Box<dyn Error>> {
+    assert_isolated_leader_does_not_acknowledge(cluster).await
+}
+
+#[schism::test(service = Log { skips_replication: true, ..Log::default() })]
+#[ignore = "expected to fail; run as a subprocess by other tests"]
+async fn unreplicated_leader(cluster: Cluster<Log>) -> Result<(), Box<dyn Error>> {
+    assert_isolated_leader_does_not_acknowledge(cluster).await
+}
+
+#[schism::test(nodes = 2, service = single_server(InjectedBug::LosesData))]
+#[ignore = "expected to fail; run as a subprocess by other tests"]
+async fn nothing_asserted(cluster: Cluster<SingleServer>) {
+    let key = kv::Key(1);
+    cluster.call("n1", Op::Put { key, value: 5 }).await.unwrap();
+    cluster.restart("n1");
+    cluster.call_any(Op::Get { key }).await.unwrap();
+}
+
+#[schism::test(nodes = 3)]
+#[ignore = "expected to fail; run as a subprocess by other tests"]
+async fn waiting_forever(cluster: Cluster<Log>) {
+    cluster.wait_for(|| cluster.leader().filter(|leader| leader == "n2")).await;
+}
+
+#[schism::test(nodes = 3)]
+#[ignore = "expected to fail; run as a subprocess by other tests"]
+async fn partitioning_unknown_node(cluster: Cluster<Log>) {
+    cluster.partition("n1", ["n2", "n4"]);
+}
+
+#[schism::test(nodes = 2, service = single_server(InjectedBug::None))]
+#[ignore = "expected to fail; run as a subprocess by other tests"]
+async fn partitioning_idle_link(cluster: Cluster<SingleServer>) {
+    cluster.partition("n1", "n2");
+    cluster.call("n1", Op::Get { key: kv::Key(1) }).await.unwrap();
+}
+
+#[schism::test(nodes = 3, seeds = 2)]
+async fn every_fault_starts_and_ends(cluster: Cluster<Log>) -> Result<(), Box<dyn Error>> {
+    let read = || cluster.call("n1", LogRequest::Read);
+    let is_reachable = async || read().await.is_ok();
+    // A partition starts and ends immediately.
+    let partition = cluster.partition("n1", "lan.clients");
+    assert!(!is_reachable().await);
+    cluster.end_fault(partition);
+    assert!(is_reachable().await);
+    cluster.partition_oneway("n1", "lan.clients");
+    cluster.repair();
+    assert!(is_reachable().await);
+    // A crash is also immediate, and a restart takes effect shortly after.
+    cluster.crash("n1");
+    assert_eq!(read().await, Err(ClientError::Refused { leader_hint: None }));
+    cluster.restart("n1");
+    cluster.sleep(MS).await;
+    assert!(is_reachable().await);
+    cluster.pause("n1");
+    assert_eq!(read().await, Err(ClientError::Unknown));
+    cluster.resume("n1");
+    assert!(is_reachable().await);
+    cluster.isolate("@leader");
+    assert!(!is_reachable().await);
+    cluster.repair();
+    cluster.drop_messages("lan.clients", "n1", 1.0);
+    assert!(!is_reachable().await);
+    cluster.repair();
+    let before = cluster.now();
+    cluster.add_latency("lan.clients", "n1", 100 * MS);
+    assert!(is_reachable().await && cluster.now() - before >= 200 * MS);
+    cluster.repair();
+    // Faults that have no dedicated method: a flapping link and a clock offset.
+    cluster.inject(Flapping {
+        groups: vec![vec!["n1".into()], vec!["lan.clients".into()]],
+        down_ms: 1000,
+        up_ms: 1000,
+    });
+    assert!(!is_reachable().await);
+    cluster.sleep(600 * MS).await;
+    assert!(is_reachable().await);
+    cluster.sleep(900 * MS).await;
+    assert!(!is_reachable().await);
+    cluster.repair();
+    let clock_fault = cluster.inject(Clock { target: "@leader".into(), offset_ms: 5000, drift_ppm: 0 });
+    cluster.end_fault(clock_fault);
+    // Calls can run concurrently.
+    let (first, second) = tokio::join!(read(), cluster.spawn(read()));
+    assert_eq!(first?, second?);
+    Ok(())
+}
+
+/// A service that, on each start, records the length of the data on its disk. It also appends two bytes and syncs only
+/// the first.
+#[derive(Default)]
+struct DiskAppender(Mutex<Vec<u64>>);
+
+impl Service for DiskAppender {
+    type Model = KeyValue;
+
+    fn model(&self) -> KeyValue {
+        KeyValue
+    }
+
+    async fn run_node(self: Arc<Self>, host: Host) {
+        let disk = host.disk();
+        let length = disk.len().unwrap();
+        self.0.lock().unwrap().push(length);
+        disk.write(length, &[1]).unwrap();
+        disk.sync_data().unwrap();
+        disk.write(length + 1, &[2]).unwrap();
+        std::future::pending().await
+    }
+
+    async fn call(&self, _: &Host, _: CallRequest<'_, Op>) -> CallResult<Response> {
+        CallResult::refused()
+    }
+}
+
+#[schism::test(nodes = 1, seeds = 2)]
+async fn unsynced_data_survives_crash_but_not_power_loss(cluster: Cluster<DiskAppender>) {
+    cluster.sleep(10 * MS).await;
+    cluster.crash("n1");
+    cluster.restart("n1");
+    cluster.sleep(10 * MS).await;
+    cluster.power_off("n1");
+    cluster.restart("n1");
+    cluster.wait_for(|| (cluster.service().0.lock().unwrap().len() == 3).then_some(())).await;
+    assert_eq!(*cluster.service().0.lock().unwrap(), [0, 2, 3]);
+}
+
+#[schism::test(nodes = 1, seeds = 1)]
+async fn wipe_erases_synced_data(cluster: Cluster<DiskAppender>) {
+    cluster.sleep(10 * MS).await;
+    cluster.inject(Wipe { target: "n1".into() });
+    cluster.restart("n1");
+    cluster.sleep(10 * MS).await;
+    assert_eq!(*cluster.service().0.lock().unwrap(), [0, 0]);
+}
+
+#[schism::test(scenario = "tests/library/harness/between-nodes.toml", seeds = 2)]
+async fn scenario_provides_sites(cluster: Cluster<Log>) {
+    assert_eq!(cluster.nodes(), ["n1", "n2"]);
+    // The scenario's own partition, which starts at one second, does not apply to a scripted test.
+    cluster.sleep(1500 * MS).await;
+    let at_east = cluster.at_site("east");
+    assert_eq!(at_east.call("n1", LogRequest::Append(1)).await, Ok(vec![1]));
+}
+
+#[test]
+fn failed_assertion_reports_location_and_seed() {
+    let first = failure_output("scripted_api::unreplicated_leader", &[("SCHISM_HTML", "1")]);
+    assert!(first[0].ends_with("unreplicated_leader failed with seed 0 (1 of 5): assertion"), "{first:#?}");
+    assert!(
+        first[1].contains(" s: tests/harness/scripted_api.rs:") && first[1].contains("left == right"),
+        "{first:#?}"
+    );
+    assert!(first[4].starts_with("> client 0  Append(2)  [1, 2]  n1  0."), "{first:#?}");
+    let (name, value) = super::env_assignment(&first, "reproduce:");
+    assert_eq!(failure_output("scripted_api::unreplicated_leader", &[(&name, &value)])[1..], first[1..first.len() - 1]);
+    let other = failure_output("scripted_api::unreplicated_leader", &[(&name, "1")]);
+    assert_ne!(first[1], other[1], "another seed should have different latencies");
+    let path = first.last().unwrap().strip_prefix("report:    ").unwrap_or_else(|| panic!("{first:#?}"));
+    let html = std::fs::read_to_string(path).unwrap();
+    assert!(html.contains("data-verdict=\"violation\"") && html.contains("unreplicated leader"));
+    std::fs::remove_file(path).unwrap();
+}
+
+#[test]
+fn model_checks_history_without_assertions() {
+    let lines = failure_output("scripted_api::nothing_asserted", &[]);
+    assert!(lines[0].contains("linearizability"), "{lines:#?}");
+}
+
+#[test]
+fn endless_wait_times_out() {
+    let lines = failure_output("scripted_api::waiting_forever", &[]);
+    let all = lines.iter().map(|line| line.trim()).collect::<Vec<_>>().join(" ");
+    assert!(
+        all.contains("the test is stuck: no cluster call") && all.contains("since tests/harness/scripted_api.rs:"),
+        "{all}"
+    );
+}
+
+#[test]
+fn unknown_target_name_fails_test() {
+    let lines = failure_output("scripted_api::partitioning_unknown_node", &[]).join(" ");
+    assert!(lines.contains("unknown node or site `n4`;") && lines.contains("allowed: n1, n2, n3, lan"), "{lines}");
+}
+
+#[test]
+fn partition_without_traffic_is_inconclusive() {
+    let lines = failure_output("scripted_api::partitioning_idle_link", &[]).join(" ");
+    assert!(lines.contains("is inconclusive") && lines.contains("nothing was sent between nodes"), "{lines}");
+}

@@ -1,0 +1,396 @@
+//! Tests with services that behave like typical third-party code: they lack idempotency keys, issue tokens, use
+//! randomness and print output.
+
+use super::{failure_output, read_frame, run, send_request, write_frame};
+use schism::prelude::*;
+use schism::run::{RunOptions, Verdict, run_target};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+/// A per-key counter on n1 that does not deduplicate requests.
+#[derive(Default)]
+struct Counter {
+    totals: Arc<Mutex<BTreeMap<u32, u64>>>,
+    /// Whether the service wrongly declares its operations safe to retry.
+    claims_idempotence: bool,
+    /// Whether the service always responds before the client timeout.
+    is_prompt: bool,
+    prints: bool,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+enum CounterOp {
+    Add(u32),
+    Total(u32),
+}
+
+struct CounterModel;
+
+impl Model for CounterModel {
+    type State = u64;
+    type Op = CounterOp;
+    type Ret = u64;
+
+    fn initial(&self) -> u64 {
+        0
+    }
+
+    fn step(&self, total: &u64, request: &CounterOp, response: Option<&u64>) -> Option<u64> {
+        let after = total + u64::from(matches!(request, CounterOp::Add(_)));
+        response.is_none_or(|response| *response == after).then_some(after)
+    }
+
+    fn key(&self, request: &CounterOp) -> u64 {
+        let (CounterOp::Add(key) | CounterOp::Total(key)) = request;
+        u64::from(*key)
+    }
+}
+
+impl WorkloadModel for CounterModel {
+    fn map_operation(&self, op: &Op) -> CounterOp {
+        if op.is_write() { CounterOp::Add(op.key().0) } else { CounterOp::Total(op.key().0) }
+    }
+}
+
+impl Service for Counter {
+    type Model = CounterModel;
+
+    fn model(&self) -> CounterModel {
+        CounterModel
+    }
+
+    async fn run_node(self: Arc<Self>, host: Host) {
+        let listener = host.listen(7).unwrap();
+        loop {
+            let mut stream = listener.accept().await;
+            let (this, host, name) = (self.clone(), host.clone(), host.name().to_owned());
+            host.clone().spawn(async move {
+                while let Some(request) = read_frame(&mut stream).await {
+                    let op: CounterOp = postcard::from_bytes(&request).unwrap();
+                    if this.prints {
+                        println!("{name} received {op:?}");
+                        eprintln!("{name} writes to stderr");
+                        tracing::info!(host = name, "and logs");
+                    }
+                    let total = {
+                        let (CounterOp::Add(key) | CounterOp::Total(key)) = op;
+                        let mut totals = this.totals.lock().unwrap();
+                        let total = totals.entry(key).or_default();
+                        *total += u64::from(matches!(op, CounterOp::Add(_)));
+                        *total
+                    };
+                    if !this.is_prompt && matches!(op, CounterOp::Add(_)) && total % 7 == 3 {
+                        // Longer than the client timeout.
+                        host.sleep(std::time::Duration::from_millis(400)).await;
+                    }
+                    write_frame(&mut stream, &postcard::to_stdvec(&total).unwrap()).await;
+                }
+            });
+        }
+    }
+
+    async fn call(&self, client: &Host, call: CallRequest<'_, CounterOp>) -> CallResult<u64> {
+        send_request(client, call.node, call.op).await
+    }
+
+    fn is_idempotent(&self, _op: &CounterOp) -> bool {
+        self.claims_idempotence
+    }
+}
+
+#[schism::test(scenario = "tests/library/harness/late-responses.toml", seeds = 3)]
+fn non_idempotent_counter_passes_without_retries() -> Counter {
+    Counter::default()
+}
+
+#[schism::test(scenario = "tests/library/harness/late-responses.toml", seeds = 3)]
+#[ignore = "expected to fail; run as a subprocess by other tests"]
+fn retried() -> Counter {
+    Counter { claims_idempotence: true, ..Counter::default() }
+}
+
+#[schism::test(scenario = "tests/library/harness/late-responses.toml", seeds = 1, isolation = "thread")]
+#[ignore = "run as a subprocess by other tests"]
+fn printing() -> Counter {
+    Counter { prints: true, ..Counter::default() }
+}
+
+#[schism::test(scenario = "tests/library/harness/late-responses.toml", seeds = 2, check_steps = 1)]
+#[ignore = "expected to fail; run as a subprocess by other tests"]
+fn one_checker_step() -> Counter {
+    Counter::default()
+}
+
+#[schism::test(
+    scenario = "tests/library/harness/late-responses.toml",
+    seeds = 2,
+    check_steps = 1,
+    inconclusive = "allow"
+)]
+fn inconclusive_test_passes_if_allowed() -> Counter {
+    Counter::default()
+}
+
+#[test]
+fn failure_report_lists_attempts() {
+    let lines = failure_output("third_party_services::retried", &[]);
+    assert!(lines[0].contains("linearizability"), "{lines:#?}");
+    let all = lines.join(" ");
+    assert!(all.contains("sent to n1 at ") && all.contains("timed out (outcome unknown) at "), "{all}");
+    assert!(all.contains("this retried write was applied twice: Add("), "{all}");
+}
+
+#[test]
+fn node_output_is_shown_when_replaying_one_seed() {
+    let output = |variables: &[(&str, &str)]| {
+        let mut process = std::process::Command::new(std::env::current_exe().unwrap());
+        process.args(["--include-ignored", "--nocapture", "--exact", "harness::third_party_services::printing"]);
+        process.envs(variables.iter().copied()).env_remove("RUST_LOG");
+        String::from_utf8(process.output().unwrap().stderr).unwrap()
+    };
+    let shown = output(&[("SCHISM_SEED", "0")]);
+    let index = shown.lines().position(|line| line.starts_with("[n1 0.") && line.contains("] n1 received "));
+    let next: Vec<&str> = shown.lines().skip(index.expect(&shown)).take(3).collect();
+    let time = next[0].split(']').next().unwrap();
+    assert_eq!(next[1], format!("{time}] n1 writes to stderr"), "{next:?}");
+    assert!(next[2].starts_with(time) && next[2].ends_with("and logs host=\"n1\""), "{next:?}");
+    assert!(!shown.contains("running 1 test"), "expected only the run's output:\n{shown}");
+}
+
+#[test]
+fn checker_budget_is_configurable() {
+    let lines = failure_output("third_party_services::one_checker_step", &[]);
+    assert!(lines[0].contains("inconclusive: no failures, but 2 of 2 seeds were inconclusive"), "{lines:#?}");
+    assert!(lines[1].contains("exhausted its budget"), "{lines:#?}");
+    assert!(lines.last().unwrap().contains("inconclusive = 0.1"), "{lines:#?}");
+}
+
+/// A shared counter behind a leader: n1 until it crashes, then n2.
+#[derive(Default)]
+struct FailoverCounter {
+    counter: Counter,
+    starts_of_n1: Mutex<u32>,
+}
+
+impl Service for FailoverCounter {
+    type Model = CounterModel;
+
+    fn model(&self) -> CounterModel {
+        CounterModel
+    }
+
+    async fn run_node(self: Arc<Self>, host: Host) {
+        if host.name() == "n1" {
+            let mut starts = self.starts_of_n1.lock().unwrap();
+            *starts += 1;
+            if *starts == 1 {
+                host.record_role(Role::Leader, KeyScope::All, 1);
+            }
+        }
+        let totals = self.counter.totals.clone();
+        Arc::new(Counter { totals, is_prompt: true, ..Counter::default() }).run_node(host).await;
+    }
+
+    async fn call(&self, client: &Host, call: CallRequest<'_, CounterOp>) -> CallResult<u64> {
+        let leader = if *self.starts_of_n1.lock().unwrap() > 1 { "n2" } else { "n1" };
+        if call.node != leader {
+            return CallResult::Refused { leader_hint: Some(leader.into()) };
+        }
+        self.counter.call(client, call).await
+    }
+}
+
+#[schism::test(scenario = "tests/library/harness/one-fault.toml", seeds = 8)]
+fn coverage_point_missed_by_some_seeds_does_not_fail() -> FailoverCounter {
+    FailoverCounter::default()
+}
+
+#[schism::test(scenario = "tests/library/harness/one-fault.toml", seeds = 3, nemesis = "kinds = [\"clock\"]")]
+#[ignore = "expected to fail; run as a subprocess by other tests"]
+fn never_crashed() -> FailoverCounter {
+    FailoverCounter::default()
+}
+
+#[schism::test(scenario = "tests/library/harness/one-fault.toml", seeds = 3, nemesis = "ranges = { drift = 5 }")]
+#[ignore = "expected to fail; run as a subprocess by other tests"]
+fn unknown_range() -> FailoverCounter {
+    FailoverCounter::default()
+}
+
+#[test]
+fn coverage_point_missed_by_all_seeds_fails() {
+    let lines = failure_output("third_party_services::never_crashed", &[]);
+    assert!(lines[0].contains("inconclusive: no failures, but all 3 seeds failed to meet a requirement"), "{lines:#?}");
+    assert!(lines[1].contains("required coverage point leader_crashed was not hit"), "{lines:#?}");
+    // A single seed need not reach the coverage point.
+    assert!(run("third_party_services::never_crashed", &[("SCHISM_SEED", "1")]).status.success());
+    let lines = self::failure_output("third_party_services::unknown_range", &[]).join(" ");
+    assert!(lines.contains("unknown field `drift`") && lines.contains("`drift_ppm`"), "{lines}");
+}
+
+/// A lock service on n1. Releasing a lock requires the token issued when it was acquired.
+#[derive(Default)]
+struct Locks {
+    held: Arc<Mutex<BTreeMap<u32, LockState>>>,
+    released: Arc<Mutex<u32>>,
+}
+
+/// The state of a lock: the holder's token, if any, and the number of tokens issued.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
+struct LockState {
+    holder: Option<u64>,
+    issued: u64,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+enum LockOp {
+    Acquire(u32),
+    Release(u32, Option<u64>),
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+enum LockResponse {
+    Acquired(u64),
+    Released,
+    Denied,
+}
+
+impl LockState {
+    fn apply(&mut self, request: &LockOp) -> LockResponse {
+        match request {
+            LockOp::Acquire(_) if self.holder.is_none() => {
+                self.issued += 1;
+                self.holder = Some(self.issued);
+                LockResponse::Acquired(self.issued)
+            }
+            LockOp::Release(_, token) if token.is_some() && *token == self.holder => {
+                self.holder = None;
+                LockResponse::Released
+            }
+            LockOp::Acquire(_) | LockOp::Release(..) => LockResponse::Denied,
+        }
+    }
+}
+
+struct LockModel;
+
+impl Model for LockModel {
+    type State = LockState;
+    type Op = LockOp;
+    type Ret = LockResponse;
+
+    fn initial(&self) -> LockState {
+        LockState::default()
+    }
+
+    fn step(&self, lock: &LockState, request: &LockOp, response: Option<&LockResponse>) -> Option<LockState> {
+        let mut after = lock.clone();
+        let expected = after.apply(request);
+        response.is_none_or(|response| *response == expected).then_some(after)
+    }
+
+    fn key(&self, request: &LockOp) -> u64 {
+        let (LockOp::Acquire(key) | LockOp::Release(key, _)) = request;
+        u64::from(*key)
+    }
+}
+
+impl WorkloadModel for LockModel {
+    fn map_operation(&self, op: &Op) -> LockOp {
+        self.map_operation_after(op, None)
+    }
+
+    fn map_operation_after(&self, op: &Op, last: Option<&LockResponse>) -> LockOp {
+        let token =
+            last.and_then(|response| if let LockResponse::Acquired(token) = response { Some(*token) } else { None });
+        match op {
+            Op::Put { key, .. } if token.is_none() => LockOp::Acquire(key.0),
+            op => LockOp::Release(op.key().0, token),
+        }
+    }
+}
+
+impl Service for Locks {
+    type Model = LockModel;
+
+    fn model(&self) -> LockModel {
+        LockModel
+    }
+
+    async fn run_node(self: Arc<Self>, host: Host) {
+        let listener = host.listen(7).unwrap();
+        loop {
+            let mut stream = listener.accept().await;
+            let this = self.clone();
+            host.spawn(async move {
+                while let Some(request) = read_frame(&mut stream).await {
+                    let op: LockOp = postcard::from_bytes(&request).unwrap();
+                    let (LockOp::Acquire(key) | LockOp::Release(key, _)) = op;
+                    let response = this.held.lock().unwrap().entry(key).or_default().apply(&op);
+                    *this.released.lock().unwrap() += u32::from(response == LockResponse::Released);
+                    write_frame(&mut stream, &postcard::to_stdvec(&response).unwrap()).await;
+                }
+            });
+        }
+    }
+
+    async fn call(&self, client: &Host, call: CallRequest<'_, LockOp>) -> CallResult<LockResponse> {
+        send_request(client, call.node, call.op).await
+    }
+}
+
+#[test]
+fn client_releases_lock_with_its_token() {
+    let scenario = schism::scenario::load("tests/library/harness/locks.toml").unwrap();
+    let locks = Locks::default();
+    let released = locks.released.clone();
+    let run = run_target(
+        &scenario,
+        &schism::harness::run_target_for_service("locks", locks, &scenario),
+        1,
+        &RunOptions::default(),
+    )
+    .unwrap();
+    assert_eq!(run.outcome.verdict, Verdict::Pass, "{:?}", run.outcome.violations);
+    assert!(*released.lock().unwrap() > 10, "{}", released.lock().unwrap());
+}
+
+#[test]
+fn host_provides_seeded_random_numbers() {
+    /// A service that records the random numbers that its node generates.
+    #[derive(Default)]
+    struct Sampler(Arc<Mutex<Vec<u64>>>);
+    impl Service for Sampler {
+        type Model = CounterModel;
+        fn model(&self) -> CounterModel {
+            CounterModel
+        }
+        async fn run_node(self: Arc<Self>, host: Host) {
+            let mut bytes = [0; 8];
+            host.random_bytes(&mut bytes);
+            let below = host.random_below(10);
+            assert!(below < 10 && host.random_below(0) == 0);
+            self.0.lock().unwrap().extend([host.random(), below, u64::from_le_bytes(bytes)]);
+            std::future::pending().await
+        }
+        async fn call(&self, _: &Host, _: CallRequest<'_, CounterOp>) -> CallResult<u64> {
+            CallResult::refused()
+        }
+    }
+    let samples = |seed| {
+        let scenario = schism::scenario::load("tests/library/harness/locks.toml").unwrap();
+        let sampler = Sampler::default();
+        let samples = sampler.0.clone();
+        run_target(
+            &scenario,
+            &schism::harness::run_target_for_service("draws", sampler, &scenario),
+            seed,
+            &RunOptions::default(),
+        )
+        .unwrap();
+        samples.lock().unwrap().clone()
+    };
+    assert_eq!(samples(1), samples(1));
+    assert_ne!(samples(1), samples(2));
+}

@@ -1,0 +1,132 @@
+//! Processes that end because of a power loss, a disk error or a failed start, and the verdicts on them.
+
+use schism::check::CheckName;
+use schism::harness::run_target_for_service;
+use schism::host::block_device::BlockDevice;
+use schism::kv::Command;
+use schism::prelude::*;
+use schism::run::{CompletedRun, RunOptions, run_target};
+use schism::scenario::Scenario;
+use schism::trace::EventKind;
+use schism_kv::kv::{ApplyResult, KvStore};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+#[derive(Clone, Copy, PartialEq)]
+enum Reaction {
+    /// Claims to be the leader, sends a datagram and panics.
+    Panic,
+    /// Carries on, and panics half a second later.
+    PanicLater,
+    Exit,
+    /// Exits if the disk is not empty at the start.
+    ExitOnRestart,
+    /// Panics if the disk is not empty at the start.
+    PanicOnRestart,
+}
+
+/// A service whose nodes sync their disks in a loop. Clients are served without the nodes.
+struct SyncLoop(Reaction, Mutex<KvStore>);
+
+impl Service for SyncLoop {
+    type Model = KeyValue;
+
+    fn model(&self) -> KeyValue {
+        KeyValue
+    }
+
+    async fn run_node(self: Arc<Self>, host: Host) {
+        let disk = host.disk();
+        match (self.0, disk.is_empty()) {
+            (Reaction::ExitOnRestart, Ok(false)) => host.exit("bad header"),
+            (Reaction::PanicOnRestart, Ok(false)) => panic!("bad header"),
+            _ => {}
+        }
+        let error = loop {
+            host.sleep(Duration::from_millis(50)).await;
+            if let Err(error) = disk.write(0, b"x").and_then(|()| disk.sync_data()) {
+                break error;
+            }
+        };
+        match self.0 {
+            Reaction::Exit => host.exit(error),
+            Reaction::PanicLater => host.sleep(Duration::from_millis(500)).await,
+            _ => {}
+        }
+        host.record_role(Role::Leader, KeyScope::All, 1);
+        host.bind_datagram_socket(None).unwrap().send(b"x", (host.id(), 1));
+        panic!("fsync failed");
+    }
+
+    async fn call(&self, _: &Host, call: CallRequest<'_, Op>) -> CallResult<Response> {
+        let command = Command { request_id: call.request_id, op: *call.op };
+        match self.1.lock().unwrap().apply(&command) {
+            ApplyResult::Fresh(response) => CallResult::Ok(response),
+            _ => CallResult::Unknown,
+        }
+    }
+}
+
+/// Runs the service with one fault of `n1`, which lasts from 1 s to 3.5 s.
+fn run(reaction: Reaction, fault: &str) -> CompletedRun {
+    let text = format!(
+        r#"version = 1
+name = "stops"
+title = "A node stops"
+sites = [{{ name = "a", nodes = 1, clients = 1 }}]
+timing = {{ duration_ms = 6000 }}
+workload = {{ operations = 20 }}
+faults = [{{ at_ms = 1000, for_ms = 2500, target = "n1", {fault} }}]"#
+    );
+    let scenario = Scenario::parse("stops", &text).unwrap();
+    let target = run_target_for_service("sync-loop", SyncLoop(reaction, Mutex::default()), &scenario);
+    run_target(&scenario, &target, 1, &RunOptions::default()).unwrap()
+}
+
+fn count(run: &CompletedRun, is_counted: fn(&EventKind) -> bool) -> usize {
+    run.trace.events.iter().filter(|event| is_counted(&event.kind)).count()
+}
+
+/// Returns the only violation of a run.
+fn violation(run: &CompletedRun) -> (CheckName, &str) {
+    let [violation] = &run.outcome.violations[..] else { panic!("{:?}", run.outcome.violations) };
+    (violation.check, &violation.certificate.explanation)
+}
+
+#[test]
+fn code_after_a_power_loss_has_no_effect() {
+    for reaction in [Reaction::Panic, Reaction::Exit] {
+        let run = run(reaction, r#"fault = "power_loss", at_operation = 2"#);
+        assert_eq!(run.outcome.violations, []);
+        let is_effect = |kind: &_| matches!(kind, EventKind::Role { .. } | EventKind::Send { .. } | EventKind::Panic);
+        assert_eq!((count(&run, is_effect), count(&run, |kind| *kind == EventKind::Start)), (0, 2));
+    }
+}
+
+#[test]
+fn node_that_stops_on_a_disk_error_is_restarted_and_passes() {
+    for reaction in [Reaction::Panic, Reaction::Exit] {
+        let run = run(reaction, r#"fault = "disk_errors""#);
+        assert_eq!(run.outcome.violations, []);
+        assert_eq!(count(&run, |kind| *kind == EventKind::Start), 4);
+    }
+}
+
+#[test]
+fn panic_long_after_a_disk_error_fails_and_names_the_remedy() {
+    let run = run(Reaction::PanicLater, r#"fault = "disk_errors", at_operation = 2"#);
+    let (check, explanation) = violation(&run);
+    assert!(check == CheckName::Panic && explanation.ends_with("call `host.exit(error)`"), "{explanation}");
+}
+
+#[test]
+fn node_that_cannot_start_is_reported_with_its_error() {
+    for (reaction, expected) in
+        [(Reaction::ExitOnRestart, CheckName::Liveness), (Reaction::PanicOnRestart, CheckName::Panic)]
+    {
+        let run = run(reaction, r#"fault = "crash""#);
+        let (check, explanation) = violation(&run);
+        assert_eq!(check, expected);
+        assert!(explanation.starts_with("n1 cannot start: ") && explanation.contains("bad header"), "{explanation}");
+    }
+}

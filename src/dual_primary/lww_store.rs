@@ -1,0 +1,182 @@
+//! A node's store of versioned values, tombstones and sessions, merged by last-writer-wins.
+//!
+//! Merging is commutative and idempotent, so updates may be reordered or duplicated.
+
+use crate::kv::ApplyResult;
+use crate::kv::ClientSession;
+use schism_core::kv::{Command, Key, Op, RequestId, Response, Value};
+use schism_core::trace::HostId;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// The version of a write, which is a hybrid timestamp assigned by the serving node. Each new version is greater than
+/// any version that the node has seen.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Version {
+    /// The wall-clock time in nanoseconds, raised if necessary to exceed the highest timestamp that the node has seen.
+    pub timestamp: u64,
+    /// The serving node, used to break ties.
+    pub node: HostId,
+}
+
+/// The latest write of a key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct VersionedValue {
+    /// The value, or `None` for a tombstone.
+    pub value: Option<Value>,
+    pub version: Version,
+    /// The request that wrote the value.
+    pub request_id: RequestId,
+}
+
+/// The unit of replication: a write, a session's progress, or usually both.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Update {
+    pub write: Option<(Key, VersionedValue)>,
+    /// A session's last command.
+    pub session: Option<(u64, ClientSession)>,
+}
+
+/// One node's copy of all data.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Replica {
+    records: BTreeMap<Key, VersionedValue>,
+    sessions: BTreeMap<u64, ClientSession>,
+    /// The highest timestamp seen.
+    clock: u64,
+}
+
+impl Replica {
+    pub(crate) fn get(&self, key: Key) -> Option<Value> {
+        self.records.get(&key).and_then(|record| record.value)
+    }
+
+    /// Returns all key-value pairs, excluding tombstones.
+    pub(crate) fn values(&self) -> BTreeMap<Key, Value> {
+        self.records.iter().filter_map(|(key, record)| Some((*key, record.value?))).collect()
+    }
+
+    /// Applies a write command exactly once, at `now_ns` on `node`. Returns the result and the update to replicate, if
+    /// any.
+    pub(crate) fn apply(&mut self, command: &Command, now_ns: u64, node: HostId) -> (ApplyResult, Option<Update>) {
+        let request_id = command.request_id;
+        match self.sessions.get(&request_id.session) {
+            Some(session) if session.last == request_id.sequence => {
+                return (ApplyResult::Repeated(session.outcome), None);
+            }
+            Some(session) if session.last > request_id.sequence => return (ApplyResult::Stale, None),
+            _ => {}
+        }
+        let key = command.op.key();
+        let found = self.get(key);
+        let (outcome, written) = match command.op {
+            Op::Get { .. } => (Response::Value(found), None),
+            Op::Put { value, .. } => (Response::Done, Some(Some(value))),
+            Op::Delete { .. } => (Response::Done, Some(None)),
+            Op::Cas { expected, new, .. } if found == expected => (Response::Swapped, Some(Some(new))),
+            Op::Cas { .. } => (Response::Mismatch { found }, None),
+        };
+        let write = written.map(|value| {
+            self.clock = now_ns.max(self.clock + 1);
+            (key, VersionedValue { value, version: Version { timestamp: self.clock, node }, request_id })
+        });
+        let session = Some((request_id.session, ClientSession { last: request_id.sequence, outcome }));
+        let update = Update { write, session };
+        self.merge(&update);
+        (ApplyResult::Fresh(outcome), Some(update))
+    }
+
+    /// Merges an update and returns the part of it that was new, if any.
+    pub(crate) fn merge(&mut self, update: &Update) -> Option<Update> {
+        let write = update.write.filter(|(key, record)| {
+            self.clock = self.clock.max(record.version.timestamp);
+            self.records.get(key).is_none_or(|known| known.version < record.version)
+        });
+        let session =
+            update.session.filter(|(id, session)| self.sessions.get(id).is_none_or(|known| known.last < session.last));
+        self.records.extend(write);
+        self.sessions.extend(session);
+        (write.is_some() || session.is_some()).then_some(Update { write, session })
+    }
+
+    /// Returns the full state as a list of updates.
+    pub(crate) fn to_updates(&self) -> Vec<Update> {
+        let writes = self.records.iter().map(|(key, record)| Update { write: Some((*key, *record)), session: None });
+        let sessions = self.sessions.iter().map(|(id, session)| Update { write: None, session: Some((*id, *session)) });
+        writes.chain(sessions).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use rand::seq::SliceRandom;
+    use schism_core::rng;
+
+    fn command(session: u64, sequence: u64, op: Op) -> Command {
+        Command { request_id: RequestId { session, sequence }, op }
+    }
+
+    #[test]
+    fn merging_is_commutative_and_idempotent() {
+        let key = Key(1);
+        let mut updates = Vec::new();
+        for node in [1, 2u16] {
+            let mut replica = Replica::default();
+            for n in 1..6u64 {
+                let op = match n {
+                    3 => Op::Delete { key },
+                    4 => Op::Cas { key, expected: None, new: n },
+                    _ => Op::Put { key: Key(n as u32 % 2), value: n * 10 + u64::from(node) },
+                };
+                updates.extend(replica.apply(&command(u64::from(node), n, op), n * 7, HostId(node)).1);
+            }
+        }
+        let merged = |updates: &[Update]| {
+            let mut replica = Replica::default();
+            for update in updates {
+                replica.merge(update);
+            }
+            replica
+        };
+        let reference = merged(&updates);
+        for seed in 0..100 {
+            let mut shuffled = [&updates[..], &updates[..3]].concat();
+            shuffled.shuffle(&mut rng::stream(seed, "merge"));
+            assert_eq!(merged(&shuffled), reference, "seed {seed}");
+        }
+        assert_eq!(merged(&reference.to_updates()), reference, "the full state should reproduce the replica");
+    }
+
+    #[test]
+    fn write_supersedes_all_versions_that_its_node_has_seen() {
+        let (key, mut ahead, mut behind) = (Key(1), Replica::default(), Replica::default());
+        let (_, early) = ahead.apply(&command(1, 1, Op::Put { key, value: 1 }), 1_000, HostId(1));
+        behind.merge(&early.unwrap());
+        let (_, late) = behind.apply(&command(2, 1, Op::Put { key, value: 2 }), 10, HostId(2));
+        ahead.merge(&late.unwrap());
+        assert_eq!(ahead.get(key), Some(2), "the later write should win although node 2's clock is behind");
+    }
+
+    #[test]
+    fn retry_is_deduplicated_by_another_replica() {
+        let (key, mut first, mut second) = (Key(1), Replica::default(), Replica::default());
+        let cas = command(1, 1, Op::Cas { key, expected: None, new: 5 });
+        let (applied, update) = first.apply(&cas, 1, HostId(1));
+        assert_eq!(applied, ApplyResult::Fresh(Response::Swapped));
+        second.merge(&update.unwrap());
+        assert_eq!(second.apply(&cas, 2, HostId(2)), (ApplyResult::Repeated(Response::Swapped), None));
+        let older = command(1, 0, Op::Put { key, value: 9 });
+        assert_eq!(second.apply(&older, 3, HostId(2)).0, ApplyResult::Stale);
+    }
+
+    #[test]
+    fn failed_cas_is_cached_so_that_a_late_duplicate_cannot_succeed() {
+        let (key, mut replica) = (Key(1), Replica::default());
+        let cas = command(1, 1, Op::Cas { key, expected: Some(7), new: 8 });
+        assert_eq!(replica.apply(&cas, 1, HostId(1)).0, ApplyResult::Fresh(Response::Mismatch { found: None }));
+        replica.apply(&command(2, 1, Op::Put { key, value: 7 }), 2, HostId(1));
+        assert_eq!(replica.apply(&cas, 3, HostId(1)).0, ApplyResult::Repeated(Response::Mismatch { found: None }));
+        assert_eq!(replica.get(key), Some(7));
+    }
+}

@@ -1,0 +1,206 @@
+//! A dual-primary node: its state, heartbeats, and handling of messages from other nodes.
+
+use super::lww_store::{Replica, Update};
+use super::messages::{Heartbeat, UpdateBatch};
+use super::peer_table::PeerTable;
+use super::shard_layout::{Claim, ShardLayout};
+use schism_core::host::{Host, lock};
+use schism_core::network::rpc_transport::RpcRequest;
+use schism_core::systems::wire_codec::{decode, encode};
+use schism_core::trace::{HostId, MessageKind};
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::future::Future;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::sync::Notify;
+
+/// The state that survives a restart. Every completed write is treated as synced.
+#[derive(Debug)]
+pub(crate) struct PersistentState {
+    pub replica: Replica,
+    /// The holder of each shard, as known to this node.
+    pub claims: Vec<Claim>,
+}
+
+impl PersistentState {
+    /// Returns the initial state, in which each shard is held by the first node in its succession order.
+    pub(crate) fn new(layout: &ShardLayout) -> PersistentState {
+        let first = |shard| Claim {
+            term: 0,
+            holder: layout.succession_order(shard).next().expect("a home site should have nodes"),
+        };
+        PersistentState { replica: Replica::default(), claims: layout.shards().map(first).collect() }
+    }
+}
+
+/// The state that is lost in a restart.
+pub(super) struct VolatileState {
+    pub peer_table: PeerTable,
+    /// Whether the node has caught up since it started or was last paused.
+    pub joined: bool,
+    pub joining_since_ns: u64,
+    /// The time of the last heartbeat round. A long gap means that the process was paused and its view is stale.
+    pub last_heartbeat_ns: u64,
+    /// For each shard, the number of the full-state exchange that this node must complete with its same-site peers
+    /// before serving the shard.
+    pub barrier: Vec<u64>,
+    pub handing_back: BTreeSet<u16>,
+    /// For each shard that this node serves, the term last recorded in the trace.
+    pub serving: Vec<Option<u64>>,
+}
+
+pub(super) struct Node {
+    pub host: Host,
+    pub layout: Arc<ShardLayout>,
+    pub disk: Arc<Mutex<PersistentState>>,
+    pub memory: RefCell<VolatileState>,
+    /// Notified on any state change that a task may be waiting for.
+    pub changed: Notify,
+    /// Notified to send heartbeats immediately.
+    pub heartbeat_now: Notify,
+}
+
+impl Node {
+    /// Runs the node until it crashes.
+    pub(crate) async fn run(host: Host, layout: Arc<ShardLayout>, disk: Arc<Mutex<PersistentState>>) {
+        let now_ns = host.local_ns();
+        let failure_timeout_ns = layout.takeover_after.as_nanos() as u64;
+        let shards = layout.shards().count();
+        let memory = VolatileState {
+            peer_table: PeerTable::new(layout.peers(host.id()), failure_timeout_ns, now_ns),
+            joined: false,
+            joining_since_ns: now_ns,
+            last_heartbeat_ns: now_ns,
+            barrier: vec![0; shards],
+            handing_back: BTreeSet::new(),
+            serving: vec![None; shards],
+        };
+        let (changed, heartbeat_now) = (Notify::new(), Notify::new());
+        let node =
+            Rc::new(Node { host: host.clone(), layout, disk, memory: RefCell::new(memory), changed, heartbeat_now });
+        for peer in node.layout.peers(host.id()) {
+            host.spawn(node.clone().replicate_to(peer));
+        }
+        host.spawn(node.clone().heartbeat_loop());
+        let handler = Rc::new(move |incoming: RpcRequest| {
+            let response: Pin<Box<dyn Future<Output = Option<Vec<u8>>>>> = Box::pin(node.clone().handle(incoming));
+            response
+        });
+        host.serve(handler).await.expect("the node's port should be free");
+    }
+
+    pub(crate) fn id(&self) -> HostId {
+        self.host.id()
+    }
+
+    /// Returns the holder of `shard`, as known to this node.
+    pub(crate) fn claim(&self, shard: u16) -> Claim {
+        lock(&self.disk).claims[usize::from(shard)]
+    }
+
+    /// Re-evaluates this node's roles and sends a heartbeat to every peer, once per interval.
+    async fn heartbeat_loop(self: Rc<Self>) {
+        loop {
+            self.detect_pause();
+            self.update_roles();
+            for peer in self.layout.peers(self.id()) {
+                self.host.spawn(self.clone().send_heartbeat(peer));
+            }
+            tokio::select! {
+                biased;
+                () = self.heartbeat_now.notified() => {}
+                () = self.host.sleep(self.layout.heartbeat) => {}
+            }
+        }
+    }
+
+    /// Returns the longest gap between heartbeat rounds that the node tolerates. After a longer gap, the node considers
+    /// its view of the cluster stale.
+    pub(crate) fn max_pause(&self) -> Duration {
+        self.layout.heartbeat + self.layout.takeover_after / 2
+    }
+
+    /// Rejoins the cluster if the process was paused, because the node may have missed a takeover.
+    fn detect_pause(&self) {
+        let now_ns = self.host.local_ns();
+        let mut memory = self.memory.borrow_mut();
+        if now_ns - memory.last_heartbeat_ns > self.max_pause().as_nanos() as u64 {
+            memory.peer_table.reset(now_ns);
+            memory.joined = false;
+            memory.joining_since_ns = now_ns;
+        }
+        memory.last_heartbeat_ns = now_ns;
+    }
+
+    async fn send_heartbeat(self: Rc<Self>, peer: HostId) {
+        let heartbeat = encode(&self.heartbeat_for(peer));
+        let timeout = self.layout.takeover_after / 2;
+        let response = self.host.transport().call(peer, MessageKind::Heartbeat, heartbeat, timeout, None).await;
+        if let Some(heartbeat) = response.ok().and_then(|bytes| decode::<Heartbeat>(&bytes)) {
+            self.memory.borrow_mut().peer_table.on_response(peer, self.host.local_ns());
+            self.on_heartbeat(peer, &heartbeat);
+        }
+    }
+
+    /// Returns the heartbeat to send to `peer`.
+    pub(crate) fn heartbeat_for(&self, peer: HostId) -> Heartbeat {
+        let is_relevant = |claim: &Claim| claim.holder == self.id() || claim.holder == peer;
+        let disk = lock(&self.disk);
+        let claims = self.layout.shards().map(|shard| (shard, disk.claims[usize::from(shard)]));
+        Heartbeat {
+            joined: self.memory.borrow().joined,
+            claims: claims.filter(|(_, claim)| is_relevant(claim)).collect(),
+        }
+    }
+
+    /// Handles a request. Returns `None` if it cannot be decoded.
+    async fn handle(self: Rc<Self>, incoming: RpcRequest) -> Option<Vec<u8>> {
+        let from = incoming.from;
+        self.memory.borrow_mut().peer_table.on_message(from, self.host.local_ns());
+        match incoming.kind {
+            MessageKind::Request => Some(encode(&self.serve(from, decode(&incoming.payload)?, incoming.payload).await)),
+            MessageKind::Heartbeat => {
+                self.on_heartbeat(from, &decode(&incoming.payload)?);
+                Some(encode(&self.heartbeat_for(from)))
+            }
+            MessageKind::Replicate => {
+                let batch: UpdateBatch = decode(&incoming.payload)?;
+                self.merge(&batch.updates);
+                self.on_heartbeat(from, &batch.heartbeat);
+                Some(encode(&self.heartbeat_for(from)))
+            }
+            MessageKind::AntiEntropy => {
+                let batch: UpdateBatch = decode(&incoming.payload)?;
+                self.merge_and_forward(&batch.updates);
+                self.on_heartbeat(from, &batch.heartbeat);
+                Some(encode(&UpdateBatch {
+                    heartbeat: self.heartbeat_for(from),
+                    updates: lock(&self.disk).replica.to_updates(),
+                }))
+            }
+            _ => None,
+        }
+    }
+
+    /// Merges `updates` and returns those that were new.
+    pub(crate) fn merge(&self, updates: &[Update]) -> Vec<Update> {
+        let mut disk = lock(&self.disk);
+        let new_updates: Vec<Update> = updates.iter().filter_map(|update| disk.replica.merge(update)).collect();
+        for (key, record) in new_updates.iter().filter_map(|update| update.write) {
+            self.host.record_apply(record.request_id, key);
+        }
+        new_updates
+    }
+
+    /// Merges a peer's full state and forwards any new updates. Other peers may lack these updates if the node that
+    /// made them has crashed.
+    pub(crate) fn merge_and_forward(&self, updates: &[Update]) {
+        let new_updates = self.merge(updates);
+        let peer_table = &mut self.memory.borrow_mut().peer_table;
+        new_updates.into_iter().for_each(|update| peer_table.push(update));
+        self.changed.notify_waiters();
+    }
+}

@@ -1,0 +1,255 @@
+//! Failure detection and replication progress for each peer.
+
+use super::lww_store::Update;
+use schism_core::trace::HostId;
+use std::collections::{BTreeMap, VecDeque};
+
+/// A node's view of one peer.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct PeerState {
+    /// The time at which the last message from the peer arrived.
+    pub last_message_ns: u64,
+    /// The time of the peer's last response to this node, which proves connectivity in both directions.
+    pub last_response_ns: u64,
+    /// Whether the peer reports that it has caught up and can hold shards.
+    pub joined: bool,
+    /// The number of the latest full state exchange requested for the peer.
+    pub exchange_requested: u64,
+    /// The number of the latest exchange that the peer completed.
+    pub exchange_done: u64,
+    /// Whether a full-state exchange is in progress. The journal retains later updates until the exchange ends.
+    pub exchanging: bool,
+    /// The journal position up to which the peer has acknowledged updates.
+    pub acked: u64,
+}
+
+impl PeerState {
+    /// Returns `true` if the peer needs a full exchange before it can receive updates from the journal.
+    pub(crate) fn needs_exchange(&self) -> bool {
+        self.exchange_done < self.exchange_requested
+    }
+}
+
+/// The state of all peers, and the journal of updates to send to them.
+#[derive(Debug)]
+pub(crate) struct PeerTable {
+    peers: BTreeMap<HostId, PeerState>,
+    failure_timeout_ns: u64,
+    exchanges: u64,
+    /// The updates that some peer has not yet acknowledged, oldest first. The first is at position `base`.
+    journal: VecDeque<Update>,
+    base: u64,
+}
+
+impl PeerTable {
+    /// Creates a table in which every peer is considered alive and needs a full exchange.
+    pub(crate) fn new(peers: impl Iterator<Item = HostId>, failure_timeout_ns: u64, now_ns: u64) -> PeerTable {
+        let peers = peers.map(|peer| (peer, PeerState::default())).collect();
+        let mut peer_table = PeerTable { peers, failure_timeout_ns, exchanges: 0, journal: VecDeque::new(), base: 0 };
+        peer_table.reset(now_ns);
+        peer_table
+    }
+
+    /// Resets to the initial state, in which every peer is considered alive and needs a full exchange.
+    pub(crate) fn reset(&mut self, now_ns: u64) {
+        for peer in self.peers.values_mut() {
+            (peer.last_message_ns, peer.last_response_ns) = (now_ns, now_ns);
+        }
+        self.exchange_with_all();
+    }
+
+    /// Returns the state of `peer`, or `None` if it is a client host.
+    pub(crate) fn peer(&self, peer: HostId) -> Option<&PeerState> {
+        self.peers.get(&peer)
+    }
+
+    pub(crate) fn is_peer(&self, host: HostId) -> bool {
+        self.peers.contains_key(&host)
+    }
+
+    /// Records a message from `peer`. A peer that had been silent needs a full exchange.
+    pub(crate) fn on_message(&mut self, peer: HostId, now_ns: u64) {
+        let failure_timeout_ns = self.failure_timeout_ns;
+        let Some(state) = self.peers.get_mut(&peer) else { return };
+        let was_silent = now_ns.saturating_sub(state.last_message_ns) >= failure_timeout_ns;
+        state.last_message_ns = now_ns;
+        if was_silent {
+            self.exchange_with(peer);
+        }
+    }
+
+    /// Records a response from `peer`.
+    pub(crate) fn on_response(&mut self, peer: HostId, now_ns: u64) {
+        self.on_message(peer, now_ns);
+        let failure_timeout_ns = self.failure_timeout_ns;
+        let Some(state) = self.peers.get_mut(&peer) else { return };
+        let was_silent = now_ns.saturating_sub(state.last_response_ns) >= failure_timeout_ns;
+        state.last_response_ns = now_ns;
+        if was_silent {
+            self.exchange_with(peer);
+        }
+    }
+
+    /// Records whether `peer` reports that it has caught up.
+    pub(crate) fn set_joined(&mut self, peer: HostId, joined: bool) {
+        if let Some(state) = self.peers.get_mut(&peer) {
+            state.joined = joined;
+        }
+    }
+
+    /// Returns `true` if a message from `peer` arrived within the failure timeout.
+    pub(crate) fn is_alive(&self, peer: HostId, now_ns: u64) -> bool {
+        self.peers.get(&peer).is_some_and(|peer| now_ns.saturating_sub(peer.last_message_ns) < self.failure_timeout_ns)
+    }
+
+    /// Returns `true` if `peer` responded within the failure timeout.
+    pub(crate) fn is_responsive(&self, peer: HostId, now_ns: u64) -> bool {
+        self.peers.get(&peer).is_some_and(|peer| now_ns.saturating_sub(peer.last_response_ns) < self.failure_timeout_ns)
+    }
+
+    /// Requests a full exchange with every peer and returns its number.
+    pub(crate) fn exchange_with_all(&mut self) -> u64 {
+        self.exchanges += 1;
+        for peer in self.peers.values_mut() {
+            peer.exchange_requested = self.exchanges;
+        }
+        self.exchanges
+    }
+
+    /// Requests a full exchange with one peer and returns its number.
+    pub(crate) fn exchange_with(&mut self, peer: HostId) -> u64 {
+        self.exchanges += 1;
+        if let Some(peer) = self.peers.get_mut(&peer) {
+            peer.exchange_requested = self.exchanges;
+        }
+        self.exchanges
+    }
+
+    /// Returns `true` if every peer has completed its requested exchanges.
+    pub(crate) fn all_exchanged(&self) -> bool {
+        self.peers.values().all(|peer| !peer.needs_exchange())
+    }
+
+    /// Starts an exchange of the current state with `peer` and returns its number.
+    pub(crate) fn start_exchange(&mut self, peer: HostId) -> u64 {
+        let end = self.journal_end();
+        let Some(peer) = self.peers.get_mut(&peer) else { return 0 };
+        peer.exchanging = true;
+        peer.acked = end;
+        peer.exchange_requested
+    }
+
+    /// Ends the exchange with this number.
+    pub(crate) fn end_exchange(&mut self, peer: HostId, number: u64, succeeded: bool) {
+        let Some(peer) = self.peers.get_mut(&peer) else { return };
+        peer.exchanging = false;
+        if succeeded {
+            peer.exchange_done = peer.exchange_done.max(number);
+        }
+    }
+
+    /// Queues an update for every peer.
+    pub(crate) fn push(&mut self, update: Update) {
+        self.journal.push_back(update);
+    }
+
+    /// Returns the journal position after the last update.
+    pub(crate) fn journal_end(&self) -> u64 {
+        self.base + self.journal.len() as u64
+    }
+
+    /// Returns up to `limit` updates that `peer` has not acknowledged, and the position after the last of them.
+    pub(crate) fn pending(&self, peer: HostId, limit: usize) -> (Vec<Update>, u64) {
+        let from = self.peers.get(&peer).map_or(self.journal_end(), |peer| peer.acked).max(self.base);
+        let skip = (from - self.base) as usize;
+        let updates: Vec<Update> = self.journal.iter().skip(skip).take(limit).copied().collect();
+        let upto = from + updates.len() as u64;
+        (updates, upto)
+    }
+
+    /// Records that `peer` has acknowledged all updates before `upto`, and removes the updates that every peer has
+    /// acknowledged from the journal.
+    pub(crate) fn on_ack(&mut self, peer: HostId, upto: u64) {
+        if let Some(peer) = self.peers.get_mut(&peer) {
+            peer.acked = peer.acked.max(upto);
+        }
+        let in_use = self.peers.values().filter(|peer| peer.exchanging || !peer.needs_exchange());
+        let keep = in_use.map(|peer| peer.acked).min().unwrap_or_else(|| self.journal_end());
+        while self.base < keep {
+            self.journal.pop_front();
+            self.base += 1;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const A: HostId = HostId(1);
+    const B: HostId = HostId(2);
+
+    fn update(n: u64) -> Update {
+        let session = crate::kv::ClientSession { last: n, outcome: schism_core::kv::Response::Done };
+        Update { write: None, session: Some((n, session)) }
+    }
+
+    fn exchanged() -> PeerTable {
+        let mut peer_table = PeerTable::new([A, B].into_iter(), 100, 0);
+        for peer in [A, B] {
+            assert!(peer_table.peer(peer).unwrap().needs_exchange());
+            let number = peer_table.start_exchange(peer);
+            peer_table.end_exchange(peer, number, true);
+        }
+        assert!(peer_table.all_exchanged());
+        peer_table
+    }
+
+    #[test]
+    fn updates_are_kept_until_all_peers_acknowledge() {
+        let mut peer_table = exchanged();
+        (0..5).for_each(|n| peer_table.push(update(n)));
+        peer_table.on_ack(A, 5);
+        assert_eq!(peer_table.pending(A, 9).0.len(), 0);
+        assert_eq!(peer_table.pending(B, 2), (vec![update(0), update(1)], 2));
+        peer_table.on_ack(B, 2);
+        assert_eq!(peer_table.pending(B, 9).0.len(), 3);
+    }
+
+    #[test]
+    fn returning_peer_needs_a_full_exchange() {
+        let mut peer_table = exchanged();
+        peer_table.on_message(A, 99);
+        assert!(peer_table.all_exchanged() && peer_table.is_alive(A, 198) && !peer_table.is_alive(A, 199));
+        peer_table.on_message(A, 199);
+        assert!(peer_table.peer(A).unwrap().needs_exchange());
+        assert!(!peer_table.peer(B).unwrap().needs_exchange());
+        peer_table.on_message(B, 99);
+        peer_table.on_response(B, 100);
+        assert!(
+            peer_table.peer(B).unwrap().needs_exchange(),
+            "a peer that sent messages but did not respond needs an exchange"
+        );
+    }
+
+    #[test]
+    fn updates_during_an_exchange_are_kept() {
+        let mut peer_table = exchanged();
+        peer_table.exchange_with(B);
+        let number = peer_table.start_exchange(B);
+        peer_table.push(update(1));
+        peer_table.on_ack(A, 1);
+        peer_table.end_exchange(B, number, true);
+        assert_eq!(peer_table.pending(B, 9), (vec![update(1)], 1));
+    }
+
+    #[test]
+    fn older_exchange_does_not_satisfy_a_newer_request() {
+        let mut peer_table = exchanged();
+        peer_table.exchange_with(B);
+        let older = peer_table.start_exchange(B);
+        peer_table.exchange_with_all();
+        peer_table.end_exchange(B, older, true);
+        assert!(peer_table.peer(B).unwrap().needs_exchange());
+    }
+}

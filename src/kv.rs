@@ -1,0 +1,140 @@
+//! The replicated state machine: a key-value map, plus client sessions that give retries exactly-once semantics.
+
+use schism_core::kv::{Command, Key, Op, Response, Value};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// The last command applied for a client session, and its response.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClientSession {
+    /// Sequence number of the last command applied.
+    pub last: u64,
+    /// The response, which is returned again if the command is retried.
+    pub outcome: Response,
+}
+
+/// The result of [`KvStore::apply`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ApplyResult {
+    /// The command was executed.
+    Fresh(Response),
+    /// The command is a retry of the session's last command. The cached response is returned, and nothing is executed.
+    Repeated(Response),
+    /// The command is older than the session's last command. It is rejected because its response is no longer known.
+    Stale,
+}
+
+/// A key-value map with client sessions.
+///
+/// The maps are ordered because their iteration order affects snapshots, and therefore messages.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KvStore {
+    values: BTreeMap<Key, Value>,
+    sessions: BTreeMap<u64, ClientSession>,
+}
+
+impl KvStore {
+    /// Returns the value of `key`, or `None` if it is absent.
+    pub fn get(&self, key: Key) -> Option<Value> {
+        self.values.get(&key).copied()
+    }
+
+    /// Returns all key-value pairs.
+    pub fn values(&self) -> &BTreeMap<Key, Value> {
+        &self.values
+    }
+
+    /// Creates a store from existing values and sessions.
+    pub fn from_parts(values: BTreeMap<Key, Value>, sessions: BTreeMap<u64, ClientSession>) -> KvStore {
+        KvStore { values, sessions }
+    }
+
+    /// Returns all sessions, keyed by session ID.
+    pub fn sessions(&self) -> &BTreeMap<u64, ClientSession> {
+        &self.sessions
+    }
+
+    /// Returns the state of a session, or `None` if it has not issued a command.
+    pub fn session(&self, session: u64) -> Option<&ClientSession> {
+        self.sessions.get(&session)
+    }
+
+    /// Applies a command exactly once. A sequence number at or below the session's last one never modifies the map.
+    pub fn apply(&mut self, command: &Command) -> ApplyResult {
+        let request_id = command.request_id;
+        match self.sessions.get(&request_id.session) {
+            Some(session) if session.last == request_id.sequence => return ApplyResult::Repeated(session.outcome),
+            Some(session) if session.last > request_id.sequence => return ApplyResult::Stale,
+            _ => {}
+        }
+        let outcome = self.execute(&command.op);
+        self.sessions.insert(request_id.session, ClientSession { last: request_id.sequence, outcome });
+        ApplyResult::Fresh(outcome)
+    }
+
+    fn execute(&mut self, op: &Op) -> Response {
+        match *op {
+            Op::Get { key } => Response::Value(self.get(key)),
+            Op::Put { key, value } => {
+                self.values.insert(key, value);
+                Response::Done
+            }
+            Op::Delete { key } => {
+                self.values.remove(&key);
+                Response::Done
+            }
+            Op::Cas { key, expected, new } => {
+                let found = self.get(key);
+                if found == expected {
+                    self.values.insert(key, new);
+                    Response::Swapped
+                } else {
+                    Response::Mismatch { found }
+                }
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use schism_core::kv::RequestId;
+
+    fn command(session: u64, sequence: u64, op: Op) -> Command {
+        Command { request_id: RequestId { session, sequence }, op }
+    }
+
+    #[test]
+    fn retry_returns_cached_response_without_reapplying() {
+        let mut store = KvStore::default();
+        let key = Key(1);
+        let cas = command(1, 1, Op::Cas { key, expected: None, new: 10 });
+        assert_eq!(store.apply(&cas), ApplyResult::Fresh(Response::Swapped));
+        assert_eq!(store.apply(&command(2, 1, Op::Put { key, value: 20 })), ApplyResult::Fresh(Response::Done));
+        assert_eq!(store.apply(&cas), ApplyResult::Repeated(Response::Swapped));
+        assert_eq!(store.get(key), Some(20), "the retry must not write again");
+    }
+
+    #[test]
+    fn older_sequence_number_is_rejected() {
+        let mut store = KvStore::default();
+        let key = Key(1);
+        store.apply(&command(1, 1, Op::Put { key, value: 1 }));
+        store.apply(&command(1, 2, Op::Put { key, value: 2 }));
+        assert_eq!(store.apply(&command(1, 1, Op::Put { key, value: 1 })), ApplyResult::Stale);
+        assert_eq!(store.get(key), Some(2));
+    }
+
+    #[test]
+    fn failed_cas_returns_current_value() {
+        let mut store = KvStore::default();
+        let key = Key(1);
+        store.apply(&command(1, 1, Op::Put { key, value: 5 }));
+        let missed = store.apply(&command(1, 2, Op::Cas { key, expected: Some(4), new: 6 }));
+        assert_eq!(missed, ApplyResult::Fresh(Response::Mismatch { found: Some(5) }));
+        store.apply(&command(1, 3, Op::Delete { key }));
+        let missed = store.apply(&command(1, 4, Op::Cas { key, expected: Some(5), new: 6 }));
+        assert_eq!(missed, ApplyResult::Fresh(Response::Mismatch { found: None }));
+    }
+}

@@ -1,0 +1,26 @@
+//! The command that `cargo run` starts: `run`, `compare`, `sweep`, `replay`, `shrink` and `list`, for the stores of
+//! this package.
+//!
+//! For any other subcommand or system, it builds the complete executable (`crates/cli`) and hands the command line over.
+//! The first comparison therefore does not wait for the rest of the workspace to compile.
+
+use schism_core::run::System;
+use std::process::ExitCode;
+
+/// The systems of `crates/engines`, other than injected bugs. Any other unknown name is reported without a build.
+const OTHER_SYSTEMS: &[&str] = &[
+    "primary-backup-async",
+    "primary-backup-sync",
+    "lease",
+    "quorum",
+    "raft-rs",
+    "raft-rs-fixed-timeout",
+    "raft-paper",
+    "raft-paper-figure-8",
+    "omnipaxos",
+];
+
+fn main() -> ExitCode {
+    System::register(schism_kv::SYSTEMS);
+    schism_commands::hand_over::main(OTHER_SYSTEMS)
+}

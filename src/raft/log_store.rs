@@ -1,0 +1,122 @@
+//! A node's log, vote and snapshot. Reads are served from memory, and writes are made durable through a [`WriteQueue`].
+//!
+//! Without a queue (the `raft-memory` system), the in-memory state survives restarts, as if every completed write were
+//! synced. With a queue, the state is reloaded from disk on each start.
+//!
+//! # The committed index
+//!
+//! The committed log ID is written with the next flush, so it may be stale after a restart, as may the state machine.
+//! Linearizable reads are not affected: a restarted node leads only after a new election, and serves reads only after
+//! it has applied an entry of its new term, and thus every acknowledged write (Raft paper, section 8).
+
+use super::state_types::{RaftPersistentState, RaftStateChange};
+use super::type_config::{Entry, LogId, TypeConfig, Vote};
+use crate::storage::write_queue::WriteQueue;
+use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
+use openraft::{LogIdOptionExt, OptionalSend, RaftLogReader};
+use schism_core::host::lock;
+use std::fmt::Debug;
+use std::io;
+use std::ops::RangeBounds;
+use std::sync::{Arc, Mutex};
+
+/// An implementation of openraft's log storage on a [`RaftPersistentState`].
+#[derive(Clone)]
+pub struct LogStore {
+    disk: Arc<Mutex<RaftPersistentState>>,
+    queue: Option<WriteQueue<RaftStateChange>>,
+}
+
+impl LogStore {
+    /// Creates a log store on `disk`. Without a queue, the state is kept in memory only.
+    pub fn new(disk: Arc<Mutex<RaftPersistentState>>, queue: Option<WriteQueue<RaftStateChange>>) -> LogStore {
+        LogStore { disk, queue }
+    }
+
+    fn enqueue(&self, change: impl FnOnce() -> RaftStateChange) {
+        if let Some(queue) = &self.queue {
+            queue.push(change());
+        }
+    }
+}
+
+impl RaftLogReader<TypeConfig> for LogStore {
+    async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
+        &mut self,
+        range: RB,
+    ) -> io::Result<Vec<Entry>> {
+        Ok(lock(&self.disk).log.range(range).map(|(_, entry)| entry.clone()).collect())
+    }
+
+    async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
+        Ok(lock(&self.disk).vote)
+    }
+}
+
+impl RaftLogStorage<TypeConfig> for LogStore {
+    type LogReader = LogStore;
+
+    async fn get_log_state(&mut self) -> io::Result<LogState<TypeConfig>> {
+        let disk = lock(&self.disk);
+        Ok(LogState { last_purged_log_id: disk.purged, last_log_id: disk.last_position() })
+    }
+
+    async fn get_log_reader(&mut self) -> LogStore {
+        self.clone()
+    }
+
+    async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
+        lock(&self.disk).vote = Some(*vote);
+        self.enqueue(|| RaftStateChange::Vote(*vote));
+        // A vote must be durable before the node responds. A node that forgot its vote could vote twice in one term,
+        // which could elect two leaders (Raft paper, section 5.2).
+        match &self.queue {
+            Some(queue) => queue.flushed().await,
+            None => Ok(()),
+        }
+    }
+
+    async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
+        lock(&self.disk).committed = committed;
+        self.enqueue(|| RaftStateChange::Committed(committed));
+        // Deliberately not flushed; see the module documentation.
+        Ok(())
+    }
+
+    async fn read_committed(&mut self) -> io::Result<Option<LogId>> {
+        Ok(lock(&self.disk).committed)
+    }
+
+    async fn append<I>(&mut self, entries: I, callback: IOFlushed<TypeConfig>) -> io::Result<()>
+    where
+        I: IntoIterator<Item = Entry> + OptionalSend,
+        I::IntoIter: OptionalSend,
+    {
+        let entries: Vec<Entry> = entries.into_iter().collect();
+        self.enqueue(|| RaftStateChange::Append(entries.clone()));
+        lock(&self.disk).log.extend(entries.into_iter().map(|entry| (entry.log_id.index, entry)));
+        // Do not wait for the disk, so that a leader writes in parallel with its followers (Raft dissertation, section
+        // 10.2.1). openraft counts this node towards a majority only after the callback.
+        match &self.queue {
+            Some(queue) => queue.flush(|flushed| callback.io_completed(flushed)),
+            None => callback.io_completed(Ok(())),
+        }
+        Ok(())
+    }
+
+    async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
+        lock(&self.disk).log.split_off(&last.next_index());
+        self.enqueue(|| RaftStateChange::Truncate(last.next_index()));
+        Ok(())
+    }
+
+    async fn purge(&mut self, log_id: LogId) -> io::Result<()> {
+        {
+            let mut disk = lock(&self.disk);
+            disk.log = disk.log.split_off(&(log_id.index + 1));
+            disk.purged = Some(log_id);
+        }
+        self.enqueue(|| RaftStateChange::Purge(log_id));
+        Ok(())
+    }
+}

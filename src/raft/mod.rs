@@ -1,0 +1,152 @@
+//! A replicated key-value store built on openraft.
+//!
+//! The store consists of these modules:
+//!
+//! * [`node`]: node startup and request dispatch.
+//! * [`client_requests`]: the client protocol.
+//! * [`membership_changes`]: membership changes.
+//! * [`rpc_network`]: RPCs over the host's transport.
+//! * [`append_pipeline`]: pipelined replication.
+//! * [`messages`]: the messages between nodes.
+//! * [`state_types`]: openraft's types for the persistent state.
+//! * [`log_store`], [`state_machine`]: openraft's storage traits, implemented on that state.
+//! * [`type_config`]: openraft's type parameters.
+//! * [`runtime`]: time, tasks and randomness from the host.
+//!
+//! [`schism_openraft`] records the storage calls for the checks, as it does for any other openraft application.
+
+pub mod append_pipeline;
+pub mod client_requests;
+pub mod log_store;
+pub mod membership_changes;
+pub mod messages;
+pub mod node;
+pub mod rpc_network;
+pub mod runtime;
+pub mod state_machine;
+pub mod state_types;
+pub mod type_config;
+
+use crate::storage::node_supervisor;
+use crate::storage::state_types::{LOGS_KEPT_AFTER_SNAPSHOT, LOGS_PER_SNAPSHOT};
+use client_requests::ReadMode;
+use node::{PersistentState, RaftClusterConfig, StorageMedium};
+use openraft::network::RPCOption;
+use openraft::{Config, EmptyNode, SnapshotPolicy};
+use schism_core::host::{Host, lock};
+use schism_core::kv::{Key, Value};
+use schism_core::systems::client_protocol;
+use schism_core::systems::{
+    Cluster, Deployment, ExecutorRequirement, Observability, ProcessFuture, PromisedAvailability, PromisedConsistency,
+    ReconfigureFuture, ReconfigureRequest, SystemCapabilities, SystemProperties,
+};
+use schism_core::trace::HostId;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+use type_config::node_id;
+
+/// The options that distinguish the Raft systems from each other.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct RaftVariant {
+    /// The storage medium for node state.
+    pub medium: StorageMedium,
+    /// The method used to serve reads.
+    pub read_mode: ReadMode,
+}
+
+/// A Raft cluster.
+pub struct RaftCluster {
+    /// The configuration shared by all nodes.
+    pub config: Rc<RaftClusterConfig>,
+    /// The state of each node that survives restarts.
+    pub nodes: BTreeMap<HostId, PersistentState>,
+}
+
+impl RaftCluster {
+    /// Creates a cluster in which all nodes of `deployment` are voters.
+    ///
+    /// # Panics
+    /// Panics if the deployment's timeouts are not a valid Raft configuration. Scenario validation rules this out.
+    pub fn new(deployment: &Deployment, variant: RaftVariant) -> RaftCluster {
+        let millis = |span: Duration| span.as_millis() as u64;
+        let config = Config {
+            cluster_name: "schism".to_owned(),
+            heartbeat_interval: millis(deployment.heartbeat),
+            // A recent append replaces a heartbeat, as long as the two stay within an election timeout.
+            heartbeat_min_interval: Some(
+                millis(deployment.heartbeat.min(deployment.election_timeout.0 - deployment.heartbeat)) / 2,
+            ),
+            election_timeout_min: millis(deployment.election_timeout.0),
+            election_timeout_max: millis(deployment.election_timeout.1),
+            snapshot_policy: SnapshotPolicy::LogsSinceLast(deployment.snapshot_entries.unwrap_or(LOGS_PER_SNAPSHOT)),
+            max_in_snapshot_log_to_keep: deployment.retained_entries.unwrap_or(LOGS_KEPT_AFTER_SNAPSHOT),
+            install_snapshot_timeout: millis(deployment.election_timeout.0),
+            // A node that cannot win an election does not depose the leader (Raft dissertation, section 9.6).
+            enable_pre_vote: Some(true),
+            // By default, a restarted leader skips the pre-vote, and so can depose its successor.
+            enable_leader_restore: Some(false),
+            // A leader without a quorum suspends its heartbeats, so that its remaining followers can vote for another
+            // node. This is the shortest interval that openraft accepts.
+            quorum_loss_probe_interval: Some(2 * millis(deployment.election_timeout.1)),
+            // Retry an unreachable node at a constant rate. The transport already backs off between connections.
+            backoff: Some(format!("{0}us ...{0}us", (deployment.heartbeat / 2).as_micros())),
+            ..Config::default()
+        };
+        let config = Arc::new(config.validate().expect("scenario timeouts are validated"));
+        let members = deployment.nodes().map(|node| (node_id(node), EmptyNode {})).collect();
+        let RaftVariant { medium, read_mode } = variant;
+        RaftCluster {
+            config: Rc::new(RaftClusterConfig { config, members, medium, read_mode }),
+            nodes: deployment.nodes().map(|node| (node, PersistentState::default())).collect(),
+        }
+    }
+}
+
+impl Cluster for RaftCluster {
+    fn properties(&self) -> SystemProperties {
+        let Config { heartbeat_interval, election_timeout_min, .. } = *self.config.config;
+        let vote_timeout = RPCOption::new(Duration::from_millis(election_timeout_min)).soft_ttl();
+        let append_timeout = Duration::from_millis(heartbeat_interval) * rpc_network::MAX_APPEND_HEARTBEATS;
+        SystemProperties {
+            consistency: PromisedConsistency::Linearizable,
+            availability: PromisedAvailability::WithMajority,
+            needs_warm_up: false,
+            exposes_state: true,
+            reads_consume: false,
+            has_unique_terms: false,
+            must_fail_over: true,
+            deduplicates_requests: true,
+            capabilities: SystemCapabilities {
+                disks: self.config.medium == StorageMedium::Disk,
+                ..SystemCapabilities::ALL
+            },
+            observability: Observability::AppliedLog,
+            executor: ExecutorRequirement::Any,
+            election_timeout: None,
+            max_round_trip: Some(vote_timeout.min(append_timeout)),
+        }
+    }
+
+    /// The safety of Raft does not depend on clocks (Raft paper, section 5.6).
+    fn assumptions(&self) -> schism_core::systems::FaultAssumptions {
+        schism_core::systems::FaultAssumptions { max_drift_ppm: 600_000, ..Default::default() }
+    }
+
+    fn node_process(&self, host: Host) -> ProcessFuture {
+        let (config, persistent) = (self.config.clone(), self.nodes[&host.id()].clone());
+        Box::pin(node_supervisor::supervise(host, async move |host: &Host| {
+            node::start_node(&config, host, &persistent).await
+        }))
+    }
+
+    fn node_state(&self, node: HostId) -> Option<BTreeMap<Key, Value>> {
+        let machine = lock(&self.nodes[&node].applied_state).clone();
+        Some(machine.map_or_else(BTreeMap::new, |machine| lock(&machine).store.values().clone()))
+    }
+
+    fn reconfigure<'a>(&'a self, request: ReconfigureRequest<'a>) -> Option<ReconfigureFuture<'a>> {
+        Some(client_protocol::send_reconfigure(request))
+    }
+}

@@ -1,0 +1,158 @@
+//! Startup and request dispatch of a Raft node.
+
+use super::client_requests::{RaftClientService, ReadMode};
+use super::log_store::LogStore;
+use super::rpc_network::HostNetworkFactory;
+use super::state_machine::KvStateMachine;
+use super::state_types::{RaftAppliedState, RaftPersistentState, RaftStateChange};
+use super::type_config::{Entry, NodeId, Raft, StateMachine, TypeConfig, entry_command, node_id};
+use super::{membership_changes, rpc_network};
+use crate::storage::durability_probe::durability_probe;
+use crate::storage::write_queue::WriteQueue;
+use crate::storage::{disk_layout, node_supervisor};
+use openraft::network::{NetSnapshot, RaftNetworkFactory};
+use openraft::rt::WatchReceiver;
+use openraft::storage::RaftLogStorage;
+use openraft::{Config, EmptyNode};
+use schism_core::host::{Host, lock};
+use schism_core::network::rpc_transport::RpcRequest;
+use schism_core::rng;
+use schism_core::trace::MessageKind;
+use schism_openraft::{ObservedLog, ObservedStateMachine};
+use std::collections::BTreeMap;
+use std::error::Error;
+use std::rc::Rc;
+use std::sync::{Arc, Mutex};
+
+/// The storage medium for node state.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum StorageMedium {
+    /// A database on the host's disk. A write is durable before it is acknowledged.
+    #[default]
+    Disk,
+    /// Memory that survives restarts. A baseline for measuring the cost of `Disk`.
+    Memory,
+}
+
+/// The configuration shared by all nodes of a cluster.
+pub struct RaftClusterConfig {
+    /// openraft's configuration.
+    pub config: Arc<Config>,
+    /// The initial members, all of which are voters.
+    pub members: BTreeMap<NodeId, EmptyNode>,
+    /// The storage medium for node state.
+    pub medium: StorageMedium,
+    /// The method used to serve reads.
+    pub read_mode: ReadMode,
+}
+
+/// The state of a node that survives restarts.
+#[derive(Default, Clone)]
+pub struct PersistentState {
+    /// The node's state if the medium is [`StorageMedium::Memory`].
+    pub memory: Arc<Mutex<RaftPersistentState>>,
+    /// The state machine of the most recent process, for inspecting the node from outside.
+    pub applied_state: Arc<Mutex<Option<Arc<Mutex<RaftAppliedState>>>>>,
+}
+
+/// A running Raft node.
+pub struct RaftNode<M: StateMachine> {
+    raft: Raft<M>,
+    service: RaftClientService<M>,
+}
+
+/// Starts a node from the state on its disk.
+///
+/// # Errors
+/// Returns an error if the storage cannot be opened or read, or if Raft fails to start.
+pub async fn start_node(
+    config: &RaftClusterConfig,
+    host: &Host,
+    persistent: &PersistentState,
+) -> Result<Rc<RaftNode<KvStateMachine>>, Box<dyn Error>> {
+    let (disk, machine, queue) = match config.medium {
+        // openraft rebuilds the state machine from the snapshot and the log.
+        StorageMedium::Memory => (persistent.memory.clone(), RaftAppliedState::default(), None),
+        StorageMedium::Disk => {
+            let database = disk_layout::open_database::<TypeConfig>(host.disk())?;
+            let (disk, machine) = disk_layout::load_node_state(&database)?;
+            let queue: WriteQueue<RaftStateChange> =
+                WriteQueue::new(host.clone(), database, disk_layout::write_changes).with_probe(durability_probe(host));
+            (Arc::new(Mutex::new(disk)), machine, Some(queue))
+        }
+    };
+    let log = LogStore::new(disk.clone(), queue.clone());
+    let machine = KvStateMachine::new(host.clone(), machine, disk, queue);
+    let store = machine.shared_state();
+    *lock(&persistent.applied_state) = Some(store.clone());
+    let network = HostNetworkFactory::new(host.clone());
+    let raft = start_raft(config, host, network, log, machine).await?;
+    let service = RaftClientService::new(host.clone(), raft.clone(), store, config.read_mode);
+    Ok(Rc::new(RaftNode::new(raft, service)))
+}
+
+/// Starts Raft on the given network and storage, and records the storage calls. The first member also bootstraps the
+/// cluster.
+///
+/// # Errors
+/// Returns an error if Raft fails to start or the cluster cannot be initialized.
+pub async fn start_raft<M: StateMachine>(
+    config: &RaftClusterConfig,
+    host: &Host,
+    network: impl RaftNetworkFactory<TypeConfig, Network: NetSnapshot<TypeConfig, SnapshotData = Vec<u8>>>,
+    log: impl RaftLogStorage<TypeConfig>,
+    machine: M,
+) -> Result<Raft<M>, Box<dyn Error>> {
+    let id = node_id(host.id());
+    let request_id = |entry: &Entry| entry_command(entry).map(|command| command.request_id);
+    let log = ObservedLog::new(log, host.clone()).without_disk_faults().with_request_ids(request_id);
+    let machine = ObservedStateMachine::new(machine, host.clone())
+        .with_request_ids(request_id)
+        .with_snapshot_hash(|data: &Vec<u8>| Some(rng::hash_bytes(0, data)));
+    let raft = Raft::new(id, config.config.clone(), network, log, machine).await?;
+    // One node bootstraps the cluster. The others join when they receive its log.
+    if config.members.keys().next() == Some(&id) && !raft.is_initialized().await? {
+        raft.initialize(config.members.clone()).await?;
+    }
+    Ok(raft)
+}
+
+impl<M: StateMachine> RaftNode<M> {
+    /// Creates a node from a Raft instance and its client service.
+    pub fn new(raft: Raft<M>, service: RaftClientService<M>) -> Self {
+        RaftNode { raft, service }
+    }
+}
+
+impl<M: StateMachine> node_supervisor::SupervisedNode for RaftNode<M> {
+    const HAS_ELECTION_TIMER: bool = true;
+
+    async fn expire_election_timer(&self) {
+        // Skip the pre-vote, which openraft does not start during the leader's lease. This fails only if
+        // openraft has stopped.
+        let _ = self.raft.trigger().elect(false).await;
+    }
+
+    async fn handle(self: Rc<Self>, incoming: RpcRequest) -> Option<Vec<u8>> {
+        // openraft's futures are kilobytes in size. Box them so that moving the enclosing future is cheap.
+        match incoming.kind {
+            MessageKind::Request => self.service.handle_request(&incoming.payload).await,
+            MessageKind::Members => {
+                Box::pin(membership_changes::handle_reconfigure_request(&self.raft, &incoming.payload)).await
+            }
+            _ => rpc_network::handle_rpc(&self.raft, &incoming).await,
+        }
+    }
+
+    /// Completes when openraft has stopped, which it does when its storage fails.
+    async fn wait_for_storage_failure(&self) {
+        // This channel closes when openraft stops. Unlike `metrics`, it does not change with every entry.
+        let mut metrics = self.raft.server_metrics();
+        while metrics.changed().await.is_ok() {}
+    }
+
+    async fn shutdown(&self) {
+        // openraft has already stopped; wait for its tasks to exit.
+        let _ = self.raft.shutdown().await;
+    }
+}

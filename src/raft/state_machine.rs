@@ -1,0 +1,168 @@
+//! openraft's state machine for the key-value store. Reads are served from memory, and writes are made durable through
+//! a [`WriteQueue`].
+
+use super::state_types::{RaftAppliedState, RaftApplyEffects, RaftPersistentState, RaftStateChange, StoredSnapshot};
+use super::type_config::{
+    Entry, LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig, entry_command, log_position,
+};
+use crate::kv::ApplyResult;
+use crate::storage::write_queue::WriteQueue;
+use futures_util::{Stream, TryStreamExt};
+use openraft::storage::{EntryResponder, RaftStateMachine};
+use openraft::{OptionalSend, RaftSnapshotBuilder};
+use schism_core::host::{Host, lock};
+use schism_core::kv::Command;
+use schism_core::trace::EventKind;
+use std::io;
+use std::sync::{Arc, Mutex};
+
+/// The number of applied commands to batch before writing the state machine to disk, so that most commits touch fewer
+/// tables.
+const APPLY_BATCH_SIZE: usize = 64;
+
+/// An implementation of openraft's state machine on a [`RaftAppliedState`]. Snapshots are stored in a
+/// [`RaftPersistentState`].
+#[derive(Clone)]
+pub struct KvStateMachine {
+    host: Host,
+    machine: Arc<Mutex<RaftAppliedState>>,
+    disk: Arc<Mutex<RaftPersistentState>>,
+    queue: Option<WriteQueue<RaftStateChange>>,
+    /// The effects of the entries applied since the last [`RaftStateChange::Apply`].
+    unwritten: Arc<Mutex<RaftApplyEffects>>,
+}
+
+impl KvStateMachine {
+    /// Creates a state machine with the initial state `machine`. Without a queue, the state is kept in memory only.
+    pub fn new(
+        host: Host,
+        machine: RaftAppliedState,
+        disk: Arc<Mutex<RaftPersistentState>>,
+        queue: Option<WriteQueue<RaftStateChange>>,
+    ) -> KvStateMachine {
+        KvStateMachine { host, machine: Arc::new(Mutex::new(machine)), disk, queue, unwritten: Arc::default() }
+    }
+
+    /// Returns a shared handle to the applied state, for serving reads.
+    pub fn shared_state(&self) -> Arc<Mutex<RaftAppliedState>> {
+        self.machine.clone()
+    }
+
+    /// Applies each entry with `apply`, and passes the result to the client that waits for it, if any.
+    ///
+    /// # Errors
+    /// Returns an error if the entries cannot be read.
+    pub async fn apply_with(
+        &self,
+        mut entries: impl Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin,
+        apply: impl Fn(&mut RaftAppliedState, Entry, &mut RaftApplyEffects) -> Option<ApplyResult>,
+    ) -> io::Result<()> {
+        while let Some((entry, responder)) = entries.try_next().await? {
+            let (command, at) = (entry_command(&entry), log_position(&entry.log_id));
+            let mut effects = RaftApplyEffects::default();
+            let result = apply(&mut lock(&self.machine), entry, &mut effects);
+            self.buffer_effects(effects);
+            if let (Some(Command { request_id, op }), Some(ApplyResult::Fresh(_))) = (command, result) {
+                self.host.record(EventKind::Apply { request_id, key: op.key(), entry: Some(at) });
+            }
+            if let Some(responder) = responder {
+                responder.send(result);
+            }
+        }
+        Ok(())
+    }
+
+    /// Buffers the effects of applied entries for a later write. If the node crashes before that write, it reapplies
+    /// the entries from the log.
+    pub fn buffer_effects(&self, effects: RaftApplyEffects) {
+        let Some(queue) = &self.queue else { return };
+        let mut unwritten = lock(&self.unwritten);
+        unwritten.extend(effects);
+        if unwritten.sessions.len() >= APPLY_BATCH_SIZE {
+            queue.push(RaftStateChange::Apply(std::mem::take(&mut *unwritten)));
+        }
+    }
+
+    /// Takes the buffered effects that have not been queued for writing.
+    pub fn take_effects(&self) -> RaftApplyEffects {
+        std::mem::take(&mut *lock(&self.unwritten))
+    }
+
+    /// Stores `snapshot` as the latest snapshot and waits until it is durable. The wait is needed because openraft next
+    /// purges the log entries that the snapshot covers.
+    ///
+    /// # Errors
+    /// Returns an error if the write fails.
+    pub async fn save_snapshot(&self, snapshot: StoredSnapshot) -> io::Result<()> {
+        lock(&self.disk).snapshot = Some(snapshot.clone());
+        self.persist_with_snapshot([RaftStateChange::Snapshot(snapshot)]).await
+    }
+
+    /// Replaces the applied state with the state from an installed snapshot. The state and the snapshot become durable
+    /// in the same commit.
+    ///
+    /// # Errors
+    /// Returns an error if the write fails.
+    pub async fn replace_state(&self, machine: RaftAppliedState, snapshot: StoredSnapshot) -> io::Result<()> {
+        lock(&self.machine).clone_from(&machine);
+        lock(&self.disk).snapshot = Some(snapshot.clone());
+        self.persist_with_snapshot([
+            RaftStateChange::ReplaceState(Box::new(machine)),
+            RaftStateChange::Snapshot(snapshot),
+        ])
+        .await
+    }
+
+    /// Writes the changes for a snapshot and waits until they are durable.
+    ///
+    /// # Errors
+    /// Returns an error if the write fails.
+    pub async fn persist_with_snapshot(&self, changes: impl IntoIterator<Item = RaftStateChange>) -> io::Result<()> {
+        let Some(queue) = &self.queue else { return Ok(()) };
+        // Write the buffered effects first, because their entries are purged from the log after the snapshot.
+        queue.push(RaftStateChange::Apply(self.take_effects()));
+        changes.into_iter().for_each(|change| queue.push(change));
+        queue.flushed().await
+    }
+}
+
+impl RaftSnapshotBuilder<TypeConfig> for KvStateMachine {
+    type SnapshotData = Vec<u8>;
+
+    async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
+        let snapshot = lock(&self.machine).snapshot().map_err(io::Error::other)?;
+        self.save_snapshot(snapshot.clone()).await?;
+        Ok(snapshot.into())
+    }
+}
+
+impl RaftStateMachine<TypeConfig> for KvStateMachine {
+    type SnapshotData = Vec<u8>;
+    type SnapshotBuilder = KvStateMachine;
+
+    async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
+        let machine = lock(&self.machine);
+        Ok((machine.applied, machine.membership.clone()))
+    }
+
+    async fn apply<S>(&mut self, entries: S) -> io::Result<()>
+    where
+        S: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + OptionalSend,
+    {
+        self.apply_with(entries, RaftAppliedState::apply).await
+    }
+
+    async fn get_snapshot_builder(&mut self) -> KvStateMachine {
+        self.clone()
+    }
+
+    async fn install_snapshot(&mut self, meta: &SnapshotMeta, data: Vec<u8>) -> io::Result<()> {
+        let snapshot = StoredSnapshot { meta: meta.clone(), data };
+        let machine = snapshot.decode_state().map_err(io::Error::other)?;
+        self.replace_state(machine, snapshot).await
+    }
+
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
+        Ok(lock(&self.disk).snapshot.clone().map(Snapshot::from))
+    }
+}

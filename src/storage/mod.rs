@@ -1,0 +1,13 @@
+//! The storage of a node, on the journaled row store [`schism_core::systems::row_database`].
+//!
+//! * [`write_queue`]: group commit.
+//! * [`state_types`]: the state of a log-replicating node, as plain data.
+//! * [`disk_layout`]: the on-disk layout of that state.
+//! * [`durability_probe`]: records the state that would survive a power loss.
+//! * [`node_supervisor`]: restarts a node after its storage has failed.
+
+pub mod disk_layout;
+pub mod durability_probe;
+pub mod node_supervisor;
+pub mod state_types;
+pub mod write_queue;

@@ -1,0 +1,90 @@
+//! A supervisor for a node that keeps its data on disk. It starts the node from the on-disk state and restarts it after
+//! a storage failure.
+
+use schism_core::executor::host_task::RESTART_DELAY;
+use schism_core::host::Host;
+use schism_core::network::rpc_transport::RpcRequest;
+use schism_core::trace::EventKind;
+use std::cell::RefCell;
+use std::convert::Infallible;
+use std::fmt::Display;
+use std::future::Future;
+use std::pin::Pin;
+use std::rc::Rc;
+
+/// A node that runs under [`supervise`].
+pub trait SupervisedNode: 'static {
+    /// Whether the node implements [`SupervisedNode::expire_election_timer`].
+    const HAS_ELECTION_TIMER: bool = false;
+
+    /// Acts as if the node's election timer had expired.
+    fn expire_election_timer(&self) -> impl Future<Output = ()> {
+        std::future::ready(())
+    }
+
+    /// Spawns the node's background tasks.
+    fn spawn_tasks(self: &Rc<Self>) {}
+
+    /// Handles a message and returns the response, or `None` to send no response.
+    fn handle(self: Rc<Self>, incoming: RpcRequest) -> impl Future<Output = Option<Vec<u8>>>;
+
+    /// Completes when the node must stop because its storage has failed. The node is responsible for stopping its own
+    /// tasks.
+    fn wait_for_storage_failure(&self) -> impl Future<Output = ()>;
+
+    /// Waits for the node's tasks to exit. Called after the node has stopped receiving messages. The default
+    /// implementation returns immediately.
+    fn shutdown(&self) -> impl Future<Output = ()> {
+        std::future::ready(())
+    }
+}
+
+/// Runs a node until its process crashes, restarting it after each storage failure.
+///
+/// # Panics
+/// The server task panics if the node's port is already in use.
+pub async fn supervise<N: SupervisedNode, E: Display>(host: Host, start: impl AsyncFn(&Host) -> Result<Rc<N>, E>) {
+    let current: Rc<RefCell<Option<Rc<N>>>> = Rc::default();
+    let handler_node = current.clone();
+    let handler = Rc::new(move |incoming: RpcRequest| {
+        let node = handler_node.borrow().clone();
+        let response: Pin<Box<dyn Future<Output = Option<Vec<u8>>>>> =
+            Box::pin(async move { node?.handle(incoming).await });
+        response
+    });
+    let server_host = host.clone();
+    host.spawn(async move { server_host.serve(handler).await.expect("the node's port should be free") });
+    loop {
+        match start(&host).await {
+            Ok(node) => {
+                *current.borrow_mut() = Some(node.clone());
+                node.spawn_tasks();
+                tokio::select! {
+                    biased;
+                    () = node.wait_for_storage_failure() => {}
+                    never = forward_election_timeouts(&host, &*node), if N::HAS_ELECTION_TIMER => match never {},
+                }
+                *current.borrow_mut() = None;
+                node.shutdown().await;
+            }
+            Err(error) => {
+                tracing::error!("{host:?} failed to start: {error}");
+                host.record_exit(error);
+            }
+        }
+        host.record(EventKind::Crash);
+        // Leftover tasks still hold a disk handle and must no longer write through it.
+        host.detach_disk();
+        host.sleep(RESTART_DELAY).await;
+        host.record(EventKind::Start);
+    }
+}
+
+/// Passes each `election_timeout` fault to `node`.
+async fn forward_election_timeouts(host: &Host, node: &impl SupervisedNode) -> Infallible {
+    let mut faults = host.election_timeout_faults();
+    while faults.recv().await.is_some() {
+        node.expire_election_timer().await;
+    }
+    std::future::pending().await
+}

@@ -1,0 +1,143 @@
+//! Group commit for a [database](Database): changes are queued and made durable in batches.
+//!
+//! A change is visible in the node's memory immediately and is queued here. A task that must wait for durability
+//! requests a flush. The first request starts one: all queued changes are written, then synced after the disk's
+//! latency. Changes queued in the meantime wait for the next flush. If power fails before the sync, either the whole
+//! batch survives or none of it.
+
+use schism_core::host::{Host, lock};
+use schism_core::systems::row_database::Database;
+use schism_core::trace::EventKind;
+use std::io;
+use std::sync::{Arc, Mutex};
+use tokio::sync::oneshot;
+
+/// A callback that runs once all previously queued changes are durable, or the flush has failed.
+type Waiter = Box<dyn FnOnce(io::Result<()>) + Send>;
+
+/// A function that writes a batch of changes atomically.
+pub type WriteBatchFn<C> = fn(&Database, Vec<C>) -> io::Result<()>;
+
+/// A function that is called before a batch of changes is written. It returns events that describe the state that would
+/// survive a power loss at that point.
+type DurabilityProbe<C> = Arc<dyn Fn(&Database, &[C]) -> Option<[EventKind; 2]> + Send + Sync>;
+
+/// A node's reaction to a failed flush.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FlushFailurePolicy {
+    /// All later writes fail.
+    Stop,
+    /// The node continues as if the flush had succeeded.
+    Ignore,
+}
+
+/// A group-commit queue for a node's disk. `C` is the system's change type.
+pub struct WriteQueue<C> {
+    host: Host,
+    database: Arc<Database>,
+    write: WriteBatchFn<C>,
+    failure_policy: FlushFailurePolicy,
+    probe: Option<DurabilityProbe<C>>,
+    queued: Arc<Mutex<QueueState<C>>>,
+}
+
+// A derived impl would require changes to be cloneable.
+impl<C> Clone for WriteQueue<C> {
+    fn clone(&self) -> WriteQueue<C> {
+        let (host, database, queued) = (self.host.clone(), self.database.clone(), self.queued.clone());
+        let WriteQueue { write, failure_policy, .. } = *self;
+        WriteQueue { host, database, write, failure_policy, probe: self.probe.clone(), queued }
+    }
+}
+
+struct QueueState<C> {
+    changes: Vec<C>,
+    waiters: Vec<Waiter>,
+    is_flushing: bool,
+    /// The error of a failed commit. Memory and disk then differ, so no further writes are allowed.
+    failed: Option<String>,
+}
+
+impl<C: 'static> WriteQueue<C> {
+    /// Creates a queue that writes to `database` on the disk of `host`.
+    pub fn new(host: Host, database: Database, write: WriteBatchFn<C>) -> WriteQueue<C> {
+        let (database, failure_policy) = (Arc::new(database), FlushFailurePolicy::Stop);
+        let queued = QueueState { changes: Vec::new(), waiters: Vec::new(), is_flushing: false, failed: None };
+        WriteQueue { host, database, write, failure_policy, probe: None, queued: Arc::new(Mutex::new(queued)) }
+    }
+
+    /// Sets a probe that inspects the disk before each flush. The probe's events are recorded just before the sync,
+    /// when the durable state lags furthest behind memory.
+    pub fn with_probe(
+        self,
+        probe: impl Fn(&Database, &[C]) -> Option<[EventKind; 2]> + Send + Sync + 'static,
+    ) -> WriteQueue<C> {
+        WriteQueue { probe: Some(Arc::new(probe)), ..self }
+    }
+
+    /// Sets the reaction to a failed flush.
+    pub fn with_failure_policy(self, failure_policy: FlushFailurePolicy) -> WriteQueue<C> {
+        WriteQueue { failure_policy, ..self }
+    }
+
+    /// Queues a change.
+    pub fn push(&self, change: C) {
+        lock(&self.queued).changes.push(change);
+    }
+
+    /// Calls `waiter` when everything queued so far is durable.
+    pub fn flush(&self, waiter: impl FnOnce(io::Result<()>) + Send + 'static) {
+        let must_start = {
+            let mut queued = lock(&self.queued);
+            queued.waiters.push(Box::new(waiter));
+            !std::mem::replace(&mut queued.is_flushing, true)
+        };
+        if must_start {
+            let this = self.clone();
+            self.host.spawn(async move { this.run().await });
+        }
+    }
+
+    /// Waits until everything queued so far is durable.
+    ///
+    /// # Errors
+    /// Returns an error if the disk fails or the process ends before the flush completes.
+    pub async fn flushed(&self) -> io::Result<()> {
+        let (sender, receiver) = oneshot::channel();
+        // The receiver may have been dropped.
+        self.flush(|result| drop(sender.send(result)));
+        receiver.await.unwrap_or_else(|_| Err(io::Error::other("the process ended before the flush completed")))
+    }
+
+    async fn run(&self) {
+        loop {
+            let (changes, waiters, failed) = {
+                let mut queued = lock(&self.queued);
+                (std::mem::take(&mut queued.changes), std::mem::take(&mut queued.waiters), queued.failed.clone())
+            };
+            let probe_events = self.probe.as_ref().and_then(|probe| probe(&self.database, &changes));
+            let written =
+                failed.map_or_else(|| (self.write)(&self.database, changes), |failed| Err(io::Error::other(failed)));
+            self.host.sleep(self.host.disk_latency()).await;
+            // After a failure, another process may own the disk by now.
+            let owns_disk = written.is_ok() && self.database.is_usable();
+            probe_events.filter(|_| owns_disk).into_iter().flatten().for_each(|event| self.host.record(event));
+            let failed = match written.and_then(|()| self.database.sync()) {
+                Err(error) if self.failure_policy == FlushFailurePolicy::Ignore => {
+                    tracing::warn!("flush failed: {error}");
+                    None
+                }
+                flushed => flushed.err().map(|error| error.to_string()),
+            };
+            for waiter in waiters {
+                waiter(failed.clone().map_or(Ok(()), |failed| Err(io::Error::other(failed))));
+            }
+            let mut queued = lock(&self.queued);
+            queued.failed = failed;
+            if queued.waiters.is_empty() {
+                queued.is_flushing = false;
+                return;
+            }
+        }
+    }
+}

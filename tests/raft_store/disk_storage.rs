@@ -1,0 +1,167 @@
+//! Tests of on-disk storage: written data survives a crash, synced data survives a power loss, and foreign data is
+//! rejected instead of overwritten.
+
+use schism_core::executor::host_task::ProcessFuture;
+use schism_core::executor::process_table::NodePanic;
+use schism_core::fault::kinds::{FaultKind, FullDisk, PowerLoss};
+use schism_core::fault::schedule::Fault;
+use schism_core::host::Host;
+use schism_core::host::block_device::{BlockDevice, MemoryDevice};
+use schism_core::run::{RunOptions, RunTarget, System, Verdict, build_plan, create_target, run, run_target};
+use schism_core::scenario::{Scenario, load};
+use schism_core::sim::simulate;
+use schism_core::systems::{Cluster, SystemProperties};
+use schism_kv::RAFT;
+use schism_kv::raft::state_types::RaftStateChange;
+use schism_kv::raft::type_config::TypeConfig;
+use schism_kv::storage::disk_layout;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+/// Runs a single-node cluster under `faults` for `duration_ms`. Returns the node's panics.
+pub(crate) fn simulate_single_node(
+    faults: &str,
+    duration_ms: u64,
+    seed: u64,
+    node: impl Fn(Host) -> ProcessFuture + 'static,
+) -> Vec<NodePanic> {
+    let text = format!(
+        r#"
+version = 1
+name = "lives"
+title = "A node crashes and restarts"
+sites = [{{ name = "a", nodes = 1, clients = 1 }}]
+timing = {{ duration_ms = {duration_ms} }}
+workload = {{ operations = 1 }}
+faults = [{faults}]
+"#
+    );
+    let scenario = Scenario::parse("lives", &text).unwrap();
+    simulate(&build_plan(&scenario, seed).spec, &Rc::new(node)).unwrap().0.panics
+}
+
+/// Opens a node's storage and saves a vote for each of `terms`.
+fn save_votes(device: &MemoryDevice, terms: std::ops::Range<u64>) {
+    let database = disk_layout::open_database::<TypeConfig>(device.clone()).unwrap();
+    for term in terms {
+        let vote = openraft::Vote::new(term, 3);
+        disk_layout::write_changes::<TypeConfig>(
+            &database,
+            vec![RaftStateChange::Vote(vote), RaftStateChange::Truncate(0)],
+        )
+        .unwrap();
+        database.sync().unwrap();
+    }
+}
+
+#[test]
+fn storage_round_trips_through_reopened_device() {
+    let device = MemoryDevice::default();
+    for terms in [0..3, 3..2000, 2000..2001] {
+        let last = terms.end - 1;
+        save_votes(&device, terms);
+        let (disk, machine) = disk_layout::load_node_state::<TypeConfig>(
+            &disk_layout::open_database::<TypeConfig>(device.clone()).unwrap(),
+        )
+        .unwrap();
+        let found = (disk.vote, disk.log.len(), machine.applied);
+        assert_eq!(found, (Some(openraft::Vote::new(last, 3)), 0, None));
+    }
+    assert!(device.len().unwrap() < 200_000, "compaction should bound the size");
+}
+
+#[test]
+fn foreign_data_is_rejected_and_left_unchanged() {
+    let open_error = |device: &MemoryDevice| {
+        disk_layout::open_database::<TypeConfig>(device.clone())
+            .err()
+            .expect("foreign data should be rejected")
+            .to_string()
+    };
+    let text = MemoryDevice::new("Dear node, this is no database at all. ".repeat(200).into());
+    let other = MemoryDevice::default();
+    drop(schism_core::systems::row_database::Database::open(other.clone(), "schism quorum storage 1").unwrap());
+    let zero_prefixed = MemoryDevice::new([&[0; 5000][..], b"data behind an empty beginning"].concat());
+    for (device, found) in [(text, "Dear node"), (other, "schism quorum storage 1"), (zero_prefixed, "data behind")] {
+        let before = device.to_bytes();
+        let error = open_error(&device);
+        assert!(error.contains(found) && error.contains("use an empty disk"), "{error}");
+        assert!(device.to_bytes() == before, "{found}");
+    }
+}
+
+/// A flipped bit in the middle of a journal is not a torn write, because later records were synced after it.
+#[test]
+fn corrupt_record_is_reported_and_torn_record_is_ignored() {
+    let device = MemoryDevice::default();
+    save_votes(&device, 0..9);
+    let original = device.to_bytes();
+    let end = original.iter().rposition(|byte| *byte != 0).unwrap();
+    let load_with_flipped_bit = |at: usize| {
+        let mut bytes = original.clone();
+        bytes[at] ^= 1;
+        disk_layout::open_database::<TypeConfig>(MemoryDevice::new(bytes))
+            .and_then(|database| disk_layout::load_node_state::<TypeConfig>(&database))
+    };
+    let error = load_with_flipped_bit(1024 + (end - 1024) / 2).unwrap_err().to_string();
+    assert!(error.contains("is corrupt") && error.contains("restore the node from a peer"), "{error}");
+    let (disk, _) = load_with_flipped_bit(end).unwrap();
+    assert_eq!(disk.vote, Some(openraft::Vote::new(7, 3)), "the last write should be treated as torn");
+}
+
+/// A cluster that notes whether any node starts from a journal that ends in a torn record.
+struct TornRecordDetector {
+    cluster: Arc<dyn Cluster>,
+    has_found: AtomicBool,
+}
+
+impl Cluster for TornRecordDetector {
+    fn properties(&self) -> SystemProperties {
+        self.cluster.properties()
+    }
+
+    fn node_process(&self, host: Host) -> ProcessFuture {
+        if let Some(copy) = host.durable_disk_copy().filter(|copy| !copy.is_empty().unwrap()) {
+            let bytes = copy.to_bytes();
+            disk_layout::open_database::<TypeConfig>(copy.clone()).unwrap();
+            // Recovery erases whatever follows the journal: a torn record, or a much longer obsolete journal.
+            let erased = copy.to_bytes().iter().zip(&bytes).filter(|(new, old)| new != old).count();
+            self.has_found.fetch_or((1..8000).contains(&erased), Ordering::Relaxed);
+        }
+        self.cluster.node_process(host)
+    }
+}
+
+#[test]
+#[expect(clippy::arc_with_non_send_sync, reason = "`RunTarget` holds its cluster in an `Arc`")]
+fn every_fault_scenario_tears_a_record() {
+    let scenario = load("every-fault").unwrap().prefer_fast();
+    let waits_for_seek = |fault: &Fault| matches!(fault.kind, FaultKind::PowerLoss(PowerLoss { from_seek: true, .. }));
+    let tears_a_record = |seed| {
+        let target = create_target(&scenario, RAFT, seed);
+        let detector = Arc::new(TornRecordDetector { cluster: target.cluster, has_found: AtomicBool::new(false) });
+        let target = RunTarget { cluster: detector.clone(), ..target };
+        let outcome = run_target(&scenario, &target, seed, &RunOptions::default()).unwrap().outcome;
+        assert_eq!(outcome.violations, [], "seed {seed}");
+        detector.has_found.load(Ordering::Relaxed)
+    };
+    let mut seeds = (0..40).filter(|seed| build_plan(&scenario, *seed).faults().iter().any(waits_for_seek));
+    assert!(seeds.any(tears_a_record));
+}
+
+/// A run passes only if a write has failed. The node stops unless compaction has made room for that write.
+#[test]
+fn full_disk_stops_a_node_unless_compaction_frees_space() {
+    let crashes = |at_ms| {
+        let mut scenario = load("every-fault").unwrap().prefer_fast();
+        let kind = FullDisk { target: "n2".into() }.into();
+        (scenario.nemesis, scenario.faults) = (None, vec![Fault { at_ms, for_ms: Some(2000), kind, when: None }]);
+        let run = run(&scenario, RAFT, 1, &RunOptions::default()).unwrap();
+        assert_eq!(run.outcome.verdict, Verdict::Pass, "{:?}", run.outcome.inconclusive);
+        run.outcome.counters.crashes
+    };
+    // Until its first compaction, the journal has no obsolete data in front of it.
+    assert!(crashes(2000) > 0);
+    assert_eq!(crashes(11_000), 0);
+}

@@ -1,0 +1,195 @@
+//! Tests of the Raft store: openraft's storage test suites, and the parts of the protocol that the store must enable.
+
+use schism_kv::{RAFT, RAFT_MEMORY};
+mod disk_storage;
+
+use disk_storage::simulate_single_node;
+use openraft::entry::RaftEntry;
+use openraft::testing::log::{ApplicationStoreBuilder, ApplicationSuite, StoreBuilder, Suite};
+use openraft::{Membership, StorageError};
+use schism_core::executor::host_task::current_host;
+use schism_core::host::block_device::MemoryDevice;
+use schism_core::host::lock;
+use schism_core::kv::{Command, Key, Op, RequestId, Response, Value};
+use schism_core::run::{CompletedRun, RunOptions, System, Verdict, run};
+use schism_core::scenario::Scenario;
+use schism_core::systems::client_protocol::ClientReply;
+use schism_core::trace::{Event, EventKind, HostId, MessageKind, Role};
+use schism_kv::kv::ApplyResult;
+use schism_kv::raft::log_store::LogStore;
+use schism_kv::raft::node::StorageMedium;
+use schism_kv::raft::state_machine::KvStateMachine;
+use schism_kv::raft::type_config::{Entry, TypeConfig};
+use schism_kv::storage::disk_layout;
+use schism_kv::storage::write_queue::WriteQueue;
+use std::io;
+use std::sync::{Arc, mpsc};
+
+/// Builds an empty store for each test of openraft's suites.
+struct EmptyStore(StorageMedium);
+
+impl StoreBuilder<TypeConfig, LogStore, KvStateMachine> for EmptyStore {
+    async fn build(&self) -> Result<((), LogStore, KvStateMachine), StorageError<TypeConfig>> {
+        let queue = (self.0 == StorageMedium::Disk).then(|| {
+            let database = disk_layout::open_database::<TypeConfig>(MemoryDevice::default()).unwrap();
+            WriteQueue::new(current_host(), database, disk_layout::write_changes)
+        });
+        let state = Arc::default();
+        let log = LogStore::new(Arc::clone(&state), queue.clone());
+        Ok(((), log, KvStateMachine::new(current_host(), Default::default(), state, queue)))
+    }
+}
+
+impl ApplicationStoreBuilder<TypeConfig, LogStore, KvStateMachine> for EmptyStore {
+    type State = Option<Value>;
+
+    /// A put, a compare-and-set by another client, and a retry of the put.
+    fn entries(&self) -> Vec<Entry> {
+        let log_id = |index| openraft::testing::log_id::<TypeConfig>(1, 1, index);
+        let command = |session, op| Command { request_id: RequestId { session, sequence: 1 }, op };
+        let put = command(1, Op::Put { key: Key(0), value: 1 });
+        vec![
+            Entry::new_membership(log_id(0), Membership::new_with_defaults(vec![[1].into()], [])),
+            Entry::new_blank(log_id(1)),
+            Entry::new_normal(log_id(2), put),
+            Entry::new_normal(log_id(3), command(2, Op::Cas { key: Key(0), expected: Some(1), new: 2 })),
+            Entry::new_normal(log_id(4), put),
+        ]
+    }
+
+    fn expected_responses(&self) -> Vec<Option<ApplyResult>> {
+        use ApplyResult::{Fresh, Repeated};
+        vec![None, None, Some(Fresh(Response::Done)), Some(Fresh(Response::Swapped)), Some(Repeated(Response::Done))]
+    }
+
+    fn expected_state(&self) -> Option<Value> {
+        Some(2)
+    }
+
+    async fn read_state(&self, machine: &mut KvStateMachine) -> io::Result<Option<Value>> {
+        Ok(lock(&machine.shared_state()).store.get(Key(0)))
+    }
+}
+
+#[test]
+fn storage_passes_the_test_suites_of_openraft() {
+    for medium in [StorageMedium::Disk, StorageMedium::Memory] {
+        let (finished, results) = mpsc::channel();
+        let panics = simulate_single_node("", 15_000, 0, move |_| {
+            let finished = finished.clone();
+            Box::pin(async move {
+                Suite::test_all(EmptyStore(medium)).await.unwrap();
+                ApplicationSuite::test_all(&EmptyStore(medium)).await.unwrap();
+                finished.send(()).unwrap();
+                std::future::pending().await
+            })
+        });
+        assert!(results.try_recv().is_ok(), "the suites did not finish on {medium:?}: {panics:?}");
+    }
+}
+
+/// Runs three nodes under one fault at 2 s, and asserts that the run passes. n1 is the first leader, and a follower's timer
+/// expires after 900 to 1200 ms.
+fn run_under(system: System, fault: &str) -> CompletedRun {
+    let text = format!(
+        r#"version = 1
+        name = "one-fault"
+        title = "One fault"
+        required_leader = "n1"
+        snapshot_entries = 10
+        sites = [{{ name = "here", nodes = 3, clients = 3 }}]
+        latency = {{ local_ms = 5 }}
+        timing = {{ tick_ms = 5, duration_ms = 6000, heartbeat_ms = 100, election_min_ms = 300, election_max_ms = 600 }}
+        workload = {{ operations = 150, start_ms = 200, keys = 3 }}
+        faults = [{{ at_ms = 2000, {fault} }}]"#
+    );
+    let run = run(&Scenario::parse("one-fault", &text).unwrap(), system, 0, &RunOptions::default()).unwrap();
+    assert_eq!(run.outcome.verdict, Verdict::Pass, "{:?} {:?}", run.outcome.violations, run.outcome.inconclusive);
+    run
+}
+
+/// Returns the events of [`run_under`] from the fault onwards.
+fn events_under(system: System, fault: &str) -> Vec<Event> {
+    run_under(system, fault).trace.events.into_iter().filter(|event| event.t_ns >= 2_000_000_000).collect()
+}
+
+fn first_leader(events: &[Event]) -> &Event {
+    events.iter().find(|event| matches!(event.kind, EventKind::Role { role: Role::Leader, .. })).unwrap()
+}
+
+#[test]
+fn pre_vote_keeps_an_isolated_follower_from_raising_the_term() {
+    let events = events_under(RAFT, r#"for_ms = 3000, fault = "isolate", target = "n3""#);
+    assert!(events.iter().any(|event| matches!(event.kind, EventKind::Send { class: MessageKind::Vote, .. })));
+    assert_eq!(events.iter().find(|event| matches!(event.kind, EventKind::Vote { .. })), None);
+}
+
+#[test]
+fn request_for_a_vote_is_repeated_before_the_next_election_timeout() {
+    let events = events_under(RAFT, r#"for_ms = 3000, fault = "isolate", target = "n3""#);
+    let is_request =
+        |event: &&Event| matches!(event.kind, EventKind::Send { to: HostId(1), class: MessageKind::Vote, .. });
+    let sent_ns: Vec<u64> = events.iter().filter(is_request).map(|event| event.t_ns).collect();
+    assert!(sent_ns[1] - sent_ns[0] < 100_000_000, "{sent_ns:?}");
+}
+
+#[test]
+fn follower_does_not_redirect_clients_to_a_silent_leader() {
+    let run = run_under(RAFT, r#"for_ms = 3000, fault = "crash", target = "n1""#);
+    let redirects_to_n1 = |after_ns| {
+        let replies =
+            run.attempts.iter().filter(|attempt| attempt.node != HostId(1)).filter_map(|attempt| attempt.reply);
+        replies.filter(|(reply, ns)| *ns > after_ns && *reply == ClientReply::Refused { hint: Some(HostId(1)) }).count()
+    };
+    assert!(redirects_to_n1(2_000_000_000) > 0);
+    assert_eq!(redirects_to_n1(2_650_000_000), 0);
+}
+
+#[test]
+fn replaced_leader_does_not_campaign_when_it_restarts() {
+    let events = events_under(RAFT, r#"for_ms = 3000, fault = "crash", target = "n1""#);
+    assert_ne!(first_leader(&events).host, HostId(1));
+    assert_eq!(events.iter().find(|event| matches!(event.kind, EventKind::Vote { candidate: HostId(1), .. })), None);
+}
+
+#[test]
+fn removed_leader_transfers_leadership_before_any_timer_expires() {
+    let events = events_under(RAFT, r#"for_ms = 3000, fault = "membership", voters = ["n2", "n3"]"#);
+    let elected = first_leader(&events);
+    assert!(elected.host != HostId(1) && elected.t_ns < 2_600_000_000, "{elected:?}");
+}
+
+#[test]
+fn leader_replicates_over_links_that_are_slower_than_its_heartbeat() {
+    let events = events_under(RAFT, r#"for_ms = 3000, fault = "latency", a = ["n1"], b = ["n2", "n3"], extra_ms = 60"#);
+    assert_eq!(events.iter().find(|event| matches!(event.kind, EventKind::Vote { .. })), None);
+}
+
+/// The store relies on this: it neither flushes its commit index nor delays reads after a restart.
+#[test]
+fn restarted_leader_does_not_resume_its_term() {
+    let events = events_under(RAFT, r#"for_ms = 5, fault = "power_loss", target = "n1""#);
+    let first = events.iter().find(|event| matches!(event.kind, EventKind::Acknowledge { .. })).unwrap();
+    assert!(first.t_ns > first_leader(&events).t_ns, "{first:?}");
+}
+
+#[test]
+fn restoring_a_volatile_state_machine_is_not_recorded_as_a_received_snapshot() {
+    let events = events_under(RAFT_MEMORY, r#"for_ms = 200, fault = "crash", target = "n3""#);
+    assert!(events.iter().any(|event| matches!(event.kind, EventKind::Restored { upto: Some(_) })));
+    assert_eq!(events.iter().find(|event| matches!(event.kind, EventKind::SnapshotInstalled { .. })), None);
+}
+
+#[test]
+fn entry_is_recorded_as_durable_only_when_it_is_flushed() {
+    let events = events_under(RAFT, r#"for_ms = 3000, fault = "slow_disk", target = "n1", extra_ms = 200"#);
+    let appends = |node| {
+        events.iter().filter_map(move |event| match event.kind {
+            EventKind::Append { at, .. } if event.host == HostId(node) => Some((at, event.t_ns)),
+            _ => None,
+        })
+    };
+    let (entry, at_follower_ns) = appends(2).nth(5).unwrap();
+    let (_, at_leader_ns) = appends(1).find(|(at, _)| *at == entry).unwrap();
+    assert!(at_leader_ns > at_follower_ns + 150_000_000, "the leader should replicate while it writes");
+}

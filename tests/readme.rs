@@ -1,0 +1,38 @@
+//! Tests that the README's transcript matches the command's output.
+
+use std::path::Path;
+use std::process::Command;
+
+/// The command in the README, without `cargo run -- `.
+const COMMAND: &str = "compare split-brain --seed 7";
+/// The maximum length of the transcript, in lines.
+const MAX_LINES: usize = 36;
+
+/// Splits the README into the text before the transcript, the transcript, and the rest.
+fn split(readme: &str) -> (&str, &str, &str) {
+    let start = format!("```console\n$ cargo run -- {COMMAND}\n");
+    let body_start = readme.find(&start).expect("the README should show the command") + start.len();
+    let end = body_start + readme[body_start..].find("```").unwrap();
+    (&readme[..body_start], &readme[body_start..end], &readme[end..])
+}
+
+#[test]
+fn readme_transcript_is_up_to_date() {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("README.md");
+    let readme = std::fs::read_to_string(&path).unwrap();
+    let (before, shown, after) = split(&readme);
+    let mut command = Command::new(env!("CARGO_BIN_EXE_schism-kv"));
+    let output = command.args(COMMAND.split(' ')).arg("--ascii").output().unwrap();
+    let printed = String::from_utf8(output.stdout).unwrap();
+    assert!(printed.lines().count() <= MAX_LINES, "{printed}");
+    if shown == printed {
+        return;
+    }
+    if std::env::var_os("BLESS").is_some() && std::env::var_os("CI").is_none() {
+        std::fs::write(&path, format!("{before}{printed}{after}")).unwrap();
+        return;
+    }
+    panic!(
+        "README.md shows\n{shown}\nbut the command prints\n{printed}\nto update it, run: BLESS=1 cargo test --test readme"
+    );
+}
