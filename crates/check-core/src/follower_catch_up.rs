@@ -7,8 +7,8 @@
 
 use super::{Certificate, CheckName, Violation, format_seconds, members_at};
 use crate::history::History;
-use crate::sorted_map::SortedMap;
 use schism_trace::{EventKind, HostId, Trace};
+use std::collections::BTreeMap;
 
 /// Parameters of the catch-up check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -64,7 +64,7 @@ struct ReplicationProgress {
     /// The highest index that any node knows to be committed.
     committed: Option<u64>,
     /// The last index that each node applied.
-    applied: SortedMap<HostId, u64>,
+    applied: BTreeMap<HostId, u64>,
 }
 
 impl ReplicationProgress {

@@ -4,9 +4,9 @@
 //! learns of another node's operation. The messages give a lower bound: a node cannot know of an operation until a
 //! chain of messages has reached that node.
 
-use crate::sorted_map::SortedSet;
 use schism_trace::{EventKind, HostId, MessageId, Trace};
 use std::cell::Cell;
+use std::collections::BTreeSet;
 
 /// The maximum total number of events to scan (about ten seconds of work). Beyond this limit, every query
 /// conservatively returns `true`. The run still fails, because only non-linearizable keys lead to queries.
@@ -36,8 +36,8 @@ impl<'a> HappenedBefore<'a> {
         if self.scanned_events.get() > MAX_SCANNED_EVENTS {
             return true;
         }
-        let mut hosts = SortedSet::from_iter([from]);
-        let mut messages: SortedSet<MessageId> = SortedSet::new();
+        let mut hosts = BTreeSet::from_iter([from]);
+        let mut messages: BTreeSet<MessageId> = BTreeSet::new();
         for event in window {
             match event.kind {
                 EventKind::Send { message, .. } if hosts.contains(&event.host) => {

@@ -5,9 +5,7 @@
 //! This reflects only the node's own belief. Two nodes that both believe they are leader do not by themselves
 //! constitute split-brain, since a deposed leader legitimately does so for a while.
 
-use crate::cold_sort::ColdSort;
 use crate::history::{History, Operation};
-use crate::sorted_map::SortedMap;
 use schism_trace::{EventKind, HostId, HostSet, KeyScope, Role, Trace};
 use std::collections::BTreeMap;
 
@@ -28,7 +26,7 @@ pub struct LeaderTenure {
 
 /// Returns all leader tenures in a sorted trace, ordered by end time.
 pub fn tenures(trace: &Trace) -> Vec<LeaderTenure> {
-    let mut open: SortedMap<(HostId, KeyScope), LeaderTenure> = SortedMap::new();
+    let mut open: BTreeMap<(HostId, KeyScope), LeaderTenure> = BTreeMap::new();
     let mut tenures = Vec::new();
     let end_ns = trace.events.last().map_or(0, |event| event.t_ns);
     for event in &trace.events {
@@ -80,8 +78,8 @@ fn tenure_overlaps(tenures: impl IntoIterator<Item = LeaderTenure>) -> Vec<Leade
         edges.push((from_ns, scope, node, 1));
         edges.push((until_ns, scope, node, -1));
     }
-    edges.cold_sort();
-    let mut acting: SortedMap<KeyScope, SortedMap<HostId, i32>> = SortedMap::new();
+    edges.sort();
+    let mut acting: BTreeMap<KeyScope, BTreeMap<HostId, i32>> = BTreeMap::new();
     let mut overlaps: Vec<LeaderOverlap> = Vec::new();
     let mut last_ns = 0;
     for (t_ns, scope, node, change) in edges {
@@ -99,8 +97,8 @@ fn tenure_overlaps(tenures: impl IntoIterator<Item = LeaderTenure>) -> Vec<Leade
 }
 
 /// Returns the nodes that share leadership of some scope with another node.
-fn concurrent_leaders(acting: &SortedMap<KeyScope, SortedMap<HostId, i32>>) -> HostSet {
-    let active_nodes = |counts: &SortedMap<HostId, i32>| -> HostSet {
+fn concurrent_leaders(acting: &BTreeMap<KeyScope, BTreeMap<HostId, i32>>) -> HostSet {
+    let active_nodes = |counts: &BTreeMap<HostId, i32>| -> HostSet {
         counts.iter().filter(|(_, count)| **count > 0).map(|(node, _)| *node).collect()
     };
     acting.values().map(active_nodes).filter(|nodes| nodes.len() > 1).fold(HostSet::EMPTY, HostSet::union)
@@ -139,7 +137,7 @@ pub fn acks_during_overlaps(overlaps: &[LeaderOverlap], history: &History, trace
 /// respond to an old write, but it cannot commit a write that was invoked after the new leader's first acknowledgement.
 pub fn concurrent_writers_ns(overlaps: &[LeaderOverlap], history: &History) -> u64 {
     // The first response and the last invocation for each overlap, node and term.
-    let mut spans: SortedMap<(usize, HostId, u64), (u64, u64)> = SortedMap::new();
+    let mut spans: BTreeMap<(usize, HostId, u64), (u64, u64)> = BTreeMap::new();
     for write in history.operations.iter().filter(|operation| operation.is_acknowledged_write()) {
         let Some(by) = write.acknowledger() else { continue };
         if let Some(overlap) = overlap_at(overlaps, by.node, write.end_ns) {
@@ -166,7 +164,7 @@ fn overlap_at(overlaps: &[LeaderOverlap], node: HostId, t_ns: u64) -> Option<usi
 
 /// Counts how often leadership of a scope moved to a different node. The first leader of a scope does not count.
 pub fn count_leader_changes(trace: &Trace) -> u64 {
-    let mut last: SortedMap<KeyScope, HostId> = SortedMap::new();
+    let mut last: BTreeMap<KeyScope, HostId> = BTreeMap::new();
     let mut changes = 0;
     for event in &trace.events {
         if let EventKind::Role { role: Role::Leader, scope, .. } = event.kind {

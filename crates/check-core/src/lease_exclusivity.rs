@@ -27,9 +27,8 @@
 
 use super::leader_tenures::{LeaderTenure, tenures};
 use super::{Certificate, CheckName, Violation, format_seconds};
-use crate::cold_sort::ColdSort;
-use crate::sorted_map::SortedMap;
 use schism_trace::{EventKind, HostId, RECORDS_PER_LEASE, Trace};
+use std::collections::BTreeMap;
 
 /// The holder of a lease, its term, and its expiry time in nanoseconds on the grantor's clock.
 type Grant = (HostId, u64, u64);
@@ -47,7 +46,7 @@ pub fn check(trace: &Trace, first_clock_fault_ns: u64) -> Option<Violation> {
 /// Finds the first time at which two clients of a lock service both believe that they hold the lock.
 fn check_lock_holders(trace: &Trace) -> Option<Violation> {
     // The intervals between a client's events, during which it holds the lock, and the latest interval of each client.
-    let (mut holds, mut latest) = (Vec::<(u32, u64, u64)>::new(), SortedMap::<u32, usize>::new());
+    let (mut holds, mut latest) = (Vec::<(u32, u64, u64)>::new(), BTreeMap::<u32, usize>::new());
     for event in &trace.events {
         let EventKind::Lock { client, remaining_ns } = event.kind else { continue };
         if let Some(previous) = latest.insert(client, holds.len()) {
@@ -75,7 +74,7 @@ fn check_lock_holders(trace: &Trace) -> Option<Violation> {
 fn check_mutual_exclusion(trace: &Trace, first_clock_fault_ns: u64) -> Option<Violation> {
     // For each node, the intervals of simulated time during which the node believed that it held a valid lease from any
     // grantor.
-    let mut claims: SortedMap<HostId, Vec<(u64, u64)>> = SortedMap::new();
+    let mut claims: BTreeMap<HostId, Vec<(u64, u64)>> = BTreeMap::new();
     for event in &trace.events {
         if let EventKind::Leased { local_ns, until_ns, .. } = event.kind {
             let expiry_ns = event.t_ns.saturating_add(until_ns.saturating_sub(local_ns));
@@ -93,7 +92,7 @@ fn check_mutual_exclusion(trace: &Trace, first_clock_fault_ns: u64) -> Option<Vi
         Some(LeaderTenure { until_ns: tenure.until_ns.min(valid_until_ns).min(first_clock_fault_ns), ..tenure })
     };
     let mut beliefs: Vec<LeaderTenure> = tenures(trace).into_iter().filter_map(believed_tenure).collect();
-    beliefs.cold_sort_by_key(|belief| belief.from_ns);
+    beliefs.sort_by_key(|belief| belief.from_ns);
     let (first, second) = beliefs.iter().enumerate().find_map(|(at, second)| {
         let is_rival = |first: &&LeaderTenure| first.scope == second.scope && first.node != second.node;
         let rival =
@@ -121,7 +120,7 @@ fn check_mutual_exclusion(trace: &Trace, first_clock_fault_ns: u64) -> Option<Vi
 
 fn check_holders(trace: &Trace, first_clock_fault_ns: u64) -> Option<Violation> {
     // For each grantor: the holder, the lease duration, and the latest possible expiry in simulated time.
-    let mut grants: SortedMap<HostId, (HostId, u64, u64)> = SortedMap::new();
+    let mut grants: BTreeMap<HostId, (HostId, u64, u64)> = BTreeMap::new();
     for event in &trace.events {
         match event.kind {
             EventKind::Lease { to, local_ns, until_ns, .. } => {
@@ -162,10 +161,10 @@ fn check_holders(trace: &Trace, first_clock_fault_ns: u64) -> Option<Violation> 
 }
 
 fn check_grantors(trace: &Trace) -> Option<Violation> {
-    let mut granted: SortedMap<HostId, Grant> = SortedMap::new();
+    let mut granted: BTreeMap<HostId, Grant> = BTreeMap::new();
     // Maps each grantor to its previous lease until the grantor has notified the new holder. If the grantor restarts
     // before then, the previous lease is restored.
-    let mut previous: SortedMap<HostId, Option<Grant>> = SortedMap::new();
+    let mut previous: BTreeMap<HostId, Option<Grant>> = BTreeMap::new();
     for event in &trace.events {
         let host = event.host;
         let (to, term, requested, local_ns, until_ns) = match event.kind {

@@ -2,12 +2,8 @@
 //!
 //! Use the `schism-check` crate, which re-exports them and adds file formats, models and transactions.
 
-#[doc(hidden)]
-pub mod cold_sort;
 pub mod history;
 pub mod linearizability;
-#[doc(hidden)]
-pub mod sorted_map;
 
 // Checks of a simulated run, one property per file. They read the trace, so they are useful only to the testbed.
 #[doc(hidden)]

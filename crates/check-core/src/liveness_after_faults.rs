@@ -9,9 +9,9 @@
 
 use super::{Certificate, CheckName, Violation, replica_convergence};
 use crate::history::History;
-use crate::sorted_map::SortedMap;
 use schism_trace::Trace;
 use schism_trace::kv::Op;
+use std::collections::BTreeMap;
 
 /// Parameters of the liveness check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -50,7 +50,7 @@ struct ClientProgress {
 
 /// Checks liveness; `trace` is used only for the replicas' final states.
 pub fn check(history: &History, trace: &Trace, params: &LivenessParams) -> LivenessReport {
-    let mut clients: SortedMap<u32, [ClientProgress; 2]> = SortedMap::new();
+    let mut clients: BTreeMap<u32, [ClientProgress; 2]> = BTreeMap::new();
     let writes = || {
         history
             .operations

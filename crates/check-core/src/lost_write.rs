@@ -26,21 +26,20 @@
 mod value_lineage;
 
 use super::{Certificate, CheckName, Violation, format_seconds};
-use crate::cold_sort::ColdSort;
 use crate::history::{History, Operation};
-use crate::sorted_map::SortedMap;
 use schism_trace::kv::{Key, Op};
+use std::collections::BTreeMap;
 use value_lineage::ValueFamilies;
 
 /// Returns a violation for each lost write in `history`, in order of invocation.
 pub fn check(history: &History) -> Vec<Violation> {
-    let mut keys: SortedMap<Key, Vec<&Operation>> = SortedMap::new();
+    let mut keys: BTreeMap<Key, Vec<&Operation>> = BTreeMap::new();
     for operation in &history.operations {
         keys.entry(operation.key()).or_default().push(operation);
     }
     let mut lost: Vec<(&Operation, &Operation)> =
         keys.into_values().flat_map(|operations| find_lost_writes(&operations)).collect();
-    lost.cold_sort_by_key(|(write, _)| (write.start_ns, write.id));
+    lost.sort_by_key(|(write, _)| (write.start_ns, write.id));
     lost.into_iter().map(|(write, proof)| violation(write, proof)).collect()
 }
 

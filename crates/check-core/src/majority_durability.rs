@@ -9,9 +9,9 @@
 //! that node.
 
 use super::{CheckName, Violation, format_seconds};
-use crate::sorted_map::SortedMap;
 use schism_trace::kv::{Key, RequestId};
 use schism_trace::{EventKind, HostId, HostSet, Trace};
+use std::collections::BTreeMap;
 
 /// A version of a key, ordered by counter and then by writer.
 type Version = (u64, RequestId);
@@ -19,7 +19,7 @@ type Version = (u64, RequestId);
 /// Returns a violation for the first response whose version is not on a majority, or for the first node that reverts to
 /// an older version.
 pub fn check(trace: &Trace) -> Option<Violation> {
-    let mut stored: SortedMap<(Key, HostId), Version> = SortedMap::new();
+    let mut stored: BTreeMap<(Key, HostId), Version> = BTreeMap::new();
     for event in &trace.events {
         if event.kind == EventKind::Wipe {
             stored.retain(|(_, node), _| *node != event.host);

@@ -4,16 +4,16 @@
 //! votes or applied entries is left to [`crate::raft`]: openraft and Paxos order leaders by number and node, so two of
 //! them may share a number.
 
-use crate::sorted_map::SortedMap;
 use crate::{CheckName, Violation, format_seconds};
 use schism_trace::{EventKind, Role, Trace};
+use std::collections::BTreeMap;
 
 /// Returns a violation for the first term in which two nodes reported that they were leader, at any times.
 pub fn check(trace: &Trace) -> Option<Violation> {
     if trace.events.iter().any(|event| matches!(event.kind, EventKind::Vote { .. } | EventKind::ApplyEntry { .. })) {
         return None;
     }
-    let mut first_claims = SortedMap::new();
+    let mut first_claims = BTreeMap::new();
     trace.events.iter().find_map(|event| {
         let EventKind::Role { role: Role::Leader, scope, term: term @ 1.. } = event.kind else { return None };
         let first = *first_claims.entry((scope, term)).or_insert(event);

@@ -7,12 +7,12 @@
 //! required to converge.
 
 use super::{Certificate, CheckName, Violation, members_at};
-use crate::sorted_map::SortedMap;
 use schism_trace::{EventKind, HostId, MessageKind, Trace};
+use std::collections::BTreeMap;
 
 /// Returns a violation if a node's final state is missing or differs from that of another node.
 pub fn check(trace: &Trace) -> Option<Violation> {
-    let mut states: SortedMap<HostId, u64> = SortedMap::new();
+    let mut states: BTreeMap<HostId, u64> = BTreeMap::new();
     for event in &trace.events {
         if let EventKind::Final { state } = event.kind {
             states.insert(event.host, state);

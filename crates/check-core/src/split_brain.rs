@@ -18,11 +18,10 @@
 use super::happened_before::HappenedBefore;
 use super::leader_tenures::{LeaderTenure, tenures};
 use super::{Certificate, CheckName, Violation, format_seconds};
-use crate::cold_sort::ColdSort;
 use crate::history::{History, Operation};
-use crate::sorted_map::{SortedMap, SortedSet};
 use schism_trace::kv::{Key, RequestId};
 use schism_trace::{EventKind, HostId, KeyScope, MessageId, MessageKind, Trace};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A key whose history is not linearizable, with its witness.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -104,7 +103,7 @@ fn implied_ack(operation: &Operation, trace: &Trace) -> Option<(HostId, usize, u
 /// Counts the distinct operations in the split-brain certificates among `violations`.
 pub fn count_conflicting_acks(violations: &[Violation]) -> u64 {
     let split = violations.iter().filter(|violation| violation.check == CheckName::SplitBrain);
-    let operations: SortedSet<u32> = split.flat_map(|violation| &violation.certificate.operations).copied().collect();
+    let operations: BTreeSet<u32> = split.flat_map(|violation| &violation.certificate.operations).copied().collect();
     operations.len() as u64
 }
 
@@ -112,18 +111,18 @@ pub fn count_conflicting_acks(violations: &[Violation]) -> u64 {
 struct ApplyLog<'a> {
     /// The fallback for runs without `Apply` events.
     causality: Option<HappenedBefore<'a>>,
-    acknowledged: SortedMap<RequestId, Vec<(HostId, usize, u64, u64)>>,
-    applied: SortedMap<(RequestId, HostId), usize>,
+    acknowledged: BTreeMap<RequestId, Vec<(HostId, usize, u64, u64)>>,
+    applied: BTreeMap<(RequestId, HostId), usize>,
 }
 
 impl<'a> ApplyLog<'a> {
     fn new(trace: &'a Trace, suspects: &[NonLinearizableKey]) -> Self {
-        let keys: SortedSet<Key> = suspects.iter().map(|suspect| suspect.key).collect();
+        let keys: BTreeSet<Key> = suspects.iter().map(|suspect| suspect.key).collect();
         let applies = trace.events.iter().any(|event| matches!(event.kind, EventKind::Apply { .. }));
         let causality = (!applies).then(|| HappenedBefore::new(trace));
-        let mut log = ApplyLog { causality, acknowledged: SortedMap::new(), applied: SortedMap::new() };
+        let mut log = ApplyLog { causality, acknowledged: BTreeMap::new(), applied: BTreeMap::new() };
         // The log index at which each command took effect. A snapshot at or after that index contains the command.
-        let mut effects = SortedMap::<RequestId, u64>::new();
+        let mut effects = BTreeMap::<RequestId, u64>::new();
         for (index, event) in trace.events.iter().enumerate() {
             match event.kind {
                 EventKind::SnapshotInstalled { upto: Some(upto), .. } => {
@@ -164,7 +163,7 @@ fn collect_acks<'a>(
     tenures: &[LeaderTenure],
     log: &ApplyLog,
 ) -> Vec<Ack<'a>> {
-    let witness: SortedSet<u32> = suspect.operations.iter().copied().collect();
+    let witness: BTreeSet<u32> = suspect.operations.iter().copied().collect();
     let mut acks = Vec::new();
     let writes = history.operations.iter().filter(|operation| operation.key() == suspect.key);
     for operation in writes.filter(|operation| operation.is_acknowledged_write()) {
@@ -189,7 +188,7 @@ fn collect_acks<'a>(
             }));
         }
     }
-    acks.cold_sort_by_key(|ack| ack.event);
+    acks.sort_by_key(|ack| ack.event);
     acks
 }
 

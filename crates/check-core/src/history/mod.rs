@@ -11,7 +11,6 @@ pub mod text_escaping;
 
 pub use columnar::ColumnarHistory;
 
-use crate::cold_sort::ColdSort;
 use schism_trace::HostId;
 use schism_trace::kv::{Key, Op, RequestId, Response};
 use serde::{Deserialize, Serialize};
@@ -130,6 +129,6 @@ impl Operation {
 impl History {
     /// Sorts the operations by invocation time and then by ID.
     pub fn sort(&mut self) {
-        self.operations.cold_sort_by_key(|operation| (operation.start_ns, operation.id));
+        self.operations.sort_by_key(|operation| (operation.start_ns, operation.id));
     }
 }

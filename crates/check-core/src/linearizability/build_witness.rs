@@ -3,7 +3,6 @@
 use super::partition_by_key::{NEVER, PackedOp};
 use super::violation_witness::{ChainLifetime, RequiredDelete, Witness, WitnessReason};
 use super::zone_algorithm::{Conflict, ZoneBounds};
-use crate::cold_sort::ColdSort;
 use crate::history::ColumnarHistory;
 use schism_trace::kv::Key;
 
@@ -54,7 +53,7 @@ fn assemble_witness(columns: &ColumnarHistory, key: u32, packed: &[PackedOp], re
     if !matches!(reason, WitnessReason::NoLinearization { .. }) {
         add_observers(packed, &mut rows);
     }
-    rows.cold_sort_by_key(|row| (columns.starts[*row], columns.ids[*row]));
+    rows.sort_by_key(|row| (columns.starts[*row], columns.ids[*row]));
     let last_completion_ns = rows.iter().map(|row| columns.ends[*row]).filter(|end| *end != u64::MAX).max();
     let at_ns = match &reason {
         WitnessReason::NoLinearization { until_ns, .. } if *until_ns != u64::MAX => *until_ns,

@@ -31,7 +31,6 @@ use super::build_linearization::ClusterReads;
 use super::minimize_violation;
 use super::partition_by_key::{EventTime, NEVER, PackedOp};
 use super::zone_algorithm::{self, Conflict, ZoneLayout, ZoneResult};
-use crate::cold_sort::ColdSort;
 use crate::history::columnar::InternTable;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -101,8 +100,8 @@ fn is_non_linearizable(subset: &[PackedOp]) -> Option<bool> {
 pub(super) fn place(items: &[PresenceItem]) -> Option<Vec<PresenceItem>> {
     let mut opens: Vec<usize> = (0..items.len()).collect();
     let mut closes: Vec<usize> = (0..items.len()).filter(|at| !items[*at].optional).collect();
-    opens.cold_sort_by_key(|at| items[*at].span()[0]);
-    closes.cold_sort_by_key(|at| items[*at].span()[1]);
+    opens.sort_by_key(|at| items[*at].span()[0]);
+    closes.sort_by_key(|at| items[*at].span()[1]);
     let mut sweep = PresenceSweep {
         items,
         placed: Vec::with_capacity(items.len()),

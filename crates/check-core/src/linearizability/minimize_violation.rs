@@ -14,9 +14,8 @@
 
 use super::partition_by_key::{EventTime, PackedOp};
 use super::zone_algorithm::{self, Conflict, ZoneResult};
-use crate::cold_sort::ColdSort;
 use crate::history::columnar::InternTable;
-use crate::sorted_map::SortedSet;
+use std::collections::BTreeSet;
 
 /// A value, or `None` for absence.
 type Value = Option<u64>;
@@ -121,7 +120,7 @@ fn shortest_suffix(
         effect.observes() && !effect.is_negated() && !effect.is_special() && !effect.writes() && operation.end < until
     };
     let mut reads: IndexedOps = retained.iter().filter(|(_, operation)| reveals_state(operation)).copied().collect();
-    reads.cold_sort_by_key(|(at, operation)| (operation.end, *at));
+    reads.sort_by_key(|(at, operation)| (operation.end, *at));
     // Binary search is valid: if the suffix from a read has no linearization, neither does the suffix from an earlier
     // read.
     let (mut low, mut high) = (0, reads.len());
@@ -164,7 +163,7 @@ fn drop_values(retained: &mut IndexedOps, is_violation: &mut impl ViolationOracl
     });
     // A write that no operation observed can still be part of the violation, by overwriting a value that is observed
     // later. Usually only some of these writes are needed, so try removing them.
-    let seen: SortedSet<Value> = retained.iter().filter_map(|(_, operation)| operation.observed_value()).collect();
+    let seen: BTreeSet<Value> = retained.iter().filter_map(|(_, operation)| operation.observed_value()).collect();
     let unseen = |operation: &PackedOp| {
         operation.observed_value().is_none() && operation.written_value().is_some_and(|value| !seen.contains(&value))
     };
@@ -200,7 +199,7 @@ fn drop_reads(retained: &mut IndexedOps, since: Option<u32>, is_violation: &mut 
 
 fn drop_each(retained: &mut IndexedOps, positions: Vec<u32>, is_violation: &mut impl ViolationOracle) {
     in_chunks(positions, |dropped| {
-        let dropped: SortedSet<u32> = dropped.iter().copied().collect();
+        let dropped: BTreeSet<u32> = dropped.iter().copied().collect();
         let rest: IndexedOps = retained.iter().filter(|(at, _)| !dropped.contains(at)).copied().collect();
         let is_violation = is_known_violation(&rest, is_violation);
         if is_violation {
@@ -230,7 +229,7 @@ fn in_chunks<T>(mut items: Vec<T>, mut try_remove: impl FnMut(&[T]) -> bool) {
 /// Removes every operation that observed one of `values`. Then removes the writes of all values that are no longer
 /// observed.
 fn without_values(retained: &[(u32, PackedOp)], values: &[Value]) -> IndexedOps {
-    let mut dropped: SortedSet<Value> = values.iter().copied().collect();
+    let mut dropped: BTreeSet<Value> = values.iter().copied().collect();
     // Removing a cas removes its write, and therefore every operation that observed that write.
     loop {
         let follows = |operation: &PackedOp| {
@@ -246,7 +245,7 @@ fn without_values(retained: &[(u32, PackedOp)], values: &[Value]) -> IndexedOps 
     let unseen = |operation: &PackedOp| operation.observed_value().is_some_and(|value| dropped.contains(&value));
     let mut rest: IndexedOps = retained.iter().filter(|(_, operation)| !unseen(operation)).copied().collect();
     loop {
-        let seen: SortedSet<Value> = rest.iter().filter_map(|(_, operation)| operation.observed_value()).collect();
+        let seen: BTreeSet<Value> = rest.iter().filter_map(|(_, operation)| operation.observed_value()).collect();
         let before = rest.len();
         rest.retain(|(_, operation)| operation.written_value().is_none_or(|value| seen.contains(&value)));
         if rest.len() == before {
@@ -262,7 +261,7 @@ fn without_values(retained: &[(u32, PackedOp)], values: &[Value]) -> IndexedOps 
 fn zone_conflict(all: &[PackedOp], retained: &[(u32, PackedOp)]) -> Option<Conflict> {
     let subset: Vec<PackedOp> = retained.iter().map(|(_, operation)| *operation).collect();
     let ZoneResult::Conflict(conflict) = zone_algorithm::decide::<0>(&subset) else { return None };
-    let observed: SortedSet<Value> = subset.iter().filter_map(PackedOp::observed_value).collect();
+    let observed: BTreeSet<Value> = subset.iter().filter_map(PackedOp::observed_value).collect();
     let writes = |operations: &[PackedOp], value: Value| {
         operations.iter().filter(|operation| operation.written_value() == Some(value)).count()
     };

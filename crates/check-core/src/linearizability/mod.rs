@@ -40,7 +40,6 @@ mod zone_algorithm;
 
 pub use violation_witness::{ChainLifetime, RequiredDelete, Witness, WitnessReason};
 
-use crate::cold_sort::ColdSort;
 use crate::history::columnar::RegisterCall;
 use crate::history::{ColumnarHistory, History, Operation};
 use partition_by_key::{OperationsByKey, PackedOp};
@@ -315,7 +314,7 @@ fn parallel_map<T: Send>(count: usize, jobs: usize, work: impl Fn(usize) -> T + 
         let others = threads.into_iter().flat_map(|thread| thread.join().expect("checker thread panicked"));
         worker().into_iter().chain(others).collect()
     });
-    results.cold_sort_by_key(|(index, _)| *index);
+    results.sort_by_key(|(index, _)| *index);
     results.into_iter().map(|(_, result)| result).collect()
 }
 

@@ -4,7 +4,7 @@
 //! identified by a 128-bit hash and by the operation that produced it. Full states are cached while memory allows, and
 //! recomputed on a cache miss.
 
-use crate::sorted_map::SortedMap;
+use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 use std::rc::Rc;
 use xxhash_rust::xxh3::Xxh3;
@@ -33,11 +33,11 @@ struct Origin {
 /// A two-generation cache of state sets, indexed by ID.
 pub(super) struct StateCache<S> {
     origins: Vec<Origin>,
-    ids: SortedMap<u128, u32>,
+    ids: BTreeMap<u128, u32>,
     initial: StateSet<S>,
     /// The most recently used sets, and the previous generation, which is evicted first.
-    young: SortedMap<u32, StateSet<S>>,
-    old: SortedMap<u32, StateSet<S>>,
+    young: BTreeMap<u32, StateSet<S>>,
+    old: BTreeMap<u32, StateSet<S>>,
     young_bytes: usize,
     old_bytes: usize,
     /// The memory limit for cached states, in bytes.
@@ -50,7 +50,7 @@ impl<S: Hash> StateCache<S> {
         let (initial, hash, bytes) = canonicalize(initial);
         let origins = vec![Origin { from: 0, operation: 0, bytes, is_ambiguous: initial.len() > 1 }];
         let (young, old) = Default::default();
-        let ids = SortedMap::from_iter([(hash, 0)]);
+        let ids = BTreeMap::from_iter([(hash, 0)]);
         StateCache { origins, ids, initial: Rc::new(initial), young, old, young_bytes: 0, old_bytes: 0, capacity_bytes }
     }
 

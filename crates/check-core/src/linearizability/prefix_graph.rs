@@ -6,10 +6,9 @@
 //! from one node to another. It does not depend on the times of the operations.
 
 use super::partition_by_key::PackedOp;
-use crate::cold_sort::ColdSort;
 use crate::history::columnar::{InternTable, InternedValue};
-use crate::sorted_map::{SortedMap, SortedSet};
 use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 /// The node of an absent key.
@@ -30,9 +29,9 @@ pub(super) struct PrefixGraph {
     pub node_count: usize,
     pub piece_count: usize,
     /// The node of each observed or written value, except for strings that are not a prefix of an observed value.
-    nodes: SortedMap<u64, usize>,
+    nodes: BTreeMap<u64, usize>,
     /// The piece of each appended value.
-    pieces: SortedMap<u64, usize>,
+    pieces: BTreeMap<u64, usize>,
 }
 
 /// The approximate memory needed for an edge and its node, in bytes.
@@ -62,9 +61,9 @@ impl PrefixGraph {
     /// Builds a graph that is valid for `operations` and for every subset of them. Returns `None` if it would need more
     /// than `memory_bytes`.
     pub(super) fn new(interned: &InternTable, operations: &[PackedOp], memory_bytes: usize) -> Option<PrefixGraph> {
-        let observed: SortedSet<u64> = operations.iter().filter_map(PackedOp::observed_value).flatten().collect();
+        let observed: BTreeSet<u64> = operations.iter().filter_map(PackedOp::observed_value).flatten().collect();
         let (appends, others): (Vec<&PackedOp>, Vec<_>) = operations.iter().partition(|op| op.is_append());
-        let appended: SortedSet<u64> = appends.iter().map(|append| append.written).collect();
+        let appended: BTreeSet<u64> = appends.iter().map(|append| append.written).collect();
         let (observed_texts, piece_texts) = (sorted_texts(interned, &observed), sorted_texts(interned, &appended));
 
         let absent = Prefix { length: 0, kind: PrefixKind::Absent, first: 0, end: observed_texts.len() };
@@ -79,9 +78,9 @@ impl PrefixGraph {
         let values: Vec<(u64, Prefix)> = observed.iter().copied().chain(written).filter_map(prefix_of).collect();
 
         let longest_piece = piece_texts.iter().map(|piece| piece.len()).max().unwrap_or(0);
-        let mut pending: SortedSet<Prefix> = values.iter().map(|(_, prefix)| *prefix).collect();
+        let mut pending: BTreeSet<Prefix> = values.iter().map(|(_, prefix)| *prefix).collect();
         let (mut current, mut links) = (Some(absent), Vec::new());
-        let mut numbers: SortedMap<Prefix, usize> = SortedMap::new();
+        let mut numbers: BTreeMap<Prefix, usize> = BTreeMap::new();
         while let Some(prefix) = current {
             let from = numbers.len();
             numbers.insert(prefix, from);
@@ -97,7 +96,7 @@ impl PrefixGraph {
         }
         let mut edges: Vec<Edge> =
             links.iter().map(|&(from, piece, to)| Edge { from, piece, to: numbers[&to] }).collect();
-        edges.cold_sort_by_key(|edge| edge.to);
+        edges.sort_by_key(|edge| edge.to);
         let piece_of = |value: u64| {
             let text = interned.raw_text(value);
             (value, piece_texts.partition_point(|piece| *piece < text))
@@ -122,9 +121,9 @@ impl PrefixGraph {
     }
 }
 
-fn sorted_texts<'a>(interned: &'a InternTable, values: &SortedSet<u64>) -> Vec<Cow<'a, str>> {
+fn sorted_texts<'a>(interned: &'a InternTable, values: &BTreeSet<u64>) -> Vec<Cow<'a, str>> {
     let mut texts: Vec<Cow<str>> = values.iter().map(|value| interned.raw_text(*value)).collect();
-    texts.cold_sort();
+    texts.sort();
     texts.dedup();
     texts
 }
@@ -145,8 +144,8 @@ impl Prefix {
     }
 
     /// Returns the indices of the sorted `pieces` that follow this prefix in some observed value.
-    fn next_pieces(self, observed: &[Cow<str>], pieces: &[Cow<str>], longest_piece: usize) -> SortedSet<usize> {
-        let mut found = SortedSet::new();
+    fn next_pieces(self, observed: &[Cow<str>], pieces: &[Cow<str>], longest_piece: usize) -> BTreeSet<usize> {
+        let mut found = BTreeSet::new();
         let mut candidates = &observed[self.first..self.end];
         while let Some(text) = candidates.first() {
             let continuation = self.continuation(text, longest_piece);

@@ -9,7 +9,7 @@ use super::partition_by_key::PackedOp;
 use super::prefix_graph::{ABSENT, Edge};
 use super::{KeySearchResult, SearchBudget};
 use crate::history::columnar::InternTable;
-use crate::sorted_map::SortedMap;
+use std::collections::BTreeMap;
 
 /// On a key with appends, the value that represents every string that is not a prefix of an observed value.
 pub(super) const UNOBSERVABLE: u64 = u64::MAX;
@@ -41,7 +41,7 @@ struct Register {
     readers: Vec<u32>,
     writers: Vec<u32>,
     /// The result of appending a piece to a state, unless it is unobservable.
-    appended: SortedMap<(u32, u64), u32>,
+    appended: BTreeMap<(u32, u64), u32>,
     /// The state of [`UNOBSERVABLE`].
     unobservable: u32,
     /// Whether an operation reveals only which value the key did not hold.

@@ -6,8 +6,8 @@ use super::model_state_interner::{StateCache, StateSet};
 use super::partition_by_key::{EventTime, NEVER};
 use crate::history::Operation;
 use crate::history::columnar::MAX_TIME_NS;
-use crate::sorted_map::SortedMap;
 use crate::{Certificate, CheckName, Violation};
+use std::collections::BTreeMap;
 use std::hash::Hash;
 use std::ops::Range;
 
@@ -199,7 +199,7 @@ pub fn search_linearizations<M: Model>(
     history: &[Invocation<M::Op, M::Ret>],
     budget: SearchBudget,
 ) -> Vec<(u64, SearchVerdict)> {
-    let mut keys: SortedMap<u64, Vec<usize>> = SortedMap::new();
+    let mut keys: BTreeMap<u64, Vec<usize>> = BTreeMap::new();
     for (at, invocation) in history.iter().enumerate() {
         // An indeterminate read constrains nothing.
         if invocation.ret.is_some() || !model.is_read(&invocation.op) {

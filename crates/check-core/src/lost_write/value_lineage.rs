@@ -3,10 +3,9 @@
 //! Values form families: trees whose root is a put (or a cas that expects absence) and whose edges are cas operations.
 //! The parent module explains how they prove that a write was lost.
 
-use crate::cold_sort::ColdSort;
 use crate::history::{Operation, OperationStatus};
-use crate::sorted_map::SortedMap;
 use schism_trace::kv::{Op, Value};
+use std::collections::BTreeMap;
 
 /// The completion time of an indeterminate write, later than any time in a history.
 const NEVER: u64 = u64::MAX;
@@ -29,7 +28,7 @@ struct ValueNode<'a> {
 /// The value families of one key, indexed for finding lost writes.
 pub(crate) struct ValueFamilies<'a> {
     nodes: Vec<ValueNode<'a>>,
-    by_value: SortedMap<Value, usize>,
+    by_value: BTreeMap<Value, usize>,
     /// The operations that observed absence, in order of invocation.
     absent: Vec<&'a Operation>,
     /// The deletes that may have taken effect, as sorted `(start, effective_end_ns)` pairs.
@@ -38,7 +37,7 @@ pub(crate) struct ValueFamilies<'a> {
     /// element is the latest invocation time of any operation that observed this node or an earlier one in the list.
     by_lineage_end: Vec<(u64, u64)>,
     /// The latest invocation of an observer of each family, by root index.
-    family_seen: SortedMap<usize, u64>,
+    family_seen: BTreeMap<usize, u64>,
     /// The roots of observed families that start with a cas expecting absence.
     from_absence: Vec<usize>,
 }
@@ -54,11 +53,11 @@ impl<'a> ValueFamilies<'a> {
     pub(crate) fn new(operations: &[&'a Operation]) -> Option<Self> {
         let mut families = ValueFamilies {
             nodes: Vec::new(),
-            by_value: SortedMap::new(),
+            by_value: BTreeMap::new(),
             absent: Vec::new(),
             deletes: Vec::new(),
             by_lineage_end: Vec::new(),
-            family_seen: SortedMap::new(),
+            family_seen: BTreeMap::new(),
             from_absence: Vec::new(),
         };
         families.collect(operations)?;
@@ -156,13 +155,13 @@ impl<'a> ValueFamilies<'a> {
         }
         let from_absence = |root: &usize| matches!(self.nodes[*root].writer.op, Op::Cas { expected: None, .. });
         self.from_absence = self.family_seen.keys().copied().filter(from_absence).collect();
-        self.by_lineage_end.cold_sort();
+        self.by_lineage_end.sort();
         let mut latest = 0;
         for (_, start) in &mut self.by_lineage_end {
             latest = latest.max(*start);
             *start = latest;
         }
-        self.deletes.cold_sort();
+        self.deletes.sort();
         // Replace each end with the running maximum of the ends.
         let mut latest = 0;
         for (_, end) in &mut self.deletes {

@@ -20,14 +20,14 @@
 //!   node has all earlier entries. The installation may then take time or end in a crash, but no append may precede it.
 
 use super::{ClusterState, LeaderId, Property, format_seconds, violation};
-use crate::sorted_map::SortedMap;
 use crate::{CheckName, Violation};
 use schism_trace::{Event, EventKind, HostId, LogPosition};
+use std::collections::BTreeMap;
 
 /// Checker for the immutability of the committed entries tracked in [`ClusterState`].
 #[derive(Default)]
 pub(crate) struct CommittedImmutable {
-    uncovered: SortedMap<HostId, Truncation>,
+    uncovered: BTreeMap<HostId, Truncation>,
 }
 
 /// A truncation that is legal only if the node installs a snapshot that covers it.

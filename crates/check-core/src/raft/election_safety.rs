@@ -13,9 +13,9 @@
 //! and a delayed candidate may win after a higher one.
 
 use super::{ClusterState, LeaderId, Property, format_seconds, violation};
-use crate::sorted_map::{SortedMap, SortedSet};
 use crate::{CheckName, Violation};
 use schism_trace::{Event, EventKind, HostId};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A vote granted after the node had participated in a higher election.
 #[derive(Debug, Clone, Copy)]
@@ -30,11 +30,11 @@ struct VoteRegression {
 /// Checker for the election safety invariant.
 #[derive(Default)]
 pub(crate) struct ElectionSafety {
-    campaigned: SortedSet<LeaderId>,
-    campaigned_again: SortedMap<LeaderId, u64>,
-    won: SortedSet<LeaderId>,
+    campaigned: BTreeSet<LeaderId>,
+    campaigned_again: BTreeMap<LeaderId, u64>,
+    won: BTreeSet<LeaderId>,
     /// The elections in which each node participated, with the time of its first vote in each.
-    participation: SortedMap<HostId, SortedMap<LeaderId, u64>>,
+    participation: BTreeMap<HostId, BTreeMap<LeaderId, u64>>,
     regressions: Vec<VoteRegression>,
 }
 

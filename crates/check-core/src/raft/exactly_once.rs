@@ -6,16 +6,16 @@
 //! not persisted.
 
 use super::{ClusterState, Property, format_seconds, violation};
-use crate::sorted_map::SortedMap;
 use crate::{CheckName, Violation};
 use schism_trace::kv::RequestId;
 use schism_trace::{Event, EventKind, HostId};
+use std::collections::BTreeMap;
 
 /// Checker for the exactly-once invariant.
 #[derive(Default)]
 pub(crate) struct ExactlyOnce {
     /// The index at which each command first took effect, and the node that reported it.
-    effects: SortedMap<RequestId, (u64, HostId)>,
+    effects: BTreeMap<RequestId, (u64, HostId)>,
 }
 
 impl Property for ExactlyOnce {

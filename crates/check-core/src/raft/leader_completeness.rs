@@ -9,14 +9,14 @@
 //! never reports a false one.
 
 use super::{ClusterState, LeaderId, Property, format_seconds, violation};
-use crate::sorted_map::SortedSet;
 use crate::{CheckName, Violation};
 use schism_trace::{Event, EventKind};
+use std::collections::BTreeSet;
 
 /// Checker for the leader completeness invariant.
 #[derive(Default)]
 pub(crate) struct LeaderCompleteness {
-    won: SortedSet<LeaderId>,
+    won: BTreeSet<LeaderId>,
 }
 
 impl Property for LeaderCompleteness {

@@ -8,15 +8,15 @@
 //! an entry from an older leader. A process must also make the recovered log durable before it continues.
 
 use super::{ClusterState, LeaderId, Property, format_seconds, violation};
-use crate::sorted_map::SortedMap;
 use crate::{CheckName, Violation};
 use schism_trace::{Event, EventKind, HostId, LogPosition};
+use std::collections::BTreeMap;
 
 /// Checker for the log durability invariant.
 #[derive(Default)]
 pub(crate) struct LogDurability {
     /// The last index of the most recent snapshot that each node installed.
-    installed: SortedMap<HostId, u64>,
+    installed: BTreeMap<HostId, u64>,
 }
 
 impl Property for LogDurability {

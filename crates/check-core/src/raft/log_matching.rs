@@ -6,9 +6,9 @@
 //! avoids comparing whole logs.
 
 use super::{ClusterState, LeaderId, Property, format_seconds, violation};
-use crate::sorted_map::SortedMap;
 use crate::{CheckName, Violation};
 use schism_trace::{Event, EventKind, HostId};
+use std::collections::BTreeMap;
 
 /// The first entry seen at an index for one leader.
 #[derive(Debug, Clone, Copy)]
@@ -24,7 +24,7 @@ struct SeenEntry {
 #[derive(Default)]
 pub(crate) struct LogMatching {
     /// Entries by index. An index almost always has a single leader.
-    seen: SortedMap<u64, Vec<SeenEntry>>,
+    seen: BTreeMap<u64, Vec<SeenEntry>>,
 }
 
 impl Property for LogMatching {

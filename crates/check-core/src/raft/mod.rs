@@ -25,7 +25,6 @@ mod state_machine_safety;
 mod storage_contract;
 
 use super::{CheckName, Violation, format_seconds};
-use crate::cold_sort::ColdSort;
 use replicas::{ClusterState, LeaderId};
 use schism_trace::{Event, EventKind, HostId, Trace};
 
@@ -66,7 +65,7 @@ pub fn check(trace: &Trace) -> Vec<Violation> {
         });
         cluster.apply(event);
     }
-    violations.cold_sort_by_key(|violation: &Violation| violation.check);
+    violations.sort_by_key(|violation: &Violation| violation.check);
     violations
 }
 

@@ -5,15 +5,15 @@
 //! indices may restart from the snapshot or from 0.
 
 use super::{ClusterState, Property, format_seconds, violation};
-use crate::sorted_map::SortedMap;
 use crate::{CheckName, Violation};
 use schism_trace::{Event, EventKind, HostId, LogPosition};
+use std::collections::BTreeMap;
 
 /// Checker for the monotonicity invariant.
 #[derive(Default)]
 pub(crate) struct Monotonic {
     /// The last index that each node applied or installed from a snapshot in its current incarnation.
-    applied: SortedMap<HostId, u64>,
+    applied: BTreeMap<HostId, u64>,
 }
 
 impl Monotonic {

@@ -7,10 +7,10 @@
 //! Nodes that have never been leader are not checked, because they may offer explicitly stale reads.
 
 use super::{ClusterState, Property, format_seconds, violation};
-use crate::sorted_map::{SortedMap, SortedSet};
 use crate::{CheckName, Violation};
 use schism_trace::kv::RequestId;
 use schism_trace::{Event, EventKind, HostId, Role};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// An acknowledged write.
 #[derive(Clone, Copy)]
@@ -27,17 +27,17 @@ struct AcknowledgedWrite {
 #[derive(Default)]
 pub(crate) struct ReadIndex {
     /// The log index at which each command took effect.
-    effects: SortedMap<RequestId, u64>,
+    effects: BTreeMap<RequestId, u64>,
     /// The two acknowledged writes with the highest log indices. The second highest is needed when the highest has the
     /// same timestamp as a request, because the two then count as concurrent.
     highest: [Option<AcknowledgedWrite>; 2],
     /// For each request, the write with the highest log index that was acknowledged before the request was first
     /// invoked. The second element is the request's operation ID, if it has one.
-    requests: SortedMap<RequestId, (AcknowledgedWrite, Option<u32>)>,
+    requests: BTreeMap<RequestId, (AcknowledgedWrite, Option<u32>)>,
     /// The last applied index of each process.
-    applied: SortedMap<HostId, u64>,
+    applied: BTreeMap<HostId, u64>,
     /// The processes that have been leader.
-    leaders: SortedSet<HostId>,
+    leaders: BTreeSet<HostId>,
 }
 
 impl ReadIndex {

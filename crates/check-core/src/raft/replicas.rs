@@ -1,8 +1,8 @@
 //! Cluster state reconstructed from trace events: each node's log, vote and positions, and the entries known to be
 //! committed. Logs and votes survive a crash, so a restart resets only volatile state.
 
-use crate::sorted_map::SortedMap;
 use schism_trace::{Event, EventKind, HostId, LogPosition};
+use std::collections::BTreeMap;
 use std::fmt;
 
 /// The identity of a leader. IDs are totally ordered, so two leaders may share a term if they are elected in order.
@@ -39,7 +39,7 @@ pub(crate) struct LogEntry {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ReplicaState {
     /// The log entries, by index.
-    pub log: SortedMap<u64, LogEntry>,
+    pub log: BTreeMap<u64, LogEntry>,
     /// The last position that a purge or an installed snapshot covers.
     pub covered: Option<LogPosition>,
     /// The last saved vote: the leader ID and whether the vote is committed.
@@ -108,7 +108,7 @@ pub(crate) struct ClusterState {
     nodes: Vec<ReplicaState>,
     empty_node: ReplicaState,
     /// Committed entries by index. The first report for an index is kept.
-    pub committed: SortedMap<u64, CommittedEntry>,
+    pub committed: BTreeMap<u64, CommittedEntry>,
 }
 
 impl ClusterState {

@@ -8,9 +8,9 @@
 //! application provides for this purpose.
 
 use super::{ClusterState, Property, format_seconds, violation};
-use crate::sorted_map::SortedMap;
 use crate::{CheckName, Violation};
 use schism_trace::{Event, EventKind, HostId, LogPosition};
+use std::collections::BTreeMap;
 
 /// The location in which a state was observed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,7 +37,7 @@ pub(crate) struct SnapshotAgreement {
     /// The first content hash observed at each log position, and where it was observed. The key `None` stands for a
     /// disk on which no command has been applied. Such a disk may or may not hold a membership, so only its store is
     /// compared.
-    seen: SortedMap<Option<LogPosition>, (u64, StateLocation, HostId)>,
+    seen: BTreeMap<Option<LogPosition>, (u64, StateLocation, HostId)>,
 }
 
 /// Returns the map key for a committed index. Applied entries are committed, so the index alone identifies them.

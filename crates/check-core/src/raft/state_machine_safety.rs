@@ -9,17 +9,17 @@
 //! Snapshot contents are compared by the snapshot agreement check.
 
 use super::{ClusterState, LeaderId, Property, format_seconds, violation};
-use crate::sorted_map::{SortedMap, SortedSet};
 use crate::{CheckName, Violation};
 use schism_trace::{Event, EventKind, HostId, LogPosition};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Checker for the state machine safety invariant.
 #[derive(Default)]
 pub(crate) struct StateMachineSafety {
-    applied: SortedMap<u64, (LeaderId, u64, HostId)>,
-    machines: SortedMap<HostId, AppliedPosition>,
+    applied: BTreeMap<u64, (LeaderId, u64, HostId)>,
+    machines: BTreeMap<HostId, AppliedPosition>,
     /// The positions at which some node has built a snapshot.
-    snapshots: SortedSet<LogPosition>,
+    snapshots: BTreeSet<LogPosition>,
 }
 
 /// The position of one node's state machine.

@@ -16,9 +16,8 @@ use crate::history::columnar::CompletionType;
 use crate::history::formats::{Edn, FormatError, RawOperation};
 use crate::linearizability::SearchBudget;
 use crate::linearizability::sequential_model::{Invocation, Model, ModelVerdict, ViolationEvidence};
-use schism_check_core::cold_sort::ColdSort;
-use schism_check_core::sorted_map::SortedMap;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// A model of an append-only log.
 ///
@@ -160,7 +159,7 @@ struct LogHistory<'a> {
     timeline: &'a OperationTimeline<'a>,
     values: ValueInterner,
     appends: Vec<Append>,
-    failed: SortedMap<u32, usize>,
+    failed: BTreeMap<u32, usize>,
     reads: Vec<Read>,
 }
 
@@ -170,7 +169,7 @@ fn check_events(events: &KeyEvents, _: SearchBudget) -> Result<ModelVerdict, For
 
 impl<'a> LogHistory<'a> {
     fn new(timeline: &'a OperationTimeline<'a>) -> LogHistory<'a> {
-        let (appends, failed, reads) = (Vec::new(), SortedMap::new(), Vec::new());
+        let (appends, failed, reads) = (Vec::new(), BTreeMap::new(), Vec::new());
         LogHistory { timeline, values: ValueInterner::default(), appends, failed, reads }
     }
 
@@ -178,7 +177,7 @@ impl<'a> LogHistory<'a> {
         if self.reads.is_empty() && self.appends.iter().all(|append| append.index.is_none()) {
             return ModelVerdict::Inconclusive("no response reveals the contents of the log".to_owned());
         }
-        let by_record: SortedMap<u32, usize> = self.appends.iter().map(|append| (append.record, append.at)).collect();
+        let by_record: BTreeMap<u32, usize> = self.appends.iter().map(|append| (append.record, append.at)).collect();
         if by_record.len() < self.appends.len() {
             return ModelVerdict::Inconclusive(
                 "a record is appended twice, so a read of it cannot be traced to one append".to_owned(),
@@ -253,7 +252,7 @@ impl<'a> LogHistory<'a> {
     }
 
     /// Finds a record that was read but never successfully appended.
-    fn find_unexpected(&self, appended: &SortedMap<u32, usize>) -> Option<ViolationEvidence> {
+    fn find_unexpected(&self, appended: &BTreeMap<u32, usize>) -> Option<ViolationEvidence> {
         self.reads.iter().find_map(|read| {
             let record = read.records.iter().find(|record| !appended.contains_key(record))?;
             let (client, name) = (self.timeline.describe(read.at), self.record_name(*record));
@@ -347,7 +346,7 @@ impl<'a> LogHistory<'a> {
         };
         let reads = self.reads.iter().map(|read| (2 * (read.from + read.records.len()), read.at));
         let mut order: Vec<(usize, usize)> = self.appends.iter().filter_map(append).chain(reads).collect();
-        order.cold_sort();
+        order.sort();
         order
     }
 

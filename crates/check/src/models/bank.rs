@@ -15,8 +15,8 @@ use crate::history::formats::{Edn, FormatError, RawOperation};
 use crate::history::list_append::ConsistencyLevel;
 use crate::linearizability::SearchBudget;
 use crate::linearizability::sequential_model::{Invocation, Model, ModelVerdict, ViolationEvidence};
-use schism_check_core::sorted_map::SortedMap;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// A model of accounts with atomic transfers. No account can be overdrawn, and a read returns a consistent snapshot of
 /// all balances.
@@ -225,7 +225,7 @@ fn total_below_transfer(events: &KeyEvents, reads: &[Read]) -> Option<ViolationE
 }
 
 fn total_changed(timeline: &OperationTimeline, reads: &[Read]) -> Option<ViolationEvidence> {
-    let mut counts: SortedMap<i128, usize> = SortedMap::new();
+    let mut counts: BTreeMap<i128, usize> = BTreeMap::new();
     reads.iter().for_each(|read| *counts.entry(read.total).or_default() += 1);
     let max = counts.values().copied().max()?;
     let usual = reads.iter().find(|read| counts[&read.total] == max)?;

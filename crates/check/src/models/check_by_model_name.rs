@@ -6,7 +6,7 @@ use crate::history::columnar::CompletionType;
 use crate::history::formats::{Edn, FormatError, RawHistory, RawOperation};
 use crate::linearizability::SearchBudget;
 use crate::linearizability::sequential_model::{ModelVerdict, ViolationEvidence};
-use schism_check_core::sorted_map::{SortedMap, SortedSet};
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
 
 /// A model for events from a file, selected by `schism check --model`.
@@ -52,7 +52,7 @@ impl NamedModel {
         assert!(self.consistency_models.contains(&consistency), "cannot check {} for {consistency}", self.name);
         let mut reads = history.operations.iter().filter(|operation| &*operation.f == "read").peekable();
         let are_reads_unanswered = reads.peek().is_some() && reads.all(|read| read.completion != CompletionType::Ok);
-        let mut keys: SortedMap<Option<String>, usize> = SortedMap::new();
+        let mut keys: BTreeMap<Option<String>, usize> = BTreeMap::new();
         let mut objects: Vec<(Option<String>, Vec<usize>)> = Vec::new();
         for (at, operation) in history.operations.iter().enumerate() {
             if !self.operations.contains(&&*operation.f) {
@@ -117,7 +117,7 @@ pub(super) fn has_plain_acknowledgements(operations: &[RawOperation], f: &str) -
 
 /// Returns `true` if no two adds to a key have the same value, as is usual for a set and unusual for a counter.
 pub(super) fn has_distinct_adds(operations: &[RawOperation]) -> bool {
-    let mut seen = SortedSet::new();
+    let mut seen = BTreeSet::new();
     operations.iter().filter(|operation| &*operation.f == "add").all(|add| seen.insert((&add.key, add.update_value())))
 }
 
@@ -152,7 +152,7 @@ impl<'a> KeyEvents<'a> {
     ) -> ModelVerdict {
         let updates = (0..self.operations.len()).filter(|at| &*self.operations[*at].f != "read");
         let quiet_from = updates.map(|at| if self.is_ok(at) { self.end(at) } else { self.start(at) }).max();
-        let last_by_process: SortedMap<u32, usize> = self.spans.iter().map(|span| span.client).zip(0..).collect();
+        let last_by_process: BTreeMap<u32, usize> = self.spans.iter().map(|span| span.client).zip(0..).collect();
         let final_reads = last_by_process.into_values().filter(|at| Some(self.start(*at)) > quiet_from);
         let (acknowledged, unanswered): (Vec<usize>, Vec<usize>) = final_reads.partition(|at| self.is_ok(*at));
         match (find_violation(&acknowledged), unanswered.first()) {

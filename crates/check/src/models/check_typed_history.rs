@@ -4,7 +4,6 @@ use super::fallback_search::{BUDGET_EXHAUSTED, is_linearizable};
 use crate::format_seconds;
 use crate::linearizability::SearchBudget;
 use crate::linearizability::sequential_model::{Invocation, Model, ModelVerdict, ViolationEvidence};
-use schism_check_core::cold_sort::ColdSort;
 use std::cmp::Reverse;
 use std::fmt::Debug;
 
@@ -51,7 +50,7 @@ where
 /// Groups operation indices by key, in order of invocation. `operations` holds each operation's key and start time.
 fn group_by_key(operations: Vec<(u64, u64)>) -> Vec<Vec<usize>> {
     let mut indices: Vec<usize> = (0..operations.len()).collect();
-    indices.cold_sort_by_key(|at| operations[*at]);
+    indices.sort_by_key(|at| operations[*at]);
     indices.chunk_by(|left, right| operations[*left].0 == operations[*right].0).map(<[usize]>::to_vec).collect()
 }
 
@@ -72,7 +71,7 @@ where
     let first = ends.partition_point(|at_ns| is_linearizable(model, &until(*at_ns), budget) != Some(false));
     let mut known = ends.get(first).map_or(Vec::new(), |at_ns| until(*at_ns));
     let mut before: Vec<usize> = (0..known.len()).filter(|at| known[*at].ret.is_some()).collect();
-    before.cold_sort_by_key(|at| Reverse(known[*at].end_ns));
+    before.sort_by_key(|at| Reverse(known[*at].end_ns));
     let Some((&last, before)) = before.split_first() else {
         return ViolationEvidence::new("no linearization explains the responses".to_owned(), &[]);
     };

@@ -23,11 +23,9 @@ use crate::history::columnar::CompletionType;
 use crate::history::formats::{Edn, FormatError, RawOperation};
 use crate::linearizability::SearchBudget;
 use crate::linearizability::sequential_model::{Invocation, Model, ModelVerdict, ViolationEvidence};
-use schism_check_core::cold_sort::ColdSort;
-use schism_check_core::sorted_map::SortedSet;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
-use std::collections::BinaryHeap;
+use std::collections::{BTreeSet, BinaryHeap};
 
 /// A model of a counter that starts at 0 and only increases.
 ///
@@ -161,7 +159,7 @@ impl PnCounter {
         let (acknowledged, unknown): (Vec<IndexedAmount>, Vec<IndexedAmount>) =
             counter.adds.iter().partition(|(at, _)| timeline.is_ok(*at));
         let known = acknowledged.iter().fold(0i64, |sum, (_, delta)| sum.saturating_add(*delta));
-        let mut sums = SortedSet::from_iter([known]);
+        let mut sums = BTreeSet::from_iter([known]);
         for (_, delta) in unknown {
             sums.extend(sums.iter().map(|sum| sum.saturating_add(delta)).collect::<Vec<_>>());
         }
@@ -255,7 +253,7 @@ struct PrefixSums(Vec<(u64, i64)>);
 
 impl PrefixSums {
     fn new(mut numbers: Vec<(u64, i64)>) -> PrefixSums {
-        numbers.cold_sort();
+        numbers.sort();
         let mut sum = 0i64;
         numbers.iter_mut().for_each(|(_, number)| {
             sum = sum.saturating_add(*number);
@@ -465,7 +463,7 @@ impl<'a> CounterHistory<'a> {
     fn order_violation(&self) -> Option<ViolationEvidence> {
         let timeline = self.timeline;
         let mut reads = self.reads.clone();
-        reads.cold_sort_by_key(|(at, sum)| (*sum, timeline.start(*at)));
+        reads.sort_by_key(|(at, sum)| (*sum, timeline.start(*at)));
         let max = reads.last().map_or(0, |read| read.1) as usize;
         // For each count `n`, find the last-invoked read that returned at most `n`, and the first-completed read that
         // returned at least `n`.
@@ -512,7 +510,7 @@ impl<'a> CounterHistory<'a> {
         if let Some(unplaceable) = adds.iter().find(|(first, last)| first > last) {
             return Err(*unplaceable);
         }
-        adds.cold_sort();
+        adds.sort();
         let (mut next, mut waiting) = (0, BinaryHeap::new());
         // Each entry holds an assigned position and the last position that the add assigned to it could have taken.
         let mut run: Vec<(usize, usize)> = Vec::new();

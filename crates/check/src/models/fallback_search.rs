@@ -7,9 +7,8 @@ use crate::linearizability::SearchBudget;
 use crate::linearizability::sequential_model::{
     Invocation, Model, ModelVerdict, SearchVerdict, ViolationEvidence, search_linearizations,
 };
-use schism_check_core::cold_sort::ColdSort;
-use schism_check_core::sorted_map::SortedSet;
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 /// The reason given for an inconclusive search.
 pub(super) const BUDGET_EXHAUSTED: &str = "the search budget ran out (raise --check-steps or --check-memory)";
@@ -105,14 +104,14 @@ pub(super) fn find_breaking_response(
     let end_ns = |at: usize| timeline.spans[at].end_ns;
     let is_acknowledged = |at: &usize| timeline.is_ok(*at);
     let mut responses: Vec<usize> = involved.iter().copied().filter(is_acknowledged).collect();
-    responses.cold_sort_by_key(|at| end_ns(*at));
+    responses.sort_by_key(|at| end_ns(*at));
     let breaking = responses.partition_point(|at| is_prefix_valid(end_ns(*at))).min(responses.len() - 1);
     let breaking = responses[breaking];
     let mut near: Vec<usize> =
         involved.into_iter().filter(|at| timeline.spans[*at].start_ns <= end_ns(breaking)).collect();
     // Indeterminate operations never complete, so rank them by invocation time.
     let last_ns = |at: usize| if end_ns(at) == NEVER_NS { timeline.spans[at].start_ns } else { end_ns(at) };
-    near.cold_sort_by_key(|at| Reverse((*at == breaking, last_ns(*at))));
-    let operations: SortedSet<usize> = near.into_iter().take(1 + CONTEXT_OPERATIONS).collect();
+    near.sort_by_key(|at| Reverse((*at == breaking, last_ns(*at))));
+    let operations: BTreeSet<usize> = near.into_iter().take(1 + CONTEXT_OPERATIONS).collect();
     (breaking, operations.into_iter().collect())
 }

@@ -17,10 +17,8 @@ use crate::history::columnar::CompletionType;
 use crate::history::formats::{Edn, FormatError, RawOperation};
 use crate::linearizability::SearchBudget;
 use crate::linearizability::sequential_model::{Invocation, Model, ModelVerdict, ViolationEvidence};
-use schism_check_core::cold_sort::ColdSort;
-use schism_check_core::sorted_map::{SortedMap, SortedSet};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A model of a grow-only set. A read returns all elements in any order.
 #[derive(Debug, Clone, Copy, Default)]
@@ -114,9 +112,9 @@ impl Set {
         let adds = || (0..history.len()).filter_map(added);
         let seen = |at: usize| if let Some(SetResponse::Elements(seen)) = &history[at].ret { &seen[..] } else { &[] };
         // Iterate in reverse so that the first add of each element wins.
-        let first_adds: SortedMap<u64, usize> = adds().rev().collect();
+        let first_adds: BTreeMap<u64, usize> = adds().rev().collect();
         let unexpected = (0..history.len()).find_map(|at| {
-            let mut distinct = SortedSet::new();
+            let mut distinct = BTreeSet::new();
             seen(at).iter().find_map(|element| {
                 let is_added = first_adds.get(element).is_some_and(|add| timeline.start(*add) < timeline.end(at));
                 let anomaly = match (distinct.insert(*element), is_added) {
@@ -172,7 +170,7 @@ struct SetHistory<'a> {
     values: ValueInterner,
     /// The adds that did not fail, as `(operation, element)`.
     adds: Vec<(usize, u32)>,
-    failed: SortedMap<u32, usize>,
+    failed: BTreeMap<u32, usize>,
     reads: Vec<Read>,
 }
 
@@ -190,7 +188,7 @@ impl<'a> SetHistory<'a> {
             timeline,
             values: ValueInterner::default(),
             adds: Vec::new(),
-            failed: SortedMap::new(),
+            failed: BTreeMap::new(),
             reads: Vec::new(),
         }
     }
@@ -236,7 +234,7 @@ impl<'a> SetHistory<'a> {
         if let Some(evidence) = self.find_duplicate() {
             return ModelVerdict::Invalid(vec![evidence]);
         }
-        let added: SortedMap<u32, usize> = self.adds.iter().map(|(at, element)| (*element, *at)).collect();
+        let added: BTreeMap<u32, usize> = self.adds.iter().map(|(at, element)| (*element, *at)).collect();
         let repeated = added.len() < self.adds.len();
         match self.find_unexpected(&added).or_else(|| if repeated { None } else { self.order_violation(&added) }) {
             Some(evidence) => {
@@ -251,7 +249,7 @@ impl<'a> SetHistory<'a> {
     fn find_divergence(&self, final_reads: &[usize]) -> Option<ViolationEvidence> {
         let timeline = self.timeline;
         // Iterate in reverse so that the first add of each element wins.
-        let added: SortedMap<u32, usize> = self.adds.iter().rev().map(|(at, element)| (*element, *at)).collect();
+        let added: BTreeMap<u32, usize> = self.adds.iter().rev().map(|(at, element)| (*element, *at)).collect();
         let find_in = |read: &Read| {
             let mut adds = read.seen.iter().map(|element| (*element, added[element]));
             if let Some((element, add)) = adds.find(|(_, add)| timeline.end(read.at) < timeline.start(*add)) {
@@ -290,7 +288,7 @@ impl<'a> SetHistory<'a> {
     }
 
     /// Finds an element that was read but never successfully added.
-    fn find_unexpected(&self, added: &SortedMap<u32, usize>) -> Option<ViolationEvidence> {
+    fn find_unexpected(&self, added: &BTreeMap<u32, usize>) -> Option<ViolationEvidence> {
         self.reads.iter().find_map(|read| {
             let element = read.seen.iter().find(|element| !added.contains_key(element))?;
             let (client, name) = (self.timeline.describe(read.at), self.element_name(*element));
@@ -306,9 +304,9 @@ impl<'a> SetHistory<'a> {
     }
 
     /// Finds two operations whose implied order contradicts their real-time order.
-    fn order_violation(&self, added: &SortedMap<u32, usize>) -> Option<ViolationEvidence> {
+    fn order_violation(&self, added: &BTreeMap<u32, usize>) -> Option<ViolationEvidence> {
         let mut reads: Vec<&Read> = self.reads.iter().collect();
-        reads.cold_sort_by_key(|read| read.seen.len());
+        reads.sort_by_key(|read| read.seen.len());
         if let Some(pair) = reads.windows(2).find(|pair| first_missing(&pair[1].seen, &pair[0].seen).is_some()) {
             return Some(self.describe_incomparable_reads(pair[0], pair[1]));
         }
@@ -335,7 +333,7 @@ impl<'a> SetHistory<'a> {
                 order.push((position, false, *at));
             }
         }
-        order.cold_sort();
+        order.sort();
         // The last-invoked operation among all earlier positions.
         let (mut last, mut waiting): (Option<usize>, Option<usize>) = (None, None);
         let later = |current: Option<usize>, at: usize| {
@@ -427,7 +425,7 @@ impl<'a> SetHistory<'a> {
 
     /// Returns a description of Jepsen's weaker `set` model if the history satisfies that model. The model requires the
     /// last read to contain every acknowledged element, and no element that no client tried to add.
-    fn weaker_model(&self, added: &SortedMap<u32, usize>) -> Option<String> {
+    fn weaker_model(&self, added: &BTreeMap<u32, usize>) -> Option<String> {
         let last = self.reads.iter().max_by_key(|read| self.timeline.end(read.at))?;
         let acknowledged = self.adds.iter().filter(|(at, _)| self.timeline.is_ok(*at));
         let is_complete = acknowledged.clone().all(|(_, element)| last.seen.binary_search(element).is_ok());

@@ -9,10 +9,9 @@ use crate::history::list_append::{ConsistencyLevel, MicroOp};
 use crate::linearizability::SearchBudget;
 use crate::linearizability::sequential_model::{ModelVerdict, ViolationEvidence};
 use crate::transactions::{Transaction, TransactionOutcome, check};
-use schism_check_core::cold_sort::ColdSort;
-use schism_check_core::sorted_map::{SortedMap, SortedSet};
 use schism_trace::kv::{Key, Value};
 use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) const MODEL: NamedModel = NamedModel {
     name: "list-append",
@@ -47,7 +46,7 @@ fn check_events(events: &KeyEvents, _: SearchBudget) -> Result<ModelVerdict, For
         )));
     }
     let evidence = |Violation { certificate, .. }: Violation| {
-        let involved: SortedSet<usize> = certificate.operations.iter().map(|id| *id as usize).collect();
+        let involved: BTreeSet<usize> = certificate.operations.iter().map(|id| *id as usize).collect();
         let message = reader.names.restore_names(events, &certificate.explanation);
         let mut evidence =
             ViolationEvidence { message, operations: involved.into_iter().collect(), explained_by: None };
@@ -66,7 +65,7 @@ fn check_events(events: &KeyEvents, _: SearchBudget) -> Result<ModelVerdict, For
 #[derive(Default)]
 struct TransactionParser {
     names: Interner,
-    appended: SortedSet<(Key, Value)>,
+    appended: BTreeSet<(Key, Value)>,
     /// Describes the first value that was appended to the same key twice.
     duplicate: Option<String>,
 }
@@ -124,8 +123,8 @@ impl TransactionParser {
 /// Assigns IDs to keys and values. Small non-negative integers represent themselves.
 #[derive(Default)]
 struct Interner {
-    keys: SortedMap<String, u32>,
-    values: SortedMap<String, u64>,
+    keys: BTreeMap<String, u32>,
+    values: BTreeMap<String, u64>,
 }
 
 impl Interner {
@@ -154,7 +153,7 @@ impl Interner {
     fn restore_names(&self, events: &KeyEvents, message: &str) -> String {
         let keys = self.keys.iter().map(|(name, number)| (Key(*number).to_string(), name));
         let values = self.values.iter().map(|(name, number)| (number.to_string(), name));
-        let names: SortedMap<String, &String> = keys.chain(values).collect();
+        let names: BTreeMap<String, &String> = keys.chain(values).collect();
         let mut result = String::new();
         for part in message.split_inclusive(|character: char| !character.is_alphanumeric()) {
             let word = part.trim_end_matches(|character: char| !character.is_alphanumeric());
@@ -194,9 +193,9 @@ fn add_ordering_read(events: &KeyEvents, transactions: &[Transaction], evidence:
         })
     };
     let mut keys: Vec<Key> = evidence.operations.iter().flat_map(appended).collect();
-    keys.cold_sort();
+    keys.sort();
     // The keys to which two of these transactions appended.
-    let keys: SortedSet<Key> = keys.windows(2).filter(|pair| pair[0] == pair[1]).map(|pair| pair[0]).collect();
+    let keys: BTreeSet<Key> = keys.windows(2).filter(|pair| pair[0] == pair[1]).map(|pair| pair[0]).collect();
     for key in keys {
         let longest_read = |at: usize| reads(at).filter(|(read, _)| *read == key).map(|(_, length)| length).max();
         if evidence.operations.iter().filter(|at| committed(at)).any(|at| longest_read(*at).is_some()) {

@@ -14,7 +14,6 @@ use crate::history::columnar::{CompletionType, NEVER_NS, OperationRow, RegisterC
 use crate::history::formats::{Edn, FormatError, RawOperation};
 use crate::linearizability::sequential_model::{Model, ModelVerdict, ViolationEvidence};
 use crate::linearizability::{CheckOptions, LinearizabilityVerdict, SearchBudget, check_columns};
-use schism_check_core::cold_sort::ColdSort;
 
 pub(super) const MODEL: NamedModel = NamedModel {
     name: "mutex",
@@ -131,8 +130,8 @@ fn is_fence_field(name: &Edn) -> bool {
 fn check_fences(events: &KeyEvents, fences: &[(usize, i64)], budget: SearchBudget) -> ModelVerdict {
     let explained_by = Some("a lock without fencing tokens".to_owned());
     let (mut by_start, mut by_end) = (fences.to_vec(), fences.to_vec());
-    by_start.cold_sort_by_key(|(at, _)| events.start(*at));
-    by_end.cold_sort_by_key(|(at, _)| events.end(*at));
+    by_start.sort_by_key(|(at, _)| events.start(*at));
+    by_end.sort_by_key(|(at, _)| events.end(*at));
     let mut ended = by_end.into_iter().peekable();
     let mut greatest: Option<(usize, i64)> = None;
     for (at, fence) in by_start {
@@ -210,7 +209,7 @@ fn find_concurrent_holders(events: &KeyEvents) -> Option<ViolationEvidence> {
     // The current holder is the client that last acquired the lock and has not yet invoked a release.
     let mut holder: Option<usize> = None;
     let mut in_order: Vec<usize> = acquired().collect();
-    in_order.cold_sort_by_key(|at| events.end(*at));
+    in_order.sort_by_key(|at| events.end(*at));
     for second in in_order {
         if let Some(first) = holder.filter(|first| events.end(*first) < events.start(second)) {
             let release = (first..count).find(|at| is_call_of(*at, "release") && process(*at) == process(first));

@@ -4,7 +4,7 @@ use crate::format_seconds;
 use crate::history::columnar::{CompletionType, MAX_TIME_NS, NEVER_NS};
 use crate::history::formats::{Edn, RawHistory, RawOperation};
 use crate::linearizability::sequential_model::Invocation;
-use schism_check_core::sorted_map::SortedMap;
+use std::collections::BTreeMap;
 
 /// The client and the times of one operation.
 pub(super) struct OperationSpan {
@@ -89,7 +89,7 @@ impl<'a> OperationTimeline<'a> {
 /// Assigns IDs to values in order of first appearance, starting at 0.
 #[derive(Default)]
 pub(super) struct ValueInterner {
-    numbers: SortedMap<String, u32>,
+    numbers: BTreeMap<String, u32>,
     pub names: Vec<String>,
 }
 

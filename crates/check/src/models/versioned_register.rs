@@ -17,8 +17,7 @@ use crate::history::columnar::CompletionType;
 use crate::history::formats::{Edn, FormatError, RawOperation};
 use crate::linearizability::SearchBudget;
 use crate::linearizability::sequential_model::{Model, ModelVerdict, ViolationEvidence};
-use schism_check_core::cold_sort::ColdSort;
-use schism_check_core::sorted_map::SortedMap;
+use std::collections::BTreeMap;
 
 pub(super) const MODEL: NamedModel = NamedModel {
     name: "versioned-register",
@@ -68,7 +67,7 @@ fn check_events(events: &KeyEvents, budget: SearchBudget) -> Result<ModelVerdict
         return Ok(ModelVerdict::Inconclusive("no response reveals the contents of the register".to_owned()));
     }
     // The update that created each version, as far as responses report it.
-    let mut creators: SortedMap<u64, VersionedOp> = SortedMap::new();
+    let mut creators: BTreeMap<u64, VersionedOp> = BTreeMap::new();
     for update in register.updates.iter().filter(|update| update.version.is_some()) {
         let version = update.version.expect("only updates with a version should remain");
         if let Some(other) = creators.insert(version, *update) {
@@ -167,7 +166,7 @@ impl<'a> VersionedHistory<'a> {
 
     /// Finds a version that must exist but that no update can have created. A version must exist if it, or any later
     /// version, was observed.
-    fn find_missing_version(&self, creators: &SortedMap<u64, VersionedOp>) -> Option<ViolationEvidence> {
+    fn find_missing_version(&self, creators: &BTreeMap<u64, VersionedOp>) -> Option<ViolationEvidence> {
         let newest = self.operations().filter(|seen| seen.version.is_some()).max_by_key(|seen| seen.version)?;
         let missing = (1..=newest.version?).find(|version| !creators.contains_key(version))?;
         let has_unversioned_update = self.updates.iter().any(|update| update.version.is_none());
@@ -180,10 +179,10 @@ impl<'a> VersionedHistory<'a> {
     }
 
     /// Finds two responses that disagree about the value of a version.
-    fn find_contradiction(&self, creators: &SortedMap<u64, VersionedOp>) -> Option<ViolationEvidence> {
+    fn find_contradiction(&self, creators: &BTreeMap<u64, VersionedOp>) -> Option<ViolationEvidence> {
         let client = |seen: &VersionedOp| self.events.describe(seen.at);
         // The first operation to report each version's value. A read that reports only the version is ignored.
-        let mut held: SortedMap<u64, VersionedOp> = creators.clone();
+        let mut held: BTreeMap<u64, VersionedOp> = creators.clone();
         for read in self.reads.iter().filter(|read| read.value.is_some()) {
             let Some(version) = read.version else { continue };
             let known = *held.entry(version).or_insert(*read);
@@ -223,7 +222,7 @@ impl<'a> VersionedHistory<'a> {
         let updates = self.updates.iter().filter_map(|update| position(update, false));
         let mut order: Vec<(u64, bool, usize)> =
             updates.chain(self.reads.iter().filter_map(|read| position(read, true))).collect();
-        order.cold_sort();
+        order.sort();
         let events = self.events;
         // The last-invoked operation among all earlier positions.
         let mut last: Option<(u64, usize)> = None;
@@ -245,7 +244,7 @@ impl<'a> VersionedHistory<'a> {
         None
     }
 
-    fn search(&self, creators: SortedMap<u64, VersionedOp>, budget: SearchBudget) -> ModelVerdict {
+    fn search(&self, creators: BTreeMap<u64, VersionedOp>, budget: SearchBudget) -> ModelVerdict {
         fallback_search::check_calls(&VersionedRegisterModel { creators }, self.events, &self.calls(), budget)
     }
 
@@ -259,7 +258,7 @@ impl<'a> VersionedHistory<'a> {
 
 /// The search model, which knows the creator of each acknowledged version.
 struct VersionedRegisterModel {
-    creators: SortedMap<u64, VersionedOp>,
+    creators: BTreeMap<u64, VersionedOp>,
 }
 
 impl Model for VersionedRegisterModel {
@@ -291,5 +290,5 @@ impl Model for VersionedRegisterModel {
 /// Checks the events using only the search.
 #[cfg(test)]
 pub(super) fn check_by_search(events: &KeyEvents, budget: SearchBudget) -> Result<ModelVerdict, FormatError> {
-    Ok(VersionedHistory::from_events(events)?.search(SortedMap::new(), budget))
+    Ok(VersionedHistory::from_events(events)?.search(BTreeMap::new(), budget))
 }

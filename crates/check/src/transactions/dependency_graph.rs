@@ -14,10 +14,8 @@ use crate::history::list_append::ConsistencyLevel;
 use petgraph::algo::kosaraju_scc;
 use petgraph::graph::{DiGraph, EdgeIndex, EdgeReference, NodeIndex};
 use petgraph::visit::{EdgeFiltered, EdgeRef};
-use schism_check_core::cold_sort::ColdSort;
-use schism_check_core::sorted_map::{SortedMap, SortedSet};
 use schism_trace::kv::{Key, Value};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// The maximum number of starting edges to try in search of a shorter cycle, once a cycle has been found.
 const MAX_START_EDGES: usize = 256;
@@ -72,7 +70,7 @@ pub(super) struct PartialOrder<'a> {
     /// All transactions. The other fields refer to them by index.
     pub transactions: &'a [Transaction],
     /// The transactions that were acknowledged or whose writes were read.
-    pub took_effect: SortedSet<usize>,
+    pub took_effect: BTreeSet<usize>,
     /// Direct dependencies, as (source, dependency, target).
     pub dependencies: Vec<(usize, Dependency, usize)>,
     /// Dependencies on groups of unordered writes.
@@ -164,7 +162,7 @@ impl<'a> DependencyGraph<'a> {
         let transactions = self.order.transactions;
         let count = transactions.len();
         let mut started: Vec<usize> = self.order.took_effect.iter().copied().collect();
-        started.cold_sort_by_key(|at| (transactions[*at].start_ns, *at));
+        started.sort_by_key(|at| (transactions[*at].start_ns, *at));
         for (instant, &at) in started.iter().enumerate() {
             self.add(count + instant, at, Dependency::Later);
             if instant + 1 < started.len() {
@@ -196,7 +194,7 @@ impl<'a> DependencyGraph<'a> {
                 self.add(back(at), back(at - 1), Dependency::Chain { value });
             }
         }
-        let own: SortedMap<usize, usize> = writes.iter().enumerate().map(|(at, (writer, _))| (*writer, at)).collect();
+        let own: BTreeMap<usize, usize> = writes.iter().enumerate().map(|(at, (writer, _))| (*writer, at)).collect();
         for &(from, dependency) in predecessors {
             let own = own.get(&from).copied();
             if let Some(before) = own.and_then(|own| own.checked_sub(1)) {

@@ -18,7 +18,7 @@ mod version_order;
 use super::{Certificate, CheckName, Violation};
 use crate::history::list_append::{ConsistencyLevel, MicroOp};
 use dependency_graph::worst_cycle;
-use schism_check_core::sorted_map::SortedSet;
+use std::collections::BTreeSet;
 use version_order::Observations;
 
 /// A transaction as observed by its client.
@@ -145,7 +145,7 @@ fn find_anomalies(transactions: &[Transaction], consistency: ConsistencyLevel) -
 /// not part of the version order.
 fn without_dirty_reads(transactions: &[Transaction]) -> Vec<Transaction> {
     let uncommitted = transactions.iter().filter(|transaction| transaction.outcome != TransactionOutcome::Committed);
-    let dirty: SortedSet<_> = uncommitted
+    let dirty: BTreeSet<_> = uncommitted
         .flat_map(|transaction| &transaction.micro_ops)
         .filter_map(|micro_op| if let MicroOp::Append { key, value } = micro_op { Some((*key, *value)) } else { None })
         .collect();

@@ -4,8 +4,8 @@ use super::dependency_graph::{Dependency, PartialOrder, UnorderedWrites};
 use super::{Anomaly, DetectedAnomaly, Transaction, TransactionOutcome};
 use crate::format_seconds;
 use crate::history::list_append::{ConsistencyLevel, MicroOp};
-use schism_check_core::sorted_map::{SortedMap, SortedSet};
 use schism_trace::kv::{Key, Value};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The maximum length of a list that is printed in full.
 const MAX_PRINTED_ELEMENTS: usize = 8;
@@ -42,19 +42,19 @@ struct KeyView<'a> {
 /// Transactions, indexed by the values that they appended and read.
 pub(super) struct Observations<'a> {
     transactions: &'a [Transaction],
-    appends: SortedMap<(Key, Value), Append>,
+    appends: BTreeMap<(Key, Value), Append>,
     /// All lists that committed transactions read.
     lists: Vec<(usize, Key, &'a [Value])>,
     /// The longest list read from each key, and the index of its reader.
-    longest: SortedMap<Key, (usize, &'a [Value])>,
+    longest: BTreeMap<Key, (usize, &'a [Value])>,
 }
 
 impl<'a> Observations<'a> {
     pub(crate) fn new(transactions: &'a [Transaction]) -> Observations<'a> {
-        let mut appends: SortedMap<(Key, Value), Append> = SortedMap::new();
-        let (mut lists, mut longest) = (Vec::new(), SortedMap::<Key, (usize, &[Value])>::new());
+        let mut appends: BTreeMap<(Key, Value), Append> = BTreeMap::new();
+        let (mut lists, mut longest) = (Vec::new(), BTreeMap::<Key, (usize, &[Value])>::new());
         for (by, transaction) in transactions.iter().enumerate() {
-            let mut last: SortedMap<Key, Value> = SortedMap::new();
+            let mut last: BTreeMap<Key, Value> = BTreeMap::new();
             for micro_op in &transaction.micro_ops {
                 match micro_op {
                     MicroOp::Append { key, value } => {
@@ -99,10 +99,10 @@ impl<'a> Observations<'a> {
 
     /// Returns the appends that took effect but were never read, grouped by key. These appends are ordered after all
     /// appends that were read. For each key, only one append per transaction is included.
-    fn unread(&self, took_effect: &SortedSet<usize>) -> SortedMap<Key, UnorderedWrites> {
-        let seen: SortedSet<(Key, Value)> =
+    fn unread(&self, took_effect: &BTreeSet<usize>) -> BTreeMap<Key, UnorderedWrites> {
+        let seen: BTreeSet<(Key, Value)> =
             self.longest.iter().flat_map(|(key, (_, list))| list.iter().map(|value| (*key, *value))).collect();
-        let mut unread: SortedMap<Key, SortedMap<usize, Value>> = SortedMap::new();
+        let mut unread: BTreeMap<Key, BTreeMap<usize, Value>> = BTreeMap::new();
         for (element @ (key, value), append) in &self.appends {
             if !seen.contains(element) && took_effect.contains(&append.by) {
                 unread.entry(*key).or_default().entry(append.by).or_insert(*value);
@@ -120,7 +120,7 @@ impl<'a> Observations<'a> {
     fn dependencies(
         &self,
         consistency: ConsistencyLevel,
-        unordered_writes: &mut SortedMap<Key, UnorderedWrites>,
+        unordered_writes: &mut BTreeMap<Key, UnorderedWrites>,
     ) -> Vec<(usize, Dependency, usize)> {
         let by = |key: Key, value: Value| self.appends[&(key, value)].by;
         let mut found = Vec::new();
@@ -157,7 +157,7 @@ impl<'a> Observations<'a> {
     }
 
     /// Returns the transactions that were acknowledged or whose appends were read.
-    fn took_effect(&self) -> SortedSet<usize> {
+    fn took_effect(&self) -> BTreeSet<usize> {
         let acknowledged =
             (0..self.transactions.len()).filter(|at| self.transactions[*at].outcome == TransactionOutcome::Committed);
         let read = self.longest.iter().flat_map(|(key, (_, list))| list.iter().map(|value| (*key, *value)));
@@ -196,7 +196,7 @@ impl<'a> Observations<'a> {
     /// Finds two transactions that read the same list and both appended to it.
     pub(crate) fn lost_update(&self) -> Option<DetectedAnomaly> {
         // All lists read from a key are prefixes of the same version order, so two lists of equal length are identical.
-        let mut read: SortedMap<(Key, usize), usize> = SortedMap::new();
+        let mut read: BTreeMap<(Key, usize), usize> = BTreeMap::new();
         let updates = self.reads().into_iter().filter(|read| read.is_first && self.has_appended(read.by, read.key));
         updates.into_iter().find_map(|Read { by, key, list, .. }| {
             let before = read.insert((key, list.len()), by)?;
@@ -221,7 +221,7 @@ impl<'a> Observations<'a> {
 
     fn find_duplicate(&self) -> Option<DetectedAnomaly> {
         self.lists.iter().find_map(|&(by, key, list)| {
-            let mut once = SortedSet::new();
+            let mut once = BTreeSet::new();
             let twice = list.iter().find(|value| !once.insert(**value))?;
             let message = format!("{}, which contains {twice} twice", self.describe_read(by, key, list));
             Some(self.finding(Anomaly::Duplicate, &[by], message))
@@ -255,7 +255,7 @@ impl<'a> Observations<'a> {
     /// Finds a read that shows a transaction's appends to a key out of order, or a later append without an earlier one.
     fn find_reordered_appends(&self) -> Option<DetectedAnomaly> {
         let check_transaction = |(writer, transaction): (usize, &Transaction)| {
-            let mut before: SortedMap<Key, Value> = SortedMap::new();
+            let mut before: BTreeMap<Key, Value> = BTreeMap::new();
             for micro_op in &transaction.micro_ops {
                 let MicroOp::Append { key, value } = micro_op else { continue };
                 let Some(earlier) = before.insert(*key, *value) else { continue };
@@ -306,14 +306,14 @@ impl<'a> Observations<'a> {
 
     /// Returns the first read of each kind that contradicts its own transaction's earlier reads or appends.
     fn find_internal_anomalies(&self) -> Vec<DetectedAnomaly> {
-        let mut found: SortedMap<Anomaly, DetectedAnomaly> = SortedMap::new();
+        let mut found: BTreeMap<Anomaly, DetectedAnomaly> = BTreeMap::new();
         let committed = self
             .transactions
             .iter()
             .enumerate()
             .filter(|(_, candidate)| candidate.outcome == TransactionOutcome::Committed);
         for (by, transaction) in committed {
-            let mut known: SortedMap<Key, KeyView> = SortedMap::new();
+            let mut known: BTreeMap<Key, KeyView> = BTreeMap::new();
             for micro_op in &transaction.micro_ops {
                 let known = known.entry(micro_op.key()).or_default();
                 match micro_op {
@@ -355,8 +355,8 @@ impl<'a> Observations<'a> {
 
 /// Returns a transaction's reads with its own preceding appends removed.
 fn external_reads(by: usize, micro_ops: &[MicroOp]) -> Vec<Read<'_>> {
-    let mut own: SortedMap<Key, Vec<Value>> = SortedMap::new();
-    let mut known = SortedSet::new();
+    let mut own: BTreeMap<Key, Vec<Value>> = BTreeMap::new();
+    let mut known = BTreeSet::new();
     let mut reads = Vec::new();
     for micro_op in micro_ops {
         match micro_op {

@@ -4,7 +4,6 @@
 //! operation and all its predecessors have been invoked. Sorting by these points merges the orders (Herlihy and Wing,
 //! 1990, section 3.3: linearizability is local).
 
-use crate::cold_sort::ColdSort;
 use crate::history::ColumnarHistory;
 use crate::linearizability::{KeyVerdict, LinearizabilityReport};
 
@@ -28,7 +27,7 @@ pub fn merged_linearization(
     report: &LinearizabilityReport,
 ) -> Option<Vec<LinearizationPoint>> {
     let mut rows: Vec<(u32, usize)> = columns.ids.iter().copied().zip(0..).collect();
-    rows.cold_sort();
+    rows.sort();
     let start_ns = |id: u32| {
         let at = rows
             .binary_search_by_key(&id, |(id, _)| *id)
@@ -45,6 +44,6 @@ pub fn merged_linearization(
         }
     }
     // A stable sort preserves the order within each key.
-    points.cold_sort_by_key(|points| points.at_ns);
+    points.sort_by_key(|points| points.at_ns);
     Some(points)
 }

@@ -11,7 +11,6 @@ pub use svg_timeline::{linearization_svg, witness_svg};
 pub use text_timeline::{TimelineDetail, linearization_timeline, timeline_operation_ids, witness_timeline};
 
 use super::violation_witness::{ChainLifetime, RequiredDelete, WitnessReason};
-use crate::cold_sort::ColdSort;
 use crate::history::ColumnarHistory;
 use crate::history::columnar::{CompletionType, INITIAL_CLIENT, NEVER_NS, OperationRow, RegisterCall};
 
@@ -228,7 +227,7 @@ impl Explainer<'_> {
             })
             .collect();
         let writes = written.len();
-        written.cold_sort();
+        written.sort();
         written.dedup();
         let is_ambiguous = |row: &OperationRow| {
             matches!(row.call, RegisterCall::CasMismatch { found: None, .. } | RegisterCall::DeleteWithResult { .. })

@@ -2,7 +2,6 @@
 
 use super::merge_linearizations::LinearizationPoint;
 use super::{format_operation, format_time_ns};
-use crate::cold_sort::ColdSort;
 use crate::history::ColumnarHistory;
 use crate::history::columnar::{INITIAL_CLIENT, NEVER_NS, OperationRow, RegisterCall};
 use crate::linearizability::Witness;
@@ -80,7 +79,7 @@ pub fn timeline_operation_ids(columns: &ColumnarHistory, witness: &Witness, deta
     let writes_observed = |row: &OperationRow| matches!(row.call, RegisterCall::Put(value) | RegisterCall::Cas { new: value, .. } if Some(value) == seen);
     let at_ns = first.map_or(witness.at_ns, |row| row.start_ns);
     let mut others: Vec<OperationRow> = all.iter().filter_map(row).collect();
-    others.cold_sort_by_key(|row| (row.start_ns.abs_diff(at_ns), row.id));
+    others.sort_by_key(|row| (row.start_ns.abs_diff(at_ns), row.id));
     chosen.extend(
         others.iter().filter(|row| writes_observed(row)).take(TimelineDetail::MAX_PRIORITY_WRITES).map(|row| row.id),
     );
@@ -136,7 +135,7 @@ impl Timeline {
         let nemesis_events = &columns.nemesis_events
             [before.saturating_sub(1).max(until.saturating_sub(MAX_NEMESIS_EVENTS)).min(until)..until];
         instants.extend(nemesis_events.iter().map(|event| (event.at_ns, false)));
-        instants.cold_sort();
+        instants.sort();
         instants.dedup();
         let step = |instant| instants.binary_search(&instant).expect("every instant should be on the axis");
         let bar = |(row, point): (OperationRow, Option<u64>)| Bar {

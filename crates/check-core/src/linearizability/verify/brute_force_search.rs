@@ -7,8 +7,8 @@
 use super::{Content, ReferenceRegister, VerifyError, is_append, may_write, observed_state, precedes, written_state};
 use crate::history::ColumnarHistory;
 use crate::history::columnar::{CompletionType, InternTable, NEVER_NS, OperationRow, RegisterCall};
-use crate::sorted_map::SortedSet;
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 
 /// The work limit for verification, in search states examined times operations.
 const MAX_WORK: u64 = 20_000_000;
@@ -24,7 +24,7 @@ pub(crate) fn is_linearizable(rows: &[OperationRow], intern_table: &InternTable,
     let observed =
         rows.iter().filter_map(|row| observed_state(row).flatten()).map(|value| intern_table.raw_text(value));
     let observed = (rows.iter().any(is_append) && !rows.iter().any(only_excludes)).then(|| observed.collect());
-    let mut search = BruteForce { rows, observed, remaining_work: limit, dead_ends: SortedSet::new() };
+    let mut search = BruteForce { rows, observed, remaining_work: limit, dead_ends: BTreeSet::new() };
     search.search(&mut vec![false; rows.len()], &ReferenceRegister::new(intern_table))
 }
 
@@ -42,7 +42,7 @@ struct BruteForce<'a> {
     observed: Option<Vec<Cow<'a, str>>>,
     remaining_work: u64,
     /// The `(linearized operations, state)` pairs that are known to be dead ends.
-    dead_ends: SortedSet<(Vec<bool>, SearchState<'a>)>,
+    dead_ends: BTreeSet<(Vec<bool>, SearchState<'a>)>,
 }
 
 impl<'a> BruteForce<'a> {

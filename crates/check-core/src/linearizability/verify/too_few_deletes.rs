@@ -2,7 +2,6 @@
 
 use super::super::{ChainLifetime, RequiredDelete};
 use super::{OperationRow, observed_state, precedence_cycle, written_state};
-use crate::cold_sort::ColdSort;
 use crate::history::columnar::CompletionType;
 
 /// A time interval, in nanoseconds. At equal times, invocations precede completions.
@@ -62,7 +61,7 @@ pub(super) fn verify_too_few_deletes(
         }
         windows.push(Interval { low: delete_after, high: read.high });
     }
-    windows.cold_sort_by_key(|window| window.low);
+    windows.sort_by_key(|window| window.low);
     if windows.windows(2).any(|pair| pair[1].low <= pair[0].high) {
         return Err("one delete could serve two of the reads".to_owned());
     }

@@ -13,13 +13,12 @@ mod replication;
 mod tests;
 
 use super::{ClusterState, Property, committed_immutable, format_seconds, leader_completeness, log_matching};
-use crate::cold_sort::ColdSort;
 use crate::history::History;
-use crate::sorted_map::SortedMap;
 use crate::{CheckName, Violation};
 use observations::Observations;
 use schism_trace::kv::RequestId;
 use schism_trace::{Event, EventKind, HostId, Trace};
+use std::collections::BTreeMap;
 
 /// A rule, with its source, and the check under which it is reported.
 struct Rule(CheckName, &'static str);
@@ -74,7 +73,7 @@ fn invariants() -> [Invariant; 3] {
 /// `history` is given if the service is a key-value store, whose writes must go through the log. If `is_required` is set,
 /// every node must report its state, and such a store must also follow the rules for reads, which exclude leases.
 pub fn check_reported(trace: &Trace, history: Option<&History>, is_required: bool) -> Option<Violation> {
-    let [writes, reads] = [true, false].map(|is_write| -> SortedMap<RequestId, u64> {
+    let [writes, reads] = [true, false].map(|is_write| -> BTreeMap<RequestId, u64> {
         let operations = history.iter().flat_map(|history| &history.operations);
         let selected = operations.filter(|operation| operation.op.is_write() == is_write);
         selected.map(|operation| (operation.request_id, operation.start_ns)).collect()
@@ -112,7 +111,7 @@ fn check_invariant(
     }
     certificate.explanation.push_str(&format!(". Rule: {rule}"));
     // As in the other rules, the node that is at fault comes first.
-    certificate.nodes.cold_sort_by_key(|node| *node != event.host);
+    certificate.nodes.sort_by_key(|node| *node != event.host);
     certificate.terms.clear();
     Some(violation)
 }
@@ -121,7 +120,7 @@ fn check_invariant(
 fn check_completeness(
     event: &Event,
     seen: &Observations,
-    writes: &SortedMap<RequestId, u64>,
+    writes: &BTreeMap<RequestId, u64>,
     is_required: bool,
 ) -> Option<Violation> {
     match event.kind {

@@ -1,8 +1,8 @@
 //! What each node has done, and what it can know about the others from the messages that it has received.
 
 use crate::raft::replicas::{ClusterState, ReplicaState};
-use crate::sorted_map::{SortedMap, SortedSet};
 use schism_trace::{Event, EventKind, HostId, HostSet, LogPosition, MessageId, Role, Trace};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The observations about one process.
 #[derive(Default)]
@@ -18,9 +18,9 @@ pub(super) struct Process {
     /// The nodes that may have told the process of their vote for it in this term.
     pub voters: HostSet,
     /// The highest index that each node may have acknowledged to the process in this term.
-    pub acknowledged: SortedMap<HostId, u64>,
+    pub acknowledged: BTreeMap<HostId, u64>,
     /// The highest term in which each node has sent a message that the process received.
-    pub heard_terms: SortedMap<HostId, u64>,
+    pub heard_terms: BTreeMap<HostId, u64>,
     /// The term of the sender of the last message.
     pub last_heard_term: u64,
     /// The highest commit index of any sender.
@@ -30,17 +30,17 @@ pub(super) struct Process {
     /// The time at which the process last became leader.
     pub elected_ns: u64,
     /// For each node, the time at which it sent the newest message that the process has received.
-    heard_ns: SortedMap<HostId, u64>,
+    heard_ns: BTreeMap<HostId, u64>,
     /// For each node, the start of the newest round trip from the process to that node and back.
-    round_trip_ns: SortedMap<HostId, u64>,
+    round_trip_ns: BTreeMap<HostId, u64>,
 }
 
 /// The past actions of a node, which a restart does not undo.
 #[derive(Default)]
 struct NodeRecord {
-    votes: SortedSet<(u64, HostId)>,
+    votes: BTreeSet<(u64, HostId)>,
     /// For each term, the length of the longest prefix that the node shared with that term's leader during the term.
-    matched: SortedMap<u64, u64>,
+    matched: BTreeMap<u64, u64>,
     /// The latest vote on which another node may depend.
     promised_vote: Option<(u64, HostId)>,
 }
@@ -66,11 +66,11 @@ struct MessageFacts {
 pub(super) struct Observations {
     pub nodes: HostSet,
     /// The leader of each term.
-    pub leaders: SortedMap<u64, HostId>,
+    pub leaders: BTreeMap<u64, HostId>,
     /// The term and index of the last entry of each candidate, by term and candidate.
-    pub campaigns: SortedMap<(u64, HostId), (u64, u64)>,
+    pub campaigns: BTreeMap<(u64, HostId), (u64, u64)>,
     /// The time at which each entry was first appended.
-    pub created_ns: SortedMap<LogPosition, u64>,
+    pub created_ns: BTreeMap<LogPosition, u64>,
     /// The time at which the newest committed entry was first appended.
     pub newest_committed_ns: u64,
     /// The start of the newest round of messages from a leader to a majority and back.
@@ -78,8 +78,8 @@ pub(super) struct Observations {
     processes: Vec<Process>,
     records: Vec<NodeRecord>,
     /// The log with which each former leader ended its term.
-    final_logs: SortedMap<u64, ReplicaState>,
-    messages: SortedMap<MessageId, MessageFacts>,
+    final_logs: BTreeMap<u64, ReplicaState>,
+    messages: BTreeMap<MessageId, MessageFacts>,
 }
 
 impl Observations {
@@ -213,7 +213,7 @@ impl Observations {
     fn record_delivery(&mut self, host: HostId, message: MessageId) {
         let Some(facts) = self.messages.get(&message) else { return };
         let (process, from) = (&mut self.processes[host.index()], message.host);
-        let raise = |values: &mut SortedMap<HostId, u64>, value: u64| {
+        let raise = |values: &mut BTreeMap<HostId, u64>, value: u64| {
             let known = values.entry(from).or_default();
             *known = value.max(*known);
         };

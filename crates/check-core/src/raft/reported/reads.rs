@@ -2,10 +2,10 @@
 
 use super::{Observations, Rule};
 use crate::raft::ClusterState;
-use crate::sorted_map::SortedMap;
 use crate::{CheckName, Violation, format_seconds};
 use schism_trace::kv::RequestId;
 use schism_trace::{Event, EventKind};
+use std::collections::BTreeMap;
 
 const NO_OP: Rule = Rule(
     CheckName::CommitQuorum,
@@ -26,7 +26,7 @@ pub(super) fn check(
     event: &Event,
     before: &ClusterState,
     seen: &Observations,
-    reads: &SortedMap<RequestId, u64>,
+    reads: &BTreeMap<RequestId, u64>,
 ) -> Option<Violation> {
     let (node, log) = (seen.node(event.host), before.node(event.host));
     match event.kind {

@@ -4,7 +4,6 @@
 
 use super::FormatError;
 use crate::history::columnar::InternedValue;
-use schism_check_core::cold_sort::ColdSort;
 use std::borrow::Cow;
 
 /// An EDN or JSON value. Lists are represented as vectors, since EDN treats them as equal.
@@ -280,13 +279,13 @@ impl<'a> EdnReader<'a> {
                 let mut entries = entries.into_iter();
                 let pair = || Some((entries.next()?, entries.next()?));
                 let mut entries: Vec<(Edn, Edn)> = std::iter::from_fn(pair).collect();
-                entries.cold_sort();
+                entries.sort();
                 Ok(Edn::Map(entries))
             }
             Some(b'#') if self.text.get(self.offset + 1) == Some(&b'{') => {
                 self.offset += 1;
                 let mut elements = self.sequence(depth)?;
-                elements.cold_sort();
+                elements.sort();
                 Ok(Edn::Set(elements))
             }
             // `##NaN`, or a var such as `#'name`.

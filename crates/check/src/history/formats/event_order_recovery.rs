@@ -10,7 +10,6 @@
 use super::FormatError;
 use super::edn_parser::Edn;
 use super::raw_history::EventType;
-use schism_check_core::cold_sort::ColdSort;
 
 /// The fields of an event that indicate its position in the history.
 #[derive(Debug, Clone, Default)]
@@ -121,7 +120,7 @@ pub(super) fn sort<E>(
         };
         sorted.push((last, event));
     }
-    sorted.cold_sort_by_key(|(index, _)| *index);
+    sorted.sort_by_key(|(index, _)| *index);
     let mut previous: Option<(i64, usize)> = None;
     for (index, event) in &sorted {
         let (line, is_nemesis) = describe(event);

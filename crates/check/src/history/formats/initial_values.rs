@@ -2,7 +2,7 @@
 
 use crate::history::ColumnarHistory;
 use crate::history::columnar::{InternTable, InternedValue};
-use schism_check_core::sorted_map::SortedMap;
+use std::collections::BTreeMap;
 use std::fmt;
 
 /// The value that a key holds before the first operation.
@@ -61,7 +61,7 @@ impl InitialValue {
         let mut keys = columns.keys.clone();
         keys.sort_unstable();
         keys.dedup();
-        let mut by_key: SortedMap<u32, u64> = SortedMap::new();
+        let mut by_key: BTreeMap<u32, u64> = BTreeMap::new();
         for (initial, interned) in initial_values.iter().filter_map(|initial| Some((initial, initial.key.as_ref()?))) {
             let key =
                 literal_number(interned).and_then(|number| u32::try_from(number).ok()).filter(|key| *key < 1 << 31);

@@ -2,8 +2,7 @@
 
 use crate::history::ColumnarHistory;
 use crate::history::columnar::{CompletionType, InternedValue, NEVER_NS, NemesisEvent, RegisterCall};
-use schism_check_core::cold_sort::ColdSort;
-use schism_check_core::sorted_map::SortedMap;
+use std::collections::BTreeMap;
 use std::fmt::Write;
 
 /// Formats a history as Jepsen events with independent keys.
@@ -27,7 +26,7 @@ pub fn write(columns: &ColumnarHistory) -> String {
         events.push((columns.starts[at], false, at));
         events.push((columns.ends[at], true, at));
     }
-    events.cold_sort();
+    events.sort();
     let last_ns = events.iter().rev().map(|event| event.0).find(|time| *time != NEVER_NS).unwrap_or(0);
     let client_names = &columns.interned.clients;
     let numbers = columns.clients.iter().copied().filter(|client| !client_names.contains_key(client));
@@ -95,7 +94,7 @@ fn format_nemesis_event(NemesisEvent { at_ns, name: description }: &NemesisEvent
 #[derive(Default)]
 struct ProcessPool {
     next: u32,
-    free: SortedMap<u32, Vec<u32>>,
+    free: BTreeMap<u32, Vec<u32>>,
 }
 
 impl ProcessPool {

@@ -21,8 +21,6 @@ mod register_conversion;
 
 use super::ColumnarHistory;
 use super::columnar::{InternTable, InternedValue, MAX_TIME_NS};
-use schism_check_core::cold_sort::ColdSort;
-use schism_check_core::sorted_map::SortedMap;
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -145,9 +143,9 @@ pub use raw_history::{RawHistory, RawOperation};
 /// interned.
 #[derive(Debug, Default)]
 struct Interner {
-    values: SortedMap<InternedValue, u64>,
-    keys: SortedMap<InternedValue, u32>,
-    clients: SortedMap<InternedValue, u32>,
+    values: BTreeMap<InternedValue, u64>,
+    keys: BTreeMap<InternedValue, u32>,
+    clients: BTreeMap<InternedValue, u32>,
 }
 
 impl Interner {
@@ -185,7 +183,7 @@ impl Interner {
     }
 
     fn into_table(self) -> InternTable {
-        fn by_number<N: Ord>(numbers: SortedMap<InternedValue, N>) -> BTreeMap<N, InternedValue> {
+        fn by_number<N: Ord>(numbers: BTreeMap<InternedValue, N>) -> BTreeMap<N, InternedValue> {
             numbers.into_iter().map(|(interned, number)| (number, interned)).collect()
         }
         InternTable { values: by_number(self.values), keys: by_number(self.keys), clients: by_number(self.clients) }
@@ -215,7 +213,7 @@ fn sort_by_invocation(columns: ColumnarHistory) -> ColumnarHistory {
         return columns;
     }
     let mut order: Vec<usize> = (0..columns.len()).collect();
-    order.cold_sort_by_key(|at| sort_key(*at));
+    order.sort_by_key(|at| sort_key(*at));
     let mut sorted: ColumnarHistory = order.into_iter().map(|at| columns.row(at)).collect();
     (sorted.interned, sorted.nemesis_events) = (columns.interned, columns.nemesis_events);
     sorted

@@ -8,9 +8,8 @@ use super::edn_parser::Edn;
 use super::outcome_fields::{StateError, find_contradiction};
 use super::{FormatError, Interner, check_time};
 use crate::history::columnar::{CompletionType, InternedValue, NEVER_NS, NemesisEvent};
-use schism_check_core::sorted_map::{SortedMap, SortedSet};
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// A parsed history whose operations have not been interpreted by a model.
@@ -183,9 +182,9 @@ pub(super) struct HistoryBuilder {
     history: RawHistory,
     processes: Interner,
     /// The index of each process's pending operation.
-    pending: SortedMap<u32, usize>,
+    pending: BTreeMap<u32, usize>,
     /// The updates that have no value yet.
-    missing_values: SortedSet<usize>,
+    missing_values: BTreeSet<usize>,
     /// The nemesis action in progress. The next nemesis event with the same name completes it.
     pending_nemesis: Option<Arc<str>>,
     names: Vec<Arc<str>>,

@@ -23,8 +23,6 @@ use crate::linearizability::SearchBudget;
 use crate::linearizability::sequential_model::{Model, ModelVerdict, ViolationEvidence};
 use crate::models::fallback_search::{self, IndexedCall};
 use crate::models::operation_intervals::{OperationTimeline, ValueInterner};
-use schism_check_core::cold_sort::ColdSort;
-use schism_check_core::sorted_map::SortedMap;
 use std::collections::{BTreeMap, VecDeque};
 
 /// The maximum number of values to list when explaining why the queue was not empty.
@@ -36,7 +34,7 @@ pub(super) struct QueueOps {
     pub values: ValueInterner,
     /// The enqueues that did not fail, as `(operation, value)`.
     pub enqueues: Vec<(usize, u32)>,
-    pub failed: SortedMap<u32, usize>,
+    pub failed: BTreeMap<u32, usize>,
     /// The dequeues, as `(operation, ordinal within a drain, value)`.
     pub dequeues: Vec<(usize, u32, u32)>,
     /// The operations that found the queue empty, each with the number of values that it dequeued first.
@@ -149,7 +147,7 @@ impl QueueHistory<'_> {
             .filter(|item| items[*item].dequeue.is_none() && deadlines[*item] < u64::MAX)
             .filter(|item| drained_from.is_none_or(|from| from > deadlines[*item]))
             .collect();
-        due.cold_sort_by_key(|item| deadlines[*item]);
+        due.sort_by_key(|item| deadlines[*item]);
         for (position, item) in due.iter().enumerate() {
             match dequeuers.get(position).filter(|from| **from <= deadlines[*item]) {
                 Some(from) => items[*item] = items[*item].taken_from(*from),
@@ -171,7 +169,7 @@ impl QueueHistory<'_> {
         // enqueued before `start` must be dequeued by `deadline`.
         let emptied = self.ops.empty.iter().map(|(at, _)| (self.timeline.start(*at), self.timeline.end(*at)));
         let mut limits: Vec<(u64, u64)> = items.iter().map(|item| (item.in_from, item.out_by)).chain(emptied).collect();
-        limits.cold_sort();
+        limits.sort();
         for at in (1..limits.len()).rev() {
             limits[at - 1].1 = limits[at - 1].1.min(limits[at].1);
         }
@@ -190,8 +188,8 @@ impl QueueHistory<'_> {
     fn find_overtaken(&self, items: &[QueueItem]) -> Option<ViolationEvidence> {
         let (mut by_end, mut by_start): (Vec<&QueueItem>, Vec<&QueueItem>) =
             (items.iter().collect(), items.iter().collect());
-        by_end.cold_sort_by_key(|item| item.in_by);
-        by_start.cold_sort_by_key(|item| item.in_from);
+        by_end.sort_by_key(|item| item.in_by);
+        by_start.sort_by_key(|item| item.in_from);
         let mut before = by_end.into_iter().peekable();
         let mut last_out: Option<&QueueItem> = None;
         for later in by_start {
@@ -209,7 +207,7 @@ impl QueueHistory<'_> {
     fn find_overtaken_in_drain(&self, items: &[QueueItem]) -> Option<ViolationEvidence> {
         let mut drained: Vec<(usize, u32, &QueueItem)> =
             items.iter().filter_map(|item| item.dequeue.map(|(at, ordinal)| (at, ordinal, item))).collect();
-        drained.cold_sort_by_key(|(at, ordinal, _)| (*at, *ordinal));
+        drained.sort_by_key(|(at, ordinal, _)| (*at, *ordinal));
         drained.chunk_by(|left, right| left.0 == right.0).find_map(|chunk| {
             let mut earliest: Option<&QueueItem> = None;
             chunk.iter().rev().find_map(|(_, _, item)| {
@@ -225,7 +223,7 @@ impl QueueHistory<'_> {
     /// Finds an operation that found the queue empty although the queue held a value throughout that operation.
     fn find_false_empty(&self, items: &[QueueItem]) -> Option<ViolationEvidence> {
         let mut present: Vec<&QueueItem> = items.iter().filter(|item| item.in_by < item.out_from).collect();
-        present.cold_sort_by_key(|item| item.in_by);
+        present.sort_by_key(|item| item.in_by);
         // The maximal non-empty spans, as `(index of first item, start, end)`.
         let mut spans: Vec<(usize, u64, u64)> = Vec::new();
         for (position, item) in present.iter().enumerate() {

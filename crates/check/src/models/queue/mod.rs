@@ -10,9 +10,8 @@ use crate::history::formats::{Edn, FormatError, RawOperation};
 use crate::linearizability::SearchBudget;
 use crate::linearizability::sequential_model::{Invocation, Model, ModelVerdict};
 use fifo_checker::{QueueHistory, QueueOps};
-use schism_check_core::sorted_map::SortedSet;
 use serde::{Deserialize, Serialize};
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 /// A model of a FIFO queue in which each item is dequeued exactly once. A dequeue whose response was lost may have
 /// removed an item.
@@ -161,7 +160,7 @@ fn find_batched_dequeue(events: &KeyEvents) -> Option<usize> {
     let mut lists = lists.peekable();
     lists.peek()?;
     let enqueues = events.operations.iter().filter(|operation| &*operation.f == "enqueue");
-    let enqueued: SortedSet<&Edn> = enqueues.map(|enqueue| enqueue.update_value()).collect();
+    let enqueued: BTreeSet<&Edn> = enqueues.map(|enqueue| enqueue.update_value()).collect();
     lists
         .find(|(_, result, values)| !enqueued.contains(result) && values.iter().all(|value| enqueued.contains(&value)))
         .map(|(at, ..)| at)
