@@ -3,7 +3,6 @@
 
 use crate::harness::DropRecorder;
 use schism::clients::ClusterSimulation;
-use schism::executor::host_task;
 use schism::host::Host;
 use schism::kv::{ApplyResult, Command, Key, KvStore, Value};
 use schism::network::rpc_transport::RpcRequest;
@@ -136,7 +135,7 @@ impl LeakyCluster {
         for peer in self.peers() {
             let payload = postcard::to_stdvec(&(command, self.leaked_value().await)).unwrap();
             let transport = host.transport();
-            host_task::spawn(host.clone(), async move {
+            host.spawn(async move {
                 let timeout = Duration::from_millis(200);
                 let _ = transport.call(peer, MessageKind::Replicate, payload, timeout, None).await;
             });

@@ -15,7 +15,7 @@ use super::{node_logs, repro_command};
 use crate::check::{CheckName, SearchBudget};
 use crate::clock::interpose;
 use crate::disk::data_dir;
-use crate::disk::linux_namespaces::{check_can_mount, mount_namespace_command};
+use crate::disk::linux_namespaces::{NEEDS_PROCESS_ISOLATION, check_can_mount, mount_namespace_command};
 use crate::executor::{output_attribution, panic_capture};
 use crate::host::lock;
 use crate::report::html::render_html_report;
@@ -227,7 +227,7 @@ impl IsolatedRunner {
         let (explicit, profile) = (explicit.map(Scenario::to_toml), self.profile.get().cloned());
         let request = ChildRequest { seed, explicit, profile, capture, data_dirs };
         match self.run_in_child(&request) {
-            Err(error) if error.contains(data_dir::NEEDS_PROCESS_ISOLATION) && request.data_dirs.is_none() => {
+            Err(error) if error.contains(NEEDS_PROCESS_ISOLATION) && request.data_dirs.is_none() => {
                 check_can_mount()
                     .map_err(|error| format!("host.data_dir() needs to mount a file system, but {error}"))?;
                 self.needs_mounts.store(true, Ordering::Relaxed);

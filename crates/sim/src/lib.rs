@@ -1,17 +1,23 @@
 //! The schism simulator: hosts, links, disks, clocks and fault injection.
 //!
-//! Tests should depend on the `schism` crate, which re-exports what they need. The modules, from the top layer down:
+//! Tests should depend on the `schism` crate, which re-exports what they need. Each module imports only those below it:
 //!
-//! * [`sim`]: the turmoil-based and event-driven executors.
+//! * [`sim`]: the turmoil-based and event-driven simulators.
 //! * [`net`]: sockets with tokio's interface.
-//! * [`host`]: the handle through which a node uses its [`network`], [`disk`], [`clock`] and [`executor`].
+//! * [`host`]: the handle through which a node uses the modules below, and the state that connects them.
+//! * [`network`] and [`disk`]: the links and protocols, and the storage of each node.
+//! * [`executor`] and [`clock`]: processes with their tasks, and local time.
+//! * `context`: the seed, the hosts, the event log and the active faults of a run.
 //! * [`fault`]: fault definitions and schedules.
+//! * `mutex`: locking of shared state.
 
 pub mod clock;
+mod context;
 pub mod disk;
 pub mod executor;
 pub mod fault;
 pub mod host;
+mod mutex;
 pub mod net;
 pub mod network;
 pub mod sim;

@@ -3,7 +3,7 @@
 use crate::clients::adapter::{AdapterPipes, python_path};
 use crate::clients::{ByteStream, ClientHosts, LocalBoxFuture};
 use crate::spec::AdapterConfig;
-use schism::executor::host_task::current_host;
+use schism::host::current_host;
 use schism::net::TcpStream;
 use schism::network::ip_address::host_address;
 use schism::scenario::stores::PYTHON_MODULES;

@@ -232,7 +232,8 @@ fn build_sim_state(plan: &RunPlan, clock: Arc<RunClock>) -> Result<Arc<SimState>
     let recorder = EventRecorder::new(names.clone(), sim_spec.topology.node_count).with_clock(clock);
     let active_faults = sim_spec.initial_fault_state().map_err(|error| RealRunError::Harness(error.to_string()))?;
     let (latency_ns, message_faults) = (sim_spec.latency_ns.clone(), sim_spec.message_faults.clone());
-    let config = SimStateConfig { seed: sim_spec.seed, latency_ns, active_faults, message_faults };
+    let config =
+        SimStateConfig { seed: sim_spec.seed, latency_ns, active_faults, message_faults, has_external_network: false };
     Ok(Arc::new(SimState::new(recorder, names, config)))
 }
 

@@ -3,9 +3,9 @@
 use super::maelstrom_services::{BuiltinServices, is_service};
 use super::node_program::NodeProtocol;
 use super::output_parser::Envelope;
-use schism::host::Host;
 use schism::host::lock;
 use schism::host::sim_state::{OutgoingMessage, SimState};
+use schism::host::{Host, current_host};
 use schism::kv::{Key, RequestId};
 use schism::network::link_model::DeliveryPolicy;
 use schism::network::sim_network::{MessageBody, MessageMeta};
@@ -247,8 +247,9 @@ pub(crate) struct OutgoingEnvelope {
 }
 
 impl MessageBody for InFlightMessage {
-    fn on_delivery(self: Arc<Self>, host: &Host, meta: &MessageMeta) {
+    fn on_delivery(&self, meta: &MessageMeta) {
         let Some(router) = self.router.upgrade() else { return };
+        let host = current_host();
         let recorder = host.sim_state().recorder();
         if meta.to == HostId::WORLD {
             return router.call_service(host.sim_state(), meta, &self.envelope);

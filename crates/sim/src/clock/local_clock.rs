@@ -4,7 +4,7 @@
 //! keeps the rate that applied when the timer was set. An offset changes only the wall-clock time and does not affect
 //! timers.
 
-use crate::host::{Host, lock};
+use crate::mutex::lock;
 use schism_trace::HostId;
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -72,41 +72,18 @@ impl Clocks {
     }
 
     /// Returns the local time of `host` at true time `now_ns`.
-    fn local_ns(&self, host: HostId, now_ns: u64) -> u64 {
+    pub(crate) fn local_ns(&self, host: HostId, now_ns: u64) -> u64 {
         self.drift(host).map_or(now_ns, |drift| drift.local_ns(now_ns))
     }
-}
 
-impl Host {
-    /// Returns this host's monotonic time, in nanoseconds since the start of the run. Timers and leases use this clock.
-    pub fn local_ns(&self) -> u64 {
-        self.sim_state().clocks().local_ns(self.id(), self.now_ns())
+    /// Converts a duration on the clock of `host` to true time.
+    pub(crate) fn true_duration(&self, host: HostId, duration: Duration) -> Duration {
+        self.drift(host).map_or(duration, |drift| drift.true_duration(duration))
     }
 
-    /// Converts a duration on this host's clock to true time.
-    pub fn true_duration(&self, duration: Duration) -> Duration {
-        self.sim_state().clocks().drift(self.id()).map_or(duration, |drift| drift.true_duration(duration))
-    }
-
-    /// Returns this host's wall-clock time, including any offset, in nanoseconds since the start of the run.
-    pub fn wall_ns(&self) -> u64 {
-        self.wall_at_ns(self.now_ns())
-    }
-
-    /// Returns this host's wall-clock time at true time `now_ns`.
-    pub(crate) fn wall_at_ns(&self, now_ns: u64) -> u64 {
-        let offset_ns = self.sim_state().with_active_faults(|active| active.clock_state(self.id()).offset_ns);
-        self.sim_state().clocks().local_ns(self.id(), now_ns).saturating_add_signed(offset_ns)
-    }
-
-    /// Returns a future that completes at the next step of the wall clock of any host.
-    pub fn clock_step(&self) -> impl Future<Output = ()> + '_ {
-        self.sim_state().clocks().steps.notified()
-    }
-
-    /// Sleeps for `duration`, as measured by this host's clock.
-    pub async fn sleep(&self, duration: Duration) {
-        tokio::time::sleep(self.true_duration(duration)).await;
+    /// Returns a future that completes when an offset next changes.
+    pub(crate) fn next_step(&self) -> impl Future<Output = ()> + '_ {
+        self.steps.notified()
     }
 }
 

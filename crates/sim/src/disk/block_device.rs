@@ -1,7 +1,7 @@
 //! The block device interface, with an in-memory implementation. See [`sim_disk`](super::sim_disk) for
 //! the simulated implementation.
 
-use crate::host::lock;
+use crate::mutex::lock;
 use std::fmt::Debug;
 use std::io;
 use std::sync::{Arc, Mutex};

@@ -13,13 +13,11 @@ use fuse_mount as here;
 pub(crate) use here::DataDir;
 pub use here::init_run;
 
-/// The error message for a test that requests a data directory while its runs share one process.
-pub const NEEDS_PROCESS_ISOLATION: &str =
-    "host.data_dir() requires one process per run: leave `isolation` set to \"process\"";
-
 #[cfg(not(all(feature = "files", target_os = "linux")))]
 mod absent {
-    use crate::host::sim_state::SimState;
+    use crate::context::RunContext;
+    use crate::executor::process_table::ProcessTable;
+    use schism_disk::crash_model::CrashModel;
     use schism_trace::HostId;
     use std::path::PathBuf;
     use std::sync::Arc;
@@ -29,7 +27,7 @@ mod absent {
     pub(crate) struct DataDir;
 
     impl DataDir {
-        pub(crate) fn new(_host: HostId, _sim_state: Arc<SimState>) -> DataDir {
+        pub(crate) fn new(_: HostId, _: Arc<RunContext>, _: Arc<ProcessTable>, _: CrashModel) -> DataDir {
             DataDir
         }
 

@@ -9,6 +9,10 @@ const NAMESPACE_ARGS: [&str; 6] = ["--pid", "--fork", "--kill-child=KILL", "--mo
 /// The `unshare` options for a user namespace, in which the current user is root and may create the other namespaces.
 const USER_NAMESPACE_ARGS: [&str; 2] = ["--user", "--map-root-user"];
 
+/// The error message for a test that requests a data directory while its runs share one process.
+pub const NEEDS_PROCESS_ISOLATION: &str =
+    "host.data_dir() requires one process per run: leave `isolation` set to \"process\"";
+
 /// A hint on the privileges that a container needs to mount file systems.
 pub(crate) const CONTAINER_HINT: &str =
     "a container needs `--device /dev/fuse --cap-add SYS_ADMIN --security-opt apparmor=unconfined`";

@@ -12,15 +12,17 @@
 //! page that was never written also fails.
 //!
 //! A sync takes no simulated time, because a database may call it synchronously during a commit. Instead, the writer
-//! waits for [`Host::disk_latency`] *before* it syncs, so that power can be lost between the write and the sync.
+//! waits for [`Host::disk_latency`](crate::host::Host::disk_latency) *before* it syncs, so that power can be lost
+//! between the write and the sync.
 
 use super::block_device::{BlockDevice, MemoryDevice};
 use super::data_dir::DataDir;
+use crate::context::RunContext;
+use crate::executor::process_table::ProcessTable;
 use crate::fault::active_faults::DiskState;
 use crate::fault::kinds::CorruptFile;
 use crate::fault::schedule::IneffectiveFault;
-use crate::host::sim_state::SimState;
-use crate::host::{Host, lock};
+use crate::mutex::lock;
 use schism_disk::crash_model::{CrashModel, DurableHorizon};
 use schism_disk::faults::{DiskOperationCounter, IoOutcome};
 use schism_disk::sim_file::SimFile as Content;
@@ -38,7 +40,10 @@ const SYNC_LATENCY: Duration = Duration::from_millis(1);
 /// The disk of a host, which outlives the host's processes.
 pub(crate) struct Disk {
     host: HostId,
-    sim_state: Arc<SimState>,
+    context: Arc<RunContext>,
+    processes: Arc<ProcessTable>,
+    /// Applies a power loss to the rest of the host. A write or a sync can trigger one.
+    on_power_loss: Box<dyn Fn() + Send + Sync>,
     state: Mutex<DiskInner>,
     /// The data directory, for services that use files.
     pub(crate) data_dir: DataDir,
@@ -73,8 +78,69 @@ impl DiskInner {
 }
 
 impl Disk {
-    pub(crate) fn new(host: HostId, sim_state: Arc<SimState>) -> Disk {
-        Disk { host, sim_state: sim_state.clone(), state: Mutex::default(), data_dir: DataDir::new(host, sim_state) }
+    pub(crate) fn new(
+        host: HostId,
+        context: Arc<RunContext>,
+        processes: Arc<ProcessTable>,
+        crash_model: CrashModel,
+        on_power_loss: Box<dyn Fn() + Send + Sync>,
+    ) -> Disk {
+        let data_dir = DataDir::new(host, context.clone(), processes.clone(), crash_model);
+        Disk { host, context, processes, on_power_loss, state: Mutex::default(), data_dir }
+    }
+
+    /// Returns a handle for the current process.
+    pub(crate) fn open(self: &Arc<Disk>) -> DiskFile {
+        DiskFile { disk: self.clone(), process: lock(&self.state).process }
+    }
+
+    /// Returns the latency of a sync under the active faults.
+    pub(crate) fn sync_latency(&self) -> Duration {
+        SYNC_LATENCY + Duration::from_nanos(self.faults().extra_ns)
+    }
+
+    /// Returns the durable content, unless the disk is off or has lost a sync.
+    pub(crate) fn durable_copy(&self) -> Option<MemoryDevice> {
+        let state = lock(&self.state);
+        (!state.is_off && !state.has_lost_sync).then(|| MemoryDevice::new(state.content.durable_bytes()))
+    }
+
+    /// Returns the number of writes and syncs so far, provided that all writes are durable.
+    pub(crate) fn operations_if_synced(&self) -> Option<u64> {
+        let state = lock(&self.state);
+        let is_durable = !state.is_off && !state.has_lost_sync && state.content.unsynced_count() == 0;
+        is_durable.then_some(state.counter.operation_count())
+    }
+
+    pub(crate) fn has_unsynced_writes(&self) -> bool {
+        lock(&self.state).content.unsynced_count() > 0 || self.data_dir.is_dirty()
+    }
+
+    pub(crate) fn wipe_count(&self) -> u32 {
+        lock(&self.state).wipes
+    }
+
+    pub(crate) fn power_loss_count(&self) -> u32 {
+        lock(&self.state).power_losses
+    }
+
+    /// Records the data directory's activity in the last step, and returns the latency that this activity incurred.
+    pub(crate) fn end_step(&self) -> Duration {
+        let (latency, power_loss_fault) = self.data_dir.end_step();
+        if let Some(fault) = power_loss_fault {
+            self.power_off(self.faults().torn);
+            self.processes.push_power_loss(fault);
+        }
+        latency
+    }
+
+    /// Detaches the disk from its process and erases it.
+    pub(crate) fn wipe(&self) {
+        self.detach();
+        let mut state = lock(&self.state);
+        (state.content, state.wipes) = (Content::default(), state.wipes + 1);
+        drop(state);
+        self.data_dir.wipe();
     }
 
     /// Detaches the disk from a crashed process.
@@ -84,8 +150,8 @@ impl Disk {
     }
 
     /// Simulates a power loss.
-    fn power_off(&self, torn: bool) {
-        self.sim_state.processes().set_halted(self.host, true);
+    pub(crate) fn power_off(&self, torn: bool) {
+        self.processes.set_halted(self.host, true);
         let mut guard = lock(&self.state);
         let state = &mut *guard;
         state.detach();
@@ -94,50 +160,47 @@ impl Disk {
         }
         state.power_losses += 1;
         let (now, horizon) = (state.counter.operation_count(), DurableHorizon::synced_at(state.synced));
-        let seed = torn.then(|| rng::hash(self.sim_state.seed(), &[0x7465_6172, u64::from(self.host.0), now]));
+        let seed = torn.then(|| rng::hash(self.context.seed(), &[0x7465_6172, u64::from(self.host.0), now]));
         let lost =
             state.content.lose_power(&seed.map_or(horizon, |seed| horizon.with_torn_journal(seed, now)), seed) as u32;
         drop(guard);
         let lost = lost + self.data_dir.power_off(torn);
-        self.sim_state.recorder().record(self.host, EventKind::PowerOff { lost });
-        self.sim_state.forget_connections(self.host);
+        self.context.recorder().record(self.host, EventKind::PowerOff { lost });
+        (self.on_power_loss)();
     }
 
-    /// Restores power before a process starts.
-    pub(crate) fn power_on(&self) {
-        self.damage();
+    /// Restores power before a process starts. `damage` lists the `corrupt_file` faults that have started since the
+    /// last process did.
+    pub(crate) fn power_on(&self, damage: Vec<CorruptFile>) {
+        self.damage(damage);
         lock(&self.state).is_off = false;
         self.data_dir.power_on();
     }
 
-    /// Applies the `corrupt_file` faults that have started since the last process did.
-    fn damage(&self) {
-        let pending: Vec<_> =
-            lock(&self.sim_state.pending_damage).extract_if(.., |(host, _)| *host == self.host).collect();
-        for (index, (_, CorruptFile { file, truncate, .. })) in (0..).zip(pending) {
+    /// Applies `corrupt_file` faults.
+    fn damage(&self, faults: Vec<CorruptFile>) {
+        for (index, CorruptFile { file, truncate, .. }) in (0..).zip(faults) {
             let random = rng::hash(
-                self.sim_state.seed(),
-                &[0x6461_6d61, self.host.0.into(), self.sim_state.recorder().now_ns(), index],
+                self.context.seed(),
+                &[0x6461_6d61, self.host.0.into(), self.context.recorder().now_ns(), index],
             );
             let damage_device = || file.is_empty() && lock(&self.state).content.damage(random, truncate);
             if !self.data_dir.damage(&file, random, truncate) && !damage_device() {
                 let reason =
                     format!("corrupt_file has no effect: no file of {} that has data matches `{file}`", self.host);
-                self.sim_state.report_ineffective_fault(IneffectiveFault::new::<CorruptFile>(reason));
+                self.context.report_ineffective_fault(IneffectiveFault::new::<CorruptFile>(reason));
             }
         }
     }
 
     fn faults(&self) -> DiskState {
-        self.sim_state.with_active_faults(|active| active.disk_state(self.host))
+        self.context.with_active_faults(|active| active.disk_state(self.host))
     }
 
     /// Counts a write or sync and decides its outcome. `written` is the byte range of a write.
     fn record_operation(&self, faults: &DiskState, written: Option<Range<u64>>) -> IoOutcome {
         let errors: BTreeMap<u32, u64> = match faults.has_single_errors {
-            true => {
-                self.sim_state.with_active_faults(|active| active.single_operation_disk_errors(self.host).collect())
-            }
+            true => self.context.with_active_faults(|active| active.single_operation_disk_errors(self.host).collect()),
             false => BTreeMap::new(),
         };
         let mut state = lock(&self.state);
@@ -150,15 +213,12 @@ impl Disk {
         match outcome {
             IoOutcome::Done => Ok(()),
             IoOutcome::Failed => {
-                self.sim_state.report_disk_failure(self.host);
+                self.context.report_disk_failure(self.host);
                 Err(io::Error::other("simulated transient disk failure"))
             }
             IoOutcome::PowerLost => {
                 self.power_off(faults.torn);
-                faults
-                    .power_loss_at
-                    .iter()
-                    .for_each(|point| self.sim_state.processes().push_power_loss(point.fault_id));
+                faults.power_loss_at.iter().for_each(|point| self.processes.push_power_loss(point.fault_id));
                 Err(io::Error::other("simulated power loss"))
             }
         }
@@ -181,12 +241,12 @@ impl std::fmt::Debug for DiskFile {
 impl DiskFile {
     /// Returns the active disk faults, or an error if the handle is invalid or the disk is failing.
     fn check_usable(&self) -> io::Result<DiskState> {
-        if lock(&self.disk.state).process != self.process || self.disk.sim_state.processes().is_halted(self.disk.host) {
+        if lock(&self.disk.state).process != self.process || self.disk.processes.is_halted(self.disk.host) {
             return Err(io::Error::other("simulated process crash"));
         }
         let faults = self.disk.faults();
         if faults.fails {
-            self.disk.sim_state.report_disk_failure(self.disk.host);
+            self.disk.context.report_disk_failure(self.disk.host);
             return Err(io::Error::other("simulated disk failure"));
         }
         Ok(faults)
@@ -206,7 +266,7 @@ impl DiskFile {
             end > content.length() || first_hole.is_some_and(|hole| hole < end)
         };
         if faults.full && needs_space(&lock(&self.disk.state).content) {
-            self.disk.sim_state.report_disk_failure(self.disk.host);
+            self.disk.context.report_disk_failure(self.disk.host);
             return Err(io::Error::from(io::ErrorKind::StorageFull));
         }
         let outcome = self.disk.record_operation(&faults, written);
@@ -238,12 +298,11 @@ impl BlockDevice for DiskFile {
         out.copy_from_slice(&bytes);
         state.reads += 1;
         if faults.corrupt_ppm > 0 && !out.is_empty() {
-            let sample =
-                rng::hash(self.disk.sim_state.seed(), &[0x6269_7473, u64::from(self.disk.host.0), state.reads]);
+            let sample = rng::hash(self.disk.context.seed(), &[0x6269_7473, u64::from(self.disk.host.0), state.reads]);
             if rng::bernoulli(sample, faults.corrupt_ppm) {
                 let bit = rng::scale_below(rng::hash(sample, &[1]), out.len() as u64 * 8) as usize;
                 out[bit / 8] ^= 1 << (bit % 8);
-                self.disk.sim_state.report_disk_failure(self.disk.host);
+                self.disk.context.report_disk_failure(self.disk.host);
             }
         }
         Ok(())
@@ -266,109 +325,12 @@ impl BlockDevice for DiskFile {
             state.synced = state.counter.operation_count();
         }
         drop(state);
-        self.disk.sim_state.recorder().record(self.disk.host, EventKind::Sync { writes });
+        self.disk.context.recorder().record(self.disk.host, EventKind::Sync { writes });
         Ok(())
     }
 
     fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
         let end = offset + bytes.len() as u64;
         self.apply_change(end, Some(offset..end), |content, now| content.write(offset, bytes, now))
-    }
-}
-
-impl Host {
-    /// Opens this host's disk for the current process. Handles opened by earlier processes fail on every call.
-    pub fn disk(&self) -> DiskFile {
-        let disk = self.disk_device().clone();
-        let process = lock(&disk.state).process;
-        DiskFile { disk, process }
-    }
-
-    /// Returns how long a writer should wait before it syncs.
-    pub fn disk_latency(&self) -> Duration {
-        SYNC_LATENCY + Duration::from_nanos(self.disk_device().faults().extra_ns)
-    }
-
-    /// Returns a copy of the content that would survive a power loss without torn writes.
-    ///
-    /// Returns `None` if the disk is already powered off or has lost a sync. In these cases, the content
-    /// cannot show whether the node behaved correctly.
-    pub fn durable_disk_copy(&self) -> Option<MemoryDevice> {
-        let state = lock(&self.disk_device().state);
-        if state.is_off || state.has_lost_sync {
-            return None;
-        }
-        Some(MemoryDevice::new(state.content.durable_bytes()))
-    }
-
-    /// Returns the number of writes and syncs so far, provided that all writes are durable.
-    ///
-    /// Returns `None` if a write is unsynced or [`Host::durable_disk_copy`] would return `None`.
-    pub fn disk_operations_if_synced(&self) -> Option<u64> {
-        let state = lock(&self.disk_device().state);
-        let is_durable = !state.is_off && !state.has_lost_sync && state.content.unsynced_count() == 0;
-        is_durable.then_some(state.counter.operation_count())
-    }
-
-    /// Returns whether this host's disk has unsynced writes.
-    pub(crate) fn has_unsynced_writes(&self) -> bool {
-        let disk = self.disk_device();
-        lock(&disk.state).content.unsynced_count() > 0 || disk.data_dir.is_dirty()
-    }
-
-    /// Passes the start time of the next step to the host's data directory.
-    pub fn begin_step(&self, now: Duration) {
-        self.disk_device().data_dir.begin_step(now);
-    }
-
-    /// Records the data directory's activity in the last step, and returns the latency that this activity incurred.
-    pub fn end_step(&self) -> Duration {
-        let disk = self.disk_device();
-        let (latency, power_loss_fault) = disk.data_dir.end_step();
-        if let Some(fault) = power_loss_fault {
-            disk.power_off(disk.faults().torn);
-            disk.sim_state.processes().push_power_loss(fault);
-        }
-        latency
-    }
-
-    /// Invalidates the disk handles of a crashed process. The writes of that process are kept.
-    pub fn detach_disk(&self) {
-        self.disk_device().detach();
-    }
-
-    /// Detaches the disk from its process and erases it, together with the observers' knowledge of its content.
-    pub(crate) fn wipe_disk(&self) {
-        let disk = self.disk_device();
-        disk.detach();
-        let mut state = lock(&disk.state);
-        (state.content, state.wipes) = (Content::default(), state.wipes + 1);
-        drop(state);
-        disk.data_dir.wipe();
-        self.reset_observer_state();
-        disk.sim_state.recorder().record(disk.host, EventKind::Wipe);
-    }
-
-    /// Calls `visit` with the relative path and the contents of each file in the data directory. Returns `false` if the
-    /// host has no data directory on its simulated disk.
-    #[doc(hidden)]
-    pub fn export_data_dir(&self, visit: &mut dyn FnMut(&str, &[u8])) -> bool {
-        self.disk_device().data_dir.export(visit)
-    }
-
-    /// Returns the number of times that a fault has erased this host's disk.
-    pub fn disk_wipe_count(&self) -> u32 {
-        lock(&self.disk_device().state).wipes
-    }
-
-    /// Returns the number of times that this host has lost its memory, in a power loss or with its disk.
-    pub fn reboot_count(&self) -> u32 {
-        let state = lock(&self.disk_device().state);
-        state.wipes + state.power_losses
-    }
-
-    /// Simulates a power loss, in which unsynced writes are lost or torn.
-    pub fn power_off(&self, torn: bool) {
-        self.disk_device().power_off(torn);
     }
 }

@@ -3,7 +3,7 @@
 //! A panic ends the node's process, as an abort would, but not the run, so that the checkers see the state that the
 //! process left behind. A panic in a process that has already ended, for example through a power loss, is ignored.
 
-use crate::host::{HOST, Host};
+use super::task_owner::current_owner;
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, PanicHookInfo, catch_unwind};
@@ -91,8 +91,7 @@ pub(crate) fn catch_panic_including_nested<T>(f: impl FnOnce() -> T) -> Result<T
 
 /// Returns whether the running code belongs to a process that has ended.
 fn is_current_host_halted() -> bool {
-    // A panic may occur while the thread's locals are being destroyed.
-    HOST.try_with(|host| host.borrow().as_ref().is_some_and(Host::is_halted)).unwrap_or(false)
+    current_owner().is_some_and(|owner| owner.processes().is_halted(owner.id()))
 }
 
 /// Stores a panic message, unless there is an earlier one.

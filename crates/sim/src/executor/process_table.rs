@@ -1,14 +1,15 @@
 //! Process state shared with the simulator: pauses, halts, panics and pending power losses.
 
-use super::host_task::PauseGate;
+use super::pause_gate::PauseGate;
+use crate::context::RunContext;
 use crate::fault::combined_effects::ProcessState;
-use crate::host::lock;
+use crate::mutex::lock;
 use rand::Rng;
 use schism_trace::rng::{self, RngStream};
-use schism_trace::{HostId, HostSet};
+use schism_trace::{EventKind, HostId, HostSet};
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
 
@@ -78,6 +79,7 @@ pub struct ProcessStateChange {
 
 /// The state of all processes in a run.
 pub struct ProcessTable {
+    context: Arc<RunContext>,
     gates: Vec<PauseGate>,
     /// For each host, see [`ProcessTable::is_halted`].
     halted: Vec<AtomicBool>,
@@ -99,9 +101,11 @@ pub struct ProcessTable {
 }
 
 impl ProcessTable {
-    /// Creates the table for a run with the given number of hosts and seed.
-    pub fn new(hosts: usize, seed: u64) -> ProcessTable {
+    /// Creates the table for the hosts of a run.
+    pub(crate) fn new(context: Arc<RunContext>) -> ProcessTable {
+        let (hosts, seed) = (context.host_names().len(), context.seed());
         ProcessTable {
+            context,
             gates: (0..hosts).map(|_| PauseGate::default()).collect(),
             halted: (0..hosts).map(|_| AtomicBool::new(false)).collect(),
             runtimes: Mutex::default(),
@@ -114,6 +118,10 @@ impl ProcessTable {
             changes: Mutex::default(),
             has_updates: AtomicBool::new(false),
         }
+    }
+
+    pub(super) fn context(&self) -> &RunContext {
+        &self.context
     }
 
     /// Returns the gate that pauses the tasks of `host`.
@@ -162,9 +170,10 @@ impl ProcessTable {
         self.has_updates.swap(false, Ordering::Relaxed)
     }
 
-    /// Samples a number that decides the order of a host's tasks.
-    pub(crate) fn sample_task_order(&self, host: HostId) -> u64 {
-        lock(&self.task_order_rngs[host.index()]).next_u64()
+    /// Returns a random number for reordering the tasks of `host`, or `None` if that host keeps tokio's task order.
+    pub(crate) fn sample_task_order(&self, host: HostId) -> Option<u64> {
+        let is_reordered = self.context.recorder().is_running_on_own_runtime(host);
+        is_reordered.then(|| lock(&self.task_order_rngs[host.index()]).next_u64())
     }
 
     /// Returns the runtime of the current or most recent process of `host`.
@@ -173,8 +182,14 @@ impl ProcessTable {
     }
 
     /// Records a panic and stops the node's tasks until the simulator crashes the process.
-    pub(crate) fn report_panic(&self, panic: NodePanic) {
-        self.pause_gate(panic.host).pause();
+    pub(crate) fn report_panic(&self, host: HostId, message: String) {
+        // The message of a panic in a halted process is not captured.
+        if message.is_empty() && self.is_halted(host) {
+            return;
+        }
+        self.context.recorder().record(host, EventKind::Panic);
+        let panic = NodePanic { host, t_ns: self.context.recorder().scenario_ns(), message };
+        self.pause_gate(host).pause();
         lock(&self.panics).push(panic);
         self.has_updates.store(true, Ordering::Relaxed);
     }

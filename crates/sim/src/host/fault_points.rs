@@ -1,6 +1,6 @@
 //! The state of the fault points of a run. See [`buggify!`](crate::buggify).
 
-use super::lock;
+use crate::mutex::lock;
 use schism_trace::{HostId, rng};
 use std::collections::BTreeMap;
 use std::sync::Mutex;

@@ -4,7 +4,7 @@
 //! Each use of a macro is a [`Site`], which registers itself when the program loads. A report can therefore also list
 //! the sites that no run reached.
 
-use crate::executor::host_task;
+use super::try_current_host;
 #[doc(hidden)]
 pub use inventory;
 use serde::{Deserialize, Serialize};
@@ -108,7 +108,7 @@ impl Site {
 
     /// Records that the site was reached, and whether it was true, unless the current process has ended.
     pub fn record(self, is_true: bool) {
-        if host_task::try_current_host().is_some_and(|host| host.is_halted()) {
+        if try_current_host().is_some_and(|host| host.is_halted()) {
             return;
         }
         // A destructor may reach a site while its thread exits.
@@ -122,7 +122,7 @@ impl Site {
     #[track_caller]
     pub fn fires(self, probability: f64) -> bool {
         assert!((0.0..=1.0).contains(&probability), "the probability of `{}` must be between 0 and 1", self.name);
-        let Some(host) = host_task::try_current_host().filter(|host| !host.is_halted()) else { return false };
+        let Some(host) = try_current_host().filter(|host| !host.is_halted()) else { return false };
         let (sim_state, ppm) = (host.sim_state(), (probability * 1e6) as u32);
         let fires = sim_state.fault_points().decide(sim_state.seed(), (host.id(), self.name), host.scenario_ns(), ppm);
         self.record(fires);

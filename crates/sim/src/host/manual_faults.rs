@@ -5,7 +5,6 @@
 //! [`ProcessStateChange`] is queued, so a process that is crashed and
 //! restarted in the same instant goes through both transitions.
 
-use super::lock;
 use super::sim_state::SimState;
 use crate::executor::process_table::ProcessStateChange;
 use crate::fault::active_faults::ActiveFaults;
@@ -16,6 +15,7 @@ use crate::fault::schedule::{Fault, FaultKind, IneffectiveFault};
 use crate::fault::schedule_validation::ScheduleError;
 use crate::fault::timeline::{FaultTransition, TransitionKind};
 use crate::fault::topology::{RoleHolders, TargetRole};
+use crate::mutex::lock;
 use schism_trace::{EventKind, HostId, HostSet};
 
 impl SimState {
@@ -57,7 +57,7 @@ impl SimState {
     fn apply_once(&self, kind: &FaultKind, node: HostId) {
         match kind {
             FaultKind::ElectionTimeout(_) => self.expire_election_timer(node),
-            FaultKind::Reset(_) if self.reset_connections(node) == 0 => {
+            FaultKind::Reset(_) if self.network().reset_connections(node) == 0 => {
                 let reason = format!("reset has no effect: {} has no TCP connections", self.host_name(node));
                 self.report_ineffective_fault(IneffectiveFault::new::<Reset>(reason));
             }

@@ -2,9 +2,8 @@
 //!
 //! A system under test accesses all of these through a [`Host`], and uses neither turmoil nor `tokio::net` directly.
 //!
-//! The methods of `Host` for each concern are defined in [`network`](crate::network), [`disk`](crate::disk),
-//! [`clock`](crate::clock) and [`executor`](crate::executor).
-//!
+//! * `network`, `disk`, `data_dir` and `clock`: the methods of `Host` for each of these components.
+//! * [`process_signals`] and `election_timers`: what a process learns of the faults that affect it.
 //! * [`sim_state`]: the state shared by all hosts of a run.
 //! * [`event_recorder`]: the shared event log.
 //! * `run_local`: state that outlives a host's processes, such as the sandbox of its programs.
@@ -12,44 +11,41 @@
 //! * [`instrumentation`] and [`fault_points`]: `sometimes!` and `buggify!` in the code of a service.
 //! * [`program_output`], [`sdk_assertions`] and [`inspection`]: the output, assertions and processes of programs.
 
-pub mod event_recorder;
+mod clock;
+#[cfg(all(feature = "files", target_os = "linux"))]
+mod data_dir;
+mod disk;
+mod election_timers;
 pub mod fault_points;
 pub mod inspection;
 pub mod instrumentation;
 pub mod manual_faults;
+mod network;
+pub mod process_signals;
 pub mod program_output;
 pub(crate) mod run_local;
 pub mod sdk_assertions;
 pub mod sim_state;
 
+pub use crate::context::event_recorder;
+pub use crate::mutex::lock;
+
 use crate::disk::sim_disk::Disk;
 use crate::executor::host_task;
-use crate::executor::process_table::NodeExit;
+use crate::executor::process_table::{NodeExit, ProcessTable};
+use crate::executor::task_owner::{CurrentOwnerGuard, NO_CURRENT_HOST, TaskOwner, current_owner};
+use crate::network::receive_loop::receive_loop;
 use crate::network::rpc_transport::RpcTransport;
-use crate::network::sim_network;
+use crate::network::sim_network::Network;
 use schism_trace::kv::{Key, RequestId};
 use schism_trace::rng::{self, RngStream};
 use schism_trace::{EventKind, HostId, KeyScope, Role};
 use sim_state::SimState;
 use std::any::Any;
-use std::cell::RefCell;
 use std::fmt::Display;
 use std::future::Future;
-use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::Duration;
+use std::sync::{Arc, Mutex};
 use tokio::task::JoinHandle;
-
-thread_local! {
-    /// The host whose task is being polled or dropped.
-    pub(crate) static HOST: RefCell<Option<Host>> = const { RefCell::new(None) };
-}
-
-/// Locks a mutex, ignoring poisoning.
-///
-/// A run is single-threaded and a panic ends it, so inconsistent state is never observed.
-pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
-}
 
 /// A handle through which a system under test accesses the simulation.
 ///
@@ -69,6 +65,30 @@ struct HostInner {
     disk: Arc<Disk>,
 }
 
+impl TaskOwner for HostInner {
+    fn id(&self) -> HostId {
+        self.id
+    }
+
+    fn processes(&self) -> &ProcessTable {
+        self.sim_state.processes()
+    }
+}
+
+/// Returns the host of the running task.
+///
+/// # Panics
+/// Panics if the running task was not started by [`Host::spawn`].
+pub fn current_host() -> Host {
+    try_current_host().expect(NO_CURRENT_HOST)
+}
+
+/// Returns the host of the running task, or `None` outside a simulation.
+fn try_current_host() -> Option<Host> {
+    let owner: Arc<dyn Any + Send + Sync> = current_owner()?;
+    Some(Host { inner: owner.downcast().expect("only hosts own tasks") })
+}
+
 impl std::fmt::Debug for Host {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "Host({})", self.id())
@@ -79,8 +99,8 @@ impl Host {
     /// Creates the handle for host `id` in the run whose shared state is `sim_state`.
     pub fn new(id: HostId, sim_state: Arc<SimState>) -> Host {
         let rng = Mutex::new(rng::stream(sim_state.seed(), &format!("host {}", id.0)));
-        let transport = Mutex::new(Arc::new(RpcTransport::new(id, sim_state.clone())));
-        let disk = Arc::new(Disk::new(id, sim_state.clone()));
+        let transport = Mutex::new(Arc::new(RpcTransport::new(id, sim_state.network().clone())));
+        let disk = Arc::new(sim_state.create_disk(id));
         Host { inner: Arc::new(HostInner { id, observer_state: Mutex::default(), sim_state, transport, rng, disk }) }
     }
 
@@ -120,8 +140,8 @@ impl Host {
         *lock(&self.inner.observer_state) = None;
     }
 
-    pub(crate) fn disk_device(&self) -> &Arc<Disk> {
-        &self.inner.disk
+    pub(crate) fn network(&self) -> &Arc<Network> {
+        self.inner.sim_state.network()
     }
 
     /// Returns the state shared by all hosts of the run.
@@ -142,10 +162,10 @@ impl Host {
     pub fn boot(&self) {
         self.inner.sim_state.recorder().on_boot(self.inner.id);
         self.inner.sim_state.processes().set_runtime(self.inner.id, tokio::runtime::Handle::current());
-        self.inner.disk.power_on();
-        *lock(&self.inner.transport) = Arc::new(RpcTransport::new(self.inner.id, self.inner.sim_state.clone()));
-        self.inner.sim_state.network().on_start(self.inner.id);
-        self.spawn(sim_network::receive_loop(self.clone()));
+        self.inner.disk.power_on(self.inner.sim_state.take_pending_damage(self.inner.id));
+        *lock(&self.inner.transport) = Arc::new(RpcTransport::new(self.inner.id, self.network().clone()));
+        self.network().links.on_start(self.inner.id);
+        self.spawn(receive_loop(self.network().clone(), self.inner.id, self.transport()));
     }
 
     /// Returns the true simulated time, in nanoseconds since the start of the run.
@@ -181,26 +201,6 @@ impl Host {
         f(&mut lock(&self.inner.rng))
     }
 
-    /// Simulates one disk operation that makes `writes` writes durable, subject to the active disk faults.
-    ///
-    /// # Errors
-    /// Returns an error if the disk is failing or full. Nothing is written in that case.
-    pub async fn disk_operation(&self, writes: u32) -> std::io::Result<()> {
-        let disk = self.inner.sim_state.with_active_faults(|active| active.disk_state(self.id()));
-        if disk.extra_ns > 0 {
-            self.sleep(Duration::from_nanos(disk.extra_ns)).await;
-        }
-        if disk.fails || disk.full {
-            self.inner.sim_state.report_disk_failure(self.id());
-            return Err(match disk.fails {
-                true => std::io::Error::other("simulated disk failure"),
-                false => std::io::ErrorKind::StorageFull.into(),
-            });
-        }
-        self.record(EventKind::Sync { writes });
-        Ok(())
-    }
-
     /// Spawns a task in this host's process. The task does not run while the process is paused, and is dropped when the
     /// process crashes.
     pub fn spawn<F>(&self, future: F) -> JoinHandle<F::Output>
@@ -208,7 +208,14 @@ impl Host {
         F: Future + 'static,
         F::Output: 'static,
     {
-        host_task::spawn(self.clone(), future)
+        host_task::spawn(self.inner.clone(), future)
+    }
+
+    /// Calls `f` with this host as the [`current_host`].
+    pub(crate) fn enter<T>(&self, f: impl FnOnce() -> T) -> T {
+        let mut owner: Option<Arc<dyn TaskOwner>> = Some(self.inner.clone());
+        let _inside = CurrentOwnerGuard::enter(&mut owner);
+        f()
     }
 
     /// Ends this node's process at once, as `std::process::exit` would end a real one, without failing the test. The
@@ -231,8 +238,8 @@ impl Host {
         let exit = NodeExit { host: self.id(), t_ns: self.scenario_ns(), reason, is_intended };
         self.sim_state().processes().record_exit(exit);
         // A detached disk does not report the activity of the current step.
-        self.end_step();
-        self.detach_disk();
+        self.inner.disk.end_step();
+        self.inner.disk.detach();
         self.sim_state().processes().request_restart(self.id());
         std::panic::resume_unwind(Box::new(()))
     }

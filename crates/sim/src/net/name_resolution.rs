@@ -1,7 +1,6 @@
 //! Host name resolution.
 
-use crate::executor::host_task;
-use crate::host::Host;
+use crate::host::{Host, current_host};
 use crate::network::ip_address::{host_address, host_at_address};
 use schism_trace::HostId;
 use std::io;
@@ -55,7 +54,7 @@ impl ToSocketAddrs for (&str, u16) {
         if name == "localhost" {
             return Ok((Ipv4Addr::LOCALHOST, port).into());
         }
-        let host = host_task::current_host().sim_state().host_by_name(name);
+        let host = current_host().sim_state().host_by_name(name);
         let host = host.ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, format!("unknown host `{name}`")))?;
         Ok((host_address(host), port).into())
     }

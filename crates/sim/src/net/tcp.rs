@@ -1,8 +1,8 @@
 //! Simulated TCP listeners and streams.
 
 use super::name_resolution::{ToSocketAddrs, resolve_ip, resolve_local, uses_loopback};
-use crate::executor::host_task;
-use crate::host::lock;
+use crate::host::current_host;
+use crate::mutex::lock;
 use crate::network::ip_address::interface_address;
 use crate::network::stream::{Stream, TcpOptions};
 use crate::network::stream_listener::{ConnectionAttempt, DEFAULT_BACKLOG, StreamListener};
@@ -39,9 +39,9 @@ impl TcpSocket {
         if self.bound.is_some() {
             return Err(io::ErrorKind::InvalidInput.into());
         }
-        let host = host_task::current_host();
+        let host = current_host();
         let addr = resolve_local(&host, addr)?;
-        let listener = host.bind_port(addr.ip(), addr.port(), self.options)?;
+        let listener = host.network().bind_port(host.id(), addr.ip(), addr.port(), self.options)?;
         self.bound = Some(TcpListener { local_addr: (addr.ip(), listener.port()).into(), listener });
         Ok(())
     }
@@ -67,14 +67,14 @@ impl TcpSocket {
     /// # Errors
     /// Returns the errors of [`connect`](crate::host::Host::connect) and [`ToSocketAddrs`].
     pub async fn connect(self, to: impl ToSocketAddrs) -> io::Result<TcpStream> {
-        let (host, to) = (host_task::current_host(), to.to_socket_addr()?);
+        let (host, to) = (current_host(), to.to_socket_addr()?);
         let attempt = ConnectionAttempt {
             to: (resolve_ip(&host, to.ip())?, to.port()),
             is_loopback: uses_loopback(to.ip()),
             local_port: self.local_addr().map(|addr| addr.port()),
             options: self.options,
         };
-        Ok(TcpStream::new(host.connect_with(attempt).await?))
+        Ok(TcpStream::new(host.network().connect_stream(host.id(), attempt).await?))
     }
 }
 

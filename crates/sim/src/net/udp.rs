@@ -1,8 +1,8 @@
 //! Simulated UDP sockets.
 
 use super::name_resolution::{ToSocketAddrs, resolve_ip, resolve_local, uses_loopback};
-use crate::executor::host_task;
-use crate::host::{Host, lock};
+use crate::host::{Host, current_host};
+use crate::mutex::lock;
 use crate::network::datagram_socket::DatagramSocket;
 use crate::network::ip_address::interface_address;
 use std::io;
@@ -35,9 +35,10 @@ impl UdpSocket {
     /// # Errors
     /// Returns `AddrInUse` if the port is taken, and `AddrNotAvailable` if the address belongs to another host.
     pub async fn bind(addr: impl ToSocketAddrs) -> io::Result<UdpSocket> {
-        let host = host_task::current_host();
+        let host = current_host();
         let addr = resolve_local(&host, addr)?;
-        let socket = host.bind_datagram_socket_at(addr.ip(), Some(addr.port()).filter(|port| *port != 0))?;
+        let port = Some(addr.port()).filter(|port| *port != 0);
+        let socket = host.network().bind_datagram_socket(host.id(), addr.ip(), port)?;
         socket.set_capacity(RECEIVE_BUFFER_BYTES);
         Ok(UdpSocket { host, socket, ip: addr.ip(), peer: Mutex::default() })
     }

@@ -8,16 +8,15 @@
 
 use super::connection_table::Endpoints;
 use super::link_model::{ConnectionId, DeliveryPolicy};
-use super::sim_network::MessageBody;
-use crate::host::sim_state::SimState;
+use super::protocol_message::ProtocolMessage;
+use super::rpc_frame::RpcFrame;
+use super::sim_network::Network;
 use schism_trace::HostId;
 use std::io;
-use std::sync::Arc;
 use std::time::Duration;
 
-impl SimState {
-    /// Opens a connection from `caller` to `server`. `close_frame` is delivered to the caller when the server's process
-    /// ends.
+impl Network {
+    /// Opens a connection from `caller` to `server`. The caller is notified when the server's process ends.
     ///
     /// # Errors
     /// Returns `TimedOut` after `timeout` if the link is partitioned, and `ConnectionRefused` if no process is
@@ -27,7 +26,6 @@ impl SimState {
         (caller, server): (HostId, HostId),
         connection_id: ConnectionId,
         timeout: Duration,
-        close_frame: Arc<dyn MessageBody>,
     ) -> io::Result<()> {
         let time_out = |elapsed: Duration| async move {
             tokio::time::sleep(timeout.saturating_sub(elapsed)).await;
@@ -41,37 +39,38 @@ impl SimState {
         if self.is_partitioned(caller, server) {
             return time_out(outbound).await;
         }
-        let process = self.connections().serving_process(server);
+        let process = self.connections.serving_process(server);
         tokio::time::sleep(inbound).await;
         if self.is_partitioned(server, caller) {
             return time_out(outbound + inbound).await;
         }
-        if process.is_none() || self.connections().serving_process(server) != process {
+        if process.is_none() || self.connections.serving_process(server) != process {
             return Err(io::ErrorKind::ConnectionRefused.into());
         }
-        self.connections().insert(connection_id, Endpoints { caller, server, close_frame });
-        self.network().open(server, caller, connection_id);
-        self.network().open(caller, server, connection_id);
+        self.connections.insert(connection_id, Endpoints { caller, server });
+        self.links.open(server, caller, connection_id);
+        self.links.open(caller, server, connection_id);
         Ok(())
     }
 
     /// Closes a connection from the caller's side. Requests in flight are still delivered, but replies are dropped.
     pub(crate) fn disconnect(&self, caller: HostId, server: HostId, connection_id: ConnectionId) {
-        self.connections().remove(connection_id);
-        self.network().close(caller, server, connection_id);
-        self.network().abandon(server, caller, connection_id);
+        self.connections.remove(connection_id);
+        self.links.close(caller, server, connection_id);
+        self.links.abandon(server, caller, connection_id);
     }
 
     /// Closes all connections of a crashed process.
     pub(crate) fn close_connections(&self, host: HostId) {
-        for (connection_id, Endpoints { caller, server, close_frame }) in self.connections().remove_host(host) {
+        for (connection_id, Endpoints { caller, server }) in self.connections.remove_host(host) {
             if server == host {
-                self.network().send_untraced(server, caller, DeliveryPolicy::Frame(connection_id), close_frame);
-                self.network().close(server, caller, connection_id);
-                self.network().close(caller, server, connection_id);
+                let close_frame = ProtocolMessage::Rpc(RpcFrame::Close(connection_id));
+                self.links.send_untraced(server, caller, DeliveryPolicy::Frame(connection_id), close_frame);
+                self.links.close(server, caller, connection_id);
+                self.links.close(caller, server, connection_id);
             } else {
-                self.network().close(caller, server, connection_id);
-                self.network().abandon(server, caller, connection_id);
+                self.links.close(caller, server, connection_id);
+                self.links.abandon(server, caller, connection_id);
             }
         }
     }

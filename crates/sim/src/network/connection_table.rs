@@ -1,11 +1,10 @@
 //! The open RPC connections of a run, and the processes that accept new ones.
 
 use super::link_model::ConnectionId;
-use super::sim_network::MessageBody;
-use crate::host::lock;
+use crate::mutex::lock;
 use schism_trace::HostId;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Mutex;
 
 /// The open connections and serving processes of a run.
 #[derive(Default)]
@@ -26,8 +25,6 @@ pub(crate) struct Endpoints {
     pub caller: HostId,
     /// The host that accepted the connection.
     pub server: HostId,
-    /// The frame that notifies the caller when the server's process ends.
-    pub close_frame: Arc<dyn MessageBody>,
 }
 
 impl ConnectionTable {

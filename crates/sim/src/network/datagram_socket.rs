@@ -4,41 +4,23 @@
 //! of the outcome. A datagram sent to an unbound port is dropped. Fragmentation is not modelled.
 
 pub use super::datagram_table::Datagram;
-use super::datagram_table::Mailbox;
+use super::datagram_table::{AddressedDatagram, Mailbox};
 use super::ip_address::listens_on_interface;
 use super::link_model::DeliveryPolicy;
-use super::sim_network::{MessageBody, MessageMeta};
+use super::message::{MessageMeta, OutgoingMessage};
+use super::protocol_message::ProtocolMessage;
+use super::sim_network::Network;
 use crate::fault::active_faults::ProcessState;
-use crate::host::sim_state::OutgoingMessage;
-use crate::host::{Host, lock};
+use crate::mutex::lock;
 use schism_trace::{DropReason, HostId, MessageId, MessageKind};
 use std::io;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::IpAddr;
 use std::sync::Arc;
 
 /// The default message kind of datagrams in traces and fault filters.
 const MESSAGE_KIND: MessageKind = MessageKind::Other;
 /// The first ephemeral port.
 const FIRST_EPHEMERAL_PORT: u16 = 32_768;
-
-/// A datagram in flight and its destination port.
-struct AddressedDatagram {
-    port: u16,
-    datagram: Datagram,
-}
-
-impl MessageBody for AddressedDatagram {
-    fn on_delivery(self: Arc<Self>, receiver: &Host, meta: &MessageMeta) {
-        let sim_state = receiver.sim_state();
-        match lock(&sim_state.datagrams().0).bound.get(&(receiver.id(), self.port)) {
-            Some(mailbox) if listens_on_interface(mailbox.ip, self.datagram.is_loopback) && has_room(mailbox) => {
-                lock(&mailbox.arrived).push_back((*meta, self.datagram.clone()));
-                mailbox.changed.notify_one();
-            }
-            _ => sim_state.recorder().record(meta.from, meta.drop_event(DropReason::Connection)),
-        }
-    }
-}
 
 /// Returns whether another datagram fits. Linux counts the buffer that it allocates for each, and not the payload.
 fn has_room(mailbox: &Mailbox) -> bool {
@@ -47,54 +29,55 @@ fn has_room(mailbox: &Mailbox) -> bool {
         .is_none_or(|capacity| lock(&mailbox.arrived).iter().map(memory).sum::<usize>() < capacity)
 }
 
-/// An ICMP message in flight, which reports that a port is closed.
-struct PortUnreachable(Arc<Mailbox>);
-
-impl MessageBody for PortUnreachable {
-    fn on_delivery(self: Arc<Self>, _: &Host, _: &MessageMeta) {
-        self.0.refused.notify_one();
-    }
-}
-
 /// A datagram socket bound to a port of a host.
 pub struct DatagramSocket {
-    host: Host,
+    network: Arc<Network>,
+    host: HostId,
     port: u16,
     mailbox: Arc<Mailbox>,
 }
 
-impl Host {
-    /// Binds a datagram socket to `port`, or to a free ephemeral port if `port` is `None`.
-    ///
-    /// # Errors
-    /// Returns `AddrInUse` if the port is already bound or no port is free.
-    pub fn bind_datagram_socket(&self, port: Option<u16>) -> io::Result<DatagramSocket> {
-        self.bind_datagram_socket_at(Ipv4Addr::UNSPECIFIED.into(), port)
+impl Network {
+    /// Queues a datagram that has arrived, or drops it if no socket can receive it.
+    pub(super) fn deliver_datagram(&self, addressed: &AddressedDatagram, meta: &MessageMeta) {
+        let AddressedDatagram { port, datagram } = addressed;
+        match lock(&self.datagrams.0).bound.get(&(meta.to, *port)) {
+            Some(mailbox) if listens_on_interface(mailbox.ip, datagram.is_loopback) && has_room(mailbox) => {
+                lock(&mailbox.arrived).push_back((*meta, datagram.clone()));
+                mailbox.changed.notify_one();
+            }
+            _ => self.context.recorder().record(meta.from, meta.drop_event(DropReason::Connection)),
+        }
     }
 
-    /// Like [`Host::bind_datagram_socket`], but receives only datagrams to `ip`, unless that is the unspecified
-    /// address.
-    pub(crate) fn bind_datagram_socket_at(&self, ip: IpAddr, port: Option<u16>) -> io::Result<DatagramSocket> {
-        let mut table = lock(&self.sim_state().datagrams().0);
+    /// Binds a socket of `host` to `port`, or to a free ephemeral port. The socket receives only datagrams to `ip`,
+    /// unless that is the unspecified address.
+    pub(crate) fn bind_datagram_socket(
+        self: &Arc<Self>,
+        host: HostId,
+        ip: IpAddr,
+        port: Option<u16>,
+    ) -> io::Result<DatagramSocket> {
+        let mut table = lock(&self.datagrams.0);
         let in_use = || io::Error::from(io::ErrorKind::AddrInUse);
         let port = match port {
             Some(port) => port,
             None => {
-                let first = table.next_ephemeral.get(&self.id()).copied().unwrap_or(FIRST_EPHEMERAL_PORT);
+                let first = table.next_ephemeral.get(&host).copied().unwrap_or(FIRST_EPHEMERAL_PORT);
                 let ports = (first..=u16::MAX).chain(FIRST_EPHEMERAL_PORT..first);
-                let free = ports.into_iter().find(|port| !table.bound.contains_key(&(self.id(), *port)));
+                let free = ports.into_iter().find(|port| !table.bound.contains_key(&(host, *port)));
                 let port = free.ok_or_else(in_use)?;
-                table.next_ephemeral.insert(self.id(), port.checked_add(1).unwrap_or(FIRST_EPHEMERAL_PORT));
+                table.next_ephemeral.insert(host, port.checked_add(1).unwrap_or(FIRST_EPHEMERAL_PORT));
                 port
             }
         };
-        if table.bound.contains_key(&(self.id(), port)) {
+        if table.bound.contains_key(&(host, port)) {
             return Err(in_use());
         }
         let (arrived, changed, capacity_bytes, refused) = Default::default();
         let mailbox = Arc::new(Mailbox { ip, arrived, changed, capacity_bytes, refused });
-        table.bound.insert((self.id(), port), mailbox.clone());
-        Ok(DatagramSocket { host: self.clone(), port, mailbox })
+        table.bound.insert((host, port), mailbox.clone());
+        Ok(DatagramSocket { network: self.clone(), host, port, mailbox })
     }
 }
 
@@ -128,15 +111,16 @@ impl DatagramSocket {
         class: MessageKind,
         cause: Option<MessageId>,
     ) {
-        if self.host.is_halted() {
+        if self.network.processes.is_halted(self.host) {
             return;
         }
-        let (sim_state, from) = (self.host.sim_state(), self.host.id());
+        let (network, from) = (&self.network, self.host);
         let sent =
-            sim_state.record_send(OutgoingMessage { from, to, class, cause, payload: bytes, attempt_number: None });
+            network.record_send(OutgoingMessage { from, to, class, cause, payload: bytes, attempt_number: None });
         let datagram =
             Datagram { message: sent.meta.message, from: (from, self.port), is_loopback, bytes: bytes.to_vec() };
-        sim_state.transmit(sent, DeliveryPolicy::Datagram, Arc::new(AddressedDatagram { port, datagram }));
+        let body = ProtocolMessage::Datagram(Arc::new(AddressedDatagram { port, datagram }));
+        network.transmit(sent, DeliveryPolicy::Datagram, body);
     }
 
     /// Limits the memory for queued datagrams. Those that arrive while it is used up are dropped.
@@ -146,15 +130,16 @@ impl DatagramSocket {
 
     /// Has the host of a datagram's destination report if the port is closed. See [`DatagramSocket::refusal`].
     pub(crate) fn expect_refusal(&self, to: (HostId, u16), is_loopback: bool) {
-        let (sim_state, from) = (self.host.sim_state(), self.host.id());
-        let bound = lock(&sim_state.datagrams().0).bound.get(&to).cloned();
-        let has_power = sim_state.with_active_faults(|active| active.process_state(to.0)) != ProcessState::PoweredOff;
+        let (network, from) = (&self.network, self.host);
+        let bound = lock(&network.datagrams.0).bound.get(&to).cloned();
+        let has_power =
+            network.context.with_active_faults(|active| active.process_state(to.0)) != ProcessState::PoweredOff;
         if bound.is_none_or(|mailbox| !listens_on_interface(mailbox.ip, is_loopback))
             && has_power
-            && sim_state.is_link_open(from, to.0)
+            && network.is_link_open(from, to.0)
         {
-            let report = Arc::new(PortUnreachable(self.mailbox.clone()));
-            sim_state.network().send_untraced(to.0, from, DeliveryPolicy::Datagram, report);
+            let report = ProtocolMessage::PortUnreachable(self.mailbox.clone());
+            network.links.send_untraced(to.0, from, DeliveryPolicy::Datagram, report);
         }
     }
 
@@ -169,7 +154,9 @@ impl DatagramSocket {
             let first = lock(&self.mailbox.arrived).pop_front();
             match first {
                 Some((meta, datagram)) => {
-                    self.host.record(meta.deliver_event());
+                    if !self.network.processes.is_halted(self.host) {
+                        self.network.context.recorder().record(self.host, meta.deliver_event());
+                    }
                     return datagram;
                 }
                 None => self.mailbox.changed.notified().await,
@@ -180,6 +167,6 @@ impl DatagramSocket {
 
 impl Drop for DatagramSocket {
     fn drop(&mut self) {
-        lock(&self.host.sim_state().datagrams().0).bound.remove(&(self.host.id(), self.port));
+        lock(&self.network.datagrams.0).bound.remove(&(self.host, self.port));
     }
 }

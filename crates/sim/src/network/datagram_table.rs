@@ -1,6 +1,6 @@
 //! The bound datagram ports of a run and their receive queues.
 
-use super::sim_network::MessageMeta;
+use super::message::MessageMeta;
 use schism_trace::{HostId, MessageId};
 use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;
@@ -30,6 +30,12 @@ pub(crate) struct Mailbox {
     pub capacity_bytes: Mutex<Option<usize>>,
     /// Notified when the peer's port turns out to be closed.
     pub refused: Notify,
+}
+
+/// A datagram in flight and its destination port.
+pub(crate) struct AddressedDatagram {
+    pub port: u16,
+    pub datagram: Datagram,
 }
 
 /// A received datagram.

@@ -6,22 +6,24 @@
 //!
 //! A datagram is the encoded frame, followed by the frame's number on its link (8 bytes, little-endian).
 
-use super::rpc_transport;
-use crate::host::sim_state::SimState;
+use super::protocol_message::ProtocolMessage;
+use super::rpc_frame::RpcFrame;
+use super::sim_network::Network;
 use schism_trace::HostId;
 use std::future::poll_fn;
 use std::time::Duration;
 
-impl SimState {
+impl Network {
     /// Waits for the next datagram that `from` sends, and returns it with its destination. The network advances in
     /// ticks, so a datagram is returned at the start of the tick in which it is due.
     pub(crate) async fn next_datagram(&self, from: HostId, tick: Duration) -> (HostId, Vec<u8>) {
         let (to, number, body) = poll_fn(|context| {
-            let tick_end_ns = (self.recorder().now_ns() + 1).next_multiple_of(tick.as_nanos() as u64) - 1;
-            self.network().poll_handoff(from, tick_end_ns, context)
+            let tick_end_ns = (self.context.recorder().now_ns() + 1).next_multiple_of(tick.as_nanos() as u64) - 1;
+            self.links.poll_handoff(from, tick_end_ns, context)
         })
         .await;
-        let mut datagram = body.encode().expect("requests and replies have a wire format");
+        let encoded = if let ProtocolMessage::Rpc(frame) = body { frame.encode() } else { None };
+        let mut datagram = encoded.expect("requests and replies have a wire format");
         datagram.extend(number.to_le_bytes());
         (to, datagram)
     }
@@ -29,16 +31,16 @@ impl SimState {
     /// Accepts a datagram that the network has delivered to `to`.
     ///
     /// # Panics
-    /// Panics if the datagram was not produced by [`SimState::next_datagram`].
+    /// Panics if the datagram was not produced by [`Network::next_datagram`].
     pub(crate) fn receive_datagram(&self, from: HostId, to: HostId, datagram: &[u8]) {
         let (frame, number) = datagram.split_last_chunk().expect("a datagram ends with its number");
-        let body = rpc_transport::decode(frame).expect("the network does not corrupt datagrams");
-        self.network().receive_external(from, to, u64::from_le_bytes(*number), body);
+        let frame = RpcFrame::decode(frame).expect("the network does not corrupt datagrams");
+        self.links.receive_external(from, to, u64::from_le_bytes(*number), ProtocolMessage::Rpc(frame));
     }
 
     /// Ends a tick at `now`, and records the loss of every datagram that was due during the tick but was not delivered.
     pub(crate) fn end_tick(&self, now: Duration) {
-        self.recorder().set_step(now.as_nanos() as u64);
-        self.network().sync_external();
+        self.context.recorder().set_step(now.as_nanos() as u64);
+        self.links.sync_external();
     }
 }

@@ -8,12 +8,13 @@
 pub use super::rpc_types::{RpcError, RpcHandler, RpcRequest};
 
 use super::link_model::ConnectionId;
-use super::sim_network::{MessageBody, MessageMeta, SentMessage};
+use super::message::{MessageMeta, OutgoingMessage, SentMessage};
+use super::protocol_message::ProtocolMessage;
+use super::rpc_frame::{Reply, Request, RpcFrame};
+use super::sim_network::Network;
 use crate::executor::host_task;
-use crate::host::sim_state::{OutgoingMessage, SimState};
-use crate::host::{Host, lock};
+use crate::mutex::lock;
 use schism_trace::{DropReason, EventKind, HostId, MessageKind};
-use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -43,70 +44,17 @@ enum QueuedRequest {
 /// The RPC client and server state of one process.
 pub struct RpcTransport {
     id: HostId,
-    sim_state: Arc<SimState>,
+    network: Arc<Network>,
     peers: Mutex<BTreeMap<HostId, Arc<Peer>>>,
     next_call: AtomicU64,
     /// The request queue, once the process has started serving.
     requests: Mutex<Option<RequestSender>>,
 }
 
-/// A request frame.
-#[derive(Serialize, Deserialize)]
-struct Request {
-    connection: ConnectionId,
-    /// The call number, which is unique within the calling process. The reply carries the same number.
-    call: u64,
-    attempt_number: Option<u64>,
-    #[serde(with = "serde_bytes")]
-    payload: Vec<u8>,
-}
-
-/// A reply frame.
-#[derive(Serialize, Deserialize)]
-struct Reply {
-    call: u64,
-    #[serde(with = "serde_bytes")]
-    payload: Vec<u8>,
-}
-
-/// The wire format of a frame. The type is generic so that a frame can be encoded by reference.
-#[derive(Serialize, Deserialize)]
-enum Frame<Q, R> {
-    Request(Q),
-    Reply(R),
-}
-
-impl Frame<&Request, &Reply> {
-    fn encode(&self) -> Option<Vec<u8>> {
-        // Reserve space for the other fields too, so that the vector is allocated only once.
-        let (Frame::Request(Request { payload, .. }) | Frame::Reply(Reply { payload, .. })) = self;
-        postcard::to_extend(self, Vec::with_capacity(payload.len() + 64)).ok()
-    }
-}
-
-/// Decodes the result of [`MessageBody::encode`] for a request or a reply.
-pub(crate) fn decode(bytes: &[u8]) -> Option<Arc<dyn MessageBody>> {
-    Some(match postcard::from_bytes::<Frame<Request, Reply>>(bytes).ok()? {
-        Frame::Request(request) => Arc::new(request),
-        Frame::Reply(reply) => Arc::new(reply),
-    })
-}
-
-/// A frame that notifies the caller that a connection was closed.
-struct CloseFrame {
-    connection: ConnectionId,
-}
-
 impl RpcTransport {
     /// Creates the transport for a process on host `id`.
-    pub(crate) fn new(id: HostId, sim_state: Arc<SimState>) -> RpcTransport {
-        RpcTransport {
-            id,
-            sim_state,
-            peers: Mutex::default(),
-            next_call: AtomicU64::new(1),
-            requests: Mutex::default(),
-        }
+    pub(crate) fn new(id: HostId, network: Arc<Network>) -> RpcTransport {
+        RpcTransport { id, network, peers: Mutex::default(), next_call: AtomicU64::new(1), requests: Mutex::default() }
     }
 
     /// Sends a request to `to` and waits up to `deadline` for the reply.
@@ -128,7 +76,7 @@ impl RpcTransport {
         attempt_number: Option<u64>,
     ) -> Result<Vec<u8>, RpcError> {
         assert_ne!(to, self.id, "a host cannot call itself");
-        if self.sim_state.processes().is_halted(self.id) {
+        if self.network.processes.is_halted(self.id) {
             return std::future::pending().await;
         }
         let peer = self.peer(to);
@@ -137,9 +85,9 @@ impl RpcTransport {
         lock(&peer.state).waiting.insert(call, reply);
         // The future may be dropped early, for example by openraft's own timeout.
         let _guard = PendingCallGuard { peer: &peer, call };
-        let sent_ns = self.sim_state.recorder().now_ns();
+        let sent_ns = self.network.context.recorder().now_ns();
         let cause = host_task::current_cause();
-        let sent = self.sim_state.record_send(OutgoingMessage {
+        let sent = self.network.record_send(OutgoingMessage {
             from: self.id,
             to,
             class: kind,
@@ -160,7 +108,7 @@ impl RpcTransport {
 
     fn peer(&self, to: HostId) -> Arc<Peer> {
         let mut peers = lock(&self.peers);
-        let new = || Arc::new(Peer { id: self.id, to, sim_state: self.sim_state.clone(), state: Mutex::default() });
+        let new = || Arc::new(Peer { id: self.id, to, network: self.network.clone(), state: Mutex::default() });
         peers.entry(to).or_insert_with(new).clone()
     }
 
@@ -173,7 +121,7 @@ impl RpcTransport {
         if lock(&self.requests).replace(requests).is_some() {
             return Err(io::ErrorKind::AddrInUse.into());
         }
-        self.sim_state.connections().register_process(self.id);
+        self.network.connections.register_process(self.id);
         while let Some(arrived) = queue.recv().await {
             let (meta, request) = match arrived {
                 QueuedRequest::Frame(meta, request) => (meta, request),
@@ -181,7 +129,7 @@ impl RpcTransport {
                     let response = handler(RpcRequest { from: self.id, kind, payload });
                     // The caller may have stopped waiting.
                     let respond = async move { response.await.map(|payload| drop(caller.send(payload))) };
-                    host_task::spawn(host_task::current_host(), respond);
+                    host_task::spawn_in_current_process(respond);
                     continue;
                 }
             };
@@ -189,7 +137,7 @@ impl RpcTransport {
                 .unwrap_or_else(|shared| Request { payload: shared.payload.clone(), ..*shared });
             let response = handler(RpcRequest { from: meta.from, kind: meta.class, payload });
             let transport = self.clone();
-            host_task::spawn(host_task::current_host(), async move {
+            host_task::spawn_in_current_process(async move {
                 if let Some(payload) = host_task::with_cause(meta.message, response).await {
                     transport.reply(&meta, connection, attempt_number, Reply { call, payload });
                 }
@@ -207,57 +155,50 @@ impl RpcTransport {
     }
 
     fn reply(&self, request: &MessageMeta, connection: ConnectionId, attempt_number: Option<u64>, reply: Reply) {
-        if self.sim_state.processes().is_halted(self.id) {
+        if self.network.processes.is_halted(self.id) {
             return;
         }
         let (from, to, class) = (self.id, request.from, request.class.reply());
         let outgoing =
             OutgoingMessage { from, to, class, cause: Some(request.message), payload: &reply.payload, attempt_number };
-        let sent = self.sim_state.record_send(outgoing);
-        self.sim_state.transmit(sent, self.sim_state.frame_policy(connection), Arc::new(reply));
-    }
-}
-
-impl MessageBody for Request {
-    fn encode(&self) -> Option<Vec<u8>> {
-        Frame::Request(self).encode()
+        let sent = self.network.record_send(outgoing);
+        let body = ProtocolMessage::Rpc(RpcFrame::Reply(Arc::new(reply)));
+        self.network.transmit(sent, self.network.frame_policy(connection), body);
     }
 
-    fn on_delivery(self: Arc<Self>, receiver: &Host, meta: &MessageMeta) {
-        let (recorder, transport) = (receiver.sim_state().recorder(), receiver.transport());
-        match &*lock(&transport.requests) {
+    /// Handles a frame that has arrived at this process.
+    pub(super) fn deliver(&self, frame: RpcFrame, meta: &MessageMeta) {
+        match frame {
+            RpcFrame::Request(request) => self.deliver_request(request, meta),
+            RpcFrame::Reply(reply) => self.deliver_reply(reply, meta),
+            RpcFrame::Close(connection) => self.peer(meta.from).close(connection),
+        }
+    }
+
+    fn deliver_request(&self, request: Arc<Request>, meta: &MessageMeta) {
+        let recorder = self.network.context.recorder();
+        match &*lock(&self.requests) {
             Some(requests) => {
                 recorder.record(meta.to, meta.deliver_event());
                 // A process that no longer serves leaves requests unanswered.
-                let _ = requests.send(QueuedRequest::Frame(*meta, self));
+                let _ = requests.send(QueuedRequest::Frame(*meta, request));
             }
             None => recorder.record(meta.from, meta.drop_event(DropReason::Connection)),
         }
     }
-}
 
-impl MessageBody for Reply {
-    fn encode(&self) -> Option<Vec<u8>> {
-        Frame::Reply(self).encode()
-    }
-
-    fn on_delivery(self: Arc<Self>, receiver: &Host, meta: &MessageMeta) {
+    fn deliver_reply(&self, reply: Arc<Reply>, meta: &MessageMeta) {
         let &MessageMeta { from, to, message, class } = meta;
-        let recorder = receiver.sim_state().recorder();
-        match receiver.transport().peer(from).on_reply(self.call, recorder.now_ns()) {
-            Some(reply) => {
+        let recorder = self.network.context.recorder();
+        match self.peer(from).on_reply(reply.call, recorder.now_ns()) {
+            Some(caller) => {
                 recorder.record(to, meta.deliver_event());
-                let payload = Arc::try_unwrap(self).map_or_else(|shared| shared.payload.clone(), |reply| reply.payload);
-                drop(reply.send(Ok(payload)));
+                let payload =
+                    Arc::try_unwrap(reply).map_or_else(|shared| shared.payload.clone(), |reply| reply.payload);
+                drop(caller.send(Ok(payload)));
             }
             None => recorder.record(to, EventKind::Discard { from, message, class }),
         }
-    }
-}
-
-impl MessageBody for CloseFrame {
-    fn on_delivery(self: Arc<Self>, receiver: &Host, meta: &MessageMeta) {
-        receiver.transport().peer(meta.from).close(self.connection);
     }
 }
 
@@ -277,7 +218,7 @@ impl Drop for PendingCallGuard<'_> {
 struct Peer {
     id: HostId,
     to: HostId,
-    sim_state: Arc<SimState>,
+    network: Arc<Network>,
     state: Mutex<PeerState>,
 }
 
@@ -308,16 +249,16 @@ impl Peer {
         let mut state = lock(&self.state);
         let connection = match &state.connection {
             Connection::Open(connection_id) | Connection::Opening(connection_id, _) => *connection_id,
-            Connection::None => self.sim_state.connections().next_id(),
+            Connection::None => self.network.connections.next_id(),
         };
         let request = request(connection);
         let (call, is_lost) = (request.call, sent.decision.lost);
         // Do not open a connection for a frame that is randomly lost. The sender sees only a timeout for such a frame.
-        let may_connect = !is_lost && self.sim_state.recorder().now_ns() >= state.backoff_until_ns;
+        let may_connect = !is_lost && self.network.context.recorder().now_ns() >= state.backoff_until_ns;
         if state.connection == Connection::None && may_connect {
             state.connection = Connection::Opening(connection, Vec::new());
-            self.sim_state.network().start_opening(self.id, self.to, connection);
-            host_task::spawn(host_task::current_host(), self.clone().connect(connection));
+            self.network.links.start_opening(self.id, self.to, connection);
+            host_task::spawn_in_current_process(self.clone().connect(connection));
         }
         let refused = match &mut state.connection {
             Connection::Opening(_, calls) if !is_lost => {
@@ -328,15 +269,15 @@ impl Peer {
             _ => None,
         };
         drop(state);
-        self.sim_state.transmit(sent, self.sim_state.frame_policy(connection), Arc::new(request));
+        let body = ProtocolMessage::Rpc(RpcFrame::Request(Arc::new(request)));
+        self.network.transmit(sent, self.network.frame_policy(connection), body);
         refused.map(|reply| reply.send(Err(RpcError::NotSent)));
     }
 
     async fn connect(self: Arc<Peer>, connection_id: ConnectionId) {
-        let timeout = CONNECT_TIMEOUT + self.sim_state.round_trip_latency(self.id, self.to);
-        let close_frame = Arc::new(CloseFrame { connection: connection_id });
-        let connected = self.sim_state.connect((self.id, self.to), connection_id, timeout, close_frame).await;
-        let now_ns = self.sim_state.recorder().now_ns();
+        let timeout = CONNECT_TIMEOUT + self.network.round_trip_latency(self.id, self.to);
+        let connected = self.network.connect((self.id, self.to), connection_id, timeout).await;
+        let now_ns = self.network.context.recorder().now_ns();
         let refused = {
             let mut state = lock(&self.state);
             match connected {
@@ -357,7 +298,7 @@ impl Peer {
                 }
             }
         };
-        self.sim_state.network().abandon(self.id, self.to, connection_id);
+        self.network.links.abandon(self.id, self.to, connection_id);
         refused.into_iter().for_each(|reply| drop(reply.send(Err(RpcError::NotSent))));
     }
 
@@ -397,17 +338,7 @@ impl Peer {
             (state.connection, state.consecutive_timeouts) = (Connection::None, 0);
             std::mem::take(&mut state.waiting)
         };
-        self.sim_state.disconnect(self.id, self.to, connection_id);
+        self.network.disconnect(self.id, self.to, connection_id);
         broken.into_values().for_each(|reply| drop(reply.send(Err(RpcError::Broken))));
-    }
-}
-
-impl Host {
-    /// Serves RPCs with `handler` until the process crashes.
-    ///
-    /// # Errors
-    /// Returns `AddrInUse` if the process is already serving.
-    pub async fn serve(&self, handler: RpcHandler) -> io::Result<()> {
-        self.transport().serve(handler).await
     }
 }

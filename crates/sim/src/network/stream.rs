@@ -17,12 +17,12 @@
 //! discarded, so a fault that only duplicates messages has no effect on a stream and is reported as ineffective.
 
 use super::link_model::ConnectionId;
+use super::sim_network::Network;
 use super::stream_table::SharedConnection;
 use super::tcp_endpoint::{Endpoint, EndpointState, Side};
 pub use super::tcp_options::TcpOptions;
 use crate::executor::task_reordering::RandomYield;
-use crate::host::lock;
-use crate::host::sim_state::SimState;
+use crate::mutex::lock;
 use schism_trace::HostId;
 use std::io::{self, ErrorKind};
 use std::pin::Pin;
@@ -33,7 +33,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 /// A simulated connection between two hosts that behaves like a `TcpStream`. Dropping the stream closes both
 /// directions.
 pub struct Stream {
-    sim_state: Arc<SimState>,
+    network: Arc<Network>,
     connection: SharedConnection,
     side: Side,
     local: HostId,
@@ -59,14 +59,19 @@ pub struct Readiness {
 
 impl std::fmt::Debug for Stream {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Stream({} -> {})", self.sim_state.host_name(self.local), self.sim_state.host_name(self.peer))
+        write!(
+            f,
+            "Stream({} -> {})",
+            self.network.context.host_name(self.local),
+            self.network.context.host_name(self.peer)
+        )
     }
 }
 
 impl Stream {
-    pub(crate) fn new(sim_state: &Arc<SimState>, connection: SharedConnection, side: Side) -> Stream {
+    pub(crate) fn new(network: &Arc<Network>, connection: SharedConnection, side: Side) -> Stream {
         let [local, peer] = [side, side.other()].map(|side| lock(&connection).ends(side).0.host);
-        Stream { sim_state: sim_state.clone(), connection, side, local, peer, yielder: RandomYield::default() }
+        Stream { network: network.clone(), connection, side, local, peer, yielder: RandomYield::default() }
     }
 
     /// Calls `f` with the local end. It must change nothing to which the kernel reacts.
@@ -91,7 +96,7 @@ impl Stream {
 
     /// Returns the name of the remote host.
     pub fn peer_name(&self) -> &str {
-        self.sim_state.host_name(self.peer)
+        self.network.context.host_name(self.peer)
     }
 
     /// Returns whether the connection was made to a loopback address.
@@ -106,12 +111,12 @@ impl Stream {
 
     /// Changes the socket options.
     pub fn configure(&self, change: impl FnOnce(&mut TcpOptions)) {
-        self.sim_state.with_tcp(&self.connection, self.side, |tcp| change(&mut tcp.end().options));
+        self.network.with_tcp(&self.connection, self.side, |tcp| change(&mut tcp.end().options));
     }
 
     /// Shuts down the write half of the stream.
     pub fn shutdown_write(&self) {
-        self.sim_state.with_tcp(&self.connection, self.side, |tcp| {
+        self.network.with_tcp(&self.connection, self.side, |tcp| {
             tcp.end().is_write_shut_down = true;
             tcp.end().wake_writer();
         });
@@ -171,8 +176,8 @@ impl Stream {
             true => Ok(()),
             false => end.error.take().or((!end.is_at_end()).then_some(ErrorKind::WouldBlock)).map_or(Ok(()), Err),
         })?;
-        let recorder = self.sim_state.recorder();
-        self.sim_state.with_tcp(&self.connection, self.side, |tcp| {
+        let recorder = self.network.context.recorder();
+        self.network.with_tcp(&self.connection, self.side, |tcp| {
             let limits = (max_bytes, peeks, tcp.now_ns);
             tcp.end().read(limits, consume, |meta| recorder.record(self.local, meta.deliver_event()));
         });
@@ -185,7 +190,7 @@ impl Stream {
     /// Returns `WouldBlock` if the buffer is full. If the connection has failed, returns the reason once, and then
     /// `BrokenPipe`.
     pub fn try_write(&self, bytes: &[u8]) -> Result<usize, ErrorKind> {
-        self.sim_state.with_tcp(&self.connection, self.side, |tcp| {
+        self.network.with_tcp(&self.connection, self.side, |tcp| {
             let (now_ns, end) = (tcp.now_ns, tcp.end());
             if end.is_write_shut_down || end.state == EndpointState::Closed {
                 return Err(end.error.take().unwrap_or(ErrorKind::BrokenPipe));
@@ -205,7 +210,7 @@ impl AsyncRead for Stream {
     fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         let is_new = this.with_end(|end| end.readable().next().is_some_and(|segment| segment.read == 0));
-        if is_new && this.yielder.should_yield(|| this.sim_state.sample_task_order(this.local), context) {
+        if is_new && this.yielder.should_yield(|| this.network.processes.sample_task_order(this.local), context) {
             return Poll::Pending;
         }
         match this.try_read(buffer.remaining(), false, |bytes| buffer.put_slice(bytes)) {
@@ -220,7 +225,7 @@ impl AsyncRead for Stream {
 
 impl AsyncWrite for Stream {
     fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        if self.sim_state.processes().is_halted(self.local) {
+        if self.network.processes.is_halted(self.local) {
             return Poll::Pending;
         }
         match self.try_write(bytes) {
@@ -244,6 +249,6 @@ impl AsyncWrite for Stream {
 
 impl Drop for Stream {
     fn drop(&mut self) {
-        self.sim_state.with_tcp(&self.connection, self.side, |tcp| tcp.close());
+        self.network.with_tcp(&self.connection, self.side, |tcp| tcp.close());
     }
 }

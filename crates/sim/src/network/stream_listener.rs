@@ -4,13 +4,13 @@
 //! host without power or to a full backlog hangs.
 
 use super::ip_address::listens_on_interface;
+use super::sim_network::Network;
 use super::stream::Stream;
 use super::stream_table::{BoundSocket, Port};
 use super::tcp_endpoint::{Connection, Endpoint, EndpointState, Side};
 use super::tcp_options::TcpOptions;
 use crate::fault::active_faults::ProcessState;
-use crate::host::sim_state::SimState;
-use crate::host::{Host, lock};
+use crate::mutex::lock;
 use schism_trace::{HostId, MessageKind};
 use std::future::poll_fn;
 use std::io;
@@ -29,7 +29,7 @@ const FIRST_EPHEMERAL_PORT: u16 = 32_768;
 
 /// A socket on one port of a host, which accepts connections once it listens.
 pub struct StreamListener {
-    sim_state: Arc<SimState>,
+    network: Arc<Network>,
     port: Port,
     socket: Arc<Mutex<BoundSocket>>,
 }
@@ -46,7 +46,7 @@ impl StreamListener {
     /// Starts to listen, with room for `capacity` connections.
     pub(crate) fn listen(&self, capacity: usize) -> io::Result<()> {
         let BoundSocket { ip, options, .. } = *lock(&self.socket);
-        let ports = lock(&self.sim_state.streams().ports);
+        let ports = lock(&self.network.streams.ports);
         let mut others = ports.bound[&self.port].iter().filter(|other| !Arc::ptr_eq(other, &self.socket));
         if others.any(|other| conflicts(&lock(other), ip, options)) {
             return Err(io::ErrorKind::AddrInUse.into());
@@ -60,7 +60,7 @@ impl StreamListener {
         loop {
             let ready_ns = poll_fn(|context| self.poll_first_pending(context)).await;
             // The connection stays in the backlog during its handshake, so that cancelling the wait does not lose it.
-            let wait_ns = ready_ns.saturating_sub(self.sim_state.recorder().now_ns());
+            let wait_ns = ready_ns.saturating_sub(self.network.context.recorder().now_ns());
             if wait_ns > 0 {
                 tokio::time::sleep(Duration::from_nanos(wait_ns)).await;
             }
@@ -68,7 +68,7 @@ impl StreamListener {
             if backlog.front().is_some_and(|(first_ns, _)| *first_ns <= ready_ns)
                 && let Some((_, connection)) = backlog.pop_front()
             {
-                return Stream::new(&self.sim_state, connection, Side::Server);
+                return Stream::new(&self.network, connection, Side::Server);
             }
         }
     }
@@ -88,11 +88,11 @@ impl StreamListener {
 
 impl Drop for StreamListener {
     fn drop(&mut self) {
-        if let Some(sockets) = lock(&self.sim_state.streams().ports).bound.get_mut(&self.port) {
+        if let Some(sockets) = lock(&self.network.streams.ports).bound.get_mut(&self.port) {
             sockets.retain(|socket| !Arc::ptr_eq(socket, &self.socket));
         }
         for (_, connection) in std::mem::take(&mut lock(&self.socket).backlog) {
-            Stream::new(&self.sim_state, connection, Side::Server).configure(|options| options.resets_on_close = true);
+            Stream::new(&self.network, connection, Side::Server).configure(|options| options.resets_on_close = true);
         }
     }
 }
@@ -104,30 +104,31 @@ fn conflicts(other: &BoundSocket, ip: IpAddr, options: TcpOptions) -> bool {
     (other.ip.is_unspecified() || ip.is_unspecified() || other.ip == ip) && !shares_port && !shares_address
 }
 
-impl Host {
-    /// Listens for stream connections on `port`. While 128 connections wait to be accepted, further ones are refused.
-    /// Every write to an accepted stream is sent at once.
-    ///
-    /// # Errors
-    /// Returns `AddrInUse` if the port is already in use.
-    pub fn listen(&self, port: u16) -> io::Result<StreamListener> {
+impl Network {
+    /// Listens on `port` of all addresses of `host`, and refuses connections while the backlog is full.
+    pub(crate) fn listen(self: &Arc<Self>, host: HostId, port: u16) -> io::Result<StreamListener> {
         let options = TcpOptions { is_nodelay: true, reuses_address: true, ..TcpOptions::default() };
-        let listener = self.bind_port(Ipv4Addr::UNSPECIFIED.into(), port, options)?;
+        let listener = self.bind_port(host, Ipv4Addr::UNSPECIFIED.into(), port, options)?;
         lock(&listener.socket).refuses_when_full = true;
         listener.listen(DEFAULT_BACKLOG).map(|()| listener)
     }
 
-    /// Binds a socket to `ip`, which may be unspecified, and to `port`. Port 0 selects a free port.
-    pub(crate) fn bind_port(&self, ip: IpAddr, port: u16, options: TcpOptions) -> io::Result<StreamListener> {
-        let (sim_state, host) = (self.sim_state().clone(), self.id());
-        let mut ports = lock(&sim_state.streams().ports);
+    /// Binds a socket of `host` to `ip`, which may be unspecified, and to `port`. Port 0 selects a free port.
+    pub(crate) fn bind_port(
+        self: &Arc<Self>,
+        host: HostId,
+        ip: IpAddr,
+        port: u16,
+        options: TcpOptions,
+    ) -> io::Result<StreamListener> {
+        let mut ports = lock(&self.streams.ports);
         let has_connections = |port: u16| {
             let uses_port = |connection: &Arc<Mutex<Connection>>| {
                 let Endpoint { host: own_host, port: own_port, state, .. } = *lock(connection).ends(Side::Server).0;
                 (own_host, own_port) == (host, port) && state != EndpointState::Closed
             };
-            ports.time_waits.get(&(host, port)).is_some_and(|until_ns| self.now_ns() < *until_ns)
-                || lock(&sim_state.streams().connections).values().any(uses_port)
+            ports.time_waits.get(&(host, port)).is_some_and(|until_ns| self.context.recorder().now_ns() < *until_ns)
+                || lock(&self.streams.connections).values().any(uses_port)
         };
         let may_reuse = port != 0 && (options.reuses_address || options.reuses_port);
         let is_free = |candidate: &u16| {
@@ -136,48 +137,36 @@ impl Host {
                 && (may_reuse || !has_connections(*candidate))
         };
         let mut candidates = if port == 0 { FIRST_EPHEMERAL_PORT..=u16::MAX } else { port..=port };
-        let in_use =
-            || io::Error::new(io::ErrorKind::AddrInUse, format!("{} is already listening on port {port}", self.name()));
+        let name = self.context.host_name(host);
+        let in_use = || io::Error::new(io::ErrorKind::AddrInUse, format!("{name} is already listening on port {port}"));
         let port = (host, candidates.find(is_free).ok_or_else(in_use)?);
         let (backlog, acceptors) = Default::default();
         let socket = BoundSocket { ip, options, capacity: None, refuses_when_full: false, backlog, acceptors };
         let socket = Arc::new(Mutex::new(socket));
         ports.bound.entry(port).or_default().push(socket.clone());
         drop(ports);
-        Ok(StreamListener { sim_state, port, socket })
+        Ok(StreamListener { network: self.clone(), port, socket })
     }
 
-    /// Connects to `port` on the host called `to`, such as `n2`. Every write to the stream is sent at once.
-    ///
-    /// During a partition the call hangs, as a real connection attempt would, so use a timeout.
-    ///
-    /// # Errors
-    /// Returns `NotFound` if the host is unknown, `ConnectionRefused` if nothing listens on the port, and `TimedOut`
-    /// after about two minutes without a response.
-    pub async fn connect(&self, to: &str, port: u16) -> io::Result<Stream> {
-        let no_host = || io::Error::new(io::ErrorKind::NotFound, format!("unknown host `{to}`"));
-        let to = (self.sim_state().host_by_name(to).ok_or_else(no_host)?, port);
-        let options = TcpOptions { is_nodelay: true, ..TcpOptions::default() };
-        self.connect_with(ConnectionAttempt { to, is_loopback: false, local_port: None, options }).await
-    }
-
-    pub(crate) async fn connect_with(&self, attempt: ConnectionAttempt) -> io::Result<Stream> {
-        let (sim_state, from, to) = (self.sim_state(), self.id(), attempt.to.0);
-        sim_state.count_contact(from, to);
+    /// Opens a stream from the host `from`, and retries as Linux does while there is no response.
+    pub(crate) async fn connect_stream(
+        self: &Arc<Self>,
+        from: HostId,
+        attempt: ConnectionAttempt,
+    ) -> io::Result<Stream> {
+        let to = attempt.to.0;
+        self.count_contact(from, to);
         let (mut wait, mut left) = (INITIAL_CONNECT_TIMEOUT, attempt.options.user_timeout.unwrap_or(CONNECT_LIMIT));
         while !left.is_zero() {
-            if sim_state.is_link_open(from, to) {
-                let (decision, jitter_ns) = if from == to {
-                    Default::default()
-                } else {
-                    sim_state.decide(from, to, MessageKind::Segment, None)
-                };
-                let extra_ns = sim_state.with_active_faults(|active| active.link_state(from, to).extra_ns)
+            if self.is_link_open(from, to) {
+                let (decision, jitter_ns) =
+                    if from == to { Default::default() } else { self.decide(from, to, MessageKind::Segment, None) };
+                let extra_ns = self.context.with_active_faults(|active| active.link_state(from, to).extra_ns)
                     + jitter_ns
                     + decision.delay_ns;
-                tokio::time::sleep(sim_state.one_way_latency(from, to) + Duration::from_nanos(extra_ns)).await;
-                if !decision.lost && sim_state.is_link_open(to, from) && !self.is_ignored(&attempt) {
-                    return self.complete_handshake(&attempt).await;
+                tokio::time::sleep(self.one_way_latency(from, to) + Duration::from_nanos(extra_ns)).await;
+                if !decision.lost && self.is_link_open(to, from) && !self.is_ignored(&attempt) {
+                    return self.complete_handshake(from, &attempt).await;
                 }
             }
             tokio::time::sleep(wait.min(left)).await;
@@ -188,7 +177,7 @@ impl Host {
 
     /// Returns the listeners that `attempt` can reach. One for a specific address takes precedence.
     fn find_listeners(&self, attempt: &ConnectionAttempt) -> Vec<Arc<Mutex<BoundSocket>>> {
-        let mut sockets = lock(&self.sim_state().streams().ports).bound.get(&attempt.to).cloned().unwrap_or_default();
+        let mut sockets = lock(&self.streams.ports).bound.get(&attempt.to).cloned().unwrap_or_default();
         sockets.retain(|socket| {
             let BoundSocket { ip, capacity, .. } = *lock(socket);
             capacity.is_some() && listens_on_interface(ip, attempt.is_loopback)
@@ -204,26 +193,26 @@ impl Host {
     fn is_ignored(&self, attempt: &ConnectionAttempt) -> bool {
         let is_full = |socket: &Arc<Mutex<BoundSocket>>| {
             let BoundSocket { backlog, capacity, refuses_when_full, .. } = &*lock(socket);
-            let established = backlog.iter().filter(|(ready_ns, _)| *ready_ns <= self.now_ns());
+            let established = backlog.iter().filter(|(ready_ns, _)| *ready_ns <= self.context.recorder().now_ns());
             !refuses_when_full && Some(established.count()) >= *capacity
         };
         let listeners = self.find_listeners(attempt);
-        self.sim_state().with_active_faults(|active| active.process_state(attempt.to.0)) == ProcessState::PoweredOff
+        self.context.with_active_faults(|active| active.process_state(attempt.to.0)) == ProcessState::PoweredOff
             || !listeners.is_empty() && listeners.iter().all(is_full)
     }
 
     /// Completes a connection attempt that has reached its host.
-    async fn complete_handshake(&self, attempt: &ConnectionAttempt) -> io::Result<Stream> {
+    async fn complete_handshake(self: &Arc<Self>, from: HostId, attempt: &ConnectionAttempt) -> io::Result<Stream> {
         let ConnectionAttempt { to: (to, port), is_loopback, local_port, options } = *attempt;
-        let (sim_state, from, earlier) = (self.sim_state(), self.id(), self.find_listeners(attempt));
-        tokio::time::sleep(sim_state.one_way_latency(to, from)).await;
+        let earlier = self.find_listeners(attempt);
+        tokio::time::sleep(self.one_way_latency(to, from)).await;
         // If a listener has closed in the meantime, nothing would ever accept or close the connection.
         let mut listeners = self.find_listeners(attempt);
         listeners.retain(|listener| earlier.iter().any(|known| Arc::ptr_eq(known, listener)));
         if listeners.is_empty() {
             return Err(io::ErrorKind::ConnectionRefused.into());
         }
-        let (id, heard_ns) = (sim_state.connections().next_id(), self.now_ns());
+        let (id, heard_ns) = (self.connections.next_id(), self.context.recorder().now_ns());
         let mut listener = lock(&listeners[id.0 as usize % listeners.len()]);
         if listener.refuses_when_full && Some(listener.backlog.len()) >= listener.capacity {
             return Err(io::ErrorKind::ConnectionRefused.into());
@@ -233,13 +222,13 @@ impl Host {
         let end = |host: HostId, port, options| Endpoint { host, port, options, heard_ns, ..Endpoint::default() };
         let ends = [end(from, local_port.unwrap_or(ephemeral_port), options), end(to, port, listener.options)];
         let connection = Arc::new(Mutex::new(Connection { id, is_loopback, ends }));
-        lock(&sim_state.streams().connections).insert(id, connection.clone());
-        let ready_ns = heard_ns + sim_state.one_way_latency(from, to).as_nanos() as u64;
+        lock(&self.streams.connections).insert(id, connection.clone());
+        let ready_ns = heard_ns + self.one_way_latency(from, to).as_nanos() as u64;
         listener.backlog.push_back((ready_ns, connection.clone()));
         listener.acceptors.drain(..).for_each(Waker::wake);
         // This starts the keep-alive timers.
-        Side::BOTH.into_iter().for_each(|side| sim_state.with_tcp(&connection, side, |_| ()));
-        Ok(Stream::new(sim_state, connection, Side::Client))
+        Side::BOTH.into_iter().for_each(|side| self.with_tcp(&connection, side, |_| ()));
+        Ok(Stream::new(self, connection, Side::Client))
     }
 }
 

@@ -3,7 +3,7 @@
 use super::link_model::ConnectionId;
 use super::tcp_endpoint::{Connection, Side};
 use super::tcp_options::TcpOptions;
-use crate::host::lock;
+use crate::mutex::lock;
 use schism_trace::HostId;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::IpAddr;
@@ -45,6 +45,22 @@ pub(crate) struct BoundSocket {
     pub backlog: VecDeque<(u64, SharedConnection)>,
     /// The tasks that are waiting for a connection.
     pub acceptors: Vec<Waker>,
+}
+
+/// A message in flight to one end of a connection.
+pub(crate) struct TcpPacket {
+    pub connection: SharedConnection,
+    pub to: Side,
+    pub payload: Payload,
+}
+
+/// The content of a [`TcpPacket`].
+#[derive(Clone)]
+pub(crate) enum Payload {
+    /// The segment with this number.
+    Segment(u64, Vec<u8>),
+    /// A reset that follows this number of segments.
+    Reset(u64),
 }
 
 impl StreamTable {

@@ -1,7 +1,7 @@
 //! The state that a kernel keeps for its end of a TCP connection. `tcp_protocol` changes it.
 
 use super::link_model::ConnectionId;
-use super::sim_network::MessageMeta;
+use super::message::MessageMeta;
 use super::tcp_options::TcpOptions;
 use schism_trace::HostId;
 use std::collections::{BTreeMap, VecDeque};

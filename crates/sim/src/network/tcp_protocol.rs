@@ -5,14 +5,15 @@
 //! *stalls*, until that holds at the time of a retransmission, or until it gives up.
 
 use super::link_model::{DeliveryPolicy, RETRANSMISSION_TIMEOUT_NS, next_retransmission_ns};
-use super::sim_network::{MessageBody, MessageMeta};
-use super::stream_table::SharedConnection;
+use super::message::{MessageMeta, OutgoingMessage};
+use super::protocol_message::ProtocolMessage;
+use super::sim_network::Network;
+use super::stream_table::{Payload, SharedConnection, TcpPacket};
 use super::tcp_endpoint::{
     Connection, Endpoint, EndpointState, LastSegment, PACKET_BYTES, ReceivedSegment, Side, Stall,
 };
 use crate::fault::active_faults::ProcessState;
-use crate::host::sim_state::{OutgoingMessage, SimState};
-use crate::host::{Host, lock};
+use crate::mutex::lock;
 use schism_trace::{HostId, MessageKind, rng};
 use std::io::ErrorKind;
 use std::sync::Arc;
@@ -43,31 +44,9 @@ struct Path {
     round_trip_ns: u64,
 }
 
-#[derive(Clone)]
-enum Payload {
-    /// The segment with this number.
-    Segment(u64, Vec<u8>),
-    /// A reset that follows this number of segments.
-    Reset(u64),
-}
-
-/// A message in flight to one end of a connection.
-struct Packet {
-    connection: SharedConnection,
-    to: Side,
-    payload: Payload,
-}
-
-impl MessageBody for Packet {
-    fn on_delivery(self: Arc<Self>, receiver: &Host, meta: &MessageMeta) {
-        let traced = Some(*meta).filter(|meta| meta.class == MessageKind::Segment);
-        receiver.sim_state().with_tcp(&self.connection, self.to, |tcp| tcp.deliver(self.payload.clone(), traced));
-    }
-}
-
 /// One end of a locked connection, at the current time.
 pub(crate) struct Tcp<'a> {
-    sim_state: &'a SimState,
+    network: &'a Network,
     shared: &'a SharedConnection,
     connection: &'a mut Connection,
     side: Side,
@@ -80,8 +59,8 @@ impl Tcp<'_> {
     }
 
     fn peer(&mut self) -> Tcp<'_> {
-        let Tcp { sim_state, shared, now_ns, .. } = *self;
-        Tcp { sim_state, shared, connection: self.connection, side: self.side.other(), now_ns }
+        let Tcp { network, shared, now_ns, .. } = *self;
+        Tcp { network, shared, connection: self.connection, side: self.side.other(), now_ns }
     }
 
     fn hosts(&mut self) -> (HostId, HostId) {
@@ -90,26 +69,27 @@ impl Tcp<'_> {
     }
 
     fn path(&mut self) -> Path {
-        let ((from, to), sim_state) = (self.hosts(), self.sim_state);
-        let (out, back, is_off) = sim_state.with_active_faults(|active| {
+        let ((from, to), network) = (self.hosts(), self.network);
+        let (out, back, is_off) = network.context.with_active_faults(|active| {
             let is_off = active.process_state(to) == ProcessState::PoweredOff;
             (active.link_state(from, to), active.link_state(to, from), is_off)
         });
         let loses_packets = out.partitioned || back.partitioned || is_off;
-        let one_way_ns = sim_state.one_way_latency(from, to).as_nanos() as u64 + out.extra_ns;
+        let one_way_ns = network.one_way_latency(from, to).as_nanos() as u64 + out.extra_ns;
         Path {
             is_link_open: !out.partitioned && !out.hold,
             is_open: !loses_packets && !out.hold && !back.hold,
             loses_packets,
             one_way_ns,
-            round_trip_ns: one_way_ns + sim_state.one_way_latency(to, from).as_nanos() as u64 + back.extra_ns,
+            round_trip_ns: one_way_ns + network.one_way_latency(to, from).as_nanos() as u64 + back.extra_ns,
         }
     }
 
     /// Selects the packet boundary at which an immediate read of a segment ends. One segment in eight has none.
     fn choose_split(&self, number: u64, length: usize) -> Option<usize> {
         let boundaries = length.saturating_sub(1) / PACKET_BYTES;
-        let random = rng::hash(self.sim_state.seed(), &[0x7370_6c69, self.connection.id.0, self.side as u64, number]);
+        let random =
+            rng::hash(self.network.context.seed(), &[0x7370_6c69, self.connection.id.0, self.side as u64, number]);
         (boundaries > 0 && !random.is_multiple_of(8)).then(|| (1 + (random >> 3) as usize % boundaries) * PACKET_BYTES)
     }
 
@@ -122,7 +102,7 @@ impl Tcp<'_> {
                 self.end().receive(number, ReceivedSegment { bytes, read: 0, arrived_ns, split_at, meta });
             }
             Payload::Reset(after) => {
-                meta.into_iter().for_each(|meta| self.sim_state.recorder().record(meta.to, meta.deliver_event()));
+                meta.into_iter().for_each(|meta| self.network.context.recorder().record(meta.to, meta.deliver_event()));
                 let reset_after = &mut self.end().reset_after;
                 *reset_after = Some(reset_after.map_or(after, |known| known.min(after)));
             }
@@ -140,18 +120,18 @@ impl Tcp<'_> {
             self.peer().deliver(payload, None);
             return 0;
         }
-        let packet = Arc::new(Packet { connection: self.shared.clone(), to: self.side.other(), payload });
+        let packet = Arc::new(TcpPacket { connection: self.shared.clone(), to: self.side.other(), payload });
         if !is_traced {
-            self.sim_state.network().send_untraced(from, to, policy, packet);
+            self.network.links.send_untraced(from, to, policy, ProtocolMessage::Tcp(packet));
             return 0;
         }
         let payload = if let Payload::Segment(_, bytes) = &packet.payload { &bytes[..] } else { &[] };
         let message =
             OutgoingMessage { from, to, class: MessageKind::Segment, cause: None, payload, attempt_number: None };
-        let sent = self.sim_state.record_send(message);
+        let sent = self.network.record_send(message);
         let delay_ns =
             sent.decision.delay_ns + sent.jitter_ns + u64::from(sent.decision.lost) * RETRANSMISSION_TIMEOUT_NS;
-        self.sim_state.transmit(sent, policy, packet);
+        self.network.transmit(sent, policy, ProtocolMessage::Tcp(packet));
         delay_ns
     }
 
@@ -159,7 +139,7 @@ impl Tcp<'_> {
     pub(crate) fn fail(&mut self, error: Option<ErrorKind>) {
         let ((from, to), id) = (self.hosts(), self.connection.id);
         if self.end().stall.take().is_some() {
-            self.sim_state.network().discard_segments(from, to, id);
+            self.network.links.discard_segments(from, to, id);
         }
         let end = self.end();
         (end.state, end.error, end.unsent) = (EndpointState::Closed, error, Default::default());
@@ -175,7 +155,7 @@ impl Tcp<'_> {
             self.fail(error);
         }
         let (from, to) = self.hosts();
-        if !self.sim_state.is_partitioned(from, to) {
+        if !self.network.is_partitioned(from, to) {
             self.transmit(Payload::Reset(after), is_traced);
         }
     }
@@ -202,7 +182,7 @@ impl Tcp<'_> {
         if has_data_in_flight && self.path().is_open {
             self.abort(None, false);
         } else if is_first && self.side == Side::Server {
-            lock(&self.sim_state.streams().ports).time_waits.insert(port, now_ns + TIME_WAIT_NS);
+            lock(&self.network.streams.ports).time_waits.insert(port, now_ns + TIME_WAIT_NS);
         }
     }
 
@@ -376,7 +356,7 @@ impl Tcp<'_> {
         }
         self.retransmit(path);
         let timers = [self.send_unsent(path), self.retransmit(path), self.keep_alive(path)];
-        let (id, side, streams, end) = (self.connection.id, self.side, self.sim_state.streams(), self.end());
+        let (id, side, streams, end) = (self.connection.id, self.side, &self.network.streams, self.end());
         if end.needs_room && end.has_room() {
             end.needs_room = false;
             end.wake_writer();
@@ -389,11 +369,11 @@ impl Tcp<'_> {
     }
 }
 
-impl SimState {
+impl Network {
     /// Calls `change` with one end of a connection, and then lets the kernels react.
     pub(crate) fn with_tcp<T>(&self, shared: &SharedConnection, side: Side, change: impl FnOnce(&mut Tcp) -> T) -> T {
-        let (mut connection, now_ns) = (lock(shared), self.recorder().now_ns());
-        let mut tcp = Tcp { sim_state: self, shared, connection: &mut connection, side, now_ns };
+        let (mut connection, now_ns) = (lock(shared), self.context.recorder().now_ns());
+        let mut tcp = Tcp { network: self, shared, connection: &mut connection, side, now_ns };
         let result = change(&mut tcp);
         tcp.advance();
         // A read may have opened the peer's window.
@@ -401,14 +381,20 @@ impl SimState {
             tcp.peer().advance();
         }
         if connection.ends.iter().all(Endpoint::is_finished) {
-            lock(&self.streams().connections).remove(&connection.id);
+            lock(&self.streams.connections).remove(&connection.id);
         }
         result
     }
 
+    /// Passes a packet that has arrived to its end of the connection.
+    pub(super) fn deliver_tcp(&self, packet: &TcpPacket, meta: &MessageMeta) {
+        let traced = Some(*meta).filter(|meta| meta.class == MessageKind::Segment);
+        self.with_tcp(&packet.connection, packet.to, |tcp| tcp.deliver(packet.payload.clone(), traced));
+    }
+
     /// Calls `change` with each end of each connection.
     pub(crate) fn with_each_tcp(&self, mut change: impl FnMut(&mut Tcp)) {
-        let connections: Vec<SharedConnection> = lock(&self.streams().connections).values().cloned().collect();
+        let connections: Vec<SharedConnection> = lock(&self.streams.connections).values().cloned().collect();
         for connection in connections {
             Side::BOTH.into_iter().for_each(|side| self.with_tcp(&connection, side, &mut change));
         }
@@ -416,14 +402,14 @@ impl SimState {
 
     /// Runs the timers that are due at `now_ns`.
     pub(crate) fn run_tcp_timers(&self, now_ns: u64) {
-        while let Some((connection, side)) = self.streams().take_due_timer(now_ns) {
+        while let Some((connection, side)) = self.streams.take_due_timer(now_ns) {
             connection.into_iter().for_each(|connection| self.with_tcp(&connection, side, |_| ()));
         }
     }
 
     /// Makes the kernel of `host` forget its connections, because it has lost power.
     pub(crate) fn forget_connections(&self, host: HostId) {
-        lock(&self.streams().ports).time_waits.retain(|(other, _), _| *other != host);
+        lock(&self.streams.ports).time_waits.retain(|(other, _), _| *other != host);
         self.with_each_tcp(|tcp| {
             if tcp.end().host == host {
                 tcp.fail(None);

@@ -6,12 +6,13 @@
 //! are then polled in an order determined by the seed.
 
 use super::owned_runtime::OwnedRuntime;
+use super::process_control::{ProcessControl, new_local_set, start_process};
 use super::run_controller::RunController;
+use super::simulation_error::SimulationError;
 use super::simulation_spec::SimulationSpec;
 use super::workload::SimWorkload;
-use super::{ProcessControl, SimulationError, new_local_set, start_process};
-use crate::executor::host_task;
-use crate::host::{Host, lock};
+use crate::host::Host;
+use crate::mutex::lock;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
@@ -90,7 +91,7 @@ impl<W: SimWorkload> SharedRuntimeExecutor<W> {
 impl<W: SimWorkload> ProcessControl for SharedRuntimeExecutor<W> {
     fn crash(&mut self, id: HostId) {
         let HostSlot { host, tasks, .. } = self.slot(id);
-        host_task::with_current_host(host, || drop(tasks.take()));
+        host.enter(|| drop(tasks.take()));
     }
 
     fn start(&mut self, id: HostId) {

@@ -3,8 +3,8 @@
 //! The state of links and processes is derived from the active faults. Each link receives its new state, and processes
 //! are crashed or started according to the difference between their states before and after a transition.
 
-use super::ProcessControl;
 use super::pattern_runner::PatternRunner;
+use super::process_control::ProcessControl;
 use super::simulation_spec::SimulationSpec;
 use super::trigger_watcher::TriggerWatcher;
 use crate::executor::host_task::RESTART_DELAY;

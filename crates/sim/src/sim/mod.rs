@@ -7,6 +7,7 @@
 //! * `turmoil_simulator` and `fast_simulator`: the two [`SimulatorKind`]s.
 //! * `per_host_runtime`: the executor for users' services.
 //! * `owned_runtime`: the tokio runtime of that executor and of `fast_simulator`.
+//! * `process_control` and `simulation_error`: the interface and the errors that the three executors share.
 //! * `trigger_watcher`: fires event-triggered faults.
 //! * `pattern_runner`, `pattern_steps` and `pattern_context`: run fault patterns.
 //! * `fault_injector`: applies each transition of the fault schedule.
@@ -20,54 +21,36 @@ mod pattern_context;
 mod pattern_runner;
 mod pattern_steps;
 mod per_host_runtime;
+mod process_control;
 mod run_controller;
+mod simulation_error;
 pub mod simulation_spec;
 mod trigger_watcher;
 mod turmoil_simulator;
 pub mod workload;
 
 pub use hang_detection::StepCounter;
+pub use simulation_error::SimulationError;
 pub use simulation_spec::{SimulationSpec, SimulatorKind};
 pub use workload::SimWorkload;
 
 use crate::clock::interpose;
+use crate::context::event_recorder::EventRecorder;
 use crate::executor::process_table::{NodeExit, NodePanic, SimulatorLimits};
 use crate::fault::message_chaos::MessageFault;
 use crate::fault::schedule::{FaultSchedule, IneffectiveFault};
 use crate::host::Host;
-use crate::host::event_recorder::EventRecorder;
 use crate::host::program_output::ProgramOutput;
 use crate::host::run_local::RunLocals;
 use crate::host::sdk_assertions::SdkAssertions;
 use crate::host::sim_state::{SimState, SimStateConfig};
 use run_controller::RunController;
-use schism_trace::{EventKind, HostId, MAX_EVENTS, Trace};
+use schism_trace::{HostId, MAX_EVENTS, Trace};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::task::LocalSet;
-
-/// The operations that faults perform on the processes of hosts.
-trait ProcessControl {
-    /// Crashes a process and drops all of its tasks.
-    fn crash(&mut self, id: HostId);
-
-    /// Starts or restarts a process.
-    fn start(&mut self, id: HostId);
-
-    /// Pauses a process. Returns `false` if the executor cannot do so, in which case the tasks must pause themselves.
-    fn pause(&mut self, _id: HostId) -> bool {
-        false
-    }
-
-    /// Resumes a paused process, whose clock has kept running during the pause.
-    fn resume(&mut self, _id: HostId) {}
-
-    /// Stalls a process for the time that it spent in slow system calls.
-    fn stall(&mut self, _id: HostId, _duration: Duration) {}
-}
 
 /// The results of a simulation.
 pub struct SimOutput {
@@ -100,43 +83,6 @@ pub struct SimOutput {
     pub program_output: ProgramOutput,
     /// The assertions that they made.
     pub assertions: SdkAssertions,
-}
-
-/// An error that prevents a simulation from completing.
-#[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum SimulationError {
-    /// The crate was built without `--cfg tokio_unstable`, and libc interposition is unavailable.
-    #[error(
-        "runs would not be deterministic: this program was built without `--cfg tokio_unstable`, and another \
-         part of it overrides libc's clock; add\n[build]\nrustflags = [\"--cfg\", \"tokio_unstable\"]\nto \
-         .cargo/config.toml"
-    )]
-    NotDeterministic,
-    /// The schedule does not fit the topology.
-    #[error(transparent)]
-    Schedule(#[from] crate::fault::active_faults::ScheduleError),
-    /// The run exceeded the event limit.
-    #[error(
-        "the run exceeded the limit of {} events after {after_s} of {duration_s} simulated seconds; use a shorter run, \
-         a smaller cluster or a longer heartbeat interval",
-        MAX_EVENTS
-    )]
-    TooManyEvents {
-        /// The simulated seconds that had elapsed.
-        after_s: u64,
-        /// The requested duration, in simulated seconds.
-        duration_s: u64,
-    },
-    /// The caller cancelled the run.
-    #[error("the run was stopped")]
-    Stopped,
-    /// The run met a limit of the simulator or the machine, such as a system call that is not supported.
-    #[error("{0}")]
-    Aborted(String),
-    /// A host returned an error.
-    #[error("the simulation failed: {0}")]
-    Host(String),
 }
 
 /// Runs a workload in a simulation, and returns the simulation's output and the workload's record.
@@ -179,15 +125,15 @@ pub fn simulate_while<W: SimWorkload + 'static>(
     if !workload.is_warmed_up() {
         recorder.start_warm_up();
     }
+    let simulator = (!workload.needs_runtime_per_host()).then_some(spec.simulator);
     let config = SimStateConfig {
         seed: spec.seed,
         latency_ns: spec.latency_ns.clone(),
         active_faults: spec.initial_fault_state()?,
         message_faults: spec.message_faults.clone(),
+        has_external_network: simulator == Some(SimulatorKind::Turmoil),
     };
-    let simulator = (!workload.needs_runtime_per_host()).then_some(spec.simulator);
     let sim_state = SimState::new(recorder, names, config)
-        .with_external_network(simulator == Some(SimulatorKind::Turmoil))
         .with_crash_model(spec.crash_model)
         .with_message_descriptions(workload.describes_messages());
     sim_state.fault_points().allow_until(spec.quiet_period_start_ns());
@@ -198,7 +144,8 @@ pub fn simulate_while<W: SimWorkload + 'static>(
     let hosts: Vec<Host> =
         (0..spec.topology.host_count() as u16).map(|id| Host::new(HostId(id), sim_state.clone())).collect();
     let progress = StepCounter::current();
-    let check_aborted = || sim_state.abort_reason().cloned().map(SimulationError::Aborted).map_or(Ok(()), Err);
+    let check_aborted =
+        || sim_state.context().abort_reason().cloned().map(SimulationError::Aborted).map_or(Ok(()), Err);
     let check_continue = || {
         check_aborted()?;
         if !should_continue() {
@@ -220,30 +167,6 @@ pub fn simulate_while<W: SimWorkload + 'static>(
     let output = check_aborted().and(result).map(|controller| finish(controller, workload, simulator));
     progress.end();
     output
-}
-
-/// Starts a host's process in the current runtime and `LocalSet`.
-fn start_process<W: SimWorkload>(host: &Host, workload: &W) {
-    host.boot();
-    if !host.sim_state().is_node(host.id()) {
-        host.spawn(workload.client_process(host.clone()));
-        return;
-    }
-    let (task_host, process) = (host.clone(), workload.node_process(host.clone()));
-    host.spawn(async move {
-        task_host.record(EventKind::Start);
-        process.await;
-    });
-}
-
-/// Creates a `LocalSet` in which an unhandled panic ends the run. Nodes catch their own panics, so only clients are
-/// affected.
-fn new_local_set() -> LocalSet {
-    #[cfg_attr(not(tokio_unstable), expect(unused_mut))]
-    let mut tasks = LocalSet::new();
-    #[cfg(tokio_unstable)]
-    tasks.unhandled_panic(tokio::runtime::UnhandledPanic::ShutdownRuntime);
-    tasks
 }
 
 /// The minimum age at which an undelivered message counts as lost when the run ends.

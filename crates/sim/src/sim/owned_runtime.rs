@@ -1,6 +1,6 @@
 //! A seeded tokio runtime whose clock advances only on request.
 
-use super::new_local_set;
+use super::process_control::new_local_set;
 use std::time::Duration;
 use tokio::runtime::Runtime;
 use tokio::task::LocalSet;

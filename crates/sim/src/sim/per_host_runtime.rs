@@ -4,12 +4,13 @@
 //! advances in ticks, and the hosts run in turn in each tick.
 
 use super::owned_runtime::OwnedRuntime;
+use super::process_control::{ProcessControl, start_process};
 use super::run_controller::RunController;
+use super::simulation_error::SimulationError;
 use super::simulation_spec::SimulationSpec;
 use super::workload::SimWorkload;
-use super::{ProcessControl, SimulationError, start_process};
 use crate::clock::interpose;
-use crate::executor::{host_task, output_attribution, panic_capture};
+use crate::executor::{output_attribution, panic_capture};
 use crate::host::Host;
 use crate::host::sim_state::SimState;
 use rand::Rng;
@@ -48,7 +49,7 @@ impl<'a> IsolatedHost<'a> {
         let seeds = RefCell::new(rng::stream(seed, &format!("runtimes of {}", host.name())));
         let start = move || {
             let owned = OwnedRuntime::new(&seeds.borrow_mut().next_u64().to_le_bytes());
-            host_task::with_current_host(&process_host, || owned.enter(|| start_process(&process_host, workload)));
+            process_host.enter(|| owned.enter(|| start_process(&process_host, workload)));
             owned
         };
         IsolatedHost { host, runtime: Some(start()), start: Box::new(start), paused_since: None, stalled: None }
@@ -65,7 +66,7 @@ impl<'a> IsolatedHost<'a> {
     fn step(&self, tick: Duration) {
         let (Some(owned), None, None) = (&self.runtime, self.paused_since, self.stalled) else { return };
         let (host, sim_state) = (&self.host, self.host.sim_state());
-        host_task::with_current_host(host, || {
+        host.enter(|| {
             if !sim_state.is_node(host.id()) {
                 owned.run_for(tick);
             } else if let Err(panic_capture::CaughtPanic(message)) =
@@ -108,7 +109,7 @@ impl ProcessControl for PerHostExecutor<'_> {
     fn crash(&mut self, id: HostId) {
         if let Some(IsolatedHost { host, runtime: owned, paused_since, stalled, .. }) = self.hosts.get_mut(&id) {
             (*paused_since, *stalled) = (None, None);
-            host_task::with_current_host(host, || drop(owned.take()));
+            host.enter(|| drop(owned.take()));
         }
     }
 

@@ -1,8 +1,8 @@
 //! The controller of a run, which acts from outside the hosts: it applies faults and external input, and decides when
 //! the run ends.
 
-use super::ProcessControl;
 use super::fault_injector::FaultInjector;
+use super::process_control::ProcessControl;
 use super::simulation_spec::SimulationSpec;
 use super::workload::SimWorkload;
 use crate::host::Host;
@@ -80,7 +80,7 @@ impl<W: SimWorkload> RunController<W> {
         let quiet_from = start.map(|start| start + self.quiet_from).filter(|quiet_from| now < *quiet_from);
         let quiet = quiet_from.unwrap_or(self.last_poll + POLL_INTERVAL);
         let deadline = start.zip(self.workload_deadline).map(|(start, deadline)| start + deadline);
-        let others = [deadline, self.injector.next_change(now), self.sim_state.next_departure()];
+        let others = [deadline, self.injector.next_change(now), self.sim_state.network().next_departure()];
         others.into_iter().flatten().fold(quiet, Duration::min).max(now + Duration::from_millis(1))
     }
 }

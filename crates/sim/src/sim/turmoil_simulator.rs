@@ -9,11 +9,11 @@
 //!
 //! Faults are applied between ticks, so a fault starts up to one tick after its scheduled time.
 
+use super::process_control::{ProcessControl, start_process};
 use super::run_controller::RunController;
+use super::simulation_error::SimulationError;
 use super::simulation_spec::SimulationSpec;
 use super::workload::SimWorkload;
-use super::{ProcessControl, SimulationError, start_process};
-use crate::executor::host_task;
 use crate::host::Host;
 use schism_trace::HostId;
 use std::cell::Cell;
@@ -51,7 +51,7 @@ pub(crate) fn run<W: SimWorkload>(
         check_continue()?;
         cluster.update_partitions();
         cluster.sim.step().map_err(|error| SimulationError::Host(error.to_string()))?;
-        controller.sim_state.end_tick(cluster.sim.elapsed());
+        controller.sim_state.network().end_tick(cluster.sim.elapsed());
     }
 }
 
@@ -127,7 +127,7 @@ impl<'a> TurmoilCluster<'a> {
 impl ProcessControl for TurmoilCluster<'_> {
     fn crash(&mut self, id: HostId) {
         let host = &self.hosts[id.index()];
-        host_task::with_current_host(host, || self.sim.crash(host.name()));
+        host.enter(|| self.sim.crash(host.name()));
     }
 
     fn start(&mut self, id: HostId) {
@@ -155,7 +155,7 @@ impl UdpNetwork {
 
     async fn send(self: Rc<Self>, host: Host, socket: Rc<UdpSocket>) -> io::Result<Infallible> {
         loop {
-            let (to, datagram) = host.sim_state().next_datagram(host.id(), self.tick).await;
+            let (to, datagram) = host.network().next_datagram(host.id(), self.tick).await;
             self.max_datagram.set(self.max_datagram.get().max(datagram.len()));
             socket.send_to(&datagram, SocketAddr::new(self.addresses[to.index()], PORT)).await?;
         }
@@ -172,7 +172,7 @@ impl UdpNetwork {
                 .iter()
                 .position(|address| *address == source.ip())
                 .expect("the source should be a known host");
-            host.sim_state().receive_datagram(HostId(from as u16), host.id(), &buffer[..length]);
+            host.network().receive_datagram(HostId(from as u16), host.id(), &buffer[..length]);
         }
     }
 }

@@ -1,8 +1,8 @@
 //! The processes that run on the simulated hosts.
 
+use crate::context::event_recorder::EventRecorder;
 use crate::executor::host_task::ProcessFuture;
 use crate::host::Host;
-use crate::host::event_recorder::EventRecorder;
 use crate::host::sim_state::SimState;
 use std::time::Duration;
 

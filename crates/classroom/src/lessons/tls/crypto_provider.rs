@@ -25,7 +25,7 @@ use rustls::{
     CipherSuite, ConnectionTrafficSecrets, ContentType, Error, NamedGroup, PeerMisbehaved, ProtocolVersion,
     SignatureAlgorithm, SignatureScheme, SupportedCipherSuite, Tls13CipherSuite,
 };
-use schism::executor::host_task;
+use schism::host::current_host;
 use sha2::{Digest, Sha256};
 use std::sync::{Arc, LazyLock, OnceLock};
 use x25519_dalek::{X25519_BASEPOINT_BYTES, x25519};
@@ -61,7 +61,7 @@ struct HostRandom;
 
 impl SecureRandom for HostRandom {
     fn fill(&self, bytes: &mut [u8]) -> Result<(), GetRandomFailed> {
-        host_task::current_host().random_bytes(bytes);
+        current_host().random_bytes(bytes);
         Ok(())
     }
 }

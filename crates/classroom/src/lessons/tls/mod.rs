@@ -20,7 +20,7 @@ use rustls::server::{NoServerSessionStorage, ProducesTickets};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::time_provider::TimeProvider;
 use rustls::{ClientConfig, HandshakeKind, RootCertStore, ServerConfig, ServerConnection};
-use schism::executor::host_task;
+use schism::host::current_host;
 use std::future::Future;
 use std::io::{self, Write};
 use std::pin::Pin;
@@ -52,7 +52,7 @@ struct SimulatedClock;
 
 impl TimeProvider for SimulatedClock {
     fn current_time(&self) -> Option<UnixTime> {
-        Some(UnixTime::since_unix_epoch(START_TIME + Duration::from_nanos(host_task::current_host().now_ns())))
+        Some(UnixTime::since_unix_epoch(START_TIME + Duration::from_nanos(current_host().now_ns())))
     }
 }
 

@@ -3,8 +3,7 @@
 use super::append_pipeline::{AppendResults, pipeline};
 use super::messages::{AppendResponse, MessageFields, SnapshotRequest, VoteCall};
 use super::type_config::{NodeId, Raft, RpcResult, Snapshot, StateMachine, TypeConfig, Vote, host_id};
-use crate::executor::host_task;
-use crate::host::{Host, lock};
+use crate::host::{Host, current_host, lock};
 use crate::network::rpc_transport::{RpcError, RpcRequest};
 use crate::systems::wire_codec::{decode, encode};
 use crate::trace::{HostId, MessageKind};
@@ -205,6 +204,6 @@ pub async fn handle_rpc(raft: &Raft<impl StateMachine>, incoming: &RpcRequest) -
 /// Encodes a message, and records its fields if the run is for a report.
 fn encode_described(message: &impl MessageFields) -> Vec<u8> {
     let payload = encode(message);
-    host_task::current_host().describe_message(&payload, || message.to_json());
+    current_host().describe_message(&payload, || message.to_json());
     payload
 }

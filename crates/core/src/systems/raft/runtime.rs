@@ -4,8 +4,7 @@
 //! host's own stream, so one node's election timeouts do not depend on other nodes. Time comes from the host's clock,
 //! which may be skewed.
 
-use crate::executor::host_task;
-use crate::host::Host;
+use crate::host::{Host, current_host};
 use openraft::rt::{AsyncRuntime, Instant, OptionalSend};
 use openraft_rt_tokio::{TokioMpsc, TokioMutex, TokioOneshot, TokioWatch};
 use rand::{Rng, TryRng};
@@ -35,11 +34,11 @@ impl AsyncRuntime for HostRuntime {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
-        host_task::spawn(host_task::current_host(), future)
+        current_host().spawn(future)
     }
 
     fn sleep(duration: Duration) -> Self::Sleep {
-        tokio::time::sleep(host_task::current_host().true_duration(duration))
+        tokio::time::sleep(current_host().true_duration(duration))
     }
 
     fn sleep_until(deadline: HostInstant) -> Self::Sleep {
@@ -47,7 +46,7 @@ impl AsyncRuntime for HostRuntime {
     }
 
     fn timeout<R, F: Future<Output = R> + OptionalSend>(duration: Duration, future: F) -> Self::Timeout<R, F> {
-        tokio::time::timeout(host_task::current_host().true_duration(duration), future)
+        tokio::time::timeout(current_host().true_duration(duration), future)
     }
 
     fn timeout_at<R, F: Future<Output = R> + OptionalSend>(deadline: HostInstant, future: F) -> Self::Timeout<R, F> {
@@ -59,7 +58,7 @@ impl AsyncRuntime for HostRuntime {
     }
 
     fn thread_rng() -> HostRng {
-        HostRng(host_task::current_host())
+        HostRng(current_host())
     }
 
     fn new(_threads: usize) -> HostRuntime {
@@ -78,7 +77,7 @@ pub struct HostInstant(Duration);
 
 impl Instant for HostInstant {
     fn now() -> HostInstant {
-        HostInstant(Duration::from_nanos(host_task::current_host().local_ns()))
+        HostInstant(Duration::from_nanos(current_host().local_ns()))
     }
 
     fn checked_add(&self, duration: Duration) -> Option<HostInstant> {

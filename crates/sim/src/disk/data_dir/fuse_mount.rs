@@ -11,11 +11,12 @@
 //! If the node runs external programs, `schism_process` mounts the file system for them, and simulates the latency of
 //! each sync.
 
-use super::NEEDS_PROCESS_ISOLATION;
 use crate::clock::interpose;
-use crate::disk::linux_namespaces::CONTAINER_HINT;
-use crate::host::sim_state::SimState;
-use crate::host::{Host, lock};
+use crate::context::RunContext;
+use crate::disk::linux_namespaces::{CONTAINER_HINT, NEEDS_PROCESS_ISOLATION};
+use crate::executor::process_table::ProcessTable;
+use crate::mutex::lock;
+use schism_disk::crash_model::CrashModel;
 use schism_files::faults::DiskFaults;
 use schism_files::mount::{DiskClient, MountedDisk};
 use schism_trace::rng;
@@ -43,7 +44,9 @@ pub fn init_run(root: Option<PathBuf>) {
 /// The data directory of a host, which outlives the host's processes.
 pub(crate) struct DataDir {
     host: HostId,
-    sim_state: Arc<SimState>,
+    context: Arc<RunContext>,
+    processes: Arc<ProcessTable>,
+    crash_model: CrashModel,
     path: OnceLock<PathBuf>,
     mount: Mutex<Option<Mount>>,
 }
@@ -71,13 +74,18 @@ impl Mount {
 
 impl DataDir {
     /// Creates a data directory that is mounted on first use.
-    pub(crate) fn new(host: HostId, sim_state: Arc<SimState>) -> DataDir {
-        DataDir { host, sim_state, path: OnceLock::new(), mount: Mutex::default() }
+    pub(crate) fn new(
+        host: HostId,
+        context: Arc<RunContext>,
+        processes: Arc<ProcessTable>,
+        crash_model: CrashModel,
+    ) -> DataDir {
+        DataDir { host, context, processes, crash_model, path: OnceLock::new(), mount: Mutex::default() }
     }
 
     /// Returns the active disk faults of the host.
     fn faults(&self) -> DiskFaults {
-        self.sim_state.with_active_faults(|active| {
+        self.context.with_active_faults(|active| {
             let state = active.disk_state(self.host);
             DiskFaults {
                 sync_latency: Duration::from_nanos(state.extra_ns),
@@ -103,11 +111,11 @@ impl DataDir {
         let Some(root) = MOUNT_ROOT.with_borrow(Clone::clone) else {
             return Err(NEEDS_PROCESS_ISOLATION.into());
         };
-        let path = root.join(self.sim_state.host_name(self.host));
+        let path = root.join(self.context.host_name(self.host));
         let disk = std::fs::create_dir_all(&path)
             .and_then(|()| {
                 interpose::without_interposition(|| {
-                    MountedDisk::new(&path, self.sim_state.crash_model, CAPACITY_BYTES, DiskClient::current_thread())
+                    MountedDisk::new(&path, self.crash_model, CAPACITY_BYTES, DiskClient::current_thread())
                 })
             })
             .map_err(|error| mount_error_message(&error))?;
@@ -116,13 +124,47 @@ impl DataDir {
     }
 
     fn attach(&self, disk: MountedDisk) {
-        self.update_file_system(&disk, Duration::from_nanos(self.sim_state.recorder().now_ns()));
-        let (sim_state, host) = (self.sim_state.clone(), self.host);
-        disk.file_system().on_power_loss(move || sim_state.processes().set_halted(host, true));
+        self.update_file_system(&disk, Duration::from_nanos(self.context.recorder().now_ns()));
+        let (processes, host) = (self.processes.clone(), self.host);
+        disk.file_system().on_power_loss(move || processes.set_halted(host, true));
         // Code of a process that has ended may be the first to use the directory.
-        let is_detached = self.sim_state.processes().is_halted(host);
+        let is_detached = self.processes.is_halted(host);
         disk.file_system().set_power(!is_detached);
         *lock(&self.mount) = Some(Mount { disk, is_detached, last_counts: [0; 3] });
+    }
+
+    /// Returns the path of the directory, and mounts it on first use. If that fails, aborts the run and panics.
+    pub(crate) fn path(&self) -> &Path {
+        if let Some(path) = self.path.get() {
+            return path;
+        }
+        match self.mount() {
+            Ok(path) => self.path.get_or_init(|| path),
+            Err(reason) => {
+                self.context.abort(reason.clone());
+                panic!("{reason}")
+            }
+        }
+    }
+
+    /// Serves the directory to external programs through a FUSE device.
+    pub(crate) fn serve(&self, device: File) {
+        if lock(&self.mount).is_none() {
+            let disk = MountedDisk::new(Path::new(""), self.crash_model, CAPACITY_BYTES, DiskClient::TracedProcesses);
+            self.attach(disk.expect("creating a disk should not fail unless it is mounted"));
+        }
+        let mount = lock(&self.mount);
+        interpose::without_interposition(|| mount.as_ref().map(|mount| mount.disk.serve_device(device)));
+    }
+
+    /// Removes the faults from the file system until the next step.
+    pub(crate) fn clear_faults(&self) {
+        lock(&self.mount).iter().for_each(|mount| mount.disk.file_system().set_faults(DiskFaults::default()));
+    }
+
+    /// Makes everything in the directory durable.
+    pub(crate) fn sync(&self) {
+        lock(&self.mount).iter().for_each(|mount| mount.disk.file_system().sync_all());
     }
 
     /// Prepares the file system for a step of its host.
@@ -137,11 +179,11 @@ impl DataDir {
     pub(crate) fn end_step(&self) -> (Duration, Option<u32>) {
         let mut mount = lock(&self.mount);
         if let Some(thread) = mount.as_ref().and_then(|mount| mount.disk.other_thread()) {
-            self.sim_state.abort(format!(
+            self.context.abort(format!(
                 "thread `{thread}` used host.data_dir() of {}, so the run cannot be repeated; use `std::fs` on the \
                  node's own thread instead of `tokio::fs` or `spawn_blocking`, or run the service's binary with \
                  `Program`, which simulates its threads",
-                self.sim_state.host_name(self.host)
+                self.context.host_name(self.host)
             ));
         }
         let Some(mount) = mount.as_mut().filter(|mount| !mount.is_detached) else { return (Duration::ZERO, None) };
@@ -150,10 +192,10 @@ impl DataDir {
         mount.last_counts = counts;
         let syncs = if mount.is_external() { 0 } else { syncs };
         if syncs > 0 {
-            self.sim_state.recorder().record(self.host, EventKind::Sync { writes: synced as u32 });
+            self.context.recorder().record(self.host, EventKind::Sync { writes: synced as u32 });
         }
         if failures > 0 {
-            self.sim_state.report_disk_failure(self.host);
+            self.context.report_disk_failure(self.host);
         }
         let files = mount.disk.file_system();
         let power_loss_fault =
@@ -171,11 +213,11 @@ impl DataDir {
         let mut mount = lock(&self.mount);
         let Some(mount) = &mut *mount else { return 0 };
         mount.is_detached = true;
-        let now_ns = self.sim_state.recorder().now_ns();
+        let now_ns = self.context.recorder().now_ns();
         self.update_file_system(&mount.disk, Duration::from_nanos(now_ns));
         let mut files = mount.disk.file_system();
         files.set_faults(DiskFaults { torn, ..self.faults() });
-        let lost = files.lose_power(rng::hash(self.sim_state.seed(), &[0x6669_6c65, u64::from(self.host.0), now_ns]));
+        let lost = files.lose_power(rng::hash(self.context.seed(), &[0x6669_6c65, u64::from(self.host.0), now_ns]));
         files.set_power(false);
         (lost.writes + lost.dir_entries) as u32
     }
@@ -218,7 +260,7 @@ impl DataDir {
         mount.disk.unmount();
         mount.disk.file_system().set_power(true);
         if let Err(error) = interpose::without_interposition(|| mount.disk.power_on()) {
-            self.sim_state.abort(mount_error_message(&error));
+            self.context.abort(mount_error_message(&error));
         }
         mount.last_counts = mount.counts();
     }
@@ -230,63 +272,4 @@ fn mount_error_message(error: &io::Error) -> String {
         "host.data_dir() cannot mount a file system on this machine ({error}): if /dev/fuse is missing, run \
          `sudo modprobe fuse`; {CONTAINER_HINT}"
     )
-}
-
-impl Host {
-    /// Returns this host's data directory, for use with `std::fs` and file-based databases.
-    ///
-    /// The directory outlives the host's processes. A crash keeps all writes, and a power loss discards unsynced ones,
-    /// as the scenario's `crash_model` says. All disk faults apply. A slow disk delays the node at its next `await`.
-    ///
-    /// Access from any other thread than the node's ends the run without a verdict, because the seed does not control
-    /// that thread. In particular, use `std::fs` instead of `tokio::fs`, which runs each operation on another thread.
-    ///
-    /// # Panics
-    /// Panics if the file system cannot be mounted on this machine. The test then fails with the reason.
-    pub fn data_dir(&self) -> &Path {
-        let data_dir = &self.disk_device().data_dir;
-        if let Some(path) = data_dir.path.get() {
-            return path;
-        }
-        match data_dir.mount() {
-            Ok(path) => data_dir.path.get_or_init(|| path),
-            Err(reason) => {
-                self.sim_state().abort(reason.clone());
-                panic!("{reason}")
-            }
-        }
-    }
-
-    /// Serves the data directory to external programs, through the FUSE device of a new mount in their namespace.
-    #[doc(hidden)]
-    pub fn serve_data_dir(&self, device: File) {
-        let data_dir = &self.disk_device().data_dir;
-        if lock(&data_dir.mount).is_none() {
-            let disk = MountedDisk::new(
-                Path::new(""),
-                self.sim_state().crash_model,
-                CAPACITY_BYTES,
-                DiskClient::TracedProcesses,
-            );
-            data_dir.attach(disk.expect("creating a disk should not fail unless it is mounted"));
-        }
-        let mount = lock(&data_dir.mount);
-        interpose::without_interposition(|| mount.as_ref().map(|mount| mount.disk.serve_device(device)));
-    }
-
-    /// Calls `install` while the data directory has no faults, and then makes the directory durable.
-    #[doc(hidden)]
-    pub fn install_in_data_dir<T>(&self, install: impl FnOnce() -> T) -> T {
-        let mount = &self.disk_device().data_dir.mount;
-        lock(mount).iter().for_each(|mount| mount.disk.file_system().set_faults(DiskFaults::default()));
-        let result = install();
-        self.sync_data_dir();
-        result
-    }
-
-    /// Makes everything in the data directory durable.
-    #[doc(hidden)]
-    pub fn sync_data_dir(&self) {
-        lock(&self.disk_device().data_dir.mount).iter().for_each(|mount| mount.disk.file_system().sync_all());
-    }
 }

@@ -1,7 +1,8 @@
 //! What a process learns of the faults that stop and resume it.
 
-use crate::host::sim_state::SimState;
-use crate::host::{Host, lock};
+use super::Host;
+use super::sim_state::SimState;
+use crate::mutex::lock;
 use schism_trace::HostId;
 use tokio::sync::watch;
 

@@ -5,8 +5,8 @@
 //! A run may begin with a *warm-up*, during which the cluster starts. The scenario, the trace and the history use
 //! *scenario time*, which is 0 throughout the warm-up and advances with simulated time afterwards.
 
-use super::lock;
-use crate::executor::livelock_detection::LivelockDetector;
+use super::livelock_detection::LivelockDetector;
+use crate::mutex::lock;
 use schism_trace::{Event, EventKind, HostId, KeyScope, MessageId, Role, Trace};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU32, AtomicU64, Ordering};

@@ -1,9 +1,10 @@
 //! Delivers `election_timeout` faults to the nodes that support them.
 
+use super::Host;
+use super::sim_state::SimState;
 use crate::fault::kinds::ElectionTimeout;
 use crate::fault::schedule::IneffectiveFault;
-use crate::host::sim_state::SimState;
-use crate::host::{Host, lock};
+use crate::mutex::lock;
 use schism_trace::HostId;
 use tokio::sync::mpsc;
 

@@ -1,0 +1,117 @@
+//! The state of a run that its processes, network and disks all need.
+//!
+//! * [`RunContext`]: the seed, the hosts, the active faults and their consequences.
+//! * [`event_recorder`]: the event log and the simulated time.
+//! * `livelock_detection`: detection of processes that never let time advance.
+
+pub mod event_recorder;
+mod livelock_detection;
+
+use crate::fault::active_faults::ActiveFaults;
+use crate::fault::schedule::IneffectiveFault;
+use crate::mutex::lock;
+use event_recorder::EventRecorder;
+use schism_trace::HostId;
+use std::collections::BTreeSet;
+use std::sync::{Mutex, OnceLock};
+
+/// The inputs of a run's components, and the records to which they report. It refers to none of the components.
+pub(crate) struct RunContext {
+    seed: u64,
+    node_count: usize,
+    host_names: Vec<String>,
+    recorder: EventRecorder,
+    active_faults: Mutex<ActiveFaults>,
+    /// The faults that could not take effect.
+    ineffective: Mutex<BTreeSet<IneffectiveFault>>,
+    /// The time and host of each disk failure or corrupt read. The trace does not record these failures, only their
+    /// consequences.
+    disk_failures: Mutex<Vec<(u64, HostId)>>,
+    abort_reason: OnceLock<String>,
+}
+
+impl RunContext {
+    pub(crate) fn new(
+        seed: u64,
+        host_names: Vec<String>,
+        recorder: EventRecorder,
+        active_faults: ActiveFaults,
+    ) -> RunContext {
+        RunContext {
+            seed,
+            node_count: active_faults.topology().node_count,
+            host_names,
+            recorder,
+            active_faults: Mutex::new(active_faults),
+            ineffective: Mutex::default(),
+            disk_failures: Mutex::default(),
+            abort_reason: OnceLock::new(),
+        }
+    }
+
+    /// Returns the seed of the run.
+    pub(crate) fn seed(&self) -> u64 {
+        self.seed
+    }
+
+    /// Returns the name of `host`.
+    pub(crate) fn host_name(&self, host: HostId) -> &str {
+        &self.host_names[host.index()]
+    }
+
+    /// Returns the names of all hosts, indexed by ID.
+    pub(crate) fn host_names(&self) -> &[String] {
+        &self.host_names
+    }
+
+    /// Returns whether `host` is a node.
+    #[inline]
+    pub(crate) fn is_node(&self, host: HostId) -> bool {
+        (1..=self.node_count).contains(&host.index())
+    }
+
+    /// Returns the event recorder.
+    #[inline]
+    pub(crate) fn recorder(&self) -> &EventRecorder {
+        &self.recorder
+    }
+
+    /// Calls `f` with the active faults. A change that `f` makes is not applied to links, clocks or connections.
+    pub(crate) fn with_active_faults<T>(&self, f: impl FnOnce(&mut ActiveFaults) -> T) -> T {
+        f(&mut lock(&self.active_faults))
+    }
+
+    /// Ends the run without a verdict, because the simulator cannot continue. Only the first reason is kept.
+    pub(crate) fn abort(&self, reason: String) {
+        self.abort_reason.get_or_init(|| reason);
+    }
+
+    /// Returns the reason why the run was aborted, if it was.
+    pub(crate) fn abort_reason(&self) -> Option<&String> {
+        self.abort_reason.get()
+    }
+
+    /// Records that a fault could not take effect. The run then does not show whether the system tolerates that fault.
+    pub(crate) fn report_ineffective_fault(&self, ineffective: IneffectiveFault) {
+        lock(&self.ineffective).insert(ineffective);
+    }
+
+    /// Returns the faults that could not take effect.
+    pub(crate) fn ineffective_faults(&self) -> Vec<IneffectiveFault> {
+        lock(&self.ineffective).iter().cloned().collect()
+    }
+
+    /// Records that a fault made the disk of `host` fail or return corrupt data.
+    pub(crate) fn report_disk_failure(&self, host: HostId) {
+        let failure = (self.recorder.scenario_ns(), host);
+        let mut failures = lock(&self.disk_failures);
+        if failures.last() != Some(&failure) {
+            failures.push(failure);
+        }
+    }
+
+    /// Takes the recorded disk failures, as (time in nanoseconds, host).
+    pub(crate) fn take_disk_failures(&self) -> Vec<(u64, HostId)> {
+        std::mem::take(&mut lock(&self.disk_failures))
+    }
+}

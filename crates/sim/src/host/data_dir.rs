@@ -1,0 +1,42 @@
+//! The methods of [`Host`] for its data directory.
+
+use super::Host;
+use std::fs::File;
+use std::path::Path;
+
+impl Host {
+    /// Returns this host's data directory, for use with `std::fs` and file-based databases.
+    ///
+    /// The directory outlives the host's processes. A crash keeps all writes, and a power loss discards unsynced ones,
+    /// as the scenario's `crash_model` says. All disk faults apply. A slow disk delays the node at its next `await`.
+    ///
+    /// Access from any other thread than the node's ends the run without a verdict, because the seed does not control
+    /// that thread. In particular, use `std::fs` instead of `tokio::fs`, which runs each operation on another thread.
+    ///
+    /// # Panics
+    /// Panics if the file system cannot be mounted on this machine. The test then fails with the reason.
+    pub fn data_dir(&self) -> &Path {
+        self.inner.disk.data_dir.path()
+    }
+
+    /// Serves the data directory to external programs, through the FUSE device of a new mount in their namespace.
+    #[doc(hidden)]
+    pub fn serve_data_dir(&self, device: File) {
+        self.inner.disk.data_dir.serve(device);
+    }
+
+    /// Calls `install` while the data directory has no faults, and then makes the directory durable.
+    #[doc(hidden)]
+    pub fn install_in_data_dir<T>(&self, install: impl FnOnce() -> T) -> T {
+        self.inner.disk.data_dir.clear_faults();
+        let result = install();
+        self.sync_data_dir();
+        result
+    }
+
+    /// Makes everything in the data directory durable.
+    #[doc(hidden)]
+    pub fn sync_data_dir(&self) {
+        self.inner.disk.data_dir.sync();
+    }
+}

@@ -1,0 +1,103 @@
+//! The methods of [`Host`] for its disk.
+
+use super::Host;
+use crate::disk::block_device::MemoryDevice;
+use crate::disk::sim_disk::DiskFile;
+use schism_trace::EventKind;
+use std::time::Duration;
+
+impl Host {
+    /// Opens this host's disk for the current process. Handles opened by earlier processes fail on every call.
+    pub fn disk(&self) -> DiskFile {
+        self.inner.disk.open()
+    }
+
+    /// Simulates one disk operation that makes `writes` writes durable, subject to the active disk faults.
+    ///
+    /// # Errors
+    /// Returns an error if the disk is failing or full. Nothing is written in that case.
+    pub async fn disk_operation(&self, writes: u32) -> std::io::Result<()> {
+        let disk = self.inner.sim_state.with_active_faults(|active| active.disk_state(self.id()));
+        if disk.extra_ns > 0 {
+            self.sleep(Duration::from_nanos(disk.extra_ns)).await;
+        }
+        if disk.fails || disk.full {
+            self.inner.sim_state.report_disk_failure(self.id());
+            return Err(match disk.fails {
+                true => std::io::Error::other("simulated disk failure"),
+                false => std::io::ErrorKind::StorageFull.into(),
+            });
+        }
+        self.record(EventKind::Sync { writes });
+        Ok(())
+    }
+
+    /// Returns how long a writer should wait before it syncs.
+    pub fn disk_latency(&self) -> Duration {
+        self.inner.disk.sync_latency()
+    }
+
+    /// Returns a copy of the content that would survive a power loss without torn writes.
+    ///
+    /// Returns `None` if the disk is already powered off or has lost a sync. In these cases, the content
+    /// cannot show whether the node behaved correctly.
+    pub fn durable_disk_copy(&self) -> Option<MemoryDevice> {
+        self.inner.disk.durable_copy()
+    }
+
+    /// Returns the number of writes and syncs so far, provided that all writes are durable.
+    ///
+    /// Returns `None` if a write is unsynced or [`Host::durable_disk_copy`] would return `None`.
+    pub fn disk_operations_if_synced(&self) -> Option<u64> {
+        self.inner.disk.operations_if_synced()
+    }
+
+    /// Returns whether this host's disk has unsynced writes.
+    pub(crate) fn has_unsynced_writes(&self) -> bool {
+        self.inner.disk.has_unsynced_writes()
+    }
+
+    /// Passes the start time of the next step to the host's data directory.
+    pub fn begin_step(&self, now: Duration) {
+        self.inner.disk.data_dir.begin_step(now);
+    }
+
+    /// Records the data directory's activity in the last step, and returns the latency that this activity incurred.
+    pub fn end_step(&self) -> Duration {
+        self.inner.disk.end_step()
+    }
+
+    /// Invalidates the disk handles of a crashed process. The writes of that process are kept.
+    pub fn detach_disk(&self) {
+        self.inner.disk.detach();
+    }
+
+    /// Detaches the disk from its process and erases it, together with the observers' knowledge of its content.
+    pub(crate) fn wipe_disk(&self) {
+        self.inner.disk.wipe();
+        self.reset_observer_state();
+        self.sim_state().recorder().record(self.id(), EventKind::Wipe);
+    }
+
+    /// Calls `visit` with the relative path and the contents of each file in the data directory. Returns `false` if the
+    /// host has no data directory on its simulated disk.
+    #[doc(hidden)]
+    pub fn export_data_dir(&self, visit: &mut dyn FnMut(&str, &[u8])) -> bool {
+        self.inner.disk.data_dir.export(visit)
+    }
+
+    /// Returns the number of times that a fault has erased this host's disk.
+    pub fn disk_wipe_count(&self) -> u32 {
+        self.inner.disk.wipe_count()
+    }
+
+    /// Returns the number of times that this host has lost its memory, in a power loss or with its disk.
+    pub fn reboot_count(&self) -> u32 {
+        self.inner.disk.wipe_count() + self.inner.disk.power_loss_count()
+    }
+
+    /// Simulates a power loss, in which unsynced writes are lost or torn.
+    pub fn power_off(&self, torn: bool) {
+        self.inner.disk.power_off(torn);
+    }
+}

@@ -1,0 +1,363 @@
+//! The links of a run: one [`DirectedLink`] per direction between each pair of hosts.
+//!
+//! [`super::link_model`] decides what happens to a message in flight, and this module records the result and wakes the
+//! receiving task.
+
+use super::link_model::{ConnectionId, DeliveryPolicy, DirectedLink, LinkEffect, LinkEnd};
+use super::message::{MessageMeta, SentMessage};
+use super::protocol_message::ProtocolMessage;
+use crate::context::RunContext;
+use crate::fault::active_faults::LinkState;
+use crate::fault::message_chaos::DeliveryDecision;
+use crate::mutex::lock;
+use schism_trace::{HostId, MessageId, MessageKind};
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+use tokio::time::Sleep;
+
+/// A message in flight on a link.
+#[derive(Clone)]
+struct Packet {
+    meta: MessageMeta,
+    /// Whether the packet appears in the trace. See [`Links::send_untraced`].
+    is_recorded: bool,
+    body: ProtocolMessage,
+}
+
+/// The state of a host's receiving task.
+#[derive(Default)]
+struct ReceiverState {
+    waker: Option<Waker>,
+    /// The deadline of the task's timer.
+    deadline_ns: Option<u64>,
+}
+
+struct LinksState {
+    /// Indexed by sender, then receiver.
+    links: Vec<DirectedLink<Packet>>,
+    receivers: Vec<ReceiverState>,
+    /// For each host, the task that waits to hand frames to the external network.
+    senders: Vec<Option<Waker>>,
+    due: DueTimes,
+}
+
+/// A cache of the next departure and arrival times on all links. Every simulator step and every receiving task reads
+/// these times.
+struct DueTimes {
+    hosts: usize,
+    /// The next departure on each link.
+    departures: Deadlines,
+    /// The next arrivals, indexed by receiving host, then by peer, then by [`LinkEnd`].
+    arrivals: Vec<Deadlines>,
+}
+
+/// A list of deadlines in nanoseconds, together with the earliest of them. [`NEVER`] marks an absent deadline.
+#[derive(Clone)]
+struct Deadlines {
+    all_ns: Vec<u64>,
+    first_ns: u64,
+}
+
+/// A time later than the end of any run.
+const NEVER: u64 = u64::MAX;
+
+impl Deadlines {
+    fn new(count: usize) -> Deadlines {
+        Deadlines { all_ns: vec![NEVER; count], first_ns: NEVER }
+    }
+
+    fn set(&mut self, index: usize, deadline_ns: Option<u64>) {
+        let deadline_ns = deadline_ns.unwrap_or(NEVER);
+        let previous_ns = std::mem::replace(&mut self.all_ns[index], deadline_ns);
+        if deadline_ns <= self.first_ns {
+            self.first_ns = deadline_ns;
+        } else if previous_ns == self.first_ns {
+            self.first_ns = self.all_ns.iter().copied().fold(NEVER, u64::min);
+        }
+    }
+
+    fn first_ns(&self) -> Option<u64> {
+        (self.first_ns != NEVER).then_some(self.first_ns)
+    }
+}
+
+impl DueTimes {
+    fn new(hosts: usize) -> DueTimes {
+        DueTimes { hosts, departures: Deadlines::new(hosts * hosts), arrivals: vec![Deadlines::new(2 * hosts); hosts] }
+    }
+
+    /// Updates the cached times after a link has changed.
+    fn update(&mut self, from: usize, to: usize, link: &mut DirectedLink<Packet>) {
+        self.departures.set(from * self.hosts + to, link.next_departure_ns());
+        self.arrivals[to].set(2 * from, link.next_arrival_ns(LinkEnd::Receiver));
+        self.arrivals[from].set(2 * to + 1, link.next_arrival_ns(LinkEnd::Sender));
+    }
+
+    /// Returns the peer and the link end of the next arrival at `host`.
+    fn next_arrival(&self, host: usize) -> (usize, LinkEnd) {
+        let Deadlines { all_ns, first_ns } = &self.arrivals[host];
+        let index = all_ns.iter().position(|at_ns| at_ns == first_ns).expect("the minimum is in the list");
+        (index / 2, if index % 2 == 0 { LinkEnd::Receiver } else { LinkEnd::Sender })
+    }
+}
+
+/// All links of a run.
+pub(crate) struct Links {
+    hosts: usize,
+    context: Arc<RunContext>,
+    state: Mutex<LinksState>,
+}
+
+impl Links {
+    /// Creates the links from a square matrix of latencies with one row per sender.
+    pub(crate) fn new(context: Arc<RunContext>, latency_ns: &[u64]) -> Links {
+        let links: Vec<_> = latency_ns.iter().map(|latency_ns| DirectedLink::new(*latency_ns)).collect();
+        let hosts = links.len().isqrt();
+        assert_eq!(hosts * hosts, links.len(), "expected one latency for each ordered pair of hosts");
+        let receivers = (0..hosts).map(|_| ReceiverState::default()).collect();
+        let state = LinksState { links, receivers, senders: vec![None; hosts], due: DueTimes::new(hosts) };
+        Links { hosts, context, state: Mutex::new(state) }
+    }
+
+    /// Sends a message on its link.
+    pub(crate) fn transmit(&self, sent: SentMessage, policy: DeliveryPolicy, body: ProtocolMessage) {
+        let SentMessage { meta, decision, jitter_ns } = sent;
+        let packet = Packet { meta, is_recorded: true, body };
+        self.with_link(meta.from, meta.to, |link, now_ns| link.send(now_ns, packet, policy, &decision, jitter_ns));
+    }
+
+    /// Sends a message that is not traced, and that random message faults do not affect: a notification that the sender
+    /// has closed a connection or a port.
+    pub(crate) fn send_untraced(&self, from: HostId, to: HostId, policy: DeliveryPolicy, body: ProtocolMessage) {
+        let meta = MessageMeta { from, to, message: MessageId { host: from, number: 0 }, class: MessageKind::Other };
+        let packet = Packet { meta, is_recorded: false, body };
+        self.with_link(from, to, |link, now_ns| link.send(now_ns, packet, policy, &DeliveryDecision::default(), 0));
+    }
+
+    /// Applies a new fault state to a link.
+    pub(crate) fn set_link_state(&self, from: HostId, to: HostId, state: LinkState) {
+        self.with_link(from, to, |link, now_ns| link.set_state(now_ns, state));
+    }
+
+    /// Allows frames to be queued from `from` to `to` on a connection that is still being opened.
+    pub(crate) fn start_opening(&self, from: HostId, to: HostId, connection_id: ConnectionId) {
+        self.with_link(from, to, |link, _| {
+            link.start_opening(connection_id);
+            Vec::new()
+        });
+    }
+
+    /// Marks a connection as open from `from` to `to`.
+    pub(crate) fn open(&self, from: HostId, to: HostId, connection_id: ConnectionId) {
+        self.with_link(from, to, |link, now_ns| link.open(now_ns, connection_id));
+    }
+
+    /// Closes a connection for further sends from `from` to `to`.
+    pub(crate) fn close(&self, from: HostId, to: HostId, connection_id: ConnectionId) {
+        self.with_link(from, to, |link, _| {
+            link.close(connection_id);
+            Vec::new()
+        });
+    }
+
+    /// Drops everything that `from` sends to `to` on a connection.
+    pub(crate) fn abandon(&self, from: HostId, to: HostId, connection_id: ConnectionId) {
+        self.with_link(from, to, |link, _| link.abandon(connection_id));
+    }
+
+    /// Drops the segments that `from` would retransmit to `to` on a stream.
+    pub(crate) fn discard_segments(&self, from: HostId, to: HostId, stream: ConnectionId) {
+        self.with_link(from, to, |link, _| link.discard_segments(stream));
+    }
+
+    /// Updates the links of `host` after its process has crashed.
+    pub(crate) fn on_crash(&self, host: HostId) {
+        self.with_links_of(host, DirectedLink::on_sender_crash, |link, _| link.on_receiver_crash());
+    }
+
+    /// Updates the links of `host` when its process starts.
+    pub(crate) fn on_start(&self, host: HostId) {
+        self.with_links_of(host, |_| Vec::new(), DirectedLink::on_receiver_start);
+    }
+
+    /// Sends the delayed messages that are due. Called at the start of each simulator step.
+    pub(crate) fn step(&self) {
+        let now_ns = self.context.recorder().now_ns();
+        let due: Vec<usize> = {
+            let Deadlines { all_ns, first_ns } = &lock(&self.state).due.departures;
+            if *first_ns > now_ns {
+                return;
+            }
+            (0..all_ns.len()).filter(|index| all_ns[*index] <= now_ns).collect()
+        };
+        for index in due {
+            let (from, to) = self.link_endpoints(index);
+            self.with_link(from, to, |link, now_ns| link.depart(now_ns));
+        }
+    }
+
+    /// Returns the time at which the next delayed message is due.
+    pub(crate) fn next_departure_ns(&self) -> Option<u64> {
+        lock(&self.state).due.departures.first_ns()
+    }
+
+    /// Polls for the next frame that host `from` must pass to the external network no later than `until_ns`. Returns
+    /// the frame's receiver, number and body.
+    pub(crate) fn poll_handoff(
+        &self,
+        from: HostId,
+        until_ns: u64,
+        context: &Context<'_>,
+    ) -> Poll<(HostId, u64, ProtocolMessage)> {
+        let now_ns = self.context.recorder().now_ns();
+        let mut state = lock(&self.state);
+        let links = &mut state.links[from.index() * self.hosts..][..self.hosts];
+        match links.iter_mut().find_map(|link| link.hand_off(now_ns, until_ns)) {
+            Some((number, Packet { meta, body, .. })) => Poll::Ready((meta.to, number, body)),
+            None => {
+                state.senders[from.index()] = Some(context.waker().clone());
+                Poll::Pending
+            }
+        }
+    }
+
+    /// Records that the external network delivered frame `number`. The receiver gets `body` instead of the original
+    /// body.
+    pub(crate) fn receive_external(&self, from: HostId, to: HostId, number: u64, body: ProtocolMessage) {
+        self.with_link(from, to, |link, _| {
+            link.record_external_delivery(number, |packet| packet.body = body);
+            Vec::new()
+        });
+    }
+
+    /// Records the frames that the external network has dropped, and wakes the senders that have frames waiting.
+    pub(crate) fn sync_external(&self) {
+        let now_ns = self.context.recorder().now_ns();
+        let is_active = |link: &DirectedLink<Packet>| link.has_overdue(now_ns) || link.next_handoff_ns().is_some();
+        let active: Vec<usize> = {
+            let links = &lock(&self.state).links;
+            (0..links.len()).filter(|index| is_active(&links[*index])).collect()
+        };
+        for index in active {
+            let (from, to) = self.link_endpoints(index);
+            self.with_link(from, to, DirectedLink::expire);
+        }
+    }
+
+    /// Returns the sender and receiver of the link with the given index.
+    fn link_endpoints(&self, index: usize) -> (HostId, HostId) {
+        (HostId((index / self.hosts) as u16), HostId((index % self.hosts) as u16))
+    }
+
+    /// At the end of a run, records undelivered messages older than `grace` as lost.
+    pub(crate) fn drop_undelivered(&self, grace: Duration) {
+        let grace_ns = grace.as_nanos() as u64;
+        for (from, to) in self.hosts().flat_map(|from| self.hosts().map(move |to| (from, to))) {
+            self.with_link(from, to, |link, now_ns| link.drop_undelivered(now_ns.saturating_sub(grace_ns)));
+        }
+    }
+
+    fn hosts(&self) -> impl Iterator<Item = HostId> + use<> {
+        (0..self.hosts as u16).map(HostId)
+    }
+
+    fn with_links_of(
+        &self,
+        host: HostId,
+        outgoing: impl Fn(&mut DirectedLink<Packet>) -> Vec<LinkEffect<Packet>>,
+        incoming: impl Fn(&mut DirectedLink<Packet>, u64) -> Vec<LinkEffect<Packet>>,
+    ) {
+        for other in self.hosts() {
+            self.with_link(host, other, |link, _| outgoing(link));
+            self.with_link(other, host, |link, now_ns| incoming(link, now_ns));
+        }
+    }
+
+    /// Modifies a link, records the effects, and wakes any task whose next deadline has moved earlier.
+    fn with_link(
+        &self,
+        from: HostId,
+        to: HostId,
+        change: impl FnOnce(&mut DirectedLink<Packet>, u64) -> Vec<LinkEffect<Packet>>,
+    ) {
+        let now_ns = self.context.recorder().now_ns();
+        let (effects, wakers, sender) = {
+            let mut guard = lock(&self.state);
+            let LinksState { links, receivers, senders, due } = &mut *guard;
+            let link = &mut links[from.index() * self.hosts + to.index()];
+            let effects = change(link, now_ns);
+            due.update(from.index(), to.index(), link);
+            let wakers = [(to, LinkEnd::Receiver), (from, LinkEnd::Sender)].map(|(host, end)| {
+                let receiver = &mut receivers[host.index()];
+                let is_earlier = |at_ns: u64| receiver.deadline_ns.is_none_or(|deadline_ns| at_ns < deadline_ns);
+                if link.next_arrival_ns(end).is_some_and(is_earlier) { receiver.waker.take() } else { None }
+            });
+            (effects, wakers, link.next_handoff_ns().and_then(|_| senders[from.index()].take()))
+        };
+        wakers.into_iter().flatten().for_each(Waker::wake);
+        sender.into_iter().for_each(Waker::wake);
+        effects.iter().for_each(|effect| self.record(effect));
+    }
+
+    fn record(&self, effect: &LinkEffect<Packet>) {
+        let packet = effect.message();
+        if packet.is_recorded {
+            self.context.recorder().record(packet.meta.from, packet.meta.effect_event(effect));
+        }
+    }
+
+    /// Polls for the next message to `host`. If no message is due yet, sets `timer` to the time of the next arrival.
+    pub(super) fn poll_arrival(
+        &self,
+        host: HostId,
+        context: &mut Context<'_>,
+        timer: &mut ArrivalTimer,
+    ) -> Poll<(MessageMeta, ProtocolMessage)> {
+        loop {
+            let now_ns = self.context.recorder().now_ns();
+            let next_ns = {
+                let mut guard = lock(&self.state);
+                let LinksState { links, receivers, due, .. } = &mut *guard;
+                let next_ns = due.arrivals[host.index()].first_ns();
+                if next_ns.is_some_and(|next_ns| next_ns <= now_ns) {
+                    let (other, end) = due.next_arrival(host.index());
+                    let (from, to) = match end {
+                        LinkEnd::Receiver => (other, host.index()),
+                        LinkEnd::Sender => (host.index(), other),
+                    };
+                    let link = &mut links[from * self.hosts + to];
+                    let packet = link.take_arrived(now_ns, end).expect("a due packet has arrived");
+                    due.update(from, to, link);
+                    return Poll::Ready((packet.meta, packet.body));
+                }
+                receivers[host.index()] = ReceiverState { waker: Some(context.waker().clone()), deadline_ns: next_ns };
+                next_ns
+            };
+            let Some(next_ns) = next_ns else { return Poll::Pending };
+            if timer.poll(next_ns, now_ns, context).is_pending() {
+                return Poll::Pending;
+            }
+        }
+    }
+}
+
+/// A timer that is reset only when its deadline changes.
+#[derive(Default)]
+pub(super) struct ArrivalTimer(Option<(u64, Pin<Box<Sleep>>)>);
+
+impl ArrivalTimer {
+    fn poll(&mut self, at_ns: u64, now_ns: u64, context: &mut Context<'_>) -> Poll<()> {
+        if self.0.as_ref().is_none_or(|(set_ns, _)| *set_ns != at_ns) {
+            self.0 = Some((at_ns, Box::pin(tokio::time::sleep(Duration::from_nanos(at_ns - now_ns)))));
+        }
+        let Some((_, sleep)) = &mut self.0 else { return Poll::Pending };
+        let poll = sleep.as_mut().poll(context);
+        if poll.is_ready() {
+            self.0 = None;
+        }
+        poll
+    }
+}
