@@ -205,6 +205,6 @@ pub async fn handle_rpc(raft: &Raft<impl StateMachine>, incoming: &RpcRequest) -
 /// Encodes a message, and records its fields if the run is for a report.
 fn encode_described(message: &impl MessageFields) -> Vec<u8> {
     let payload = encode(message);
-    host_task::current_host().describe_message(&payload, || message.to_json());
+    current_host().describe_message(&payload, || message.to_json());
     payload
 }
