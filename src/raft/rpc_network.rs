@@ -13,8 +13,7 @@ use openraft::raft::{
     VoteResponse,
 };
 use openraft::{EmptyNode, OptionalSend, RaftNetworkFactory, RaftNetworkV2};
-use schism_core::executor::host_task;
-use schism_core::host::{Host, lock};
+use schism_core::host::{Host, current_host, lock};
 use schism_core::network::rpc_transport::{RpcError, RpcRequest};
 use schism_core::systems::wire_codec::{decode, encode};
 use schism_core::trace::{HostId, MessageKind};

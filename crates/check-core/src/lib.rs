@@ -6,28 +6,17 @@ pub mod history;
 pub mod linearizability;
 
 // Checks of a simulated run, one property per file. They read the trace, so they are useful only to the testbed.
-#[doc(hidden)]
 pub mod follower_catch_up;
 mod happened_before;
-#[doc(hidden)]
 pub mod leader_tenures;
-#[doc(hidden)]
 pub mod lease_exclusivity;
-#[doc(hidden)]
 pub mod liveness_after_faults;
-#[doc(hidden)]
 pub mod lost_write;
-#[doc(hidden)]
 pub mod majority_availability;
-#[doc(hidden)]
 pub mod majority_durability;
-#[doc(hidden)]
 pub mod one_leader_per_term;
-#[doc(hidden)]
 pub mod raft;
-#[doc(hidden)]
 pub mod replica_convergence;
-#[doc(hidden)]
 pub mod split_brain;
 
 pub use linearizability::SearchBudget;
@@ -177,7 +166,6 @@ pub enum CheckName {
 }
 
 /// Formats simulated nanoseconds as seconds, for example `1.250 s`.
-#[doc(hidden)]
 pub fn format_seconds(t_ns: u64) -> String {
     format!("{:.3} s", t_ns as f64 / 1e9)
 }

@@ -30,7 +30,6 @@ mod validation;
 pub use coverage_points::CoveragePoint;
 pub use display_names::DisplayNames;
 pub use materialize::{MaterializedRun, materialize};
-#[doc(hidden)]
 pub use nemesis_overrides::override_nemesis;
 pub use parse::ScenarioError;
 pub use parse::TomlDocument;

@@ -21,8 +21,6 @@
 //! * `process` (default): `harness::Program`, which runs an unmodified binary as a node on x86-64 Linux. Implies `files`.
 //! * `files`: a data directory on a simulated disk for each node (Linux only).
 //! * `axum`, `hyper`, `tonic`: listeners and connectors for these libraries.
-//!
-//! Items marked `#[doc(hidden)]` are for the testbed's own crates and may change in any release.
 
 // rustdoc does not receive `RUSTFLAGS`.
 #[cfg(not(any(tokio_unstable, all(feature = "interpose", target_os = "linux", target_env = "gnu"), doc, doctest)))]
@@ -37,20 +35,27 @@ pub mod harness;
 pub use harness::prelude;
 #[doc(no_inline)]
 pub use schism_check::{self as check, history};
-#[doc(hidden)]
-pub use schism_core::{clients, clock, disk, executor, network, report, shrink, sim, sweep};
-#[doc(inline)]
-pub use schism_core::{fault, kv, run, scenario, systems};
+#[doc(no_inline)]
+pub use schism_core::{kv, run, scenario, shrink, systems};
 pub use schism_macros::test;
 #[doc(inline)]
 pub use schism_sim::{buggify, net, sometimes};
 #[doc(no_inline)]
 pub use schism_trace::{self as trace, rng};
 
+/// Fault definitions. See `docs/reference/faults.md` in the repository for a description of each kind.
+pub mod fault {
+    #[doc(inline)]
+    pub use schism_sim::fault::kinds;
+    #[doc(inline)]
+    pub use schism_sim::fault::schedule::{Fault, Target};
+}
+
 /// The interface between a node and the simulation: network, clock, disk, randomness and tasks.
 pub mod host {
     #[doc(inline)]
-    pub use schism_core::host::*;
+    pub use schism_sim::{
+ disk::block_device, host::Host, host::lock, network::datagram_socket, network::stream, network::stream_listener};
     #[cfg(feature = "tonic")]
     #[doc(inline)]
     pub use schism_sim::net::grpc;

@@ -12,7 +12,7 @@
 //! }
 //! ```
 //!
-//! Items marked `#[doc(hidden)]` are for runs on the wall clock, and may change in any release.
+//! The modules are the parts that `schism-wall-clock` reuses to run the same file in real time.
 
 // * `spec`, `http_spec`: the contents of a file. `parse` reads and validates them.
 // * `service`: runs the programs as simulated processes.
@@ -21,16 +21,13 @@
 // * `role_monitor`: polls the roles and the readiness of the nodes.
 // * `queue_checker`: the checker for queues.
 
-#[doc(hidden)]
 pub mod clients;
 mod http_spec;
 mod parse;
 mod queue_checker;
-#[doc(hidden)]
 pub mod role_monitor;
 mod service;
 mod simulated_hosts;
-#[doc(hidden)]
 pub mod spec;
 
 /// An error in a system file, with its location and a remedy.

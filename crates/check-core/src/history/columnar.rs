@@ -206,7 +206,6 @@ pub enum InternedValue {
 
 impl InternedValue {
     /// Returns the string, or the source form of any other value.
-    #[doc(hidden)]
     pub fn as_str(&self) -> &str {
         match self {
             InternedValue::Text(text) | InternedValue::Other(text) => text,
@@ -243,7 +242,6 @@ impl InternTable {
     pub const FIRST_ID: u64 = 1 << 63;
 
     /// Interns a value and returns its ID. This takes linear time, so parsers use their own lookup table instead.
-    #[doc(hidden)]
     pub fn intern_value(&mut self, label: InternedValue) -> u64 {
         if let Some((number, _)) = self.values.iter().find(|(_, known)| **known == label) {
             return *number;
@@ -259,7 +257,6 @@ impl InternTable {
     }
 
     /// Parses `text` if it is the canonical decimal form of a number below [`InternTable::FIRST_ID`].
-    #[doc(hidden)]
     pub fn parse_number(text: &str) -> Option<u64> {
         let is_canonical = text == "0" || text.starts_with(|first: char| matches!(first, '1'..='9'));
         text.parse().ok().filter(|number| is_canonical && *number < InternTable::FIRST_ID)
@@ -269,24 +266,18 @@ impl InternTable {
 /// A register history stored as parallel arrays, in order of invocation.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct ColumnarHistory {
-    #[doc(hidden)]
     pub ids: Vec<u32>,
-    #[doc(hidden)]
     pub clients: Vec<u32>,
-    #[doc(hidden)]
     pub keys: Vec<u32>,
     kinds: Vec<CallKind>,
     pub(crate) effects: Vec<EffectFlags>,
     /// The observed values. Valid if [`EffectFlags::observes`] and not [`EffectFlags::observes_absent`].
     pub(crate) observed: Vec<u64>,
     /// The written values. Valid only for operations that write a value.
-    #[doc(hidden)]
     pub written: Vec<u64>,
     /// The invocation times, in nanoseconds.
-    #[doc(hidden)]
     pub starts: Vec<u64>,
     /// The completion times in nanoseconds, or [`NEVER_NS`] for indeterminate operations.
-    #[doc(hidden)]
     pub ends: Vec<u64>,
     /// The arguments of failed cas operations as `(row, expected, new)`, sorted by row.
     mismatches: Vec<(u32, Option<u64>, u64)>,
@@ -437,7 +428,6 @@ impl ColumnarHistory {
     /// completes before the first operation starts.
     ///
     /// A history that starts at time 0 is shifted by one nanosecond to make room.
-    #[doc(hidden)]
     pub fn add_initial_values(&mut self, initial: &[(u32, u64)]) {
         if !initial.is_empty() && self.starts.contains(&0) {
             let later = |ns: &mut u64| *ns = if *ns == NEVER_NS { NEVER_NS } else { (*ns + 1).min(MAX_TIME_NS) };
@@ -462,13 +452,11 @@ impl ColumnarHistory {
     }
 
     /// Formats a value as its interned text or its number. Distinct values have distinct output.
-    #[doc(hidden)]
     pub fn format_value(&self, value: u64) -> String {
         self.interned.values.get(&value).map_or_else(|| value.to_string(), InternedValue::to_string)
     }
 
     /// Formats a client, for example `client 3` or `client alice`.
-    #[doc(hidden)]
     pub fn format_client(&self, client: u32) -> String {
         let name = self.interned.clients.get(&client);
         name.map_or_else(|| format!("client {client}"), |label| format!("client {label}"))

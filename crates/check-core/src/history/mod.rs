@@ -6,7 +6,6 @@
 
 pub mod columnar;
 pub mod list_append;
-#[doc(hidden)]
 pub mod text_escaping;
 
 pub use columnar::ColumnarHistory;

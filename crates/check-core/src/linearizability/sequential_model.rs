@@ -130,7 +130,6 @@ impl<Op, Ret> Invocation<Op, Ret> {
     }
 
     /// Returns a copy with a different request and response.
-    #[doc(hidden)]
     pub fn with_call<O, R>(&self, op: O, ret: Option<R>) -> Invocation<O, R> {
         Invocation { client: self.client, op, ret, start_ns: self.start_ns, end_ns: self.end_ns }
     }

@@ -17,33 +17,24 @@
 // * `request_spans`, `operation_spans`: the phases of each request.
 // * `determinism_check`: repeats a run under different conditions.
 
-#[doc(hidden)]
 pub mod compare;
 mod connected_majorities;
 mod coverage_counts;
-#[doc(hidden)]
 pub mod determinism_check;
 pub(crate) mod fault_spans;
 mod history_coverage_points;
-#[doc(hidden)]
 pub mod inconclusive;
-#[doc(hidden)]
 pub mod measurement;
 mod metrics;
-#[doc(hidden)]
 pub mod operation_spans;
 mod outcome;
-#[doc(hidden)]
 pub mod plan;
 mod process_failures;
 mod promised_properties;
 mod property_table;
-#[doc(hidden)]
 pub mod request_spans;
-#[doc(hidden)]
 pub mod system_registry;
 mod target_and_checker;
-#[doc(hidden)]
 pub mod verdict_checks;
 mod write_outages;
 
@@ -54,13 +45,11 @@ pub use inconclusive::{InconclusiveReason, UnmetRequirement};
 pub use outcome::{
     CompletedRun, LivenessResult, OperationCounts, RunCounters, RunOutcome, SiteAvailability, WriteOutage,
 };
-#[doc(hidden)]
 pub use plan::{RunPlan, build_deployment, build_plan};
 pub use property_table::{PropertyStatus, PropertyTable, Verdict};
 #[doc(inline)]
 pub use system_registry::{System, SystemDescriptor, SystemError, SystemKind};
 pub use target_and_checker::RunOptions;
-#[doc(hidden)]
 pub use target_and_checker::{ModelCheckResult, ModelChecker, RunTarget};
 
 pub use crate::sim::SimulatorKind;
@@ -128,7 +117,6 @@ pub fn run_while(
 ///
 /// # Errors
 /// Returns an error if [`run_while`] would.
-#[doc(hidden)]
 pub fn run_until(
     scenario: &Scenario,
     system: System,

@@ -50,7 +50,6 @@ pub struct CompletedRun {
 
 impl CompletedRun {
     /// Adds a reason after the checks have run. The verdict becomes inconclusive unless there is a violation.
-    #[doc(hidden)]
     pub fn add_inconclusive_reason(&mut self, reason: InconclusiveReason) {
         self.reasons.push(reason);
         self.outcome.decide(&self.reasons);

@@ -11,13 +11,9 @@ macro_rules! include_sim {
     ($($part:literal),*) => { include_str!(concat!("../../sims/", $($part),*)) };
 }
 
-#[doc(hidden)]
 pub mod stores;
 
-#[doc(hidden)]
 pub use schism_scenario::*;
-#[doc(inline)]
-pub use schism_scenario::{Nemesis, Scenario, ScenarioError};
 
 use std::path::Path;
 

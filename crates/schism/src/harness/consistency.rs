@@ -37,7 +37,6 @@ impl<M: Model> Consistency<M> {
     }
 
     /// Linearizability, as `checker` decides it instead of the model.
-    #[doc(hidden)]
     pub fn with_checker(checker: Arc<dyn ModelChecker>) -> Consistency<M> {
         Consistency { check: HistoryCheck::Custom(checker) }
     }

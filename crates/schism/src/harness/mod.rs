@@ -47,7 +47,6 @@ pub use cluster_layout::{ClusterLayout, InitialLeader};
 pub use consistency::{Consistency, ConvergentModel, Update};
 pub use models::KeyValue;
 #[cfg(feature = "process")]
-#[doc(hidden)]
 pub use program::{ExpandedProgram, PlaceholderDefinitions};
 #[cfg(feature = "process")]
 pub use program::{Program, StopSignal};
@@ -55,7 +54,6 @@ pub use scripted_cluster::{Cluster, FaultHandle, HostNames, TestReturn};
 #[doc(inline)]
 pub use seed_tally::InconclusivePolicy;
 pub use service_adapter::TestTarget;
-#[doc(hidden)]
 pub use service_adapter::{TestInstance, run_target_for_service};
 pub use service_traits::{CallRequest, CallResult, ClientError, Service, WorkloadModel};
 pub use test_builder::SimulationTest;

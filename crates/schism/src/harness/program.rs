@@ -53,14 +53,11 @@ pub struct Program {
     #[serde(default)]
     stop_signal: StopSignal,
     /// The contents of files in the data directory, by name.
-    #[doc(hidden)]
     #[serde(default)]
     pub files: BTreeMap<String, String>,
-    #[doc(hidden)]
     #[serde(skip)]
     pub definitions: PlaceholderDefinitions,
     /// Instructions to show if the program is missing.
-    #[doc(hidden)]
     #[serde(skip)]
     pub install: Option<String>,
 }
@@ -254,7 +251,6 @@ impl Program {
     ///
     /// # Errors
     /// Returns an error if a text uses an unknown placeholder.
-    #[doc(hidden)]
     pub fn expand(
         &self,
         node: HostId,

@@ -20,13 +20,11 @@ impl Host {
     }
 
     /// Serves the data directory to external programs, through the FUSE device of a new mount in their namespace.
-    #[doc(hidden)]
     pub fn serve_data_dir(&self, device: File) {
         self.inner.disk.data_dir.serve(device);
     }
 
     /// Calls `install` while the data directory has no faults, and then makes the directory durable.
-    #[doc(hidden)]
     pub fn install_in_data_dir<T>(&self, install: impl FnOnce() -> T) -> T {
         self.inner.disk.data_dir.clear_faults();
         let result = install();
@@ -35,7 +33,6 @@ impl Host {
     }
 
     /// Makes everything in the data directory durable.
-    #[doc(hidden)]
     pub fn sync_data_dir(&self) {
         self.inner.disk.data_dir.sync();
     }

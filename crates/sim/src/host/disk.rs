@@ -81,7 +81,6 @@ impl Host {
 
     /// Calls `visit` with the relative path and the contents of each file in the data directory. Returns `false` if the
     /// host has no data directory on its simulated disk.
-    #[doc(hidden)]
     pub fn export_data_dir(&self, visit: &mut dyn FnMut(&str, &[u8])) -> bool {
         self.inner.disk.data_dir.export(visit)
     }

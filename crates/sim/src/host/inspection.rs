@@ -35,13 +35,11 @@ type ProgramsSlot = RefCell<Option<Weak<dyn HostPrograms>>>;
 
 impl Host {
     /// Sets the result of [`Host::programs`].
-    #[doc(hidden)]
     pub fn set_programs(&self, programs: Weak<dyn HostPrograms>) {
         self.run_local::<ProgramsSlot>().replace(Some(programs));
     }
 
     /// Returns the programs of this host, or `None` if it has never started one.
-    #[doc(hidden)]
     pub fn programs(&self) -> Option<Rc<dyn HostPrograms>> {
         self.run_local::<ProgramsSlot>().borrow().as_ref()?.upgrade()
     }

@@ -22,7 +22,6 @@ impl Drop for RunLocals {
 impl Host {
     /// Returns this host's value of type `T`, creating it on first use. The value survives crashes and disk wipes, and
     /// is dropped when the simulation ends.
-    #[doc(hidden)]
     pub fn run_local<T: Default + 'static>(&self) -> Rc<T> {
         VALUES.with_borrow_mut(|values| {
             let mut own = values.iter().filter(|(host, _)| *host == self.id());
