@@ -2,7 +2,7 @@
 
 use schism_core::check::CheckName;
 use schism_core::fault::schedule::MessageChaos;
-use schism_core::run::{CompletedRun, LivenessResult, RunOptions, RunOutcome, System, run};
+use schism_core::run::{CompletedRun, LivenessResult, RunOptions, RunOutcome, run};
 use schism_core::scenario::Scenario;
 use schism_core::trace::{EventKind, HostId, KeyScope, Role};
 use schism_kv::DUAL_PRIMARY;

@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use proptest::test_runner::TestCaseResult;
 use schism_core::check::CheckName;
 use schism_core::fault::schedule::MessageChaos;
-use schism_core::run::{CompletedRun, RunOptions, System, run};
+use schism_core::run::{CompletedRun, RunOptions, run};
 use schism_core::scenario::{Scenario, SiteConfig, built_in_scenarios};
 use schism_core::trace::{EventKind, HostId, MessageKind, Role};
 use schism_kv::{DUAL_PRIMARY, RAFT};

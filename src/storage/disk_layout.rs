@@ -14,7 +14,7 @@
 
 use super::state_types::{AppliedState, ApplyEffects, DurableLog, EngineTypes, StateChange, StoredSnapshot};
 use crate::kv::KvStore;
-use schism_core::host::block_device::BlockDevice;
+use schism_core::disk::block_device::BlockDevice;
 use schism_core::kv::Key;
 use schism_core::systems::row_database::{self, Database, DatabaseOpenError};
 use schism_core::systems::typed_rows::decode_row;

@@ -1,13 +1,13 @@
 //! Tests of on-disk storage: written data survives a crash, synced data survives a power loss, and foreign data is
 //! rejected instead of overwritten.
 
+use schism_core::disk::block_device::{BlockDevice, MemoryDevice};
 use schism_core::executor::host_task::ProcessFuture;
 use schism_core::executor::process_table::NodePanic;
 use schism_core::fault::kinds::{FaultKind, FullDisk, PowerLoss};
 use schism_core::fault::schedule::Fault;
 use schism_core::host::Host;
-use schism_core::host::block_device::{BlockDevice, MemoryDevice};
-use schism_core::run::{RunOptions, RunTarget, System, Verdict, build_plan, create_target, run, run_target};
+use schism_core::run::{RunOptions, RunTarget, Verdict, build_plan, create_target, run, run_target};
 use schism_core::scenario::{Scenario, load};
 use schism_core::sim::simulate;
 use schism_core::systems::{Cluster, SystemProperties};

@@ -7,7 +7,7 @@ use disk_storage::simulate_single_node;
 use openraft::entry::RaftEntry;
 use openraft::testing::log::{ApplicationStoreBuilder, ApplicationSuite, StoreBuilder, Suite};
 use openraft::{Membership, StorageError};
-use schism_core::host::block_device::MemoryDevice;
+use schism_core::disk::block_device::MemoryDevice;
 use schism_core::host::{current_host, lock};
 use schism_core::kv::{Command, Key, Op, RequestId, Response, Value};
 use schism_core::run::{CompletedRun, RunOptions, System, Verdict, run};

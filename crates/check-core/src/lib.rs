@@ -1,6 +1,6 @@
 //! The checkers that every simulated run needs: histories, linearizability, and the checks of a trace.
 //!
-//! Use the `schism-check` crate, which re-exports them and adds file formats, models and transactions.
+//! Use the `schism-check` crate, which re-exports them and adds file formats and models.
 
 pub mod history;
 pub mod linearizability;

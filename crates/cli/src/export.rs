@@ -4,7 +4,6 @@ use super::history_input::{HistoryInputArgs, history_error, input_path};
 use clap::{Args, ValueEnum};
 use schism::history::ColumnarHistory;
 use schism::history::formats::{self, FormatError, HistoryFileContents};
-use schism::report::atomic_file::write_atomic;
 use schism::run::System;
 use schism::run::{CompletedRun, RunOptions, create_target, run};
 use schism_commands::Terminal;
@@ -14,6 +13,7 @@ use schism_commands::report::perfetto_export::to_perfetto;
 use schism_commands::report::shiviz_export::to_shiviz;
 use schism_commands::{CliError, CommandStatus};
 use schism_commands::{ParameterArgs, SeedArg, SimArg, SystemArg, load_scenario, parse_system};
+use schism_core::report::atomic_file::write_atomic;
 use std::path::PathBuf;
 
 /// Arguments of `schism export`.

@@ -1,6 +1,6 @@
 //! Runs shared by the unit tests. Each is computed only once.
 
-use schism_core::run::{CompletedRun, RunOptions, RunOutcome, System, SystemComparison, compare};
+use schism_core::run::{CompletedRun, RunOptions, RunOutcome, SystemComparison, compare};
 use schism_kv::{DUAL_PRIMARY, RAFT};
 use std::sync::LazyLock;
 

@@ -53,13 +53,14 @@ pub mod fault {
 
 /// The interface between a node and the simulation: network, clock, disk, randomness and tasks.
 pub mod host {
-    #[doc(inline)]
-    pub use schism_sim::{
- disk::block_device, host::Host, host::lock, network::datagram_socket, network::stream, network::stream_listener};
     #[cfg(feature = "tonic")]
     #[doc(inline)]
     pub use schism_sim::net::grpc;
     #[cfg(feature = "hyper")]
     #[doc(inline)]
     pub use schism_sim::net::http;
+    #[doc(inline)]
+    pub use schism_sim::{
+        disk::block_device, host::Host, host::lock, network::datagram_socket, network::stream, network::stream_listener,
+    };
 }

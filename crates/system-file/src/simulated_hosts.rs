@@ -3,11 +3,11 @@
 use crate::clients::adapter::{AdapterPipes, python_path};
 use crate::clients::{ByteStream, ClientHosts, LocalBoxFuture};
 use crate::spec::AdapterConfig;
-use schism::host::current_host;
 use schism::net::TcpStream;
-use schism::network::ip_address::host_address;
 use schism::scenario::stores::PYTHON_MODULES;
 use schism::trace::HostId;
+use schism_core::host::current_host;
+use schism_core::network::ip_address::host_address;
 use schism_process::{Command, TEMP_DIR};
 use std::io;
 use std::net::SocketAddr;

@@ -1,7 +1,7 @@
 //! Maps the simulator's disk faults to faults of the nodes' file systems.
 
-use schism::fault::active_faults::{ActiveFaults, DiskState};
 use schism::trace::HostId;
+use schism_core::fault::active_faults::{ActiveFaults, DiskState};
 use schism_files::crash_model::CrashModel;
 use schism_files::faults::DiskFaults;
 use serde::{Deserialize, Serialize};

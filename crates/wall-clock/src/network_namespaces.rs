@@ -4,8 +4,8 @@
 //! which it was opened.
 
 use nix::sched::{CloneFlags, setns, unshare};
-use schism::network::ip_address::host_address;
 use schism::trace::HostId;
+use schism_core::network::ip_address::host_address;
 use std::fs::File;
 use std::io::{self, Write};
 use std::process::{Command, Stdio};

@@ -70,7 +70,7 @@ fn describe_overload(delay: &SchedulingDelay, period_ns: &Range<u64>, limit_ns: 
 mod tests {
     use super::*;
     use schism::check::Certificate;
-    use schism::run::{LivenessResult, RunOptions, System, Verdict, run};
+    use schism::run::{LivenessResult, RunOptions, Verdict, run};
     use schism::scenario::Scenario;
     use schism_kv::RAFT;
 

@@ -1,6 +1,6 @@
 //! Forwards IP packets between TUN devices, using the simulator's links and faults.
 //!
-//! Each packet is treated as a datagram on a [`link`](schism::network::link_model). The router never retransmits, and
+//! Each packet is treated as a datagram on a [`link`](schism_core::network::link_model). The router never retransmits, and
 //! leaves that to the kernels at both ends. To select packets for per-message faults, the router numbers them
 //! separately for each message kind, link and direction.
 
@@ -11,11 +11,11 @@ use rustix::event::{EventfdFlags, eventfd};
 use rustix::time::{
     Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create, timerfd_settime,
 };
-use schism::host::sim_state::{OutgoingMessage, SimState};
-use schism::network::ip_address::host_at_address;
-use schism::network::link_model::{DeliveryPolicy, DirectedLink, LinkEffect, LinkEnd};
-use schism::network::sim_network::{MessageMeta, SentMessage};
 use schism::trace::{DropReason, HostId, MessageKind};
+use schism_core::host::sim_state::{OutgoingMessage, SimState};
+use schism_core::network::ip_address::host_at_address;
+use schism_core::network::link_model::{DeliveryPolicy, DirectedLink, LinkEffect, LinkEnd};
+use schism_core::network::sim_network::{MessageMeta, SentMessage};
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::io;
@@ -293,7 +293,7 @@ fn parse_header(bytes: &[u8]) -> Option<(HostId, HostId, MessageKind)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism::network::ip_address::host_address;
+    use schism_core::network::ip_address::host_address;
 
     fn packet(from: Ipv4Addr, to: Ipv4Addr, protocol: u8) -> Vec<u8> {
         let mut bytes = vec![0; 28];

@@ -1,7 +1,7 @@
 //! The clock of a run on real processes. It is based on the kernel's monotonic clock, which all processes share.
 
 use rustix::time::{ClockId, clock_gettime};
-use schism::host::event_recorder::RecorderClock;
+use schism_core::host::event_recorder::RecorderClock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Returns the kernel's monotonic clock in nanoseconds, from an arbitrary epoch.

@@ -5,7 +5,7 @@
 //! still included, to detect a suspended or swapping machine.
 
 use super::run_clock::{RunClock, monotonic_ns};
-use schism::host::event_recorder::RecorderClock;
+use schism_core::host::event_recorder::RecorderClock;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs;

@@ -1,10 +1,10 @@
 //! Detects faults that cannot be applied to real processes and therefore make a run inconclusive.
 
-use schism::fault::definition::FaultFamily;
-use schism::fault::schedule::{FaultKind, IneffectiveFault};
 use schism::scenario::Scenario;
-use schism::sim::SimulationSpec;
 use schism::trace::MessageKind;
+use schism_core::fault::definition::FaultFamily;
+use schism_core::fault::schedule::{FaultKind, IneffectiveFault};
+use schism_core::sim::SimulationSpec;
 
 /// Returns a reason for each scheduled fault that cannot be applied to real processes.
 pub(crate) fn find_unsupported_faults(sim_spec: &SimulationSpec) -> Vec<IneffectiveFault> {

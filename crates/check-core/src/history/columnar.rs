@@ -266,8 +266,11 @@ impl InternTable {
 /// A register history stored as parallel arrays, in order of invocation.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct ColumnarHistory {
+    /// The operation IDs.
     pub ids: Vec<u32>,
+    /// The interned clients.
     pub clients: Vec<u32>,
+    /// The interned keys.
     pub keys: Vec<u32>,
     kinds: Vec<CallKind>,
     pub(crate) effects: Vec<EffectFlags>,

@@ -89,7 +89,7 @@ pub(crate) fn clients_with_outcome(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism::run::{RunOptions, System, run};
+    use schism::run::{RunOptions, run};
     use schism::scenario::find_built_in;
     use schism_kv::{DUAL_PRIMARY, RAFT};
 

@@ -3,13 +3,13 @@
 use super::purchase_ledger::PurchaseLedger;
 use super::sale_round::{BreakableComponent, Round};
 use super::shared_state::{GameState, RoundPhase, SharedGame};
-use schism::clients::InteractiveCustomers;
 use schism::fault::kinds::{Crash, Partition};
-use schism::fault::schedule::{FaultKind, Target};
 use schism::history::Operation;
-use schism::host::sim_state::SimState;
 use schism::kv::Key;
-use schism::run::{CompletedRun, RunError, RunOptions, System, run, run_interactive};
+use schism::run::{CompletedRun, RunError, RunOptions, run, run_interactive};
+use schism_core::clients::InteractiveCustomers;
+use schism_core::fault::schedule::{FaultKind, Target};
+use schism_core::host::sim_state::SimState;
 use schism_kv::{DUAL_PRIMARY, RAFT};
 use std::cell::RefCell;
 use std::collections::BTreeMap;

@@ -18,10 +18,10 @@ use super::simulation_helpers::{
     assign_random_kinds, blackhole, count_in, paced_arrivals_with_surge, secs_to_ns, timed_fault, workload_rng,
 };
 use hyper::StatusCode;
-use schism::fault::schedule::Fault;
 use schism::host::Host;
 use schism::rng;
 use schism::run::RunError;
+use schism_core::fault::schedule::Fault;
 use serde::{Deserialize, Serialize};
 use std::rc::Rc;
 

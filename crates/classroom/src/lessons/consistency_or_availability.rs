@@ -14,11 +14,11 @@ use super::replication_helpers::{
     OperationFilter, availability_table, builtin_scenario, fit_duration, indicator, majority, partition,
     partition_derived_values, percent_served, run_checked, settled_period_s, site,
 };
-use schism::fault::schedule::Fault;
 use schism::kv::Op;
 use schism::run::RunError;
 use schism::run::System;
 use schism::scenario::Scenario;
+use schism_core::fault::schedule::Fault;
 use schism_engines::systems::{LEASE, PRIMARY_BACKUP_ASYNC, PRIMARY_BACKUP_SYNC, QUORUM};
 use schism_kv::{DUAL_PRIMARY, RAFT};
 use serde::{Deserialize, Serialize};

@@ -15,11 +15,10 @@ use super::replication_helpers::{
 };
 use super::simulation_helpers::timed_fault;
 use schism::fault::kinds::Crash;
-use schism::fault::schedule::{Fault, Target};
 use schism::history::OperationStatus;
-use schism::run::System;
 use schism::run::{CompletedRun, RunError};
 use schism::scenario::{Scenario, SiteConfig};
+use schism_core::fault::schedule::{Fault, Target};
 use schism_kv::RAFT;
 use serde::{Deserialize, Serialize};
 

@@ -19,9 +19,9 @@ use super::page_load::{Browser, HttpVersion, PACKET_OVERHEAD_BYTES, PageConfig, 
 use super::predictions::Tolerance::{Absolute, Relative};
 use super::predictions::{Measurement, Predictions};
 use super::simulation_helpers::{packet_loss, secs_to_ns, sleep_until};
-use schism::fault::schedule::Fault;
 use schism::host::Host;
 use schism::run::RunError;
+use schism_core::fault::schedule::Fault;
 use serde::{Deserialize, Serialize};
 use std::io;
 use std::rc::Rc;

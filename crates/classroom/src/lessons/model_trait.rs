@@ -5,11 +5,11 @@ use super::model_description::{LessonVariant, ModelDescription, as_number, fill_
 use super::network_diagram::NetworkDiagram;
 use super::predictions::{Measurement, Prediction, Predictions};
 use super::raft_script::RaftScript;
-use schism::fault::schedule::Fault;
 use schism::run::RunError;
 use schism::run::request_spans::RequestTimeline;
 use schism::scenario::{ScenarioError, TomlDocument};
 use schism::trace::digest::Digest;
+use schism_core::fault::schedule::Fault;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::ops::RangeInclusive;

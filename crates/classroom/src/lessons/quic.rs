@@ -165,8 +165,8 @@ mod tests {
     use bytes::{Buf, Bytes};
     use hyper::{Request, Response};
     use schism::fault::kinds::Messages;
-    use schism::fault::schedule::{Fault, MessageChaos};
     use schism::trace::digest::Digest;
+    use schism_core::fault::schedule::{Fault, MessageChaos};
 
     /// Sends `length` bytes to an echo server. Returns the digest of all packets, and the echoed bytes.
     fn echo(seed: u64, length: usize, faults: &[Fault]) -> (Digest, Option<Vec<u8>>) {

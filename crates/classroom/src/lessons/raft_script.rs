@@ -4,10 +4,10 @@
 //! election timeouts are too long to expire first, so every seed gives the same elections and logs.
 
 use schism::fault::kinds::{Crash, ElectionTimeout, FaultKind, Partition};
-use schism::fault::schedule::{Fault, Target};
 use schism::kv::{Key, Op};
 use schism::run::{CompletedRun, RunError, RunOptions, System, run};
 use schism::scenario::{LatencyConfig, Scenario, ScriptedOp, SiteConfig, TimingConfig, find_built_in};
+use schism_core::fault::schedule::{Fault, Target};
 use schism_engines::systems::{RAFT_PAPER, RAFT_PAPER_FIGURE_8};
 
 /// The one-way latency within a site.

@@ -8,9 +8,9 @@
 //! lesson adds spans for its own queues and processing.
 
 use schism::host::Host;
-use schism::network::link_model::ConnectionId;
 use schism::run::request_spans::{RequestSpan, RequestTimeline, SpanKind};
 use schism::trace::HostId;
+use schism_core::network::link_model::ConnectionId;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;

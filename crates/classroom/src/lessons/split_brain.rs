@@ -15,8 +15,8 @@ use super::replication_helpers::{
 };
 use super::simulation_helpers::timed_fault;
 use schism::fault::kinds::Crash;
-use schism::fault::schedule::{Fault, Target};
 use schism::run::RunError;
+use schism_core::fault::schedule::{Fault, Target};
 use serde::{Deserialize, Serialize};
 
 const DUAL_PRIMARY: &str = "dual-primary";

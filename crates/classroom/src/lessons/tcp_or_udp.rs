@@ -15,10 +15,10 @@ use super::predictions::{Measurement, Predictions};
 use super::simulation_helpers::{host_id, packet_loss, sleep_until, workload_rng};
 use crate::tcp::{ACK_DELAY, DUPLICATE_ACKS, RTO, TcpHandle, TcpSettings, TcpStream};
 use rand::RngExt;
-use schism::fault::schedule::Fault;
 use schism::host::Host;
 use schism::run::RunError;
 use schism::run::request_spans::{RequestSpan, RequestTimeline, SpanKind};
+use schism_core::fault::schedule::Fault;
 use serde::{Deserialize, Serialize};
 use std::rc::Rc;
 

@@ -4,8 +4,8 @@ use super::model_description::LessonVariant;
 use super::model_trait::{LessonModel, VariantResults, VariantSetup};
 use super::predictions::{CheckedClaim, check_predictions};
 use schism::run::RunError;
-use schism::sim::SimulationError;
 use schism::trace::digest::{Digest, DigestHasher, compute};
+use schism_core::sim::SimulationError;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 

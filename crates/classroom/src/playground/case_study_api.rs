@@ -7,8 +7,8 @@ use super::lesson_api::{DEFAULT_SEED, build_response};
 use super::run_config::JsonSeed;
 use crate::lessons::case_study::{case_names, find_case};
 use crate::report::case_study_view::{CaseStudySteps, CaseStudyView};
-use schism::report::request_span_encoding::RequestSpanTable;
 use schism::scenario::name_suggestions::allowed_names_help;
+use schism_core::report::request_span_encoding::RequestSpanTable;
 use serde_json::json;
 use std::error::Error;
 

@@ -11,7 +11,7 @@ use crate::lessons::{LessonFile, builtin_lessons, compare_sequentially, find_les
 use crate::report::lesson_view::{LessonPrompt, LessonReview, LessonRunsView};
 use crate::report::raft_replay::render_replays;
 use crate::report::student_submission::{Submission, parse_student_id};
-use schism::report::json_lines::to_json_line;
+use schism_core::report::json_lines::to_json_line;
 use schism_viewer::command_name;
 use serde::{Deserialize, Serialize};
 use serde_json::json;

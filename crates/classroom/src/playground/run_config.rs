@@ -1,13 +1,13 @@
 //! The scenario, seed and edits that the playground page submits for a run.
 
 use crate::lessons::raft_script::{classroom_system_names, classroom_systems};
-use schism::fault::schedule::Fault;
-use schism::fault::timeline::max_flap_transitions;
 use schism::kv::{Key, Op};
 use schism::rng::seed_range::parse_seed;
 use schism::run::{System, adapt_scenario};
 use schism::scenario::{self, Scenario, ScriptedOp, SiteConfig};
 use schism::trace::HostId;
+use schism_core::fault::schedule::Fault;
+use schism_core::fault::timeline::max_flap_transitions;
 use schism_kv::RAFT;
 use serde::Deserialize;
 

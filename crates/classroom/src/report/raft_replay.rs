@@ -2,8 +2,8 @@
 
 use crate::lessons::LessonFile;
 use crate::lessons::raft_script::RaftScript;
-use schism::report::html::render_html_report;
 use schism::run::{CompletedRun, RunError};
+use schism_core::report::html::render_html_report;
 use schism_viewer::command_name;
 use serde::Serialize;
 

@@ -26,9 +26,9 @@ pub(crate) use settings::TcpSettings;
 pub(crate) use state_machine::State;
 
 use events::SocketId;
-use schism::host::{Host, datagram_socket};
-use schism::network::ip_address::{host_address, host_at_address};
 use schism::trace::HostId;
+use schism::host::{Host, datagram_socket};
+use schism_core::network::ip_address::{host_address, host_at_address};
 use stack::TcpStack;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};

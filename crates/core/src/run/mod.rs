@@ -28,7 +28,7 @@ pub mod measurement;
 mod metrics;
 pub mod operation_spans;
 mod outcome;
-pub mod plan;
+mod plan;
 mod process_failures;
 mod promised_properties;
 mod property_table;
@@ -38,16 +38,13 @@ mod target_and_checker;
 pub mod verdict_checks;
 mod write_outages;
 
-#[doc(inline)]
 pub use compare::{OperationDifference, SystemComparison, compare, compare_while};
-#[doc(inline)]
 pub use inconclusive::{InconclusiveReason, UnmetRequirement};
 pub use outcome::{
     CompletedRun, LivenessResult, OperationCounts, RunCounters, RunOutcome, SiteAvailability, WriteOutage,
 };
 pub use plan::{RunPlan, build_deployment, build_plan};
 pub use property_table::{PropertyStatus, PropertyTable, Verdict};
-#[doc(inline)]
 pub use system_registry::{System, SystemDescriptor, SystemError, SystemKind};
 pub use target_and_checker::RunOptions;
 pub use target_and_checker::{ModelCheckResult, ModelChecker, RunTarget};

@@ -12,7 +12,7 @@
 //! Data was lost if a stored offset lies beyond the incomplete record. Corruption of the very last record is
 //! indistinguishable from a torn write.
 
-use crate::host::block_device::BlockDevice;
+use crate::disk::block_device::BlockDevice;
 use crate::host::lock;
 use crate::rng;
 use crate::trace::postcard_encoding;
@@ -418,7 +418,7 @@ fn decode_frame<T: DeserializeOwned>(generation: u64, bytes: &[u8]) -> Option<(T
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::host::block_device::MemoryDevice;
+    use crate::disk::block_device::MemoryDevice;
     use std::sync::Arc;
     use std::sync::atomic::{AtomicBool, Ordering};
 

@@ -53,7 +53,7 @@ pub fn decode_row<T: DeserializeOwned>(row: impl Display, bytes: &[u8]) -> Resul
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::host::block_device::MemoryDevice;
+    use crate::disk::block_device::MemoryDevice;
 
     #[test]
     fn load_returns_latest_values() {

@@ -2,7 +2,6 @@
 
 use schism_core::fault::kinds::DiskErrors;
 use schism_core::fault::schedule::{Fault, Target};
-use schism_core::run::System;
 use schism_core::run::{CompletedRun, RunOptions, Verdict, run};
 use schism_core::scenario::{Scenario, load};
 use schism_core::trace::{DropReason, EventKind, HostId, MessageId};

@@ -1,6 +1,6 @@
 //! Runs shared by several tests. Each is computed only once.
 
-use schism_core::run::{CompletedRun, RunOptions, System, SystemComparison, compare};
+use schism_core::run::{CompletedRun, RunOptions, SystemComparison, compare};
 use schism_core::scenario::{Scenario, load};
 use schism_kv::{DUAL_PRIMARY, RAFT};
 use std::sync::LazyLock;

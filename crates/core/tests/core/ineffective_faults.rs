@@ -1,6 +1,6 @@
 //! Tests that a run is inconclusive if its faults had no effect.
 
-use schism_core::run::{RunOptions, RunOutcome, System, run};
+use schism_core::run::{RunOptions, RunOutcome, run};
 use schism_core::scenario::Scenario;
 use schism_kv::RAFT;
 

@@ -5,7 +5,7 @@ use schism_core::fault::definition::FaultFamily;
 use schism_core::fault::schedule::FaultKind;
 use schism_core::host::Host;
 use schism_core::network::rpc_transport::RpcRequest;
-use schism_core::run::{RunOptions, System, Verdict, build_plan};
+use schism_core::run::{RunOptions, Verdict, build_plan};
 use schism_core::scenario::Scenario;
 use schism_core::sim::{SimulatorKind, simulate};
 use schism_core::trace::{HostId, MessageKind};

@@ -1,7 +1,7 @@
 //! Tests that the largest integers in a scenario or recording never cause a panic.
 
 use schism_core::check::CheckName;
-use schism_core::run::{RunOptions, System, run};
+use schism_core::run::{RunOptions, run};
 use schism_core::scenario::Scenario;
 use schism_kv::{DUAL_PRIMARY, RAFT};
 

@@ -4,7 +4,6 @@
 use schism_core::fault::kinds::{Clock, Crash, FaultKind, Isolate, Messages, PowerLoss};
 use schism_core::fault::schedule::{Fault, MessageChaos, Target};
 use schism_core::fault::trigger::{Trigger, TriggerEvent};
-use schism_core::run::System;
 use schism_core::run::{CompletedRun, RunOptions, SimulatorKind, compare, run};
 use schism_core::scenario::{Scenario, load};
 use schism_core::trace::EventKind;

@@ -6,9 +6,9 @@ use super::grade_command::GradeArgs;
 use super::init_command::InitArgs;
 use crate::course::{CourseStep, Trial};
 use clap::{Args, Subcommand};
-use schism::report::json_lines;
 use schism_commands::help::example;
 use schism_commands::{CliError, CommandStatus, Terminal};
+use schism_core::report::json_lines;
 use schism_viewer::terminal_style::{Highlight, LINE_WIDTH, wrap_text, wrap_with_prefix};
 
 /// Arguments of `course`.

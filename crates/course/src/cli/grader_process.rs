@@ -13,11 +13,11 @@ use crate::course::{CourseStep, Trial};
 use clap::Args;
 use schism::run::{RunError, System};
 use schism::scenario::Scenario;
-use schism::sweep::worker_process::{self, WorkerError, WorkerProcess};
 #[cfg(target_os = "linux")]
 use schism_commands::limit_memory;
 use schism_commands::warn::warn;
 use schism_commands::{CliError, CommandStatus, JobsArg, ensure_program_starts};
+use schism_core::sweep::worker_process::{self, WorkerError, WorkerProcess};
 use schism_node_protocol::{NodeService, response_timeout};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -236,7 +236,7 @@ fn check_sandbox() -> Result<(), String> {
 
 #[cfg(target_os = "linux")]
 fn explain_sandbox_error(stderr: &str) -> String {
-    schism::disk::linux_namespaces::format_namespace_error(stderr)
+    schism_core::disk::linux_namespaces::format_namespace_error(stderr)
 }
 
 #[cfg(not(target_os = "linux"))]

@@ -5,8 +5,8 @@ use super::student_submission::MANIFEST_FILE;
 use crate::course::starter::{Starter, StarterLanguage};
 use crate::course::{Course, format_toml_error};
 use clap::Args;
-use schism::report::atomic_file::write_atomic;
 use schism_commands::{CliError, CommandStatus, Terminal};
+use schism_core::report::atomic_file::write_atomic;
 use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 

@@ -3,9 +3,9 @@
 use super::student_submission::{MANIFEST_FILE, Submission};
 use crate::course::SeedSet;
 use crate::course::trial_runner::FailedRun;
-use schism::report::atomic_file::write_atomic;
 use schism_commands::recording_files::RECORDINGS_DIR;
 use schism_commands::warn::warn;
+use schism_core::report::atomic_file::write_atomic;
 use std::io;
 use std::path::Path;
 

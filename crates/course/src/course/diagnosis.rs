@@ -3,8 +3,8 @@
 use super::limits::Limits;
 use schism::check::{Certificate, CheckName, Violation};
 use schism::run::{CompletedRun, RunError, UnmetRequirement};
-use schism::sim::SimulationError;
 use schism::trace::{EventKind, Role};
+use schism_core::sim::SimulationError;
 use schism_node_protocol::abbreviate;
 use serde::{Deserialize, Serialize};
 

@@ -1,10 +1,10 @@
 //! Tests that a third-party database on a simulated disk keeps the right data after a crash or power loss.
 
 use redb::{BackendError, Database, ReadableTable, StorageBackend, TableDefinition};
+use schism_core::disk::block_device::BlockDevice;
 use schism_core::disk::sim_disk::DiskFile;
 use schism_core::executor::host_task::ProcessFuture;
 use schism_core::host::Host;
-use schism_core::host::block_device::BlockDevice;
 use schism_core::run::build_plan;
 use schism_core::scenario::Scenario;
 use schism_core::sim::simulate;

@@ -4,7 +4,6 @@ use schism_core::check::CheckName;
 use schism_core::fault::kinds::{Crash, DiskErrors};
 use schism_core::fault::schedule::{Fault, Target};
 use schism_core::fault::trigger::{Trigger, TriggerEvent};
-use schism_core::run::System;
 use schism_core::run::{RunOptions, Verdict, run};
 use schism_core::scenario::load;
 use schism_engines::systems::injected_bugs::Bug;

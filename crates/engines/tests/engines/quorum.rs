@@ -6,7 +6,6 @@ use schism_core::fault::nemesis::Nemesis;
 use schism_core::fault::schedule::{Fault, Target};
 use schism_core::fault::topology::TargetRole;
 use schism_core::rng::seed_range::SeedRange;
-use schism_core::run::System;
 use schism_core::run::{CompletedRun, RunOptions, RunTarget, Verdict, build_deployment, build_plan, run, run_target};
 use schism_core::scenario::{Scenario, load};
 use schism_core::systems::Cluster;

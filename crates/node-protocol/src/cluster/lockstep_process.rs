@@ -86,7 +86,7 @@ impl LockstepChild {
         let started_at = Instant::now();
         let thread_state = watchdog.clone();
         // A service test would otherwise report the thread as one of the service's.
-        schism::clock::interpose::without_interposition(|| {
+        schism_core::clock::interpose::without_interposition(|| {
             thread::spawn(move || run_watchdog(&thread_state, started_at))
         });
         let stdout = BufReader::with_capacity(1 << 16, stdout);

@@ -2,10 +2,10 @@
 
 use super::EnvironmentError;
 use super::stderr_capture::describe_simulated_exit;
-use schism::fault::topology::{SiteSpec, Topology};
 use schism::host::Host;
-use schism::sim::{SimulationSpec, SimulatorKind, simulate_while};
 use schism::systems::ProcessFuture;
+use schism_core::fault::topology::{SiteSpec, Topology};
+use schism_core::sim::{SimulationSpec, SimulatorKind, simulate_while};
 use schism_process::{Child, Command, PipeReader, PipeWriter};
 use std::cell::OnceCell;
 use std::rc::Rc;

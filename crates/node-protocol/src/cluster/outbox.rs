@@ -6,8 +6,8 @@ use super::maelstrom_services::is_service;
 use super::message_router::{Mailbox, OutgoingEnvelope};
 use super::output_parser::{BodyHeader, Envelope, RawMessage};
 use schism::host::Host;
-use schism::network::sim_network::MessageMeta;
 use schism::trace::{HostId, MessageKind};
+use schism_core::network::sim_network::MessageMeta;
 
 /// The sending side of a node.
 pub(crate) struct Outbox<'a> {

@@ -1,6 +1,6 @@
 //! Logs the standard error of a process and keeps its tail for crash reports.
 
-use schism::sweep::stderr_tail::StderrTail;
+use schism_core::sweep::stderr_tail::StderrTail;
 use std::io::{self, Read};
 use std::process::ExitStatus;
 use std::time::Duration;

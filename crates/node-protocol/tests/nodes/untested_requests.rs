@@ -2,9 +2,9 @@
 
 use super::{BROADCAST, GOSSIP, ONE_NODE, THREE_NODES, failed_checks, run_program, write_python_program};
 use schism::check::CheckName;
-use schism::report::violation_text::describe_system_difference;
 use schism::run::compare::compare_runs;
 use schism::run::{CompletedRun, Verdict};
+use schism_core::report::violation_text::describe_system_difference;
 use schism_node_protocol::NodeService;
 
 fn run_code(scenario: &str, service: NodeService, code: &str) -> CompletedRun {

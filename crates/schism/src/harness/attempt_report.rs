@@ -1,11 +1,11 @@
 //! Describes client operations and their attempts, for failure reports.
 
 use crate::check::format_seconds;
-use crate::clients::attempt_log::AttemptRecord;
 use crate::history::{History, Operation};
 use crate::run::{CompletedRun, RunTarget};
 use crate::systems::OperationText;
 use crate::systems::client_protocol::ClientReply;
+use schism_core::clients::attempt_log::AttemptRecord;
 use std::collections::BTreeMap;
 
 /// An operation and its attempts.

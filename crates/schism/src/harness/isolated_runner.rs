@@ -13,21 +13,21 @@ use super::site_coverage::SiteCoverage;
 use super::test_settings::{HTML_VAR, Isolation, REPLAY_VAR, TestSettings};
 use super::{node_logs, repro_command};
 use crate::check::{CheckName, SearchBudget};
-use crate::clock::interpose;
-use crate::disk::data_dir;
-use crate::disk::linux_namespaces::{NEEDS_PROCESS_ISOLATION, check_can_mount, mount_namespace_command};
-use crate::executor::{output_attribution, panic_capture};
 use crate::host::lock;
-use crate::report::html::render_html_report;
-use crate::report::recording_file;
 use crate::rng::seed_range::SEED_ENV_VAR;
 use crate::run::measurement::{self, Measurement};
 use crate::run::{CompletedRun, InconclusiveReason, RunError, RunOptions, RunTarget, Verdict, run_target};
 use crate::scenario::{CoveragePoint, Scenario, SystemProfile};
 use crate::shrink::{FailedCheck, PANIC_CHECK, ShrinkOracle, TrialResult, join_check_names};
-use crate::sim::{SimulationError, StepCounter};
-use crate::sweep::worker_process::WorkerProcess;
 use crate::trace::digest::Digest;
+use schism_core::clock::interpose;
+use schism_core::disk::data_dir;
+use schism_core::disk::linux_namespaces::{NEEDS_PROCESS_ISOLATION, check_can_mount, mount_namespace_command};
+use schism_core::executor::{output_attribution, panic_capture};
+use schism_core::report::html::render_html_report;
+use schism_core::report::recording_file;
+use schism_core::sim::{SimulationError, StepCounter};
+use schism_core::sweep::worker_process::WorkerProcess;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -439,7 +439,7 @@ impl ShrinkOracle for HarnessOracle<'_> {
 
     fn save_progress(&self, best: &Scenario) {
         // Without the file, an interrupted search only starts over.
-        let _ = crate::report::atomic_file::write_atomic(self.partial_file, best.to_toml());
+        let _ = schism_core::report::atomic_file::write_atomic(self.partial_file, best.to_toml());
     }
 
     fn run(&self, candidate: &Scenario) -> TrialResult {

@@ -5,7 +5,7 @@
 //! the service installs.
 
 use crate::check::format_seconds;
-use crate::executor::output_attribution;
+use schism_core::executor::output_attribution;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::SubscriberExt;
 

@@ -2,8 +2,8 @@
 
 use super::cluster_layout::{ClusterLayout, InitialLeader, ServiceContext};
 use crate::host::Host;
-use crate::network::ip_address::host_address;
 use crate::trace::HostId;
+use schism_core::network::ip_address::host_address;
 use schism_process::{Command, DATA_DIR, Placeholders, UnknownPlaceholder, last_lines};
 use serde::Deserialize;
 use std::cell::Cell;
@@ -55,6 +55,7 @@ pub struct Program {
     /// The contents of files in the data directory, by name.
     #[serde(default)]
     pub files: BTreeMap<String, String>,
+    /// The lists and parameters that placeholders can refer to.
     #[serde(skip)]
     pub definitions: PlaceholderDefinitions,
     /// Instructions to show if the program is missing.

@@ -2,12 +2,12 @@
 
 use super::scripted_test_state::{Op, Ret, ScriptState};
 use super::service_traits::{ClientError, Service};
-use crate::fault::definition::FlapIntervals;
 use crate::fault::kinds::{Crash, FaultKind, Isolate, Latency, Messages, OneWay, Partition, Pause, PowerLoss};
-use crate::fault::message_chaos::MessageChaos;
-use crate::fault::topology::Target;
 use crate::host::Host;
 use crate::trace::HostId;
+use schism_core::fault::definition::FlapIntervals;
+use schism_core::fault::message_chaos::MessageChaos;
+use schism_core::fault::topology::Target;
 use std::fmt::Display;
 use std::future::Future;
 use std::panic::Location;

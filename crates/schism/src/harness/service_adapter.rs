@@ -6,8 +6,6 @@ use super::convergence_checker::{ConvergenceChecker, FinalReads};
 use super::linearizability_checker::{CallLog, CallRecord, LinearizabilityChecker};
 use super::service_traits::{CallRequest, CallResult, Service, WorkloadModel};
 use crate::check::linearizability::sequential_model::Model;
-use crate::executor::panic_capture::{CaughtPanic, catch_future_panic, catch_panic};
-use crate::executor::process_table::NodePanic;
 use crate::host::{Host, lock};
 use crate::kv::{self, Key};
 use crate::rng;
@@ -19,6 +17,8 @@ use crate::systems::{
     SystemProperties,
 };
 use crate::trace::HostId;
+use schism_core::executor::panic_capture::{CaughtPanic, catch_future_panic, catch_panic};
+use schism_core::executor::process_table::NodePanic;
 use std::any::Any;
 use std::collections::BTreeMap;
 use std::fmt::Debug;

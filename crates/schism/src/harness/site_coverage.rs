@@ -1,6 +1,6 @@
 //! The coverage of a service's own `sometimes!` assertions and `buggify!` fault points.
 
-use crate::host::instrumentation::{Site, SiteKind};
+use schism_core::host::instrumentation::{Site, SiteKind};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 

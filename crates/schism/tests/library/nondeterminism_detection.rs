@@ -2,13 +2,10 @@
 //! cluster, repeated runs must differ. Without one, they must be identical.
 
 use crate::harness::DropRecorder;
-use schism::clients::ClusterSimulation;
 use schism::host::Host;
 use schism::kv::{Command, Key, Value};
-use schism::network::rpc_transport::RpcRequest;
 use schism::run::{build_plan, determinism_check};
 use schism::scenario::Scenario;
-use schism::sim::simulate;
 use schism::systems::client_protocol::{ClientReply, ClientRequest};
 use schism::systems::{
     Cluster, ExecutorRequirement, Observability, ProcessFuture, PromisedAvailability, PromisedConsistency,
@@ -16,6 +13,9 @@ use schism::systems::{
 };
 use schism::trace::digest::{Digest, DigestHasher};
 use schism::trace::{EventKind, HostId, MessageKind, Trace};
+use schism_core::clients::ClusterSimulation;
+use schism_core::network::rpc_transport::RpcRequest;
+use schism_core::sim::simulate;
 use schism_kv::kv::{ApplyResult, KvStore};
 use std::collections::{BTreeMap, HashSet};
 use std::future::Future;

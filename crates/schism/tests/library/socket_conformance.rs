@@ -22,12 +22,12 @@ mod real {
 mod simulated {
     mod suite;
 
-    use schism::executor::host_task::ProcessFuture;
     use schism::host::Host;
     use schism::net;
     use schism::run::build_plan;
     use schism::scenario::Scenario;
-    use schism::sim::simulate;
+    use schism_core::executor::host_task::ProcessFuture;
+    use schism_core::sim::simulate;
     use std::cell::Cell;
     use std::rc::Rc;
 

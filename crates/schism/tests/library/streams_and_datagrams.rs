@@ -1,12 +1,12 @@
 //! Tests that byte streams and datagrams between hosts behave like TCP and UDP under faults.
 
-use schism::executor::host_task::ProcessFuture;
 use schism::host::Host;
-use schism::host::event_recorder::EventRecorder;
 use schism::run::build_plan;
 use schism::scenario::Scenario;
-use schism::sim::{SimWorkload, simulate};
 use schism::trace::HostId;
+use schism_core::executor::host_task::ProcessFuture;
+use schism_core::host::event_recorder::EventRecorder;
+use schism_core::sim::{SimWorkload, simulate};
 use std::io;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex};

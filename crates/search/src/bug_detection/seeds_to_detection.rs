@@ -8,7 +8,7 @@ use schism::check::CheckName;
 use schism::rng::seed_range::SeedRange;
 use schism::run::{RunOptions, RunOutcome, Verdict, run};
 use schism::scenario::Scenario;
-use schism::sweep::{SeedResult, SweepConfig, sweep};
+use schism_core::sweep::{SeedResult, SweepConfig, sweep};
 use schism_engines::systems::injected_bugs::Bug;
 use std::collections::{BTreeMap, BTreeSet};
 

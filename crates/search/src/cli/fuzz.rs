@@ -4,13 +4,9 @@ use crate::fuzz::{FuzzConfig, FuzzProgress, FuzzResult, Fuzzer};
 use clap::Args;
 use schism::check::CheckName;
 use schism::history::text_escaping::escape_control_chars;
-use schism::host::program_output::line_shape;
-use schism::report::atomic_file::write_atomic;
-use schism::report::recording_file::recording_file_name;
 use schism::rng::seed_range::SeedShard;
 use schism::run::adapt_scenario;
 use schism::scenario::{Scenario, SystemProfile};
-use schism::sweep::{SweepConfig, SweepControl};
 use schism_commands::recording_files::{self, RECORDINGS_DIR};
 use schism_commands::report::{Report, TextBuilder};
 use schism_commands::stop_signals::InterruptFlag;
@@ -18,6 +14,10 @@ use schism_commands::{
     CliError, CommandStatus, JobsArg, MAX_SECONDS, SeedArg, SystemArg, Terminal, load_scenario, parse_shard,
     run_options,
 };
+use schism_core::host::program_output::line_shape;
+use schism_core::report::atomic_file::write_atomic;
+use schism_core::report::recording_file::recording_file_name;
+use schism_core::sweep::{SweepConfig, SweepControl};
 use schism_viewer::terminal_style::pluralize;
 use serde::Serialize;
 use std::collections::BTreeMap;

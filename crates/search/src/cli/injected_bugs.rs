@@ -4,15 +4,14 @@ use crate::bug_detection::seeds_to_detection::{DetectionConfig, measure_detectio
 use crate::bug_detection::{BugResult, ControlResults, DETECTION_SCENARIO, DetectionReport, report_format};
 use clap::Args;
 use schism::check::CheckName;
-use schism::report::atomic_file::write_atomic;
 use schism::rng::seed_range::SeedRange;
-use schism::run::System;
 use schism::run::{RunOptions, Verdict, run};
 use schism::scenario::{self, Scenario};
 use schism::shrink::{InProcessOracle, ScenarioSize, ShrinkLimits, shrink};
-use schism::sweep::{SeedResult, SweepConfig, sweep};
 use schism_commands::report::{Report, TextBuilder};
 use schism_commands::{CliError, CommandStatus, JobsArg, MAX_SECONDS, Terminal, unknown_name_message};
+use schism_core::report::atomic_file::write_atomic;
+use schism_core::sweep::{SeedResult, SweepConfig, sweep};
 use schism_engines::systems::injected_bugs::{Bug, BugInfo};
 use schism_kv::RAFT;
 use schism_viewer::command_name;

@@ -7,9 +7,9 @@ mod formatting;
 pub(crate) mod metrics;
 
 use metrics::{Metric, RunMetrics, TableCell};
-use schism::fault::topology::TargetRole;
 use schism::run::{System, SystemError, create_target};
 use schism::scenario::{self, Scenario, ScenarioError, is_system_file};
+use schism_core::fault::topology::TargetRole;
 use serde::Deserialize;
 use std::path::Path;
 use toml::Spanned;

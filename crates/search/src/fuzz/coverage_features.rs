@@ -12,10 +12,10 @@
 //!   power loss with unsynced writes.
 //! * A coverage point, a program's assertion that was met, or the shape of a line of its output.
 
-use schism::fault::definition::FaultFamily;
 use schism::rng;
 use schism::run::CompletedRun;
 use schism::trace::{Event, EventKind, MessageKind, Role};
+use schism_core::fault::definition::FaultFamily;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The features of a run, each with a description if a reader would want to know of it.
@@ -32,7 +32,9 @@ pub(super) fn extract_features(run: &CompletedRun) -> RunFeatures {
     let met = run.outcome.sometimes.iter().filter(|(_, count)| **count > 0).map(|(message, _)| message.clone());
     features.extend(points.chain(met).map(|name| (rng::hash_bytes(1, name.as_bytes()), Some(name))));
     for line in &run.program_output.lines {
-        features.entry(schism::host::program_output::line_shape(&line.text)).or_insert_with(|| Some(line.text.clone()));
+        features
+            .entry(schism_core::host::program_output::line_shape(&line.text))
+            .or_insert_with(|| Some(line.text.clone()));
     }
     features
 }

@@ -6,13 +6,13 @@ mod coverage_features;
 
 use coverage_features::RunFeatures;
 use schism::check::CheckName;
-use schism::fault::nemesis::Nemesis;
-use schism::fault::pattern::FaultPattern;
 use schism::rng::seed_range::SeedShard;
 use schism::run::{RunError, RunOptions, System, Verdict, run};
 use schism::scenario::Scenario;
-use schism::sweep::{SeedResult, SweepConfig, SweepControl, sweep_unordered};
 use schism_commands::DeterminismSample;
+use schism_core::fault::nemesis::Nemesis;
+use schism_core::fault::pattern::FaultPattern;
+use schism_core::sweep::{SeedResult, SweepConfig, SweepControl, sweep_unordered};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -9,10 +9,10 @@ use super::{ClientHosts, LocalBoxFuture, StoreClient, StoreError, StoreInvocatio
 use schism::check::{CheckName, SearchBudget};
 use schism::history::History;
 use schism::host::Host;
-use schism::host::sim_state::SimState;
 use schism::kv::Response;
 use schism::run::{ModelCheckResult, ModelChecker};
 use schism::trace::{EventKind, HostId};
+use schism_core::host::sim_state::SimState;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::io;

@@ -1,6 +1,6 @@
 //! Clients for third-party stores. They run on simulated or real hosts, which [`ClientHosts`] abstracts.
 //!
-//! A [`StoreClient`] implements one protocol. The testbed's clients ([`schism::clients`]) follow their scripts and
+//! A [`StoreClient`] implements one protocol. The testbed's clients ([`schism_core::clients`]) follow their scripts and
 //! record the history. A store client sends one operation at a time and reports what is known about its outcome.
 
 pub mod adapter;

@@ -10,8 +10,8 @@ use super::{
 use redis::aio::MultiplexedConnection;
 use redis::{AsyncConnectionConfig, Cmd, ErrorKind, FromRedisValue, RedisConnectionInfo, RedisError, RedisResult, cmd};
 use schism::kv::{Op, Response, Value};
-use schism::network::ip_address::host_at_address;
 use schism::trace::{HostId, Role};
+use schism_core::network::ip_address::host_at_address;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io;

@@ -3,12 +3,12 @@
 use super::{run_with_progress, table_status, warn_if_unreliable};
 use crate::{CrashModelArg, NamedStore};
 use schism::check::leader_tenures::{LeaderOverlap, overlaps};
-use schism::report::json_lines;
 use schism::rng::seed_range::SeedRange;
 use schism::run::compare::unmet_expectations;
 use schism::run::{CompletedRun, RunOptions, WriteOutage};
 use schism::scenario::Scenario;
 use schism_commands::{CliError, CommandStatus, Terminal};
+use schism_core::report::json_lines;
 use serde::Serialize;
 
 const TABLE_HEADER: &str = "\
@@ -74,7 +74,7 @@ pub(crate) fn print_outage_table(
 
 fn outage_rows<'a>(system: &'a NamedStore, scenario: &Scenario, runs: &[CompletedRun]) -> Vec<OutageRow<'a>> {
     let version = runs.first().and_then(|run| run.outcome.system_version.clone()).unwrap_or_default();
-    let row = |(index, fault): (usize, &schism::fault::schedule::Fault)| {
+    let row = |(index, fault): (usize, &schism_core::fault::schedule::Fault)| {
         let affected = runs.iter().filter_map(|run| Some((run, run.outcome.outages.get(index)?)));
         let affected: Vec<(&CompletedRun, &WriteOutage)> = affected.collect();
         let sorted = |metric: &dyn Fn(&CompletedRun, &WriteOutage) -> u64| {

@@ -6,11 +6,11 @@ use clap::Args;
 use schism::check::CheckName;
 use schism::history::{History, Operation, OperationStatus};
 use schism::kv::{Key, Op};
-use schism::report::json_lines;
 use schism::rng::seed_range::SeedRange;
 use schism::run::RunOptions;
 use schism::scenario::Scenario;
 use schism_commands::{CliError, CommandStatus, Terminal};
+use schism_core::report::json_lines;
 use serde::Serialize;
 use std::collections::BTreeMap;
 

@@ -4,8 +4,6 @@ use super::power_loss_command::PowerArgs;
 use super::{outage_table, resolve_system, run_with_progress};
 use crate::{CrashModelArg, DeliveryLag, DiskFaultStats, RealRun};
 use clap::{ArgMatches, Args, Command, FromArgMatches, Subcommand};
-use schism::report::html::render_html_report;
-use schism::report::json_lines;
 use schism::rng::seed_range::SeedRange;
 use schism::run;
 use schism_commands::help::example;
@@ -17,6 +15,8 @@ use schism_commands::report::text_timeline;
 use schism_commands::{
     CliError, CommandStatus, ParameterArgs, ScenarioArgs, SeedArg, Terminal, comparison_exit, recording_files,
 };
+use schism_core::report::html::render_html_report;
+use schism_core::report::json_lines;
 use schism_viewer::command_name;
 use std::path::PathBuf;
 

@@ -3,7 +3,7 @@
 
 use super::peer_mailbox::OutgoingMessage;
 use schism_core::host::Host;
-use schism_core::host::datagram_socket::DatagramSocket;
+use schism_core::network::datagram_socket::DatagramSocket;
 use schism_core::trace::{MessageId, MessageKind};
 use std::cell::Cell;
 use std::rc::Rc;

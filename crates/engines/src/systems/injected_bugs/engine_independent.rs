@@ -2,8 +2,8 @@
 
 use crate::systems::bug_injection_hooks::{NodeHooks, ReadMode};
 use crate::systems::injected_bugs::Bug;
+use schism_core::disk::block_device::MemoryDevice;
 use schism_core::host::Host;
-use schism_core::host::block_device::MemoryDevice;
 use schism_core::systems::row_database::{self, Database, DatabaseOpenError};
 use schism_kv::kv::KvStore;
 use schism_kv::storage::disk_layout;
